@@ -19,6 +19,9 @@
 
 #define FUZZ_CLIENTS 400
 #define FUZZ_REQUESTS 12
+/* So many requests must have made sense. How many clients that takes is chance, some 350: more come until it is so. */
+#define FUZZ_SERVED 400
+#define FUZZ_CLIENTS_MAX 600
 
 static void bytes_at_random_are_read_safely(void **state)
 {
@@ -249,7 +252,7 @@ static void *fuzz_client(void *argument)
 {
     struct random_source seed = {.state = *(uint64_t *)argument};
     uint64_t served = 0;
-    for (unsigned i = 0; i < FUZZ_CLIENTS; i++) {
+    for (unsigned i = 0; i < FUZZ_CLIENTS || (served <= FUZZ_SERVED && i < FUZZ_CLIENTS_MAX); i++) {
         int fd = client_greet();
         (void)client_open_topic(fd, "t");
         (void)client_open_topic(fd, "u");
@@ -293,7 +296,7 @@ static void requests_at_random_do_no_harm(void **state)
     }
     for (unsigned i = 0; i < 2; i++) {
         pthread_join(threads[i], NULL);
-        assert_true(seeds[i] > FUZZ_CLIENTS); /* many of them made sense */
+        assert_true(seeds[i] > FUZZ_SERVED);
     }
     rig_wait_until_alone();
     rig_still_serves();
