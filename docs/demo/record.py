@@ -43,6 +43,8 @@ def run_all():
         shell.stdin.close()
         shell.wait()
         subprocess.run(["fusermount3", "-u", "-z", "-q", f"{folder}/mnt"], stderr=subprocess.DEVNULL)
+        # An unmount returns while the daemon still writes its last files; it has the directory locked until then.
+        subprocess.run(["flock", "--wait", "60", f"{folder}/data", "true"], check=True)
     return done
 
 

@@ -79,6 +79,8 @@ def run_examples(page, programs, folder):
                              capture_output=True, text=True, timeout=60)
     finally:
         subprocess.run(["fusermount3", "-u", "-z", "-q", os.path.join(folder, "mnt")], stderr=subprocess.DEVNULL)
+        for lock in pathlib.Path(folder).glob("*/lock"):  # an unmount returns while the daemon still writes its last files
+            subprocess.run(["flock", "--wait", "60", lock, "true"], check=True)
     return [f"{page.name}: the examples ended with {run.returncode}: {run.stderr}"] if run.returncode != 0 else []
 
 
