@@ -169,6 +169,21 @@ static void unblock(void)
     unblocked = true;
 }
 
+/*
+ * A store that lies across two pages needs both writable at once. A file system that is short of room may write one
+ * back to make the other writable (btrfs at a quota), and the instruction then faults for ever. Not inline: its
+ * variables would be those of a function that calls sigsetjmp().
+ */
+__attribute__((noinline)) static void write_by_pages(uint8_t *to, const uint8_t *from, size_t size)
+{
+    for (size_t part; size > (part = PAGE_REST + 1 - ((uintptr_t)to & PAGE_REST)); size -= part) {
+        memcpy(to, from, part);
+        to += part;
+        from += part;
+    }
+    memcpy(to, from, size);
+}
+
 bool sigbus_copy(void *to, const void *from, size_t size, const void *mapped)
 {
     /* Whole pages: for a page that the hardware lost, the kernel may name its beginning. */
@@ -181,7 +196,10 @@ bool sigbus_copy(void *to, const void *from, size_t size, const void *mapped)
     if (copied) {
         guarding = &guard;
         atomic_signal_fence(memory_order_seq_cst);
-        memcpy(to, from, size);
+        if (mapped == to)
+            write_by_pages(to, from, size);
+        else
+            memcpy(to, from, size);
         atomic_signal_fence(memory_order_seq_cst);
         ignore_races_end(mapped == from); /* the sanitizer itself ends it when a handler is called */
     }

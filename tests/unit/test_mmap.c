@@ -13,6 +13,7 @@
 
 #include "io/io.h"
 #include "io/io_fd.h"
+#include "io/io_sigbus.h"
 
 #define SEGMENT "segment-0000000000000001"
 
@@ -470,6 +471,45 @@ static void files_that_cannot_be_mapped_are_read_and_written(void **state)
     temp_log_close(temp);
 }
 
+/* Two pages of which only one is writable at a time, as on a btrfs at its quota; both once it is clear that else the
+ * copy would never end. */
+static struct {
+    uint8_t *pages;
+    size_t page_bytes;
+    volatile sig_atomic_t faults;
+} seesaw;
+
+static void tip_seesaw(int number, siginfo_t *info, void *context)
+{
+    (void)number;
+    (void)context;
+    if (++seesaw.faults < 100)
+        mprotect(seesaw.pages, 2 * seesaw.page_bytes, PROT_READ);
+    mprotect((void *)((uintptr_t)info->si_addr & -seesaw.page_bytes), seesaw.page_bytes, PROT_READ | PROT_WRITE);
+}
+
+static void no_write_needs_two_pages_at_once(void **state)
+{
+    struct sigaction tip = {.sa_sigaction = tip_seesaw, .sa_flags = SA_SIGINFO}, before;
+    uint8_t bytes[200];
+    (void)state;
+    seesaw.page_bytes = (size_t)sysconf(_SC_PAGESIZE);
+    seesaw.pages = mmap(NULL, 2 * seesaw.page_bytes, PROT_READ, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+    assert_int_equal(sigbus_acquire(), 0);
+    sigaction(SIGSEGV, &tip, &before);
+    for (size_t in_first = 1; in_first < sizeof(bytes); in_first++) {
+        uint8_t *to = seesaw.pages + seesaw.page_bytes - in_first;
+        payload_fill(bytes, sizeof(bytes), in_first);
+        seesaw.faults = 0;
+        assert_true(sigbus_copy(to, bytes, sizeof(bytes), to));
+        assert_int_equal(seesaw.faults, 2);
+        assert_memory_equal(to, bytes, sizeof(bytes));
+    }
+    sigaction(SIGSEGV, &before, NULL);
+    sigbus_release();
+    munmap(seesaw.pages, 2 * seesaw.page_bytes);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -481,6 +521,7 @@ int main(void)
         LOG_TEST(another_handler_gets_its_own),
         LOG_TEST(the_default_action_stays),
         LOG_TEST(files_that_cannot_be_mapped_are_read_and_written),
+        cmocka_unit_test(no_write_needs_two_pages_at_once),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
