@@ -184,3 +184,13 @@ enum walrus_code acknowledged_file_take(struct recovery *recovery, struct walrus
     free(bytes);
     return rc < 0 ? error_system(error, rc, "take %s", ACKNOWLEDGED_NAME) : WALRUS_OK;
 }
+
+enum walrus_code acknowledged_file_check(struct io *io, struct walrus_error *error)
+{
+    struct io_file *file = NULL;
+    int rc = io->ops->open(io, ACKNOWLEDGED_NAME, IO_READ_ONLY, &file);
+    if (rc == 0)
+        file->ops->close(file);
+    bool can_go = rc == 0 || rc == -ENOENT || rc == -ELOOP || rc == -EMLINK || rc == -EMEDIUMTYPE;
+    return can_go ? WALRUS_OK : error_system(error, rc, "open %s", ACKNOWLEDGED_NAME);
+}

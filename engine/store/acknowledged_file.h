@@ -20,4 +20,8 @@ void acknowledged_file_write(struct walrus_log *log);
 /* Step 4 of recovery, when all topics have their cursors. */
 enum walrus_code acknowledged_file_take(struct recovery *recovery, struct walrus_error *error);
 
+/* For who only looks: fails where an open could not take away what has the file's name, a directory. */
+struct io;
+enum walrus_code acknowledged_file_check(struct io *io, struct walrus_error *error);
+
 #endif

@@ -15,6 +15,7 @@
 
 #include "base/bytes.h"
 #include "base/error.h"
+#include "store/acknowledged_file.h"
 #include "store/block_scan.h"
 #include "store/inspection.h"
 
@@ -532,6 +533,8 @@ enum walrus_code inspection_gather(struct inspection *inspection, struct walrus_
 static enum walrus_code run(struct inspection *inspection, struct walrus_error *error)
 {
     enum walrus_code code = inspection_gather(inspection, error);
+    if (code == WALRUS_OK)
+        code = acknowledged_file_check(inspection->io, error);
     if (code == WALRUS_OK)
         code = inspect_segments(inspection, error);
     return code == WALRUS_OK && !inspection->unlocked ? inspect_mark(inspection, error) : code;

@@ -199,6 +199,13 @@ static void what_is_no_file_is_named(void **state)
         assert_named(name, kind);
         temp_dir_remove(temp->options.data_dir);
     }
+    /* Whatever else stands there an open removes. */
+    temp_log_open(temp);
+    temp_log_close(temp);
+    plant(temp, "acknowledged", 2);
+    FAILS(WALRUS_E_IO, walrus_open(&temp->options, &temp->log, &failure));
+    FAILS(WALRUS_E_IO, walrus_inspect(temp->options.data_dir, NULL, 0, NULL, NULL, NULL, &failure));
+    assert_named("acknowledged", 2);
 }
 
 /* ---- who may write to the directory ---- */
