@@ -204,6 +204,7 @@ static const struct control_field control_log_info_fields[] = {
     NUMBER(sync_p99_ns),
     NUMBER(sync_max_ns),
     NUMBER(reserved_bytes),
+    FLAG(read_only),
 };
 TABLE(control_log_info, 672);
 #undef STRUCT

@@ -180,8 +180,12 @@ static int open_log(struct fs *fs)
 {
     struct walrus_error error;
     const struct walrus_options *options = &fs->options->log;
+    bool read_only = fs->options->read_only;
+    /* Where it can be written, the mount may become writable later, and retention goes on. */
+    fs->changeable_options->log.access = read_only ? WALRUS_READ_WRITE_IF_POSSIBLE : WALRUS_READ_WRITE;
     if (walrus_open(options, &fs->log, &error) != WALRUS_OK) {
-        report("%s", error.message);
+        bool readable = !read_only && (error.code == WALRUS_E_READ_ONLY || error.code == WALRUS_E_NO_SPACE);
+        report("%s%s", error.message, readable ? " (-o ro reads what is there)" : "");
         return exit_code_of(&error);
     }
     tell_recovery(fs);

@@ -202,7 +202,8 @@ static const char *default_hint(enum walrus_code code)
     case WALRUS_E_REFUSED:
         return "an earlier sync failed: check the disk, then open the log again";
     case WALRUS_E_READ_ONLY:
-        return "`mount -o remount,rw MOUNTPOINT` as root, or mounted again without -o ro, it can be changed";
+        return "`cat` and `peek` change nothing; all else needs a log that neither walrusfs nor its disk has mounted "
+               "with -o ro";
     case WALRUS_E_PERMISSION:
         return "the data directory and all that is in it belong to one user: run as that user, or `chown -R` what was "
                "restored as another";
@@ -273,7 +274,7 @@ int cli_fail_group(const struct cli *cli, const struct walrus_error *error)
 int cli_fail_log(const struct cli *cli, const struct walrus_error *error, const char *hint)
 {
     if (error->code == WALRUS_E_READ_ONLY)
-        hint = "`walrus check` and `walrus dump` read it as it is";
+        hint = "commands that only read, and `walrusfs -o ro`, take it as it is";
     return cli_fail(cli, error,
                     error->code == WALRUS_E_NOT_FOUND
                         ? "-D DIR or WALRUS_DATA_DIR names the log; `walrus produce TOPIC` makes one"

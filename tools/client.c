@@ -25,6 +25,8 @@ static enum walrus_code try_to_open(const struct walrus_options *options, struct
         return code;
     if (attempt.lock_wait_ms > ATTEMPT_WAIT_MS)
         attempt.lock_wait_ms = ATTEMPT_WAIT_MS;
+    if (!attempt.create) /* who would make a log has something to write */
+        attempt.access = WALRUS_READ_WRITE_IF_POSSIBLE;
     return walrus_open(&attempt, &log->direct, error);
 }
 

@@ -52,6 +52,8 @@ enum walrus_code walrus_cursor_read(struct walrus_cursor *cursor, const struct w
         return entries_outcome(entries, error_set(error, WALRUS_E_INVALID, 0, "no limits or entries given"));
     enum walrus_code code =
         api_check_flags(flags, (unsigned)WALRUS_PEEK | WALRUS_NONBLOCK | WALRUS_AT_HAND | WALRUS_KEEP, error);
+    if (code == WALRUS_OK && !(flags & WALRUS_PEEK))
+        code = log_check_writable(cursor->shared->topic->log, error);
     if (code != WALRUS_OK)
         return entries_outcome(entries, code);
     struct walrus_error own;
@@ -67,7 +69,10 @@ enum walrus_code walrus_cursor_skip_damage(struct walrus_cursor *cursor, uint64_
 {
     uint64_t skipped = 0;
     struct walrus_error own;
-    enum walrus_code code = cursor_skip_damage(cursor, &skipped, &own);
+    enum walrus_code code = log_check_writable(cursor->shared->topic->log, error);
+    if (code != WALRUS_OK)
+        return code;
+    code = cursor_skip_damage(cursor, &skipped, &own);
     if (code == WALRUS_OK && skipped_entries)
         *skipped_entries = skipped;
     return topic_note_fault(cursor->shared->topic, code, &own, error);
@@ -81,7 +86,9 @@ enum walrus_code walrus_cursor_get(struct walrus_cursor *cursor, uint64_t *seque
 enum walrus_code walrus_cursor_set(struct walrus_cursor *cursor, uint64_t sequence, struct walrus_error *error)
 {
     struct walrus_error own;
-    return topic_note_fault(cursor->shared->topic, cursor_set(cursor, sequence, &own), &own, error);
+    enum walrus_code code = log_check_writable(cursor->shared->topic->log, error);
+    return code == WALRUS_OK ? topic_note_fault(cursor->shared->topic, cursor_set(cursor, sequence, &own), &own, error)
+                             : code;
 }
 
 enum walrus_code walrus_cursor_list(struct walrus_topic *topic,
@@ -95,13 +102,15 @@ enum walrus_code walrus_cursor_list(struct walrus_topic *topic,
 
 enum walrus_code walrus_cursor_delete(struct walrus_topic *topic, const char *group, struct walrus_error *error)
 {
-    return cursors_delete(topic, name_or_default(group), error);
+    enum walrus_code code = log_check_writable(topic->log, error);
+    return code == WALRUS_OK ? cursors_delete(topic, name_or_default(group), error) : code;
 }
 
 enum walrus_code walrus_cursors_forget_damaged(struct walrus_log *log, uint64_t *forgotten, struct walrus_error *error)
 {
     uint64_t unwanted;
-    return cursors_forget_damaged(log, forgotten ? forgotten : &unwanted, error);
+    enum walrus_code code = log_check_writable(log, error);
+    return code == WALRUS_OK ? cursors_forget_damaged(log, forgotten ? forgotten : &unwanted, error) : code;
 }
 
 enum walrus_code walrus_cursor_take(struct walrus_cursor *cursor, const struct walrus_read_limits *limits,
@@ -113,8 +122,11 @@ enum walrus_code walrus_cursor_take(struct walrus_cursor *cursor, const struct w
                                                   "no limits or entries given, or flags that taking does not have"));
     struct walrus_error own;
     struct walrus_topic *topic = cursor->shared->topic;
+    enum walrus_code code = log_check_writable(topic->log, error);
+    if (code != WALRUS_OK)
+        return entries_outcome(entries, code);
     PROBE3(read_begin, topic->id, topic->name, PROBE_READ_TAKE);
-    enum walrus_code code = entries_outcome(entries, cursor_take(cursor, limits, flags, lease_ms, entries, &own));
+    code = entries_outcome(entries, cursor_take(cursor, limits, flags, lease_ms, entries, &own));
     PROBE4(read_end, topic->id, entries->count, entries_stream_bytes(entries), code);
     return topic_note_fault(topic, code, &own, error);
 }
@@ -123,9 +135,10 @@ enum walrus_code walrus_cursor_acknowledge(struct walrus_cursor *cursor, uint64_
                                            struct walrus_error *error)
 {
     struct walrus_error own;
-    return count == 0 ? WALRUS_OK
-                      : topic_note_fault(cursor->shared->topic, cursor_acknowledge(cursor, sequence, count, &own), &own,
-                                         error);
+    enum walrus_code code = log_check_writable(cursor->shared->topic->log, error);
+    if (code != WALRUS_OK || count == 0)
+        return code;
+    return topic_note_fault(cursor->shared->topic, cursor_acknowledge(cursor, sequence, count, &own), &own, error);
 }
 
 enum walrus_code walrus_cursor_give_back(struct walrus_cursor *cursor, uint64_t sequence, uint64_t count,

@@ -6,6 +6,7 @@
 #include "api/api_check.h"
 #include "base/error.h"
 #include "store/group_table.h"
+#include "store/log.h"
 
 static enum walrus_code check_name(const char *group, struct walrus_error *error)
 {
@@ -33,6 +34,8 @@ enum walrus_code walrus_group_create(struct walrus_log *log, const char *group,
                                      const struct walrus_consistency *consistency, struct walrus_error *error)
 {
     enum walrus_code code = check(group, consistency, error);
+    if (code == WALRUS_OK)
+        code = log_check_writable(log, error);
     return code == WALRUS_OK ? groups_create(log, group, consistency, error) : code;
 }
 
@@ -40,6 +43,8 @@ enum walrus_code walrus_group_configure(struct walrus_log *log, const char *grou
                                         const struct walrus_consistency *consistency, struct walrus_error *error)
 {
     enum walrus_code code = check(group, consistency, error);
+    if (code == WALRUS_OK)
+        code = log_check_writable(log, error);
     return code == WALRUS_OK ? groups_configure(log, group, consistency, error) : code;
 }
 
@@ -49,6 +54,8 @@ enum walrus_code walrus_group_delete(struct walrus_log *log, const char *group, 
     if (code == WALRUS_OK && strcmp(group, DEFAULT_GROUP_NAME) == 0)
         return error_set(error, WALRUS_E_INVALID, 0, "the group '%s' is always there: delete its cursors instead",
                          DEFAULT_GROUP_NAME);
+    if (code == WALRUS_OK)
+        code = log_check_writable(log, error);
     return code == WALRUS_OK ? groups_delete(log, group, error) : code;
 }
 

@@ -48,6 +48,8 @@ enum walrus_code api_check_options(const struct walrus_options *options, struct 
         return code;
     if (options->backend > WALRUS_BACKEND_MMAP)
         return error_set(error, WALRUS_E_INVALID, 0, "unknown backend");
+    if (options->access > WALRUS_READ_WRITE_IF_POSSIBLE)
+        return error_set(error, WALRUS_E_INVALID, 0, "unknown access");
     if (options->batch_entries_max == 0)
         return error_set(error, WALRUS_E_INVALID, 0, "batch_entries_max is 0");
     if (options->segment_bytes < 65536 || options->segment_bytes > (uint64_t)1 << 40)
@@ -93,24 +95,48 @@ static enum walrus_code keep_others_out(struct io *io, const char *data_dir, con
                      key ? "/" : "", key ? key : "");
 }
 
+static enum walrus_code open_log(const struct walrus_options *options, struct walrus_log **log,
+                                 struct walrus_error *error)
+{
+    const char *data_dir = options->data_dir, *key = options->instance_key;
+    bool writes = options->access != WALRUS_READ_ONLY, create = writes && options->create;
+    struct io *io = NULL;
+    int rc = options->backend == WALRUS_BACKEND_MMAP
+                 ? io_mmap_open(data_dir, key, create, &io)
+                 : io_fd_open(data_dir, key, create, writes && !options->io_uring_disabled, &io);
+    if (rc < 0)
+        return open_failed(rc, create, error);
+    enum walrus_code code = keep_others_out(io, data_dir, key, create, error);
+    if (code == WALRUS_OK)
+        return log_open_on(io, options, log, error);
+    io->ops->destroy(io);
+    return code;
+}
+
+static enum walrus_code open_as_possible(const struct walrus_options *options, struct walrus_log **log,
+                                         struct walrus_error *error)
+{
+    struct walrus_error for_writing, for_reading;
+    enum walrus_code code = open_log(options, log, &for_writing);
+    if (code != WALRUS_E_READ_ONLY && code != WALRUS_E_NO_SPACE)
+        return error_pass(error, code, &for_writing);
+    struct walrus_options reading = *options;
+    reading.access = WALRUS_READ_ONLY;
+    enum walrus_code second = open_log(&reading, log, &for_reading);
+    if (second == WALRUS_E_NOT_FOUND) /* what matters is why none could be made */
+        return error_pass(error, code, &for_writing);
+    if (second == WALRUS_OK)
+        (*log)->read_only_errno = for_writing.system_errno;
+    return error_pass(error, second, &for_reading);
+}
+
 enum walrus_code walrus_open(const struct walrus_options *options, struct walrus_log **log, struct walrus_error *error)
 {
     if (!options || !log)
         return error_set(error, WALRUS_E_INVALID, 0, "no options or no place for the log given");
-    struct io *io = NULL;
     enum walrus_code code = api_check_options(options, error);
-    if (code == WALRUS_OK) {
-        int rc = options->backend == WALRUS_BACKEND_MMAP
-                     ? io_mmap_open(options->data_dir, options->instance_key, options->create, &io)
-                     : io_fd_open(options->data_dir, options->instance_key, options->create,
-                                  !options->io_uring_disabled, &io);
-        code = rc < 0 ? open_failed(rc, options->create, error)
-                      : keep_others_out(io, options->data_dir, options->instance_key, options->create, error);
-        if (code == WALRUS_OK)
-            code = log_open_on(io, options, log, error);
-        else if (rc == 0)
-            io->ops->destroy(io);
-    }
+    if (code == WALRUS_OK)
+        code = (options->access == WALRUS_READ_WRITE_IF_POSSIBLE ? open_as_possible : open_log)(options, log, error);
     return prefix_log("open", options->data_dir, options->instance_key, code, error);
 }
 
@@ -137,6 +163,8 @@ enum walrus_code walrus_log_configure(struct walrus_log *log, const struct walru
     enum walrus_code code = sync ? api_check_sync(sync, false, error) : WALRUS_OK;
     if (code == WALRUS_OK && retention)
         code = api_check_retention(retention, false, error);
+    if (code == WALRUS_OK && retention)
+        code = log_check_writable(log, error);
     return code == WALRUS_OK ? log_configure(log, sync, retention, error) : code;
 }
 

@@ -46,12 +46,16 @@ enum walrus_code walrus_namespace_create(struct walrus_log *log, const char *nam
     enum walrus_code code = api_check_name(name, error);
     if (code == WALRUS_OK && attributes)
         code = api_check_attributes(attributes, error);
+    if (code == WALRUS_OK)
+        code = log_check_writable(log, error);
     return code == WALRUS_OK ? names_create_namespace(log, name, attributes, error) : code;
 }
 
 enum walrus_code walrus_namespace_remove(struct walrus_log *log, const char *name, struct walrus_error *error)
 {
     enum walrus_code code = api_check_name(name, error);
+    if (code == WALRUS_OK)
+        code = log_check_writable(log, error);
     return code == WALRUS_OK ? names_remove_namespace(log, name, error) : code;
 }
 
@@ -61,6 +65,8 @@ enum walrus_code walrus_set_attributes(struct walrus_log *log, const char *name,
     if (!name || !attributes)
         return error_set(error, WALRUS_E_INVALID, 0, "no name or no attributes given");
     enum walrus_code code = api_check_attributes(attributes, error);
+    if (code == WALRUS_OK)
+        code = log_check_writable(log, error);
     return code == WALRUS_OK ? names_set_attributes(log, name, attributes, error) : code;
 }
 
@@ -107,6 +113,8 @@ enum walrus_code walrus_topic_configure(struct walrus_topic *topic, const struct
     if (!settings || (which & ~ALL_SETTINGS) != 0)
         return error_set(error, WALRUS_E_INVALID, 0, "no settings given, or some that are not known");
     enum walrus_code code = check_settings(settings, which, error);
+    if (code == WALRUS_OK)
+        code = log_check_writable(topic->log, error);
     return code == WALRUS_OK && which != 0 ? topic_configure(topic, settings, which, error) : code;
 }
 
@@ -119,6 +127,8 @@ void walrus_topic_close(struct walrus_topic *topic)
 enum walrus_code walrus_topic_delete(struct walrus_log *log, const char *name, struct walrus_error *error)
 {
     enum walrus_code code = api_check_name(name, error);
+    if (code == WALRUS_OK)
+        code = log_check_writable(log, error);
     return code == WALRUS_OK ? names_delete_topic(log, name, error) : code;
 }
 
@@ -168,7 +178,8 @@ const char *walrus_topic_name(const struct walrus_topic *topic)
 enum walrus_code walrus_topic_trim(struct walrus_topic *topic, uint64_t sequence, struct walrus_error *error)
 {
     struct walrus_error own;
-    return topic_note_fault(topic, topic_trim(topic, sequence, &own), &own, error);
+    enum walrus_code code = log_check_writable(topic->log, error);
+    return code == WALRUS_OK ? topic_note_fault(topic, topic_trim(topic, sequence, &own), &own, error) : code;
 }
 
 enum walrus_code walrus_topic_sync(struct walrus_topic *topic, struct walrus_error *error)

@@ -106,6 +106,14 @@ ssize_t io_carry_out(const struct io_request *request)
     return (ssize_t)done;
 }
 
+int io_submit_in_turn(struct io *io, struct io_request *requests, size_t request_count)
+{
+    (void)io;
+    for (size_t i = 0; i < request_count; i++)
+        requests[i].result = io_carry_out(&requests[i]);
+    return 0;
+}
+
 static size_t request_bytes(const struct io_request *request)
 {
     size_t size = 0;

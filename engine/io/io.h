@@ -125,6 +125,8 @@ int io_full_submit(struct io *io, struct io_request *requests, size_t request_co
 
 /* For backends: carries out one request by the operations of its file. The raw result. */
 ssize_t io_carry_out(const struct io_request *request);
+/* The same for each of a submission: an io_ops.submit for who has no better one. */
+int io_submit_in_turn(struct io *io, struct io_request *requests, size_t request_count);
 
 /*
  * The real thing: files in a directory, reached through one descriptor. With `key`, the directory of that name in

@@ -173,9 +173,7 @@ static int fd_submit(struct io *io, struct io_request *requests, size_t request_
         if (rc == 0)
             return 0;
     }
-    for (size_t i = 0; i < request_count; i++)
-        requests[i].result = io_carry_out(&requests[i]);
-    return 0;
+    return io_submit_in_turn(io, requests, request_count);
 }
 
 /* Without the flags that wait: those would take an error for themselves that a sync has to tell. */

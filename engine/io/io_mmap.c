@@ -315,14 +315,6 @@ static int mapped_open(struct io *base, const char *name, unsigned flags, struct
     return 0;
 }
 
-static int mapped_submit(struct io *io, struct io_request *requests, size_t request_count)
-{
-    (void)io;
-    for (size_t i = 0; i < request_count; i++)
-        requests[i].result = io_carry_out(&requests[i]);
-    return 0;
-}
-
 static void mapped_destroy(struct io *base)
 {
     pthread_mutex_destroy(&((struct mapped_io *)base)->lock);
@@ -347,7 +339,7 @@ int io_mmap_open(const char *directory, const char *key, bool create, struct io 
     }
     made->io_ops = made->file_ops = io_fd_ops;
     made->io_ops.open = mapped_open;
-    made->io_ops.submit = mapped_submit;
+    made->io_ops.submit = io_submit_in_turn;
     made->io_ops.destroy = mapped_destroy;
     made->file_ops.close = mapped_close;
     made->file_ops.read = mapped_read;

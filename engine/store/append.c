@@ -57,7 +57,7 @@ static enum walrus_code check_topic(struct walrus_topic *topic, struct walrus_er
         return error_set(error, WALRUS_E_REFUSED, 0,
                          "append to '%s': an earlier sync failed; the topic takes no appends until the log is reopened",
                          topic->name);
-    return WALRUS_OK;
+    return log_check_writable(topic->log, error);
 }
 
 /* Waits for appends, not for batches: false when one has the lock. */

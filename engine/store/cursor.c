@@ -419,7 +419,7 @@ enum walrus_code cursor_close(struct walrus_cursor *handle, struct walrus_error 
     if (given_back)
         cursor_worker_note_lease(&topic->log->cursor_worker, cursor, outstanding_next_lease_end(&cursor->outstanding));
     checkpoint_await_locked(cursor);
-    enum walrus_code code = checkpoint_low_locked(cursor, error);
+    enum walrus_code code = topic->log->read_only_errno == 0 ? checkpoint_low_locked(cursor, error) : WALRUS_OK;
     pthread_mutex_unlock(&cursor->lock);
     if (given_back)
         topic_wake(topic);

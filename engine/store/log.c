@@ -10,6 +10,7 @@
 #include "base/error.h"
 #include "base/random.h"
 #include "format/record_header.h"
+#include "io/io_overlay.h"
 #include "io/lock_file.h"
 #include "store/acknowledged_file.h"
 #include "store/group_cursor.h"
@@ -261,9 +262,13 @@ static void release_parts(struct walrus_log *log)
 enum walrus_code log_open_on(struct io *io, const struct walrus_options *options, struct walrus_log **log,
                              struct walrus_error *error)
 {
-    struct walrus_log *made = calloc(1, sizeof(*made));
+    bool read_only = options->access == WALRUS_READ_ONLY, create = options->create && !read_only;
+    if (read_only)
+        io = io_overlay_open(io);
+    struct walrus_log *made = io ? calloc(1, sizeof(*made)) : NULL;
     if (!made) {
-        io->ops->destroy(io);
+        if (io)
+            io->ops->destroy(io);
         return error_set(error, WALRUS_E_NO_MEMORY, 0, "log: out of memory");
     }
     made->io = io;
@@ -272,9 +277,9 @@ enum walrus_code log_open_on(struct io *io, const struct walrus_options *options
     batch_order_init(&made->batch_order);
     log_settings_init(made);
     atomic_init(&made->salts, random_id());
-    enum walrus_code code = log_lock(io, options->create, options->lock_wait_ms, error);
+    enum walrus_code code = log_lock(io, create, options->lock_wait_ms, error);
     if (code == WALRUS_OK)
-        code = ready_directory(io, options->create, error);
+        code = ready_directory(io, create, error);
     if (code == WALRUS_OK)
         code = topic_table_init(&made->names, error);
     if (code == WALRUS_OK) {
@@ -304,8 +309,13 @@ enum walrus_code log_open_on(struct io *io, const struct walrus_options *options
     }
     made->births = lock_file_births;
     flusher_start(&made->flusher, made);
-    janitor_start(&made->janitor);
-    marker_start(&made->marker);
+    if (read_only) {
+        io_overlay_freeze(io);
+        made->read_only_errno = EROFS;
+    } else {
+        janitor_start(&made->janitor);
+        marker_start(&made->marker);
+    }
     *log = made;
     return WALRUS_OK;
 }
@@ -357,17 +367,10 @@ static enum walrus_code persist_cursors(struct walrus_topic *topic, void *contex
     return cursors_persist(topic, error);
 }
 
-enum walrus_code log_close(struct walrus_log *log, struct walrus_error *error)
+/* All that a close writes. */
+static enum walrus_code leave_clean(struct walrus_log *log, struct walrus_error *error)
 {
     bool marked = false;
-    /* There is nobody to wait for, and nothing that this process may write. What the log takes goes with it. */
-    if (log->births != lock_file_births)
-        return WALRUS_OK;
-    cursor_worker_stop(&log->cursor_worker);
-    read_ahead_stop(&log->read_ahead);
-    marker_stop(&log->marker);
-    flusher_stop(&log->flusher);
-    janitor_stop(&log->janitor);
     enum walrus_code code = log_sync(log, error);
     if (code == WALRUS_OK)
         code = topic_table_each(&log->names, mark_durable, &marked, error);
@@ -385,6 +388,20 @@ enum walrus_code log_close(struct walrus_log *log, struct walrus_error *error)
         segment_set_unreserve(&log->segments);
         clean_mark_close(log);
     }
+    return code;
+}
+
+enum walrus_code log_close(struct walrus_log *log, struct walrus_error *error)
+{
+    /* There is nobody to wait for, and nothing that this process may write. What the log takes goes with it. */
+    if (log->births != lock_file_births)
+        return WALRUS_OK;
+    cursor_worker_stop(&log->cursor_worker);
+    read_ahead_stop(&log->read_ahead);
+    marker_stop(&log->marker);
+    flusher_stop(&log->flusher);
+    janitor_stop(&log->janitor);
+    enum walrus_code code = log->read_only_errno == 0 ? leave_clean(log, error) : WALRUS_OK;
     release_parts(log);
     free_log(log);
     return error_prefix(error, code, "close the log");
@@ -427,6 +444,7 @@ void log_fill_info(struct walrus_log *log, struct walrus_log_info *info)
     info->consistency = log->options.consistency;
     info->retention = log_retention(log);
     fill_io_info(log, info);
+    info->read_only = log->read_only_errno != 0;
     info->batches = atomic_load(&log->batches);
     info->syncs = atomic_load(&log->syncs.count);
     info->sync_failures = atomic_load(&log->syncs.failures);

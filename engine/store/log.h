@@ -10,6 +10,7 @@
 
 #include <walrus/walrus.h>
 
+#include "base/error.h"
 #include "io/io.h"
 #include "store/batch_order.h"
 #include "store/catalog.h"
@@ -58,6 +59,7 @@ struct walrus_log {
     struct io *io;
     struct walrus_options options; /* strings are not kept; sync and retention: as they were at the open */
     struct log_settings settings;
+    int read_only_errno; /* constant after the open: why nothing can be changed (`io` is an overlay then), or 0 */
     uint64_t log_id;
     _Atomic uint64_t salts; /* of the blocks that are made: random at the open, then moved on for each */
     struct catalog catalog;
@@ -89,10 +91,17 @@ struct walrus_log {
 
 /*
  * Opens a log on `io`, of which the log becomes the owner, also on failure. `options` were checked; options->create
- * makes the log when the directory has none.
+ * makes the log when the directory has none. WALRUS_READ_WRITE_IF_POSSIBLE is for writing here: the caller tries again.
  */
 enum walrus_code log_open_on(struct io *io, const struct walrus_options *options, struct walrus_log **log,
                              struct walrus_error *error);
+
+/* For whatever is about to change the log: the error, if it is open read-only. */
+static inline enum walrus_code log_check_writable(const struct walrus_log *log, struct walrus_error *error)
+{
+    return log->read_only_errno == 0 ? WALRUS_OK
+                                     : error_system(error, log->read_only_errno, "the log was opened read-only");
+}
 
 /* Whether the directory has a catalogue, and whether it has any other file of a log. */
 int log_look_for_files(struct io *io, bool *has_catalog, bool *has_others);

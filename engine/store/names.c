@@ -170,10 +170,10 @@ enum walrus_code names_open_topic(struct walrus_log *log, const char *name, unsi
         code = error_set(error, WALRUS_E_EXISTS, 0, "topic '%s' exists", name);
     else if (node)
         found = node->topic;
-    else if (flags & WALRUS_CREATE)
-        code = create_topic_locked(log, name, flags, settings, &found, error);
-    else
+    else if (!(flags & WALRUS_CREATE))
         code = error_set(error, WALRUS_E_NOT_FOUND, 0, "no topic '%s'", name);
+    else if ((code = log_check_writable(log, error)) == WALRUS_OK)
+        code = create_topic_locked(log, name, flags, settings, &found, error);
     if (code == WALRUS_OK) {
         topic_acquire(found);
         *topic = found;

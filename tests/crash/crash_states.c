@@ -108,6 +108,35 @@ static bool close_recovered(struct crash_visits *visits, struct walrus_log *log,
     return !visits->finding.found;
 }
 
+/* A sync changes nothing that can be read. */
+static uint64_t changes_of(struct memory_disk *disk)
+{
+    return memory_disk_operations(disk, MEMORY_DISK_ANY_CHANGE) - memory_disk_operations(disk, MEMORY_DISK_SYNC) -
+           memory_disk_operations(disk, MEMORY_DISK_SYNC_DIRECTORY);
+}
+
+/* A read-only open keeps the same promises, changes nothing, and shows exactly what the next open for writing does. */
+static void compare_read_only(struct crash_visits *visits, struct memory_disk *original,
+                              const struct expected_log *expected)
+{
+    struct memory_disk *disk = memory_disk_clone(original);
+    struct expected_log exact = *expected;
+    struct seen_log seen, again;
+    visits->options.access = WALRUS_READ_ONLY;
+    /* Else the log was just being made. */
+    struct walrus_log *log = memory_disk_file_bytes(disk, CATALOG_NAME) > 0
+                                 ? recover(visits, disk, expected, true, "read-only", &seen)
+                                 : NULL;
+    visits->options.access = WALRUS_READ_WRITE;
+    if (log && close_recovered(visits, log, "read-only")) {
+        if (changes_of(disk) > 0)
+            finding_set(&visits->finding, "read-only: something was changed");
+        expect_what_was_seen(&exact, &seen);
+        close_recovered(visits, recover(visits, disk, &exact, false, "after read-only", &again), "after read-only");
+    }
+    memory_disk_destroy(disk);
+}
+
 static void cut_and_compare(struct crash_visits *visits, struct memory_disk *disk, const struct expected_log *expected,
                             uint64_t seed, const char *which)
 {
@@ -359,6 +388,11 @@ void visit_crash(struct crash_visits *visits, struct memory_disk *disk, const st
     struct expected_log exact = *expected;
 
     visits->first_cuts++;
+    if (random_mix(crash_seed, 113) % 16 == 0) {
+        uint64_t states = visits->states;
+        compare_read_only(visits, after, expected);
+        visits->states = states; /* the same one again */
+    }
     struct walrus_log *log = NULL;
     if (!looks || look(visits, after, &looked))
         log = recover(visits, after, expected, with_stream, "first cut", &seen);

@@ -99,4 +99,20 @@ if [ "$(id -u)" = 0 ]; then
     echo x >>"$MNT/t" || fail "append after remount,rw"
 fi
 refused "no log is mounted there" "$WALRUSFS" "$DATA" "$WORK" -o remount
+
+# A log that was killed, on a file system that takes no write: a snapshot.
+if [ "$(id -u)" = 0 ]; then
+    crash
+    mount -o bind,ro "$DATA" "$DATA" || fail "no read-only view of the log"
+    refused "-o ro reads what is there" "$WALRUSFS" "$DATA" "$MNT"
+    start -o ro
+    expect "a snapshot" "1 2 3 4 5 x" "$(xargs <"$MNT/t")"
+    expect ".peek of a snapshot" "5 x" "$(xargs <"$MNT/.peek/t")"
+    "$WALRUSFS" "$DATA" "$MNT" -o remount,rw
+    follows no
+    refused "Read-only file system" bash -c "echo y >>'$MNT/t'"
+    refused "Read-only file system" cat "$MNT/.drain/t"
+    stop
+    umount -l "$DATA"
+fi
 finish

@@ -30,9 +30,16 @@ if [ "$(id -u)" = 0 ] && mkdir "$tmp/ro" && mount -t tmpfs none "$tmp/ro" 2>/dev
     expect 0 "$WALRUS" -D "$tmp/ro/log" check
     expect 0 "$WALRUS" -D "$tmp/ro/never" check
     expect 77 "$WALRUS" -D "$tmp/ro/log" produce t "$tmp/lines"
-    expect 77 "$WALRUS" -D "$tmp/ro/log" cat t
     err_has "its file system is read-only"
     err_has "overlay"
+    for log in log never; do
+        for command in cat peek; do
+            expect 0 "$WALRUS" -D "$tmp/ro/$log" $command t
+            out_is "$tmp/lines"
+        done
+    done
+    expect 77 "$WALRUS" -D "$tmp/ro/log" consume t
+    err_has "opened read-only"
     mkdir "$tmp/above" "$tmp/open" && mount -t tmpfs none "$tmp/above" && mkdir "$tmp/above/upper" "$tmp/above/work"
     if mount -t overlay none -o "lowerdir=$tmp/ro/log,upperdir=$tmp/above/upper,workdir=$tmp/above/work" "$tmp/open"; then
         expect 0 "$WALRUS" -D "$tmp/open" cat t

@@ -7,7 +7,7 @@ temp_log = static_library('test-temp-log', 'temp_files.c', 'temp_log.c', 'temp_p
   include_directories: test_includes, link_with: support, dependencies: [threads, walrus_dep, cmocka])
 
 # What knows no backend.
-foreach name : ['batch_order', 'catalog_gap', 'catalog_record', 'checksum', 'cursor_slot', 'formats', 'io', 'io_backends', 'outstanding',
+foreach name : ['batch_order', 'catalog_gap', 'catalog_record', 'checksum', 'cursor_slot', 'formats', 'io', 'io_backends', 'io_overlay', 'outstanding',
     'planted_files']
   test(name, executable('test_' + name, 'test_' + name + '.c', include_directories: test_includes,
     link_with: temp_log, dependencies: [walrus_dep, cmocka, uring]), suite: 'unit', timeout: 120)
@@ -77,6 +77,7 @@ on_backends = {
   'names': ['unit'],
   'names_lost': ['unit'],
   'pending': ['unit'],
+  'read_only': ['unit'],
   'read_spans': ['unit'],
   'recovery': ['unit'],
   'recovery_files': ['unit'],

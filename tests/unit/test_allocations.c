@@ -146,6 +146,10 @@ static void recover_copy(struct rig *rig, struct memory_disk *earlier)
     struct io *io = memory_disk_open(after);
     if (earlier)
         bring_back_catalogue(io, earlier);
+    struct walrus_options reading = rig->options;
+    reading.access = WALRUS_READ_ONLY;
+    if (rig_checked(rig, log_open_on(memory_disk_open(after), &reading, &log, &error), &error) == WALRUS_OK)
+        rig_checked(rig, walrus_close(log, &error), &error);
     if (rig_checked(rig, log_open_on(io, &rig->options, &log, &error), &error) == WALRUS_OK)
         rig_checked(rig, walrus_close(log, &error), &error);
     memory_disk_destroy(after);

@@ -103,6 +103,17 @@ struct walrus_retention {
     uint64_t limit; /* WALRUS_RETAIN_BYTES: bytes; WALRUS_RETAIN_AGE: ms; else 0 */
 };
 
+enum walrus_access {
+    WALRUS_READ_WRITE = 0,
+    /* Shows what an open for writing would, after a crash too, and changes no file but `lock`: recovery works in
+     * memory, retention frees nothing, and each call that would change something, consuming included, is
+     * WALRUS_E_READ_ONLY. Makes no log where there is none, and locks the directory as any open does. */
+    WALRUS_READ_ONLY,
+    /* Read-only where the file system is, or has no room for recovery: walrus_log_info() tells, and what would change
+     * something fails for that reason (WALRUS_E_READ_ONLY, WALRUS_E_NO_SPACE) until the log is opened anew. */
+    WALRUS_READ_WRITE_IF_POSSIBLE
+};
+
 struct walrus_options {
     /* Made with mode 0700 if missing (its parent must exist). One that everybody may write to is WALRUS_E_PERMISSION;
      * an empty one of the caller's loses write access of group and others. Where it has no log but other files, which
@@ -124,8 +135,9 @@ struct walrus_options {
     uint32_t lock_wait_ms; /* how long to retry a held lock (a dying io_uring process keeps one for a moment). Default
                               1000 */
     uint32_t batch_entries_max; /* entries in one batch; default WALRUS_BATCH_ENTRIES_MAX */
-    uint64_t segment_bytes;   /* a segment file is closed to new blocks at this size; 64 KiB .. 1 TiB, default 1 GiB */
-    uint32_t block_bytes_max; /* largest block that growth reaches; power of two, 4 KiB .. 1 GiB, default 4 MiB */
+    uint64_t segment_bytes;    /* a segment file is closed to new blocks at this size; 64 KiB .. 1 TiB, default 1 GiB */
+    uint32_t block_bytes_max;  /* largest block that growth reaches; power of two, 4 KiB .. 1 GiB, default 4 MiB */
+    enum walrus_access access; /* default WALRUS_READ_WRITE */
     uint64_t mark_bytes; /* after so many bytes of new blocks, each counted with 16 KiB more, all is synced and a clean
                             mark is written, which bounds the work of a recovery, and lets nobody append faster than the
                             disk writes for long; 0: only at close. Default 512 MiB */
@@ -220,6 +232,7 @@ struct walrus_log_info {
     bool io_uring_writes;      /* batches in several runs go through it (in one run, too, where no reason is given) */
     bool io_uring_reads;       /* reads over several blocks go through it */
     char io_uring_reason[120]; /* why not, or why not all of them; or empty */
+    bool read_only;            /* by options.access */
     /* since open */
     uint64_t appended_entries;
     uint64_t batches;

@@ -36,7 +36,7 @@ enum walrus_code {
     WALRUS_E_VERSION, /* a format version or an incompatible feature this library does not know       EPROTONOSUPPORT */
     WALRUS_E_REFUSED, /* an earlier sync failed: no appends and nothing durable until the log is reopened  EIO */
     WALRUS_E_DELETED, /* the topic was deleted while this handle was open                             ESTALE */
-    WALRUS_E_READ_ONLY,  /* the file system of the log is mounted read-only                              EROFS */
+    WALRUS_E_READ_ONLY,  /* the log, or its file system, is read-only                                    EROFS */
     WALRUS_E_PERMISSION, /* the system refused access                                                    EACCES, EPERM
                           */
     WALRUS_E_TIMED_OUT   /* the time given to wait is over; nothing was done                             ETIMEDOUT */

@@ -1,0 +1,417 @@
+#include "io/io_overlay.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/bytes.h"
+
+/* Bytes [from, to) of a file that are not those below. */
+struct patch {
+    uint64_t from, to;
+    const uint8_t *bytes; /* NULL: zeros */
+};
+
+/* What one write brought: patches point into it. */
+struct written {
+    struct written *next;
+    uint8_t bytes[];
+};
+
+/* One for all who open it, and kept until the overlay goes. */
+struct overlay_file {
+    struct io_file file;
+    struct overlay *overlay;
+    struct overlay_file *next;
+    struct io_file *below; /* NULL: it was made here */
+    uint64_t size;
+    struct patch *patches; /* ascending and apart; they cover all from the end of the file below up to UINT64_MAX */
+    size_t patch_count, patch_capacity;
+};
+
+/* A name that was asked for: what the directory below says of it counts no more. */
+struct overlay_name {
+    struct overlay_name *next;
+    struct overlay_file *file; /* NULL: there is none */
+    char text[];
+};
+
+struct overlay {
+    struct io io;
+    struct io *below;
+    bool frozen;
+    struct overlay_name *names;
+    struct overlay_file *files;
+    struct written *written;
+};
+
+static struct overlay *of(struct io *io)
+{
+    return (struct overlay *)io;
+}
+
+static struct overlay_file *file_of(struct io_file *file)
+{
+    return (struct overlay_file *)file;
+}
+
+/* ---- patches ---- */
+
+/* The number of the first one that ends behind the offset. */
+static size_t patch_at(const struct overlay_file *file, uint64_t offset)
+{
+    size_t low = 0, high = file->patch_count;
+    while (low < high) {
+        size_t middle = low + (high - low) / 2;
+        if (file->patches[middle].to <= offset)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low;
+}
+
+/* Lays a patch over those that are there, of which two at most stick out. */
+static int lay(struct overlay_file *file, struct patch patch)
+{
+    if (file->overlay->frozen)
+        return -EROFS;
+    if (patch.from >= patch.to)
+        return 0;
+    if (file->patch_count + 2 > file->patch_capacity) {
+        size_t capacity = file->patch_capacity * 2 + 4;
+        struct patch *grown = realloc(file->patches, capacity * sizeof(*grown));
+        if (!grown)
+            return -ENOMEM;
+        file->patches = grown;
+        file->patch_capacity = capacity;
+    }
+    struct patch *all = file->patches, pieces[3];
+    size_t first = patch_at(file, patch.from), end = patch_at(file, patch.to), count = 0;
+    if (first < file->patch_count && all[first].from < patch.from)
+        pieces[count++] = (struct patch){all[first].from, patch.from, all[first].bytes};
+    pieces[count++] = patch;
+    if (end < file->patch_count && all[end].from < patch.to) {
+        const struct patch *cut = &all[end++];
+        pieces[count++] = (struct patch){patch.to, cut->to, cut->bytes ? cut->bytes + (patch.to - cut->from) : NULL};
+    }
+    memmove(all + first + count, all + end, (file->patch_count - end) * sizeof(*all));
+    memcpy(all + first, pieces, count * sizeof(*all));
+    file->patch_count = first + count + (file->patch_count - end);
+    return 0;
+}
+
+/* ---- operations on files ---- */
+
+/* Short where a patch begins or ends. */
+static ssize_t read_piece(struct overlay_file *file, void *buffer, size_t size, uint64_t offset, bool cached)
+{
+    if (offset >= file->size)
+        return 0;
+    const struct patch *patch = &file->patches[patch_at(file, offset)];
+    bool is_below = offset < patch->from;
+    size = (size_t)min_u64(size, min_u64(is_below ? patch->from : patch->to, file->size) - offset);
+    if (is_below && !cached)
+        return file->below->ops->read(file->below, buffer, size, offset);
+    if (is_below)
+        return io_read_cached(file->below, buffer, size, offset) < 0 ? -EAGAIN : (ssize_t)size;
+    if (patch->bytes)
+        memcpy(buffer, patch->bytes + (offset - patch->from), size);
+    else
+        memset(buffer, 0, size);
+    return (ssize_t)size;
+}
+
+static ssize_t overlay_read(struct io_file *file, void *buffer, size_t size, uint64_t offset)
+{
+    return read_piece(file_of(file), buffer, size, offset, false);
+}
+
+static ssize_t overlay_read_cached(struct io_file *file, void *buffer, size_t size, uint64_t offset)
+{
+    return read_piece(file_of(file), buffer, size, offset, true);
+}
+
+static ssize_t overlay_write(struct io_file *base, const struct iovec *iov, int iov_count, uint64_t offset)
+{
+    struct overlay_file *file = file_of(base);
+    size_t size = 0, at = 0;
+    for (int i = 0; i < iov_count; i++)
+        size += iov[i].iov_len;
+    struct written *written = malloc(sizeof(*written) + size);
+    int rc = written ? lay(file, (struct patch){offset, offset + size, written->bytes}) : -ENOMEM;
+    if (rc < 0 || size == 0) {
+        free(written);
+        return rc;
+    }
+    for (int i = 0; i < iov_count; at += iov[i++].iov_len) {
+        if (iov[i].iov_len > 0)
+            memcpy(written->bytes + at, iov[i].iov_base, iov[i].iov_len);
+    }
+    written->next = file->overlay->written;
+    file->overlay->written = written;
+    file->size = max_u64(file->size, offset + size);
+    return (ssize_t)size;
+}
+
+/* What a killed process left in the page cache goes to the disk if it can. If not, it is to be read all the same. */
+static int overlay_sync(struct io_file *base)
+{
+    struct io_file *below = file_of(base)->below;
+    if (below)
+        (void)below->ops->sync(below);
+    return 0;
+}
+
+static int overlay_punch(struct io_file *file, uint64_t offset, uint64_t length)
+{
+    return lay(file_of(file), (struct patch){offset, offset + length, NULL});
+}
+
+static int overlay_truncate(struct io_file *file, uint64_t size)
+{
+    int rc = lay(file_of(file), (struct patch){size, UINT64_MAX, NULL});
+    if (rc == 0)
+        file_of(file)->size = size;
+    return rc;
+}
+
+static int overlay_allocate(struct io_file *file, uint64_t offset, uint64_t length)
+{
+    return overlay_truncate(file, max_u64(file_of(file)->size, offset + length));
+}
+
+static int overlay_next_data(struct io_file *base, uint64_t offset, uint64_t *data)
+{
+    const struct overlay_file *file = file_of(base);
+    uint64_t found = 0;
+    int rc = file->below ? file->below->ops->next_data(file->below, offset, &found) : -ENXIO;
+    if (rc == -ENXIO)
+        found = file->size;
+    else if (rc < 0)
+        return rc;
+    for (size_t i = patch_at(file, offset); i < file->patch_count && file->patches[i].from < found; i++) {
+        if (file->patches[i].bytes)
+            found = max_u64(offset, file->patches[i].from);
+    }
+    if (found >= file->size)
+        return -ENXIO;
+    *data = found;
+    return 0;
+}
+
+static int overlay_size(struct io_file *file, uint64_t *size)
+{
+    *size = file_of(file)->size;
+    return 0;
+}
+
+static int overlay_drop_cache(struct io_file *base, uint64_t offset, uint64_t length)
+{
+    struct io_file *below = file_of(base)->below;
+    return below ? below->ops->drop_cache(below, offset, length) : 0;
+}
+
+static void overlay_close(struct io_file *file)
+{
+    (void)file;
+}
+
+/* ---- names ---- */
+
+/* Becomes the owner of `below` (NULL: an empty file), also on failure. */
+static int add_file(struct overlay *overlay, struct io_file *below, struct overlay_file **added)
+{
+    struct overlay_file *file = malloc(sizeof(*file));
+    if (!file) {
+        if (below)
+            below->ops->close(below);
+        return -ENOMEM;
+    }
+    *file =
+        (struct overlay_file){.file.ops = overlay->io.ops, .overlay = overlay, .next = overlay->files, .below = below};
+    overlay->files = file;
+    int rc = below ? below->ops->size(below, &file->size) : 0;
+    if (rc == 0)
+        rc = overlay_truncate(&file->file, file->size);
+    if (rc == 0)
+        *added = file;
+    return rc;
+}
+
+static struct overlay_name *known_name(const struct overlay *overlay, const char *text)
+{
+    struct overlay_name *name = overlay->names;
+    while (name && strcmp(name->text, text) != 0)
+        name = name->next;
+    return name;
+}
+
+/* Asks the directory below the first time. */
+static int look_up(struct overlay *overlay, const char *text, unsigned flags, struct overlay_name **found)
+{
+    if (overlay->frozen)
+        return -EROFS;
+    *found = known_name(overlay, text);
+    if (*found)
+        return 0;
+    struct io_file *below = NULL;
+    struct overlay_file *file = NULL;
+    int rc = overlay->below->ops->open(overlay->below, text, IO_READ_ONLY | (flags & IO_MAPPABLE), &below);
+    if (rc == 0)
+        rc = add_file(overlay, below, &file);
+    if (rc < 0 && rc != -ENOENT)
+        return rc;
+    struct overlay_name *name = malloc(sizeof(*name) + strlen(text) + 1);
+    if (!name)
+        return -ENOMEM;
+    name->next = overlay->names;
+    name->file = file;
+    strcpy(name->text, text);
+    *found = overlay->names = name;
+    return 0;
+}
+
+static int look_up_file(struct overlay *overlay, const char *text, unsigned flags, struct overlay_name **found)
+{
+    int rc = look_up(overlay, text, flags, found);
+    return rc == 0 && !(*found)->file ? -ENOENT : rc;
+}
+
+static int overlay_open(struct io *io, const char *text, unsigned flags, struct io_file **file)
+{
+    struct overlay_name *name = NULL;
+    int rc = (flags & IO_CREATE ? look_up : look_up_file)(of(io), text, flags, &name);
+    if (rc == 0 && (flags & IO_CREATE))
+        rc = name->file ? -EEXIST : add_file(of(io), NULL, &name->file);
+    if (rc == 0)
+        *file = &name->file->file;
+    return rc;
+}
+
+static int overlay_rename(struct io *io, const char *from, const char *to)
+{
+    struct overlay_name *old_name = NULL, *new_name = NULL;
+    int rc = look_up_file(of(io), from, 0, &old_name);
+    if (rc == 0)
+        rc = look_up(of(io), to, 0, &new_name);
+    if (rc == 0 && new_name != old_name) {
+        new_name->file = old_name->file;
+        old_name->file = NULL;
+    }
+    return rc;
+}
+
+static int overlay_unlink(struct io *io, const char *text)
+{
+    struct overlay_name *name = NULL;
+    int rc = look_up_file(of(io), text, 0, &name);
+    if (rc == 0)
+        name->file = NULL;
+    return rc;
+}
+
+struct listing {
+    const struct overlay *overlay;
+    void (*visit)(const char *name, void *context);
+    void *context;
+};
+
+static void visit_unless_known(const char *text, void *context)
+{
+    const struct listing *listing = context;
+    if (!known_name(listing->overlay, text))
+        listing->visit(text, listing->context);
+}
+
+static int overlay_list(struct io *io, void (*visit)(const char *name, void *context), void *context)
+{
+    struct listing listing = {of(io), visit, context};
+    for (const struct overlay_name *name = of(io)->names; name; name = name->next) {
+        if (name->file)
+            visit(name->text, context);
+    }
+    return of(io)->below->ops->list(of(io)->below, visit_unless_known, &listing);
+}
+
+/* ---- the directory ---- */
+
+static int overlay_free_bytes(struct io *io, uint64_t *bytes)
+{
+    return of(io)->below->ops->free_bytes(of(io)->below, bytes);
+}
+
+/* As overlay_sync(). */
+static int overlay_sync_directory(struct io *io)
+{
+    (void)of(io)->below->ops->sync_directory(of(io)->below);
+    return 0;
+}
+
+static int overlay_lock(struct io *io, uint32_t wait_ms, char *holder, size_t holder_size)
+{
+    return of(io)->below->ops->lock(of(io)->below, wait_ms, holder, holder_size);
+}
+
+static void overlay_destroy(struct io *io)
+{
+    struct overlay *overlay = of(io);
+    for (struct overlay_name *name = overlay->names, *next; name; name = next) {
+        next = name->next;
+        free(name);
+    }
+    for (struct overlay_file *file = overlay->files, *next; file; file = next) {
+        next = file->next;
+        if (file->below)
+            file->below->ops->close(file->below);
+        free(file->patches);
+        free(file);
+    }
+    for (struct written *written = overlay->written, *next; written; written = next) {
+        next = written->next;
+        free(written);
+    }
+    overlay->below->ops->destroy(overlay->below);
+    free(overlay);
+}
+
+static const struct io_ops overlay_ops = {
+    .open = overlay_open,
+    .close = overlay_close,
+    .read = overlay_read,
+    .read_cached = overlay_read_cached,
+    .write = overlay_write,
+    .submit = io_submit_in_turn,
+    .sync = overlay_sync,
+    .allocate = overlay_allocate,
+    .punch = overlay_punch,
+    .unreserve = overlay_punch,
+    .next_data = overlay_next_data,
+    .size = overlay_size,
+    .truncate = overlay_truncate,
+    .drop_cache = overlay_drop_cache,
+    .rename = overlay_rename,
+    .unlink = overlay_unlink,
+    .list = overlay_list,
+    .free_bytes = overlay_free_bytes,
+    .sync_directory = overlay_sync_directory,
+    .lock = overlay_lock,
+    .destroy = overlay_destroy,
+};
+
+struct io *io_overlay_open(struct io *below)
+{
+    struct overlay *overlay = malloc(sizeof(*overlay));
+    if (!overlay) {
+        below->ops->destroy(below);
+        return NULL;
+    }
+    *overlay = (struct overlay){
+        .io = {.ops = &overlay_ops, .no_threads = below->no_threads, .uring_reason = "the log is open read-only"},
+        .below = below};
+    return &overlay->io;
+}
+
+void io_overlay_freeze(struct io *overlay)
+{
+    of(overlay)->frozen = true;
+}
