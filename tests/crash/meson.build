@@ -55,3 +55,13 @@ foreach broken : [['sync', 'library', 'ext4'], ['sync-first', 'library', 'xfs'],
     args: ['--break', broken[0], '--through', broken[1], '--disk', broken[2], '--cuts', '600', '--seed', '1'],
     depends: cut_daemon + [no_sync] + volatile_module, suite: 'crash', timeout: 120)
 endforeach
+
+# The rigs of tests/support/real_disk.py. What their controls preload has no place before a sanitizer's library.
+real_disk_programs = get_option('mount') and get_option('tools') and get_option('b_sanitize') == 'none' ? [walrusfs, walrus_tool] : []
+if real_disk_programs.length() > 0
+  real_disk_test = {'env': {'WALRUSFS': walrusfs.full_path(), 'WALRUS': walrus_tool.full_path()}, 'depends': real_disk_programs,
+    'suite': 'crash', 'timeout': 120}
+  block_log = [files('block_log.py'), '--seed', '1', '--way', 'io_uring']
+  test('block log', python, args: block_log + ['--states', '12'], kwargs: real_disk_test)
+  test('block log, control, broken sync', python, args: block_log + ['--fs', 'ext4', '--break', no_sync], kwargs: real_disk_test)
+endif

@@ -18,3 +18,18 @@ interrupted = executable('interrupted_repairs', 'corrupt_disk.c', 'corrupt_sampl
   include_directories: test_includes, link_with: support, dependencies: [walrus_dep])
 test('interrupted repairs', interrupted, args: ['--logs', '60', '--sites', '30'], suite: 'crash', timeout: 300)
 test('interrupted repairs, some', interrupted, args: ['--logs', '8', '--seed', '2', '--sites', '12'], suite: 'fault', timeout: 240)
+
+# Real file systems whose disk fails, and a real quota (as root); and the same with a daemon that is careless of it.
+if real_disk_programs.length() > 0
+  test('disk errors', python, args: [files('disk_errors.py'), '--seed', '1'], kwargs: real_disk_test)
+  test('quota', python, args: [files('quota.py'), '--seed', '1'], kwargs: real_disk_test)
+  foreach mistake, rig : {
+      'read_error_is_end': [files('disk_errors.py'), '--fs', 'ext4', '--trial', 'reads'],
+      'sync_error_ignored': [files('disk_errors.py'), '--fs', 'ext4', '--trial', 'writes'],
+      'quota_error_ignored': [files('quota.py')],
+    }
+    careless = shared_library(mistake, 'careless.c', c_args: '-D' + mistake.to_upper(),
+      dependencies: meson.get_compiler('c').find_library('dl', required: false))
+    test('real disks, control, ' + mistake, python, args: rig + ['--seed', '1', '--way', 'posix', '--break', careless], kwargs: real_disk_test)
+  endforeach
+endif
