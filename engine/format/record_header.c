@@ -2,22 +2,6 @@
 
 #include "base/checksum.h"
 
-enum {
-    AT_CRC = 0,
-    AT_PAYLOAD_CRC = 4,
-    AT_PAYLOAD_BYTES = 8,
-    AT_INDEX = 12,
-    AT_STREAM_OFFSET = 16,
-    AT_KIND = 20,
-    AT_FLAGS = 21,
-    AT_DURABLE_LAG = 22,
-    AT_EXTENSION_WORDS = 23,
-    AT_TIME_NS = 24,
-};
-
-_Static_assert(AT_TIME_NS + 8 == RECORD_HEADER_BYTES, "record header layout");
-_Static_assert(RECORD_HEADER_BYTES - AT_PAYLOAD_CRC == 28, "what the header's checksum covers");
-
 uint32_t record_seed(uint64_t salt)
 {
     uint8_t bytes[8];
@@ -51,41 +35,6 @@ uint64_t record_salt_of(uint32_t seed)
         salt ^= bits[top];
     }
     return salt;
-}
-
-bool record_header_decode(const uint8_t bytes[RECORD_HEADER_BYTES], uint32_t seed, struct record_header *header)
-{
-    if (!record_header_plausible(bytes) || load_le32(bytes + AT_CRC) != crc32c_28(seed, bytes + AT_PAYLOAD_CRC))
-        return false;
-    header->header_crc = load_le32(bytes + AT_CRC);
-    header->payload_crc = load_le32(bytes + AT_PAYLOAD_CRC);
-    header->payload_bytes = load_le32(bytes + AT_PAYLOAD_BYTES);
-    header->index = load_le32(bytes + AT_INDEX);
-    header->stream_offset = load_le32(bytes + AT_STREAM_OFFSET);
-    header->kind = bytes[AT_KIND];
-    header->flags = bytes[AT_FLAGS];
-    header->durable_lag = bytes[AT_DURABLE_LAG];
-    header->extension_words = bytes[AT_EXTENSION_WORDS];
-    header->time_ns = load_le64(bytes + AT_TIME_NS);
-    switch (header->kind) {
-    case RECORD_BATCH_COMMIT:
-        return header->payload_bytes == BATCH_COMMIT_BYTES;
-    case RECORD_DURABLE_MARK:
-        return header->payload_bytes == 0;
-    case RECORD_SHARED_COMMIT:
-        return header->payload_bytes == SHARED_COMMIT_BYTES;
-    default:
-        return true;
-    }
-}
-
-uint8_t record_lag_encode(uint64_t sequence, uint64_t durable_sequence)
-{
-    uint64_t behind = sequence > durable_sequence ? sequence - durable_sequence : 0;
-    if (behind == 0)
-        return 0;
-    unsigned bits = 64u - (unsigned)__builtin_clzll(behind); /* behind <= 2^bits - 1 */
-    return bits < 63 ? (uint8_t)bits : RECORD_LAG_UNKNOWN;
 }
 
 uint64_t record_lag_decode(uint64_t sequence, uint8_t lag)

@@ -24,11 +24,31 @@ enum record_kind {
     RECORD_SHARED_COMMIT = 4, /* payload: struct batch_commit, then struct shared_commit */
 };
 
+#define BATCH_COMMIT_BYTES 24u
+#define SHARED_COMMIT_BYTES (BATCH_COMMIT_BYTES + 32u)
+
 /* Flags of an entry. */
 #define RECORD_IN_BATCH 0x01u        /* counts only with the commit mark that follows its batch */
 #define RECORD_IN_SHARED_BATCH 0x02u /* with the above: its batch is over several topics */
 
 #define RECORD_LAG_UNKNOWN 0xffu
+
+/* Where the fields stand in a header. */
+enum {
+    RECORD_AT_CRC = 0,
+    RECORD_AT_PAYLOAD_CRC = 4,
+    RECORD_AT_PAYLOAD_BYTES = 8,
+    RECORD_AT_INDEX = 12,
+    RECORD_AT_STREAM_OFFSET = 16,
+    RECORD_AT_KIND = 20,
+    RECORD_AT_FLAGS = 21,
+    RECORD_AT_DURABLE_LAG = 22,
+    RECORD_AT_EXTENSION_WORDS = 23,
+    RECORD_AT_TIME_NS = 24,
+};
+
+_Static_assert(RECORD_AT_TIME_NS + 8 == RECORD_HEADER_BYTES, "record header layout");
+_Static_assert(RECORD_HEADER_BYTES - RECORD_AT_PAYLOAD_CRC == 28, "what the header's checksum covers");
 
 struct record_header {
     uint32_t header_crc;  /* set by decoding; encoding returns it */
@@ -60,26 +80,24 @@ static inline uint64_t record_total_bytes(const struct record_header *header)
 }
 
 /*
- * Returns the header's checksum, which a batch's commit mark sums up. Inline, and in the pieces in which the checksum
- * reads them: a processor that reads as one what it has just stored in parts waits until these have left for its cache,
- * which took longer than all else here.
+ * Returns the header's checksum, which a batch's commit mark sums up. Inline, and as four aligned words that are
+ * summed before they are stored: stores across cache lines, and reading back what was just stored, took longer than all
+ * else here.
  */
 static inline uint32_t record_header_encode(const struct record_header *header, uint32_t seed,
                                             uint8_t bytes[RECORD_HEADER_BYTES])
 {
     uint32_t kind = header->kind | (uint32_t)header->flags << 8 | (uint32_t)header->durable_lag << 16 |
                     (uint32_t)header->extension_words << 24;
-    store_le64(bytes + 4, header->payload_crc | (uint64_t)header->payload_bytes << 32);
-    store_le64(bytes + 12, header->index | (uint64_t)header->stream_offset << 32);
-    store_le64(bytes + 20, kind | header->time_ns << 32);
-    store_le32(bytes + 28, (uint32_t)(header->time_ns >> 32));
-    uint32_t crc = crc32c_28(seed, bytes + 4);
-    store_le32(bytes, crc);
+    uint64_t second = header->payload_bytes | (uint64_t)header->index << 32;
+    uint64_t third = header->stream_offset | (uint64_t)kind << 32;
+    uint32_t crc = crc32c_28(seed, header->payload_crc, second, third, header->time_ns);
+    store_le64(bytes + RECORD_AT_CRC, crc | (uint64_t)header->payload_crc << 32);
+    store_le64(bytes + RECORD_AT_PAYLOAD_BYTES, second);
+    store_le64(bytes + RECORD_AT_STREAM_OFFSET, third);
+    store_le64(bytes + RECORD_AT_TIME_NS, header->time_ns);
     return crc;
 }
-
-/* False unless the checksum holds and every field is within its bounds. The payload is not looked at. */
-bool record_header_decode(const uint8_t bytes[RECORD_HEADER_BYTES], uint32_t seed, struct record_header *header);
 
 /*
  * A record that must not be found again, after a failed sync, is overwritten with this: it is no header, and the
@@ -98,6 +116,37 @@ static inline bool record_header_plausible(const uint8_t bytes[RECORD_HEADER_BYT
     return bytes[20] >= RECORD_ENTRY && bytes[20] <= RECORD_SHARED_COMMIT && load_le32(bytes + 8) <= RECORD_PAYLOAD_MAX;
 }
 
+/* False unless the checksum holds and every field is within its bounds. The payload is not looked at. */
+static inline __attribute__((always_inline)) bool record_header_decode(const uint8_t bytes[RECORD_HEADER_BYTES],
+                                                                       uint32_t seed, struct record_header *header)
+{
+    if (!record_header_plausible(bytes) ||
+        load_le32(bytes + RECORD_AT_CRC) !=
+            crc32c_28(seed, load_le32(bytes + RECORD_AT_PAYLOAD_CRC), load_le64(bytes + RECORD_AT_PAYLOAD_BYTES),
+                      load_le64(bytes + RECORD_AT_STREAM_OFFSET), load_le64(bytes + RECORD_AT_TIME_NS)))
+        return false;
+    header->header_crc = load_le32(bytes + RECORD_AT_CRC);
+    header->payload_crc = load_le32(bytes + RECORD_AT_PAYLOAD_CRC);
+    header->payload_bytes = load_le32(bytes + RECORD_AT_PAYLOAD_BYTES);
+    header->index = load_le32(bytes + RECORD_AT_INDEX);
+    header->stream_offset = load_le32(bytes + RECORD_AT_STREAM_OFFSET);
+    header->kind = bytes[RECORD_AT_KIND];
+    header->flags = bytes[RECORD_AT_FLAGS];
+    header->durable_lag = bytes[RECORD_AT_DURABLE_LAG];
+    header->extension_words = bytes[RECORD_AT_EXTENSION_WORDS];
+    header->time_ns = load_le64(bytes + RECORD_AT_TIME_NS);
+    switch (header->kind) {
+    case RECORD_BATCH_COMMIT:
+        return header->payload_bytes == BATCH_COMMIT_BYTES;
+    case RECORD_DURABLE_MARK:
+        return header->payload_bytes == 0;
+    case RECORD_SHARED_COMMIT:
+        return header->payload_bytes == SHARED_COMMIT_BYTES;
+    default:
+        return true;
+    }
+}
+
 /* An entry without extension, if it is a header at all. From the bytes, since the processor waits when it has just
  * stored the two fields that this compares apart, as decoding does. */
 static inline bool record_header_is_plain_entry(const uint8_t bytes[RECORD_HEADER_BYTES])
@@ -107,12 +156,17 @@ static inline bool record_header_is_plain_entry(const uint8_t bytes[RECORD_HEADE
 
 /* How far behind `sequence` the durable horizon is, as durable_lag says it: rounded so that it never claims too much.
  */
-uint8_t record_lag_encode(uint64_t sequence, uint64_t durable_sequence);
+static inline uint8_t record_lag_encode(uint64_t sequence, uint64_t durable_sequence)
+{
+    uint64_t behind = sequence > durable_sequence ? sequence - durable_sequence : 0;
+    if (behind == 0)
+        return 0;
+    unsigned bits = 64u - (unsigned)__builtin_clzll(behind); /* behind <= 2^bits - 1 */
+    return bits < 63 ? (uint8_t)bits : RECORD_LAG_UNKNOWN;
+}
 
 /* The sequence below which everything was durable, by the lag of the record whose entry is (or would be) `sequence`. */
 uint64_t record_lag_decode(uint64_t sequence, uint8_t lag);
-
-#define BATCH_COMMIT_BYTES 24u
 
 struct batch_commit {
     uint64_t first_sequence;
@@ -125,8 +179,6 @@ struct batch_commit {
  * What the mark of a part of a batch over several topics says beyond that. The parts form a ring: each names the next,
  * the last the first.
  */
-#define SHARED_COMMIT_BYTES (BATCH_COMMIT_BYTES + 32u)
-
 struct shared_commit {
     uint64_t batch_id; /* random, never 0 */
     uint32_t part_count;

@@ -176,19 +176,21 @@ static void unblock(void)
  */
 __attribute__((noinline)) static void write_by_pages(uint8_t *to, const uint8_t *from, size_t size)
 {
-    for (size_t part; size > (part = PAGE_REST + 1 - ((uintptr_t)to & PAGE_REST)); size -= part) {
-        memcpy(to, from, part);
+    while (size > 0) {
+        size_t in_page = PAGE_REST + 1 - ((uintptr_t)to & PAGE_REST), part = size < in_page ? size : in_page;
+        memmove(to, from, part); /* of a memcpy() that it knows to be short, gcc makes a slow `rep movs` */
         to += part;
         from += part;
+        size -= part;
     }
-    memcpy(to, from, size);
 }
 
 bool sigbus_copy(void *to, const void *from, size_t size, const void *mapped)
 {
+    struct guard guard; /* no initialiser, which would clear `faulted`: that takes as long as a small copy */
     /* Whole pages: for a page that the hardware lost, the kernel may name its beginning. */
-    struct guard guard = {.begin = (const uint8_t *)((uintptr_t)mapped & ~PAGE_REST),
-                          .end = (const uint8_t *)(((uintptr_t)mapped + size + PAGE_REST) & ~PAGE_REST)};
+    guard.begin = (const uint8_t *)((uintptr_t)mapped & ~PAGE_REST);
+    guard.end = (const uint8_t *)(((uintptr_t)mapped + size + PAGE_REST) & ~PAGE_REST);
     if (!unblocked)
         unblock();
     ignore_races_begin(mapped == from);

@@ -75,8 +75,19 @@ static inline uint64_t entries_stream_bytes(const struct walrus_entries *entries
     return last->offset + last->length - entries->items[0].offset;
 }
 bool entries_reserve(struct walrus_entries *entries, size_t more_bytes);
-bool entries_add(struct walrus_entries *entries, size_t buffer_offset, size_t length, uint64_t sequence,
-                 uint64_t offset, uint64_t time_ns);
+bool entries_grow_items(struct walrus_entries *entries);
+static inline bool entries_add(struct walrus_entries *entries, size_t buffer_offset, size_t length, uint64_t sequence,
+                               uint64_t offset, uint64_t time_ns)
+{
+    if (entries->count == entries->items_capacity && !entries_grow_items(entries))
+        return false;
+    entries->items[entries->count++] = (struct walrus_entry){.data = (const void *)buffer_offset,
+                                                             .length = length,
+                                                             .sequence = sequence,
+                                                             .offset = offset,
+                                                             .time_ns = time_ns};
+    return true;
+}
 bool entries_add_copy(struct walrus_entries *entries, const struct walrus_entry *entry);
 void entries_settle(struct walrus_entries *entries);
 
@@ -87,7 +98,20 @@ static inline size_t read_limits_entries(const struct walrus_read_limits *limits
 }
 
 /* Whether one more entry of this length may join. */
-bool read_limits_allow(const struct walrus_read_limits *limits, uint32_t delimiter_bytes,
-                       const struct walrus_entries *entries, size_t length);
+static inline bool read_limits_allow(const struct walrus_read_limits *limits, uint32_t delimiter_bytes,
+                                     const struct walrus_entries *entries, size_t length)
+{
+    if (entries->count == 0)
+        return true;
+    if (entries->count >= read_limits_entries(limits))
+        return false;
+    /* Payload so far: the entries are consecutive, so their offsets tell. */
+    const struct walrus_entry *first = &entries->items[0];
+    const struct walrus_entry *last = &entries->items[entries->count - 1];
+    uint64_t used = last->offset - first->offset + last->length;
+    if (limits->count_delimiters)
+        return used + delimiter_bytes + length + delimiter_bytes <= limits->max_bytes;
+    return used - (entries->count - 1) * (uint64_t)delimiter_bytes + length <= limits->max_bytes;
+}
 
 #endif

@@ -8,7 +8,7 @@ BROKEN = [
     # ---- reading ----
     {
         "name": "limits one entry too many",
-        "file": "engine/store/entries.c",
+        "file": "engine/store/read.h",
         "old": "    uint64_t used = last->offset - first->offset + last->length;",
         "new": "    uint64_t used = last->offset - first->offset;",
         "noticed_by": ["reference_reads.a_batch_read_stops_in_the_middle_of_a_block",
@@ -57,7 +57,7 @@ BROKEN = [
     },
     {
         "name": "a large entry that does not fit is not read alone",
-        "file": "engine/store/entries.c",
+        "file": "engine/store/read.h",
         "old": "    if (entries->count == 0)\n        return true;",
         "new": "    if (entries->count == 0)\n        return limits->max_bytes == 0 || length <= limits->max_bytes + (10u << 20);",
         "noticed_by": ["reference_reads.a_large_entry_behind_a_small_one_is_reached"],

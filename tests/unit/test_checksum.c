@@ -122,7 +122,9 @@ static void header_length_agrees(void **state)
     uint8_t bytes[28 + ALIGNMENTS];
     payload_fill(bytes, sizeof(bytes), random_seed("header_length_agrees"));
     for (size_t shift = 0; shift < ALIGNMENTS; shift++)
-        assert_int_equal(crc32c_28((uint32_t)shift * 0x01234567u, bytes + shift),
+        assert_int_equal(crc32c_28((uint32_t)shift * 0x01234567u, load_le32(bytes + shift),
+                                   load_le64(bytes + shift + 4), load_le64(bytes + shift + 12),
+                                   load_le64(bytes + shift + 20)),
                          reference((uint32_t)shift * 0x01234567u, bytes + shift, 28));
     for (size_t shift = 0; shift < ALIGNMENTS; shift++)
         assert_int_equal(crc32c_4((uint32_t)shift * 0x01234567u, load_le32(bytes + shift)),
