@@ -297,7 +297,9 @@ enum walrus_code topic_append(struct walrus_topic *topic, const void *data, size
 {
     struct append_turn turn;
     uint32_t payload_crc = crc32c(0, data, length); /* before the lock: others append meanwhile */
-    enum walrus_code code = append_begin(topic, flags, false, &turn, error);
+    enum walrus_code code = marker_await(&topic->log->marker, flags, error);
+    if (code == WALRUS_OK)
+        code = append_begin(topic, flags, false, &turn, error);
     if (code != WALRUS_OK)
         return code;
 

@@ -21,7 +21,9 @@ enum walrus_code topic_append_batch(struct walrus_topic *topic, const struct wal
 {
     struct batch_part part = {.topic = topic, .entries = entries, .entry_count = entry_count};
     struct batch_plan plan = {.log = topic->log, .parts = &part, .part_count = 1};
-    enum walrus_code code = append_begin(topic, flags, true, &part.turn, error);
+    enum walrus_code code = marker_await(&topic->log->marker, flags, error);
+    if (code == WALRUS_OK)
+        code = append_begin(topic, flags, true, &part.turn, error);
     if (code != WALRUS_OK)
         return code;
 

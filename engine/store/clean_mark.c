@@ -216,6 +216,13 @@ static int settle(void *context)
     return sync_figures_note_error(&writer->log->syncs, writer->file->ops->sync(writer->file));
 }
 
+/* Once the next mark is due, appends are faster than the pieces: the rest goes out at once. */
+static int settle_piece(void *context)
+{
+    struct writer *writer = context;
+    return atomic_load(&writer->log->marker.due) ? 0 : settle(writer);
+}
+
 /*
  * A sync has the disk settle all it has taken, and whoever needs the disk meanwhile waits for that: for a sync of his
  * own, a new file, a piece of the free space's map. After half a gigabyte that takes most of a second; so it goes out
@@ -224,7 +231,7 @@ static int settle(void *context)
 static int write_back(struct writer *writer)
 {
     struct walrus_log *log = writer->log;
-    return log->io->no_threads ? 0 : segment_set_write_back(&log->segments, PIECE_BYTES, settle, writer);
+    return log->io->no_threads ? 0 : segment_set_write_back(&log->segments, PIECE_BYTES, settle_piece, writer);
 }
 
 /* What the mark names, then the mark, then its name. */

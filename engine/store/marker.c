@@ -1,11 +1,13 @@
 #include "store/marker.h"
 
+#include "io/lock_file.h"
 #include "store/log.h"
 
 void marker_init(struct marker *marker, struct walrus_log *log, uint64_t threshold_bytes)
 {
     *marker = (struct marker){.log = log, .threshold_bytes = threshold_bytes, .by_callers = log->io->no_threads};
     worker_thread_init(&marker->worker);
+    wait_word_init(&marker->caught_up);
 }
 
 void marker_work(struct marker *marker)
@@ -13,8 +15,30 @@ void marker_work(struct marker *marker)
     struct walrus_error ignored; /* the mark before this one stays; the next try comes with the next blocks */
     /* First: blocks that are made from here on may miss the mark and count for the next. */
     atomic_store(&marker->new_bytes, 0);
-    if (atomic_exchange(&marker->due, false))
-        (void)clean_mark_write(marker->log, false, &ignored);
+    if (!atomic_exchange(&marker->due, false))
+        return;
+    atomic_store(&marker->writing, !marker->by_callers);
+    (void)clean_mark_write(marker->log, false, &ignored);
+    atomic_store(&marker->writing, false);
+    (void)wait_word_wake_all(&marker->caught_up);
+}
+
+static bool is_far_behind(struct marker *marker)
+{
+    return atomic_load(&marker->writing) &&
+           atomic_load(&marker->new_bytes) / MARKER_BEHIND_MAX >= marker->threshold_bytes;
+}
+
+enum walrus_code marker_await(struct marker *marker, unsigned flags, struct walrus_error *error)
+{
+    for (;;) {
+        uint32_t round = wait_word_read(&marker->caught_up);
+        if (!is_far_behind(marker) || marker->log->births != lock_file_births) /* a forked child has no thread */
+            return WALRUS_OK;
+        if (flags & WALRUS_NONBLOCK)
+            return error_set(error, WALRUS_E_WOULD_BLOCK, 0, "an append would wait for the disk to catch up");
+        wait_word_sleep(&marker->caught_up, round);
+    }
 }
 
 static void *run(void *argument)

@@ -473,16 +473,25 @@ uint64_t segment_set_changes(struct segment_set *set)
     return changes;
 }
 
+/* Who went on into the files that are made from now on would follow a fast writer for ever. */
+static uint64_t first_id_to_come(struct segment_set *set)
+{
+    pthread_mutex_lock(&set->lock);
+    uint64_t id = set->next_id;
+    pthread_mutex_unlock(&set->lock);
+    return id;
+}
+
 int segment_set_write_back(struct segment_set *set, uint64_t piece_bytes, int (*settle)(void *context), void *context)
 {
     int rc = 0;
-    uint64_t id = 0;
+    uint64_t id = 0, end_id = first_id_to_come(set);
     for (;;) {
         pthread_mutex_lock(&set->lock);
         struct segment *segment = next_segment_locked(set, id);
         uint64_t end = segment ? segment->used_end : 0;
         pthread_mutex_unlock(&set->lock);
-        if (!segment || rc < 0)
+        if (!segment || segment->id >= end_id || rc < 0)
             return rc;
         id = segment->id;
         for (; rc == 0 && segment->written_back < end; segment->written_back += piece_bytes) {
@@ -504,13 +513,13 @@ void segment_set_unreserve(struct segment_set *set)
 enum walrus_code segment_set_sync(struct segment_set *set, struct walrus_error *error)
 {
     enum walrus_code code = WALRUS_OK;
-    uint64_t id = 0;
+    uint64_t id = 0, end_id = first_id_to_come(set);
     for (;;) {
         /* Structs live as long as the set: the lock is not held over the sync. */
         pthread_mutex_lock(&set->lock);
         struct segment *segment = next_segment_locked(set, id);
         pthread_mutex_unlock(&set->lock);
-        if (!segment)
+        if (!segment || segment->id >= end_id)
             return code;
         id = segment->id;
         int rc = sync_point_wait_all(&segment->sync);

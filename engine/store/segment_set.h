@@ -120,7 +120,7 @@ uint64_t segment_set_changes(struct segment_set *set);
 
 /*
  * Has what came to the segments since the last call written to the disk, a piece at a time, and calls settle() after
- * each until it returns an error. Promises nothing. One caller at a time.
+ * each until it returns an error. Leaves out files that are made meanwhile. Promises nothing. One caller at a time.
  */
 int segment_set_write_back(struct segment_set *set, uint64_t piece_bytes, int (*settle)(void *context), void *context);
 

@@ -385,7 +385,9 @@ enum walrus_code log_append_batch(struct walrus_log *log, const struct walrus_ba
     } else if (batch.part_count == 1) {
         code = append_one_topic(&batch, entry_count, flags, receipts, error);
     } else {
-        code = append_parts(&batch, flags, receipts, error);
+        code = marker_await(&log->marker, flags, error);
+        if (code == WALRUS_OK)
+            code = append_parts(&batch, flags, receipts, error);
         marker_poll(&log->marker);
         code = error_prefix(error, code, "batch over %zu topics", batch.part_count);
     }

@@ -1,6 +1,7 @@
 /*
  * test_meanwhile.c - calls that come while others are at work on what they are concerned with: retention that is about
- * to free entries (the test does what the janitor does, step by step), and the deletion of a cursor.
+ * to free entries (the test does what the janitor does, step by step), the deletion of a cursor, and appends
+ * that outrun a sync.
  */
 #include "grouping.h"
 
@@ -194,6 +195,124 @@ static void a_slot_is_given_back_once(void **state)
     temp_log_close(temp);
 }
 
+#define OUTRUN_MAX 100u
+
+/* Somebody who fills another segment file during each sync of others. */
+struct fast_writer {
+    struct walrus_topic *topic;
+    bool is_writing;
+    unsigned rounds;
+};
+
+static void outrun(struct memory_disk *disk, enum memory_disk_kind kind, void *context)
+{
+    struct fast_writer *writer = context;
+    (void)disk;
+    if (kind != MEMORY_DISK_SYNC || writer->is_writing || writer->rounds == OUTRUN_MAX)
+        return;
+    writer->is_writing = true;
+    writer->rounds++;
+    append_keyed(writer->topic, 70000, 1);
+    writer->is_writing = false;
+}
+
+static int outrun_piece(void *context)
+{
+    outrun(NULL, MEMORY_DISK_SYNC, context);
+    return 0;
+}
+
+/* Else walrus_sync() would not return, nor a clean mark be written, for as long as the writer goes on. */
+static void nothing_follows_a_fast_writer_from_file_to_file(void **state)
+{
+    struct temp_log *temp = *state;
+    NEEDS_FAULTS(temp);
+    temp->options.segment_bytes = 65536;
+    temp->options.block_bytes_max = 4096;
+    temp_log_open(temp);
+    struct fast_writer writer = {.topic = line_topic(temp, "t")};
+    append_keyed(writer.topic, 70000, 3);
+    uint64_t files = log_info_of(temp).segment_count;
+    assert_int_equal(segment_set_write_back(&temp->log->segments, 1u << 20, outrun_piece, &writer), 0);
+    assert_int_equal(writer.rounds, files);
+
+    writer.rounds = 0;
+    files = log_info_of(temp).segment_count;
+    memory_disk_knobs(temp->disk)->on_operation_context = &writer;
+    memory_disk_knobs(temp->disk)->on_operation = outrun;
+    enum walrus_code code = segment_set_sync(&temp->log->segments, &failure);
+    memory_disk_knobs(temp->disk)->on_operation = NULL;
+    assert_int_equal(code, WALRUS_OK);
+    assert_int_equal(writer.rounds, files);
+    walrus_topic_close(writer.topic);
+    temp_log_close(temp);
+}
+
+/* A disk on which the marker's thread does not get anywhere until it is let. */
+struct slow_marker {
+    struct walrus_topic *topic;
+    _Atomic bool stuck, let_go, appended;
+};
+
+static _Thread_local bool is_writer;
+
+static void hold_marker(struct memory_disk *disk, enum memory_disk_kind kind, void *context)
+{
+    struct slow_marker *slow = context;
+    (void)disk;
+    while (kind == MEMORY_DISK_SYNC && !is_writer && !slow->let_go) {
+        slow->stuck = true;
+        usleep(1000);
+    }
+}
+
+static void *append_one(void *context)
+{
+    struct slow_marker *slow = context;
+    is_writer = true;
+    REQUIRE(walrus_append(slow->topic, "x", 1, 0, NULL, NULL) == WALRUS_OK);
+    slow->appended = true;
+    return NULL;
+}
+
+/* Else an open after a kill has to walk all that a fast writer ever wrote. */
+static void appends_wait_for_a_mark_that_is_far_behind(void **state)
+{
+    static struct slow_marker slow;
+    struct temp_log *temp = *state;
+    pthread_t thread;
+    NEEDS_FAULTS(temp);
+    is_writer = true;
+    memory_disk_knobs(temp->disk)->threads = true;
+    memory_disk_knobs(temp->disk)->on_operation_context = &slow;
+    memory_disk_knobs(temp->disk)->on_operation = hold_marker;
+    temp->options.block_bytes_max = 4096;
+    temp->options.mark_bytes = 10 * (4096 + MARKER_BLOCK_BYTES);
+    temp_log_open(temp);
+    struct walrus_topic *topic = slow.topic = line_topic(temp, "t"), *other = line_topic(temp, "u");
+    append_keyed(other, 3000, 1); /* a block each */
+    append_keyed(topic, 3000, 9);
+    EVENTUALLY(slow.stuck);
+    append_keyed(topic, 3000, 10 * MARKER_BEHIND_MAX);
+
+    const struct walrus_slice slices[] = {{"a", 1}, {"b", 1}};
+    const struct walrus_batch_entry batch[] = {{topic, "a", 1}, {other, "b", 1}};
+    enum walrus_code codes[] = {walrus_append(topic, "a", 1, WALRUS_NONBLOCK, NULL, NULL),
+                                walrus_append_batch(topic, slices, 2, WALRUS_NONBLOCK, NULL, NULL),
+                                walrus_append_batch_topics(temp->log, batch, 2, WALRUS_NONBLOCK, NULL, NULL)};
+    assert_int_equal(pthread_create(&thread, NULL, append_one, &slow), 0);
+    EVENTUALLY(slow.appended || temp->log->marker.caught_up.sleepers > 0);
+    bool waited = !slow.appended;
+    slow.let_go = true;
+    pthread_join(thread, NULL);
+    walrus_topic_close(topic);
+    walrus_topic_close(other);
+    temp_log_close(temp);
+    assert_true(waited);
+    for (size_t i = 0; i < 3; i++)
+        assert_int_equal(codes[i], WALRUS_E_WOULD_BLOCK);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -202,6 +321,8 @@ int main(void)
         LOG_TEST(nothing_goes_once_all_is_to_be_kept),
         LOG_TEST(a_cursor_that_is_opened_meanwhile_is_not_deleted),
         LOG_TEST(a_slot_is_given_back_once),
+        LOG_TEST(nothing_follows_a_fast_writer_from_file_to_file),
+        LOG_TEST(appends_wait_for_a_mark_that_is_far_behind),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

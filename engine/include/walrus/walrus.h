@@ -139,8 +139,8 @@ struct walrus_options {
     uint32_t block_bytes_max;  /* largest block that growth reaches; power of two, 4 KiB .. 1 GiB, default 4 MiB */
     enum walrus_access access; /* default WALRUS_READ_WRITE */
     uint64_t mark_bytes; /* after so many bytes of new blocks, each counted with 16 KiB more, all is synced and a clean
-                            mark is written, which bounds the work of a recovery, and lets nobody append faster than the
-                            disk writes for long; 0: only at close. Default 512 MiB */
+                            mark is written, which bounds the work of a recovery. Appends that get four times as far
+ ahead while it is written wait for it. 0: only at close. Default 512 MiB */
     uint64_t journal_bytes; /* of the file through which synced appends to several topics become durable at once, made
                                when it is first worth it; 0: none. Up to 1 GiB, default 4 MiB */
     uint64_t topics_max;    /* with so many topics and namespaces no more are made: WALRUS_E_NO_SPACE (EDQUOT). What is
