@@ -280,7 +280,7 @@ static int look_up_file(struct overlay *overlay, const char *text, unsigned flag
 static int overlay_open(struct io *io, const char *text, unsigned flags, struct io_file **file)
 {
     struct overlay_name *name = NULL;
-    int rc = (flags & IO_CREATE ? look_up : look_up_file)(of(io), text, flags, &name);
+    int rc = flags & IO_CREATE ? look_up(of(io), text, flags, &name) : look_up_file(of(io), text, flags, &name);
     if (rc == 0 && (flags & IO_CREATE))
         rc = name->file ? -EEXIST : add_file(of(io), NULL, &name->file);
     if (rc == 0)
@@ -408,7 +408,7 @@ struct io *io_overlay_open(struct io *below)
     *overlay = (struct overlay){
         .io = {.ops = &overlay_ops, .no_threads = below->no_threads, .uring_reason = "the log is open read-only"},
         .below = below};
-    return &overlay->io;
+    return (struct io *)overlay;
 }
 
 void io_overlay_freeze(struct io *overlay)

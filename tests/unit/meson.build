@@ -135,7 +135,7 @@ test('space limits on memory', executable('test_space_limits', 'test_space_limit
   suite: ['unit', 'on-memory'], timeout: 120)
 
 # What a check finds and a repair does; what an open and a read make of damage while the disk fails.
-foreach name : ['check_places', 'damage_met', 'failing_reads', 'lost_sectors', 'repair']
+foreach name : ['check_places', 'damage_met', 'failing_reads', 'journal_limits', 'lost_sectors', 'repair']
   test(name + ' on memory', executable('test_' + name, 'test_' + name + '.c', include_directories: test_includes, link_with: temp_log,
     dependencies: [walrus_dep, cmocka]), env: {'WALRUS_TEST_BACKEND': 'memory'}, suite: ['unit', 'on-memory'], timeout: 120)
 endforeach
