@@ -75,7 +75,8 @@ _options_, _stats.json_, _metrics_ and _errors_.
 	Bytes of the file system that appends leave free: what would need them fails with ENOSPC. 0 (default): none.
 
 *-o ro*
-	Nothing that is asked for changes the log: no writing, no consuming, no moving of cursors.
+	Nothing that is asked for changes the log: no writing, no consuming, no moving of cursors. Also mounts a log that cannot be
+	written, on a snapshot or a full btrfs.
 
 *-o remount*
 	Makes a mount that is there read-only (with *ro*) or writable; the rest stays as it is. Needs root.
