@@ -34,6 +34,7 @@ struct bench_open {
     uint64_t topics;
     uint64_t since_bytes; /* appended before each kill */
     uint64_t rounds;
+    uint64_t touch_bytes; /* of memory, before each child */
     const char *csv_path;
     const char *plot_path;
     struct progress progress;
@@ -90,6 +91,9 @@ static int in_child(struct bench_open *bench, child_work *work, bool die, struct
     pid_t child;
 
     memset(outcome, 0, sizeof(*outcome));
+    int status = bench_touch_memory(bench->cli, bench->touch_bytes);
+    if (status != CLI_OK)
+        return status;
     if (pipe(ends) != 0 || (child = fork()) < 0)
         return cli_error(bench->cli, CLI_UNAVAILABLE, "%s", strerror(errno));
     if (child == 0) {
@@ -421,6 +425,9 @@ static error_t parse(int key, char *argument, struct argp_state *state)
         bench->plot_path = argument;
         gnuplot_require(state, argument);
         return 0;
+    case BENCH_KEY_TOUCH:
+        valid = cli_parse_bytes(argument, &bench->touch_bytes);
+        break;
     case KEY_BYTES:
         valid = cli_parse_bytes(argument, &bench->bytes);
         break;
@@ -475,6 +482,7 @@ static const struct argp_option bench_open_options[] = {
     {"since", KEY_SINCE, "BYTES", 0, "and so much before each further kill (default 500M)", 0},
     {"rounds", KEY_ROUNDS, "N", 0, "kills (default 3)", 0},
     BENCH_DIR_OPTION,
+    BENCH_TOUCH_OPTION,
     BENCH_CSV_OPTION("write group,name,unit,value,low,high"),
     BENCH_PLOT_OPTION,
     {0},
@@ -503,6 +511,7 @@ static const struct argp_option bench_topics_options[] = {
     {"topics", KEY_TOPICS, "N", 0, "so many (default 100000)", 0},
     {"rounds", KEY_ROUNDS, "N", 0, "times, each from an empty directory (default 3)", 0},
     BENCH_DIR_OPTION,
+    BENCH_TOUCH_OPTION,
     BENCH_CSV_OPTION("write group,name,unit,value,low,high"),
     BENCH_PLOT_OPTION,
     {0},
