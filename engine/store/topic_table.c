@@ -5,6 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+/* A Bloom filter of 2^19 bits: a new name is looked for in vain first, and each link of a chain is a cache miss. */
+#define HASH_BLOOM 19
 #define HASH_NONFATAL_OOM 1
 #define uthash_nonfatal_oom(element) ((element)->insert_failed = true)
 #include <uthash.h>
