@@ -37,14 +37,16 @@ static inline void wait_word_sleep(struct wait_word *word, uint32_t seen)
     atomic_fetch_sub(&word->sleepers, 1);
 }
 
-/* Returns how many slept. */
-static inline uint32_t wait_word_wake_all(struct wait_word *word)
+static inline uint32_t wait_word_sleepers(struct wait_word *word)
+{
+    return atomic_load(&word->sleepers);
+}
+
+static inline void wait_word_wake_all(struct wait_word *word)
 {
     atomic_fetch_add(&word->value, 1);
-    uint32_t sleepers = atomic_load(&word->sleepers);
-    if (sleepers > 0)
+    if (wait_word_sleepers(word) > 0)
         (void)syscall(SYS_futex, &word->value, FUTEX_WAKE_PRIVATE, INT32_MAX, NULL, NULL, 0);
-    return sleepers;
 }
 
 #endif

@@ -20,7 +20,7 @@ void marker_work(struct marker *marker)
     atomic_store(&marker->writing, !marker->by_callers);
     (void)clean_mark_write(marker->log, false, &ignored);
     atomic_store(&marker->writing, false);
-    (void)wait_word_wake_all(&marker->caught_up);
+    wait_word_wake_all(&marker->caught_up);
 }
 
 static bool is_far_behind(struct marker *marker)

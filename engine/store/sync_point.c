@@ -2,8 +2,12 @@
 
 #include <sched.h>
 
+#include "base/bytes.h"
 #include "base/clock.h"
 #include "base/probes.h"
+
+/* Waking takes no longer where the disk is slow, and who gathers keeps a processor busy. */
+#define GATHER_MAX_NS 200000u
 
 void sync_point_init(struct sync_point *point, struct io_file *file, struct sync_figures *figures)
 {
@@ -14,7 +18,8 @@ void sync_point_init(struct sync_point *point, struct io_file *file, struct sync
     point->figures = figures;
     atomic_init(&point->syncing, false);
     wait_word_init(&point->round);
-    atomic_init(&point->crowd, 0);
+    point->crowd = 0;
+    point->gather_until_ns = 0;
     point->home = NULL;
 }
 
@@ -32,7 +37,7 @@ static void take_grip(struct sync_point *point)
 static void give_grip_up(struct sync_point *point)
 {
     atomic_store(&point->syncing, false);
-    (void)wait_word_wake_all(&point->round);
+    wait_word_wake_all(&point->round);
 }
 
 uint64_t sync_point_note_bytes(struct sync_point *point, const struct written_bytes *written)
@@ -81,13 +86,24 @@ static int sync_written(struct sync_point *point, uint64_t *covers)
     return sync_point_sync_file(point);
 }
 
+/*
+ * Those whom the last sync woke are about to write again. Who began the next one at once would split them into two
+ * halves that take turns, each waiting for two syncs. Who does not come within half a sync has something else to do.
+ */
+static void gather_writers(struct sync_point *point)
+{
+    if (point->crowd == 0)
+        return;
+    uint64_t whole_group = atomic_load(&point->synced) + point->crowd + 1;
+    do
+        sched_yield();
+    while (atomic_load(&point->written) < whole_group && clock_monotonic_ns() < point->gather_until_ns);
+}
+
 /* The caller is the only one syncing. */
 static void sync_as_leader(struct sync_point *point)
 {
-    /* Those whom the last sync woke are about to write again, and one of them, faster than the others, is here: let
-     * them come along, rather than syncing for one and having all others wait for the next. */
-    if (atomic_load(&point->crowd) > 0)
-        sched_yield();
+    gather_writers(point);
 
     uint64_t covers;
     uint64_t synced = atomic_load_explicit(&point->synced, memory_order_relaxed);
@@ -104,8 +120,9 @@ static void sync_as_leader(struct sync_point *point)
                0) { /* else another file's sync failed meanwhile: nobody is told a success */
         atomic_store(&point->synced, covers);
     }
-    atomic_store(&point->syncing, false);
-    atomic_store(&point->crowd, wait_word_wake_all(&point->round));
+    point->crowd = wait_word_sleepers(&point->round);
+    point->gather_until_ns = began_ns + duration_ns + min_u64(duration_ns / 2, GATHER_MAX_NS);
+    give_grip_up(point);
 }
 
 int sync_point_wait(struct sync_point *point, uint64_t ticket)

@@ -27,8 +27,10 @@ struct sync_point {
     struct sync_figures *figures; /* of the log */
     _Atomic bool syncing;         /* somebody is at it; the others sleep */
     struct wait_word round;       /* changes at the end of each sync */
-    _Atomic uint32_t crowd;       /* how many slept through the last one */
     struct journal_home *home;    /* NULL: the file has nothing to do with the journal */
+    /* of who is syncing */
+    uint32_t crowd;           /* how many slept through the last sync */
+    uint64_t gather_until_ns; /* how long the next one waits for their writes, on the monotonic clock */
 };
 
 void sync_point_init(struct sync_point *point, struct io_file *file, struct sync_figures *figures);
