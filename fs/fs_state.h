@@ -35,6 +35,7 @@ struct fs {
     const struct fs_options *options;      /* constant from start to end, as are log and session */
     struct fs_options *changeable_options; /* the same, for reload_options() only */
     struct walrus_log *log;
+    bool log_read_only; /* it could not be opened for writing: no remount changes that */
     struct fuse_session *session;
     int data_dir_fd;
     uint64_t started_ns;

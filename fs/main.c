@@ -162,18 +162,17 @@ static uint64_t created_ns(int directory_fd)
 }
 
 /* To whoever starts the mount, and to whoever looks later. */
-static void tell_recovery(struct fs *fs)
+static void tell_recovery(struct fs *fs, const struct walrus_log_info *info)
 {
-    struct walrus_log_info info;
     char text[ERROR_TEXT_BYTES];
-    if (walrus_log_info(fs->log, &info, NULL) != WALRUS_OK || info.recovery_note[0] == '\0') {
+    if (info->recovery_note[0] == '\0') {
         return;
     }
     if (!fs->options->log.quiet) {
-        report("%s: %s", fs->options->data_dir, info.recovery_note);
+        report("%s: %s", fs->options->data_dir, info->recovery_note);
     }
-    snprintf(text, sizeof text, "recovery: %s", info.recovery_note);
-    fs_note_error(fs, info.recovered_damages > 0 ? EBADMSG : EUCLEAN, text);
+    snprintf(text, sizeof text, "recovery: %s", info->recovery_note);
+    fs_note_error(fs, info->recovered_damages > 0 ? EBADMSG : EUCLEAN, text);
 }
 
 static int open_log(struct fs *fs)
@@ -188,7 +187,11 @@ static int open_log(struct fs *fs)
         report("%s%s", error.message, readable ? " (-o ro reads what is there)" : "");
         return exit_code_of(&error);
     }
-    tell_recovery(fs);
+    struct walrus_log_info info;
+    if (walrus_log_info(fs->log, &info, NULL) == WALRUS_OK) {
+        fs->log_read_only = info.read_only;
+        tell_recovery(fs, &info);
+    }
     fs->data_dir_fd = open_log_directory(options);
     if (fs->data_dir_fd < 0) {
         report("data directory %s: %s", options->data_dir, strerror(errno));
@@ -261,6 +264,7 @@ static void on_hangup(void *context)
 static void on_read_only(void *context, bool read_only)
 {
     struct fs *fs = context;
+    read_only = read_only || fs->log_read_only;
     atomic_store(&fs->changeable_options->read_only, read_only);
     atomic_store(&fs->control.read_only, read_only);
 }

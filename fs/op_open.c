@@ -89,6 +89,10 @@ static int choose_kind(const struct request *request, const struct node *node, c
 {
     const struct view *view = view_of(node);
     *kind = view->kind;
+    if (request->fs->log_read_only && wants_write(request->file_info.flags)) {
+        fs_note_error(request->fs, EROFS, "the log could not be written when it was mounted: mount it anew");
+        return EROFS;
+    }
     if (view->choose != NULL) {
         return view->choose(request, info, kind);
     }

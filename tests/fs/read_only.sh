@@ -109,8 +109,10 @@ if [ "$(id -u)" = 0 ]; then
     expect "a snapshot" "1 2 3 4 5 x" "$(xargs <"$MNT/t")"
     expect ".peek of a snapshot" "5 x" "$(xargs <"$MNT/.peek/t")"
     "$WALRUSFS" "$DATA" "$MNT" -o remount,rw
-    follows no
     refused "Read-only file system" bash -c "echo y >>'$MNT/t'"
+    refused "Read-only file system" bash -c "printf 'half a line' >>'$MNT/t'"
+    expect "O_NONBLOCK only reads" "1 2 3 4 5 x" "$(dd if="$MNT/t" iflag=nonblock status=none | xargs)"
+    follows yes
     refused "Read-only file system" cat "$MNT/.drain/t"
     stop
     umount -l "$DATA"
