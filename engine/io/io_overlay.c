@@ -246,6 +246,18 @@ static struct overlay_name *known_name(const struct overlay *overlay, const char
     return name;
 }
 
+static int add_name(struct overlay *overlay, const char *text, struct overlay_file *file, struct overlay_name **added)
+{
+    struct overlay_name *name = malloc(sizeof(*name) + strlen(text) + 1);
+    if (!name)
+        return -ENOMEM;
+    name->next = overlay->names;
+    name->file = file;
+    strcpy(name->text, text);
+    *added = overlay->names = name;
+    return 0;
+}
+
 /* Asks the directory below the first time. */
 static int look_up(struct overlay *overlay, const char *text, unsigned flags, struct overlay_name **found)
 {
@@ -259,16 +271,7 @@ static int look_up(struct overlay *overlay, const char *text, unsigned flags, st
     int rc = overlay->below->ops->open(overlay->below, text, IO_READ_ONLY | (flags & IO_MAPPABLE), &below);
     if (rc == 0)
         rc = add_file(overlay, below, &file);
-    if (rc < 0 && rc != -ENOENT)
-        return rc;
-    struct overlay_name *name = malloc(sizeof(*name) + strlen(text) + 1);
-    if (!name)
-        return -ENOMEM;
-    name->next = overlay->names;
-    name->file = file;
-    strcpy(name->text, text);
-    *found = overlay->names = name;
-    return 0;
+    return rc < 0 && rc != -ENOENT ? rc : add_name(overlay, text, file, found);
 }
 
 static int look_up_file(struct overlay *overlay, const char *text, unsigned flags, struct overlay_name **found)
@@ -305,6 +308,8 @@ static int overlay_unlink(struct io *io, const char *text)
 {
     struct overlay_name *name = NULL;
     int rc = look_up_file(of(io), text, 0, &name);
+    if (rc == -EACCES || rc == -ELOOP || rc == -EMLINK || rc == -EMEDIUMTYPE) /* it is there, and need not be opened */
+        return add_name(of(io), text, NULL, &name);
     if (rc == 0)
         name->file = NULL;
     return rc;

@@ -114,11 +114,32 @@ static void frozen_it_takes_nothing(void **state)
     memory_disk_destroy(disk);
 }
 
+/* Recovery removes a clean mark that it cannot open: in a snapshot nobody else can. */
+static void what_cannot_be_opened_can_be_removed(void **state)
+{
+    char dir[] = "/tmp/walrus-overlay-XXXXXX", path[64];
+    struct io *below;
+    struct io_file *file;
+    (void)state;
+    assert_non_null(mkdtemp(dir));
+    snprintf(path, sizeof(path), "%s/a", dir);
+    assert_int_equal(symlink("elsewhere", path), 0);
+    assert_int_equal(io_fd_open(dir, NULL, false, false, &below), 0);
+    struct io *overlay = io_overlay_open(below);
+    assert_int_equal(overlay->ops->open(overlay, "a", 0, &file), -ELOOP);
+    assert_int_equal(overlay->ops->unlink(overlay, "a"), 0);
+    assert_int_equal(overlay->ops->open(overlay, "a", 0, &file), -ENOENT);
+    overlay->ops->destroy(overlay);
+    assert_int_equal(unlink(path), 0);
+    assert_int_equal(rmdir(dir), 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(it_shows_what_a_disk_would),
         cmocka_unit_test(frozen_it_takes_nothing),
+        cmocka_unit_test(what_cannot_be_opened_can_be_removed),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
