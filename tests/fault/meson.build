@@ -33,3 +33,6 @@ if real_disk_programs.length() > 0
     test('real disks, control, ' + mistake, python, args: rig + ['--seed', '1', '--way', 'posix', '--break', careless], kwargs: real_disk_test)
   endforeach
 endif
+
+# For LD_PRELOAD, with any test of a build without sanitizers.
+jitter = shared_library('jitter', 'jitter.c', dependencies: meson.get_compiler('c').find_library('dl', required: false))

@@ -162,6 +162,8 @@ uint64_t now_ns(void);
 uint64_t first_now(struct run *run, const struct model_topic *topic);
 /* The same, compared with what may have been freed. */
 uint64_t learn_first(struct run *run, struct model_topic *topic);
+/* The first entry once that is gone which retention is freeing at this moment; compared likewise. */
+uint64_t first_to_stay(struct run *run, struct model_topic *topic);
 /* Before anything that makes a policy keep more than before. */
 void note_limit(struct run *run, struct model_topic *topic);
 void note_limits(struct run *run);

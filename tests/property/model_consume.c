@@ -191,6 +191,8 @@ static void check_position(struct run *run, const struct grip *grip)
     must(run, walrus_cursor_get(grip->handle->cursor, &at, &error), &error, "get cursor");
     size_t waiting;
     uint64_t after = learn_first(run, grip->topic);
+    if (!grip->cursor->exists) /* who has only peeked begins behind what is about to go */
+        after = first_to_stay(run, grip->topic);
     uint64_t low = next_of(grip->cursor, before, &waiting), high = next_of(grip->cursor, after, &waiting);
     if (at < low || at > high)
         differ(run, "%s, group '%s': cursor at %" PRIu64 ", not %" PRIu64, name_of(run, grip->topic),

@@ -153,6 +153,18 @@ uint64_t learn_first(struct run *run, struct model_topic *topic)
     return first;
 }
 
+uint64_t first_to_stay(struct run *run, struct model_topic *topic)
+{
+    pthread_mutex_lock(&topic->handle->lock);
+    uint64_t next = topic->handle->next_first_sequence;
+    pthread_mutex_unlock(&topic->handle->lock);
+    uint64_t first = learn_first(run, topic);
+    if (next > topic->first_high)
+        differ(run, "%s: is about to begin at %" PRIu64 ", behind %" PRIu64, name_of(run, topic), next,
+               topic->first_high);
+    return next > first ? next : first;
+}
+
 /* ---- what must be gone ---- */
 
 /* Whether a block is there still that lies wholly before the limit; by age the last one goes, too. */

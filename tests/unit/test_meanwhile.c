@@ -58,6 +58,10 @@ static void a_group_that_comes_meanwhile_misses_nothing_in_between(void **state)
     struct walrus_topic *topic = ready_topic(temp);
     struct head_move move = begin_freeing(topic, 60);
     struct walrus_cursor *late = open_cursor(topic, "late");
+    uint64_t next;
+    OK(walrus_cursor_get(late, &next, &failure));
+    assert_int_equal(next, 60);
+    assert_int_equal(info_of(topic).first_sequence, 0);
     read_expect(late, 60, 1);
     end_freeing(topic, &move);
     read_expect(late, 61, 39);

@@ -4,7 +4,8 @@
  * A group is a name in the log; on each topic it consumes from it has a cursor, a persisted position. Each entry goes
  * to one consumer of a group. The group "default" always exists. A cursor comes into being, at the first retained
  * entry, when it is first read through, set, or taken from; from then on retention WALRUS_RETAIN_CONSUMED keeps what it
- * has not passed. Before that it keeps all that is there for as long as a handle is open.
+ * has not passed. Before that it keeps all that is there for as long as a handle is open. What retention has
+ * begun to free is not for a new cursor: it may begin a moment ahead of the topic's first_sequence.
  */
 #ifndef WALRUS_CONSUME_H
 #define WALRUS_CONSUME_H
