@@ -105,6 +105,10 @@ enum walrus_code topic_seek_sequence(struct walrus_topic *topic, uint64_t sequen
         else if (rc != -ENOENT)
             code = search_failed(topic, block, rc, error);
         topic_block_release(topic, block);
+    } else {
+        topic_view(topic, &view); /* its block is missing, or was freed a moment ago */
+        if (sequence < view.first_sequence)
+            code = out_of_range(topic, "entry", sequence, view.first_sequence, view.end_sequence, error);
     }
     if (code != WALRUS_OK)
         return code;
@@ -250,9 +254,10 @@ enum walrus_code topic_seek_time(struct walrus_topic *topic, uint64_t time_ns, s
     struct block *block;
     struct topic_end_of_stream end;
     struct found_entry entry;
-    topic_view(topic, &view);
+    bool has_older = topic_find_block_by_time(topic, time_ns, &block, &end);
+    topic_view(topic, &view); /* only now: if no block is older, that may be because they were just freed */
     struct walrus_position to = {.sequence = view.first_sequence, .offset = view.first_offset};
-    if (topic_find_block_by_time(topic, time_ns, &block, &end)) {
+    if (has_older) {
         /* Every entry before the block is older than the time; every one behind it is not. */
         int rc = find_entry(topic, block, &(struct block_target){BLOCK_BY_TIME, time_ns}, &entry);
         struct walrus_position behind = {.sequence = block->first_sequence, .offset = block->first_offset};

@@ -125,14 +125,13 @@ void seek_time(struct run *run)
     if (found < first_before || found > topic->count)
         differ(run, "%s: seek by time gives %" PRIu64 " of %" PRIu64 "..%" PRIu64, name_of(run, topic), found,
                first_before, topic->count);
-    if (found < topic->count && topic->places[found].until_ns < time_ns && found >= first)
+    if (found < topic->count && topic->places[found].until_ns < time_ns)
         differ(run, "%s: seek by time gives entry %" PRIu64 ", which is older", name_of(run, topic), found);
     /* What was freed meanwhile may have been the one. */
     if (found > first && topic->places[found - 1].from_ns >= time_ns)
         differ(run, "%s: seek by time gives entry %" PRIu64 ", but the one before it will do", name_of(run, topic),
                found);
-    if (found >= first)
-        check_place(run, topic, &position, found);
+    check_place(run, topic, &position, found);
 }
 
 void walk_on(struct run *run)

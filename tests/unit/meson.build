@@ -16,6 +16,8 @@ test('mmap', executable('test_mmap', 'test_mmap.c', include_directories: test_in
   dependencies: [walrus_dep, cmocka]), suite: ['unit', 'threads'], timeout: 120)
 test('gathering', executable('test_gathering', 'test_gathering.c', include_directories: test_includes,
   link_args: ['-Wl,--wrap=clock_gettime', '-Wl,--wrap=sched_yield'], dependencies: [walrus_dep, cmocka]), suite: 'unit')
+test('overtaken', executable('test_overtaken', 'test_overtaken.c', include_directories: test_includes, link_with: temp_log,
+  link_args: '-Wl,--wrap=pthread_mutex_lock', dependencies: [walrus_dep, cmocka]), suite: 'unit', timeout: 120)
 test('catalog tail', executable('test_catalog_tail', 'test_catalog_tail.c', include_directories: test_includes,
   link_with: support, dependencies: [walrus_dep, cmocka]), suite: 'unit', timeout: 120)
 test('memory disk', executable('test_memory_disk', 'test_memory_disk.c', include_directories: test_includes,
