@@ -68,7 +68,7 @@ static enum walrus_code next_entries(struct request *request, struct open_file *
         return consumer_take_fitting(file->consumer, &reader, &file->entries, &file->delivers, oversized, error);
     }
     const struct walrus_read_limits limits = {.max_bytes = request->size, .count_delimiters = true};
-    enum walrus_code code = walrus_read_entries(file->topic, &file->peek_position, &limits, &file->entries, error);
+    enum walrus_code code = file_topic_read_entries(file, &file->peek_position, &limits, &file->entries, error);
     *oversized = code == WALRUS_OK && file->entries.count == 1 &&
                  open_file_shown_length(file, &file->entries.items[0]) > request->size;
     return code;
@@ -128,7 +128,7 @@ static int open_nonblock(struct request *request, struct open_file *file, const 
     int status = open_file_open_consuming(request, file, node);
     if (status == 0 && file->kind == &file_kind_nonblock_peek &&
         (consumer_position(file->consumer, &sequence, &error) != WALRUS_OK ||
-         walrus_seek_sequence(file->topic, sequence, &file->peek_position, &error) != WALRUS_OK)) {
+         file_topic_seek(file, sequence, &file->peek_position, &error) != WALRUS_OK)) {
         status = fs_errno(request->fs, &error);
     }
     return status;

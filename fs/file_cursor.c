@@ -135,6 +135,28 @@ static void note_range(const struct request *request, struct walrus_topic *topic
     }
 }
 
+/* The beginning, the end and times are clipped to what is there, even if retention has just moved on. */
+static enum walrus_code move_clipped_locked(struct open_file *file, enum offset_kind kind, uint64_t sequence,
+                                            struct walrus_error *error)
+{
+    bool clips = kind == OFFSET_START || kind == OFFSET_END || kind == OFFSET_TIME || kind == OFFSET_AGO;
+    for (;;) {
+        struct walrus_topic_info info;
+        uint64_t now;
+        enum walrus_code code = consumer_move_locked(file->consumer, sequence, error);
+        if (code != WALRUS_E_RANGE || !clips || consumer_position(file->consumer, &now, NULL) != WALRUS_OK ||
+            walrus_topic_info(file->topic, &info, NULL) != WALRUS_OK) {
+            return code;
+        }
+        /* While entries are being freed, a new cursor is behind them already. */
+        uint64_t first = info.first_sequence > sequence ? info.first_sequence : now;
+        if (first <= sequence) {
+            return code;
+        }
+        sequence = first;
+    }
+}
+
 static int move(struct request *request, struct open_file *file)
 {
     struct fs *fs = request->fs;
@@ -156,7 +178,7 @@ static int move(struct request *request, struct open_file *file)
     } else {
         status = resolve(fs, file->topic, &offset, now, &sequence);
     }
-    if (status == 0 && consumer_move_locked(file->consumer, sequence, &error) != WALRUS_OK) {
+    if (status == 0 && move_clipped_locked(file, offset.kind, sequence, &error) != WALRUS_OK) {
         status = fs_errno(fs, &error);
     }
     consumer_unlock(file->consumer);

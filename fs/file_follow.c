@@ -119,7 +119,7 @@ static int peek_open(struct request *request, struct open_file *file, const stru
         code = consumer_position(file->consumer, &sequence, &error);
     }
     if (code == WALRUS_OK) {
-        code = walrus_seek_sequence(file->topic, sequence, &position, &error);
+        code = file_topic_seek(file, sequence, &position, &error);
     }
     if (code != WALRUS_OK) {
         return fs_errno(request->fs, &error);

@@ -11,6 +11,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "file_topic.h"
 #include "fs_state.h"
 #include "json.h"
 #include "request.h"
@@ -134,23 +135,8 @@ static int read_entries(struct fs *fs, struct open_file *file, struct records *r
 {
     const struct walrus_read_limits limits = {.max_bytes = PART_BYTES, .max_entries = PART_ENTRIES};
     struct walrus_error error;
-    enum walrus_code code;
     records->entry_index = 0;
-    for (;;) {
-        code = walrus_read_entries(file->topic, &records->position, &limits, &records->entries, &error);
-        if (code != WALRUS_E_RANGE) {
-            break;
-        }
-        struct walrus_topic_info info;
-        if (walrus_topic_info(file->topic, &info, &error) != WALRUS_OK) {
-            return fs_errno(fs, &error);
-        }
-        code = walrus_seek_sequence(file->topic, info.first_sequence, &records->position, &error);
-        if (code != WALRUS_OK && code != WALRUS_E_RANGE) {
-            break;
-        }
-    }
-    if (code != WALRUS_OK) {
+    if (file_topic_read_entries(file, &records->position, &limits, &records->entries, &error) != WALRUS_OK) {
         records->entries.count = 0;
         return fs_errno(fs, &error);
     }

@@ -123,6 +123,35 @@ int file_topic_read_locked(const struct fs *fs, struct open_file *file, uint64_t
     return 0;
 }
 
+/* True: the entry is gone, and `position` is at the first one that is left. */
+static bool pass_freed(const struct open_file *file, uint64_t sequence, struct walrus_position *position)
+{
+    struct walrus_topic_info info;
+    if (walrus_topic_info(file->topic, &info, NULL) != WALRUS_OK || sequence >= info.first_sequence) {
+        return false;
+    }
+    *position = (struct walrus_position){.sequence = info.first_sequence, .offset = info.first_offset};
+    return true;
+}
+
+enum walrus_code file_topic_seek(const struct open_file *file, uint64_t sequence, struct walrus_position *position,
+                                 struct walrus_error *error)
+{
+    enum walrus_code code = walrus_seek_sequence(file->topic, sequence, position, error);
+    return code == WALRUS_E_RANGE && pass_freed(file, sequence, position) ? WALRUS_OK : code;
+}
+
+enum walrus_code file_topic_read_entries(const struct open_file *file, struct walrus_position *position,
+                                         const struct walrus_read_limits *limits, struct walrus_entries *entries,
+                                         struct walrus_error *error)
+{
+    enum walrus_code code;
+    do {
+        code = walrus_read_entries(file->topic, position, limits, entries, error);
+    } while (code == WALRUS_E_RANGE && pass_freed(file, position->sequence, position));
+    return code;
+}
+
 /* False, with `cached`: the disk would have to be waited for. */
 static bool reply_stream(struct request *request, struct open_file *file, bool cached,
                          void (*at_end)(struct request *request))

@@ -7,6 +7,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <walrus/walrus.h>
 
 struct fs;
 struct open_file;
@@ -28,6 +29,14 @@ int file_topic_rest(const struct fs *fs, const struct open_file *file, uint64_t 
  */
 int file_topic_read_locked(const struct fs *fs, struct open_file *file, uint64_t offset, void *buffer, size_t size,
                            bool cached, size_t *got);
+
+/* As walrus_seek_sequence() and walrus_read_entries(), but what has been freed is passed over. May wait for the disk.
+ */
+enum walrus_code file_topic_seek(const struct open_file *file, uint64_t sequence, struct walrus_position *position,
+                                 struct walrus_error *error);
+enum walrus_code file_topic_read_entries(const struct open_file *file, struct walrus_position *position,
+                                         const struct walrus_read_limits *limits, struct walrus_entries *entries,
+                                         struct walrus_error *error);
 
 /* The read handler of file_kind_topic: bytes of the stream, nothing consumed. */
 bool file_topic_read(struct request *request, bool may_wait);

@@ -9,7 +9,7 @@
 #include "replay.h"
 #include "shared_options.h"
 
-#define STREAM_BYTES ((size_t)256 << 10)
+#define STREAM_BYTES ((size_t)1 << 20) /* each run costs a seek; the control socket gives no more at a time */
 
 struct cat {
     struct cli *cli;
@@ -36,63 +36,34 @@ static error_t parse(int key, char *argument, struct argp_state *state)
     }
 }
 
-/* The whole topic as it is: bytes straight from the engine to write(2). */
-static int cat_stream(const struct cat *cat, struct client_topic *topic, const struct walrus_topic_info *info)
+/*
+ * The short cut for a whole topic as it is: runs of whole entries straight from the engine to write(2). Returns the
+ * sequence that it came to. It ends before whatever is out of the ordinary (damage, a gap, a huge entry, entries that
+ * were freed meanwhile), which replay_print() deals with.
+ */
+static uint64_t stream_plain_part(struct client_topic *topic, const struct walrus_topic_info *info)
 {
-    struct walrus_position position = {0};
+    struct walrus_position done = {.sequence = info->first_sequence, .offset = info->first_offset};
+    struct walrus_position hints = {0};
     struct walrus_error error = {0};
-    enum walrus_code code;
     char *buffer = malloc(STREAM_BYTES);
-    uint64_t offset = info->first_offset;
-    int status = CLI_OK;
 
-    if (buffer == NULL)
-        return cli_error(cat->cli, CLI_UNAVAILABLE, "out of memory");
-    while (offset < info->next_offset) {
-        uint64_t left = info->next_offset - offset; /* what came since may end here in the middle of an entry */
+    while (buffer != NULL && done.offset < info->next_offset) {
+        struct walrus_position next = {.sequence = info->next_sequence, .offset = info->next_offset};
         size_t got = 0;
 
-        code = client_read_stream(topic, &position, offset, buffer, left < STREAM_BYTES ? (size_t)left : STREAM_BYTES,
-                                  &got, &error);
-        /* What a repair has given up is passed over. */
-        if (code == WALRUS_E_RANGE && client_seek_offset(topic, offset, &position, &error) == WALRUS_OK &&
-            position.offset > offset) {
-            offset = position.offset;
-            continue;
-        }
-        if (code != WALRUS_OK) {
-            out_flush(&std_out);
-            status = cli_fail(cat->cli, &error, NULL);
+        if (next.offset - done.offset > STREAM_BYTES &&
+            client_seek_offset(topic, done.offset + STREAM_BYTES, &next, &error) != WALRUS_OK)
             break;
-        }
-        if (got == 0 || !out_write(&std_out, buffer, got))
+        uint64_t size = next.offset - done.offset;
+        if (size == 0 || size > STREAM_BYTES ||
+            client_read_stream(topic, &hints, done.offset, buffer, (size_t)size, &got, &error) != WALRUS_OK ||
+            got < size || !out_write(&std_out, buffer, got))
             break;
-        offset += got;
+        done = next;
     }
     free(buffer);
-    return status;
-}
-
-static int cat_entries(const struct cat *cat, struct client_topic *topic, const struct walrus_topic_info *info)
-{
-    struct replay replay = {.cli = cat->cli,
-                            .topic = topic,
-                            .printer = {.topic = client_topic_name(topic),
-                                        .json = cat->cli->json,
-                                        .format = cat->printing.format,
-                                        .framing = info->settings.framing},
-                            .skip_damage = cat->printing.skip_damage};
-    struct walrus_error error = {0};
-    uint64_t from;
-    uint64_t to;
-    int status = offset_range_resolve(cat->cli, topic, &cat->range, &from, &to);
-
-    if (status == CLI_OK && client_seek_sequence(topic, from, &replay.position, &error) != WALRUS_OK)
-        status = cli_fail(cat->cli, &error, NULL);
-    if (status == CLI_OK)
-        status = replay_print(&replay, to, cat->printing.count);
-    replay_free(&replay);
-    return status;
+    return done.sequence;
 }
 
 static int cat_topic(struct client_log *log, struct client_topic *topic, void *args)
@@ -101,14 +72,27 @@ static int cat_topic(struct client_log *log, struct client_topic *topic, void *a
     const struct printing *printing = &cat->printing;
     struct walrus_topic_info info;
     struct walrus_error error = {0};
+    int status = CLI_OK;
 
     (void)log;
     if (client_topic_info(topic, &info, &error) != WALRUS_OK)
         return cli_fail(cat->cli, &error, NULL);
-    if (!cat->has_range && printing->count == UINT64_MAX && printing->format == NULL && !cat->cli->json &&
-        !printing->skip_damage)
-        return cat_stream(cat, topic, &info);
-    return cat_entries(cat, topic, &info);
+    struct replay replay = {.cli = cat->cli,
+                            .topic = topic,
+                            .printer = {.topic = client_topic_name(topic),
+                                        .json = cat->cli->json,
+                                        .format = printing->format,
+                                        .framing = info.settings.framing},
+                            .skip_damage = printing->skip_damage};
+    uint64_t to = info.next_sequence;
+    if (!cat->has_range && printing->count == UINT64_MAX && printing->format == NULL && !cat->cli->json)
+        replay.position.sequence = stream_plain_part(topic, &info);
+    else
+        status = offset_range_resolve(cat->cli, topic, &cat->range, &replay.position.sequence, &to);
+    if (status == CLI_OK)
+        status = replay_print(&replay, to, printing->count);
+    replay_free(&replay);
+    return status;
 }
 
 static int run_cat(struct cli *cli, int argc, char **argv)
@@ -135,7 +119,8 @@ const struct command cmd_cat = {
     .arguments = "TOPIC",
     .arguments_min = 1,
     .arguments_max = 1,
-    .doc = "Replays a topic: every retained entry and its delimiter. Consumes nothing.\v"
+    .doc = "Replays a topic: every retained entry and its delimiter. Consumes nothing. Where retention overtakes it, "
+           "it says how many entries are missing, and goes on.\v"
            "--json: one object per entry: sequence, offset, time_ns, length, and data (text) or base64.",
     .options = cat_options,
     .run = run_cat,

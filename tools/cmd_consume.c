@@ -20,6 +20,7 @@
 
 #include "commands.h"
 #include "look.h"
+#include "replay.h"
 #include "shared_options.h"
 #include "verdict.h"
 #include "worker.h"
@@ -274,6 +275,8 @@ static int consume_all(struct consume *consume)
         code = read_batch(consume, &error);
         if (code == WALRUS_E_DAMAGED && consume->printing.skip_damage)
             code = skip_damage(consume, &error);
+        else if (code == WALRUS_E_RANGE && consume->peek)
+            code = replay_pass_freed(consume->cli, consume->topic, &consume->position, UINT64_MAX, &error);
         else if (code == WALRUS_OK && consume->entries.count > 0 && consume->takes)
             code = settle(consume, &status, &error);
         else if (code == WALRUS_OK && consume->entries.count > 0)
@@ -324,10 +327,7 @@ static int open_cursor(struct consume *consume, struct client_log *log)
     if ((!consume->has_position || consume->topic_id != info.id) &&
         client_cursor_get(consume->cursor, &sequence, &error) != WALRUS_OK)
         return cli_fail(consume->cli, &error, NULL);
-    if (sequence < info.first_sequence)
-        sequence = info.first_sequence;
-    if (client_seek_sequence(consume->topic, sequence, &consume->position, &error) != WALRUS_OK)
-        return cli_fail(consume->cli, &error, NULL);
+    consume->position = (struct walrus_position){.sequence = sequence};
     consume->has_position = true;
     consume->topic_id = info.id;
     return CLI_OK;

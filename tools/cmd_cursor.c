@@ -141,6 +141,28 @@ static void note_what_is_gone(const struct arguments *arguments, struct client_t
                  client_topic_name(topic), info.first_sequence);
 }
 
+/* A place that was not given by its number is clipped to what is there, even if retention has just moved on. */
+static enum walrus_code set_clipped(struct client_topic *topic, struct client_cursor *cursor, enum offset_kind kind,
+                                    uint64_t *to, struct walrus_error *error)
+{
+    for (;;) {
+        struct walrus_topic_info info;
+        struct walrus_error ignored = {0};
+        uint64_t now;
+        enum walrus_code code = client_cursor_set(cursor, *to, error);
+
+        if (code != WALRUS_E_RANGE || kind == OFFSET_SEQUENCE ||
+            client_cursor_get(cursor, &now, &ignored) != WALRUS_OK ||
+            client_topic_info(topic, &info, &ignored) != WALRUS_OK)
+            return code;
+        /* While entries are being freed, a new cursor is behind them already. */
+        uint64_t first = info.first_sequence > *to ? info.first_sequence : now;
+        if (first <= *to)
+            return code;
+        *to = first;
+    }
+}
+
 static int set(struct client_log *log, struct client_topic *topic, void *args)
 {
     struct arguments *arguments = args;
@@ -159,7 +181,7 @@ static int set(struct client_log *log, struct client_topic *topic, void *args)
     if (status != CLI_OK)
         return status;
     note_what_is_gone(arguments, topic, to);
-    if (!arguments->dry_run && client_cursor_set(cursor, to, &error) != WALRUS_OK)
+    if (!arguments->dry_run && set_clipped(topic, cursor, arguments->to.at.from.kind, &to, &error) != WALRUS_OK)
         status = cli_fail(arguments->cli, &error, NULL);
     if (status == CLI_OK && arguments->cli->json)
         out_json(&std_out, json_pack("{s:o, s:o, s:o, s:o, s:b}", "topic", json_name(client_topic_name(topic)), "group",

@@ -46,10 +46,7 @@ static int fail(const struct tail *tail, const struct walrus_error *error)
 
 static int show(struct tail *tail, uint64_t sequence, const struct walrus_topic_info *info)
 {
-    struct walrus_error error = {0};
-
-    if (client_seek_sequence(tail->topic, sequence, &tail->replay.position, &error) != WALRUS_OK)
-        return fail(tail, &error);
+    tail->replay.position = (struct walrus_position){.sequence = sequence};
     tail->replay.topic = tail->topic;
     tail->replay.follows = tail->follow ? tail->look.log : NULL;
     tail->replay.printer = (struct entry_printer){.topic = tail->topic_name,
@@ -77,13 +74,9 @@ static int look(struct tail *tail)
     if (tail->begun && info.id != tail->topic_id) {
         cli_note(tail->cli, "'%s' was made anew", tail->topic_name);
         sequence = info.first_sequence;
-    } else if (sequence < info.first_sequence) {
-        cli_note(tail->cli, "%" PRIu64 " entries were freed before they were shown", info.first_sequence - sequence);
-        sequence = info.first_sequence;
     }
     tail->begun = true;
     tail->topic_id = info.id;
-    tail->replay.position.sequence = sequence;
     int status = show(tail, sequence, &info);
     if (status == CLI_OK && tail->follow && info.deleted)
         return cli_error(tail->cli, CLI_NO_INPUT, "'%s' was deleted", tail->topic_name);

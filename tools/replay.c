@@ -15,6 +15,24 @@ static enum walrus_code skip(struct replay *replay, struct walrus_error *error)
     return code;
 }
 
+enum walrus_code replay_pass_freed(const struct cli *cli, struct client_topic *topic, struct walrus_position *position,
+                                   uint64_t to, struct walrus_error *error)
+{
+    const uint64_t from = position->sequence;
+    struct walrus_topic_info info;
+    struct walrus_error own = {0};
+
+    if (client_topic_info(topic, &info, &own) != WALRUS_OK) {
+        *error = own;
+        return own.code;
+    }
+    if (from >= info.first_sequence)
+        return WALRUS_E_RANGE;
+    *position = (struct walrus_position){.sequence = info.first_sequence < to ? info.first_sequence : to};
+    cli_note(cli, "%" PRIu64 " entries were freed before they were shown", position->sequence - from);
+    return WALRUS_OK;
+}
+
 int replay_print(struct replay *replay, uint64_t to, uint64_t count)
 {
     struct walrus_error error = {0};
@@ -28,6 +46,8 @@ int replay_print(struct replay *replay, uint64_t to, uint64_t count)
         code = client_read_entries(replay->topic, &replay->position, &limits, &replay->entries, &error);
         if (code == WALRUS_E_DAMAGED && replay->skip_damage) {
             code = skip(replay, &error);
+        } else if (code == WALRUS_E_RANGE) {
+            code = replay_pass_freed(replay->cli, replay->topic, &replay->position, to, &error);
         } else if (code == WALRUS_OK) {
             if (replay->entries.count == 0)
                 break;

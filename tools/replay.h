@@ -10,7 +10,7 @@ struct replay {
     struct client_topic *topic;
     struct entry_printer printer;
     bool skip_damage;
-    struct walrus_position position;  /* of what is printed next */
+    struct walrus_position position;  /* of what is printed next; the sequence will do */
     const struct client_log *follows; /* set: that its daemon ends is no failure */
 
     struct client_entries entries;
@@ -22,5 +22,13 @@ struct replay {
  */
 int replay_print(struct replay *replay, uint64_t to, uint64_t count);
 void replay_free(struct replay *replay);
+
+/*
+ * After a read that was WALRUS_E_RANGE. If retention has overtaken `position`, moves it to the first retained entry, to
+ * the sequence `to` at most, and tells the user how many are missing. Else it is WALRUS_E_RANGE still, and `error`
+ * stands.
+ */
+enum walrus_code replay_pass_freed(const struct cli *cli, struct client_topic *topic, struct walrus_position *position,
+                                   uint64_t to, struct walrus_error *error);
 
 #endif

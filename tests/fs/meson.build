@@ -8,7 +8,7 @@ fs_environment.set('SYSTEMD_UNIT', meson.project_build_root() / 'fs/walrusfs@.se
 # Not in every build (tests/run): who judges by time runs where nothing is slow, who takes a minute under TSan not there.
 elsewhere = {'responsive': 'long', 'limits': 'long', 'hostile': 'asan', 'transport': 'asan', 'views': 'asan'}
 # And where nothing happens at once TSan has nothing to see. (Of crashes it sees those through io_uring.)
-foreach name : ['append_only', 'bench', 'config', 'crash', 'cursor', 'damage', 'figures', 'full_disk', 'harmless', 'long_lines', 'namespace', 'owner', 'permissions',
+foreach name : ['append_only', 'bench', 'config', 'crash', 'cursor', 'damage', 'figures', 'full_disk', 'harmless', 'long_lines', 'namespace', 'overtaken', 'owner', 'permissions',
     'read_only', 'semantics', 'service', 'socket', 'start_stop', 'ways']
   elsewhere += {name: 'asan'}
 endforeach
@@ -31,6 +31,7 @@ foreach name : [
     'locks',
     'long_lines',
     'namespace',
+    'overtaken',
     'owner',
     'permissions',
     'poll',
