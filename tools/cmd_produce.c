@@ -279,7 +279,7 @@ static int wait_for_input(struct produce *produce)
     if (!pipe_input_is_idle(&produce->standard_input, produce->read_bytes > 0 ? produce->patience_ms : 0))
         return CLI_OK;
     status = close_topic(produce, make_durable(produce));
-    return status == CLI_OK && pipe_input_wait() ? open_topic(produce) : status;
+    return status == CLI_OK && pipe_input_wait(&produce->standard_input) ? open_topic(produce) : status;
 }
 
 static int produce_fd(struct produce *produce, int fd, const char *file)

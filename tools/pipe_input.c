@@ -119,13 +119,15 @@ static int fail(const struct cli *cli)
 }
 
 /* The log is ours: from now on what was kept can be read. */
-static int read_kept(const struct pipe_input *input, const struct cli *cli)
+static int read_kept(struct pipe_input *input, const struct cli *cli)
 {
     if (input->kept == NULL)
         return CLI_OK;
-    if (fflush(input->kept) != 0 || fseek(input->kept, 0, SEEK_SET) != 0)
+    if (fflush(input->kept) != 0)
         return fail(cli);
-    unlink(input->path);
+    if (input->path[0] != '\0')
+        unlink(input->path);
+    input->path[0] = '\0';
     return CLI_OK;
 }
 
@@ -178,6 +180,7 @@ static int wait_for_log(struct pipe_input *input, const struct cli *cli, struct 
     uint64_t begun_ns = cli_clock_ns();
     uint64_t ended_ns = 0;
     bool keeps = input->is_read && is_pipe();
+    bool would_lose = input->kept != NULL && input->path[0] == '\0'; /* what is kept, by giving up */
     bool told = false;
     pid_t holder;
     int status;
@@ -188,7 +191,7 @@ static int wait_for_log(struct pipe_input *input, const struct cli *cli, struct 
         if (holder == 0 && now_ns - begun_ns < SILENCE_NS) /* one that has not put down its name yet */
             holder = getpid();
         if (cli_stop_signal() != 0 || (!input->began && !comes_before_us(holder) && input->kept == NULL) ||
-            (ended_ns != 0 && now_ns - ended_ns > AFTER_END_NS))
+            (ended_ns != 0 && now_ns - ended_ns > AFTER_END_NS && !would_lose))
             return give_up(input, cli, log);
         if (!told && now_ns - begun_ns > SILENCE_NS) {
             cli_note(cli, "process %d has the log: %s", (int)holder,
@@ -225,10 +228,12 @@ bool pipe_input_is_idle(const struct pipe_input *input, int milliseconds)
     return is_pipe() && input->kept == NULL && !has_come(milliseconds);
 }
 
-bool pipe_input_wait(void)
+bool pipe_input_wait(const struct pipe_input *input)
 {
     struct pollfd standard_input = {.fd = STDIN_FILENO, .events = POLLIN};
 
+    if (input->kept != NULL) /* since it was found idle: a last sync may have had to wait for the log */
+        return true;
     while (poll(&standard_input, 1, -1) < 0 && errno == EINTR && cli_stop_signal() == 0)
         ;
     return (standard_input.revents & POLLIN) != 0;
@@ -236,20 +241,18 @@ bool pipe_input_wait(void)
 
 ssize_t pipe_input_read(struct pipe_input *input, void *buffer, size_t size)
 {
-    size_t got = input->kept != NULL ? fread(buffer, 1, size, input->kept) : 0;
-
-    if (got > 0)
-        return (ssize_t)got;
-    if (input->kept != NULL && ferror(input->kept)) {
-        errno = EIO;
-        return -1;
-    }
     if (input->kept == NULL)
         return read(STDIN_FILENO, buffer, size);
+    ssize_t got = pread(fileno(input->kept), buffer, size, (off_t)input->read_bytes);
+
+    if (got > 0)
+        input->read_bytes += (uint64_t)got;
+    if (got != 0)
+        return got;
     fclose(input->kept);
     ignore_signals(false);
     input->kept = NULL;
-    input->kept_bytes = 0;
+    input->kept_bytes = input->read_bytes = 0;
     errno = EINTR;
     return -1;
 }

@@ -20,12 +20,13 @@
 #include "cli.h"
 
 struct pipe_input {
-    FILE *kept; /* NULL: nothing is; else it is read before standard input */
-    char path[PATH_MAX];
+    FILE *kept;          /* NULL: nothing is; else it is read before standard input */
+    char path[PATH_MAX]; /* of that file; empty once the log was had, and its name is removed */
     uint64_t kept_bytes;
-    uint64_t asked_ns; /* when the log was asked for last: before that somebody else had it */
-    bool is_read;      /* by the command at all: else nothing of it is kept */
-    bool began;        /* the log was open before: whoever has it now is waited for, however long */
+    uint64_t read_bytes; /* of these: the log may be lost, and more be kept, before all are read */
+    uint64_t asked_ns;   /* when the log was asked for last: before that somebody else had it */
+    bool is_read;        /* by the command at all: else nothing of it is kept */
+    bool began;          /* the log was open before: whoever has it now is waited for, however long */
 };
 
 /* As cli_open_log(cli, true, log) for a command that reads standard input, be it a pipe or not. */
@@ -37,7 +38,7 @@ int pipe_input_open_log(struct pipe_input *input, const struct cli *cli, struct 
  */
 bool pipe_input_is_idle(const struct pipe_input *input, int milliseconds);
 /* False: the input has ended. */
-bool pipe_input_wait(void);
+bool pipe_input_wait(const struct pipe_input *input);
 
 /* As read(STDIN_FILENO, ...). EINTR also where all that was kept has been read: before he waits for more, the caller
  * asks whether to let go of the log. */

@@ -12,6 +12,9 @@ foreach name : ['completion', 'terminal', 'bench']
     suite: 'long', timeout: 120)
 endforeach
 
+test('tools pipe input', executable('test_pipe_input', 'test_pipe_input.c', '../../tools/pipe_input.c', dependencies: [walrus_dep, cmocka]),
+  suite: 'tools')
+
 test('tools json pages', python, args: [files('json_pages.py'), walrus_tool, files('../../docs/json.md'), '--self'], env: tool_environment,
   suite: 'long', timeout: 120)
 
