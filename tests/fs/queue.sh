@@ -3,6 +3,7 @@
 # the group is moved.
 . "$(dirname "$0")/lib.sh"
 : "${WALRUS:=walrus}"
+command -v jq >/dev/null || skip "no jq"
 export WALRUS_DATA_DIR
 setup
 WALRUS_DATA_DIR=$DATA
@@ -18,6 +19,11 @@ until_true() { # COMMAND...
     return 1
 }
 
+# A job whose daemon ends between its output and its acknowledgement comes again, as it has to.
+all_acknowledged() {
+    "$WALRUS" group describe default --json | jq -se 'any(.topic == "jobs" and .durable == .end)'
+}
+
 # --- workers that are started again while the daemon is away keep it from nothing ---
 echo job1 >>"$MNT/jobs"
 while [ ! -e "$WORK/enough" ]; do "$WALRUS" consume --follow --exec 'cat >>done' jobs 2>>workers || sleep 0.1; done &
@@ -25,6 +31,7 @@ while [ ! -e "$WORK/enough" ]; do "$WALRUS" consume --follow --exec 'cat >>done'
 served=$!
 until_true grep -q job1 done || fail "no worker"
 for how in stop crash; do
+    until_true all_acknowledged || fail "not acknowledged before $how"
     $how
     sleep 1
     start || fail "the daemon did not get its log back"
