@@ -104,6 +104,13 @@ static void let_go(const struct fs_options *options, int device_fd, int fd)
     }
 }
 
+/* While the kernel takes a dead daemon's io_uring down, requests fail, but not yet with ENOTCONN. */
+static bool is_not_dead_yet(const char *mountpoint)
+{
+    struct stat st;
+    return stat(mountpoint, &st) == 0 || errno == ECANCELED || errno == ECONNABORTED;
+}
+
 /*
  * The daemon was killed. With auto_unmount a fusermount3 takes the mount away as soon as we have ended, unless it still
  * finds it alive: so wait for the kernel, which asks the daemon for the first as long as there is one, and answers the
@@ -112,9 +119,8 @@ static void let_go(const struct fs_options *options, int device_fd, int fd)
 static void see_it_die(const char *mountpoint)
 {
     struct statvfs figures;
-    struct stat st;
     (void)!statvfs(mountpoint, &figures);
-    for (unsigned i = 0; i < REMEMBERED_MS / LOOK_MS && stat(mountpoint, &st) == 0; i++) {
+    for (unsigned i = 0; i < REMEMBERED_MS / LOOK_MS && is_not_dead_yet(mountpoint); i++) {
         usleep(LOOK_MS * 1000);
     }
 }

@@ -212,10 +212,13 @@ goes_by_itself() {
     wait_for not_listed
     "$WALRUSFS" "$DATA" "$MNT" || fail "start after auto_unmount"
 }
+goes_each_time() { # its rings end one by one, and the mount may be asked in between
+    for _ in {1..10}; do goes_by_itself; done
+}
 not_listed() { ! grep -q " $MNT " /proc/self/mountinfo; }
 if [ "$(id -u)" = 0 ]; then
     goes_by_itself
-    ! has_uring || with_uring goes_by_itself
+    ! has_uring || with_uring goes_each_time
 fi
 
 # Started while the one before it is ending: that does not answer any more, and its end is no answer either.
