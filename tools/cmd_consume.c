@@ -57,6 +57,7 @@ struct consume {
     struct walrus_position position; /* --peek: where we are; its sequence outlives the handles */
     bool has_position;
     uint64_t topic_id; /* of the topic that it is in */
+    uint64_t seen_ns;  /* its appended_ns when nothing more was there */
     struct client_entries entries;
     struct entry_printer printer;
     struct verdict_input input;
@@ -254,6 +255,7 @@ static int wait_for_more(struct consume *consume)
         return cli_fail(consume->cli, &error, NULL);
     if (info.deleted)
         return cli_error(consume->cli, CLI_NO_INPUT, "'%s' was deleted", client_topic_name(consume->topic));
+    consume->seen_ns = info.appended_ns;
     if (!look_is_served(&consume->look))
         return ALONE;
     out_idle(&std_out, IDLE_POLL_MS);
@@ -326,6 +328,9 @@ static int open_cursor(struct consume *consume, struct client_log *log)
     sequence = consume->position.sequence;
     if ((!consume->has_position || consume->topic_id != info.id) &&
         client_cursor_get(consume->cursor, &sequence, &error) != WALRUS_OK)
+        return cli_fail(consume->cli, &error, NULL);
+    if (sequence > info.next_sequence &&
+        replay_step_back(consume->cli, consume->topic, consume->seen_ns, &sequence, &error) != WALRUS_OK)
         return cli_fail(consume->cli, &error, NULL);
     consume->position = (struct walrus_position){.sequence = sequence};
     consume->has_position = true;

@@ -22,6 +22,7 @@ struct tail {
     struct look look;
     struct client_topic *topic;
     uint64_t topic_id;
+    uint64_t seen_ns;     /* the topic's appended_ns at the last look */
     bool begun;           /* what is next is known: the topic's id, and the position */
     struct replay replay; /* the sequence of its position outlives the handles */
 };
@@ -75,7 +76,11 @@ static int look(struct tail *tail)
         cli_note(tail->cli, "'%s' was made anew", tail->topic_name);
         sequence = info.first_sequence;
     }
+    if (sequence > info.next_sequence &&
+        replay_step_back(tail->cli, tail->topic, tail->seen_ns, &sequence, &error) != WALRUS_OK)
+        return fail(tail, &error);
     tail->begun = true;
+    tail->seen_ns = info.appended_ns;
     tail->topic_id = info.id;
     int status = show(tail, sequence, &info);
     if (status == CLI_OK && tail->follow && info.deleted)

@@ -33,6 +33,20 @@ enum walrus_code replay_pass_freed(const struct cli *cli, struct client_topic *t
     return WALRUS_OK;
 }
 
+enum walrus_code replay_step_back(const struct cli *cli, struct client_topic *topic, uint64_t seen_ns,
+                                  uint64_t *sequence, struct walrus_error *error)
+{
+    struct walrus_position position;
+    enum walrus_code code = client_seek_time(topic, seen_ns + 1, &position, error);
+
+    if (code != WALRUS_OK)
+        return code;
+    cli_note(cli, "'%s' has become shorter: going on at entry %" PRIu64 ", not %" PRIu64, client_topic_name(topic),
+             position.sequence, *sequence);
+    *sequence = position.sequence;
+    return WALRUS_OK;
+}
+
 int replay_print(struct replay *replay, uint64_t to, uint64_t count)
 {
     struct walrus_error error = {0};

@@ -31,4 +31,12 @@ void replay_free(struct replay *replay);
 enum walrus_code replay_pass_freed(const struct cli *cli, struct client_topic *topic, struct walrus_position *position,
                                    uint64_t to, struct walrus_error *error);
 
+/*
+ * For who follows a topic, and finds that *sequence lies behind its end: an older copy of the log was put in its place.
+ * Tells the user, and moves it to the first entry that is newer than `seen_ns`, the topic's appended_ns at the last
+ * look.
+ */
+enum walrus_code replay_step_back(const struct cli *cli, struct client_topic *topic, uint64_t seen_ns,
+                                  uint64_t *sequence, struct walrus_error *error);
+
 #endif

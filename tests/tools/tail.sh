@@ -33,6 +33,14 @@ wait "$tail"
 [ $? = 143 ] || fail "tail -f did not end by SIGTERM"
 [ ! -s "$tmp/tail-err" ] || fail "tail -f said: $(cat "$tmp/tail-err")"
 
+# while_stopped COMMAND...: stops $tail and runs the command, which fails if $tail has the log at that moment: it goes on then.
+while_stopped() {
+    kill -STOP "$tail"
+    "$@" && return
+    kill -CONT "$tail"
+    return 1
+}
+
 # ---- a topic that was made anew while nobody looked is another one, also when it has more entries than the old one had
 for command in "tail -f" "consume --peek --follow"; do
     seq 3 | expect 0 "$WALRUS" produce anew
@@ -41,13 +49,7 @@ for command in "tail -f" "consume --peek --follow"; do
     tail=$!
     seq 3 >"$tmp/wanted"
     until_true 10 cmp "$tmp/followed" "$tmp/wanted" || fail "$command shows: $(cat "$tmp/followed")"
-    remove() { # while it is stopped, unless it has the log at that moment
-        kill -STOP "$tail"
-        "$WALRUS" topic rm anew && return
-        kill -CONT "$tail"
-        return 1
-    }
-    until_true 10 remove || fail "$command never lets go of the log"
+    until_true 10 while_stopped "$WALRUS" topic rm anew || fail "$command never lets go of the log"
     seq 11 20 | expect 0 "$WALRUS" produce anew
     kill -CONT "$tail"
     seq 11 20 >>"$tmp/wanted"
@@ -55,6 +57,30 @@ for command in "tail -f" "consume --peek --follow"; do
     kill -TERM "$tail"
     wait "$tail"
     expect 0 "$WALRUS" topic rm anew
+done
+
+# ---- an older copy of the log is put in its place: that is said, and what is appended to it is not passed over
+for command in "tail -f" "consume --peek --follow"; do
+    export WALRUS_DATA_DIR=$tmp/restored
+    seq 2 | expect 0 "$WALRUS" produce t
+    cp -a "$tmp/restored" "$tmp/older"
+    seq 3 6 | expect 0 "$WALRUS" produce t
+    # shellcheck disable=SC2086
+    "$WALRUS" $command t >"$tmp/followed" 2>"$tmp/tail-err" &
+    tail=$!
+    seq 6 >"$tmp/wanted"
+    until_true 10 cmp "$tmp/followed" "$tmp/wanted" || fail "$command shows: $(cat "$tmp/followed")"
+    until_true 10 while_stopped "$WALRUS" topic ls || fail "$command never lets go of the log"
+    rm -r "$tmp/restored"
+    mv "$tmp/older" "$tmp/restored"
+    echo new | tee -a "$tmp/wanted" | expect 0 "$WALRUS" produce t
+    kill -CONT "$tail"
+    until_true 10 cmp "$tmp/followed" "$tmp/wanted" || fail "$command shows: $(xargs <"$tmp/followed")"
+    grep -q "has become shorter" "$tmp/tail-err" || fail "$command said: $(cat "$tmp/tail-err")"
+    kill -TERM "$tail"
+    wait "$tail"
+    rm -r "$tmp/restored"
+    export WALRUS_DATA_DIR=$tmp/log
 done
 
 # ---- it goes away with its reader
