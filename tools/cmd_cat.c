@@ -36,34 +36,72 @@ static error_t parse(int key, char *argument, struct argp_state *state)
     }
 }
 
+/* Writes the stream from *offset up to `end`, and moves *offset. `hints`: as walrus_read_stream() wants them. */
+static enum walrus_code write_stream(struct client_topic *topic, struct walrus_position *hints, uint64_t *offset,
+                                     uint64_t end, char *buffer, struct walrus_error *error)
+{
+    while (*offset < end) {
+        size_t size = end - *offset < STREAM_BYTES ? (size_t)(end - *offset) : STREAM_BYTES;
+        size_t got = 0;
+        enum walrus_code code = client_read_stream(topic, hints, *offset, buffer, size, &got, error);
+
+        if (code != WALRUS_OK || got < size || !out_write(&std_out, buffer, got))
+            return code;
+        *offset += got;
+    }
+    return WALRUS_OK;
+}
+
+/* Where the run ends that begins at `from`: whole entries that the buffer holds, or one that it does not. */
+static enum walrus_code find_end_of_run(struct client_topic *topic, const struct walrus_topic_info *info,
+                                        const struct walrus_position *from, struct walrus_position *end,
+                                        struct walrus_error *error)
+{
+    *end = (struct walrus_position){.sequence = info->next_sequence, .offset = info->next_offset};
+    if (end->offset - from->offset <= STREAM_BYTES)
+        return WALRUS_OK;
+    enum walrus_code code = client_seek_offset(topic, from->offset + STREAM_BYTES, end, error);
+    if (code == WALRUS_OK && end->offset == from->offset)
+        code = client_seek_sequence(topic, end->sequence + 1, end, error);
+    return code;
+}
+
 /*
- * The short cut for a whole topic as it is: runs of whole entries straight from the engine to write(2). Returns the
- * sequence that it came to. It ends before whatever is out of the ordinary (damage, a gap, a huge entry, entries that
- * were freed meanwhile), which replay_print() deals with.
+ * The short cut for a whole topic as it is: runs of entries straight from the engine to write(2). *sequence: where it
+ * came to. It ends before whatever is out of the ordinary (damage, a gap, entries that were freed meanwhile), which
+ * replay_print() deals with. Only an entry that goes out in pieces can be cut short, and that is a failure.
  */
-static uint64_t stream_plain_part(struct client_topic *topic, const struct walrus_topic_info *info)
+static int stream_plain_part(const struct cli *cli, struct client_topic *topic, const struct walrus_topic_info *info,
+                             uint64_t *sequence)
 {
     struct walrus_position done = {.sequence = info->first_sequence, .offset = info->first_offset};
     struct walrus_position hints = {0};
+    struct walrus_position end;
     struct walrus_error error = {0};
+    enum walrus_code code = WALRUS_OK;
+    uint64_t offset = done.offset;
     char *buffer = malloc(STREAM_BYTES);
 
-    while (buffer != NULL && done.offset < info->next_offset) {
-        struct walrus_position next = {.sequence = info->next_sequence, .offset = info->next_offset};
-        size_t got = 0;
-
-        if (next.offset - done.offset > STREAM_BYTES &&
-            client_seek_offset(topic, done.offset + STREAM_BYTES, &next, &error) != WALRUS_OK)
+    while (buffer != NULL && offset < info->next_offset &&
+           find_end_of_run(topic, info, &done, &end, &error) == WALRUS_OK && end.offset > offset) {
+        if (end.offset - offset > STREAM_BYTES && end.sequence != done.sequence + 1)
+            break; /* a gap lies in it */
+        code = write_stream(topic, &hints, &offset, end.offset, buffer, &error);
+        if (offset < end.offset)
             break;
-        uint64_t size = next.offset - done.offset;
-        if (size == 0 || size > STREAM_BYTES ||
-            client_read_stream(topic, &hints, done.offset, buffer, (size_t)size, &got, &error) != WALRUS_OK ||
-            got < size || !out_write(&std_out, buffer, got))
-            break;
-        done = next;
+        done = end;
     }
     free(buffer);
-    return done.sequence;
+    *sequence = done.sequence;
+    if (offset == done.offset || std_out.error != 0)
+        return CLI_OK;
+    out_flush(&std_out);
+    if (code == WALRUS_E_RANGE)
+        return cli_error(cli, CLI_NO_INPUT, "entry %" PRIu64 " was freed while it was shown: it is cut short",
+                         done.sequence);
+    if (code != WALRUS_OK)
+        return cli_fail(cli, &error, NULL);
+    return cli_error(cli, CLI_IO, "entry %" PRIu64 " could not be read to its end", done.sequence);
 }
 
 static int cat_topic(struct client_log *log, struct client_topic *topic, void *args)
@@ -86,7 +124,7 @@ static int cat_topic(struct client_log *log, struct client_topic *topic, void *a
                             .skip_damage = printing->skip_damage};
     uint64_t to = info.next_sequence;
     if (!cat->has_range && printing->count == UINT64_MAX && printing->format == NULL && !cat->cli->json)
-        replay.position.sequence = stream_plain_part(topic, &info);
+        status = stream_plain_part(cat->cli, topic, &info, &replay.position.sequence);
     else
         status = offset_range_resolve(cat->cli, topic, &cat->range, &replay.position.sequence, &to);
     if (status == CLI_OK)
@@ -120,7 +158,8 @@ const struct command cmd_cat = {
     .arguments_min = 1,
     .arguments_max = 1,
     .doc = "Replays a topic: every retained entry and its delimiter. Consumes nothing. Where retention overtakes it, "
-           "it says how many entries are missing, and goes on.\v"
+           "it says how many entries are missing, and goes on; but it fails if that cuts short an entry of over 1 MiB, "
+           "which is shown in pieces.\v"
            "--json: one object per entry: sequence, offset, time_ns, length, and data (text) or base64.",
     .options = cat_options,
     .run = run_cat,

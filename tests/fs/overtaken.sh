@@ -43,8 +43,28 @@ def descriptor(topic):
     except OSError as error:
         return f'a descriptor that peeks: {error}'
 
+def large(topic, overtaken):
+    """An entry that is larger than what cat holds at a time goes out in pieces; one that is cut short is a failure."""
+    entries = [b'first\n', b'x' * (96 << 20) + b'\n', *lines]
+    with open(f'{mount}/{topic}', 'ab') as file:
+        file.writelines(entries)
+    process = subprocess.Popen([walrus, '-D', data, 'cat', topic], stdout=subprocess.PIPE, stderr=subprocess.PIPE)
+    shown = process.stdout.read(100)
+    peak_kib = int(re.search(r'VmHWM:\s*(\d+)', open(f'/proc/{process.pid}/status').read())[1])
+    if overtaken:
+        subprocess.run(['fallocate', '-p', '-o', '0', '-l', '97M', f'{mount}/.config/{topic}'], check=True)
+    shown += process.stdout.read()
+    said = process.communicate(timeout=60)[1]
+    if peak_kib > 64 << 10:
+        return f'cat holds {peak_kib} KiB'
+    if not overtaken and (process.returncode != 0 or shown != b''.join(entries)):
+        return f'cat of a large entry: exit code {process.returncode}, {len(shown)} bytes, {said}'
+    if overtaken and (process.returncode != 66 or b'entry 1 was freed while it was shown' not in said):
+        return f'cat, overtaken in a large entry: exit code {process.returncode}, {said}'
+
 findings = [command('a', 'cat', 30000), command('b', 'cat -o 0:28000', 28000), command('c', 'cat -o 0:20000', 20000),
-            command('d', 'tail -n 30000', 30000), command('e', 'consume --peek', 30000), descriptor('f')]
+            command('d', 'tail -n 30000', 30000), command('e', 'consume --peek', 30000), descriptor('f'),
+            large('g', False), large('h', True)]
 sys.exit('\n'.join(filter(None, findings)) or 0)
 PY
 python3 "$WORK/overtake.py" "$WALRUS" "$DATA" "$MNT" || fail "overtaken by a trim"
