@@ -28,6 +28,7 @@ struct batch {
     struct pipe_input standard_input;
     struct client_log *log;
     struct batch_parser parser;
+    struct walrus_slice unparsed; /* of what was read last */
     uint64_t committed_batches;
 };
 
@@ -183,8 +184,9 @@ static int feed(struct batch *batch, const void *data, size_t length)
 {
     int status = CLI_OK;
 
-    while (status == CLI_OK && length > 0) {
-        switch (batch_parser_feed(&batch->parser, &data, &length)) {
+    batch->unparsed = (struct walrus_slice){.data = data, .length = length};
+    while (status == CLI_OK && batch->unparsed.length > 0) {
+        switch (batch_parser_feed(&batch->parser, &batch->unparsed.data, &batch->unparsed.length)) {
         case BATCH_MORE:
             break;
         case BATCH_COMMIT:
@@ -252,6 +254,25 @@ static int feed_file(struct batch *batch, int fd, const char *name)
     }
 }
 
+/* The log is asked for at a commit only. */
+static void write_unappended(void *context, FILE *file)
+{
+    const struct batch *batch = context;
+    const struct batch_parser *parser = &batch->parser;
+
+    for (size_t i = 0; i < parser->entry_count; i++) {
+        const struct batch_staged_entry *entry = &parser->entries[i];
+
+        fprintf(file, "%s =%zu\n", parser->topics[entry->topic], entry->length);
+        if (entry->length > 0)
+            fwrite(parser->data + entry->offset, 1, entry->length, file);
+        fputc('\n', file);
+    }
+    fputs("COMMIT\n", file);
+    if (batch->unparsed.length > 0)
+        fwrite(batch->unparsed.data, 1, batch->unparsed.length, file);
+}
+
 static int batch_of_file(struct batch *batch)
 {
     int fd = STDIN_FILENO;
@@ -264,7 +285,8 @@ static int batch_of_file(struct batch *batch)
                              strerror(errno));
     }
     batch->reads_standard_input = fd == STDIN_FILENO;
-    batch->standard_input.is_read = batch->reads_standard_input;
+    batch->standard_input = (struct pipe_input){
+        .is_read = batch->reads_standard_input, .write_unappended = write_unappended, .context = batch};
     status = feed_file(batch, fd, fd == STDIN_FILENO ? "standard input" : batch->file);
     if (fd != STDIN_FILENO)
         close(fd);

@@ -45,6 +45,8 @@ struct produce {
     size_t capacity;
     size_t used;    /* bytes in buffer */
     size_t scanned; /* of these, bytes known to hold no delimiter */
+    size_t done;    /* of these, bytes that are appended */
+    int fd;         /* that they come from */
     struct walrus_slice slices[WALRUS_BATCH_ENTRIES_MAX];
     size_t slice_count;
 
@@ -118,6 +120,14 @@ static bool reads_standard_input(const struct produce *produce)
     return reads;
 }
 
+static void write_unappended(void *context, FILE *file)
+{
+    const struct produce *produce = context;
+
+    if (produce->fd == STDIN_FILENO && produce->done < produce->used)
+        fwrite(produce->buffer + produce->done, 1, produce->used - produce->done, file);
+}
+
 static int open_topic(struct produce *produce)
 {
     struct cli *cli = produce->cli;
@@ -185,6 +195,8 @@ static int append(struct produce *produce)
         count(produce, &receipt, step);
         for (size_t end = i + step; i < end; i++)
             produce->bytes += produce->slices[i].length;
+        const struct walrus_slice *last = &produce->slices[i - 1];
+        produce->done = (size_t)((const char *)last->data - produce->buffer) + last->length + 1;
     }
     produce->slice_count = 0;
     return status;
@@ -216,6 +228,7 @@ static int append_complete(struct produce *produce)
     memmove(produce->buffer, produce->buffer + start, produce->used - start);
     produce->used -= start;
     produce->scanned = produce->used;
+    produce->done = 0;
     return status;
 }
 
@@ -288,6 +301,8 @@ static int produce_fd(struct produce *produce, int fd, const char *file)
 
     produce->used = 0;
     produce->scanned = 0;
+    produce->done = 0;
+    produce->fd = fd;
     for (;;) {
         ssize_t got;
 
@@ -417,7 +432,8 @@ static int run_produce(struct cli *cli, int argc, char **argv)
     produce.delimiter = '\n';
     cli_parse(cli, argc, argv, &produce);
     produce.topic_name = cli->arguments[0];
-    produce.standard_input.is_read = reads_standard_input(&produce);
+    produce.standard_input = (struct pipe_input){
+        .is_read = reads_standard_input(&produce), .write_unappended = write_unappended, .context = &produce};
     if (produce.standard_input.is_read)
         pipe_input_outlive_writer();
     status = cli_check_topic_name(cli, produce.topic_name);
@@ -452,14 +468,14 @@ const struct command cmd_produce = {
     .arguments = "TOPIC [FILE...]",
     .arguments_min = 1,
     .arguments_max = COMMAND_ARGUMENTS_ANY,
-    .doc =
-        "Appends the lines of the files (or of standard input, also -) to TOPIC, which is made if there is "
-        "none, with its namespaces. A last line without a newline is an entry too.\v"
-        "Lines are appended as they arrive; those that arrive together are one batch of up to 2,000. Where whoever "
-        "writes "
-        "into the pipe has the log for himself (`walrus consume a | walrus produce b` without a mount), they are kept "
-        "until he has ended. While nothing comes, others have the log, and a walrusfs may come and go.\n"
-        "--json: one object at the end: topic, entries, bytes, first_sequence, next_sequence.",
+    .doc = "Appends the lines of the files (or of standard input, also -) to TOPIC, which is made if there is "
+           "none, with its namespaces. A last line without a newline is an entry too.\v"
+           "Lines are appended as they arrive; those that arrive together are one batch of up to 2,000. Where whoever "
+           "writes into the pipe has the log for himself (`walrus consume a | walrus produce b` without a mount), they "
+           "are kept "
+           "until he has ended; stopped meanwhile, it leaves them in a file, and names it. While nothing comes, others "
+           "have the log, and a walrusfs may come and go.\n"
+           "--json: one object at the end: topic, entries, bytes, first_sequence, next_sequence.",
     .options = produce_options,
     .run = run_produce,
 };

@@ -73,26 +73,63 @@ void pipe_input_end_as_told(void)
         end_now(told_by);
 }
 
-/* While input is kept that is nowhere else: it would be lost with us. */
-static void ignore_signals(bool ignore)
-{
-    static struct sigaction before[ENDING_SIGNALS];
-    const struct sigaction ignored = {.sa_handler = SIG_IGN};
+/* While input is kept, which is nowhere else and would be lost with us, signals are only noted. */
+static struct sigaction actions_before[ENDING_SIGNALS];
+static volatile sig_atomic_t held_signal;
+static volatile sig_atomic_t held_count;
 
+static void hold(int signal_number)
+{
+    held_signal = signal_number;
+    held_count = held_count + 1;
+}
+
+static void hold_signals(void)
+{
+    struct sigaction holding = {.sa_handler = hold, .sa_flags = SA_RESTART};
+
+    sigfillset(&holding.sa_mask);
     for (size_t i = 0; i < ENDING_SIGNALS; i++)
-        sigaction(ending_signals[i], ignore ? &ignored : &before[i], ignore ? &before[i] : NULL);
+        sigaction(ending_signals[i], &holding, &actions_before[i]);
+    if (told_by != 0) {
+        alarm(0);
+        hold(told_by);
+    }
+}
+
+/* What came meanwhile counts as one first signal. */
+static void release_signals(void)
+{
+    for (size_t i = 0; i < ENDING_SIGNALS; i++)
+        sigaction(ending_signals[i], &actions_before[i], NULL);
+    if (told_by != 0)
+        alarm(OUTLIVE_SECONDS);
+    else if (held_count > 0)
+        raise(held_signal);
+    held_count = 0;
 }
 
 /* ---- keeping ----------------------------------------------------------------------------------------------------- */
 
-static FILE *make_file(struct pipe_input *input)
+static FILE *make_file(char path[PATH_MAX])
 {
     const char *directory = getenv("TMPDIR");
     int fd;
 
-    snprintf(input->path, sizeof(input->path), "%s/walrus-input-XXXXXX", directory != NULL ? directory : "/tmp");
-    fd = mkostemp(input->path, O_CLOEXEC);
+    snprintf(path, PATH_MAX, "%s/walrus-input-XXXXXX", directory != NULL ? directory : "/tmp");
+    fd = mkostemp(path, O_CLOEXEC);
     return fd >= 0 ? fdopen(fd, "w+") : NULL;
+}
+
+static void forget_kept(struct pipe_input *input)
+{
+    fclose(input->kept);
+    if (input->path[0] != '\0')
+        unlink(input->path);
+    input->path[0] = '\0';
+    input->kept = NULL;
+    input->kept_bytes = input->read_bytes = 0;
+    release_signals();
 }
 
 /* Puts aside what there is. 1: there may be more; 0: that was all; -1: errno. */
@@ -104,8 +141,8 @@ static int keep(struct pipe_input *input)
     if (got <= 0)
         return got < 0 && errno != EINTR ? -1 : got < 0;
     if (input->kept == NULL) {
-        ignore_signals(true);
-        input->kept = make_file(input);
+        hold_signals();
+        input->kept = make_file(input->path);
     }
     if (input->kept == NULL || fwrite(buffer, 1, (size_t)got, input->kept) != (size_t)got)
         return -1;
@@ -131,6 +168,44 @@ static int read_kept(struct pipe_input *input, const struct cli *cli)
     return CLI_OK;
 }
 
+/* All that was taken from standard input and not appended, as it can be given to the command again. */
+static bool write_rest(struct pipe_input *input, FILE *file)
+{
+    char buffer[65536];
+    ssize_t got;
+
+    if (fflush(input->kept) != 0)
+        return false;
+    if (input->write_unappended != NULL)
+        input->write_unappended(input->context, file);
+    for (off_t at = (off_t)input->read_bytes; (got = pread(fileno(input->kept), buffer, sizeof(buffer), at)) > 0;
+         at += got)
+        fwrite(buffer, 1, (size_t)got, file);
+    return got == 0 && fflush(file) == 0 && !ferror(file);
+}
+
+static void leave_rest(struct pipe_input *input, const struct cli *cli)
+{
+    char path[PATH_MAX];
+    FILE *file = make_file(path);
+
+    if (has_come(0))
+        (void)keep(input); /* a write that fails shows when it is flushed */
+    if (file != NULL && write_rest(input, file)) {
+        cli_note(cli, "%ld bytes of input were not appended: they are in %s", ftell(file), path);
+    } else {
+        fail(cli);
+        if (file != NULL)
+            unlink(path);
+        if (input->path[0] != '\0')
+            cli_note(cli, "what came while it waited is in %s", input->path);
+        input->path[0] = '\0'; /* so that it stays */
+    }
+    if (file != NULL)
+        fclose(file);
+    forget_kept(input);
+}
+
 /* Nobody let go of the log. */
 static int give_up(struct pipe_input *input, const struct cli *cli, struct client_log **log)
 {
@@ -138,8 +213,8 @@ static int give_up(struct pipe_input *input, const struct cli *cli, struct clien
 
     if (status == CLI_OK)
         return read_kept(input, cli);
-    if (input->kept != NULL && fflush(input->kept) == 0)
-        cli_note(cli, "%" PRIu64 " bytes of input were not appended: they are in %s", input->kept_bytes, input->path);
+    if (input->kept != NULL)
+        leave_rest(input, cli);
     return status;
 }
 
@@ -175,12 +250,19 @@ static bool comes_before_us(pid_t holder)
     return true;
 }
 
+/* Whether a writer who ended then (0: never) would have closed the log by now. */
+static bool is_long_ago(uint64_t then_ns, uint64_t now_ns)
+{
+    return then_ns != 0 && now_ns > then_ns + AFTER_END_NS;
+}
+
 static int wait_for_log(struct pipe_input *input, const struct cli *cli, struct client_log **log)
 {
     uint64_t begun_ns = cli_clock_ns();
     uint64_t ended_ns = 0;
     bool keeps = input->is_read && is_pipe();
-    bool would_lose = input->kept != NULL && input->path[0] == '\0'; /* what is kept, by giving up */
+    uint64_t signalled_ns = 0;
+    bool half_done = input->read_bytes > 0; /* with what is kept: only a signal ends the wait then */
     bool told = false;
     pid_t holder;
     int status;
@@ -190,8 +272,11 @@ static int wait_for_log(struct pipe_input *input, const struct cli *cli, struct 
 
         if (holder == 0 && now_ns - begun_ns < SILENCE_NS) /* one that has not put down its name yet */
             holder = getpid();
-        if (cli_stop_signal() != 0 || (!input->began && !comes_before_us(holder) && input->kept == NULL) ||
-            (ended_ns != 0 && now_ns - ended_ns > AFTER_END_NS && !would_lose))
+        if (held_count > 0 && signalled_ns == 0) /* it may be for the holder too; a second one means it */
+            signalled_ns = now_ns;
+        if (cli_stop_signal() != 0 || held_count > 1 || is_long_ago(signalled_ns, now_ns) ||
+            (!input->began && !comes_before_us(holder) && input->kept == NULL) ||
+            (is_long_ago(ended_ns, now_ns) && !half_done))
             return give_up(input, cli, log);
         if (!told && now_ns - begun_ns > SILENCE_NS) {
             cli_note(cli, "process %d has the log: %s", (int)holder,
@@ -249,10 +334,7 @@ ssize_t pipe_input_read(struct pipe_input *input, void *buffer, size_t size)
         input->read_bytes += (uint64_t)got;
     if (got != 0)
         return got;
-    fclose(input->kept);
-    ignore_signals(false);
-    input->kept = NULL;
-    input->kept_bytes = input->read_bytes = 0;
+    forget_kept(input);
     errno = EINTR;
     return -1;
 }

@@ -6,7 +6,8 @@
  * what arrives is kept in a file until the log is free, which it is at the latest when the writer has ended.
  *
  * And what the writer has passed on is gone where it came from: Ctrl-C, which is for all of a pipeline, ends him, and
- * what is in the pipe is appended all the same. Not thread-safe.
+ * what is in the pipe is appended all the same. If the log does not come free within five seconds of a signal, or
+ * a second one comes, what was kept is left in a file, which is named. Not thread-safe.
  */
 #ifndef WALRUS_TOOLS_PIPE_INPUT_H
 #define WALRUS_TOOLS_PIPE_INPUT_H
@@ -27,6 +28,9 @@ struct pipe_input {
     uint64_t asked_ns;   /* when the log was asked for last: before that somebody else had it */
     bool is_read;        /* by the command at all: else nothing of it is kept */
     bool began;          /* the log was open before: whoever has it now is waited for, however long */
+    /* Writes, as input, what the command has read and not appended: it goes before the rest. NULL: there is none. */
+    void (*write_unappended)(void *context, FILE *file);
+    void *context;
 };
 
 /* As cli_open_log(cli, true, log) for a command that reads standard input, be it a pipe or not. */

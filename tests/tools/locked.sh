@@ -114,6 +114,37 @@ wait "$waiting" || fail "produce did not end well"
 expect 0 "$WALRUS" cat waiting
 [ "$(xargs <"$tmp/out")" = "kept late" ] || fail "what came late"
 
+# who waits for the log with input that is nowhere else can be stopped, and leaves all of it in a file
+# shellcheck disable=SC2059
+stopped_while_waiting() { # COMMAND FIRST SECOND: what it left is in $tmp/out
+    rm -f "$tmp/held"
+    # shellcheck disable=SC2086
+    TMPDIR=$tmp "$WALRUS" $1 <"$tmp/fifo" 2>"$tmp/waiting-err" &
+    waiting=$!
+    exec 9>"$tmp/fifo"
+    printf "$2" >&9
+    until_true 10 sh -c "'$WALRUS' cat stopped | grep -q '${1%% *}'" || fail "$1 has appended nothing"
+    flock "$WALRUS_DATA_DIR/lock" sh -c 'echo >"$0"; while [ -e "$0" ]; do sleep 0.05; done' "$tmp/held" 9>&- &
+    holder=$!
+    until_true 10 test -e "$tmp/held" || fail "no holder"
+    printf "$3" >&9
+    until_true 10 grep -q "has the log" "$tmp/waiting-err" || fail "$1 does not wait"
+    printf 'kept\n' >&9
+    until_true 10 sh -c "ls '$tmp'/walrus-input-*" || fail "$1 keeps nothing"
+    until_true 10 eval '! kill -TERM "$waiting"' || fail "$1 cannot be stopped"
+    exec 9>&-
+    rm "$tmp/held"
+    wait "$holder"
+    wait "$waiting"
+    [ $? = 143 ] || fail "$1 did not end by SIGTERM"
+    cat "$(sed -n 's/.*were not appended: they are in //p' "$tmp/waiting-err")" >"$tmp/out"
+    rm -f "$tmp"/walrus-input-*
+}
+stopped_while_waiting "produce stopped" 'produce\nhalf a ' 'line\n'
+out_is <(printf 'half a line\nkept\n')
+stopped_while_waiting batch 'stopped\tbatch\nCOMMIT\n' 'stopped\tone\nCOMMIT\nstopped\t'
+out_is <(printf 'stopped =3\none\nCOMMIT\nstopped\tkept\n')
+
 # another key is another log
 echo job | expect 0 "$WALRUS" -k one produce t
 "$WALRUS" -k one consume --exec 'exec sleep 3' t &

@@ -124,7 +124,7 @@ static void more_is_kept_behind_it(void **state)
     assert_rest("two three four");
 }
 
-static void a_file_without_a_name_is_not_given_up(void **state)
+static void what_is_half_read_is_not_given_up(void **state)
 {
     (void)state;
     close(writer);
@@ -138,7 +138,7 @@ int main(void)
         cmocka_unit_test_setup(what_is_kept_is_not_waited_for, keep_some),
         cmocka_unit_test_setup(nothing_comes_twice, keep_some),
         cmocka_unit_test_setup(more_is_kept_behind_it, keep_some),
-        cmocka_unit_test_setup(a_file_without_a_name_is_not_given_up, keep_some),
+        cmocka_unit_test_setup(what_is_half_read_is_not_given_up, keep_some),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
