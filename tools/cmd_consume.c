@@ -57,7 +57,7 @@ struct consume {
     struct walrus_position position; /* --peek: where we are; its sequence outlives the handles */
     bool has_position;
     uint64_t topic_id; /* of the topic that it is in */
-    uint64_t seen_ns;  /* its appended_ns when nothing more was there */
+    uint64_t seen_ns;  /* no entry before the position is newer */
     struct client_entries entries;
     struct entry_printer printer;
     struct verdict_input input;
@@ -212,6 +212,7 @@ static enum walrus_code deliver(struct consume *consume, struct walrus_error *er
         cli_note(consume->cli, "entry %" PRIu64 " was written in part: nobody took the rest",
                  entries->items[complete].sequence);
     consume->taken += complete;
+    consume->seen_ns = entries->items[entries->count - 1].time_ns;
     consume->printing.count -= consume->printing.count == UINT64_MAX ? 0 : complete;
     if (consume->peek || complete == entries->count)
         return WALRUS_OK;
@@ -326,12 +327,15 @@ static int open_cursor(struct consume *consume, struct client_log *log)
     if (!consume->peek)
         return CLI_OK;
     sequence = consume->position.sequence;
-    if ((!consume->has_position || consume->topic_id != info.id) &&
-        client_cursor_get(consume->cursor, &sequence, &error) != WALRUS_OK)
-        return cli_fail(consume->cli, &error, NULL);
-    if (sequence > info.next_sequence &&
-        replay_step_back(consume->cli, consume->topic, consume->seen_ns, &sequence, &error) != WALRUS_OK)
-        return cli_fail(consume->cli, &error, NULL);
+    if (!consume->has_position || consume->topic_id != info.id) {
+        /* In this order, so that nothing before the cursor is newer. */
+        if (client_cursor_get(consume->cursor, &sequence, &error) != WALRUS_OK ||
+            client_topic_info(consume->topic, &info, &error) != WALRUS_OK)
+            return cli_fail(consume->cli, &error, NULL);
+        consume->seen_ns = info.appended_ns;
+    } else {
+        sequence = replay_resume(consume->cli, consume->topic, sequence, consume->seen_ns);
+    }
     consume->position = (struct walrus_position){.sequence = sequence};
     consume->has_position = true;
     consume->topic_id = info.id;

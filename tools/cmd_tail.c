@@ -60,7 +60,7 @@ static int show(struct tail *tail, uint64_t sequence, const struct walrus_topic_
 }
 
 /* One look at the open topic: what was appended since the last one. */
-static int look(struct tail *tail)
+static int look(struct tail *tail, bool reopened)
 {
     uint64_t sequence = tail->replay.position.sequence;
     struct walrus_topic_info info;
@@ -75,10 +75,9 @@ static int look(struct tail *tail)
     if (tail->begun && info.id != tail->topic_id) {
         cli_note(tail->cli, "'%s' was made anew", tail->topic_name);
         sequence = info.first_sequence;
+    } else if (reopened) {
+        sequence = replay_resume(tail->cli, tail->topic, sequence, tail->seen_ns);
     }
-    if (sequence > info.next_sequence &&
-        replay_step_back(tail->cli, tail->topic, tail->seen_ns, &sequence, &error) != WALRUS_OK)
-        return fail(tail, &error);
     tail->begun = true;
     tail->seen_ns = info.appended_ns;
     tail->topic_id = info.id;
@@ -131,10 +130,11 @@ static int follow(struct tail *tail)
         if (status != CLI_OK || !out_idle(&std_out, pause_ms))
             break;
         opened_ns = cli_clock_ns();
-        if (tail->look.log == NULL)
+        bool reopens = tail->look.log == NULL;
+        if (reopens)
             status = open_again(tail);
         if (status == CLI_OK && tail->topic != NULL)
-            status = look(tail);
+            status = look(tail, reopens);
     }
     return status;
 }
@@ -152,7 +152,7 @@ static int run_tail(struct cli *cli, int argc, char **argv)
     if (status == CLI_OK)
         status = cli_open_topic(cli, tail.look.log, tail.topic_name, 0, NULL, &tail.topic);
     if (status == CLI_OK)
-        status = look(&tail);
+        status = look(&tail, false);
     if (status == CLI_OK && tail.follow)
         status = follow(&tail);
     replay_free(&tail.replay);

@@ -33,18 +33,16 @@ enum walrus_code replay_pass_freed(const struct cli *cli, struct client_topic *t
     return WALRUS_OK;
 }
 
-enum walrus_code replay_step_back(const struct cli *cli, struct client_topic *topic, uint64_t seen_ns,
-                                  uint64_t *sequence, struct walrus_error *error)
+uint64_t replay_resume(const struct cli *cli, struct client_topic *topic, uint64_t sequence, uint64_t seen_ns)
 {
-    struct walrus_position position;
-    enum walrus_code code = client_seek_time(topic, seen_ns + 1, &position, error);
+    struct walrus_position newer;
+    struct walrus_error ignored = {0}; /* the read that follows meets it, if it matters */
 
-    if (code != WALRUS_OK)
-        return code;
-    cli_note(cli, "'%s' has become shorter: going on at entry %" PRIu64 ", not %" PRIu64, client_topic_name(topic),
-             position.sequence, *sequence);
-    *sequence = position.sequence;
-    return WALRUS_OK;
+    if (client_seek_time(topic, seen_ns + 1, &newer, &ignored) != WALRUS_OK || newer.sequence >= sequence)
+        return sequence;
+    cli_note(cli, "'%s' has lost entries that it had: going on at entry %" PRIu64 ", not %" PRIu64,
+             client_topic_name(topic), newer.sequence, sequence);
+    return newer.sequence;
 }
 
 int replay_print(struct replay *replay, uint64_t to, uint64_t count)

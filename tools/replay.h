@@ -32,11 +32,10 @@ enum walrus_code replay_pass_freed(const struct cli *cli, struct client_topic *t
                                    uint64_t to, struct walrus_error *error);
 
 /*
- * For who follows a topic, and finds that *sequence lies behind its end: an older copy of the log was put in its place.
- * Tells the user, and moves it to the first entry that is newer than `seen_ns`, the topic's appended_ns at the last
- * look.
+ * For who follows a topic and has opened it anew: an older copy of the log may have been put in its place. No entry
+ * before `sequence` was newer than `seen_ns`; if one is now, or the topic ends before it, that is told. Returns where
+ * to go on.
  */
-enum walrus_code replay_step_back(const struct cli *cli, struct client_topic *topic, uint64_t seen_ns,
-                                  uint64_t *sequence, struct walrus_error *error);
+uint64_t replay_resume(const struct cli *cli, struct client_topic *topic, uint64_t sequence, uint64_t seen_ns);
 
 #endif

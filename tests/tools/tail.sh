@@ -59,8 +59,10 @@ for command in "tail -f" "consume --peek --follow"; do
     expect 0 "$WALRUS" topic rm anew
 done
 
-# ---- an older copy of the log is put in its place: that is said, and what is appended to it is not passed over
-for command in "tail -f" "consume --peek --follow"; do
+# ---- an older copy of the log is put in its place: that is said, and what is appended to it is not passed over, be it
+# less than what was lost or more
+for trial in "1 tail -f" "1 consume --peek --follow" "7 tail -f" "7 consume --peek --follow"; do
+    command=${trial#* }
     export WALRUS_DATA_DIR=$tmp/restored
     seq 2 | expect 0 "$WALRUS" produce t
     cp -a "$tmp/restored" "$tmp/older"
@@ -73,10 +75,10 @@ for command in "tail -f" "consume --peek --follow"; do
     until_true 10 while_stopped "$WALRUS" topic ls || fail "$command never lets go of the log"
     rm -r "$tmp/restored"
     mv "$tmp/older" "$tmp/restored"
-    echo new | tee -a "$tmp/wanted" | expect 0 "$WALRUS" produce t
+    seq -f new%g "${trial%% *}" | tee -a "$tmp/wanted" | expect 0 "$WALRUS" produce t
     kill -CONT "$tail"
     until_true 10 cmp "$tmp/followed" "$tmp/wanted" || fail "$command shows: $(xargs <"$tmp/followed")"
-    grep -q "has become shorter" "$tmp/tail-err" || fail "$command said: $(cat "$tmp/tail-err")"
+    grep -q "has lost entries" "$tmp/tail-err" || fail "$command said: $(cat "$tmp/tail-err")"
     kill -TERM "$tail"
     wait "$tail"
     rm -r "$tmp/restored"
