@@ -337,7 +337,9 @@ static int run_batch(struct cli *cli, int argc, char **argv)
     batch_parser_init(&batch.parser, &limits);
     status = batch.command != NULL ? batch_of_command(&batch) : batch_of_file(&batch);
     batch_parser_fini(&batch.parser);
-    return cli_close_log(cli, batch.log, status);
+    status = cli_close_log(cli, batch.log, status);
+    pipe_input_end_as_told();
+    return status;
 }
 
 static const struct argp_option batch_options[] = {

@@ -35,6 +35,14 @@ static bool has_come(int timeout_ms)
     return poll(&standard_input, 1, timeout_ms) > 0;
 }
 
+/* Nobody writes any more, whatever is still to be read. */
+static bool has_hung_up(void)
+{
+    struct pollfd standard_input = {.fd = STDIN_FILENO, .events = POLLRDHUP};
+
+    return poll(&standard_input, 1, 0) > 0;
+}
+
 /* ---- signals ----------------------------------------------------------------------------------------------------- */
 
 static volatile sig_atomic_t told_by; /* the signal that asked for the end; 0: none */
@@ -66,15 +74,9 @@ void pipe_input_outlive_writer(void)
     sigaction(SIGALRM, &now, NULL);
 }
 
-void pipe_input_end_as_told(void)
-{
-    alarm(0);
-    if (told_by != 0)
-        end_now(told_by);
-}
-
 /* While input is kept, which is nowhere else and would be lost with us, signals are only noted. */
 static struct sigaction actions_before[ENDING_SIGNALS];
+static bool holds;
 static volatile sig_atomic_t held_signal;
 static volatile sig_atomic_t held_count;
 
@@ -88,6 +90,9 @@ static void hold_signals(void)
 {
     struct sigaction holding = {.sa_handler = hold, .sa_flags = SA_RESTART};
 
+    if (holds)
+        return;
+    holds = true;
     sigfillset(&holding.sa_mask);
     for (size_t i = 0; i < ENDING_SIGNALS; i++)
         sigaction(ending_signals[i], &holding, &actions_before[i]);
@@ -100,6 +105,9 @@ static void hold_signals(void)
 /* What came meanwhile counts as one first signal. */
 static void release_signals(void)
 {
+    if (!holds)
+        return;
+    holds = false;
     for (size_t i = 0; i < ENDING_SIGNALS; i++)
         sigaction(ending_signals[i], &actions_before[i], NULL);
     if (told_by != 0)
@@ -107,6 +115,14 @@ static void release_signals(void)
     else if (held_count > 0)
         raise(held_signal);
     held_count = 0;
+}
+
+void pipe_input_end_as_told(void)
+{
+    release_signals();
+    alarm(0);
+    if (told_by != 0)
+        end_now(told_by);
 }
 
 /* ---- keeping ----------------------------------------------------------------------------------------------------- */
@@ -129,7 +145,6 @@ static void forget_kept(struct pipe_input *input)
     input->path[0] = '\0';
     input->kept = NULL;
     input->kept_bytes = input->read_bytes = 0;
-    release_signals();
 }
 
 /* Puts aside what there is. 1: there may be more; 0: that was all; -1: errno. */
@@ -213,6 +228,8 @@ static int give_up(struct pipe_input *input, const struct cli *cli, struct clien
 
     if (status == CLI_OK)
         return read_kept(input, cli);
+    if (input->kept == NULL && holds)
+        input->kept = make_file(input->path);
     if (input->kept != NULL)
         leave_rest(input, cli);
     return status;
@@ -335,6 +352,8 @@ ssize_t pipe_input_read(struct pipe_input *input, void *buffer, size_t size)
     if (got != 0)
         return got;
     forget_kept(input);
+    if (held_count == 0 || !has_hung_up()) /* else it was for all of the pipeline, and little is left to do */
+        release_signals();
     errno = EINTR;
     return -1;
 }

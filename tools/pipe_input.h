@@ -50,7 +50,8 @@ ssize_t pipe_input_read(struct pipe_input *input, void *buffer, size_t size);
 
 /*
  * From now on the first SIGINT, SIGTERM or SIGHUP lets the process come to the end of the pipe, if that comes within
- * two seconds. pipe_input_end_as_told() then ends it as the signal would have; without one it does nothing.
+ * two seconds. pipe_input_end_as_told() then ends it as the signal would have; without one it does nothing. Every
+ * command calls that when its work is done: a signal that came while input was kept may have been put off until then.
  */
 void pipe_input_outlive_writer(void);
 void pipe_input_end_as_told(void);

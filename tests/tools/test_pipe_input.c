@@ -9,6 +9,7 @@
 
 #include <cmocka.h>
 #include <errno.h>
+#include <signal.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -132,13 +133,51 @@ static void what_is_half_read_is_not_given_up(void **state)
     assert_rest("two ");
 }
 
+static volatile sig_atomic_t signals;
+
+static void count_signal(int signal_number)
+{
+    (void)signal_number;
+    signals = signals + 1;
+}
+
+/* It was for this command alone. */
+static void a_signal_is_told_when_what_was_kept_is_read(void **state)
+{
+    (void)state;
+    char rest[8];
+    raise(SIGINT);
+    assert_int_equal(pipe_input_read(&input, rest, sizeof(rest)), strlen("two "));
+    assert_int_equal(signals, 0);
+    assert_int_equal(pipe_input_read(&input, rest, sizeof(rest)), -1);
+    assert_int_equal(signals, 1);
+    close(writer);
+}
+
+/* What he has passed on is nowhere else, and `batch` would drop what it has staged. */
+static void a_signal_that_ended_the_writer_lets_all_be_read(void **state)
+{
+    (void)state;
+    signals = 0;
+    comes("three");
+    raise(SIGINT);
+    close(writer);
+    assert_rest("two three");
+    assert_int_equal(signals, 0);
+    pipe_input_end_as_told();
+    assert_int_equal(signals, 1);
+}
+
 int main(void)
 {
+    sigaction(SIGINT, &(struct sigaction){.sa_handler = count_signal}, NULL);
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup(what_is_kept_is_not_waited_for, keep_some),
         cmocka_unit_test_setup(nothing_comes_twice, keep_some),
         cmocka_unit_test_setup(more_is_kept_behind_it, keep_some),
         cmocka_unit_test_setup(what_is_half_read_is_not_given_up, keep_some),
+        cmocka_unit_test_setup(a_signal_is_told_when_what_was_kept_is_read, keep_some),
+        cmocka_unit_test_setup(a_signal_that_ended_the_writer_lets_all_be_read, keep_some),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
