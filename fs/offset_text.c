@@ -2,6 +2,7 @@
 
 #include <ctype.h>
 #include <errno.h>
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdlib.h>
 #include <string.h>
@@ -82,6 +83,15 @@ static const char *parse_time_of_day(const char *text, struct tm *broken_down, u
     return end != NULL ? parse_fraction(end, fraction_ns) : strptime(text, "%H:%M", broken_down);
 }
 
+/* strptime() takes the 31st of any month, and timegm() carries it over into the next. */
+static bool is_in_calendar(struct tm date)
+{
+    int month = date.tm_mon;
+
+    timegm(&date);
+    return date.tm_mon == month;
+}
+
 static const char *parse_iso(const char *text, uint64_t *time_ns)
 {
     struct tm broken_down = {0};
@@ -89,7 +99,9 @@ static const char *parse_iso(const char *text, uint64_t *time_ns)
     uint64_t fraction_ns = 0;
     time_t seconds, seconds_east;
 
-    if (end != NULL && (*end == 'T' || *end == ' '))
+    if (end == NULL || !is_in_calendar(broken_down))
+        return NULL;
+    if (*end == 'T' || *end == ' ')
         end = parse_time_of_day(end + 1, &broken_down, &fraction_ns);
     if (end == NULL)
         return NULL;

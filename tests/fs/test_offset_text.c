@@ -45,6 +45,8 @@ static void test_times(void **state)
     expect_time("@1769860800.5", NOON, 500000000);
     expect_time("2026-01-31", NOON - 12 * 3600, 0);
     expect_time("2026-01-31T12:00", NOON, 0);
+    expect_time("2024-02-29", 1709164800u, 0);
+    expect_time("2026-01-31T23:59:60", NOON + 12 * 3600, 0);
     expect_time("2026-01-31 12:00:07Z", NOON + 7, 0);
     expect_time("2026-01-31T12:00:00.000000042Z", NOON, 42);
     expect("2026-01-31:2026-02-01", OFFSET_TIME, (NOON - 12 * 3600) * NS_PER_SECOND, ":2026-02-01");
@@ -74,6 +76,9 @@ static void test_nonsense(void **state)
                                         "+",
                                         "@",
                                         "2026-13-01",
+                                        "2024-02-30",
+                                        "2026-02-29T12:00",
+                                        "2026-04-31",
                                         "2026-01-31T",
                                         "2026-01-31Tx",
                                         "2026-01-31T12",
