@@ -3,7 +3,7 @@
 #include <signal.h>
 #include <time.h>
 
-int thread_start(pthread_t *thread, void *(*run)(void *argument), void *argument)
+static int thread_start(pthread_t *thread, void *(*run)(void *argument), void *argument)
 {
     static const int own[] = {SIGBUS, SIGSEGV, SIGFPE, SIGILL, SIGTRAP, SIGSYS};
     sigset_t blocked, before;
@@ -19,6 +19,7 @@ int thread_start(pthread_t *thread, void *(*run)(void *argument), void *argument
 void worker_thread_init(struct worker_thread *worker)
 {
     *worker = (struct worker_thread){.running = false};
+    (void)sched_getaffinity(0, sizeof(worker->cpus), &worker->cpus);
     pthread_mutex_init(&worker->lock, NULL);
     pthread_condattr_t attributes;
     pthread_condattr_init(&attributes);
@@ -29,8 +30,11 @@ void worker_thread_init(struct worker_thread *worker)
 
 bool worker_thread_ready_locked(struct worker_thread *worker, void *(*run)(void *argument), void *argument)
 {
-    if (!worker->running && !worker->ending)
-        worker->running = thread_start(&worker->thread, run, argument) == 0;
+    if (worker->running || worker->ending)
+        return worker->running;
+    worker->running = thread_start(&worker->thread, run, argument) == 0;
+    if (worker->running) /* refused where none of them is allowed any more: then it stays where it is */
+        (void)pthread_setaffinity_np(worker->thread, sizeof(worker->cpus), &worker->cpus);
     return worker->running;
 }
 

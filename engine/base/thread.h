@@ -3,21 +3,21 @@
 #define WALRUS_BASE_THREAD_H
 
 #include <pthread.h>
+#include <sched.h>
 #include <stdbool.h>
 #include <stdint.h>
 
 /*
- * As pthread_create(), 0 or an errno. The thread takes no signal that is sent to the process: those are for threads
- * that the program knows of. (What a thread causes itself, SIGBUS above all, cannot be put off, and is not.)
- */
-int thread_start(pthread_t *thread, void *(*run)(void *argument), void *argument);
-
-/*
  * A thread that is made with its first work, since most openings of a log never have any, and that sleeps while there
  * is none. The lock is for what it works on, too.
+ *
+ * It takes no signal that is sent to the process: those are for threads that the program knows of. (What a thread
+ * causes itself, SIGBUS above all, cannot be put off, and is not.) And it may run where the caller of
+ * worker_thread_init() could: who happens to bring the first work may be pinned to a CPU that he needs himself.
  */
 struct worker_thread {
     pthread_t thread;
+    cpu_set_t cpus; /* empty: not known */
     pthread_mutex_t lock;
     pthread_cond_t wake;
     /* lock */

@@ -327,6 +327,38 @@ static void a_forked_child_keeps_nothing(void **state)
     temp_log_close(temp);
 }
 
+/* They are made by whoever has their first work, who may be pinned: each ring's thread of the mount is. */
+static void the_librarys_threads_run_where_the_opener_could(void **state)
+{
+    struct temp_log *temp = *state;
+    cpu_set_t all, cpus;
+    unsigned others = 0, pinned = 0;
+    assert_int_equal(sched_getaffinity(0, sizeof(all), &all), 0);
+    temp->options.sync = (struct walrus_sync_policy){.mode = WALRUS_SYNC_EVERY, .interval_ms = 5};
+    temp_log_open(temp);
+    CPU_ZERO(&cpus);
+    CPU_SET(sched_getcpu(), &cpus);
+    assert_int_equal(sched_setaffinity(0, sizeof(cpus), &cpus), 0);
+    struct walrus_topic *topic = line_topic(temp, "t");
+    assert_int_equal(walrus_append(topic, "x", 1, 0, NULL, NULL), WALRUS_OK);
+    assert_int_equal(sched_setaffinity(0, sizeof(all), &all), 0);
+
+    DIR *threads = opendir("/proc/self/task");
+    assert_non_null(threads);
+    for (const struct dirent *entry; (entry = readdir(threads)) != NULL;) {
+        pid_t id = (pid_t)strtol(entry->d_name, NULL, 10);
+        if (id > 0 && id != gettid() && sched_getaffinity(id, sizeof(cpus), &cpus) == 0) {
+            others++;
+            pinned += !CPU_EQUAL(&cpus, &all);
+        }
+    }
+    closedir(threads);
+    walrus_topic_close(topic);
+    temp_log_close(temp);
+    assert_true(others > 0);
+    assert_int_equal(pinned, 0);
+}
+
 /* A destructor may call it there unasked. The log's threads have been at work, and are not in the child. */
 static void a_forked_child_may_close(void **state)
 {
@@ -460,11 +492,17 @@ static void threads_come_with_their_work(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        LOG_TEST(logs_live_side_by_side),     LOG_TEST(closing_one_leaves_the_other),
-        LOG_TEST(the_same_log_twice_is_busy), LOG_TEST(the_librarys_threads_take_no_signals),
-        LOG_TEST(interrupted_calls_go_on),    LOG_TEST(a_forked_child_keeps_nothing),
-        LOG_TEST(a_forked_child_may_close),   LOG_TEST(a_killed_parent_leaves_its_child_no_lock),
-        LOG_TEST(nothing_is_left_behind),     LOG_TEST(threads_come_with_their_work),
+        LOG_TEST(logs_live_side_by_side),
+        LOG_TEST(closing_one_leaves_the_other),
+        LOG_TEST(the_same_log_twice_is_busy),
+        LOG_TEST(the_librarys_threads_take_no_signals),
+        LOG_TEST(the_librarys_threads_run_where_the_opener_could),
+        LOG_TEST(interrupted_calls_go_on),
+        LOG_TEST(a_forked_child_keeps_nothing),
+        LOG_TEST(a_forked_child_may_close),
+        LOG_TEST(a_killed_parent_leaves_its_child_no_lock),
+        LOG_TEST(nothing_is_left_behind),
+        LOG_TEST(threads_come_with_their_work),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
