@@ -53,6 +53,7 @@ struct uring_queue {
     unsigned cpu_count;
     /* the queue's thread only */
     struct io_uring ring;
+    unsigned enter_flags; /* of a call that waits */
     struct ring_entry *entries;
     struct entry_chunk *chunks;
     size_t touched_bytes; /* of payloads, since they were given back last */

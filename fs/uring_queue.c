@@ -26,6 +26,12 @@
 #define TOUCHED_KEEP_BYTES ((size_t)1 << 20)
 #define IDLE_SECONDS 2
 
+/* Linux 6.15. */
+#ifndef IORING_FEAT_NO_IOWAIT
+#define IORING_FEAT_NO_IOWAIT (1u << 17)
+#define IORING_ENTER_NO_IOWAIT (1u << 7)
+#endif
+
 /* Of completions that are no entry. */
 #define EVENT_DATA 1u
 #define PROBE_DATA 2u
@@ -250,8 +256,14 @@ static int open_ring_locked(struct uring_queue *queue)
         return status;
     }
     io_uring_cqe_seen(&queue->ring, cqe);
+    queue->enter_flags = IORING_ENTER_GETEVENTS | IORING_ENTER_EXT_ARG;
+    if (params.features & IORING_FEAT_NO_IOWAIT) {
+        queue->enter_flags |= IORING_ENTER_NO_IOWAIT;
+    }
     /* One look-up of a descriptor less for each request; works without, too. */
-    (void)io_uring_register_ring_fd(&queue->ring);
+    if (io_uring_register_ring_fd(&queue->ring) == 1) {
+        queue->enter_flags |= IORING_ENTER_REGISTERED_RING;
+    }
     return 0;
 }
 
@@ -360,16 +372,22 @@ static void complete(struct uring_queue *queue, const struct io_uring_cqe *cqe)
     }
 }
 
-/* Waits for something, and gives memory back when nothing comes for a while. */
+/*
+ * Waits for something, and gives memory back when nothing comes for a while. Not by liburing's own call: that of
+ * version 2.3 cannot say that this is no wait for a disk, and an idle mount would show as 100 % iowait on every CPU.
+ */
 static void submit_and_wait(struct uring_queue *queue)
 {
-    if (queue->touched_bytes <= TOUCHED_KEEP_BYTES) {
-        io_uring_submit_and_wait(&queue->ring, 1);
-        return;
-    }
-    struct io_uring_cqe *cqe;
+    struct io_uring *ring = &queue->ring;
     struct __kernel_timespec timeout = {.tv_sec = IDLE_SECONDS};
-    if (io_uring_submit_and_wait_timeout(&queue->ring, &cqe, 1, &timeout, NULL) == -ETIME) {
+    struct io_uring_getevents_arg wait = {.ts = queue->touched_bytes > TOUCHED_KEEP_BYTES ? (uintptr_t)&timeout : 0};
+    ring->sq.sqe_head = ring->sq.sqe_tail;
+    io_uring_smp_store_release(ring->sq.ktail, ring->sq.sqe_tail);
+    int result = io_uring_enter2((unsigned)ring->enter_ring_fd, io_uring_sq_ready(ring), 1, queue->enter_flags,
+                                 (sigset_t *)(void *)&wait, sizeof wait);
+    /* A call that has submitted something tells that, and not that the time ran out; if not all, it has not waited. */
+    if (wait.ts != 0 && (result == -ETIME || result > 0) && io_uring_sq_ready(ring) == 0 &&
+        io_uring_cq_ready(ring) == 0) {
         give_memory_back(queue);
     }
 }

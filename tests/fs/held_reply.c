@@ -55,20 +55,25 @@ static void look_at_ring(const struct io_uring *ring)
     }
 }
 
+static _Thread_local const struct io_uring *own_ring; /* a queue's thread tries its ring before it waits in it */
+
 int io_uring_submit(struct io_uring *ring)
 {
     static int (*next)(struct io_uring *);
+    if (ring->flags & IORING_SETUP_SQE128)
+        own_ring = ring;
     look_at_ring(ring);
     if (!next)
         next = (int (*)(struct io_uring *))dlsym(RTLD_NEXT, "io_uring_submit");
     return next(ring);
 }
 
-int io_uring_submit_and_wait(struct io_uring *ring, unsigned wanted)
+int io_uring_enter2(unsigned fd, unsigned count, unsigned wanted, unsigned flags, sigset_t *argument, size_t size)
 {
-    static int (*next)(struct io_uring *, unsigned);
-    look_at_ring(ring);
+    static int (*next)(unsigned, unsigned, unsigned, unsigned, sigset_t *, size_t);
+    if (own_ring)
+        look_at_ring(own_ring);
     if (!next)
-        next = (int (*)(struct io_uring *, unsigned))dlsym(RTLD_NEXT, "io_uring_submit_and_wait");
-    return next(ring, wanted);
+        next = (int (*)(unsigned, unsigned, unsigned, unsigned, sigset_t *, size_t))dlsym(RTLD_NEXT, "io_uring_enter2");
+    return next(fd, count, wanted, flags, argument, size);
 }

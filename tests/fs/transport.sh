@@ -43,9 +43,16 @@ timeout 20 "$WALRUSFS" "$DATA" "$MNT" -o transport=pigeon 2>/dev/null
 expect "no such transport" 64 $?
 
 # --- with it ---
+none_in_iowait() { timeout "$1" sh -c 'until grep -qx "procs_blocked 0" /proc/stat; do sleep 0.01; done'; }
+others_wait=no
+none_in_iowait 1 || others_wait=yes
 with_uring start_here
 [[ $(through) == "io_uring, "* ]] || fail "switched on: $(through)"
 works uring
+# Waiting for requests is not waiting for a disk: top would show 100 % iowait. Linux 6.14 cannot be told so.
+if [ $others_wait = no ] && [ "$(printf '6.15\n%s\n' "$(uname -r)" | sort -V | head -n1)" = 6.15 ]; then
+    none_in_iowait 30 || fail "an idle mount counts as iowait"
+fi
 resident=$(awk '/^VmRSS/ { print $2 }' "/proc/$DAEMON/status")
 echo "resident: $resident KiB"
 # Large requests side by side; what they touched is given back.
