@@ -13,6 +13,7 @@
 #include <walrus/walrus.h>
 
 #include "budget.h"
+#include "colocation.h"
 #include "consumer.h"
 #include "control_server.h"
 #include "durable_writes.h"
@@ -45,6 +46,7 @@ struct fs {
     size_t whole_write_bytes; /* the kernel never splits a write(2) of so much, wherever its buffer begins; likewise */
     struct loop loop;
     struct transport transport;
+    struct colocation colocation;
     struct sandbox sandbox;  /* constant from start to end */
     struct mounter mounter;  /* likewise */
     struct workers changers; /* run what may wait for a sync */

@@ -12,7 +12,7 @@
 
 void loop_init(struct loop *loop)
 {
-    *loop = (struct loop){0};
+    *loop = (struct loop){.server = {.follows = true}};
     pthread_mutex_init(&loop->mutex, NULL);
     pthread_cond_init(&loop->returned, NULL);
 }
@@ -81,6 +81,7 @@ void loop_take_back(struct loop *loop, struct request *request)
 
 static void process(struct fs *fs, struct request *request)
 {
+    colocation_note(&fs->colocation, &fs->loop.server, request->buffer.mem);
     request->reply = request->buffer.mem;
     request_set_current(request);
     fs->loop.received_count++;

@@ -9,12 +9,15 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "colocation.h"
+
 struct fs;
 struct request;
 
 struct loop {
     struct request *current; /* received or being received; loop thread only, as the next */
     uint64_t received_count;
+    struct colocation_server server;
     pthread_mutex_t mutex;
     pthread_cond_t returned;
     struct request *spare; /* guarded by mutex, as all below */

@@ -279,7 +279,11 @@ static int serve_with_workers(struct fs *fs)
     int status = signals_watch(&watch, fs->session, has_terminal ? NULL : on_hangup, fs);
     if (status == 0) {
         mount_watch_start(&mount_watch, fs->options->mountpoint, &fs->waitings, on_read_only, fs);
+        if (!fs->options->no_colocation) {
+            colocation_start(&fs->colocation, mounter_restore_threads, &fs->mounter);
+        }
         status = loop_run(fs, on_ready);
+        colocation_stop(&fs->colocation);
         mount_watch_stop(&mount_watch);
         transport_drain(&fs->transport);
         waiting_cancel_all(&fs->waitings, ENOTCONN);

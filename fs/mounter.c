@@ -15,6 +15,7 @@
 #include <sysexits.h>
 #include <unistd.h>
 
+#include "colocation.h"
 #include "guard.h"
 #include "mountpoint.h"
 #include "report.h"
@@ -24,7 +25,10 @@
 #define LOOK_MS 20
 
 /* What it is told, each a byte. */
-enum order { ORDER_MOUNT, ORDER_UNMOUNT, ORDER_END };
+enum order { ORDER_MOUNT, ORDER_RESTORE, ORDER_UNMOUNT, ORDER_END };
+
+#define ANSWER_RESTORED 255 /* no exit code */
+#define RESTORE_MS 5000
 
 static bool give_order(const struct mounter *mounter, enum order order)
 {
@@ -125,7 +129,22 @@ static void see_it_die(const char *mountpoint)
     }
 }
 
-static void stand_by(const struct fs_options *options, struct fuse_session *session, int fd)
+/* Restores the daemon's threads as often as it asks, until another order comes. False: it has died. */
+static bool await_last_order(int fd, pid_t daemon, char *order)
+{
+    while (read(fd, order, 1) == 1) {
+        if (*order != ORDER_RESTORE) {
+            return true;
+        }
+        if (getppid() == daemon) { /* else the number may be somebody else's by now */
+            colocation_restore(daemon);
+        }
+        (void)send_answer(fd, ANSWER_RESTORED, -1);
+    }
+    return false;
+}
+
+static void stand_by(const struct fs_options *options, struct fuse_session *session, int fd, pid_t daemon)
 {
     char order;
     if (read(fd, &order, 1) != 1 || order != ORDER_MOUNT) {
@@ -140,7 +159,7 @@ static void stand_by(const struct fs_options *options, struct fuse_session *sess
     let_go(options, device_fd, fd);
     if (!answered) {
         fuse_session_unmount(session);
-    } else if (read(fd, &order, 1) != 1) {
+    } else if (!await_last_order(fd, daemon, &order)) {
         see_it_die(options->mountpoint);
     } else if (order == ORDER_UNMOUNT) {
         fuse_session_unmount(session);
@@ -154,6 +173,7 @@ int mounter_begin(struct mounter *mounter, struct fs_options *options, struct fu
     if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends) != 0) {
         return errno;
     }
+    pid_t daemon = getpid();
     pid_t child = fork();
     if (child == 0) {
         setsid();
@@ -162,7 +182,7 @@ int mounter_begin(struct mounter *mounter, struct fs_options *options, struct fu
         signal(SIGTERM, SIG_IGN);
         prctl(PR_SET_NAME, "walrus-mounter");
         close(ends[0]);
-        stand_by(options, session, ends[1]);
+        stand_by(options, session, ends[1], daemon);
         _exit(0);
     }
     int status = child < 0 ? errno : 0;
@@ -202,6 +222,31 @@ int mounter_mount(const struct mounter *mounter, struct fuse_session *session)
     return code;
 }
 
+bool mounter_restore_threads(void *context)
+{
+    const struct mounter *mounter = context;
+    struct pollfd answer = {.fd = mounter->fd, .events = POLLIN};
+    int no_fd;
+    int ready = -1;
+    colocation_restore(getpid()); /* by RLIMIT_NICE the daemon may itself */
+    if (give_order(mounter, ORDER_RESTORE)) {
+        do {
+            ready = poll(&answer, 1, RESTORE_MS); /* one that was stopped must not keep the log from being closed */
+        } while (ready < 0 && errno == EINTR);
+    }
+    return ready == 1 && receive_answer(mounter->fd, &no_fd) == ANSWER_RESTORED;
+}
+
+static bool await_unmount(const struct mounter *mounter)
+{
+    int no_fd;
+    int code;
+    do {
+        code = receive_answer(mounter->fd, &no_fd);
+    } while (code == ANSWER_RESTORED); /* which came too late */
+    return code >= 0;
+}
+
 void mounter_unmount(const struct mounter *mounter, struct fuse_session *session)
 {
     int device_fd = fuse_session_fd(session);
@@ -209,7 +254,7 @@ void mounter_unmount(const struct mounter *mounter, struct fuse_session *session
     bool gone = poll(&device, 1, 0) == 1 && (device.revents & POLLERR) != 0;
     /* An open device would have the unmount wait for us. The number stays libfuse's, which closes it. */
     dup3(mounter->fd, device_fd, O_CLOEXEC);
-    if (!gone && (!give_order(mounter, ORDER_UNMOUNT) || receive_answer(mounter->fd, &device_fd) < 0)) {
+    if (!gone && (!give_order(mounter, ORDER_UNMOUNT) || !await_unmount(mounter))) {
         report("the process that takes the mount away has ended: run fusermount3 -u");
     }
 }

@@ -14,6 +14,7 @@
 #include <stdio.h>
 #include <string.h>
 #include <sysexits.h>
+#include <unistd.h>
 
 #include "daemon.h"
 #include "fs_state.h"
@@ -155,12 +156,21 @@ static void on_ready(struct fs *fs)
     report("serving through %s", text);
 }
 
+static bool restore_threads(void *context)
+{
+    (void)context;
+    colocation_restore(getpid());
+    return true;
+}
+
 static int serve_own(struct fs *fs)
 {
     struct signal_watch watch;
     int status = signals_watch(&watch, fs->session, NULL, NULL);
     if (status == 0) {
+        colocation_start(&fs->colocation, restore_threads, NULL);
         status = loop_run(fs, on_ready);
+        colocation_stop(&fs->colocation);
         transport_drain(&fs->transport);
         signals_unwatch(&watch);
     }

@@ -21,6 +21,7 @@ enum option_key {
     KEY_VERSION,
     KEY_NO_URING,
     KEY_SHOWCTL,
+    KEY_NO_COLOCATION,
     KEY_SYNC,
     KEY_READ_ONLY,
     KEY_READ_WRITE,
@@ -52,6 +53,7 @@ static const struct fuse_opt option_table[] = {
     TEXT_OPTION("config=%s", config_text),
     FUSE_OPT_KEY("no_uring", KEY_NO_URING),
     FUSE_OPT_KEY("showctl", KEY_SHOWCTL),
+    FUSE_OPT_KEY("no_colocation", KEY_NO_COLOCATION),
     FUSE_OPT_KEY("sync", KEY_SYNC),
     FUSE_OPT_KEY("ro", KEY_READ_ONLY),
     FUSE_OPT_KEY("-r", KEY_READ_ONLY),
@@ -103,8 +105,9 @@ static const struct fuse_opt option_table[] = {
 };
 
 /* What a configuration file may say beside the options of the table that take a value, or are one of these two. */
-static const char *const file_flags[] = {"showctl", "no_uring", "allow_other", "allow_root", "auto_unmount",
-                                         "ro",      "noexec",   "nosuid",      "nodev",      "noatime"};
+static const char *const file_flags[] = {"showctl",      "no_uring", "no_colocation", "allow_other", "allow_root",
+                                         "auto_unmount", "ro",       "noexec",        "nosuid",      "nodev",
+                                         "noatime"};
 
 struct parse_state {
     struct fs_options options; /* first: the table's offsets count from here */
@@ -142,6 +145,7 @@ static void print_help(void)
         "and\n"
         "                            /sys/module/fuse/parameters/enable_uring at Y; auto (the default) takes it if it "
         "can\n"
+        "    -o no_colocation        never lower a thread's priority to keep it on one CPU with a lone, busy caller\n"
         "    -o sandbox=HOW          try | on | off: whether the daemon gives up what it does not need before it "
         "serves;\n"
         "                            on: it does not start without (default try)\n"
@@ -186,6 +190,9 @@ static int take_argument(void *data, const char *argument, int key, struct fuse_
         return 0;
     case KEY_NO_URING:
         state->options.log.io_uring_disabled = true;
+        return 0;
+    case KEY_NO_COLOCATION:
+        state->options.no_colocation = true;
         return 0;
     case KEY_SHOWCTL:
         state->options.show_control_files = true;

@@ -35,6 +35,7 @@ struct fs_options {
     bool remount; /* change a mount that is there, and nothing else */
     enum transport_choice transport;
     enum sandbox_choice sandbox;
+    bool no_colocation;
     bool foreground;
     bool debug;
     bool replaces_dead_mount; /* what lies at the mount point is the mount of a daemon that has died */

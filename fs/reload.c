@@ -74,6 +74,9 @@ static void compare(const struct fs_options *options, const struct fs_options *f
     if (options->read_only != fresh->read_only) {
         add(changes->waiting, "ro");
     }
+    if (options->no_colocation != fresh->no_colocation) {
+        add(changes->waiting, "no_colocation");
+    }
     if (options->sandbox != fresh->sandbox) {
         add(changes->waiting, "sandbox");
     }

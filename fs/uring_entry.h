@@ -6,6 +6,7 @@
 
 #include <liburing.h>
 
+#include "colocation.h"
 #include "fuse_uring_abi.h"
 #include "request.h"
 #include "uring_queue.h"
@@ -61,6 +62,7 @@ struct uring_queue {
     bool event_armed;
     bool disconnected; /* the kernel takes no entries any more */
     /* any thread */
+    struct colocation_server server;
     int event_fd;
     pthread_mutex_t mutex;
     struct ring_entry *answered; /* guarded by mutex */

@@ -49,6 +49,10 @@ _options_, _stats.json_, _metrics_ and _errors_.
 *-o transport*=_HOW_
 	auto, uring or plain: how requests come from the kernel.
 
+*-o no_colocation*
+	A thread that one caller keeps busy does not run as SCHED\_IDLE, by which the two stay on one CPU and are several times as fast
+	on an idle machine. It does so only where the mount is made with CAP\_SYS\_NICE or *ulimit -e 20*.
+
 *-o sandbox*=_HOW_
 	*try* (default), *on* or *off*: whether the daemon gives up, before it reads the log, root's capabilities, system calls that it
 	does not need, and writing to files outside of _DATADIR_, and sets no_new_privs. With *on* it does not start without. _MOUNTPOINT_/.walrus/options says what holds.

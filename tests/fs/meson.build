@@ -55,6 +55,12 @@ foreach name : [
     depends: [walrusfs, walrusfs_null, walrus_tool], suite: elsewhere.get(name, 'fs'), timeout: 120)
 endforeach
 
+# Alone, since it needs an idle CPU.
+foreach transport : ['plain', 'uring']
+  test('mount colocation, ' + transport, bash, args: files('colocation.sh'),
+    env: ['WALRUSFS=' + walrusfs.full_path(), 'WALRUS_TEST_TRANSPORT=' + transport], depends: walrusfs, suite: 'fs', is_parallel: false, timeout: 120)
+endforeach
+
 test('mount both ways', python, args: [files('both_ways.py')], env: fs_environment, depends: [walrusfs, walrus_tool], suite: 'long',
   timeout: 300)
 
@@ -109,6 +115,9 @@ endforeach
 
 test('mount call_filter unit', executable('test_call_filter', 'test_call_filter.c', '../../fs/call_filter.c', c_args: seccomp_arguments,
   include_directories: test_includes, dependencies: [cmocka, threads, seccomp]), suite: 'unit', timeout: 120)
+
+test('mount colocation unit', executable('test_colocation', 'test_colocation.c', '../../fs/colocation.c', include_directories: test_includes,
+  dependencies: [cmocka, threads]), suite: ['unit', 'threads'], is_parallel: false, timeout: 120)
 
 test('mount confinement unit', executable('test_confinement', 'test_confinement.c', '../../fs/confinement.c', include_directories: test_includes,
   dependencies: [cmocka, threads]), suite: 'unit', timeout: 120)

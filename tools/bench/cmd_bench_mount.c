@@ -12,6 +12,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mount.h>
+#include <sys/prctl.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
 #include <time.h>
@@ -27,7 +28,7 @@
 #define LINE_BYTES 100u
 #define MOUNT_WAIT_MS 10000
 
-enum server { SERVER_WALRUS, SERVER_NULL, SERVER_LIBFUSE, SERVER_LIBFUSE_THREADS, SERVER_NONE };
+enum server { SERVER_WALRUS, SERVER_WALRUS_APART, SERVER_NULL, SERVER_LIBFUSE, SERVER_LIBFUSE_THREADS, SERVER_NONE };
 
 struct mount_side {
     const char *name;
@@ -107,6 +108,11 @@ static struct mount_row all_rows[] = {
     SHELL("echo", "lines", NULL, "for ((i = 0; i < 10000; i++)); do echo a line of some length >>\"$F\"; done", 10000),
     SHELL("descriptor", "lines", NULL, "for ((i = 0; i < 50000; i++)); do echo a line of some length; done >>\"$F\"",
           50000),
+    {.name = "colocation",
+     .what = "writes",
+     .side_count = 2,
+     .sides = {{"walrus, 1 writer", SERVER_WALRUS, "none", 1, true},
+               {"the same with -o no_colocation", SERVER_WALRUS_APART, "none", 1, true}}},
     /* One entry a read(2), and a cursor that is durable every thousand. */
     {.name = "drain",
      .what = "lines",
@@ -150,6 +156,11 @@ static double seconds_now(void)
 
 /* ---- mounts ---- */
 
+static bool is_walrus(const struct mount_side *side)
+{
+    return side->server == SERVER_WALRUS || side->server == SERVER_WALRUS_APART;
+}
+
 static void exec_server(const struct mount_bench *bench, const struct mount_side *side, const char *data)
 {
     static const char *const loops[] = {
@@ -157,9 +168,13 @@ static void exec_server(const struct mount_bench *bench, const struct mount_side
     int null_fd = open("/dev/null", O_RDWR | O_CLOEXEC);
     dup2(null_fd, STDOUT_FILENO);
     dup2(null_fd, STDERR_FILENO);
-    if (side->server == SERVER_WALRUS) {
+    /* As a daemon has: the scheduler treats another session as another group, which changes where callers are woken. */
+    setsid();
+    prctl(PR_SET_PDEATHSIG, SIGTERM);
+    if (is_walrus(side)) {
         char options[128];
-        snprintf(options, sizeof(options), "sync=%s,transport=%s", side->sync, bench->transport);
+        snprintf(options, sizeof(options), "sync=%s,transport=%s%s", side->sync, bench->transport,
+                 side->server == SERVER_WALRUS_APART ? ",no_colocation" : "");
         execl(bench->walrusfs, "walrusfs", data, bench->target, "-f", "-o", options, (char *)NULL);
     } else {
         const char *loop = loops[side->server] != NULL ? loops[side->server] : bench->transport;
@@ -192,8 +207,7 @@ static int start(struct mount_bench *bench, const struct mount_side *side)
             break;
         usleep(1000);
     }
-    return cli_error(bench->cli, CLI_UNAVAILABLE, "%s does not mount",
-                     side->server == SERVER_WALRUS ? bench->walrusfs : bench->null);
+    return cli_error(bench->cli, CLI_UNAVAILABLE, "%s does not mount", is_walrus(side) ? bench->walrusfs : bench->null);
 }
 
 static void stop(struct mount_bench *bench)
@@ -508,7 +522,8 @@ const struct command cmd_bench_mount = {
     .arguments = "[ROW...]",
     .arguments_max = COMMAND_ARGUMENTS_ANY,
     .doc = "Does the same work through a mount, through one that only counts, and through plain files, and prints "
-           "rates and ratios.\vRows, all by default: write write10 write10x1 cat-in cat-out echo descriptor drain "
+           "rates and ratios.\vRows, all by default: write write10 write10x1 cat-in cat-out echo descriptor colocation "
+           "drain "
            "consume each10x1. Writers write 64 bytes a time.",
     .options = bench_mount_options,
     .run = run_bench_mount,
