@@ -15,7 +15,22 @@ if ! chrt --idle 0 chrt --other 0 true 2>/dev/null; then
     finish
 fi
 expect "with the right" "colocation=yes" "$(grep '^colocation=' "$MNT/.walrus/options")"
-python3 - "$DAEMON" "$MNT/t" <<'PY'
+idle_seconds() { awk -v hz="$(getconf CLK_TCK)" 'NR == 1 { print int(($5 + $6) / hz) }' /proc/stat; }
+
+# with_idle_cpu WHAT COMMAND...: where it fails while all CPUs were busy, nothing was to be lent, and that is no finding.
+with_idle_cpu() {
+    local idle_before began=$SECONDS
+    idle_before=$(idle_seconds)
+    "${@:2}"
+    case $? in
+    0) ;;
+    124) (($(idle_seconds) - idle_before >= (SECONDS - began) / 2)) && fail "$1" || BUSY=yes ;;
+    *) fail "$1" ;;
+    esac
+}
+
+BUSY=no
+with_idle_cpu "a lone writer" python3 - "$DAEMON" "$MNT/t" <<'PY'
 import os, sys, time
 daemon, topic = sys.argv[1:]
 
@@ -27,9 +42,6 @@ def idle_threads():
             return False
     return sum(map(is_idle, os.listdir(f'/proc/{daemon}/task')))
 
-def idle_seconds():
-    return sum(map(int, open('/proc/stat').read().split()[4:6])) / os.sysconf('SC_CLK_TCK')
-
 def until(condition, step):
     end = time.monotonic() + 10
     while time.monotonic() < end:
@@ -39,27 +51,22 @@ def until(condition, step):
     return False
 
 file = os.open(topic, os.O_WRONLY | os.O_APPEND | os.O_CREAT)
-idle_before = idle_seconds()
 if not until(idle_threads, lambda: [os.write(file, b'line\n') for _ in range(100)]):
-    sys.exit(77 if idle_seconds() - idle_before < 5 else 'no thread got SCHED_IDLE')
+    sys.exit(124)  # as timeout(1) does
 if not until(lambda: not idle_threads() and os.sched_getaffinity(int(daemon)) == os.sched_getaffinity(0), lambda: time.sleep(0.01)):
     sys.exit('a thread keeps SCHED_IDLE, or stays pinned')
 PY
-case $? in
-0) ;;
-77) stop && skip "no CPU is idle here" ;;
-*) fail "a lone writer" ;;
-esac
 
 # A mounter that does not answer ends it, and does not keep the log from being closed.
 mounter=$(pgrep -P "$DAEMON" -x walrus-mounter)
 kill -STOP "$mounter"
-timeout 60 sh -c 'until grep -qx colocation=no "$0/.walrus/options"; do yes | dd of="$0/t" bs=2 count=2000 oflag=append conv=notrunc status=none; done' "$MNT" ||
-    fail "a mounter that was stopped is not noticed"
+[ $BUSY = yes ] || with_idle_cpu "a mounter that was stopped is not noticed" timeout 30 sh -c \
+    'until grep -qx colocation=no "$0/.walrus/options"; do yes | dd of="$0/t" bs=2 count=2000 oflag=append conv=notrunc status=none; done' "$MNT"
 fusermount3 -u "$MNT"
 timeout 60 flock "$DATA/lock" true || fail "the log stays open"
 kill -CONT "$mounter"
 wait "$DAEMON"
 expect "exit code of the daemon" 0 $?
 DAEMON=
+[ $BUSY = no ] || [ "$FAILURES" -gt 0 ] || skip "no CPU is idle here"
 finish
