@@ -472,9 +472,8 @@ const struct command cmd_produce = {
            "none, with its namespaces. A last line without a newline is an entry too.\v"
            "Lines are appended as they arrive; those that arrive together are one batch of up to 2,000. Where whoever "
            "writes into the pipe has the log for himself (`walrus consume a | walrus produce b` without a mount), they "
-           "are kept "
-           "until he has ended; stopped meanwhile, it leaves them in a file, and names it. While nothing comes, others "
-           "have the log, and a walrusfs may come and go.\n"
+           "are kept until he has ended; stopped meanwhile, it leaves them in a file, and names it. While nothing "
+           "comes, others have the log, and a walrusfs may come and go.\n"
            "--json: one object at the end: topic, entries, bytes, first_sequence, next_sequence.",
     .options = produce_options,
     .run = run_produce,
