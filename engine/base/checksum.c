@@ -6,14 +6,12 @@
 
 #include "base/checksum_fold.h"
 
-/* From here on the library is as fast or faster: it has a kernel for AVX-512, too. */
-#define LONG_BYTES 4096u
 #define POLYNOMIAL 0x82f63b78u  /* Castagnoli's, bits reversed */
 #define LONGEST_CALL (1u << 30) /* the library takes the length as an int */
 
 static const struct checksum_fold *fold_for(size_t size)
 {
-    return size < LONG_BYTES ? checksum_fold_for(size) : NULL;
+    return size < CHECKSUM_FOLD_BYTES_MAX ? checksum_fold_for(size) : NULL;
 }
 
 uint32_t crc32c_copy_long(uint32_t crc, void *to, const void *data, size_t size)

@@ -14,6 +14,9 @@
 #include <stddef.h>
 #include <stdint.h>
 
+/* From here on the library is as fast or faster: it has a kernel for AVX-512, too. */
+#define CHECKSUM_FOLD_BYTES_MAX 4096u
+
 /* The state (the checksum, not inverted) after `size` further bytes, at least min_bytes; copy() also copies them. */
 struct checksum_fold {
     bool (*works)(void); /* on this processor; nothing else may be called where it does not */

@@ -10,6 +10,7 @@
 #include "base/error.h"
 #include "base/random.h"
 #include "format/record_header.h"
+#include "format/record_run.h"
 #include "store/log.h"
 
 /* Larger payloads are written from where they lie; smaller ones are copied, so that a run is one piece. */
@@ -222,43 +223,32 @@ static enum walrus_code add_mark(struct batch_plan *plan, struct batch_part *par
 static size_t add_small_entries(struct batch_plan *plan, struct batch_part *part, size_t from, size_t to)
 {
     struct batch_run *run = current_run(plan, part);
-    uint8_t *start = plan->staging + plan->staging_used, *at = start;
-    struct iovec *piece = run && run->iov_count > 0 && at > plan->staging ? &plan->iov[plan->iov_count - 1] : NULL;
+    uint8_t *start = plan->staging + plan->staging_used;
+    struct iovec *piece = run && run->iov_count > 0 && start > plan->staging ? &plan->iov[plan->iov_count - 1] : NULL;
     if (!piece || (uint8_t *)piece->iov_base + piece->iov_len != start)
         return from;
     const struct block *block = run->block;
-    const uint64_t room = block->bytes - BLOCK_RESERVE_BYTES - run->end_place;
-    const uint64_t durable_sequence = part->topic->durable_sequence;
-    const uint32_t delimiter_bytes = part->topic->delimiter_bytes;
-    struct record_header header = {.kind = RECORD_ENTRY, .flags = entry_flags(plan), .time_ns = plan->time_ns};
-    uint64_t sequence = part->sequence, offset = part->offset;
-    uint32_t headers_crc = part->headers_crc;
-    size_t i = from;
-    for (; i < to && part->entries[i].length <= COPY_MAX; i++) {
-        const struct walrus_slice *entry = &part->entries[i];
-        uint64_t total = record_bytes(entry->length);
-        if ((uint64_t)(at - start) + total > room)
-            break;
-        store_le64(at + total - RECORD_ALIGNMENT, 0); /* the padding, before what may lie over it */
-        header.payload_crc = crc32c_copy(0, at + RECORD_HEADER_BYTES, entry->data, entry->length);
-        header.payload_bytes = (uint32_t)entry->length;
-        header.index = (uint32_t)(sequence - block->first_sequence);
-        header.stream_offset = (uint32_t)(offset - block->first_offset);
-        header.durable_lag = record_lag_encode(sequence, durable_sequence);
-        headers_crc = crc32c_4(headers_crc, record_header_encode(&header, block->seed, at));
-        sequence++;
-        offset += entry->length + delimiter_bytes;
-        at += total;
-    }
-    size_t added = (size_t)(at - start);
+    struct record_run records = {.seed = block->seed,
+                                 .delimiter_bytes = part->topic->delimiter_bytes,
+                                 .index = part->sequence - block->first_sequence,
+                                 .stream_offset = part->offset - block->first_offset};
+    struct record_run_batch batch = {.flags = entry_flags(plan),
+                                     .time_ns = plan->time_ns,
+                                     .first_sequence = block->first_sequence,
+                                     .durable_sequence = part->topic->durable_sequence,
+                                     .length_max = COPY_MAX,
+                                     .headers_crc = part->headers_crc};
+    size_t added = record_run_encode(&records, &batch, part->entries + from, to - from, start,
+                                     block->bytes - BLOCK_RESERVE_BYTES - run->end_place);
+    size_t count = (size_t)(block->first_sequence + records.index - part->sequence);
     piece->iov_len += added;
     plan->staging_used += added;
     run->end_place += added;
     part->remaining_bytes -= added;
-    part->sequence = sequence;
-    part->offset = offset;
-    part->headers_crc = headers_crc;
-    return i;
+    part->sequence += count;
+    part->offset = block->first_offset + records.stream_offset;
+    part->headers_crc = batch.headers_crc;
+    return from + count;
 }
 
 static enum walrus_code lay_out_part(struct batch_plan *plan, struct batch_part *part, struct walrus_error *error)

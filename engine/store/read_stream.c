@@ -12,6 +12,7 @@
 #include "base/bytes.h"
 #include "base/checksum.h"
 #include "base/error.h"
+#include "format/record_run.h"
 #include "store/block_scan.h"
 #include "store/log.h"
 #include "store/read.h"
@@ -119,39 +120,24 @@ static size_t deliver_whole(struct streaming *streaming, size_t from, size_t siz
 {
     const struct block *block = streaming->at.block;
     struct walrus_position *position = streaming->position;
-    const uint32_t delimiter_bytes = streaming->topic->delimiter_bytes;
-    const uint8_t delimiter = streaming->topic->delimiter;
-    uint64_t index = position->sequence - block->first_sequence;
-    uint64_t offset = streaming->offset - block->first_offset;
-    uint8_t *out = streaming->out;
-    size_t left = streaming->left, at = from;
-    while (block->first_sequence + index < limit && left > 0 && size - at >= RECORD_HEADER_BYTES) {
-        struct record_header header;
-        const uint8_t *bytes = streaming->chunk + at;
-        if (!record_header_is_plain_entry(bytes) || !record_header_decode(bytes, block->seed, &header) ||
-            header.index != index || header.stream_offset != offset)
-            break;
-        uint64_t total = record_bytes(header.payload_bytes);
-        size_t shown = (size_t)header.payload_bytes + delimiter_bytes;
-        if (total > size - at || shown > left ||
-            crc32c_copy(0, out, bytes + RECORD_HEADER_BYTES, header.payload_bytes) != header.payload_crc)
-            break;
-        if (delimiter_bytes > 0)
-            out[header.payload_bytes] = delimiter;
-        out += shown;
-        left -= shown;
-        offset += shown;
-        index++;
-        at += total;
-    }
-    position->sequence = block->first_sequence + index;
-    if (at > from)
-        position->offset = block->first_offset + offset;
-    streaming->at.place += at - from;
-    streaming->offset = block->first_offset + offset;
-    streaming->out = out;
-    streaming->left = left;
-    return at;
+    if (position->sequence >= limit)
+        return from;
+    struct record_run run = {.seed = block->seed,
+                             .delimiter_bytes = streaming->topic->delimiter_bytes,
+                             .index = position->sequence - block->first_sequence,
+                             .stream_offset = streaming->offset - block->first_offset};
+    size_t taken = record_run_decode(&run, streaming->chunk + from, size - from, limit - position->sequence,
+                                     streaming->topic->delimiter, streaming->out, streaming->left);
+    if (taken == 0)
+        return from;
+    size_t shown = (size_t)(block->first_offset + run.stream_offset - streaming->offset);
+    streaming->offset += shown;
+    streaming->out += shown;
+    streaming->left -= shown;
+    streaming->at.place += taken;
+    position->sequence = block->first_sequence + run.index;
+    position->offset = streaming->offset;
+    return from + taken;
 }
 
 /* Delivers from one chunk of a block. */

@@ -8,7 +8,7 @@ temp_log = static_library('test-temp-log', 'temp_files.c', 'temp_log.c', 'temp_p
 
 # What knows no backend.
 foreach name : ['batch_order', 'catalog_gap', 'catalog_record', 'checksum', 'cursor_slot', 'formats', 'io', 'io_backends', 'io_overlay', 'outstanding',
-    'planted_files']
+    'planted_files', 'record_run']
   test(name, executable('test_' + name, 'test_' + name + '.c', include_directories: test_includes,
     link_with: temp_log, dependencies: [walrus_dep, cmocka, uring]), suite: 'unit', timeout: 120)
 endforeach

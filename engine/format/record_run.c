@@ -1,0 +1,115 @@
+#include "format/record_run.h"
+
+#include "base/bytes.h"
+#include "base/checksum.h"
+#include "base/checksum_fold_steps.h"
+#include "format/record_header.h"
+
+/* So that each build of a loop has its own checksum inside it. */
+#define FLAT __attribute__((flatten))
+
+typedef uint32_t checked_copy(uint32_t crc, void *to, const void *data, size_t size);
+
+static uint32_t copy_portably(uint32_t crc, void *to, const void *data, size_t size)
+{
+    return crc32c_copy(crc, to, data, size);
+}
+
+/* All is in locals: to the compiler, each byte that is stored might change what a pointer leads to. */
+static inline size_t encode(struct record_run *run, struct record_run_batch *batch, const struct walrus_slice *entries,
+                            size_t count, uint8_t *to, uint64_t room, checked_copy *copy)
+{
+    struct record_run next = *run;
+    struct record_run_batch all = *batch;
+    uint8_t *at = to;
+    for (const struct walrus_slice *end = entries + count; entries < end; entries++) {
+        const struct walrus_slice entry = *entries;
+        uint64_t total = record_bytes(entry.length);
+        if (entry.length > all.length_max || total > room)
+            break;
+        store_le64(at + total - RECORD_ALIGNMENT, 0); /* the padding, before what may lie over it */
+        struct record_header header = {
+            .payload_crc = copy(0, at + RECORD_HEADER_BYTES, entry.data, entry.length),
+            .payload_bytes = (uint32_t)entry.length,
+            .index = (uint32_t)next.index,
+            .stream_offset = (uint32_t)next.stream_offset,
+            .kind = RECORD_ENTRY,
+            .flags = all.flags,
+            .durable_lag = record_lag_encode(all.first_sequence + next.index, all.durable_sequence),
+            .time_ns = all.time_ns,
+        };
+        all.headers_crc = crc32c_4(all.headers_crc, record_header_encode(&header, next.seed, at));
+        next.index++;
+        next.stream_offset += entry.length + next.delimiter_bytes;
+        at += total;
+        room -= total;
+    }
+    run->index = next.index;
+    run->stream_offset = next.stream_offset;
+    batch->headers_crc = all.headers_crc;
+    return (size_t)(at - to);
+}
+
+static inline size_t decode(struct record_run *run, const uint8_t *from, size_t size, uint64_t count, uint8_t delimiter,
+                            uint8_t *to, size_t room, checked_copy *copy)
+{
+    struct record_run next = *run;
+    const uint64_t end_index = next.index + count;
+    const uint8_t *at = from;
+    while (next.index < end_index && room > 0 && size >= RECORD_HEADER_BYTES) {
+        struct record_header header;
+        if (!record_header_is_plain_entry(at) || !record_header_decode(at, next.seed, &header) ||
+            header.index != next.index || header.stream_offset != next.stream_offset)
+            break;
+        uint64_t total = record_bytes(header.payload_bytes);
+        size_t shown = (size_t)header.payload_bytes + next.delimiter_bytes;
+        if (total > size || shown > room ||
+            copy(0, to, at + RECORD_HEADER_BYTES, header.payload_bytes) != header.payload_crc)
+            break;
+        if (next.delimiter_bytes > 0)
+            to[header.payload_bytes] = delimiter;
+        next.index++;
+        next.stream_offset += shown;
+        to += shown;
+        room -= shown;
+        at += total;
+        size -= total;
+    }
+    run->index = next.index;
+    run->stream_offset = next.stream_offset;
+    return (size_t)(at - from);
+}
+
+#ifdef CHECKSUM_HAS_FOLD_STEPS
+BY_64 FLAT static size_t encode_by_64(struct record_run *run, struct record_run_batch *batch,
+                                      const struct walrus_slice *entries, size_t count, uint8_t *to, uint64_t room)
+{
+    return encode(run, batch, entries, count, to, room, crc32c_copy_by_64);
+}
+
+BY_64 FLAT static size_t decode_by_64(struct record_run *run, const uint8_t *from, size_t size, uint64_t count,
+                                      uint8_t delimiter, uint8_t *to, size_t room)
+{
+    return decode(run, from, size, count, delimiter, to, room, crc32c_copy_by_64);
+}
+#endif
+
+FLAT size_t record_run_encode(struct record_run *run, struct record_run_batch *batch,
+                              const struct walrus_slice *entries, size_t count, uint8_t *to, uint64_t room)
+{
+#ifdef CHECKSUM_HAS_FOLD_STEPS
+    if (!run->portable && works_by_64())
+        return encode_by_64(run, batch, entries, count, to, room);
+#endif
+    return encode(run, batch, entries, count, to, room, copy_portably);
+}
+
+FLAT size_t record_run_decode(struct record_run *run, const uint8_t *from, size_t size, uint64_t count,
+                              uint8_t delimiter, uint8_t *to, size_t room)
+{
+#ifdef CHECKSUM_HAS_FOLD_STEPS
+    if (!run->portable && works_by_64())
+        return decode_by_64(run, from, size, count, delimiter, to, room);
+#endif
+    return decode(run, from, size, count, delimiter, to, room, copy_portably);
+}
