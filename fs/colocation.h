@@ -86,6 +86,12 @@ void colocation_stop(struct colocation *colocation);
 /* The server's thread has received this request. Never waits. */
 void colocation_note(struct colocation *colocation, struct colocation_server *server, const struct fuse_in_header *in);
 
+/* Whether the server has a lease, or has just asked for one. */
+static inline bool colocation_has_lease(struct colocation_server *server)
+{
+    return atomic_load_explicit(&server->not_before_ns, memory_order_relaxed) == UINT64_MAX;
+}
+
 /* Gives every SCHED_IDLE thread of the process the normal policy, as far as the caller may. */
 void colocation_restore(pid_t process);
 

@@ -82,6 +82,7 @@ static int fill_options(struct request *request, const struct open_file *file, s
     const char *not_colocated = options->no_colocation ? "switched off" : fs->colocation.reason;
     text_printf(text, "colocation=%s\n", yes_or_no(not_colocated == NULL));
     text_printf(text, "colocation_reason=%s\n", not_colocated != NULL ? not_colocated : "");
+    text_printf(text, "busy_poll=%s\n", yes_or_no(!options->no_busy_poll && !fs->transport.active));
     text_printf(text, "sandbox=%s\n", sandboxes[options->sandbox]);
     text_printf(text, "sandbox_in_force=%s\n", fs->sandbox.description);
     text_printf(text, "batch_bytes=%llu\n", (unsigned long long)options->batch_bytes_max);

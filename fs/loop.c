@@ -90,6 +90,14 @@ static void process(struct fs *fs, struct request *request)
     request_set_current(NULL);
 }
 
+/* Not with io_uring, where nobody waits for what comes here; nor on one CPU with the caller, who is there at once. */
+static void look_before_sleeping(struct fs *fs)
+{
+    if (!fs->options->no_busy_poll && !fs->transport.active && !colocation_has_lease(&fs->loop.server)) {
+        busy_poll(&fs->loop.busy_poll, fuse_session_fd(fs->session));
+    }
+}
+
 int loop_run(struct fs *fs, void (*on_ready)(struct fs *fs))
 {
     struct loop *loop = &fs->loop;
@@ -99,6 +107,7 @@ int loop_run(struct fs *fs, void (*on_ready)(struct fs *fs))
             loop->current = request_get(fs);
         }
         struct fuse_buf *buffer = &loop->current->buffer;
+        look_before_sleeping(fs);
         int received = fuse_session_receive_buf(fs->session, buffer);
         if (received == -EINTR || received == -EAGAIN) {
             continue;

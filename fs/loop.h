@@ -9,14 +9,16 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "busy_poll.h"
 #include "colocation.h"
 
 struct fs;
 struct request;
 
 struct loop {
-    struct request *current; /* received or being received; loop thread only, as the next */
+    struct request *current; /* received or being received; loop thread only, as the next two */
     uint64_t received_count;
+    struct busy_poll busy_poll;
     struct colocation_server server;
     pthread_mutex_t mutex;
     pthread_cond_t returned;

@@ -3,6 +3,7 @@ walrusfs_sources = files(
   'attributes.c',
   'batch_parser.c',
   'budget.c',
+  'busy_poll.c',
   'call_filter.c',
   'caller_kind.c',
   'colocation.c',
@@ -103,7 +104,7 @@ systemd_unit = configure_file(input: 'walrusfs@.service.in', output: 'walrusfs@.
   install: true, install_dir: prefix / 'lib/systemd/system')
 
 # What the transports cost by themselves: `walrus bench mount`.
-walrusfs_null = executable('walrusfs-null', 'null_mount.c', 'colocation.c', 'daemon.c', 'loop.c', 'node_table.c', 'report.c', 'request.c', 'transport.c',
+walrusfs_null = executable('walrusfs-null', 'null_mount.c', 'busy_poll.c', 'colocation.c', 'daemon.c', 'loop.c', 'node_table.c', 'report.c', 'request.c', 'transport.c',
   'uring_entry.c', 'uring_group.c', 'uring_nudge.c', 'uring_queue.c', 'workers.c',
   c_args: ['-DFUSE_USE_VERSION=314'],
   dependencies: [walrus_dep, dependency('fuse3', version: '>=3.14'), threads, uring],

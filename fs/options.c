@@ -22,6 +22,7 @@ enum option_key {
     KEY_NO_URING,
     KEY_SHOWCTL,
     KEY_NO_COLOCATION,
+    KEY_NO_BUSY_POLL,
     KEY_SYNC,
     KEY_READ_ONLY,
     KEY_READ_WRITE,
@@ -54,6 +55,7 @@ static const struct fuse_opt option_table[] = {
     FUSE_OPT_KEY("no_uring", KEY_NO_URING),
     FUSE_OPT_KEY("showctl", KEY_SHOWCTL),
     FUSE_OPT_KEY("no_colocation", KEY_NO_COLOCATION),
+    FUSE_OPT_KEY("no_busy_poll", KEY_NO_BUSY_POLL),
     FUSE_OPT_KEY("sync", KEY_SYNC),
     FUSE_OPT_KEY("ro", KEY_READ_ONLY),
     FUSE_OPT_KEY("-r", KEY_READ_ONLY),
@@ -105,9 +107,9 @@ static const struct fuse_opt option_table[] = {
 };
 
 /* What a configuration file may say beside the options of the table that take a value, or are one of these two. */
-static const char *const file_flags[] = {"showctl",      "no_uring", "no_colocation", "allow_other", "allow_root",
-                                         "auto_unmount", "ro",       "noexec",        "nosuid",      "nodev",
-                                         "noatime"};
+static const char *const file_flags[] = {"showctl",     "no_uring",   "no_colocation", "no_busy_poll",
+                                         "allow_other", "allow_root", "auto_unmount",  "ro",
+                                         "noexec",      "nosuid",     "nodev",         "noatime"};
 
 struct parse_state {
     struct fs_options options; /* first: the table's offsets count from here */
@@ -146,6 +148,7 @@ static void print_help(void)
         "                            /sys/module/fuse/parameters/enable_uring at Y; auto (the default) takes it if it "
         "can\n"
         "    -o no_colocation        never lower a thread's priority to keep it on one CPU with a lone, busy caller\n"
+        "    -o no_busy_poll         never look for the next request for a moment before sleeping\n"
         "    -o sandbox=HOW          try | on | off: whether the daemon gives up what it does not need before it "
         "serves;\n"
         "                            on: it does not start without (default try)\n"
@@ -193,6 +196,9 @@ static int take_argument(void *data, const char *argument, int key, struct fuse_
         return 0;
     case KEY_NO_COLOCATION:
         state->options.no_colocation = true;
+        return 0;
+    case KEY_NO_BUSY_POLL:
+        state->options.no_busy_poll = true;
         return 0;
     case KEY_SHOWCTL:
         state->options.show_control_files = true;

@@ -36,6 +36,7 @@ struct fs_options {
     enum transport_choice transport;
     enum sandbox_choice sandbox;
     bool no_colocation;
+    bool no_busy_poll;
     bool foreground;
     bool debug;
     bool replaces_dead_mount; /* what lies at the mount point is the mount of a daemon that has died */

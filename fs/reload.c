@@ -77,6 +77,9 @@ static void compare(const struct fs_options *options, const struct fs_options *f
     if (options->no_colocation != fresh->no_colocation) {
         add(changes->waiting, "no_colocation");
     }
+    if (options->no_busy_poll != fresh->no_busy_poll) {
+        add(changes->waiting, "no_busy_poll");
+    }
     if (options->sandbox != fresh->sandbox) {
         add(changes->waiting, "sandbox");
     }

@@ -53,6 +53,10 @@ _options_, _stats.json_, _metrics_ and _errors_.
 	A thread that one caller keeps busy does not run as SCHED\_IDLE, by which the two stay on one CPU and are several times as fast
 	on an idle machine. It does so only where the mount is made with CAP\_SYS\_NICE or *ulimit -e 20*.
 
+*-o no_busy_poll*
+	The thread that reads /dev/fuse does not look for the next request for up to 0.1 ms before it sleeps. That makes callers who
+	come back at once up to three times as fast, and takes a CPU for as long as they do.
+
 *-o sandbox*=_HOW_
 	*try* (default), *on* or *off*: whether the daemon gives up, before it reads the log, root's capabilities, system calls that it
 	does not need, and writing to files outside of _DATADIR_, and sets no_new_privs. With *on* it does not start without. _MOUNTPOINT_/.walrus/options says what holds.

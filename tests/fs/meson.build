@@ -55,6 +55,9 @@ foreach name : [
     depends: [walrusfs, walrusfs_null, walrus_tool], suite: elsewhere.get(name, 'fs'), timeout: 120)
 endforeach
 
+test('mount busy poll', bash, args: files('busy_poll.sh'), env: ['WALRUSFS=' + walrusfs.full_path(), 'WALRUS_TEST_TRANSPORT=plain'],
+  depends: walrusfs, suite: 'fs', timeout: 120)
+
 # Alone, since it needs an idle CPU.
 foreach transport : ['plain', 'uring']
   test('mount colocation, ' + transport, bash, args: files('colocation.sh'),
@@ -118,6 +121,9 @@ test('mount call_filter unit', executable('test_call_filter', 'test_call_filter.
 
 test('mount colocation unit', executable('test_colocation', 'test_colocation.c', '../../fs/colocation.c', include_directories: test_includes,
   dependencies: [cmocka, threads]), suite: ['unit', 'threads'], is_parallel: false, timeout: 120)
+
+test('mount busy poll unit', executable('test_busy_poll', 'test_busy_poll.c', '../../fs/busy_poll.c', include_directories: test_includes,
+  c_args: ['-U_FORTIFY_SOURCE'], link_args: ['-Wl,--wrap=clock_gettime', '-Wl,--wrap=poll'], dependencies: cmocka), suite: 'unit')
 
 test('mount confinement unit', executable('test_confinement', 'test_confinement.c', '../../fs/confinement.c', include_directories: test_includes,
   dependencies: [cmocka, threads]), suite: 'unit', timeout: 120)

@@ -1,0 +1,31 @@
+/*
+ * busy_poll.h - the thread that reads /dev/fuse looks for the next request for a moment before it sleeps.
+ *
+ * A caller that comes back at once, as one does who writes or reads line after line, finds that thread asleep and its
+ * CPU halted, and waking both takes several times as long as the request. Colocation (colocation.h) spares that on both
+ * sides, but needs a right that ordinary users lack, and serves a lone caller only; this spares it on ours. It is what
+ * net.core.busy_poll does for sockets.
+ *
+ * Looking in vain wastes the CPU, and delays a caller who waits for that very one. So each time that nothing came,
+ * twice as many requests are slept for before the next try.
+ */
+#ifndef WALRUSFS_BUSY_POLL_H
+#define WALRUSFS_BUSY_POLL_H
+
+#include <stdint.h>
+
+#define BUSY_POLL_NS UINT64_C(100000)
+#define BUSY_POLL_PAUSE_MAX 255u
+#define BUSY_POLL_WAITING_MIN 16u /* so many in a row that were there at once: as many are read without looking */
+
+/* Zero-initialise. One thread's. */
+struct busy_poll {
+    unsigned pause;         /* calls that are still to return at once */
+    unsigned last_pause;    /* what that began with, the last time that nothing came */
+    unsigned waiting_count; /* looks in a row that found a request at once */
+};
+
+/* Before a read that would sleep: returns when `fd` has something or an error, after BUSY_POLL_NS, or at once. */
+void busy_poll(struct busy_poll *state, int fd);
+
+#endif
