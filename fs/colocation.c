@@ -17,9 +17,9 @@
 
 #define SECOND_NS UINT64_C(1000000000)
 #define LOOK_NS UINT64_C(4000000) /* so long a server may starve: about what any thread waits for a busy CPU */
-/* So many requests of one caller in a row, within so long, ask for a lease. */
+/* So many requests of one caller in a row, within so long, ask for a lease: the largest take a millisecond each. */
 #define RUN_REQUESTS 16u
-#define RUN_NS (2 * LOOK_NS)
+#define RUN_NS (8 * LOOK_NS)
 #define LOOKS_IN_VAIN 3u /* a lease that ends at so few has not paid */
 #define PUT_OFF_MAX_NS SECOND_NS
 #define SPARE_NS UINT64_C(40000000) /* the least time over which idle CPUs are judged: /proc counts in 10 ms */

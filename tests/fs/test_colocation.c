@@ -123,6 +123,18 @@ static void a_server_that_hardly_runs_loses_its_lease(void **state)
     }
 }
 
+/* As `cat` does, whose requests of half a megabyte take up to a millisecond each. */
+static void few_long_requests_ask_for_one_too(void **state)
+{
+    (void)state;
+    start();
+    UNTIL(server.not_before_ns != 0)
+    {
+        serve(gettid());
+        usleep(800);
+    }
+}
+
 static void other_callers_end_it_and_get_none(void **state)
 {
     (void)state;
@@ -281,6 +293,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(without_a_way_back_nothing_is_lent, prepare, stop),
         cmocka_unit_test_setup_teardown(a_server_that_hardly_runs_loses_its_lease, prepare, stop),
+        cmocka_unit_test_setup_teardown(few_long_requests_ask_for_one_too, prepare, stop),
         cmocka_unit_test_setup_teardown(other_callers_end_it_and_get_none, prepare, stop),
         cmocka_unit_test_setup_teardown(without_an_idle_cpu_there_is_none_and_it_asks_less_often, prepare, stop),
         cmocka_unit_test_setup_teardown(a_thread_that_is_made_meanwhile_does_not_keep_what_it_inherits, prepare, stop),
