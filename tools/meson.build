@@ -92,7 +92,7 @@ walrus_tool = executable('walrus',
 
 # meson test --benchmark: some five minutes; --test-args=--quick for half of one, --test-args=--full for half an hour.
 benchmark('bench all', walrus_tool, args: ['bench', 'all', '--output', meson.project_build_root() / 'bench-results'],
-  depends: get_option('mount') ? [walrusfs, walrusfs_null] : [], timeout: 3600)
+  depends: get_option('mount') ? [walrusfs, walrusfs_null, walrusfs_bare] : [], timeout: 3600)
 
 install_data('../docs/grafana/walrus.json', install_dir: get_option('datadir') / 'walrus' / 'grafana')
 install_data('trace/sync-latency.bt', 'trace/slow-calls.bt', install_dir: get_option('datadir') / 'walrus' / 'trace', install_mode: 'rwxr-xr-x')

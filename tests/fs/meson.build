@@ -52,7 +52,7 @@ foreach name : [
     'writers',
   ]
   test('mount ' + name, bash, args: files(name + '.sh'), env: fs_environment,
-    depends: [walrusfs, walrusfs_null, walrus_tool], suite: elsewhere.get(name, 'fs'), timeout: 120)
+    depends: [walrusfs, walrusfs_null, walrusfs_bare, walrus_tool], suite: elsewhere.get(name, 'fs'), timeout: 120)
 endforeach
 
 test('mount busy poll', bash, args: files('busy_poll.sh'), env: ['WALRUSFS=' + walrusfs.full_path(), 'WALRUS_TEST_TRANSPORT=plain'],

@@ -1,12 +1,13 @@
 /*
  * walrus bench mount: the same work through the mount, through a mount that only counts (walrusfs-null) and through a
- * plain file, in turn, in one run. What counts is the ratio between sides of one run. Each side of each run has a mount
- * and a data directory of its own.
+ * plain file, in turn, in one run; that of one caller also through the barest server that there can be (walrusfs-bare).
+ * What counts is the ratio between sides of one run. Each side of each run has a mount and a data directory of its own.
  */
 #include <errno.h>
 #include <fcntl.h>
 #include <libgen.h>
 #include <pthread.h>
+#include <sched.h>
 #include <signal.h>
 #include <stdatomic.h>
 #include <stdlib.h>
@@ -28,13 +29,13 @@
 #define LINE_BYTES 100u
 #define MOUNT_WAIT_MS 10000
 
-enum server { SERVER_WALRUS, SERVER_WALRUS_APART, SERVER_NULL, SERVER_LIBFUSE, SERVER_LIBFUSE_THREADS, SERVER_NONE };
+enum server { SERVER_WALRUS, SERVER_BARE, SERVER_NULL, SERVER_LIBFUSE, SERVER_LIBFUSE_THREADS, SERVER_NONE };
 
 struct mount_side {
     const char *name;
     enum server server;
-    const char *sync; /* of walrusfs */
-    unsigned threads; /* that write; one file each unless `one_file` */
+    const char *options; /* of walrusfs */
+    unsigned threads;    /* that write; one file each unless `one_file` */
     bool one_file;
     const char *script; /* instead of the row's */
     double rates[BENCH_RUNS_MAX];
@@ -61,9 +62,12 @@ struct mount_bench {
     char walrus[PATH_BYTES]; /* this program */
     char walrusfs[PATH_BYTES];
     char null[PATH_BYTES];
+    char bare[PATH_BYTES];
     char dir[BENCH_PATH_BYTES];
+    char input[PATH_BYTES];
     char target[PATH_BYTES]; /* the directory that the side writes into */
     pid_t server;
+    int cpu; /* that the server and its caller are pinned to; -1: none */
     char **rows;
     unsigned row_count;
     const char *csv_path;
@@ -76,7 +80,7 @@ struct mount_bench {
 #define WRITES(label, count, single)                                                                                   \
     {                                                                                                                  \
         .name = label, .what = "writes", .side_count = 5,                                                              \
-        .sides = {{"walrus", SERVER_WALRUS, "none", count, single},                                                    \
+        .sides = {{"walrus", SERVER_WALRUS, "sync=none", count, single},                                               \
                   {"a mount that counts, same transport", SERVER_NULL, NULL, count, single},                           \
                   {"the same, libfuse's loop", SERVER_LIBFUSE, NULL, count, single},                                   \
                   {"the same, libfuse's threads", SERVER_LIBFUSE_THREADS, NULL, count, single},                        \
@@ -85,7 +89,8 @@ struct mount_bench {
 
 #define FILL "cat \"$IN\" >>\"$F\""
 
-/* What no FUSE file system can do better, if it answers the same requests. */
+#define BAREST "the barest server, on the caller's CPU"
+
 #define COUNTS                                                                                                         \
     {                                                                                                                  \
         .name = "a mount that counts, same transport", .server = SERVER_NULL                                           \
@@ -93,10 +98,11 @@ struct mount_bench {
 
 #define SHELL(label, counted, first, text, number)                                                                     \
     {                                                                                                                  \
-        .name = label, .what = counted, .before = first, .script = text, .count = number, .side_count = 3,             \
-        .sides = {{.name = "walrus", .server = SERVER_WALRUS, .sync = "none"},                                         \
+        .name = label, .what = counted, .before = first, .script = text, .count = number, .side_count = 4,             \
+        .sides = {{.name = "walrus", .server = SERVER_WALRUS, .options = "sync=none"},                                 \
                   {.name = "a plain file", .server = SERVER_NONE},                                                     \
-                  COUNTS},                                                                                             \
+                  COUNTS,                                                                                              \
+                  {.name = BAREST, .server = SERVER_BARE}},                                                            \
     }
 
 static struct mount_row all_rows[] = {
@@ -105,31 +111,36 @@ static struct mount_row all_rows[] = {
     WRITES("write10x1", 10, true),
     SHELL("cat-in", "lines", NULL, FILL, 0),
     SHELL("cat-out", "lines", FILL, "cat \"$F\" >/dev/null", 0),
+    /* As awk, sed and all that use stdio read. */
+    SHELL("read-4k", "lines", FILL, "dd if=\"$F\" of=/dev/null bs=4K count=$((COUNT * 100 / 4096 + 1)) status=none",
+          200000),
     SHELL("echo", "lines", NULL, "for ((i = 0; i < 10000; i++)); do echo a line of some length >>\"$F\"; done", 10000),
     SHELL("descriptor", "lines", NULL, "for ((i = 0; i < 50000; i++)); do echo a line of some length; done >>\"$F\"",
           50000),
     {.name = "colocation",
      .what = "writes",
-     .side_count = 2,
-     .sides = {{"walrus, 1 writer", SERVER_WALRUS, "none", 1, true},
-               {"the same with -o no_colocation", SERVER_WALRUS_APART, "none", 1, true}}},
+     .side_count = 3,
+     .sides = {{"walrus, 1 writer", SERVER_WALRUS, "sync=none", 1, true},
+               {"the same with -o no_colocation", SERVER_WALRUS, "sync=none,no_colocation", 1, true},
+               {"and with -o no_busy_poll", SERVER_WALRUS, "sync=none,no_colocation,no_busy_poll", 1, true}}},
     /* One entry a read(2), and a cursor that is durable every thousand. */
     {.name = "drain",
      .what = "lines",
      .before = "head -n 100000 \"$IN\" >>\"$F\" && if [ -d \"$DATA\" ]; then \"$WALRUS\" -D \"$DATA\" group create "
                "g --consistency at-least-once:1000; fi",
      .count = 100000,
-     .side_count = 3,
+     .side_count = 4,
      .sides = {{.name = "walrus, cat .drain",
                 .server = SERVER_WALRUS,
-                .sync = "none",
+                .options = "sync=none",
                 .script = "cat \"$DIR/.drain/@g/t0\" >/dev/null"},
                {.name = "a plain file, a line a read (dd)",
                 .server = SERVER_NONE,
                 .script = "dd if=\"$F\" of=/dev/null bs=100 status=none"},
                {.name = "a mount that counts: a line a read",
                 .server = SERVER_NULL,
-                .script = "cat \"$DIR/lines\" >/dev/null"}}},
+                .script = "cat \"$DIR/lines\" >/dev/null"},
+               {.name = BAREST, .server = SERVER_BARE, .script = "cat \"$DIR/lines\" >/dev/null"}}},
     {.name = "consume",
      .what = "lines",
      .before = "head -n 1000000 \"$IN\" >>\"$F\"",
@@ -137,14 +148,14 @@ static struct mount_row all_rows[] = {
      .side_count = 2,
      .sides = {{.name = "walrus consume, beside the mount",
                 .server = SERVER_WALRUS,
-                .sync = "none",
+                .options = "sync=none",
                 .script = "\"$WALRUS\" -D \"$DATA\" consume t0 >/dev/null"},
                {.name = "a plain file, cat", .server = SERVER_NONE, .script = "cat \"$F\" >/dev/null"}}},
     {.name = "each10x1",
      .what = "writes",
      .side_count = 2,
-     .sides = {{"walrus, sync each, 10 writers of a topic", SERVER_WALRUS, "each", 10, true},
-               {"walrus, sync each, 1 writer", SERVER_WALRUS, "each", 1, true}}},
+     .sides = {{"walrus, sync each, 10 writers of a topic", SERVER_WALRUS, "sync=each", 10, true},
+               {"walrus, sync each, 1 writer", SERVER_WALRUS, "sync=each", 1, true}}},
 };
 
 static double seconds_now(void)
@@ -156,9 +167,21 @@ static double seconds_now(void)
 
 /* ---- mounts ---- */
 
-static bool is_walrus(const struct mount_side *side)
+static const char *program_of(const struct mount_bench *bench, const struct mount_side *side)
 {
-    return side->server == SERVER_WALRUS || side->server == SERVER_WALRUS_APART;
+    return side->server == SERVER_WALRUS ? bench->walrusfs : side->server == SERVER_BARE ? bench->bare : bench->null;
+}
+
+/* In a child. */
+static void pin(const struct mount_bench *bench)
+{
+    cpu_set_t cpus;
+    if (bench->cpu < 0)
+        return;
+    CPU_ZERO(&cpus);
+    CPU_SET(bench->cpu, &cpus);
+    if (sched_setaffinity(0, sizeof(cpus), &cpus) != 0)
+        _exit(127);
 }
 
 static void exec_server(const struct mount_bench *bench, const struct mount_side *side, const char *data)
@@ -171,11 +194,13 @@ static void exec_server(const struct mount_bench *bench, const struct mount_side
     /* As a daemon has: the scheduler treats another session as another group, which changes where callers are woken. */
     setsid();
     prctl(PR_SET_PDEATHSIG, SIGTERM);
-    if (is_walrus(side)) {
+    pin(bench);
+    if (side->server == SERVER_WALRUS) {
         char options[128];
-        snprintf(options, sizeof(options), "sync=%s,transport=%s%s", side->sync, bench->transport,
-                 side->server == SERVER_WALRUS_APART ? ",no_colocation" : "");
+        snprintf(options, sizeof(options), "%s,transport=%s", side->options, bench->transport);
         execl(bench->walrusfs, "walrusfs", data, bench->target, "-f", "-o", options, (char *)NULL);
+    } else if (side->server == SERVER_BARE) {
+        execl(bench->bare, "walrusfs-bare", bench->target, bench->input, (char *)NULL);
     } else {
         const char *loop = loops[side->server] != NULL ? loops[side->server] : bench->transport;
         execl(bench->null, "walrusfs-null", loop, bench->target, (char *)NULL);
@@ -189,6 +214,7 @@ static int start(struct mount_bench *bench, const struct mount_side *side)
     struct stat before;
     struct stat now;
     bench->server = 0;
+    bench->cpu = side->server == SERVER_BARE ? sched_getcpu() : -1;
     snprintf(bench->target, sizeof(bench->target), "%s/target", bench->dir);
     snprintf(data, sizeof(data), "%s/data", bench->dir);
     if (mkdir(bench->target, 0700) != 0 || stat(bench->target, &before) != 0)
@@ -207,7 +233,7 @@ static int start(struct mount_bench *bench, const struct mount_side *side)
             break;
         usleep(1000);
     }
-    return cli_error(bench->cli, CLI_UNAVAILABLE, "%s does not mount", is_walrus(side) ? bench->walrusfs : bench->null);
+    return cli_error(bench->cli, CLI_UNAVAILABLE, "%s does not mount", program_of(bench, side));
 }
 
 static void stop(struct mount_bench *bench)
@@ -290,23 +316,26 @@ static int run_writers(struct mount_bench *bench, const struct mount_side *side,
     return status == 0 ? CLI_OK : cli_error(bench->cli, CLI_IO, "write into %s: %s", bench->target, strerror(status));
 }
 
-/* $F: the file, $DIR: the directory that it is in, $DATA: the log, $IN: the input, $WALRUS: this program. */
-static int run_script(struct mount_bench *bench, const char *script)
+/* $F: the file, $DIR: the directory that it is in, $DATA: the log, $IN: the input, $WALRUS: this program, $COUNT: what
+ * is counted as done. */
+static int run_script(struct mount_bench *bench, const char *script, uint64_t count)
 {
     char file[PATH_BYTES + 16];
     char data[PATH_BYTES];
-    char input[PATH_BYTES];
+    char number[24];
     int status = 0;
     snprintf(file, sizeof(file), "%s/t0", bench->target);
     snprintf(data, sizeof(data), "%s/data", bench->dir);
-    snprintf(input, sizeof(input), "%s/input", bench->dir);
+    snprintf(number, sizeof(number), "%llu", (unsigned long long)count);
     pid_t child = fork();
     if (child == 0) {
         setenv("F", file, 1);
         setenv("DIR", bench->target, 1);
         setenv("DATA", data, 1);
-        setenv("IN", input, 1);
+        setenv("IN", bench->input, 1);
+        setenv("COUNT", number, 1);
         setenv("WALRUS", bench->walrus, 1);
+        pin(bench);
         execlp("bash", "bash", "-c", script, (char *)NULL);
         _exit(127);
     }
@@ -317,9 +346,9 @@ static int run_script(struct mount_bench *bench, const char *script)
 
 static int make_input(struct mount_bench *bench)
 {
-    char path[PATH_BYTES];
+    const char *path = bench->input;
     char line[LINE_BYTES];
-    snprintf(path, sizeof(path), "%s/input", bench->dir);
+    snprintf(bench->input, sizeof(bench->input), "%s/input", bench->dir);
     FILE *file = fopen(path, "we");
     for (uint64_t i = 0; file != NULL && i < bench->input_bytes / LINE_BYTES; i++) {
         memset(line, 'a' + (int)(i % 26), sizeof(line));
@@ -341,10 +370,10 @@ static int run_side(struct mount_bench *bench, const struct mount_row *row, stru
         uint64_t lines = bench->input_bytes / LINE_BYTES;
         uint64_t count = row->count == 0 || (row->before != NULL && row->count > lines) ? lines : row->count;
         if (row->before != NULL)
-            status = run_script(bench, row->before);
+            status = run_script(bench, row->before, count);
         double begun = seconds_now();
         if (status == CLI_OK)
-            status = run_script(bench, script);
+            status = run_script(bench, script, count);
         side->rates[run] = (double)count / (seconds_now() - begun);
     }
     stop(bench);
@@ -468,7 +497,7 @@ static error_t parse(int key, char *argument, struct argp_state *state)
     }
 }
 
-/* Where this program was built; walrusfs-null lies beside walrusfs. */
+/* Where this program was built; walrusfs-null and walrusfs-bare lie beside walrusfs. */
 static void find_programs(struct mount_bench *bench)
 {
     char self[4096] = "";
@@ -478,7 +507,9 @@ static void find_programs(struct mount_bench *bench)
     if (bench->walrusfs[0] == '\0' && self[0] != '\0')
         snprintf(bench->walrusfs, sizeof(bench->walrusfs), "%s/../fs/walrusfs", dirname(self));
     snprintf(copy, sizeof(copy), "%s", bench->walrusfs);
-    snprintf(bench->null, sizeof(bench->null), "%.4300s/walrusfs-null", dirname(copy));
+    const char *directory = dirname(copy);
+    snprintf(bench->null, sizeof(bench->null), "%.4300s/walrusfs-null", directory);
+    snprintf(bench->bare, sizeof(bench->bare), "%.4300s/walrusfs-bare", directory);
 }
 
 static int run_bench_mount(struct cli *cli, int argc, char **argv)
@@ -511,7 +542,8 @@ static const struct argp_option bench_mount_options[] = {
     BENCH_CSV_OPTION("write group,name,unit,value,low,high"),
     BENCH_PLOT_OPTION,
     {"transport", KEY_TRANSPORT, "auto|uring|plain", 0, "of walrusfs and walrusfs-null (default auto)", 0},
-    {"walrusfs", KEY_WALRUSFS, "FILE", 0, "the daemon; walrusfs-null lies beside it (default: of this build)", 0},
+    {"walrusfs", KEY_WALRUSFS, "FILE", 0,
+     "the daemon; walrusfs-null and walrusfs-bare lie beside it (default: of this build)", 0},
     {0},
 };
 
@@ -521,10 +553,11 @@ const struct command cmd_bench_mount = {
     .parse = parse,
     .arguments = "[ROW...]",
     .arguments_max = COMMAND_ARGUMENTS_ANY,
-    .doc = "Does the same work through a mount, through one that only counts, and through plain files, and prints "
-           "rates and ratios.\vRows, all by default: write write10 write10x1 cat-in cat-out echo descriptor colocation "
-           "drain "
-           "consume each10x1. Writers write 64 bytes a time.",
+    .doc =
+        "Does the same work through a mount, through one that only counts, and through plain files, and prints "
+        "rates and ratios. The work of one caller is also done through the barest server that there can be, on one "
+        "CPU with it.\vRows, all by default: write write10 write10x1 cat-in cat-out read-4k echo descriptor colocation "
+        "drain consume each10x1. Writers write 64 bytes a time.",
     .options = bench_mount_options,
     .run = run_bench_mount,
 };
