@@ -78,7 +78,7 @@ static int follow_open(struct request *request, struct open_file *file, const st
     (void)node;
     struct walrus_topic_info info;
     struct walrus_error error;
-    file->waiting = waiting_create(request->fs, file->topic, serve);
+    file->waiting = waiting_create(request->fs, file->topic, &request->fs->readers, serve);
     if (file->waiting == NULL) {
         return ENOMEM;
     }

@@ -184,7 +184,7 @@ static bool handle_read(struct request *request, bool may_wait)
 
 static struct waiting *make_waiting(struct fs *fs, struct walrus_topic *topic)
 {
-    return waiting_create(fs, topic, serve);
+    return waiting_create(fs, topic, &fs->changers, serve);
 }
 
 static int open_waiting(struct request *request, struct open_file *file, const struct node *node)

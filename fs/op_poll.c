@@ -17,7 +17,7 @@
 static int arrange(struct request *request, struct open_file *file)
 {
     if (file->waiting == NULL) {
-        file->waiting = waiting_create(request->fs, file->topic, NULL);
+        file->waiting = waiting_create(request->fs, file->topic, &request->fs->readers, NULL);
     }
     if (file->waiting == NULL) {
         return ENOMEM;

@@ -11,6 +11,7 @@
 
 struct waiting {
     struct fs *fs;
+    struct workers *workers;
     bool (*serve)(struct waiting_read *read);
     struct walrus_watch *watch;
     struct waiting *prev; /* in the list of all, guarded by its mutex */
@@ -148,7 +149,7 @@ static void schedule_locked(struct waiting *waiting)
     } else if (waiting->reads != NULL || waiting->polls != NULL) {
         waiting->scheduled = true;
         waiting->reference_count++;
-        workers_submit(&waiting->fs->changers, &waiting->work);
+        workers_submit(waiting->workers, &waiting->work);
     }
 }
 
@@ -169,13 +170,15 @@ static void on_change(void *context)
 
 /* ---- coming and going ---- */
 
-struct waiting *waiting_create(struct fs *fs, struct walrus_topic *topic, bool (*serve)(struct waiting_read *read))
+struct waiting *waiting_create(struct fs *fs, struct walrus_topic *topic, struct workers *workers,
+                               bool (*serve)(struct waiting_read *read))
 {
     struct waiting *waiting = calloc(1, sizeof *waiting);
     if (waiting == NULL) {
         return NULL;
     }
-    *waiting = (struct waiting){.fs = fs, .serve = serve, .reference_count = 1, .work = {.run = run}};
+    *waiting =
+        (struct waiting){.fs = fs, .workers = workers, .serve = serve, .reference_count = 1, .work = {.run = run}};
     pthread_mutex_init(&waiting->mutex, NULL);
     if (walrus_watch_create(topic, on_change, waiting, &waiting->watch, NULL) != WALRUS_OK) {
         release(waiting);

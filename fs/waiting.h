@@ -31,6 +31,7 @@ struct fs;
 struct open_file;
 struct request;
 struct waiting;
+struct workers;
 
 /* A read that is parked. Its open file stays: the kernel closes no file that is being read. */
 struct waiting_read {
@@ -63,9 +64,11 @@ bool waiting_is_cancelled(struct waiting *waiting);
 
 /*
  * `serve` answers a read (waiting_answer()) and returns true, or finds nothing for it, has done nothing and returns
- * false. It runs on a worker, one at a time; NULL if only polls wait. NULL without memory. Ended by waiting_close().
+ * false. It runs on one of `workers`, one at a time; NULL if only polls wait. What waits for no sync belongs on
+ * fs->readers, or it stands in line behind the syncs of other topics. NULL without memory. Ended by waiting_close().
  */
-struct waiting *waiting_create(struct fs *fs, struct walrus_topic *topic, bool (*serve)(struct waiting_read *read));
+struct waiting *waiting_create(struct fs *fs, struct walrus_topic *topic, struct workers *workers,
+                               bool (*serve)(struct waiting_read *read));
 
 /* No read waits any more. Hold no lock of this module. NULL is allowed. */
 void waiting_close(struct waiting *waiting);

@@ -1,5 +1,6 @@
 #!/bin/bash
-# A slow disk holds up who asked for it, and nobody else: with every sync taking seconds, stat, ls and replay answer at once.
+# A slow disk holds up who asked for it, and nobody else: with every sync taking seconds, stat, ls and replay answer at once, and who
+# follows or polls a topic hears of an entry at once.
 . "$(dirname "$0")/lib.sh"
 command -v cc >/dev/null || skip "no C compiler, to make the disk slow"
 setup
@@ -32,6 +33,7 @@ for policy in each every:100ms; do
     cd "$MNT" || exit 99
     seq 1000 >"replay.$policy"
     echo x >"busy.$policy"
+    echo x >"followed.$policy"
     mkdir "quiet.$policy"
     echo x >"quiet.$policy/topic"
     for ((i = 0; i < 50; i++)); do
@@ -62,7 +64,7 @@ for t in threads:
     sleep 0.3
     # In a process that runs already: only the mount's own time counts.
     python3 - "$policy" <<'PY' || fail "held up with sync=$policy"
-import os, sys, time
+import os, select, sys, threading, time
 policy = sys.argv[1]
 worst = ('nothing', 0)
 def timed(name, operation):
@@ -72,7 +74,24 @@ def timed(name, operation):
     took = time.monotonic() - start
     if took > worst[1]:
         worst = (name, took)
+def append_soon():
+    def append():
+        with open(f'followed.{policy}', 'ab') as topic:
+            topic.write(b'line\n')
+    threading.Timer(0.01, append).start()
+def follow():
+    with open(f'.follow/followed.{policy}', 'rb', buffering=0) as topic:
+        append_soon()
+        assert topic.read(100) == b'line\n'
+def poll():
+    with open(f'followed.{policy}', 'rb', buffering=0) as topic:
+        topic.readall()
+        append_soon()
+        assert select.select([topic], [], [], 30)[0]
 for _ in range(20):
+    if policy != 'each':  # else the entry itself waits for the disk
+        timed('following', follow)
+        timed('polling', poll)
     timed('stat', lambda: os.stat(f'replay.{policy}'))
     timed('stat of the busy topic', lambda: os.stat(f'busy.{policy}'))
     timed('listing', lambda: os.listdir(f'quiet.{policy}'))
