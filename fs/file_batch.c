@@ -362,6 +362,7 @@ static bool batch_read(struct request *request, bool may_wait)
 /* A shell that reads replies from a file without positions reads them byte by byte, and loses none. */
 const struct file_kind file_kind_batch = {
     .nonseekable = true,
+    .appends = true,
     .open = batch_open,
     .read = batch_read,
     .write = batch_write,

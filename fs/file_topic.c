@@ -499,6 +499,7 @@ static void close_topic(struct fs *fs, struct open_file *file)
 
 const struct file_kind file_kind_topic = {
     .reads_on_readers = true,
+    .appends = true,
     .read = file_topic_read,
     .ready = topic_ready,
     .write = handle_write,

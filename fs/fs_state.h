@@ -51,7 +51,9 @@ struct fs {
     struct mounter mounter;  /* likewise */
     struct workers changers; /* run what may wait for a sync */
     struct durable_writes durable_writes;
-    struct workers readers; /* run what reads, which a disk busy with syncs must not hold up */
+    struct workers readers;   /* run what reads, which a disk busy with syncs must not hold up */
+    struct workers appenders; /* run appends that wait for a lock, or for the clean mark: not in line with the syncs,
+                                 nor in their way */
     struct node_table nodes;
     struct file_lock_table locks;
     struct open_file_list files;

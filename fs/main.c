@@ -33,6 +33,7 @@
 
 #define CHANGERS_MAX 32
 #define READERS_MAX 8
+#define APPENDERS_MAX 32
 
 /* Of the C library's memory for threads, and from which size on a block of memory goes back to the kernel when freed.
  */
@@ -41,8 +42,8 @@
 
 /*
  * By default each of up to eight arenas per CPU keeps what its threads once needed, and blocks as large as the largest
- * that was ever freed stay in them: forty threads whose needs come one after another then hold several times what is in
- * use.
+ * that was ever freed stay in them: dozens of threads whose needs come one after another then hold several times what
+ * is in use.
  */
 static void keep_memory_small(void)
 {
@@ -296,14 +297,22 @@ static int serve_with_workers(struct fs *fs)
 /* Starts the workers, serves, and ends with nothing mounted and no thread of ours left. */
 static int serve(struct fs *fs)
 {
-    int status = workers_start(&fs->changers, CHANGERS_MAX);
+    /* Those who hand work on to others come later, and so end sooner. */
+    const struct {
+        struct workers *workers;
+        unsigned thread_limit;
+    } pools[] = {{&fs->changers, CHANGERS_MAX}, {&fs->readers, READERS_MAX}, {&fs->appenders, APPENDERS_MAX}};
+    size_t started = 0;
+    int status = 0;
+    while (status == 0 && started < sizeof pools / sizeof pools[0]) {
+        status = workers_start(pools[started].workers, pools[started].thread_limit);
+        started += status == 0;
+    }
     if (status == 0) {
-        status = workers_start(&fs->readers, READERS_MAX);
-        if (status == 0) {
-            status = serve_with_workers(fs);
-            workers_stop(&fs->readers);
-        }
-        workers_stop(&fs->changers);
+        status = serve_with_workers(fs);
+    }
+    while (started > 0) {
+        workers_stop(pools[--started].workers);
     }
     file_lock_cancel_all(&fs->locks, ENOTCONN);
     consumer_table_settle(&fs->consumers);

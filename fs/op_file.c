@@ -51,6 +51,13 @@ void op_read(fuse_req_t req, fuse_ino_t node_id, size_t size, off_t offset, stru
     run_or(request, file->kind->read, EPERM);
 }
 
+static void use_appenders_if_it_appends(struct request *request)
+{
+    if (open_file_of(request)->kind->appends) {
+        request->workers = &request->fs->appenders;
+    }
+}
+
 void op_write(fuse_req_t req, fuse_ino_t node_id, const char *data, size_t size, off_t offset,
               struct fuse_file_info *file_info)
 {
@@ -58,6 +65,7 @@ void op_write(fuse_req_t req, fuse_ino_t node_id, const char *data, size_t size,
     request->data = data;
     request->size = size;
     request->offset = offset;
+    use_appenders_if_it_appends(request);
     run_or(request, open_file_of(request)->kind->write, EPERM);
 }
 
@@ -72,6 +80,7 @@ void op_flush(fuse_req_t req, fuse_ino_t node_id, struct fuse_file_info *file_in
             file_lock_drop_owner(&fs->locks, node->inode_number, file_info->lock_owner);
         }
     }
+    use_appenders_if_it_appends(request);
     run_or(request, open_file_of(request)->kind->flush, 0);
 }
 

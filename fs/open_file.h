@@ -34,7 +34,8 @@ struct file_kind {
     /* The kernel keeps no position: reads and writes have nothing to do with offsets. */
     bool nonseekable;
     bool reads_on_readers; /* reads take what is on disk, and wait for no sync: their workers are fs->readers */
-    bool open_waits;       /* open may wait for the disk: it runs on a worker */
+    bool appends; /* writes and flushes are appends, which mostly wait for no sync: their workers are fs->appenders */
+    bool open_waits; /* open may wait for the disk: it runs on a worker */
     /* Adds what the kind needs to a new open file. 0 or an errno; the file is then closed as any other. `node` is what
      * was opened; NULL: a topic that was just created. NULL: nothing to add. */
     int (*open)(struct request *request, struct open_file *file, const struct node *node);

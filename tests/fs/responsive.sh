@@ -1,6 +1,6 @@
 #!/bin/bash
-# A slow disk holds up who asked for it, and nobody else: with every sync taking seconds, stat, ls and replay answer at once, and who
-# follows or polls a topic hears of an entry at once.
+# A slow disk holds up who asked for it, and nobody else: with every sync taking seconds, stat, ls and replay answer at once, and appends
+# that want no sync, and who follows or polls a topic hears of them at once.
 . "$(dirname "$0")/lib.sh"
 command -v cc >/dev/null || skip "no C compiler, to make the disk slow"
 setup
@@ -34,10 +34,12 @@ for policy in each every:100ms; do
     seq 1000 >"replay.$policy"
     echo x >"busy.$policy"
     echo x >"followed.$policy"
+    echo x >"crowded.$policy"
     mkdir "quiet.$policy"
     echo x >"quiet.$policy/topic"
+    # With an entry, so that all segment files are there: while one is made, whoever needs a block waits for its syncs.
     for ((i = 0; i < 50; i++)); do
-        : >"quiet.$policy/synced$i"
+        echo x >"quiet.$policy/synced$i"
     done
     : >"$SLOW_DISK"
     pids=()
@@ -88,10 +90,25 @@ def poll():
         topic.readall()
         append_soon()
         assert select.select([topic], [], [], 30)[0]
+def crowd():
+    def append():
+        with open(f'crowded.{policy}', 'ab', buffering=0) as topic:
+            for _ in range(20):
+                topic.write(b'line\n' * 1000)
+    writers = [threading.Thread(target=append) for _ in range(4)]
+    for writer in writers:
+        writer.start()
+    for writer in writers:
+        writer.join()
+def commit():
+    with open('.batch', 'wb') as batch:
+        batch.write(f'crowded.{policy}\tline\nCOMMIT\n'.encode())
 for _ in range(20):
     if policy != 'each':  # else the entry itself waits for the disk
         timed('following', follow)
         timed('polling', poll)
+        timed('appending beside others', crowd)
+        timed('a batch', commit)
     timed('stat', lambda: os.stat(f'replay.{policy}'))
     timed('stat of the busy topic', lambda: os.stat(f'busy.{policy}'))
     timed('listing', lambda: os.listdir(f'quiet.{policy}'))
