@@ -22,9 +22,10 @@
 #define FRESH_BYTES ((uint64_t)128 << 10)
 #define FRESH_NS ((uint64_t)10 * 1000 * 1000 * 1000)
 /*
- * Where one thread reads the device for all CPUs, larger reads of a reader who is not alone go to a worker even if the
- * page cache has it all: they would hold up everybody's requests.
+ * Larger reads go to a worker even if the page cache has it all: they would hold up the requests behind them. Where one
+ * thread reads the device for all CPUs, those are everybody's, so there it is said of a reader who is not alone.
  */
+#define CACHED_READ_BYTES_MAX ((size_t)FS_TOPIC_PREFERRED_BYTES)
 #define CACHED_READ_BYTES_MAX_AMONG_OTHERS ((size_t)32 << 10)
 
 int file_topic_rest(const struct fs *fs, const struct open_file *file, uint64_t offset, struct file_rest *rest)
@@ -175,12 +176,12 @@ static bool reply_stream(struct request *request, struct open_file *file, bool c
 static size_t cached_read_max(const struct request *request, struct open_file *file)
 {
     if (request->ring_entry != NULL) {
-        return SIZE_MAX;
+        return CACHED_READ_BYTES_MAX;
     }
     uint64_t number = request->fs->loop.received_count;
     bool alone = number == file->device_read + 1;
     file->device_read = number;
-    return alone ? SIZE_MAX : CACHED_READ_BYTES_MAX_AMONG_OTHERS;
+    return alone ? CACHED_READ_BYTES_MAX : CACHED_READ_BYTES_MAX_AMONG_OTHERS;
 }
 
 bool file_topic_read_or(struct request *request, bool may_wait, void (*at_end)(struct request *request))
