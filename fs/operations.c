@@ -21,7 +21,7 @@ static void op_init(void *userdata, struct fuse_conn_info *connection)
     fs->whole_write_bytes = connection->max_write - (size_t)sysconf(_SC_PAGESIZE);
     /*
      * Write-back caching destroys appends. Splicing is slower here in every case. Asynchronous direct I/O would send
-     * the parts of one large write side by side. And set-id bits are the kernel's to clear.
+     * the parts of one large write side by side. And topics show no set-id bits that would be ours to clear.
      */
     connection->want &= ~(unsigned)(FUSE_CAP_WRITEBACK_CACHE | FUSE_CAP_SPLICE_READ | FUSE_CAP_SPLICE_WRITE |
                                     FUSE_CAP_SPLICE_MOVE | FUSE_CAP_ASYNC_DIO | FUSE_CAP_HANDLE_KILLPRIV);

@@ -15,7 +15,7 @@ static uint64_t size_of_topic(const struct walrus_topic_info *info, uint64_t bas
 static const struct view views[] = {
     [VIEW_TOPICS] = {.name = "",
                      .shape = VIEW_TREE,
-                     .file_mode = 07777,
+                     .file_mode = 01777, /* no set-id bits: nothing would clear them at an append */
                      .directory_mode = 07777,
                      .size = size_of_topic,
                      .kind = &file_kind_topic,

@@ -26,6 +26,11 @@ chmod 660 grouped && chgrp 5000 grouped
 chmod 700 closed
 chmod 1777 open
 
+# The kernel clears no set-id bit at a direct write, nor can it at a batch: whoever may append would write a program of the owner's.
+python3 -c 'import os; os.close(os.open("born", os.O_CREAT | os.O_WRONLY, 0o6711))'
+touch program && chmod 6777 program
+expect "set-id bits of topics" "711 777" "$(stat -c %a born program | xargs)"
+
 refused cat private
 allowed cat readable
 append private && fail "append to private"
