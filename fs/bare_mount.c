@@ -1,13 +1,14 @@
 /*
- * bare_mount.c - the least that a FUSE server can do for one caller: what no file system that sees each write(2) and
- * each close(2) does faster here. `walrus bench mount` runs it on one CPU with its caller.
+ * bare_mount.c - the least that a FUSE server can do for one caller: the limit for file systems that see each read(2),
+ * write(2) and close(2), as direct I/O has it; not for those that read through the page cache.
+ * `walrus bench mount` runs it on one CPU with its caller.
  *
  *   walrusfs-bare MOUNTPOINT FILE
  *
  * It shares nothing with the daemon, unlike null_mount.c, and libfuse only mounts it: a request is one read(2) and one
  * write(2) of /dev/fuse. The kernel may keep names and attributes for good, and checks no permissions. What is written
  * is only counted. Any name reads as FILE does, but `lines`, which gives 100 bytes a read for as much as was written.
- * Serves in the foreground until unmounted, or SIGTERM. Protocol: <linux/fuse.h>, fuse(4).
+ * Serves in the foreground until unmounted, or a signal. Protocol: <linux/fuse.h>, fuse(4).
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -149,6 +150,7 @@ int main(int argc, char **argv)
         return EX_NOINPUT;
     }
     sigaction(SIGTERM, &(struct sigaction){.sa_handler = end}, NULL);
+    sigaction(SIGINT, &(struct sigaction){.sa_handler = end}, NULL);
     sigaction(SIGALRM, &(struct sigaction){.sa_handler = end}, NULL);
     struct fuse_session *session = fuse_session_new(&args, &none, sizeof none, NULL);
     bool mounted = session != NULL && fuse_session_mount(session, argv[1]) == 0;

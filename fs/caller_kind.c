@@ -25,6 +25,7 @@ static const struct {
      {"mv", "7z", "7za", "7zr", "7zz", "bzip2", "bunzip2", "pbzip2", "lbzip2", "lbunzip2", "zstd", "unzstd", "zstdmt"}},
     {CALLER_NEVER_HANGS | CALLER_REPLACES | CALLER_MOVES,
      {"tar", "gzip", "gunzip", "xz", "xzcat", "unxz", "lzma", "lzcat", "unlzma"}},
+    {CALLER_READS_BACKWARDS, {"tac"}},
 };
 
 static void read_name(fuse_req_t req, char *name, size_t size)

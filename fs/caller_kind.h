@@ -6,11 +6,12 @@
 
 #include <fuse_lowlevel.h>
 
-/* Flags: tar is all of them. */
+/* Flags: tar is several of them. */
 enum caller_kind {
     CALLER_NEVER_HANGS = 1, /* opens what it reads with O_NONBLOCK, only so as not to hang at a pipe without a writer */
     CALLER_REPLACES = 2,    /* deletes a file only to put another in its place */
     CALLER_MOVES = 4,       /* with CALLER_REPLACES: or to end a move; then it has read the file */
+    CALLER_READS_BACKWARDS = 8, /* from where lseek(2) finds the end; only where that fails it reads to the end first */
 };
 
 /* The flags of who makes the request. Where its name cannot be read, which is in another PID namespace, there are none.

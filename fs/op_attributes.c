@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "attributes.h"
+#include "caller_kind.h"
 #include "fs_state.h"
 #include "operations.h"
 #include "request.h"
@@ -38,14 +39,26 @@ static void reply_attributes(struct request *request, const struct node *node)
     }
 }
 
+/*
+ * The question comes with an open file for SEEK_END, not for fstat(2). A view has no size, and tac would take a part of
+ * it for the whole. Others are not refused: they may only want to know how much is left, and take an error badly.
+ */
+static bool would_be_misled(struct request *request, const struct node *node)
+{
+    return open_file_of(request) != NULL && node->kind == WALRUS_NODE_TOPIC && view_of(node)->size == NULL &&
+           (caller_kinds_of(request->req) & CALLER_READS_BACKWARDS) != 0;
+}
+
 static bool handle_getattr(struct request *request, bool may_wait)
 {
     (void)may_wait;
     struct node *node = node_table_find(&request->fs->nodes, request->node_id);
-    if (node != NULL) {
-        reply_attributes(request, node);
-    } else {
+    if (node == NULL) {
         fuse_reply_err(request->req, ESTALE);
+    } else if (would_be_misled(request, node)) {
+        fuse_reply_err(request->req, ESPIPE);
+    } else {
+        reply_attributes(request, node);
     }
     return true;
 }

@@ -255,6 +255,13 @@ grep -q ' EINVAL uid=[0-9]* \.batch: line 1' .walrus/errors || fail "the reason 
 for i in 1 2 3; do bash -c "printf 'no tab\n' >.batch" 2>/dev/null; done
 grep -q 'times=4 .batch' .walrus/errors || fail "counted: $(tail -n1 .walrus/errors)"
 expect "nothing can be made there" "No such file or directory" "$(touch .walrus/x 2>&1 | sed 's/.*: //')"
+# tac goes by where lseek(2) finds the end, which in a view is no place.
+seq -f '%0100g' 1000 >>backwards
+for view in .records .peek; do
+    expect "tac $view" "$(cat $view/backwards | tac | cksum)" "$(tac $view/backwards | cksum)"
+done
+expect "tac of a topic" "$(cat backwards | tac | cksum)" "$(tac backwards | cksum)"
+expect "tac .drain" "$(tac backwards | cksum)" "$(tac <.drain/backwards | cksum)"
 expect "not listed" "" "$(find . -name '.?*')"
 cd / && stop
 

@@ -111,7 +111,7 @@ static struct mount_row all_rows[] = {
     WRITES("write10x1", 10, true),
     SHELL("cat-in", "lines", NULL, FILL, 0),
     SHELL("cat-out", "lines", FILL, "cat \"$F\" >/dev/null", 0),
-    /* As awk, sed and all that use stdio read. */
+    /* As awk reads; sed and others that use stdio take twice as much. */
     SHELL("read-4k", "lines", FILL, "dd if=\"$F\" of=/dev/null bs=4K count=$((COUNT * 100 / 4096 + 1)) status=none",
           200000),
     SHELL("echo", "lines", NULL, "for ((i = 0; i < 10000; i++)); do echo a line of some length >>\"$F\"; done", 10000),
