@@ -440,6 +440,10 @@ static int fd_lock(struct io *io, uint32_t wait_ms, char *holder, size_t holder_
         if (fd == -ENOENT)
             return 0;
     }
+    if (fd == -ENOSPC || fd == -EDQUOT) { /* no room to make it: the directory's lock will do, if there is one */
+        int rc = lock_directory(self, -1, wait_ms, holder, holder_size);
+        return rc < 0 || self->directory_lock.fd >= 0 ? rc : fd;
+    }
     if (fd < 0)
         return fd;
     int rc = refuse_unless_plain(fd);

@@ -5,6 +5,10 @@
 #include "consuming.h"
 #include "grouping.h"
 
+#include <limits.h>
+#include <sys/mount.h>
+#include <sys/statvfs.h>
+
 #define COUNT 60u
 
 static void fill_and_consume(struct temp_log *temp, void *context)
@@ -118,12 +122,40 @@ static void it_makes_no_log_and_shares_none(void **state)
     temp_log_close(temp);
 }
 
+/* As after a restore that left `lock` out and filled the disk: it is then that somebody wants to read, or to delete. */
+static void no_room_for_a_lock_file_keeps_nobody_from_it_but_a_second(void **state)
+{
+    struct temp_log *temp = *state;
+    struct walrus_log *second;
+    struct statvfs figures;
+    char path[PATH_MAX], options[64];
+    if (temp->disk)
+        return; /* has no lock file */
+    temp_limit_disk(temp, 0);
+    temp_log_open(temp);
+    fill_and_consume(temp, NULL);
+    temp_log_close(temp);
+    snprintf(path, sizeof(path), "%s/lock", temp->options.data_dir);
+    assert_int_equal(unlink(path), 0);
+    assert_int_equal(statvfs(temp->dir, &figures), 0);
+    snprintf(options, sizeof(options), "nr_inodes=%lu", (unsigned long)(figures.f_files - figures.f_ffree));
+    assert_int_equal(mount("walrus-test", temp->dir, "tmpfs", MS_REMOUNT, options), 0);
+
+    use_read_only(temp);
+    temp_log_open(temp);
+    assert_int_not_equal(access(path, F_OK), 0);
+    temp->options.lock_wait_ms = 0;
+    FAILS(WALRUS_E_BUSY, temp_log_try_open(temp, &second, &failure));
+    temp_log_close(temp);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         LOG_TEST(a_closed_log_stays_as_it_is),
         LOG_TEST(a_killed_log_stays_as_it_is),
         LOG_TEST(it_makes_no_log_and_shares_none),
+        LOG_TEST(no_room_for_a_lock_file_keeps_nobody_from_it_but_a_second),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
