@@ -382,6 +382,18 @@ static int run_side(struct mount_bench *bench, const struct mount_row *row, stru
 
 /* ---- the report ---- */
 
+/* The targets are ratios to the plain file, which is the second side wherever there is a barest one. */
+static void report_limit(const struct mount_bench *bench, const struct mount_row *row, const struct mount_side *bare)
+{
+    double ratios[BENCH_RUNS_MAX];
+    double low;
+    double high;
+    for (unsigned run = 0; run < bench->runs; run++)
+        ratios[run] = bare->rates[run] / row->sides[1].rates[run];
+    double ratio = bench_median(ratios, bench->runs, &low, &high);
+    out_printf(&std_out, "  %-55s   which is  %.2f (%.2f .. %.2f) times the plain file\n", "", ratio, low, high);
+}
+
 static void report_row(struct mount_bench *bench, const struct mount_row *row)
 {
     if (!bench->cli->json)
@@ -407,6 +419,8 @@ static void report_row(struct mount_bench *bench, const struct mount_row *row)
         else
             out_printf(&std_out, "  %-42s %12.0f   walrus is %.2f (%.2f .. %.2f) times that\n", side->name, rate, ratio,
                        low, high);
+        if (!bench->cli->json && side->server == SERVER_BARE)
+            report_limit(bench, row, side);
     }
     out_flush(&std_out);
 }
