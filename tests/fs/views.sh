@@ -256,7 +256,7 @@ for i in 1 2 3; do bash -c "printf 'no tab\n' >.batch" 2>/dev/null; done
 grep -q 'times=4 .batch' .walrus/errors || fail "counted: $(tail -n1 .walrus/errors)"
 expect "nothing can be made there" "No such file or directory" "$(touch .walrus/x 2>&1 | sed 's/.*: //')"
 # tac goes by where lseek(2) finds the end, which in a view is no place.
-seq -f '%0100g' 1000 >>backwards
+seq -f '%01000g' 100 >>backwards
 for view in .records .peek; do
     expect "tac $view" "$(cat $view/backwards | tac | cksum)" "$(tac $view/backwards | cksum)"
 done
