@@ -85,6 +85,11 @@ def follow():
     with open(f'.follow/followed.{policy}', 'rb', buffering=0) as topic:
         append_soon()
         assert topic.read(100) == b'line\n'
+def catch_up():
+    with open(f'.follow/followed.{policy}', 'rb', buffering=0) as topic, open(f'followed.{policy}', 'ab') as writer:
+        writer.write(b'x' * 200000 + b'\n')
+        writer.flush()
+        assert len(topic.read(1 << 20)) == 200001
 def poll():
     with open(f'followed.{policy}', 'rb', buffering=0) as topic:
         topic.readall()
@@ -106,6 +111,7 @@ def commit():
 for _ in range(20):
     if policy != 'each':  # else the entry itself waits for the disk
         timed('following', follow)
+        timed('catching up', catch_up)
         timed('polling', poll)
         timed('appending beside others', crowd)
         timed('a batch', commit)
