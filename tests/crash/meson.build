@@ -47,6 +47,8 @@ test('power cuts', power_cut, args: ['--cuts', '90', '--seconds', '12', '--seed'
   timeout: 120)
 test('kills', power_cut, args: ['--disk', 'kill', '--cuts', '60', '--seconds', '8', '--seed', '1'], depends: cut_daemon,
   suite: 'crash', timeout: 120)
+test('kills, with nothing to kill', bash, suite: 'crash',
+  args: ['-c', '"$0" --disk kill --through mount --daemon /dev/null/none --seconds 1; [ $? = 77 ]', power_cut])
 test('power cuts of a volatile disk', power_cut, args: ['--disk', 'volatile', '--cuts', '30', '--seconds', '6', '--seed', '1'],
   depends: cut_daemon + volatile_module, suite: 'crash', timeout: 120)
 foreach broken : [['sync', 'library', 'ext4'], ['sync-first', 'library', 'xfs'], ['commit-mark', 'library', 'ext4'],

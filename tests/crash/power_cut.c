@@ -238,10 +238,12 @@ static int run_plan(struct plan *plan, const char *directory, bool *keep)
                                              : plan->writes_fail || plan->flushes_fail ? 30
                                                                                        : 0};
     size_t case_count = list_cases(plan, disks, disk_count, cases);
-    bool fine = run.ledger && run_cases(&run, plan, cases, case_count);
+    bool fine = case_count == 0 || (run.ledger && run_cases(&run, plan, cases, case_count));
     *keep = !fine && !plan->broken;
     for (size_t i = 0; i < disk_count; i++)
         cut_disk_remove(&disks[i], *keep);
+    if (case_count == 0)
+        skip("nothing of what was chosen can be run");
     if (plan->broken && fine)
         printf("the loss was NOT found although %s is broken\n", plan->broken);
     return fine != (plan->broken != NULL) ? 0 : 1;
