@@ -110,6 +110,6 @@ walrusfs_null = executable('walrusfs-null', 'null_mount.c', 'busy_poll.c', 'colo
   dependencies: [walrus_dep, dependency('fuse3', version: '>=3.14'), threads, uring],
 )
 
-# The least that any FUSE server takes: `walrus bench mount`.
+# The least that a FUSE server with direct I/O takes: `walrus bench mount`.
 walrusfs_bare = executable('walrusfs-bare', 'bare_mount.c', c_args: ['-DFUSE_USE_VERSION=314'],
   dependencies: dependency('fuse3', version: '>=3.14'))
