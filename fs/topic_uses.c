@@ -1,20 +1,33 @@
 #include "topic_uses.h"
 
+#include <errno.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
 #include <unistd.h>
 
-#define USES_MIN ((size_t)256)
-#define USES_MAX ((size_t)1 << 16) /* then the oldest go */
+#define HASH_NONFATAL_OOM 1
+#define uthash_nonfatal_oom(element) ((element)->stored = false)
+#include <uthash.h>
+
+#define USES_MAX (1u << 16) /* then the oldest go */
+#define SWEPT_PER_USE 2     /* more than come, so that those of ended processes dwindle */
 #define NS_PER_SECOND UINT64_C(1000000000)
 
-struct topic_use {
+/* Compared as bytes: it has no padding. */
+struct use_key {
     uint64_t topic_id;
-    uint64_t time_ns; /* since the machine started */
-    pid_t caller;
-    enum topic_use_kind kind;
+    int32_t caller;
+    uint32_t kind;
+};
+
+struct topic_use {
+    struct use_key key;
+    uint64_t time_ns; /* of the last one, since the machine started */
+    bool stored;
+    UT_hash_handle hh;
 };
 
 void topic_uses_init(struct topic_uses *uses)
@@ -23,9 +36,20 @@ void topic_uses_init(struct topic_uses *uses)
     pthread_mutex_init(&uses->mutex, NULL);
 }
 
+static void forget_locked(struct topic_uses *uses, struct topic_use *use)
+{
+    if (uses->sweep == use) {
+        uses->sweep = use->hh.next;
+    }
+    HASH_DEL(uses->uses, use);
+    free(use);
+}
+
 void topic_uses_fini(struct topic_uses *uses)
 {
-    free(uses->uses);
+    while (uses->uses != NULL) {
+        forget_locked(uses, uses->uses);
+    }
     pthread_mutex_destroy(&uses->mutex);
 }
 
@@ -36,33 +60,58 @@ static uint64_t now_ns(void)
     return (uint64_t)now.tv_sec * NS_PER_SECOND + (uint64_t)now.tv_nsec;
 }
 
-/* False: there is no memory for more, and none yet. */
-static bool make_room_locked(struct topic_uses *uses)
+static struct topic_use *find_locked(struct topic_uses *uses, const struct use_key *key)
 {
-    if (uses->count < uses->capacity || uses->capacity == USES_MAX) {
-        return uses->capacity > 0;
+    struct topic_use *use;
+    HASH_FIND(hh, uses->uses, key, sizeof *key, use);
+    return use;
+}
+
+/* Nobody tells when a process ends, so they are asked after in turn. */
+static void sweep_locked(struct topic_uses *uses)
+{
+    for (unsigned i = 0; i < SWEPT_PER_USE && uses->uses != NULL; i++) {
+        struct topic_use *use = uses->sweep != NULL ? uses->sweep : uses->uses;
+        uses->sweep = use->hh.next;
+        if (kill(use->key.caller, 0) != 0 && errno == ESRCH) {
+            forget_locked(uses, use);
+        }
     }
-    size_t capacity = uses->capacity > 0 ? 2 * uses->capacity : USES_MIN;
-    struct topic_use *grown = realloc(uses->uses, capacity * sizeof *grown);
-    if (grown == NULL) {
-        return uses->capacity > 0;
-    }
-    uses->uses = grown;
-    uses->capacity = capacity;
-    return true;
 }
 
 void topic_uses_add(struct topic_uses *uses, uint64_t topic_id, pid_t caller, enum topic_use_kind kind)
 {
-    const struct topic_use use = {.topic_id = topic_id, .time_ns = now_ns(), .caller = caller, .kind = kind};
+    const struct use_key key = {.topic_id = topic_id, .caller = caller, .kind = kind};
     if (topic_id == 0 || caller == 0) { /* no topic's file; of another PID namespace, where nobody is known by name */
         return;
     }
     pthread_mutex_lock(&uses->mutex);
-    if (make_room_locked(uses)) {
-        uses->uses[uses->count++ % uses->capacity] = use;
+    struct topic_use *use = find_locked(uses, &key);
+    if (use != NULL) {
+        forget_locked(uses, use); /* it comes again as the newest */
+    } else {
+        sweep_locked(uses);
+    }
+    if (HASH_COUNT(uses->uses) == USES_MAX) {
+        forget_locked(uses, uses->uses);
+    }
+    use = malloc(sizeof *use);
+    if (use != NULL) {
+        *use = (struct topic_use){.key = key, .time_ns = now_ns(), .stored = true};
+        HASH_ADD(hh, uses->uses, key, sizeof key, use);
+        if (!use->stored) {
+            free(use);
+        }
     }
     pthread_mutex_unlock(&uses->mutex);
+}
+
+size_t topic_uses_count(struct topic_uses *uses)
+{
+    pthread_mutex_lock(&uses->mutex);
+    size_t count = HASH_COUNT(uses->uses);
+    pthread_mutex_unlock(&uses->mutex);
+    return count;
 }
 
 /* Since the machine started. Later than now where it cannot be read, so that no use counts. */
@@ -90,13 +139,10 @@ static uint64_t start_of_ns(pid_t process)
 bool topic_uses_has(struct topic_uses *uses, uint64_t topic_id, pid_t caller, enum topic_use_kind kind)
 {
     uint64_t start_ns = start_of_ns(caller);
-    bool has = false;
+    const struct use_key key = {.topic_id = topic_id, .caller = caller, .kind = kind};
     pthread_mutex_lock(&uses->mutex);
-    size_t count = uses->count < uses->capacity ? uses->count : uses->capacity;
-    for (size_t i = 0; i < count && !has; i++) {
-        const struct topic_use *use = &uses->uses[i];
-        has = use->topic_id == topic_id && use->caller == caller && use->kind == kind && use->time_ns >= start_ns;
-    }
+    const struct topic_use *use = find_locked(uses, &key);
+    bool has = use != NULL && use->time_ns >= start_ns;
     pthread_mutex_unlock(&uses->mutex);
     return has;
 }

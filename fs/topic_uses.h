@@ -1,8 +1,8 @@
 /*
  * topic_uses.h - which running process made a topic, or read it: what its deletion means may hang on it.
  *
- * Not a matter of nodes: the kernel may forget a topic's nodes between a read and the deletion. The last 65,536 uses
- * are remembered. Thread-safe.
+ * Not a matter of nodes: the kernel may forget a topic's nodes between a read and the deletion. Each is remembered
+ * once, however often it is repeated, until its process has ended or 65,536 others are newer. Thread-safe.
  */
 #ifndef WALRUSFS_TOPIC_USES_H
 #define WALRUSFS_TOPIC_USES_H
@@ -18,10 +18,9 @@ enum topic_use_kind { TOPIC_MADE = 1, TOPIC_READ };
 struct topic_use;
 
 struct topic_uses {
-    pthread_mutex_t mutex;  /* guards the rest */
-    struct topic_use *uses; /* the newest over the oldest, once they are as many as may be */
-    size_t count;           /* ever */
-    size_t capacity;
+    pthread_mutex_t mutex;   /* guards the rest */
+    struct topic_use *uses;  /* a hash table, the oldest first */
+    struct topic_use *sweep; /* whose process is asked after next; NULL: the oldest one's */
 };
 
 void topic_uses_init(struct topic_uses *uses);
@@ -30,7 +29,10 @@ void topic_uses_fini(struct topic_uses *uses);
 /* Remembers a use by the process `caller`. Without memory it is not remembered. */
 void topic_uses_add(struct topic_uses *uses, uint64_t topic_id, pid_t caller, enum topic_use_kind kind);
 
-/* Whether this process did so, and not one that had its number before. Reads /proc, and looks through them all. */
+/* How many are remembered. */
+size_t topic_uses_count(struct topic_uses *uses);
+
+/* Whether this process did so, and not one that had its number before. Reads /proc. */
 bool topic_uses_has(struct topic_uses *uses, uint64_t topic_id, pid_t caller, enum topic_use_kind kind);
 
 #endif

@@ -52,6 +52,49 @@ static void end(pid_t child)
     assert_int_equal(waitpid(child, NULL, 0), child);
 }
 
+/* A consumer that opens its topic again and again does not make the mount forget what an editor made. */
+static void test_repeated_use(void **state)
+{
+    (void)state;
+    struct topic_uses uses;
+    topic_uses_init(&uses);
+    topic_uses_add(&uses, 7, getpid(), TOPIC_MADE);
+    for (unsigned i = 0; i < 100000; i++) {
+        topic_uses_add(&uses, 8, getpid(), TOPIC_READ);
+    }
+    assert_true(topic_uses_has(&uses, 7, getpid(), TOPIC_MADE));
+    assert_int_equal(topic_uses_count(&uses), 2);
+    topic_uses_fini(&uses);
+}
+
+/* Nor does a loop of `cat`, each another process. */
+static void test_ended_processes(void **state)
+{
+    (void)state;
+    enum { ABOVE_ALL_NUMBERS = 1 << 23 }; /* PID_MAX_LIMIT is 1 << 22 */
+    struct topic_uses uses;
+    topic_uses_init(&uses);
+    topic_uses_add(&uses, 7, getpid(), TOPIC_MADE);
+    for (pid_t i = 0; i < 100000; i++) {
+        topic_uses_add(&uses, 8, ABOVE_ALL_NUMBERS + i, TOPIC_READ);
+    }
+    assert_true(topic_uses_has(&uses, 7, getpid(), TOPIC_MADE));
+    assert_in_range(topic_uses_count(&uses), 1, 4);
+
+    /* What one process left goes faster than new uses come. */
+    pid_t child = start_waiting();
+    for (uint64_t topic = 100; topic < 1100; topic++) {
+        topic_uses_add(&uses, topic, child, TOPIC_READ);
+    }
+    assert_true(topic_uses_has(&uses, 100, child, TOPIC_READ));
+    end(child);
+    for (pid_t i = 0; i < 3000; i++) {
+        topic_uses_add(&uses, 9, ABOVE_ALL_NUMBERS + i, TOPIC_READ);
+    }
+    assert_in_range(topic_uses_count(&uses), 1, 4);
+    topic_uses_fini(&uses);
+}
+
 /* What a process did that had the number before is not the caller's. The next numbers are known, near enough. */
 static void test_reused_number(void **state)
 {
@@ -83,6 +126,7 @@ static void test_reused_number(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_uses), cmocka_unit_test(test_reused_number)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(test_uses), cmocka_unit_test(test_repeated_use),
+                                       cmocka_unit_test(test_ended_processes), cmocka_unit_test(test_reused_number)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
