@@ -24,6 +24,7 @@
 #include "node_table.h"
 #include "open_file.h"
 #include "options.h"
+#include "reclaim.h"
 #include "topic_uses.h"
 #include "transport.h"
 #include "waiting.h"
@@ -47,6 +48,7 @@ struct fs {
     struct loop loop;
     struct transport transport;
     struct colocation colocation;
+    struct reclaim reclaim;
     struct sandbox sandbox;  /* constant from start to end */
     struct mounter mounter;  /* likewise */
     struct workers changers; /* run what may wait for a sync */

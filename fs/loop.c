@@ -25,14 +25,24 @@ static void request_free(struct request *request)
     }
 }
 
+void loop_free_spares(struct loop *loop)
+{
+    pthread_mutex_lock(&loop->mutex);
+    struct request *spare = loop->spare;
+    loop->spare = NULL;
+    loop->spare_count = 0;
+    pthread_mutex_unlock(&loop->mutex);
+    while (spare != NULL) {
+        struct request *request = spare;
+        spare = request->next;
+        request_free(request);
+    }
+}
+
 void loop_fini(struct loop *loop)
 {
     request_free(loop->current);
-    while (loop->spare != NULL) {
-        struct request *request = loop->spare;
-        loop->spare = request->next;
-        request_free(request);
-    }
+    loop_free_spares(loop);
     pthread_cond_destroy(&loop->returned);
     pthread_mutex_destroy(&loop->mutex);
 }
@@ -82,6 +92,7 @@ void loop_take_back(struct loop *loop, struct request *request)
 static void process(struct fs *fs, struct request *request)
 {
     colocation_note(&fs->colocation, &fs->loop.server, request->buffer.mem);
+    reclaim_note(&fs->reclaim);
     request->reply = request->buffer.mem;
     request_set_current(request);
     fs->loop.received_count++;

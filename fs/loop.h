@@ -32,6 +32,9 @@ void loop_fini(struct loop *loop);
 /* Takes a request that was received by the loop back, with its memory. Any thread. */
 void loop_take_back(struct loop *loop, struct request *request);
 
+/* Frees the requests that were taken back and are not in use again. Any thread. */
+void loop_free_spares(struct loop *loop);
+
 /*
  * Serves until the file system is unmounted or a signal ends the session. Calls on_ready once, when the first request
  * after which the mount answers is done. 0, or the errno that ended it.

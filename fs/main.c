@@ -8,7 +8,6 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
-#include <malloc.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -34,25 +33,6 @@
 #define CHANGERS_MAX 32
 #define READERS_MAX 8
 #define APPENDERS_MAX 32
-
-/* Of the C library's memory for threads, and from which size on a block of memory goes back to the kernel when freed.
- */
-#define ARENAS_MAX 4
-#define LARGE_BLOCK_BYTES (256 << 10)
-
-/*
- * By default each of up to eight arenas per CPU keeps what its threads once needed, and blocks as large as the largest
- * that was ever freed stay in them: dozens of threads whose needs come one after another then hold several times what
- * is in use.
- */
-static void keep_memory_small(void)
-{
-#ifdef __GLIBC__
-    (void)mallopt(M_ARENA_MAX, ARENAS_MAX);
-    (void)mallopt(M_MMAP_THRESHOLD, LARGE_BLOCK_BYTES);
-    (void)mallopt(M_TRIM_THRESHOLD, LARGE_BLOCK_BYTES);
-#endif
-}
 
 static int exit_code_of(const struct walrus_error *error)
 {
@@ -283,7 +263,9 @@ static int serve_with_workers(struct fs *fs)
         if (!fs->options->no_colocation) {
             colocation_start(&fs->colocation, mounter_restore_threads, &fs->mounter);
         }
+        reclaim_start(fs);
         status = loop_run(fs, on_ready);
+        reclaim_stop(&fs->reclaim);
         colocation_stop(&fs->colocation);
         mount_watch_stop(&mount_watch);
         transport_drain(&fs->transport);
@@ -486,7 +468,7 @@ int main(int argc, char **argv)
     struct fs_options options;
     int code;
     keep_standard_descriptors();
-    keep_memory_small();
+    reclaim_tune_malloc();
     allow_many_descriptors();
     report_init();
     notify_init();

@@ -62,6 +62,7 @@ walrusfs_sources = files(
   'operations.c',
   'option_values.c',
   'options.c',
+  'reclaim.c',
   'reload.c',
   'report.c',
   'request.c',

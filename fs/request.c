@@ -65,6 +65,7 @@ bool request_park(void)
 
 void request_release(struct request *request)
 {
+    reclaim_note(&request->fs->reclaim);
     if (request->ring_entry != NULL) {
         ring_entry_handled(request->ring_entry);
     } else {

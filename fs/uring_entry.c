@@ -46,6 +46,7 @@ void ring_entry_process(struct ring_entry *entry)
         ring_entry_handled(entry);
         return;
     }
+    reclaim_note(&fs->reclaim);
     entry->request.fs = fs;
     request_set_current(&entry->request);
     fuse_session_process_buf(fs->session, &entry->request.buffer);

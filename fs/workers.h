@@ -28,6 +28,11 @@ struct workers {
     cpu_set_t cpus;        /* where whoever started them may run */
     bool stopping;
     pthread_t threads[WORKERS_THREADS_MAX];
+    /* during workers_shrink() */
+    pthread_cond_t shrunk;
+    unsigned surplus_count; /* of threads that are still to leave */
+    unsigned left_count;
+    pthread_t left[WORKERS_THREADS_MAX]; /* to be joined */
 };
 
 /*
@@ -38,6 +43,12 @@ int workers_start(struct workers *workers, unsigned thread_limit);
 
 /* Queues work that is not queued. Never blocks. The queue holds what callers wait for. */
 void workers_submit(struct workers *workers, struct work *work);
+
+/*
+ * Ends the threads that are idle, but for the last one, and waits until they are gone; work that comes meanwhile keeps
+ * the rest. One caller at a time, and none beside workers_stop().
+ */
+void workers_shrink(struct workers *workers);
 
 /* Runs what is queued, then ends the threads. */
 void workers_stop(struct workers *workers);

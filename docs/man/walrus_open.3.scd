@@ -2,14 +2,14 @@ walrus_open(3)
 
 # NAME
 
-walrus\_options\_init, walrus\_options\_defaults, walrus\_open, walrus\_close, walrus\_sync, walrus\_log\_info, walrus\_log\_configure, walrus\_sync\_policy\_parse, walrus\_sync\_policy\_text, walrus\_consistency\_parse, walrus\_consistency\_text, walrus\_version - open and close a log, its options and figures
+walrus\_options\_init, walrus\_options\_defaults, walrus\_open, walrus\_close, walrus\_sync, walrus\_log\_info, walrus\_log\_release\_memory, walrus\_log\_configure, walrus\_sync\_policy\_parse, walrus\_sync\_policy\_text, walrus\_consistency\_parse, walrus\_consistency\_text, walrus\_version - open and close a log, its options and figures
 
 # SYNOPSIS
 
-@synopsis walrus_options_init walrus_options_defaults walrus_open walrus_close walrus_sync walrus_log_info walrus_log_configure walrus_sync_policy_parse walrus_sync_policy_text walrus_consistency_parse walrus_consistency_text walrus_version@
+@synopsis walrus_options_init walrus_options_defaults walrus_open walrus_close walrus_sync walrus_log_info walrus_log_release_memory walrus_log_configure walrus_sync_policy_parse walrus_sync_policy_text walrus_consistency_parse walrus_consistency_text walrus_version@
 # DESCRIPTION
 
-@functions walrus_options_init walrus_options_defaults walrus_open walrus_close walrus_sync walrus_log_info walrus_log_configure walrus_sync_policy_parse walrus_sync_policy_text walrus_consistency_parse walrus_consistency_text walrus_version@
+@functions walrus_options_init walrus_options_defaults walrus_open walrus_close walrus_sync walrus_log_info walrus_log_release_memory walrus_log_configure walrus_sync_policy_parse walrus_sync_policy_text walrus_consistency_parse walrus_consistency_text walrus_version@
 # TYPES
 
 @types walrus_options walrus_sync_mode walrus_sync_policy walrus_consistency_mode walrus_consistency walrus_backend walrus_log_info@

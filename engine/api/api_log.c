@@ -157,6 +157,11 @@ enum walrus_code walrus_log_info(struct walrus_log *log, struct walrus_log_info 
     return WALRUS_OK;
 }
 
+void walrus_log_release_memory(struct walrus_log *log)
+{
+    log_free_spare_buffers(log);
+}
+
 enum walrus_code walrus_log_configure(struct walrus_log *log, const struct walrus_sync_policy *sync,
                                       const struct walrus_retention *retention, struct walrus_error *error)
 {

@@ -59,6 +59,12 @@ void log_give_buffer(struct walrus_log *log, void *buffer)
     free(spare);
 }
 
+void log_free_spare_buffers(struct walrus_log *log)
+{
+    for (size_t i = 0; i < LOG_SPARE_BUFFERS; i++)
+        free(atomic_exchange(&log->spare_buffers[i], NULL));
+}
+
 /* ---- files on record ---- */
 
 static enum walrus_code record_file(struct walrus_log *log, enum catalog_record_type type, uint64_t id, bool durable,
@@ -236,8 +242,7 @@ static void free_log(struct walrus_log *log)
 {
     batch_order_fini(&log->batch_order);
     log_settings_fini(log);
-    for (size_t i = 0; i < LOG_SPARE_BUFFERS; i++)
-        free(atomic_load(&log->spare_buffers[i]));
+    log_free_spare_buffers(log);
     log->io->ops->destroy(log->io);
     free(log);
 }

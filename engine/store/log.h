@@ -154,5 +154,7 @@ void log_fill_info(struct walrus_log *log, struct walrus_log_info *info);
 /* At least `size` bytes (*capacity says); NULL when out of memory. Given back with log_give_buffer(). */
 void *log_take_buffer(struct walrus_log *log, size_t size, size_t *capacity);
 void log_give_buffer(struct walrus_log *log, void *buffer);
+/* Frees those that were given back. */
+void log_free_spare_buffers(struct walrus_log *log);
 
 #endif

@@ -85,6 +85,10 @@ if get_option('b_sanitize') == 'none'
   escape = shared_library('escape', 'escape.c', dependencies: meson.get_compiler('c').find_library('dl', required: false))
   test('mount confined', bash, args: files('confined.sh'), env: ['WALRUSFS=' + walrusfs.full_path(), 'ESCAPE_LIBRARY=' + escape.full_path()],
     depends: [walrusfs, escape], suite: 'long', timeout: 120)
+  foreach transport : ['plain', 'uring'] # nor is a sanitizer's memory that of the daemon
+    test('mount memory, ' + transport, bash, args: files('memory.sh'),
+      env: ['WALRUSFS=' + walrusfs.full_path(), 'WALRUS_TEST_TRANSPORT=' + transport], depends: walrusfs, suite: 'long', timeout: 120)
+  endforeach
   test('mount delivery', bash, args: files('delivery.sh'), env: ['WALRUSFS=' + walrusfs.full_path(), 'WALRUS=' + walrus_tool.full_path(),
     'HELD_REPLY_LIBRARY=' + held_reply.full_path()], depends: [walrusfs, walrus_tool, held_reply], suite: 'long', timeout: 120)
 endif
@@ -121,6 +125,9 @@ test('mount call_filter unit', executable('test_call_filter', 'test_call_filter.
 
 test('mount colocation unit', executable('test_colocation', 'test_colocation.c', '../../fs/colocation.c', include_directories: test_includes,
   dependencies: [cmocka, threads]), suite: ['unit', 'threads'], is_parallel: false, timeout: 120)
+
+test('mount workers unit', executable('test_workers', 'test_workers.c', '../../fs/workers.c', include_directories: test_includes,
+  dependencies: [cmocka, threads]), suite: ['unit', 'threads'], timeout: 120)
 
 test('mount busy poll unit', executable('test_busy_poll', 'test_busy_poll.c', '../../fs/busy_poll.c', include_directories: test_includes,
   c_args: ['-U_FORTIFY_SOURCE'], link_args: ['-Wl,--wrap=clock_gettime', '-Wl,--wrap=poll'], dependencies: cmocka), suite: 'unit')

@@ -259,6 +259,9 @@ struct walrus_log_info {
 /* Figures of the log now. Cheap, whatever the number of topics, and waits for no I/O. */
 enum walrus_code walrus_log_info(struct walrus_log *log, struct walrus_log_info *info, struct walrus_error *error);
 
+/* Frees the buffers that large batches and reads have left for the next ones, up to 32 MiB. Never waits. */
+void walrus_log_release_memory(struct walrus_log *log);
+
 /* ---- names: topics and namespaces -------------------------------------------------------------------------------- */
 
 /*

@@ -1,0 +1,84 @@
+#include "reclaim.h"
+
+#include <errno.h>
+#include <malloc.h>
+#include <time.h>
+
+#include "fs_state.h"
+
+#define ROUND_SECONDS 2
+
+/* Of the C library's memory for threads, and from which size on a block goes back to the kernel when it is freed. */
+#define ARENAS_MAX 4
+#define LARGE_BLOCK_BYTES (256 << 10)
+
+/*
+ * By default each of up to eight arenas per CPU keeps what its threads once needed, and blocks as large as the largest
+ * that was ever freed stay in them: dozens of threads whose needs come one after another then hold several times what
+ * is in use.
+ */
+void reclaim_tune_malloc(void)
+{
+#ifdef __GLIBC__
+    (void)mallopt(M_ARENA_MAX, ARENAS_MAX);
+    (void)mallopt(M_MMAP_THRESHOLD, LARGE_BLOCK_BYTES);
+    (void)mallopt(M_TRIM_THRESHOLD, LARGE_BLOCK_BYTES);
+#endif
+}
+
+static void give_back(struct fs *fs)
+{
+    workers_shrink(&fs->changers);
+    workers_shrink(&fs->readers);
+    workers_shrink(&fs->appenders);
+    loop_free_spares(&fs->loop);
+    walrus_log_release_memory(fs->log);
+#ifdef __GLIBC__
+    (void)malloc_trim(0); /* free() gives back only what lies at the end of an arena */
+#endif
+}
+
+/* False: it is time to stop. Nobody else posts meanwhile, since nothing listens. */
+static bool wait_a_round(struct reclaim *reclaim)
+{
+    struct timespec until;
+    clock_gettime(CLOCK_REALTIME, &until);
+    until.tv_sec += ROUND_SECONDS;
+    while (!atomic_load(&reclaim->stopping) && sem_timedwait(&reclaim->wake, &until) != 0 && errno == EINTR) {
+    }
+    return !atomic_load(&reclaim->stopping);
+}
+
+static void *reclaim_main(void *argument)
+{
+    struct fs *fs = argument;
+    struct reclaim *reclaim = &fs->reclaim;
+    pthread_setname_np(pthread_self(), "walrus-reclaim");
+    for (;;) {
+        while (sem_wait(&reclaim->wake) != 0) {
+        }
+        if (!wait_a_round(reclaim)) {
+            return NULL;
+        }
+        atomic_store(&reclaim->listens, true);
+        give_back(fs);
+    }
+}
+
+void reclaim_start(struct fs *fs)
+{
+    struct reclaim *reclaim = &fs->reclaim;
+    /* One round in any case, for what opening the log has used. */
+    sem_init(&reclaim->wake, 0, 1);
+    reclaim->has_thread = pthread_create(&reclaim->thread, NULL, reclaim_main, fs) == 0;
+}
+
+void reclaim_stop(struct reclaim *reclaim)
+{
+    if (reclaim->has_thread) {
+        atomic_store(&reclaim->stopping, true);
+        sem_post(&reclaim->wake);
+        pthread_join(reclaim->thread, NULL);
+        reclaim->has_thread = false;
+    }
+}
