@@ -16,9 +16,17 @@ static int thread_start(pthread_t *thread, void *(*run)(void *argument), void *a
     return rc;
 }
 
-void worker_thread_init(struct worker_thread *worker)
+/* Else it would go by the name of whoever brought its first work. */
+static void *name_and_run(void *argument)
 {
-    *worker = (struct worker_thread){.running = false};
+    const struct worker_thread *worker = argument;
+    (void)pthread_setname_np(pthread_self(), worker->name);
+    return worker->run(worker->argument);
+}
+
+void worker_thread_init(struct worker_thread *worker, const char *name)
+{
+    *worker = (struct worker_thread){.name = name};
     (void)sched_getaffinity(0, sizeof(worker->cpus), &worker->cpus);
     pthread_mutex_init(&worker->lock, NULL);
     pthread_condattr_t attributes;
@@ -32,7 +40,9 @@ bool worker_thread_ready_locked(struct worker_thread *worker, void *(*run)(void 
 {
     if (worker->running || worker->ending)
         return worker->running;
-    worker->running = thread_start(&worker->thread, run, argument) == 0;
+    worker->run = run;
+    worker->argument = argument;
+    worker->running = thread_start(&worker->thread, name_and_run, worker) == 0;
     if (worker->running) /* refused where none of them is allowed any more: then it stays where it is */
         (void)pthread_setaffinity_np(worker->thread, sizeof(worker->cpus), &worker->cpus);
     return worker->running;

@@ -17,6 +17,9 @@
  */
 struct worker_thread {
     pthread_t thread;
+    const char *name;
+    void *(*run)(void *argument); /* set before the thread is made */
+    void *argument;
     cpu_set_t cpus; /* empty: not known */
     pthread_mutex_t lock;
     pthread_cond_t wake;
@@ -25,7 +28,8 @@ struct worker_thread {
     bool ending; /* run() is to return */
 };
 
-void worker_thread_init(struct worker_thread *worker);
+/* `name`: what ps(1) shows, up to 15 bytes; not copied. */
+void worker_thread_init(struct worker_thread *worker, const char *name);
 /* Makes the thread if there is none. False: none can be had, or its end has come. Who has work for it signals `wake`.
  * Needs the lock. */
 bool worker_thread_ready_locked(struct worker_thread *worker, void *(*run)(void *argument), void *argument);

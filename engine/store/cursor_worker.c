@@ -124,7 +124,7 @@ static void *run(void *argument)
 void cursor_worker_init(struct cursor_worker *worker)
 {
     memset(worker, 0, sizeof(*worker));
-    worker_thread_init(&worker->thread);
+    worker_thread_init(&worker->thread, "walrus-cursors");
 }
 
 void cursor_worker_stop(struct cursor_worker *worker)

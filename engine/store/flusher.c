@@ -86,7 +86,7 @@ void flusher_start(struct flusher *flusher, struct walrus_log *log)
         flusher_note_interval(flusher, log->options.sync.interval_ms);
     else if (flusher->interval_ms == 0)
         flusher->interval_ms = INTERVAL_WITHOUT_POLICY_MS;
-    worker_thread_init(&flusher->worker);
+    worker_thread_init(&flusher->worker, "walrus-flusher");
     flusher->open = true;
 }
 

@@ -275,7 +275,7 @@ static void *run(void *argument)
 void janitor_init(struct janitor *janitor, struct walrus_log *log)
 {
     *janitor = (struct janitor){.log = log, .blocks_end = &janitor->blocks};
-    worker_thread_init(&janitor->worker);
+    worker_thread_init(&janitor->worker, "walrus-janitor");
 }
 
 static void wake_locked(struct janitor *janitor)

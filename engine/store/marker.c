@@ -6,7 +6,7 @@
 void marker_init(struct marker *marker, struct walrus_log *log, uint64_t threshold_bytes)
 {
     *marker = (struct marker){.log = log, .threshold_bytes = threshold_bytes, .by_callers = log->io->no_threads};
-    worker_thread_init(&marker->worker);
+    worker_thread_init(&marker->worker, "walrus-marker");
     wait_word_init(&marker->caught_up);
 }
 

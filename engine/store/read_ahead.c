@@ -51,7 +51,7 @@ static void *run(void *argument)
 void read_ahead_init(struct read_ahead *ahead)
 {
     memset(ahead, 0, sizeof(*ahead));
-    worker_thread_init(&ahead->worker);
+    worker_thread_init(&ahead->worker, "walrus-ahead");
     pthread_cond_init(&ahead->done, NULL);
 }
 
