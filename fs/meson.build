@@ -67,6 +67,7 @@ walrusfs_sources = files(
   'report.c',
   'request.c',
   'sandbox.c',
+  'stale_nodes.c',
   'text.c',
   'topic_config.c',
   'topic_uses.c',

@@ -1,6 +1,7 @@
 #include "node_table.h"
 
 #include <errno.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
@@ -230,6 +231,40 @@ void node_table_forget(struct node_table *table, uint64_t node_id, uint64_t look
         }
     }
     pthread_mutex_unlock(&table->mutex);
+}
+
+size_t node_table_count(struct node_table *table)
+{
+    pthread_mutex_lock(&table->mutex);
+    size_t count = HASH_COUNT(table->nodes);
+    pthread_mutex_unlock(&table->mutex);
+    return count;
+}
+
+uint64_t *node_table_list(struct node_table *table, size_t *count)
+{
+    pthread_mutex_lock(&table->mutex);
+    uint64_t *node_ids = malloc((HASH_COUNT(table->nodes) + 1) * sizeof *node_ids);
+    *count = 0;
+    for (struct node_entry *entry = table->nodes; entry != NULL && node_ids != NULL; entry = entry->hh.next) {
+        node_ids[(*count)++] = entry->node.node_id;
+    }
+    pthread_mutex_unlock(&table->mutex);
+    return node_ids;
+}
+
+bool node_table_copy_names(struct node_table *table, uint64_t node_id, struct node_names *names)
+{
+    pthread_mutex_lock(&table->mutex);
+    const struct node_entry *entry = find_locked(table, node_id);
+    if (entry != NULL) {
+        names->id = entry->node.id;
+        names->group_id = entry->node.group_id;
+        snprintf(names->name, sizeof names->name, "%s", entry->node.name);
+        snprintf(names->group, sizeof names->group, "%s", entry->node.group != NULL ? entry->node.group : "");
+    }
+    pthread_mutex_unlock(&table->mutex);
+    return entry != NULL;
 }
 
 static void add_writer_locked(struct node_entry *entry)

@@ -62,6 +62,14 @@ struct node_place {
     uint64_t base_offset;
 };
 
+/* Of a node, for those who have no request that names it. */
+struct node_names {
+    uint64_t id;
+    uint64_t group_id;
+    char name[WALRUS_NAME_MAX + 1];
+    char group[WALRUS_NAME_MAX + 1]; /* "": none */
+};
+
 struct node_table {
     pthread_mutex_t mutex;
     struct node_entry *nodes; /* by node_id */
@@ -84,6 +92,14 @@ struct node *node_table_find(struct node_table *table, uint64_t node_id);
 struct node *node_table_look_up(struct node_table *table, const struct node_place *place, pid_t caller);
 
 void node_table_forget(struct node_table *table, uint64_t node_id, uint64_t lookup_count);
+
+size_t node_table_count(struct node_table *table);
+
+/* The ids of all nodes, to be freed by the caller. NULL without memory. */
+uint64_t *node_table_list(struct node_table *table, size_t *count);
+
+/* False: the kernel has forgotten it. */
+bool node_table_copy_names(struct node_table *table, uint64_t node_id, struct node_names *names);
 
 /* An open file came or went. A node that the kernel has forgotten is no error. */
 void node_table_add_opener(struct node_table *table, uint64_t node_id, bool writes);

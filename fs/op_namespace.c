@@ -240,18 +240,17 @@ static bool never_had_entries(struct fs *fs, const char *name)
  * gone without a word. An append-only file does not let them, and so we don't; but who moves a topic away has read it,
  * and an editor clears up what it made itself. 0 or EPERM.
  */
-static int check_not_replaced(struct request *request, const char *topic)
+static int check_not_replaced(struct request *request, const char *topic, uint64_t topic_id)
 {
     struct fs *fs = request->fs;
     pid_t caller = fuse_req_ctx(request->req)->pid;
     unsigned kinds = caller_kinds_of(request->req);
-    struct walrus_node node;
-    if ((kinds & CALLER_REPLACES) == 0 || walrus_lookup(fs->log, topic, &node, NULL) != WALRUS_OK) {
+    if ((kinds & CALLER_REPLACES) == 0) {
         return 0;
     }
-    if (topic_uses_has(&fs->uses, node.id, caller, TOPIC_MADE) ||
+    if (topic_uses_has(&fs->uses, topic_id, caller, TOPIC_MADE) ||
         ((kinds & CALLER_MOVES) != 0 &&
-         (topic_uses_has(&fs->uses, node.id, caller, TOPIC_READ) || never_had_entries(fs, topic)))) {
+         (topic_uses_has(&fs->uses, topic_id, caller, TOPIC_READ) || never_had_entries(fs, topic)))) {
         return 0;
     }
     char text[WALRUS_NAME_MAX + 100];
@@ -263,10 +262,16 @@ static int check_not_replaced(struct request *request, const char *topic)
 static int remove_topic(struct request *request, const struct node *parent, const char *name)
 {
     char joined[WALRUS_NAME_MAX + 1];
-    if (name_join(parent, name, joined) == 0 && check_not_replaced(request, joined) != 0) {
+    struct walrus_node node = {0};
+    if (name_join(parent, name, joined) == 0 && walrus_lookup(request->fs->log, joined, &node, NULL) == WALRUS_OK &&
+        check_not_replaced(request, joined, node.id) != 0) {
         return EPERM;
     }
-    return remove_name(request, parent, name, walrus_topic_delete);
+    int status = remove_name(request, parent, name, walrus_topic_delete);
+    if (status == 0) {
+        topic_uses_forget_topic(&request->fs->uses, node.id, fuse_req_ctx(request->req)->pid);
+    }
+    return status;
 }
 
 const struct view_names view_names_topics = {

@@ -32,6 +32,8 @@ static void give_back(struct fs *fs)
     workers_shrink(&fs->readers);
     workers_shrink(&fs->appenders);
     loop_free_spares(&fs->loop);
+    stale_nodes_prune(&fs->reclaim.stale_nodes, fs);
+    topic_uses_forget_ended(&fs->uses);
     walrus_log_release_memory(fs->log);
 #ifdef __GLIBC__
     (void)malloc_trim(0); /* free() gives back only what lies at the end of an arena */

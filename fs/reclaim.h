@@ -2,9 +2,10 @@
  * reclaim.h - gives back the memory that a busy moment has left behind.
  *
  * What was needed once is kept for the next time: workers (and what malloc caches for each), the buffers of requests,
- * the log's staging areas, free pages in the middle of the heap. Each is bounded, but together they are many times what
- * a mount at rest needs, and they fill slowly for hours. So a thread lets go of all that is unused, every two seconds
- * while requests come and once after the last; then it sleeps. The rings see to their own memory (uring_queue.c).
+ * the log's staging areas, notes on processes and topics that are gone, free pages in the middle of the heap. Together
+ * they are many times what a mount at rest needs, and they fill slowly for hours. So a thread lets go of all that is
+ * unused, every two seconds while requests come and once after the last; then it sleeps. The rings see to their own
+ * memory (uring_queue.c).
  */
 #ifndef WALRUSFS_RECLAIM_H
 #define WALRUSFS_RECLAIM_H
@@ -13,6 +14,8 @@
 #include <semaphore.h>
 #include <stdatomic.h>
 #include <stdbool.h>
+
+#include "stale_nodes.h"
 
 struct fs;
 
@@ -23,6 +26,7 @@ struct reclaim {
     sem_t wake;
     bool has_thread;
     pthread_t thread;
+    struct stale_nodes stale_nodes;
 };
 
 /* Tells the C library to keep little. While the process has one thread. */

@@ -13,7 +13,6 @@
 #include <uthash.h>
 
 #define USES_MAX (1u << 16) /* then the oldest go */
-#define SWEPT_PER_USE 2     /* more than come, so that those of ended processes dwindle */
 #define NS_PER_SECOND UINT64_C(1000000000)
 
 /* Compared as bytes: it has no padding. */
@@ -67,18 +66,6 @@ static struct topic_use *find_locked(struct topic_uses *uses, const struct use_k
     return use;
 }
 
-/* Nobody tells when a process ends, so they are asked after in turn. */
-static void sweep_locked(struct topic_uses *uses)
-{
-    for (unsigned i = 0; i < SWEPT_PER_USE && uses->uses != NULL; i++) {
-        struct topic_use *use = uses->sweep != NULL ? uses->sweep : uses->uses;
-        uses->sweep = use->hh.next;
-        if (kill(use->key.caller, 0) != 0 && errno == ESRCH) {
-            forget_locked(uses, use);
-        }
-    }
-}
-
 void topic_uses_add(struct topic_uses *uses, uint64_t topic_id, pid_t caller, enum topic_use_kind kind)
 {
     const struct use_key key = {.topic_id = topic_id, .caller = caller, .kind = kind};
@@ -89,8 +76,6 @@ void topic_uses_add(struct topic_uses *uses, uint64_t topic_id, pid_t caller, en
     struct topic_use *use = find_locked(uses, &key);
     if (use != NULL) {
         forget_locked(uses, use); /* it comes again as the newest */
-    } else {
-        sweep_locked(uses);
     }
     if (HASH_COUNT(uses->uses) == USES_MAX) {
         forget_locked(uses, uses->uses);
@@ -102,6 +87,40 @@ void topic_uses_add(struct topic_uses *uses, uint64_t topic_id, pid_t caller, en
         if (!use->stored) {
             free(use);
         }
+    }
+    pthread_mutex_unlock(&uses->mutex);
+}
+
+void topic_uses_forget_topic(struct topic_uses *uses, uint64_t topic_id, pid_t caller)
+{
+    pthread_mutex_lock(&uses->mutex);
+    for (uint32_t kind = TOPIC_MADE; kind <= TOPIC_READ; kind++) {
+        struct topic_use *use =
+            find_locked(uses, &(struct use_key){.topic_id = topic_id, .caller = caller, .kind = kind});
+        if (use != NULL) {
+            forget_locked(uses, use);
+        }
+    }
+    pthread_mutex_unlock(&uses->mutex);
+}
+
+/* Nobody tells when a process ends, so each is asked after. */
+void topic_uses_forget_ended(struct topic_uses *uses)
+{
+    pid_t running = 0;
+    pthread_mutex_lock(&uses->mutex);
+    uses->sweep = uses->uses;
+    for (size_t left = HASH_COUNT(uses->uses); left > 0 && uses->sweep != NULL; left--) {
+        struct topic_use *use = uses->sweep;
+        uses->sweep = use->hh.next;
+        if (use->key.caller != running && kill(use->key.caller, 0) != 0 && errno == ESRCH) {
+            forget_locked(uses, use);
+        } else {
+            running = use->key.caller;
+        }
+        /* Requests do not wait for all of it. */
+        pthread_mutex_unlock(&uses->mutex);
+        pthread_mutex_lock(&uses->mutex);
     }
     pthread_mutex_unlock(&uses->mutex);
 }

@@ -20,7 +20,7 @@ struct topic_use;
 struct topic_uses {
     pthread_mutex_t mutex;   /* guards the rest */
     struct topic_use *uses;  /* a hash table, the oldest first */
-    struct topic_use *sweep; /* whose process is asked after next; NULL: the oldest one's */
+    struct topic_use *sweep; /* where topic_uses_forget_ended() goes on */
 };
 
 void topic_uses_init(struct topic_uses *uses);
@@ -28,6 +28,12 @@ void topic_uses_fini(struct topic_uses *uses);
 
 /* Remembers a use by the process `caller`. Without memory it is not remembered. */
 void topic_uses_add(struct topic_uses *uses, uint64_t topic_id, pid_t caller, enum topic_use_kind kind);
+
+/* The process has deleted the topic: its own uses of it go. */
+void topic_uses_forget_topic(struct topic_uses *uses, uint64_t topic_id, pid_t caller);
+
+/* Forgets the uses by processes that have ended. A system call for each; one caller at a time. */
+void topic_uses_forget_ended(struct topic_uses *uses);
 
 /* How many are remembered. */
 size_t topic_uses_count(struct topic_uses *uses);

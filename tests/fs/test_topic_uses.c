@@ -75,23 +75,21 @@ static void test_ended_processes(void **state)
     struct topic_uses uses;
     topic_uses_init(&uses);
     topic_uses_add(&uses, 7, getpid(), TOPIC_MADE);
+    pid_t child = start_waiting();
+    topic_uses_add(&uses, 7, child, TOPIC_READ);
     for (pid_t i = 0; i < 100000; i++) {
         topic_uses_add(&uses, 8, ABOVE_ALL_NUMBERS + i, TOPIC_READ);
+        if (i % 10000 == 0) {
+            topic_uses_forget_ended(&uses);
+        }
     }
-    assert_true(topic_uses_has(&uses, 7, getpid(), TOPIC_MADE));
-    assert_in_range(topic_uses_count(&uses), 1, 4);
-
-    /* What one process left goes faster than new uses come. */
-    pid_t child = start_waiting();
-    for (uint64_t topic = 100; topic < 1100; topic++) {
-        topic_uses_add(&uses, topic, child, TOPIC_READ);
-    }
-    assert_true(topic_uses_has(&uses, 100, child, TOPIC_READ));
+    assert_true(topic_uses_has(&uses, 7, child, TOPIC_READ));
     end(child);
-    for (pid_t i = 0; i < 3000; i++) {
-        topic_uses_add(&uses, 9, ABOVE_ALL_NUMBERS + i, TOPIC_READ);
-    }
-    assert_in_range(topic_uses_count(&uses), 1, 4);
+    topic_uses_forget_ended(&uses);
+    assert_true(topic_uses_has(&uses, 7, getpid(), TOPIC_MADE));
+    assert_int_equal(topic_uses_count(&uses), 1);
+    topic_uses_forget_topic(&uses, 7, getpid());
+    assert_int_equal(topic_uses_count(&uses), 0);
     topic_uses_fini(&uses);
 }
 
