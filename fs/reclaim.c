@@ -23,6 +23,8 @@ void reclaim_tune_malloc(void)
     (void)mallopt(M_ARENA_MAX, ARENAS_MAX);
     (void)mallopt(M_MMAP_THRESHOLD, LARGE_BLOCK_BYTES);
     (void)mallopt(M_TRIM_THRESHOLD, LARGE_BLOCK_BYTES);
+    /* malloc_trim() merges the fast bins into the end of a thread's arena, and does not give that end back. */
+    (void)mallopt(M_MXFAST, 0);
 #endif
 }
 
