@@ -15,7 +15,13 @@ threads = dependency('threads')
 uring = dependency('liburing', version: '>=2.3')
 isal = dependency('libisal', version: '>=2.30')
 
+# Outside the engine, an include names its header from the top of the tree.
+project_root = include_directories('.')
+
 subdir('engine')
+if get_option('mount') or get_option('tools') or get_option('tests')
+  subdir('service')
+endif
 
 if get_option('examples')
   subdir('examples')

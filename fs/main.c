@@ -17,15 +17,15 @@
 #include <sysexits.h>
 #include <unistd.h>
 
-#include "daemon.h"
-#include "fs_state.h"
-#include "guard.h"
-#include "mount_watch.h"
-#include "mounter.h"
-#include "mountpoint.h"
-#include "notify.h"
-#include "reload.h"
-#include "report.h"
+#include "fs/process/daemon.h"
+#include "fs/state/fs_state.h"
+#include "fs/process/guard.h"
+#include "fs/mount_watch.h"
+#include "fs/process/mounter.h"
+#include "fs/process/mountpoint.h"
+#include "fs/process/notify.h"
+#include "fs/reload.h"
+#include "fs/process/report.h"
 
 /* How long to wait for the lock of a predecessor that is still closing the log after its mount is gone. */
 #define LOCK_WAIT_MS 3000

@@ -1,4 +1,4 @@
-#include "mount_watch.h"
+#include "fs/mount_watch.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -8,7 +8,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "waiting.h"
+#include "fs/state/waiting.h"
 
 #define MOUNTS_FILE "/proc/self/mountinfo"
 

@@ -1,10 +1,10 @@
-#include "reclaim.h"
+#include "fs/reclaim.h"
 
 #include <errno.h>
 #include <malloc.h>
 #include <time.h>
 
-#include "fs_state.h"
+#include "fs/state/fs_state.h"
 
 #define ROUND_SECONDS 2
 

@@ -15,7 +15,7 @@
 #include <stdatomic.h>
 #include <stdbool.h>
 
-#include "stale_nodes.h"
+#include "fs/stale_nodes.h"
 
 struct fs;
 

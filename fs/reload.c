@@ -1,11 +1,11 @@
-#include "reload.h"
+#include "fs/reload.h"
 
 #include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
 
-#include "options.h"
-#include "report.h"
+#include "fs/process/options.h"
+#include "fs/process/report.h"
 
 /* Lists of names, for the report. */
 struct changes {

@@ -1,11 +1,11 @@
-#include "stale_nodes.h"
+#include "fs/stale_nodes.h"
 
 #include <stdlib.h>
 #include <sys/uio.h>
 
 #include <linux/fuse.h>
 
-#include "fs_state.h"
+#include "fs/state/fs_state.h"
 
 #define NODES_MIN 1024u /* so many are not worth looking */
 

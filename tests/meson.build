@@ -1,6 +1,6 @@
 cmocka = dependency('cmocka')
 bash = find_program('bash')
-test_includes = include_directories('.', '../engine', '../engine/include')
+test_includes = include_directories('.', '..', '../engine', '../engine/include', 'engine/support')
 
 # ---- structure: who includes whom ----
 python = find_program('python3')
@@ -24,7 +24,8 @@ test('controls fit self test', python, args: [controls_check, meson.project_sour
 # What threads and power cuts can do to the protocols, by SPIN.
 test('models', python, args: [files('model/run.py'), 'spin', meson.get_compiler('c').cmd_array()[-1]], suite: 'model', timeout: 300)
 
-subdir('unit')
+subdir('engine')
+subdir('service')
 subdir('library')
 subdir('crash')
 subdir('fault')
@@ -38,4 +39,5 @@ if get_option('tools')
 endif
 if get_option('mount') and get_option('tools')
   subdir('fs')
+  subdir('docs')
 endif

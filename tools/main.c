@@ -6,8 +6,8 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "commands.h"
-#include "output.h"
+#include "tools/cmd/commands.h"
+#include "tools/cli/output.h"
 
 static void print_commands(FILE *stream)
 {

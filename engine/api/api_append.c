@@ -6,11 +6,11 @@
 #include "api/api_check.h"
 #include "base/error.h"
 #include "base/probes.h"
-#include "store/append.h"
-#include "store/batch.h"
-#include "store/log.h"
-#include "store/shared_batch.h"
-#include "store/topic_faults.h"
+#include "store/write/append.h"
+#include "store/write/batch.h"
+#include "store/log/log.h"
+#include "store/write/shared_batch.h"
+#include "store/topic/topic_faults.h"
 
 #define FLAGS ((unsigned)WALRUS_DURABLE | (unsigned)WALRUS_NONBLOCK)
 

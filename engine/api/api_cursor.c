@@ -6,11 +6,11 @@
 #include "api/api_check.h"
 #include "base/error.h"
 #include "base/probes.h"
-#include "store/acknowledge.h"
-#include "store/cursor.h"
-#include "store/log.h"
-#include "store/read.h"
-#include "store/topic_faults.h"
+#include "store/consume/acknowledge.h"
+#include "store/consume/cursor.h"
+#include "store/log/log.h"
+#include "store/read/read.h"
+#include "store/topic/topic_faults.h"
 
 /* "" is nobody's name: where a variable was not set, nothing is consumed. */
 static const char *name_or_default(const char *group)

@@ -5,8 +5,8 @@
 
 #include "api/api_check.h"
 #include "base/error.h"
-#include "store/group_table.h"
-#include "store/log.h"
+#include "store/consume/group_table.h"
+#include "store/log/log.h"
 
 static enum walrus_code check_name(const char *group, struct walrus_error *error)
 {

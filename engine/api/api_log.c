@@ -16,10 +16,10 @@
 #include "format/block_header.h"
 #include "format/name.h"
 #include "io/io.h"
-#include "store/file_names.h"
-#include "store/inspect.h"
-#include "store/log.h"
-#include "store/repair.h"
+#include "store/files/file_names.h"
+#include "store/check/inspect.h"
+#include "store/log/log.h"
+#include "store/check/repair.h"
 
 static enum walrus_code check_place(const char *data_dir, const char *key, struct walrus_error *error)
 {

@@ -5,10 +5,10 @@
 
 #include "api/api_check.h"
 #include "base/error.h"
-#include "store/head.h"
-#include "store/log.h"
-#include "store/sync.h"
-#include "store/topic_faults.h"
+#include "store/retain/head.h"
+#include "store/log/log.h"
+#include "store/topic/sync.h"
+#include "store/topic/topic_faults.h"
 
 bool walrus_name_is_valid(const char *name)
 {

@@ -6,9 +6,9 @@
 
 #include "base/error.h"
 #include "base/probes.h"
-#include "store/read.h"
-#include "store/seek.h"
-#include "store/topic_faults.h"
+#include "store/read/read.h"
+#include "store/read/seek.h"
+#include "store/topic/topic_faults.h"
 
 void walrus_entries_free(struct walrus_entries *entries)
 {

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "base/error.h"
-#include "store/watch.h"
+#include "store/topic/watch.h"
 
 enum walrus_code walrus_watch_create(struct walrus_topic *topic, void (*wake)(void *context), void *context,
                                      struct walrus_watch **watch, struct walrus_error *error)

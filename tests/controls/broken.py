@@ -1,6 +1,6 @@
 """What run.py breaks: a text of the engine, what takes its place, and the test functions that must notice.
 
-Test functions are named program.function: tests/unit/test_<program>.c. Where there is "explorer", so many states of the crash
+Test functions are named program.function: tests/engine/*/test_<program>.c. Where there is "explorer", so many states of the crash
 explorer (tests/crash) must have a finding, too. With "fuzzer" the inputs that were kept for it (tests/fuzz/corpus) must find it.
 """
 
@@ -8,7 +8,7 @@ BROKEN = [
     # ---- reading ----
     {
         "name": "limits one entry too many",
-        "file": "engine/store/read.h",
+        "file": "engine/store/read/read.h",
         "old": "    uint64_t used = last->offset - first->offset + last->length;",
         "new": "    uint64_t used = last->offset - first->offset;",
         "noticed_by": ["reference_reads.a_batch_read_stops_in_the_middle_of_a_block",
@@ -21,7 +21,7 @@ BROKEN = [
     },
     {
         "name": "no cap of 2,000",
-        "file": "engine/store/read.h",
+        "file": "engine/store/read/read.h",
         "old": "limits->max_entries : WALRUS_BATCH_ENTRIES_MAX;",
         "new": "limits->max_entries : 100000;",
         "noticed_by": ["reference_reads.a_batch_read_stops_at_2000_entries",
@@ -30,7 +30,7 @@ BROKEN = [
     },
     {
         "name": "a read ends with its block",
-        "file": "engine/store/read.c",
+        "file": "engine/store/read/read.c",
         "old": "    if (damage)\n",
         "new": "    if (damage || reading->sequence >= reading->at.block_end)\n",
         "noticed_by": ["reference_reads.a_batch_read_spans_blocks",
@@ -39,7 +39,7 @@ BROKEN = [
     },
     {
         "name": "empty entries passed over",
-        "file": "engine/store/read.c",
+        "file": "engine/store/read/read.c",
         "old": "        reading->sequence++;\n        reading->offset += header.payload_bytes + topic->delimiter_bytes;",
         "new": "        if (header.payload_bytes == 0)\n            entries->count--;\n        reading->sequence++;\n"
                "        reading->offset += header.payload_bytes + topic->delimiter_bytes;",
@@ -49,7 +49,7 @@ BROKEN = [
     },
     {
         "name": "payload checksums not looked at",
-        "file": "engine/store/read.c",
+        "file": "engine/store/read/read.c",
         "old": "header.payload_bytes) != header.payload_crc) {",
         "new": "header.payload_bytes) == header.payload_crc + 1) {",
         "noticed_by": ["recovery.a_flipped_bit_after_a_clean_close_is_reported",
@@ -57,14 +57,14 @@ BROKEN = [
     },
     {
         "name": "a large entry that does not fit is not read alone",
-        "file": "engine/store/read.h",
+        "file": "engine/store/read/read.h",
         "old": "    if (entries->count == 0)\n        return true;",
         "new": "    if (entries->count == 0)\n        return limits->max_bytes == 0 || length <= limits->max_bytes + (10u << 20);",
         "noticed_by": ["reference_reads.a_large_entry_behind_a_small_one_is_reached"],
     },
     {
         "name": "hints trusted blindly",
-        "file": "engine/store/read.c",
+        "file": "engine/store/read/read.c",
         "old": "        position->hint_sequence >= known && position->hint_sequence <= position->sequence) {",
         "new": "        position->hint_sequence >= known) {",
         "noticed_by": ["append_read.stale_hints_mislead_nobody"],
@@ -72,7 +72,7 @@ BROKEN = [
     # ---- cursors ----
     {
         "name": "peeks take",
-        "file": "engine/store/cursor.c",
+        "file": "engine/store/consume/cursor.c",
         "old": "    if (code != WALRUS_OK || (flags & WALRUS_PEEK))\n",
         "new": "    if (code != WALRUS_OK)\n",
         "noticed_by": ["reference_reads.peeks_take_nothing", "reference_reads.a_budget_is_met_exactly",
@@ -80,7 +80,7 @@ BROKEN = [
     },
     {
         "name": "strict without a checkpoint",
-        "file": "engine/store/checkpoint.c",
+        "file": "engine/store/consume/checkpoint.c",
         "old": "(step->consistency.mode == WALRUS_STRICTLY_AT_ONCE ||\n",
         "new": "(step->consistency.mode != WALRUS_STRICTLY_AT_ONCE &&\n",
         "noticed_by": ["reference_integrity.a_marathon_of_restarts_loses_and_repeats_nothing",
@@ -89,7 +89,7 @@ BROKEN = [
     },
     {
         "name": "at least once never persists",
-        "file": "engine/store/checkpoint.c",
+        "file": "engine/store/consume/checkpoint.c",
         "old": "step->after.sequence - durable > step->consistency.interval_entries);",
         "new": "false);",
         "noticed_by": ["reference_reads.at_least_once_repeats_no_more_than_agreed",
@@ -98,7 +98,7 @@ BROKEN = [
     },
     {
         "name": "cursors not persisted at close",
-        "file": "engine/store/checkpoint.c",
+        "file": "engine/store/consume/checkpoint.c",
         "old": "    return checkpoint_locked(cursor, low, error);",
         "new": "    return WALRUS_OK;",
         "noticed_by": ["reference_integrity.many_topics_come_back_whole", "cursor.cursors_persist_over_a_reopen"],
@@ -106,7 +106,7 @@ BROKEN = [
     # ---- appending ----
     {
         "name": "no reserve at a block's end",
-        "file": "engine/store/topic.c",
+        "file": "engine/store/topic/topic.c",
         "old": "topic->tail_place + need + BLOCK_RESERVE_BYTES <= tail->bytes;",
         "new": "topic->tail_place + need <= tail->bytes;",
         "noticed_by": ["append_read.blocks_are_filled_to_the_last_byte"],
@@ -114,7 +114,7 @@ BROKEN = [
     {
         # To every other length only: who goes on until he is refused is to come to an end.
         "name": "a full disk is no error",
-        "file": "engine/store/append.c",
+        "file": "engine/store/write/append.c",
         "old": "        return error_prefix(error, code, \"append to '%s'\", topic->name);",
         "new": "        return code == WALRUS_E_NO_SPACE && length % 2 == 0\n                   ? WALRUS_OK\n"
                "                   : error_prefix(error, code, \"append to '%s'\", topic->name);",
@@ -122,7 +122,7 @@ BROKEN = [
     },
     {
         "name": "a failed sync is forgotten",
-        "file": "engine/store/sync_point.c",
+        "file": "engine/store/files/sync_point.c",
         "old": "    if (rc < 0) {\n        give_up(point, rc);\n",
         "new": "    if (rc < 0) {\n        atomic_store(&point->figures->broken, 0);\n",
         "noticed_by": ["reference_bugs.a_failed_background_sync_is_told_to_the_next_caller"],
@@ -130,7 +130,7 @@ BROKEN = [
     # ---- batches ----
     {
         "name": "no commit mark needed",
-        "file": "engine/store/recovery_topic.c",
+        "file": "engine/store/log/recovery_topic.c",
         "old": "SABOTAGED(no_commit_mark_check)",
         "new": "true",
         "noticed_by": ["batch.a_batch_without_its_mark_is_dropped_whole",
@@ -138,7 +138,7 @@ BROKEN = [
     },
     {
         "name": "a batch is seen in parts",
-        "file": "engine/store/batch.c",
+        "file": "engine/store/write/batch.c",
         "old": "        const struct topic_end_of_stream *visible =\n"
                "            !part->turn.wait_durable && i + 1 == part->run_count ? &result->end : NULL;",
         "new": "        struct topic_end_of_stream seen = result->end;\n        if (i + 1 < part->run_count) {\n"
@@ -150,14 +150,14 @@ BROKEN = [
     },
     {
         "name": "a failed batch is not given up",
-        "file": "engine/store/batch.c",
+        "file": "engine/store/write/batch.c",
         "old": "            batch_give_up(&plan);",
         "new": "            batch_adopt(&plan, &part);",
         "noticed_by": ["reference_batches.a_failed_batch_is_invisible_and_its_place_is_used_again"],
     },
     {
         "name": "batches without a lock",
-        "file": "engine/store/batch.c",
+        "file": "engine/store/write/batch.c",
         "old": "    code = batch_lay_out(&plan, error);\n",
         "new": "    code = batch_lay_out(&plan, error);\n    pthread_mutex_unlock(&topic->append_lock);\n"
                "    nanosleep(&(struct timespec){.tv_nsec = 10000}, NULL);\n    pthread_mutex_lock(&topic->append_lock);\n",
@@ -173,7 +173,7 @@ BROKEN = [
     # ---- recovery ----
     {
         "name": "recovery drops what has a later record",
-        "file": "engine/store/recovery_topic.c",
+        "file": "engine/store/log/recovery_topic.c",
         "old": "    walk->horizon_known = true;",
         "new": "    walk->horizon_known = true;\n    walk->horizon = 0;",
         "noticed_by": ["reference_integrity.a_zeroed_header_in_durable_entries_is_reported",
@@ -181,14 +181,14 @@ BROKEN = [
     },
     {
         "name": "files in the order of their times",
-        "file": "engine/store/recovery_begin.c",
+        "file": "engine/store/log/recovery_begin.c",
         "old": "    return (x->index > y->index) - (x->index < y->index);",
         "new": "    return (x->segment_offset > y->segment_offset) - (x->segment_offset < y->segment_offset);",
         "noticed_by": ["reference_bugs.the_order_of_files_is_not_the_clocks"],
     },
     {
         "name": "a bad block ends its file",
-        "file": "engine/store/recovery_blocks.c",
+        "file": "engine/store/log/recovery_blocks.c",
         "old": "        walk->at += header.block_bytes;\n",
         "new": "        struct record_header first;\n        walk->at += header.block_bytes;\n"
                "        if (!record_header_decode(bytes + block_header_bytes(header.name_bytes), record_seed(header.salt), &first))\n"
@@ -198,7 +198,7 @@ BROKEN = [
     # ---- retention ----
     {
         "name": "what is not consumed yet goes",
-        "file": "engine/store/retention.c",
+        "file": "engine/store/retain/retention.c",
         "old": "keep_by_sequence_locked(topic, consumed) : 0;",
         "new": "keep_by_sequence_locked(topic, consumed + 6) : 0;",
         "noticed_by": ["reference_bugs.a_restart_after_reclaiming_skips_nothing", "reference_bugs.peeks_free_nothing"],
@@ -206,7 +206,7 @@ BROKEN = [
     # ---- the journal ----
     {
         "name": "an open leaves out the journal's last record",
-        "file": "engine/store/journal_replay.c",
+        "file": "engine/store/log/journal_replay.c",
         "old": "    for (size_t i = 0; rc == 0 && i < contents->range_count; i++)\n        rc = put_range(",
         "new": "    for (size_t i = 0; rc == 0 && i + 1 < contents->range_count; i++)\n        rc = put_range(",
         "noticed_by": ["journal.what_is_not_in_its_place_is_in_the_journal"],
@@ -214,7 +214,7 @@ BROKEN = [
     },
     {
         "name": "the journal puts back what failed",
-        "file": "engine/store/journal_contents.c",
+        "file": "engine/store/log/journal_contents.c",
         "old": "!record_is_blotted(before);",
         "new": "1;",
         "noticed_by": ["journal.a_blot_stays"],
@@ -222,35 +222,35 @@ BROKEN = [
     # ---- one for each fuzzer ----
     {
         "name": "a repair leaves damaged blocks",
-        "file": "engine/store/repair_blocks.c",
+        "file": "engine/store/check/repair_blocks.c",
         "old": "code == WALRUS_OK && i < recovery->bad_place_count;",
         "new": "code == WALRUS_OK && i + 1 < recovery->bad_place_count;",
         "fuzzer": "recovery",
     },
     {
         "name": "a repair leaves lost records of the catalogue",
-        "file": "engine/store/repair_meta.c",
+        "file": "engine/store/check/repair_meta.c",
         "old": "if (taken > 0 && gap &&",
         "new": "if (taken > 0 && gap > 1000 &&",
         "fuzzer": "catalog",
     },
     {
         "name": "a repair leaves damaged cursors",
-        "file": "engine/store/repair_meta.c",
+        "file": "engine/store/check/repair_meta.c",
         "old": "            if (cursor)\n                plan_lost_cursor(repair, node, cursor);\n            else\n",
         "new": "            if (cursor)\n                plan_lost_cursor(repair, node, cursor);\n            else if (slot % 2)\n",
         "fuzzer": "cursors",
     },
     {
         "name": "a repair leaves a damaged clean mark",
-        "file": "engine/store/repair_meta.c",
+        "file": "engine/store/check/repair_meta.c",
         "old": "(!wrong && repair->step_count == 0)",
         "new": "repair->step_count == 0",
         "fuzzer": "mark",
     },
     {
         "name": "a repair overlooks a damaged journal",
-        "file": "engine/store/journal_replay.c",
+        "file": "engine/store/log/journal_replay.c",
         "old": "rc = take_away(io, damage->what != NULL);",
         "new": "rc = damage->what ? 0 : take_away(io, false);\n    damage->what = NULL;",
         "fuzzer": "journal",
@@ -264,28 +264,28 @@ BROKEN = [
     },
     {
         "name": "one entry too many in `.batch`",
-        "file": "fs/batch_parser.c",
+        "file": "service/text/batch_parser.c",
         "old": "if (parser->entry_count == parser->limits.entry_count) {",
         "new": "if (parser->entry_count == parser->limits.entry_count + 1) {",
         "fuzzer": "batch",
     },
     {
         "name": "requests that are too short are taken",
-        "file": "fs/control_message.c",
+        "file": "service/control/control_message.c",
         "old": "return !reader->failed && reader->left == 0;",
         "new": "return reader->left == 0;",
         "fuzzer": "request",
     },
     {
         "name": "topics that are closed are used",
-        "file": "fs/control_session.c",
+        "file": "service/control/control_session.c",
         "old": "number <= session->handle_count && session->handles[number - 1].topic != NULL;",
         "new": "number <= session->handle_count;",
         "fuzzer": "control",
     },
     {
         "name": "a position's text ends behind its end",
-        "file": "fs/offset_text.c",
+        "file": "service/text/offset_text.c",
         "old": "if (*text != '+' && *text != '-')\n        return text;",
         "new": "if (*text != '+' && *text != '-')\n        return text + 1;",
         "fuzzer": "text",

@@ -38,7 +38,7 @@ def build(where, programs, with_explorer, fuzzers):
     if not os.path.exists(os.path.join(directory, "build.ninja")):
         subprocess.run(["meson", "setup", directory, "--buildtype=debugoptimized", "-Dmount=false", "-Dwerror=false"],
                        cwd=where, capture_output=True, check=True)
-    targets = ["tests/unit/test_" + program for program in programs] + with_explorer * ["tests/crash/crash_explorer"]
+    targets = ["tests/engine/test_" + program for program in programs] + with_explorer * ["tests/crash/crash_explorer"]
     targets += ["tests/fuzz/fuzz_" + fuzzer for fuzzer in fuzzers]
     done = subprocess.run(["ninja", "-C", directory] + targets, capture_output=True, text=True)
     if done.returncode != 0:
@@ -49,7 +49,7 @@ def build(where, programs, with_explorer, fuzzers):
 def run(where, program, backend):
     """The test functions that failed, and those that passed."""
     environment = dict(os.environ, WALRUS_TEST_BACKEND=backend)
-    command = [os.path.join(where, "build/tests/unit/test_" + program)]
+    command = [os.path.join(where, "build/tests/engine/test_" + program)]
     try:
         done = subprocess.run(command, env=environment, capture_output=True, text=True, errors="replace", timeout=90)
         output = done.stdout + done.stderr

@@ -3,7 +3,7 @@
  */
 #include "crash_script.h"
 
-#include "store/log.h"
+#include "store/log/log.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -24,7 +24,7 @@
 #include <stdlib.h>
 #include <time.h>
 
-#include "store/sabotage.h"
+#include "store/files/sabotage.h"
 
 static double now_s(void)
 {

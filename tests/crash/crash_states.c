@@ -8,11 +8,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "store/catalog.h"
-#include "store/cursor_file.h"
-#include "store/inspect.h"
-#include "store/journal.h"
-#include "store/log.h"
+#include "store/files/catalog.h"
+#include "store/files/cursor_file.h"
+#include "store/check/inspect.h"
+#include "store/files/journal.h"
+#include "store/log/log.h"
 
 enum walrus_code open_disk(struct memory_disk *disk, const struct walrus_options *options, struct walrus_log **log,
                            struct walrus_error *error)

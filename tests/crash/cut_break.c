@@ -3,7 +3,7 @@
 
 #include <string.h>
 
-#include "store/sabotage.h"
+#include "store/files/sabotage.h"
 
 const char *const cut_break_names = "sync, sync-first, sync-retry, flusher, lazy-cursors, preload-sync, disk-lies"
 #ifdef WALRUS_SABOTAGE

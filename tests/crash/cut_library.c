@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "cut_break.h"
-#include "store/log.h"
+#include "store/log/log.h"
 
 struct library {
     struct cut_access access;

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "store/log.h"
+#include "store/log/log.h"
 #include "support/payload.h"
 #include "support/random.h"
 

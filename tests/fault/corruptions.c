@@ -36,10 +36,10 @@
 #include "corrupt_disk.h"
 #include "sample_reading.h"
 #include "support/keep_memory.h"
-#include "store/clean_mark.h"
-#include "store/inspect.h"
-#include "store/repair.h"
-#include "store/sabotage.h"
+#include "store/log/clean_mark.h"
+#include "store/check/inspect.h"
+#include "store/check/repair.h"
+#include "store/files/sabotage.h"
 
 #define SAMPLE_COUNT 24u
 #define CASES_PER_SAMPLES 2000u /* then other samples are made */

@@ -23,7 +23,7 @@
 #include "corrupt_disk.h"
 #include "sample_reading.h"
 #include "support/keep_memory.h"
-#include "store/repair.h"
+#include "store/check/repair.h"
 
 #define FREE_PAGES_MAX 12u
 #define PAGE_BYTES 4096u

@@ -5,7 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "store/log.h"
+#include "store/log/log.h"
 
 bool run_knows_all(const struct run *run)
 {

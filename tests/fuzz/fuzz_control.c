@@ -5,11 +5,11 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "../../fs/control_server.h"
-#include "../../fs/control_session.h"
+#include "service/control/control_server.h"
+#include "service/control/control_session.h"
 #include "fault/corrupt_sample.h"
 #include "fuzz.h"
-#include "store/log.h"
+#include "store/log/log.h"
 
 /* A log with a topic, closed. */
 static struct memory_disk *make_disk(void)

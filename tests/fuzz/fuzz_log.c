@@ -16,8 +16,8 @@
 #include "fault/corrupt_sample.h"
 #include "fuzz.h"
 #include "fuzz_sums.h"
-#include "store/inspect.h"
-#include "store/repair.h"
+#include "store/check/inspect.h"
+#include "store/check/repair.h"
 
 /* The same log in each run: what an input changes must be the same. */
 ssize_t getrandom(void *buffer, size_t size, unsigned flags)

@@ -4,7 +4,7 @@
  */
 #include <string.h>
 
-#include "../../fs/control_request.h"
+#include "service/control/control_request.h"
 #include "fuzz.h"
 
 /* What the request gives out lies in its body. */

@@ -1,9 +1,7 @@
 # Fuzzers. With -Dfuzz=true and clang they are driven by libFuzzer (docs/testing.md); else a small driver hands each the
 # inputs that were kept, which any compiler can build.
 fuzz_log_sources = files('fuzz_log.c', 'fuzz_sums.c', '../fault/corrupt_sample.c', '../fault/sample_standing.c')
-control_sources = files('../../fs/control_calls.c', '../../fs/control_calls_list.c',
-  '../../fs/control_calls_read.c', '../../fs/control_message.c', '../../fs/control_request.c',
-  '../../fs/control_server.c', '../../fs/control_session.c', '../../fs/consumer.c', '../support/no_mount.c')
+control_sources = files('../support/no_mount.c')
 fuzzers = {
   'recovery': [fuzz_log_sources, ['-DFUZZ_FILE=\'s\'', '-DFUZZ_SAMPLE=4']],
   'catalog': [fuzz_log_sources, ['-DFUZZ_FILE=\'c\'', '-DFUZZ_SAMPLE=4']],
@@ -11,15 +9,15 @@ fuzzers = {
   'mark': [fuzz_log_sources, ['-DFUZZ_FILE=\'m\'', '-DFUZZ_SAMPLE=4']],
   'journal': [fuzz_log_sources, ['-DFUZZ_FILE=\'j\'', '-DFUZZ_SAMPLE=6']],
   'format': [files('fuzz_format.c'), []],
-  'batch': [files('fuzz_batch.c', '../../fs/batch_parser.c', '../../fs/budget.c'), []],
+  'batch': [files('fuzz_batch.c'), []],
   'control': [files('fuzz_control.c', '../fault/corrupt_sample.c', '../fault/sample_standing.c') + control_sources, []],
-  'request': [files('fuzz_request.c', '../../fs/control_message.c', '../../fs/control_request.c'), []],
-  'text': [files('fuzz_text.c', '../../fs/offset_text.c'), []],
+  'request': [files('fuzz_request.c'), []],
+  'text': [files('fuzz_text.c'), []],
 }
 fuzz_driver = get_option('fuzz') ? [] : files('replay.c')
 foreach name, parts : fuzzers
   fuzzer = executable('fuzz_' + name, parts[0], fuzz_driver, c_args: parts[1], include_directories: test_includes,
-    link_with: support, link_args: get_option('fuzz') ? ['-fsanitize=fuzzer'] : [], dependencies: [walrus_dep, threads])
+    link_with: support, link_args: get_option('fuzz') ? ['-fsanitize=fuzzer'] : [], dependencies: service_dep)
   if not get_option('fuzz')
     test('fuzz ' + name + ', what was kept', fuzzer, args: [meson.current_source_dir() / 'corpus' / name], suite: 'fault',
       timeout: 120)

@@ -1,5 +1,5 @@
 /*
- * blot.pml - append_blot_unacknowledged() in engine/store/append.c, sync.c and journal_contents.c: what a failed sync
+ * blot.pml - append_blot_unacknowledged() in engine/store/write/append.c, sync.c and journal_contents.c: what a failed sync
  * leaves is blotted out, so that the next open does not find it, also where the journal holds it.
  *
  * What must hold, whenever the power is cut: who was told that his entry is durable has it; and from where a blot came

@@ -1,5 +1,5 @@
 /*
- * checkpoint_ahead.pml - engine/store/checkpoint.c: the readers of a group, at least once (n), and the worker that
+ * checkpoint_ahead.pml - engine/store/consume/checkpoint.c: the readers of a group, at least once (n), and the worker that
  * checkpoints ahead of time without their lock.
  *
  * What must hold: at every moment a power cut leaves a copy of the slot that is at or behind what the cursor claims to

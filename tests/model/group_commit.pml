@@ -1,5 +1,5 @@
 /*
- * group_commit.pml - engine/store/sync_point.c and engine/base/wait_word.h: many wait, one syncs for all.
+ * group_commit.pml - engine/store/files/sync_point.c and engine/base/wait_word.h: many wait, one syncs for all.
  *
  * What must hold: who is told that his write is durable finds it on the disk, whatever fails and when; and nobody
  * sleeps for ever (an end state in which a process is not done is an error by itself).

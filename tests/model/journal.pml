@@ -1,5 +1,5 @@
 /*
- * journal.pml - engine/store/journal.c, journal_replay.c and what sync_point.c has to do with them: syncs of several
+ * journal.pml - engine/store/files/journal.c, journal_replay.c and what sync_point.c has to do with them: syncs of several
  * files that may go to one journal instead.
  *
  * What must hold: whenever the power is cut, what somebody was told to be durable is in its file on the disk, or in the

@@ -7,7 +7,7 @@
 #include <unistd.h>
 
 #include "../support/block_sum.h"
-#include "store/log.h"
+#include "store/log/log.h"
 
 #define MS_NS UINT64_C(1000000)
 #define HOUR_NS (3600000 * MS_NS)

@@ -18,7 +18,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "store/log.h"
+#include "store/log/log.h"
 
 __attribute__((noreturn, format(printf, 2, 3))) void differ(struct run *run, const char *format, ...)
 {

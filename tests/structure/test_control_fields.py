@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Checks that every field of the structs that the control socket sends is in the tables of fs/control_message.c.
+"""Checks that every field of the structs that the control socket sends is in the tables of service/control/control_message.c.
 
 test_control_fields.py ROOT           checks the tree
 test_control_fields.py ROOT --self    takes each field out of the tables in turn, which must be noticed
@@ -37,7 +37,7 @@ def missing(headers, source):
 def main():
     root = pathlib.Path(sys.argv[1])
     headers = "".join(path.read_text() for path in sorted((root / "engine/include/walrus").glob("*.h")))
-    source = (root / "fs/control_message.c").read_text()
+    source = (root / "service/control/control_message.c").read_text()
     found = missing(headers, source)
     if "--self" in sys.argv[2:]:
         fields = list(re.finditer(r"(?:NUMBER|FLAG|CHARACTERS|POINTER)\((\w+)\)(?=,|\})", source))

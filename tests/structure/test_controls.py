@@ -21,7 +21,7 @@ def misfits(root, entry):
         found.append(f"{entry['name']}: nobody is to notice it")
     for test in entry.get('noticed_by', []):
         program, function = test.split('.')
-        source = (root / f'tests/unit/test_{program}.c').read_text()
+        source = next(root.glob(f'tests/engine/*/test_{program}.c')).read_text()
         if not re.search(rf'^static void {function}\(', source, re.M):
             found.append(f"{entry['name']}: {test} is not there")
     return found

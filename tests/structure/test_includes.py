@@ -17,8 +17,10 @@ MAY_INCLUDE = {
     "engine/store": {"walrus", "base", "format", "io"},
     "engine/api": {"walrus", "base", "format", "io", "store"},
     "engine/include": {"walrus"},
+    "service": {"walrus", "fs/transport/uring_queue.h"},
     "fs": {"walrus"},
-    "tools": {"walrus", "fs/batch_parser.h", "fs/control_message.h", "fs/metrics.h", "fs/offset_text.h"},
+    "tools/bench/mounts": {"walrus", "fs/process/daemon.h", "fs/state/fs_state.h", "fs/process/report.h", "fs/transport/request.h"},
+    "tools": {"walrus", "service/text/batch_parser.h", "service/control/control_message.h", "service/text/metrics.h", "service/text/offset_text.h"},
 }
 ENGINE_LAYERS = {"base", "format", "io", "store", "api"}
 INCLUDE = re.compile(r'^\s*#\s*include\s+(["<])([^">]+)[">]', re.M)
@@ -70,10 +72,10 @@ def self_test(root):
         "engine/format/name.c": '#include "io/io.h"\n',
         "engine/io/io.c": '#include "store/log.h"\n',
         "engine/base/error.c": '#include "format/name.h"\n',
-        "engine/store/log.c": '#include "api/api_check.h"\n',
-        "engine/store/read.c": "#include <fuse_lowlevel.h>\n",
+        "engine/store/log/log.c": '#include "api/api_check.h"\n',
+        "engine/store/read/read.c": "#include <fuse_lowlevel.h>\n",
         "fs/main.c": '#include "store/log.h"\n',
-        "tools/main.c": '#include "../engine/store/log.h"\n',
+        "tools/main.c": '#include "../engine/store/log/log.h"\n',
     }
     for planted, line in plants.items():
         found = violations(root, lambda p: (line if p == root / planted else "") + p.read_text())

@@ -37,7 +37,7 @@ def read(root, path):
 
 def is_there(root, kind, file, name):
     if kind == 'function':
-        return re.search(rf'^static void {name}\(', read(root, f'tests/unit/{file}'), re.M) is not None
+        return re.search(rf'^static void {name}\(', ''.join(read(root, path) for path in root.glob(f'tests/engine/*/{file}')), re.M) is not None
     if kind == 'explorer':
         return f"'{name}'" in read(root, 'tests/crash/meson.build') and \
             f'"{name}"' in read(root, 'tests/crash/crash_explorer.c')

@@ -4,7 +4,7 @@
 
 #include <stdbool.h>
 
-#include "store/topic.h"
+#include "store/topic/topic.h"
 
 static inline bool block_bytes_add_up(struct walrus_topic *topic)
 {

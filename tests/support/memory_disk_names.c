@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "store/file_names.h"
+#include "store/files/file_names.h"
 
 void names_check_new(const struct memory_disk *disk, const struct io *io, const char *name)
 {

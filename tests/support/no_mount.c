@@ -1,7 +1,7 @@
 /*
  * no_mount.c - for what is linked with fs/consumer.c and has no mount: no answer is ever on its way.
  */
-#include "../../fs/uring_queue.h"
+#include "fs/transport/uring_queue.h"
 
 struct uring_answer uring_last_answer(void)
 {

@@ -5,8 +5,8 @@
 
 #include <time.h>
 
-#include "../cli.h"
-#include "bench_common.h"
+#include "tools/cli/cli.h"
+#include "tools/bench/bench_common.h"
 
 #define ALL_ARGUMENTS_MAX 16u
 

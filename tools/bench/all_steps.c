@@ -1,5 +1,5 @@
 /* The steps of `walrus bench all`, and how much each does in a quick, a short and a full run. */
-#include "all.h"
+#include "tools/bench/all.h"
 
 #define SIDE_COLUMNS                                                                                                   \
     {                                                                                                                  \

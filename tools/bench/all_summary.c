@@ -10,9 +10,9 @@
 #include <sys/vfs.h>
 #include <unistd.h>
 
-#include "../output.h"
-#include "all.h"
-#include "reference.h"
+#include "tools/cli/output.h"
+#include "tools/bench/all.h"
+#include "tools/bench/reference.h"
 
 double all_load(void)
 {

@@ -1,12 +1,12 @@
-#include "bars.h"
+#include "tools/bench/bars.h"
 
 #include <errno.h>
 #include <math.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "../output.h"
-#include "gnuplot.h"
+#include "tools/cli/output.h"
+#include "tools/bench/gnuplot.h"
 
 #define WIDTH 1000u
 #define LINE_HEIGHT 22u  /* of a bar, or of a group's name */

@@ -8,7 +8,7 @@
 #include <stddef.h>
 #include <stdio.h>
 
-#include "../cli.h"
+#include "tools/cli/cli.h"
 
 struct bar {
     char group[96]; /* bars with the same one stand together, below it; "walrus": no such line */

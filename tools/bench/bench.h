@@ -14,10 +14,10 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "../cli.h"
-#include "../output.h"
-#include "bench_common.h"
-#include "histogram.h"
+#include "tools/cli/cli.h"
+#include "tools/cli/output.h"
+#include "tools/bench/bench_common.h"
+#include "tools/bench/histogram.h"
 
 #define BENCH_HEADER_BYTES 32u /* what the peers write before each payload */
 #define BENCH_SIDES_MAX 4u

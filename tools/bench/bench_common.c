@@ -1,4 +1,4 @@
-#include "bench_common.h"
+#include "tools/bench/bench_common.h"
 
 #include <errno.h>
 #include <ftw.h>

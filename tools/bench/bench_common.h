@@ -2,7 +2,7 @@
 #ifndef WALRUS_BENCH_BENCH_COMMON_H
 #define WALRUS_BENCH_BENCH_COMMON_H
 
-#include "../cli.h"
+#include "tools/cli/cli.h"
 
 #define BENCH_RUNS_MAX 101u
 #define BENCH_PATH_BYTES 4096u

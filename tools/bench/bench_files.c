@@ -7,7 +7,7 @@
 #include <sys/uio.h>
 #include <unistd.h>
 
-#include "bench.h"
+#include "tools/bench/bench.h"
 
 #define STAGE_BYTES ((size_t)256 << 10)
 #define PREWRITTEN_BYTES ((size_t)16 << 20) /* per thread; the loops wrap around in it */

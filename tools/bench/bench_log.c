@@ -4,7 +4,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "bench.h"
+#include "tools/bench/bench.h"
 
 static void log_path(const struct bench *bench, char *path, size_t size)
 {

@@ -6,7 +6,7 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
-#include "bench.h"
+#include "tools/bench/bench.h"
 
 #define MAPPED_BYTES_MAX ((size_t)128 << 20) /* of a thread's file; too large for the processor's cache */
 #define MAPPED_BYTES_ALL ((size_t)1 << 30)

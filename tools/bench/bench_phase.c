@@ -4,10 +4,10 @@
 #include <string.h>
 #include <time.h>
 
-#include "../progress.h"
-#include "bench.h"
-#include "bench_plot.h"
-#include "live.h"
+#include "tools/cli/progress.h"
+#include "tools/bench/bench.h"
+#include "tools/bench/bench_plot.h"
+#include "tools/bench/live.h"
 
 struct start {
     pthread_barrier_t barrier;

@@ -1,10 +1,10 @@
-#include "bench_plot.h"
+#include "tools/bench/bench_plot.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
 
-#include "bars.h"
-#include "gnuplot.h"
+#include "tools/bench/bars.h"
+#include "tools/bench/gnuplot.h"
 
 #define SAMPLES_MAX 2000u /* of a side: 100 seconds; what comes later is not drawn */
 

@@ -5,7 +5,7 @@
 #ifndef WALRUS_BENCH_BENCH_PLOT_H
 #define WALRUS_BENCH_BENCH_PLOT_H
 
-#include "bench.h"
+#include "tools/bench/bench.h"
 
 #define BENCH_PLOT_SAMPLE_NS 50000000u
 

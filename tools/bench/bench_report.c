@@ -4,7 +4,7 @@
 #include <string.h>
 #include <time.h>
 
-#include "bench.h"
+#include "tools/bench/bench.h"
 
 /* Median over the runs of first/other, with its extremes. */
 static double ratio(const struct bench_side *first, const struct bench_side *other, unsigned runs, double *low,

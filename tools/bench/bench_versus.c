@@ -4,8 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "peers.h"
-#include "wire.h"
+#include "tools/bench/peers.h"
+#include "tools/bench/wire.h"
 
 const char *const peer_names[PEER_COUNT] = {"rocksdb", "redis", "nats"};
 const char *const peer_packages[PEER_COUNT] = {"librocksdb7.8", "redis-server", "nats-server"};

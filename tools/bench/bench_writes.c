@@ -2,7 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "bench.h"
+#include "tools/bench/bench.h"
 
 /* The number of an entry as it stands in its payload: the thread that wrote it, and a count. */
 static inline uint64_t entry_number(const struct bench_load *load, uint64_t count)

@@ -4,12 +4,12 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "../commands.h"
-#include "bench.h"
-#include "bench_plot.h"
-#include "gnuplot.h"
-#include "live.h"
-#include "peers.h"
+#include "tools/cmd/commands.h"
+#include "tools/bench/bench.h"
+#include "tools/bench/bench_plot.h"
+#include "tools/bench/gnuplot.h"
+#include "tools/bench/live.h"
+#include "tools/bench/peers.h"
 
 #define DEFAULT_ENTRIES 500000u
 

@@ -8,11 +8,11 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "../commands.h"
-#include "../output.h"
-#include "../progress.h"
-#include "all.h"
-#include "gnuplot.h"
+#include "tools/cmd/commands.h"
+#include "tools/cli/output.h"
+#include "tools/cli/progress.h"
+#include "tools/bench/all.h"
+#include "tools/bench/gnuplot.h"
 
 #define POLL_US 100000u
 

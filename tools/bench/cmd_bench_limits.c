@@ -4,13 +4,13 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "../commands.h"
-#include "../output.h"
-#include "../progress.h"
-#include "bars.h"
-#include "bench_common.h"
-#include "gnuplot.h"
-#include "limits.h"
+#include "tools/cmd/commands.h"
+#include "tools/cli/output.h"
+#include "tools/cli/progress.h"
+#include "tools/bench/bars.h"
+#include "tools/bench/bench_common.h"
+#include "tools/bench/gnuplot.h"
+#include "tools/bench/limits.h"
 
 #define KIB ((size_t)1 << 10)
 #define MIB ((size_t)1 << 20)

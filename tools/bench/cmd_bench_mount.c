@@ -19,11 +19,11 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "../commands.h"
-#include "../progress.h"
-#include "bars.h"
-#include "bench.h"
-#include "gnuplot.h"
+#include "tools/cmd/commands.h"
+#include "tools/cli/progress.h"
+#include "tools/bench/bars.h"
+#include "tools/bench/bench.h"
+#include "tools/bench/gnuplot.h"
 
 #define PATH_BYTES 4352
 #define LINE_BYTES 100u

@@ -14,12 +14,12 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "../commands.h"
-#include "../output.h"
-#include "../progress.h"
-#include "bars.h"
-#include "bench.h"
-#include "gnuplot.h"
+#include "tools/cmd/commands.h"
+#include "tools/cli/output.h"
+#include "tools/cli/progress.h"
+#include "tools/bench/bars.h"
+#include "tools/bench/bench.h"
+#include "tools/bench/gnuplot.h"
 
 #define ENTRY_BYTES 768u
 #define SMALL_BYTES 64u

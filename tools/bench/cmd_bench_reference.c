@@ -5,10 +5,10 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "../commands.h"
-#include "gnuplot.h"
-#include "live.h"
-#include "reference.h"
+#include "tools/cmd/commands.h"
+#include "tools/bench/gnuplot.h"
+#include "tools/bench/live.h"
+#include "tools/bench/reference.h"
 
 #define SECOND_NS ((uint64_t)1000000000)
 #define LARGE_BYTES ((uint64_t)100 << 10)

@@ -4,9 +4,9 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "../commands.h"
-#include "gnuplot.h"
-#include "scale.h"
+#include "tools/cmd/commands.h"
+#include "tools/bench/gnuplot.h"
+#include "tools/bench/scale.h"
 
 #define LEAST_BYTES ((uint64_t)1 << 20)
 #define STEP 10u

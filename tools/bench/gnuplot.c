@@ -1,4 +1,4 @@
-#include "gnuplot.h"
+#include "tools/bench/gnuplot.h"
 
 #include <errno.h>
 #include <stdlib.h>

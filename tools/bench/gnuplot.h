@@ -5,7 +5,7 @@
 #include <stdbool.h>
 #include <stdio.h>
 
-#include "../cli.h"
+#include "tools/cli/cli.h"
 
 bool gnuplot_is_there(void);
 

@@ -1,4 +1,4 @@
-#include "histogram.h"
+#include "tools/bench/histogram.h"
 
 void histogram_merge(struct histogram *into, const struct histogram *from)
 {

@@ -8,8 +8,8 @@
 #include <stdint.h>
 #include <stdio.h>
 
-#include "../cli.h"
-#include "histogram.h"
+#include "tools/cli/cli.h"
+#include "tools/bench/histogram.h"
 
 #define LIMIT_FILE_BYTES ((uint64_t)256 << 20) /* of what is written beforehand, and written over */
 #define LIMIT_WRITES_BYTES ((uint64_t)1 << 30) /* a growing file ends a run early */

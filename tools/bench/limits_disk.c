@@ -7,7 +7,7 @@
 #include <sys/uio.h>
 #include <unistd.h>
 
-#include "limits.h"
+#include "tools/bench/limits.h"
 
 #define DIRECT_DEPTH 8u
 #define DIRECT_ALIGNMENT 4096u

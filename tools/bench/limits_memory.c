@@ -9,8 +9,8 @@
 #include <sys/uio.h>
 #include <unistd.h>
 
-#include "bench.h"
-#include "limits.h"
+#include "tools/bench/bench.h"
+#include "tools/bench/limits.h"
 
 #define STAGE_BYTES ((size_t)256 << 10)
 #define GATHERED 64u

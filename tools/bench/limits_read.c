@@ -5,7 +5,7 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
-#include "limits.h"
+#include "tools/bench/limits.h"
 
 #define WINDOW_BYTES ((size_t)2 << 20) /* of the mapping: so much is there at a time */
 

@@ -1,4 +1,4 @@
-#include "live.h"
+#include "tools/bench/live.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -6,8 +6,8 @@
 #include <sys/ioctl.h>
 #include <unistd.h>
 
-#include "../output.h"
-#include "gnuplot.h"
+#include "tools/cli/output.h"
+#include "tools/bench/gnuplot.h"
 
 #define POINTS 150u /* half a minute */
 

@@ -3,7 +3,7 @@
 #ifndef WALRUS_BENCH_LIVE_H
 #define WALRUS_BENCH_LIVE_H
 
-#include "../cli.h"
+#include "tools/cli/cli.h"
 
 #define LIVE_SAMPLE_NS 200000000u
 

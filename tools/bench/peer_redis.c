@@ -7,8 +7,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "peers.h"
-#include "wire.h"
+#include "tools/bench/peers.h"
+#include "tools/bench/wire.h"
 
 static pid_t server;
 

@@ -7,7 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "peers.h"
+#include "tools/bench/peers.h"
 
 #define MEMTABLE_BYTES ((size_t)1 << 30) /* where nobody says how many entries come */
 #define ENTRY_BYTES_MORE 128u            /* what the memory table takes for an entry, beside its payload */

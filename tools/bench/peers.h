@@ -6,7 +6,7 @@
 #ifndef WALRUS_BENCH_PEERS_H
 #define WALRUS_BENCH_PEERS_H
 
-#include "bench.h"
+#include "tools/bench/bench.h"
 
 enum peer { PEER_ROCKSDB, PEER_REDIS, PEER_NATS, PEER_COUNT };
 

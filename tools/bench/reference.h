@@ -5,8 +5,8 @@
 #ifndef WALRUS_BENCH_REFERENCE_H
 #define WALRUS_BENCH_REFERENCE_H
 
-#include "../progress.h"
-#include "bench.h"
+#include "tools/cli/progress.h"
+#include "tools/bench/bench.h"
 
 #define REFERENCE_MIB (1024.0 * 1024.0)
 #define REFERENCE_SCENARIOS 5u

@@ -4,8 +4,8 @@
 #include <string.h>
 #include <time.h>
 
-#include "gnuplot.h"
-#include "reference.h"
+#include "tools/bench/gnuplot.h"
+#include "tools/bench/reference.h"
 
 const char *const reference_names[REFERENCE_SCENARIOS] = {"writes", "reads", "scaling", "batch", "batch-scaling"};
 const char *const reference_files[REFERENCE_SCENARIOS] = {"benchmark_throughput", "read_benchmark_throughput",

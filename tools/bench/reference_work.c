@@ -4,7 +4,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "reference.h"
+#include "tools/bench/reference.h"
 
 #define BURST_FIRST 50000u
 #define BURST_LAST 500000u

@@ -8,10 +8,10 @@
 #include <stdint.h>
 #include <stdio.h>
 
-#include "../cli.h"
-#include "../output.h"
-#include "../progress.h"
-#include "bench_common.h"
+#include "tools/cli/cli.h"
+#include "tools/cli/output.h"
+#include "tools/cli/progress.h"
+#include "tools/bench/bench_common.h"
 
 struct scale_options {
     const char *dir;

@@ -5,8 +5,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "bench.h"
-#include "scale.h"
+#include "tools/bench/bench.h"
+#include "tools/bench/scale.h"
 
 #define ENTRY_BYTES 768u
 #define SMALL_BYTES 100u

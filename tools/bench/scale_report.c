@@ -4,8 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "gnuplot.h"
-#include "scale.h"
+#include "tools/bench/gnuplot.h"
+#include "tools/bench/scale.h"
 
 const char *scale_axis_name(enum scale_axis axis)
 {

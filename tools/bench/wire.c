@@ -1,4 +1,4 @@
-#include "wire.h"
+#include "tools/bench/wire.h"
 
 #include <arpa/inet.h>
 #include <errno.h>

@@ -11,11 +11,11 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "commands.h"
+#include "tools/cmd/commands.h"
 #include "import/crate_log.h"
-#include "output.h"
-#include "progress.h"
-#include "shared_options.h"
+#include "tools/cli/output.h"
+#include "tools/cli/progress.h"
+#include "tools/cli/shared_options.h"
 
 #define BATCH_BYTES ((size_t)8 << 20)
 #define COMPARE_BYTES ((size_t)1 << 20)

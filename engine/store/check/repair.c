@@ -1,0 +1,283 @@
+#include "store/check/repair.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/bytes.h"
+#include "base/error.h"
+#include "store/log/clean_mark.h"
+#include "store/check/inspect.h"
+#include "store/files/journal.h"
+#include "store/log/journal_replay.h"
+
+#define ROUNDS_MAX 32u
+
+/* ---- steps ---- */
+
+struct repair_step *repair_plan(struct repair *repair, enum walrus_repair_kind kind, const char *file)
+{
+    if (repair->step_count == repair->step_capacity) {
+        size_t capacity = repair->step_capacity ? repair->step_capacity * 2 : 16;
+        struct repair_step *grown = realloc(repair->steps, capacity * sizeof(*grown));
+        if (!grown) {
+            repair->failed = true;
+            return NULL;
+        }
+        repair->steps = grown;
+        repair->step_capacity = capacity;
+    }
+    struct repair_step *step = &repair->steps[repair->step_count++];
+    *step = (struct repair_step){.shown.kind = kind};
+    snprintf(step->file, sizeof(step->file), "%s", file);
+    return step;
+}
+
+void repair_note(struct repair_step *step, const char *format, ...)
+{
+    va_list args;
+    va_start(args, format);
+    vsnprintf(step->shown.note, sizeof(step->shown.note), format, args);
+    va_end(args);
+}
+
+void repair_set_topic(struct repair *repair, struct repair_step *step, const char *name)
+{
+    step->topic_name = strdup(name);
+    repair->failed |= !step->topic_name;
+}
+
+void repair_set_bytes(struct repair *repair, struct repair_step *step, uint64_t place, const void *bytes, size_t size)
+{
+    step->bytes = malloc(size);
+    step->size = size;
+    step->place = place;
+    repair->failed |= !step->bytes;
+    if (step->bytes)
+        memcpy(step->bytes, bytes, size);
+}
+
+bool repair_could(struct repair *repair, int rc, const char *file)
+{
+    if (rc < 0 && rc != -ENOENT && repair->disk_error == 0) {
+        repair->disk_error = rc;
+        snprintf(repair->unread, sizeof(repair->unread), "%s", file);
+    }
+    return rc >= 0;
+}
+
+enum walrus_code repair_check_plan(struct repair *repair, struct walrus_error *error)
+{
+    if (repair->failed)
+        return error_set(error, WALRUS_E_NO_MEMORY, 0, "repair: out of memory");
+    return repair->disk_error < 0 ? error_system(error, repair->disk_error, "read %s", repair->unread) : WALRUS_OK;
+}
+
+void repair_add_record(struct repair *repair, const struct catalog_record *record)
+{
+    repair->rewrites_catalog = true;
+    if (repair->record_count == repair->record_capacity) {
+        size_t capacity = repair->record_capacity ? repair->record_capacity * 2 : 16;
+        struct catalog_record *grown = realloc(repair->records, capacity * sizeof(*grown));
+        if (!grown) {
+            repair->failed = true;
+            return;
+        }
+        repair->records = grown;
+        repair->record_capacity = capacity;
+    }
+    repair->records[repair->record_count++] = *record;
+}
+
+static void forget_steps(struct repair *repair)
+{
+    for (size_t i = 0; i < repair->step_count; i++) {
+        free(repair->steps[i].topic_name);
+        free(repair->steps[i].bytes);
+    }
+    repair->step_count = 0;
+    repair->record_count = 0;
+    repair->rewrites_catalog = repair->removes_mark = false;
+}
+
+/* ---- a round ---- */
+
+static enum walrus_code plan(struct repair *repair, struct walrus_error *error)
+{
+    struct inspection *inspection = repair->inspection;
+    enum walrus_code code = inspection_gather(inspection, error);
+    if (code == WALRUS_OK && inspection->summary.unknown > 0)
+        code =
+            error_set(error, WALRUS_E_VERSION, 0, "something in it was made by a newer version; nothing was touched");
+    if (code == WALRUS_OK)
+        code = repair_plan_blocks(repair, error);
+    if (code == WALRUS_OK)
+        code = inspection_find_ends(inspection, error);
+    if (code == WALRUS_OK)
+        code = repair_plan_catalog(repair, error);
+    if (code == WALRUS_OK)
+        code = repair_plan_gaps(repair, error);
+    if (code == WALRUS_OK)
+        code = repair_plan_cursors(repair, error);
+    return code == WALRUS_OK ? repair_plan_mark(repair, error) : code;
+}
+
+static enum walrus_code write_step(struct repair *repair, const struct repair_step *step, struct walrus_error *error)
+{
+    struct io_file *file = NULL;
+    int rc = repair->io->ops->open(repair->io, step->file, step->creates ? IO_CREATE : 0, &file);
+    if (rc == 0) {
+        rc = io_full_write_bytes(file, step->bytes, step->size, step->place);
+        if (rc == 0)
+            rc = file->ops->sync(file);
+        file->ops->close(file);
+    }
+    if (rc == 0 && step->creates)
+        rc = repair->io->ops->sync_directory(repair->io);
+    return rc < 0 ? error_system(error, rc, "write %s", step->file) : WALRUS_OK;
+}
+
+static enum walrus_code lengthen_file(struct repair *repair, const struct repair_step *step, struct walrus_error *error)
+{
+    struct io_file *file = NULL;
+    int rc = repair->io->ops->open(repair->io, step->file, 0, &file);
+    if (rc == -ENOENT)
+        rc = repair->io->ops->open(repair->io, step->file, IO_CREATE, &file);
+    if (rc == 0) {
+        rc = file->ops->truncate(file, step->grows_to);
+        if (rc == 0)
+            rc = file->ops->sync(file);
+        file->ops->close(file);
+    }
+    if (rc == 0)
+        rc = repair->io->ops->sync_directory(repair->io);
+    return rc < 0 ? error_system(error, rc, "lengthen %s", step->file) : WALRUS_OK;
+}
+
+static enum walrus_code move_file(struct repair *repair, const struct repair_step *step, struct walrus_error *error)
+{
+    int rc = repair->io->ops->rename(repair->io, step->file, step->to);
+    if (rc == 0)
+        rc = repair->io->ops->sync_directory(repair->io);
+    return rc < 0 ? error_system(error, rc, "rename %s", step->file) : WALRUS_OK;
+}
+
+static enum walrus_code remove_mark(struct repair *repair, struct walrus_error *error)
+{
+    int rc = repair->io->ops->unlink(repair->io, MARK_NAME);
+    rc = rc == -ENOENT ? 0 : rc;
+    if (rc == 0)
+        rc = repair->io->ops->sync_directory(repair->io);
+    return rc < 0 ? error_system(error, rc, "remove %s", MARK_NAME) : WALRUS_OK;
+}
+
+/* The next look at the log, which the mark says nothing of any more, would miss it. */
+static enum walrus_code make_missing_journal(struct repair *repair, struct walrus_error *error)
+{
+    const struct recovery *recovery = &repair->inspection->recovery;
+    int rc = recovery->journal_on_record && !recovery->journal.there ? journal_make_empty(repair->io) : 0;
+    return rc < 0 ? error_system(error, rc, "make %s", JOURNAL_NAME) : WALRUS_OK;
+}
+
+static enum walrus_code carry_out(struct repair *repair, struct walrus_error *error)
+{
+    enum walrus_code code = make_missing_journal(repair, error);
+    if (code == WALRUS_OK)
+        code = repair_soil_mark(repair, error);
+    for (size_t i = 0; code == WALRUS_OK && i < repair->step_count; i++) {
+        if (repair->steps[i].to[0] != '\0')
+            code = move_file(repair, &repair->steps[i], error);
+        else if (repair->steps[i].grows_to > 0)
+            code = lengthen_file(repair, &repair->steps[i], error);
+        else if (repair->steps[i].bytes)
+            code = write_step(repair, &repair->steps[i], error);
+    }
+    if (code == WALRUS_OK && repair->rewrites_catalog)
+        code = repair_write_catalog(repair, error);
+    return code == WALRUS_OK && repair->removes_mark ? remove_mark(repair, error) : code;
+}
+
+static enum walrus_code report_steps(struct repair *repair, struct walrus_error *error)
+{
+    enum walrus_code code = WALRUS_OK;
+    for (size_t i = 0; code == WALRUS_OK && i < repair->step_count; i++) {
+        struct repair_step *step = &repair->steps[i];
+        step->shown.file = step->file;
+        step->shown.topic_name = step->topic_name;
+        repair->summary.steps++;
+        repair->summary.gone_entries += step->shown.next_sequence - step->shown.first_sequence;
+        if (!repair->dry_run)
+            code = repair_report_add(repair, step, error);
+        if (code == WALRUS_OK && repair->visit && !repair->stopped)
+            repair->stopped = repair->visit(&step->shown, repair->context) != 0;
+    }
+    return code == WALRUS_OK ? repair_report_sync(repair, error) : code;
+}
+
+/* *again: something was done, so the log is to be looked at once more. */
+static enum walrus_code go_round(struct repair *repair, bool *again, struct walrus_error *error)
+{
+    struct inspection inspection;
+    struct journal_damage damage = {0};
+    bool there;
+    *again = false;
+    enum walrus_code code = inspection_begin(&inspection, repair->io, error);
+    repair->inspection = &inspection;
+    if (code == WALRUS_OK)
+        code = repair_plan_files(repair, error);
+    if (code == WALRUS_OK && repair->step_count == 0)
+        code = repair_plan_room(repair, error);
+    bool files = repair->step_count > 0;
+    /* As any open does. Not before the files have their names. */
+    if (code == WALRUS_OK && !files && !repair->dry_run)
+        code = journal_replay(repair->io, &damage, &there, error);
+    if (code == WALRUS_OK && !files)
+        code = plan(repair, error);
+    if (repair->dry_run)
+        damage = inspection.recovery.journal.damage;
+    if (code == WALRUS_OK && !files)
+        repair_plan_journal(repair, &damage);
+    if (code == WALRUS_OK)
+        code = repair_check_plan(repair, error);
+    if (code == WALRUS_OK)
+        code = report_steps(repair, error);
+    if (code == WALRUS_OK && !repair->dry_run && repair->step_count > 0) {
+        repair->changed = true;
+        code = carry_out(repair, error);
+        *again = code == WALRUS_OK;
+    }
+    repair->summary.looked_on = repair->dry_run && files;
+    forget_steps(repair);
+    inspection_end(&inspection);
+    repair->inspection = NULL;
+    return code;
+}
+
+enum walrus_code repair_on(struct io *io, unsigned flags, int (*visit)(const struct walrus_repair_step *, void *),
+                           void *context, struct walrus_repair_summary *summary, struct walrus_error *error)
+{
+    struct repair repair = {
+        .io = io, .dry_run = (flags & WALRUS_REPAIR_DRY_RUN) != 0, .visit = visit, .context = context};
+    enum walrus_code code = inspection_lock(io, error);
+    if (code == WALRUS_OK)
+        code = repair_forget_cached(&repair, error);
+    bool again = code == WALRUS_OK;
+    for (unsigned round = 0; again && round < ROUNDS_MAX; round++)
+        code = go_round(&repair, &again, error);
+    if (code == WALRUS_OK && again)
+        code = error_set(error, WALRUS_E_DAMAGED, 0, "there is still something to repair after %u rounds", ROUNDS_MAX);
+    if (code == WALRUS_OK && !repair.summary.looked_on)
+        code = inspect_on(io, INSPECT_LOCK_HELD, NULL, NULL, &repair.summary.after, error);
+    if (repair.changed)
+        repair_report_close(&repair.report);
+    else
+        repair_report_discard(&repair);
+    free(repair.steps);
+    free(repair.records);
+    if (code == WALRUS_OK && summary)
+        *summary = repair.summary;
+    return code;
+}

@@ -1,0 +1,231 @@
+/*
+ * repair_gaps.c - which entries of a topic are gone: all between where it begins and where it goes on that no valid
+ * record has. Where it begins and ends is decided by recovery's walk.
+ */
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/bytes.h"
+#include "base/error.h"
+#include "store/check/repair.h"
+#include "store/files/sabotage.h"
+
+struct gap_walk {
+    struct repair *repair;
+    struct found_node *node;
+    struct block_scan scan;
+    char file[SEGMENT_NAME_BYTES];
+    const struct found_block *block;
+    uint64_t sequence; /* of the entry that is expected */
+    uint64_t offset;
+    bool done; /* what follows does not count any more */
+};
+
+/* What is missing stood at these bytes of the block, if `bytes` is not 0. */
+static void plan_gap(struct gap_walk *walk, uint64_t place, uint64_t bytes, uint64_t next_sequence,
+                     uint64_t next_offset, const char *why)
+{
+    struct found_node *node = walk->node;
+    struct entry_gap gap = {walk->sequence, walk->offset, next_sequence, max_u64(next_offset, walk->offset)};
+    if (SABOTAGED(repair_greedy) && gap.next_sequence > gap.first_sequence)
+        gap.next_sequence++;
+    if (gap.first_sequence < node->begin.sequence && gap.next_sequence > node->begin.sequence) {
+        gap.first_sequence = node->begin.sequence;
+        gap.first_offset = node->begin.offset;
+    }
+    const struct entry_gap *known = gaps_at(&node->gaps, gap.first_sequence);
+    bool trimmed = walk->block && gap.next_sequence <= node->begin.sequence && gap.next_sequence > gap.first_sequence;
+    if (trimmed || (known && known->next_sequence >= gap.next_sequence))
+        return;
+    struct repair_step *step = repair_plan(walk->repair, WALRUS_REPAIR_ENTRIES_GONE, walk->file);
+    if (!step)
+        return;
+    step->shown.file_offset = walk->block ? walk->block->segment_offset + place : 0;
+    step->shown.file_bytes = bytes;
+    step->shown.first_sequence = gap.first_sequence;
+    step->shown.next_sequence = gap.next_sequence;
+    repair_set_topic(walk->repair, step, node->record.name);
+    if (gap.next_sequence > gap.first_sequence)
+        repair_note(step, "entries %" PRIu64 " to %" PRIu64 ": %s", gap.first_sequence, gap.next_sequence - 1, why);
+    else
+        repair_note(step, "a mark before entry %" PRIu64 ": %s", gap.next_sequence, why);
+    repair_add_record(walk->repair,
+                      &(struct catalog_record){.type = CATALOG_ENTRIES_GONE, .node_id = node->id, .gap = gap});
+}
+
+/*
+ * Something is broken in the batch without a mark that the topic ends before. Where it is certain that bytes were
+ * changed there, and not lost, each open tells of it; but nothing tells that the batch ever counted, and so its entries
+ * are not gone. What is cleared looks like what a power cut left.
+ */
+static void plan_clear(struct gap_walk *walk, uint64_t place)
+{
+    static const uint8_t zeros[RECORD_HEADER_BYTES];
+    struct repair_step *step = repair_plan(walk->repair, WALRUS_REPAIR_TAIL_CLEARED, walk->file);
+    walk->done = true;
+    if (!step)
+        return;
+    step->shown.file_offset = walk->block->segment_offset + place;
+    step->shown.file_bytes = sizeof(zeros);
+    repair_set_topic(walk->repair, step, walk->node->record.name);
+    repair_set_bytes(walk->repair, step, step->shown.file_offset, zeros, sizeof(zeros));
+    repair_note(step, "damaged, in a batch without its mark that nothing tells of: cleared");
+}
+
+/* Whether the place belongs to a batch that does not count, before which the topic ends. */
+static bool is_behind_end(const struct gap_walk *walk, size_t i, uint64_t place)
+{
+    const struct topic_end *end = &walk->node->end;
+    return end->batch_uncommitted && (i > end->at.block || (i == end->at.block && place >= end->at.place));
+}
+
+static bool is_last(const struct gap_walk *walk, size_t i)
+{
+    return i >= walk->node->end.walked.block;
+}
+
+/*
+ * The record at `place` does not hold. 1: the next one that does stands at *place; 0: none does in this block that
+ * counts; below 0: negated errno.
+ */
+static int step_over(struct gap_walk *walk, size_t i, uint64_t limit, uint64_t *place)
+{
+    struct record_header header;
+    const struct found_block *block = walk->block;
+    const struct found_node *node = walk->node;
+    uint64_t from = *place, next = 0;
+    uint32_t least = (uint32_t)(walk->sequence - block->first_sequence);
+    const struct entry_gap *known = gaps_at(&node->gaps, walk->sequence);
+    if (known)
+        least = (uint32_t)min_u64(known->next_sequence - block->first_sequence, UINT32_MAX);
+    if (is_last(walk, i) && from >= node->end.walked.place)
+        return 0;
+    const struct expected_record expected = {from, (uint32_t)(walk->sequence - block->first_sequence),
+                                             walk->offset - block->first_offset};
+    int found = block_scan_search_behind(&walk->scan, &expected, least, &next, &header);
+    if (found < 0)
+        return found;
+    if (found > 0 && block->first_sequence + header.index > limit)
+        found = 0;
+    if (!found && limit == UINT64_MAX) {
+        plan_gap(walk, from, node->end.walked.place - from, walk->sequence, walk->offset, "damaged, the last record");
+        return 0;
+    }
+    uint64_t sequence = found > 0 ? block->first_sequence + header.index : limit;
+    uint64_t offset = found > 0 ? block->first_offset + header.stream_offset : block[1].first_offset;
+    plan_gap(walk, from, (found > 0 ? next : block->bytes) - from, sequence, offset, "damaged");
+    walk->sequence = sequence;
+    walk->offset = offset;
+    *place = next;
+    return found;
+}
+
+static int walk_block(struct gap_walk *walk, size_t i)
+{
+    const struct found_node *node = walk->node;
+    const struct found_block *block = &node->blocks[i];
+    uint64_t limit = is_last(walk, i) ? UINT64_MAX : block[1].first_sequence;
+    uint64_t place = block->first_place;
+    struct record_header header;
+    walk->block = block;
+    segment_name(block->segment->id, walk->file);
+    if (block->first_sequence > walk->sequence)
+        plan_gap(walk, 0, 0, block->first_sequence, block->first_offset, "the block that they were in is lost");
+    walk->sequence = block->first_sequence;
+    walk->offset = block->first_offset;
+    recovery_scan(&walk->repair->inspection->recovery, &walk->scan, block);
+    for (;;) {
+        int rc = block_scan_header(&walk->scan, place, &header);
+        if (rc > 0)
+            rc = block_scan_payload(&walk->scan, place, &header);
+        if (rc < 0)
+            return rc;
+        if (rc > 0 && block->first_sequence + header.index != walk->sequence)
+            rc = 0;
+        if (rc > 0 && header.kind == RECORD_ENTRY && walk->sequence >= limit)
+            rc = 0;
+        if (rc == 0 && walk->sequence >= limit) {
+            /* An empty block between them may be lost. */
+            if (block[1].previous_index != block->index)
+                plan_gap(walk, place, 0, limit, block[1].first_offset, "a block between it and the next is lost");
+            return 0;
+        }
+        if (is_last(walk, i) && walk->sequence >= node->end.walked.sequence && place >= node->end.walked.place) {
+            /* What proves it may go with the clean mark. */
+            if (node->end.batch_unmarked)
+                plan_gap(walk, place, 0, walk->sequence, walk->offset, "the last batch counts without it");
+            return 0;
+        }
+        if (rc == 0 && is_behind_end(walk, i, place) && walk->sequence >= node->horizon) {
+            plan_clear(walk, place);
+            return 0;
+        }
+        if (rc == 0) {
+            rc = step_over(walk, i, limit, &place);
+            if (rc <= 0)
+                return rc;
+            continue;
+        }
+        if (header.kind == RECORD_ENTRY) {
+            walk->sequence++;
+            walk->offset += header.payload_bytes + node->topic->delimiter_bytes;
+        }
+        place += record_total_bytes(&header);
+    }
+}
+
+/* What says that there was more than what the walk has come to. */
+static void plan_lost_end(struct gap_walk *walk)
+{
+    const struct found_node *node = walk->node;
+    const struct found_cursor *farthest = recovery_farthest_cursor(node);
+    struct walrus_position end = recovery_end(node);
+    walk->sequence = end.sequence;
+    walk->offset = end.offset;
+    uint64_t to = end.sequence, to_offset = end.offset;
+    const char *why = "";
+    if (node->gaps.count > 0 && node->gaps.items[node->gaps.count - 1].next_sequence > to) {
+        to = node->gaps.items[node->gaps.count - 1].next_sequence;
+        to_offset = node->gaps.items[node->gaps.count - 1].next_offset;
+        why = "not found, and entries behind them are gone, too";
+    }
+    if (farthest && farthest->record.sequence > to) {
+        to = farthest->record.sequence;
+        to_offset = max_u64(to_offset, farthest->record.offset);
+        why = "a cursor stands behind them, and they are not there";
+    }
+    if (node->marked && node->marked->record.end_sequence > to) {
+        to = node->marked->record.end_sequence;
+        to_offset = max_u64(to_offset, node->marked->record.end_offset);
+        why = "by the clean mark they were durable, and they are not there";
+    }
+    if (to > end.sequence)
+        plan_gap(walk, 0, 0, to, to_offset, why);
+}
+
+static enum walrus_code plan_for(struct repair *repair, struct found_node *node, struct walrus_error *error)
+{
+    struct gap_walk walk = {
+        .repair = repair, .node = node, .sequence = node->begin.sequence, .offset = node->begin.offset};
+    int rc = 0;
+    for (size_t i = 0; rc == 0 && !walk.done && !node->end.empty && i <= node->end.walked.block; i++)
+        rc = walk_block(&walk, i);
+    if (rc < 0)
+        return error_system(error, rc, "read %s", walk.file);
+    walk.block = NULL;
+    snprintf(walk.file, sizeof(walk.file), "%s", CATALOG_NAME);
+    plan_lost_end(&walk);
+    return WALRUS_OK;
+}
+
+enum walrus_code repair_plan_gaps(struct repair *repair, struct walrus_error *error)
+{
+    enum walrus_code code = WALRUS_OK;
+    for (struct found_node *node = repair->inspection->recovery.nodes.first; node; node = node->next) {
+        if (code == WALRUS_OK && node->topic && !node->deleted)
+            code = plan_for(repair, node, error);
+    }
+    return code;
+}

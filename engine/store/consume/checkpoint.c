@@ -1,0 +1,344 @@
+#include "store/consume/checkpoint.h"
+
+#include <inttypes.h>
+#include <sched.h>
+
+#include "base/bytes.h"
+#include "base/clock.h"
+#include "base/error.h"
+#include "base/probes.h"
+#include "store/consume/cursor_worker.h"
+#include "store/log/log.h"
+#include "store/retain/retention.h"
+#include "store/files/sabotage.h"
+#include "store/topic/sync.h"
+
+/* With a shorter interval a checkpoint ahead of time would come with nearly every call. */
+#define AHEAD_INTERVAL_MIN 64u
+/* Where checkpoints take longer, who waits for one leaves the processor to others. */
+#define LOOK_AGAIN_NS_MAX 300000u
+
+static struct walrus_log *log_of(const struct group_cursor *cursor)
+{
+    return cursor->topic->log;
+}
+
+/* ---- one record ---- */
+
+/* Larger than any before, and of the copy that is not the durable one. Of the first record there is one before it. */
+static uint64_t next_generation(const struct group_cursor *cursor)
+{
+    uint64_t next = cursor->highest_generation + 1;
+    if (cursor->generation == 0)
+        return max_u64(next, 2);
+    return next % 2 == cursor->generation % 2 ? next + 1 : next;
+}
+
+static struct cursor_record next_record(struct group_cursor *cursor, struct cursor_place place)
+{
+    cursor->highest_generation = next_generation(cursor);
+    return (struct cursor_record){
+        .topic_id = cursor->topic->id,
+        .group_id = cursor->group->id,
+        .generation = cursor->highest_generation,
+        .sequence = place.sequence,
+        .offset = place.offset,
+        .time_ns = clock_realtime_ns(),
+        .first = cursor->generation == 0,
+    };
+}
+
+/* The cursor must not be durable before what it has passed. */
+static enum walrus_code ready_data(struct group_cursor *cursor, uint64_t sequence, struct walrus_error *error)
+{
+    struct walrus_topic *topic = cursor->topic;
+    if (atomic_load(&topic->durable_sequence) >= sequence || SABOTAGED(cursor_before_data))
+        return WALRUS_OK;
+    return topic_make_durable(topic, sequence, NULL, 0, error);
+}
+
+static enum walrus_code ready_slot(struct group_cursor *cursor, struct walrus_error *error)
+{
+    if (cursor->has_slot)
+        return WALRUS_OK;
+    enum walrus_code code =
+        cursor_file_take_slot(&log_of(cursor)->cursors, SLOT_OF_CURSOR, &cursor->slot, &cursor->generation, error);
+    cursor->has_slot = code == WALRUS_OK;
+    cursor->highest_generation = cursor->generation;
+    return code;
+}
+
+static void took_effect_locked(struct group_cursor *cursor, const struct cursor_record *record)
+{
+    cursor->generation = record->generation;
+    cursor->put_back_due = false;
+    cursor->ahead_code = WALRUS_OK;
+    cursor->durable_offset = record->offset;
+    cursor->checkpointed_ns = record->time_ns;
+    atomic_store(&cursor->durable_sequence, record->sequence);
+    atomic_store(&cursor->lost, false);
+    atomic_fetch_add(&log_of(cursor)->checkpoints, 1);
+    /* Retention has something to do only when a whole block lies behind. */
+    struct block *block;
+    uint64_t block_end;
+    if (!topic_find_block(cursor->topic, record->sequence, &block, &block_end))
+        return;
+    bool passed = block->first_sequence > cursor->durable_block;
+    cursor->durable_block = block->first_sequence;
+    topic_block_release(cursor->topic, block);
+    if (passed)
+        retention_note_progress(cursor->topic);
+}
+
+/* What a failed write left must not move the cursor at the next open. */
+static void put_back_locked(struct group_cursor *cursor, bool existed, uint64_t sequence)
+{
+    struct cursor_record record = next_record(cursor, (struct cursor_place){.sequence = sequence});
+    if (!existed)
+        record.topic_id = 0;
+    cursor->put_back_due = !cursor_file_put_back(&log_of(cursor)->cursors, cursor->slot, &record);
+}
+
+/*
+ * From now on the cursor holds back what it is about to hold back durably: retention must not free it meanwhile. A new
+ * cursor does so from where it stands, one that is moved back from where it is moved to.
+ */
+static enum walrus_code claim_locked(struct group_cursor *cursor, uint64_t sequence, struct walrus_error *error)
+{
+    struct walrus_topic *topic = cursor->topic;
+    enum walrus_code code = WALRUS_OK;
+    pthread_mutex_lock(&topic->lock);
+    if (!atomic_load(&cursor->exists)) {
+        atomic_store(&cursor->durable_sequence, min_u64(cursor->position.sequence, sequence));
+        group_cursor_set_exists_locked(cursor, true);
+    } else if (sequence < atomic_load(&cursor->durable_sequence)) {
+        if (sequence < max_u64(topic->first_sequence, topic->next_first_sequence))
+            code = error_set(error, WALRUS_E_RANGE, 0, "entry %" PRIu64 " is not retained any more", sequence);
+        else
+            atomic_store(&cursor->durable_sequence, sequence);
+    }
+    pthread_mutex_unlock(&topic->lock);
+    return code;
+}
+
+enum walrus_code checkpoint_locked(struct group_cursor *cursor, struct cursor_place place, struct walrus_error *error)
+{
+    struct walrus_log *log = log_of(cursor);
+    bool existed = atomic_load(&cursor->exists);
+    uint64_t durable_before = atomic_load(&cursor->durable_sequence);
+    PROBE4(checkpoint_begin, cursor->topic->id, cursor->topic->name, cursor->group->id, place.sequence);
+    /* The caller may have given the lock up since he looked. */
+    enum walrus_code code = group_cursor_check_locked(cursor, error);
+    if (code == WALRUS_OK)
+        code = claim_locked(cursor, place.sequence, error);
+    if (code == WALRUS_OK)
+        code = ready_data(cursor, place.sequence, error);
+    if (code == WALRUS_OK)
+        code = ready_slot(cursor, error);
+    if (code == WALRUS_OK) {
+        struct cursor_record record = next_record(cursor, place);
+        code = cursor_file_write(&log->cursors, cursor->slot, &record, error);
+        if (code == WALRUS_OK)
+            took_effect_locked(cursor, &record);
+        else
+            put_back_locked(cursor, existed || atomic_load(&cursor->lost), durable_before);
+    }
+    PROBE4(checkpoint_end, cursor->topic->id, cursor->group->id, place.sequence, code);
+    if (code == WALRUS_OK)
+        return WALRUS_OK;
+    atomic_store(&cursor->durable_sequence, durable_before);
+    group_cursor_set_exists_locked(cursor, existed);
+    return error_prefix(error, code, "checkpoint the cursor of '%s' at %" PRIu64, cursor->topic->name, place.sequence);
+}
+
+enum walrus_code checkpoint_low_locked(struct group_cursor *cursor, struct walrus_error *error)
+{
+    checkpoint_notice_locked(cursor);
+    struct cursor_place low = group_cursor_low_locked(cursor);
+    if (cursor->put_back_due && !atomic_load(&cursor->topic->deleted) && !atomic_load(&cursor->group->deleted))
+        put_back_locked(cursor, atomic_load(&cursor->exists) || atomic_load(&cursor->lost),
+                        atomic_load(&cursor->durable_sequence));
+    if (!atomic_load(&cursor->exists) || low.sequence == atomic_load(&cursor->durable_sequence) ||
+        atomic_load(&cursor->topic->deleted) || atomic_load(&cursor->group->deleted))
+        return WALRUS_OK;
+    return checkpoint_locked(cursor, low, error);
+}
+
+enum walrus_code checkpoint_erase_locked(struct group_cursor *cursor, struct walrus_error *error)
+{
+    struct cursor_file *file = &log_of(cursor)->cursors;
+    struct cursor_record record = next_record(cursor, (struct cursor_place){0});
+    record.topic_id = 0;
+    enum walrus_code code = cursor_file_write(file, cursor->slot, &record, error);
+    if (code != WALRUS_OK) {
+        put_back_locked(cursor, true, atomic_load(&cursor->durable_sequence));
+        return error_prefix(error, code, "delete the cursor of '%s'", cursor->topic->name);
+    }
+    atomic_store(&cursor->lost, false);
+    group_cursor_set_exists_locked(cursor, false);
+    cursor->has_slot = false;
+    cursor_file_free_slot(file, cursor->slot, record.generation);
+    return WALRUS_OK;
+}
+
+void checkpoint_blank(struct group_cursor *cursor)
+{
+    struct cursor_record record = next_record(cursor, (struct cursor_place){0});
+    record.topic_id = 0;
+    (void)cursor_file_put_back(&log_of(cursor)->cursors, cursor->slot, &record);
+}
+
+/* ---- ahead of time ---- */
+
+void checkpoint_notice_locked(struct group_cursor *cursor)
+{
+    if (atomic_load_explicit(&cursor->ahead_state, memory_order_acquire) != AHEAD_ENDED)
+        return;
+    /* A failure is met by the call that has to wait for this, or may not. All up to the place was handed out: no need
+     * to put anything back. */
+    if (cursor->ahead_code == WALRUS_OK)
+        took_effect_locked(cursor, &cursor->ahead_record);
+    cursor->ahead_took_ns = cursor->ahead_ended_ns - cursor->ahead_asked_ns;
+    atomic_store(&cursor->ahead_state, AHEAD_IDLE);
+}
+
+/* Most of what is waited for has passed already: to sleep and to be woken would take as long as what is left, and who
+ * keeps the lock need not fetch again. It should take about as long as the last one did. True: nothing is under way any
+ * more. */
+static bool look_again_locked(const struct group_cursor *cursor)
+{
+    uint64_t end_ns = cursor->ahead_asked_ns + cursor->ahead_took_ns * 3 / 2;
+    if (cursor->ahead_took_ns > LOOK_AGAIN_NS_MAX)
+        return false;
+    while (atomic_load(&cursor->ahead_state) == AHEAD_UNDER_WAY) {
+        if (clock_monotonic_ns() >= end_ns)
+            return false;
+        sched_yield();
+    }
+    return true;
+}
+
+void checkpoint_await_locked(struct group_cursor *cursor)
+{
+    /* Either the worker finds that it is awaited, or we find that it has ended. Counted: when we go on, and perhaps ask
+     * for the next one, others may not have woken yet, and then wait for that. */
+    atomic_fetch_add(&cursor->ahead_awaited, 1);
+    while (atomic_load(&cursor->ahead_state) == AHEAD_UNDER_WAY)
+        pthread_cond_wait(&cursor->checkpoint_ended, &cursor->lock);
+    atomic_fetch_sub(&cursor->ahead_awaited, 1);
+    checkpoint_notice_locked(cursor);
+}
+
+static void ask_locked(struct group_cursor *cursor, struct cursor_place place)
+{
+    if (atomic_load(&cursor->ahead_state) != AHEAD_IDLE)
+        return;
+    cursor->ahead_record = next_record(cursor, place);
+    cursor->ahead_asked_ns = clock_monotonic_ns();
+    atomic_store(&cursor->ahead_state, AHEAD_UNDER_WAY);
+    if (!cursor_worker_ask_checkpoint(&log_of(cursor)->cursor_worker, cursor))
+        atomic_store(&cursor->ahead_state, AHEAD_IDLE);
+}
+
+/* The worker does not wait for a lock that a busy reader hardly gives up: who comes next takes note. */
+static void end_ahead(struct group_cursor *cursor, enum walrus_code code)
+{
+    cursor->ahead_code = code;
+    cursor->ahead_ended_ns = clock_monotonic_ns();
+    atomic_store(&cursor->ahead_state, AHEAD_ENDED);
+    if (atomic_load(&cursor->ahead_awaited) > 0) {
+        pthread_mutex_lock(&cursor->lock);
+        pthread_cond_broadcast(&cursor->checkpoint_ended);
+        pthread_mutex_unlock(&cursor->lock);
+    } else if (pthread_mutex_trylock(&cursor->lock) == 0) {
+        checkpoint_notice_locked(cursor);
+        pthread_mutex_unlock(&cursor->lock);
+    }
+}
+
+void checkpoint_many(struct group_cursor **cursors, size_t count)
+{
+    enum walrus_code codes[CHECKPOINTS_AT_ONCE];
+    uint64_t tickets[CHECKPOINTS_AT_ONCE];
+    for (size_t i = 0; i < count; i++) {
+        struct group_cursor *cursor = cursors[i];
+        PROBE4(checkpoint_begin, cursor->topic->id, cursor->topic->name, cursor->group->id,
+               cursor->ahead_record.sequence);
+        codes[i] = ready_data(cursor, cursor->ahead_record.sequence, NULL);
+        if (codes[i] == WALRUS_OK)
+            codes[i] =
+                cursor_file_put(&log_of(cursor)->cursors, cursor->slot, &cursor->ahead_record, &tickets[i], NULL);
+    }
+    /* The newest first: its sync serves the others. */
+    for (size_t i = count; i-- > 0;) {
+        if (codes[i] == WALRUS_OK)
+            codes[i] = cursor_file_wait(&log_of(cursors[i])->cursors, tickets[i], NULL);
+        PROBE4(checkpoint_end, cursors[i]->topic->id, cursors[i]->group->id, cursors[i]->ahead_record.sequence,
+               codes[i]);
+        end_ahead(cursors[i], codes[i]);
+    }
+}
+
+/* ---- when ---- */
+
+void checkpoint_early_locked(struct group_cursor *cursor, const struct walrus_consistency *consistency)
+{
+    if (consistency->mode != WALRUS_AT_LEAST_ONCE || consistency->interval_entries < AHEAD_INTERVAL_MIN ||
+        !atomic_load_explicit(&cursor->exists, memory_order_relaxed))
+        return;
+    checkpoint_notice_locked(cursor);
+    struct cursor_place low = group_cursor_low_locked(cursor);
+    if (low.sequence - atomic_load_explicit(&cursor->durable_sequence, memory_order_relaxed) >=
+        consistency->interval_entries / 2)
+        ask_locked(cursor, low);
+}
+
+/* A call that may not wait has the worker do it, so that a later one gets on; and hears of it if that has failed. */
+static enum walrus_code leave_to_worker_locked(struct group_cursor *cursor, const struct checkpoint_step *step,
+                                               struct walrus_error *error)
+{
+    const char *name = cursor->topic->name;
+    if (step->consistency.mode == WALRUS_AT_LEAST_ONCE && atomic_load(&cursor->exists) &&
+        atomic_load(&cursor->ahead_state) == AHEAD_IDLE) {
+        enum walrus_code failed = cursor->ahead_code;
+        cursor->ahead_code = WALRUS_OK;
+        if (failed != WALRUS_OK)
+            return error_set(error, failed, 0, "reading '%s': its cursor could not be made durable", name);
+        ask_locked(cursor, step->before);
+    }
+    return error_set(error, WALRUS_E_WOULD_BLOCK, 0, "reading '%s' would wait for its checkpoint", name);
+}
+
+/* Whether the step has to wait until the cursor is durable at `place`. */
+static bool must_wait_locked(const struct group_cursor *cursor, const struct checkpoint_step *step,
+                             const struct cursor_place *place)
+{
+    uint64_t durable = atomic_load_explicit(&cursor->durable_sequence, memory_order_relaxed);
+    if (!atomic_load_explicit(&cursor->exists, memory_order_relaxed))
+        return true;
+    return place->sequence != durable && (step->consistency.mode == WALRUS_STRICTLY_AT_ONCE ||
+                                          step->after.sequence - durable > step->consistency.interval_entries);
+}
+
+enum walrus_code checkpoint_step_locked(struct group_cursor *cursor, const struct checkpoint_step *step, bool *again,
+                                        struct walrus_error *error)
+{
+    bool strict = step->consistency.mode == WALRUS_STRICTLY_AT_ONCE;
+    const struct cursor_place *place = strict ? &step->after : &step->before;
+    *again = false;
+    checkpoint_notice_locked(cursor);
+    while (must_wait_locked(cursor, step, place)) {
+        if (step->nonblock)
+            return leave_to_worker_locked(cursor, step, error);
+        if (atomic_load(&cursor->ahead_state) == AHEAD_IDLE)
+            return checkpoint_locked(cursor, *place, error);
+        if (!look_again_locked(cursor)) {
+            checkpoint_await_locked(cursor);
+            *again = true;
+            return WALRUS_OK;
+        }
+        checkpoint_notice_locked(cursor);
+    }
+    checkpoint_early_locked(cursor, &step->consistency);
+    return WALRUS_OK;
+}

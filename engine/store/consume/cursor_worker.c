@@ -1,0 +1,168 @@
+#include "store/consume/cursor_worker.h"
+
+#include <string.h>
+#include <time.h>
+
+#include <utlist.h>
+
+#include "base/clock.h"
+#include "store/consume/checkpoint.h"
+#include "store/topic/watch.h"
+
+/* A reader looks for the end of his checkpoint without pause, so he is back sooner than that. */
+#define LOOK_AGAIN_NS 10000u
+
+/* ---- leases ---- */
+
+/* The cursor whose lease has ended by now, or NULL and when to look again. */
+static struct group_cursor *due_locked(struct cursor_worker *worker, uint64_t now_ns, uint64_t *next_ns)
+{
+    struct group_cursor *cursor;
+    *next_ns = NO_LEASE;
+    DL_FOREACH2(worker->leases, cursor, lease_next)
+    {
+        if (cursor->lease_end_ns <= now_ns)
+            return cursor;
+        *next_ns = cursor->lease_end_ns < *next_ns ? cursor->lease_end_ns : *next_ns;
+    }
+    return NULL;
+}
+
+static void end_leases(struct cursor_worker *worker, struct group_cursor *cursor)
+{
+    pthread_mutex_lock(&cursor->lock);
+    bool ended = outstanding_expire(&cursor->outstanding, clock_monotonic_ns());
+    cursor_worker_note_lease(worker, cursor, outstanding_next_lease_end(&cursor->outstanding));
+    pthread_mutex_unlock(&cursor->lock);
+    if (ended)
+        topic_wake(cursor->topic);
+}
+
+static void leave_locked(struct cursor_worker *worker, struct group_cursor *cursor)
+{
+    if (cursor->has_lease)
+        DL_DELETE2(worker->leases, cursor, lease_prev, lease_next);
+    cursor->has_lease = false;
+}
+
+/* ---- the thread ---- */
+
+static void hold(struct group_cursor *cursor)
+{
+    topic_acquire(cursor->topic);
+    group_cursor_acquire(cursor);
+}
+
+static void let_go(struct group_cursor *cursor)
+{
+    struct walrus_topic *topic = cursor->topic;
+    group_cursor_release(cursor);
+    topic_release(topic);
+}
+
+/*
+ * A reader that has to wait for a checkpoint asks for the next one as soon as he learns of this one. To sleep and be
+ * woken for it would add a quarter to each.
+ */
+static void look_again(const struct cursor_worker *worker)
+{
+    uint64_t end_ns = clock_monotonic_ns() + LOOK_AGAIN_NS;
+    while (!atomic_load(&worker->asked) && clock_monotonic_ns() < end_ns)
+        ;
+}
+
+/* Does one round of work, with the lock given up. False: there is nothing to do before *next_ns. */
+static bool work_locked(struct cursor_worker *worker, uint64_t *next_ns)
+{
+    struct group_cursor *cursors[CHECKPOINTS_AT_ONCE];
+    size_t count = 0;
+    while (worker->queue && count < CHECKPOINTS_AT_ONCE) {
+        struct group_cursor *cursor = worker->queue;
+        LL_DELETE2(worker->queue, cursor, queue_next);
+        cursors[count++] = cursor;
+    }
+    struct group_cursor *due = due_locked(worker, clock_monotonic_ns(), next_ns);
+    if (due) {
+        /* It is in the list as long as some handle has a lease, so its topic is there. */
+        hold(due);
+        leave_locked(worker, due);
+    }
+    if (count == 0 && !due)
+        return false;
+    atomic_store(&worker->asked, false);
+    pthread_mutex_unlock(&worker->thread.lock);
+    checkpoint_many(cursors, count);
+    for (size_t i = 0; i < count; i++)
+        let_go(cursors[i]);
+    if (due) {
+        end_leases(worker, due);
+        let_go(due);
+    }
+    if (count > 0)
+        look_again(worker);
+    pthread_mutex_lock(&worker->thread.lock);
+    return true;
+}
+
+static void *run(void *argument)
+{
+    struct cursor_worker *worker = argument;
+    uint64_t next_ns;
+    pthread_mutex_lock(&worker->thread.lock);
+    for (;;) {
+        if (work_locked(worker, &next_ns))
+            continue;
+        if (worker->thread.ending)
+            break;
+        worker->wake_ns = next_ns;
+        worker_thread_sleep_locked(&worker->thread, next_ns);
+    }
+    pthread_mutex_unlock(&worker->thread.lock);
+    return NULL;
+}
+
+void cursor_worker_init(struct cursor_worker *worker)
+{
+    memset(worker, 0, sizeof(*worker));
+    worker_thread_init(&worker->thread, "walrus-cursors");
+}
+
+void cursor_worker_stop(struct cursor_worker *worker)
+{
+    worker_thread_end(&worker->thread);
+}
+
+void cursor_worker_fini(struct cursor_worker *worker)
+{
+    worker_thread_fini(&worker->thread);
+}
+
+/* ---- asking ---- */
+
+bool cursor_worker_ask_checkpoint(struct cursor_worker *worker, struct group_cursor *cursor)
+{
+    pthread_mutex_lock(&worker->thread.lock);
+    bool asked = worker_thread_ready_locked(&worker->thread, run, worker);
+    if (asked) {
+        hold(cursor);
+        LL_APPEND2(worker->queue, cursor, queue_next);
+        atomic_store(&worker->asked, true);
+        pthread_cond_signal(&worker->thread.wake);
+    }
+    pthread_mutex_unlock(&worker->thread.lock);
+    return asked;
+}
+
+void cursor_worker_note_lease(struct cursor_worker *worker, struct group_cursor *cursor, uint64_t lease_end_ns)
+{
+    pthread_mutex_lock(&worker->thread.lock);
+    leave_locked(worker, cursor);
+    if (lease_end_ns != NO_LEASE && worker_thread_ready_locked(&worker->thread, run, worker)) {
+        cursor->lease_end_ns = lease_end_ns;
+        cursor->has_lease = true;
+        DL_APPEND2(worker->leases, cursor, lease_prev, lease_next);
+        if (lease_end_ns < worker->wake_ns)
+            pthread_cond_signal(&worker->thread.wake);
+    }
+    pthread_mutex_unlock(&worker->thread.lock);
+}

@@ -1,0 +1,63 @@
+#include "store/consume/kept.h"
+
+#include <inttypes.h>
+#include <utlist.h>
+
+#include "base/bytes.h"
+#include "base/error.h"
+#include "store/consume/checkpoint.h"
+#include "store/retain/retention.h"
+#include "store/topic/topic.h"
+
+/* Few keep something at a time: programs whose output may fail, each for a moment. */
+static void note_lowest_locked(struct group_cursor *cursor)
+{
+    const struct walrus_cursor *keeper;
+    uint64_t lowest = NOTHING_KEPT;
+    DL_FOREACH2(cursor->keepers, keeper, kept_next)
+    lowest = min_u64(lowest, keeper->kept_first);
+    atomic_store(&cursor->kept_from, lowest);
+}
+
+void kept_begin_locked(struct walrus_cursor *handle, uint64_t first, uint64_t end)
+{
+    struct group_cursor *cursor = handle->shared;
+    bool lets_go = handle->kept_end != 0 && first > handle->kept_first;
+    if (handle->kept_end == 0)
+        DL_APPEND2(cursor->keepers, handle, kept_prev, kept_next);
+    handle->kept_first = first;
+    handle->kept_end = end;
+    /* Retention goes by where the cursor is durable, which is not behind `first` yet: nothing is held back that was
+     * free to go. */
+    note_lowest_locked(cursor);
+    if (lets_go)
+        retention_note_progress(cursor->topic);
+}
+
+void kept_end_locked(struct walrus_cursor *handle)
+{
+    struct group_cursor *cursor = handle->shared;
+    if (handle->kept_end == 0)
+        return;
+    DL_DELETE2(cursor->keepers, handle, kept_prev, kept_next);
+    handle->kept_end = 0;
+    note_lowest_locked(cursor);
+    retention_note_progress(cursor->topic);
+}
+
+enum walrus_code kept_take_locked(struct walrus_cursor *handle, uint64_t first, uint64_t count,
+                                  struct walrus_error *error)
+{
+    struct group_cursor *cursor = handle->shared;
+    const struct outstanding_range *next = outstanding_from(&cursor->outstanding, first);
+    if (first < handle->kept_first || first >= handle->kept_end || count > handle->kept_end - first ||
+        first + count > cursor->position.sequence || (next && next->first < first + count))
+        return error_set(error, WALRUS_E_RANGE, 0,
+                         "entries %" PRIu64 " to %" PRIu64 " of '%s' are not kept by this handle of the cursor", first,
+                         first + count - 1, cursor->topic->name);
+    struct outstanding_span span = {first, first + count, OFFSET_UNKNOWN, OFFSET_UNKNOWN};
+    if (!outstanding_add(&cursor->outstanding, &span, &handle->holder, NO_LEASE))
+        return error_set(error, WALRUS_E_NO_MEMORY, 0, "cursor of '%s': out of memory", cursor->topic->name);
+    struct cursor_place low = group_cursor_low_locked(cursor);
+    return low.sequence < atomic_load(&cursor->durable_sequence) ? checkpoint_locked(cursor, low, error) : WALRUS_OK;
+}

@@ -1,0 +1,10 @@
+store_sources += files(
+  'catalog.c',
+  'cursor_file.c',
+  'file_names.c',
+  'journal.c',
+  'sabotage.c',
+  'segment_set.c',
+  'sync_figures.c',
+  'sync_point.c',
+)

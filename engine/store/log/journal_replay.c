@@ -1,0 +1,237 @@
+#include "store/log/journal_replay.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/bytes.h"
+#include "base/error.h"
+#include "store/files/journal.h"
+#include "store/files/sabotage.h"
+#include "store/files/segment_set.h"
+
+/* ---- on disk ---- */
+
+/* A segment file that the journal names. */
+struct home {
+    uint64_t segment_id;
+    struct io_file *file; /* NULL: it is gone, or another one */
+    uint64_t size;
+};
+
+struct replay {
+    struct io *io;
+    const struct journal_contents *contents;
+    struct home *homes;
+    size_t home_count;
+};
+
+static int open_home(const struct replay *replay, struct home *home)
+{
+    char name[SEGMENT_NAME_BYTES];
+    uint8_t header[FILE_HEADER_BYTES];
+    segment_name(home->segment_id, name);
+    int rc = replay->io->ops->open(replay->io, name, 0, &home->file);
+    if (rc < 0)
+        return rc == -ENOENT ? 0 : rc; /* removed since, so nothing in it counts */
+    rc = io_read_padded(home->file, header, sizeof(header), 0);
+    if (rc == 0)
+        rc = home->file->ops->size(home->file, &home->size);
+    if (rc < 0 || !journal_contents_are_of(replay->contents, home->segment_id, header)) {
+        home->file->ops->close(home->file);
+        home->file = NULL;
+    }
+    return rc;
+}
+
+static int find_home(struct replay *replay, uint64_t segment_id, struct home **home)
+{
+    for (size_t i = replay->home_count; i-- > 0;) {
+        if (replay->homes[i].segment_id == segment_id) {
+            *home = &replay->homes[i];
+            return 0;
+        }
+    }
+    struct home *grown = realloc(replay->homes, (replay->home_count + 1) * sizeof(*grown));
+    if (!grown)
+        return -ENOMEM;
+    replay->homes = grown;
+    *home = &grown[replay->home_count++];
+    **home = (struct home){.segment_id = segment_id};
+    return open_home(replay, *home);
+}
+
+/* Also what the file seems to have: the cache may show what the disk does not have (after a failed sync). */
+static int put_range(struct replay *replay, const struct kept_range *range)
+{
+    struct home *home;
+    uint64_t data;
+    int rc = find_home(replay, range->segment_id, &home);
+    if (rc < 0 || !home->file)
+        return rc;
+    rc = kept_range_applies(range, home->file, home->size);
+    if (rc <= 0)
+        return rc;
+    rc = io_full_write_bytes(home->file, range->bytes, range->length, range->offset);
+    /* Only a block that was freed has no space. So a full disk can be opened. */
+    if (io_lacks_room(rc) && (home->file->ops->next_data(home->file, range->offset, &data) == -ENXIO ||
+                              data >= range->offset + range->length))
+        rc = 0;
+    return rc;
+}
+
+static int put_all(struct io *io, const struct journal_contents *contents)
+{
+    struct replay replay = {.io = io, .contents = contents};
+    int rc = 0;
+    for (size_t i = 0; rc == 0 && i < contents->range_count; i++)
+        rc = put_range(&replay, &contents->ranges[i]);
+    for (size_t i = 0; i < replay.home_count; i++) {
+        struct io_file *file = replay.homes[i].file;
+        if (file && rc == 0)
+            rc = file->ops->sync(file);
+        if (file)
+            file->ops->close(file);
+    }
+    free(replay.homes);
+    return rc;
+}
+
+static bool is_there(struct io *io, const char *name)
+{
+    struct io_file *file;
+    int rc = io->ops->open(io, name, IO_READ_ONLY, &file);
+    if (rc == 0)
+        file->ops->close(file);
+    return rc != -ENOENT;
+}
+
+/* Damaged, it is all that is left of what it held, for people to look at. */
+static int put_aside(struct io *io)
+{
+    char name[sizeof(JOURNAL_DAMAGED_NAME) + 4] = JOURNAL_DAMAGED_NAME;
+    for (unsigned n = 2; n < 100 && is_there(io, name); n++)
+        snprintf(name, sizeof(name), JOURNAL_DAMAGED_NAME "-%u", n);
+    return io->ops->rename(io, JOURNAL_NAME, name);
+}
+
+static int make_it_empty(struct io *io)
+{
+    struct io_file *file = NULL;
+    int rc = io->ops->open(io, JOURNAL_NAME, 0, &file);
+    if (rc < 0)
+        return rc;
+    rc = file->ops->truncate(file, 0);
+    if (rc == 0)
+        rc = file->ops->sync(file);
+    file->ops->close(file);
+    return rc;
+}
+
+static int take_away(struct io *io, bool damaged)
+{
+    if (!damaged)
+        return make_it_empty(io);
+    int rc = put_aside(io);
+    return rc == 0 ? journal_make_empty(io) : rc;
+}
+
+enum walrus_code journal_replay(struct io *io, struct journal_damage *damage, bool *there, struct walrus_error *error)
+{
+    struct journal_contents contents = {0};
+    int rc = journal_contents_read(io, &contents);
+    bool holds_something = contents.byte_count > 0;
+    *there = contents.there;
+    *damage = contents.damage;
+    if (rc == 0)
+        rc = put_all(io, &contents);
+    journal_contents_free(&contents);
+    if (rc == 0 && holds_something && !SABOTAGED(journal_kept))
+        rc = take_away(io, damage->what != NULL);
+    if (rc == -ENOTSUP)
+        return error_set(error, WALRUS_E_VERSION, 0, "%s: made by a newer version", JOURNAL_NAME);
+    return rc < 0 ? error_system(error, rc, "put what the journal holds into its places") : WALRUS_OK;
+}
+
+/* ---- in memory ---- */
+
+struct overlaid_file {
+    struct io_file file;
+    struct io_file *below;
+    size_t range_count;
+    const struct kept_range *ranges[];
+};
+
+static ssize_t overlaid_read(struct io_file *file, void *buffer, size_t size, uint64_t offset)
+{
+    const struct overlaid_file *overlaid = (struct overlaid_file *)file;
+    ssize_t got = overlaid->below->ops->read(overlaid->below, buffer, size, offset);
+    for (size_t i = 0; got > 0 && i < overlaid->range_count; i++) {
+        const struct kept_range *range = overlaid->ranges[i];
+        uint64_t from = max_u64(offset, range->offset);
+        uint64_t to = min_u64(offset + (uint64_t)got, range->offset + range->length);
+        if (from < to)
+            memcpy((uint8_t *)buffer + (from - offset), range->bytes + (from - range->offset), to - from);
+    }
+    return got;
+}
+
+static int overlaid_next_data(struct io_file *file, uint64_t offset, uint64_t *data)
+{
+    const struct overlaid_file *overlaid = (struct overlaid_file *)file;
+    int rc = overlaid->below->ops->next_data(overlaid->below, offset, data);
+    for (size_t i = 0; (rc == 0 || rc == -ENXIO) && i < overlaid->range_count; i++) {
+        const struct kept_range *range = overlaid->ranges[i];
+        if (range->offset + range->length <= offset || (rc == 0 && *data <= range->offset))
+            continue;
+        *data = max_u64(offset, range->offset);
+        rc = 0;
+    }
+    return rc;
+}
+
+static int overlaid_size(struct io_file *file, uint64_t *size)
+{
+    const struct overlaid_file *overlaid = (struct overlaid_file *)file;
+    return overlaid->below->ops->size(overlaid->below, size);
+}
+
+static void overlaid_close(struct io_file *file)
+{
+    struct overlaid_file *overlaid = (struct overlaid_file *)file;
+    overlaid->below->ops->close(overlaid->below);
+    free(overlaid);
+}
+
+int journal_overlay(const struct journal_contents *contents, uint64_t segment_id, struct io_file **file)
+{
+    static const struct io_ops ops = {
+        .read = overlaid_read, .next_data = overlaid_next_data, .size = overlaid_size, .close = overlaid_close};
+    uint8_t header[FILE_HEADER_BYTES];
+    uint64_t size;
+    if (contents->range_count == 0)
+        return 0;
+    int rc = io_read_padded(*file, header, sizeof(header), 0);
+    if (rc == 0)
+        rc = (*file)->ops->size(*file, &size);
+    if (rc < 0 || !journal_contents_are_of(contents, segment_id, header))
+        return rc;
+    struct overlaid_file *made = malloc(sizeof(*made) + contents->range_count * sizeof(struct kept_range *));
+    if (!made)
+        return -ENOMEM;
+    *made = (struct overlaid_file){.file.ops = &ops, .below = *file};
+    for (size_t i = 0; rc >= 0 && i < contents->range_count; i++) {
+        if (contents->ranges[i].segment_id != segment_id)
+            continue;
+        rc = kept_range_applies(&contents->ranges[i], *file, size);
+        if (rc > 0)
+            made->ranges[made->range_count++] = &contents->ranges[i];
+    }
+    if (rc < 0) {
+        free(made);
+        return rc;
+    }
+    *file = &made->file;
+    return 0;
+}

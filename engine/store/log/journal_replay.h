@@ -1,0 +1,23 @@
+/*
+ * journal_replay.h - what a crash left in the journal comes into its places: on disk for who opens a log, in memory for
+ * who only looks at it.
+ */
+#ifndef WALRUS_STORE_JOURNAL_REPLAY_H
+#define WALRUS_STORE_JOURNAL_REPLAY_H
+
+#include <walrus/walrus_error.h>
+
+#include "store/log/journal_contents.h"
+
+/*
+ * Writes all of it, durably, and then empties the journal, durably; a damaged one is put aside, and an empty one takes
+ * its place. For who has the log's lock, before he changes anything: what changes later must not be overwritten by
+ * another replay. *damage as in journal_contents; *there: there was one.
+ */
+enum walrus_code journal_replay(struct io *io, struct journal_damage *damage, bool *there, struct walrus_error *error);
+
+/* Has the file of this segment read as if that had been done. *file is replaced by one that closes it, too; on failure
+ * (a negated errno) it is as it was. The contents must live as long. */
+int journal_overlay(const struct journal_contents *contents, uint64_t segment_id, struct io_file **file);
+
+#endif

@@ -1,0 +1,18 @@
+store_sources += files(
+  'clean_mark.c',
+  'journal_contents.c',
+  'journal_replay.c',
+  'log.c',
+  'marker.c',
+  'names.c',
+  'recovery.c',
+  'recovery_attach.c',
+  'recovery_batches.c',
+  'recovery_begin.c',
+  'recovery_blocks.c',
+  'recovery_cursors.c',
+  'recovery_mark.c',
+  'recovery_nodes.c',
+  'recovery_topic.c',
+  'recovery_windows.c',
+)

@@ -1,0 +1,547 @@
+#include "store/log/recovery.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/bytes.h"
+#include "base/clock.h"
+#include "base/error.h"
+#include "format/name.h"
+#include "store/consume/acknowledged_file.h"
+#include "store/block/block_scan.h"
+#include "store/log/journal_replay.h"
+
+/* The catalogue is rewritten when so many of its records say nothing any more. */
+#define REWRITE_DEAD_MIN 1024u
+
+static enum walrus_code no_memory(struct walrus_error *error)
+{
+    return error_set(error, WALRUS_E_NO_MEMORY, 0, "recovery: out of memory");
+}
+
+void recovery_note(struct recovery *recovery, uint64_t *counter, const char *format, ...)
+{
+    (*counter)++;
+    char *note = recovery->log->findings.note;
+    if (note[0] != '\0')
+        return;
+    va_list args;
+    va_start(args, format);
+    vsnprintf(note, sizeof(recovery->log->findings.note), format, args);
+    va_end(args);
+}
+
+/* ---- 0. journal ---- */
+
+static enum walrus_code replay_journal(struct recovery *recovery, struct walrus_error *error)
+{
+    struct journal_damage damage;
+    enum walrus_code code = journal_replay(recovery->log->io, &damage, &recovery->journal.there, error);
+    if (damage.what)
+        recovery_note(recovery, &recovery->log->findings.damages, "%s: damaged at %" PRIu64 ": %s", JOURNAL_NAME,
+                      damage.at, damage.what);
+    return code;
+}
+
+/* ---- 1. catalogue ---- */
+
+/* Where the id stands among the expected ones, or would. */
+static size_t place_of_segment(const struct recovery *recovery, uint64_t id)
+{
+    size_t low = 0, high = recovery->expected_segment_count;
+    while (low < high) {
+        size_t middle = low + (high - low) / 2;
+        if (recovery->expected_segments[middle].id < id)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low;
+}
+
+bool recovery_expect_segment(struct recovery *recovery, uint64_t id)
+{
+    struct expected_segment *segments = recovery->expected_segments;
+    size_t count = recovery->expected_segment_count;
+    if (count == recovery->expected_segment_capacity) {
+        size_t capacity = count ? count * 2 : 16;
+        segments = realloc(segments, capacity * sizeof(*segments));
+        if (!segments)
+            return false;
+        recovery->expected_segments = segments;
+        recovery->expected_segment_capacity = capacity;
+    }
+    size_t at = place_of_segment(recovery, id); /* at the end, but for damage: numbers grow */
+    memmove(&segments[at + 1], &segments[at], (count - at) * sizeof(*segments));
+    segments[at] = (struct expected_segment){.id = id};
+    recovery->expected_segment_count++;
+    segment_set_note_number(&recovery->log->segments, id); /* also where the file is gone */
+    return true;
+}
+
+bool recovery_found_segment(struct recovery *recovery, uint64_t id)
+{
+    bool expected = false;
+    for (size_t i = place_of_segment(recovery, id); i < recovery->expected_segment_count; i++) {
+        struct expected_segment *segment = &recovery->expected_segments[i];
+        if (segment->id != id)
+            break;
+        expected = expected || !segment->settled;
+        segment->settled = true;
+    }
+    return expected;
+}
+
+bool recovery_misses_segment(const struct recovery *recovery, uint64_t id)
+{
+    size_t i = place_of_segment(recovery, id);
+    return i < recovery->expected_segment_count && recovery->expected_segments[i].id == id &&
+           !recovery->expected_segments[i].settled;
+}
+
+static enum walrus_code take_group(struct recovery *recovery, const struct catalog_record *record,
+                                   struct walrus_error *error)
+{
+    bool odd;
+    recovery->highest_id = max_u64(recovery->highest_id, record->node_id);
+    enum walrus_code code =
+        group_table_take_record(&recovery->log->groups, record, &recovery->dead_records, &odd, error);
+    if (code == WALRUS_OK && odd)
+        recovery_note(recovery, &recovery->log->findings.damages,
+                      "catalogue: record %" PRIu64 " makes a group that cannot be, or should be gone", record->number);
+    return code;
+}
+
+static void take_settings(struct found_node *node, const struct catalog_record *record)
+{
+    struct node_record *into = &node->record;
+    if (record->number < node->settings_number)
+        return; /* it stands in the wrong place */
+    node->settings_number = record->number;
+    into->mode = record->mode;
+    into->uid = record->uid;
+    into->gid = record->gid;
+    into->framing = record->framing;
+    into->sync_mode = record->sync_mode;
+    into->sync_interval_ms = record->sync_interval_ms;
+    into->retention_mode = record->retention_mode;
+    into->retention_limit = record->retention_limit;
+}
+
+/* False when out of memory. */
+static bool take_gap(struct found_node *node, const struct entry_gap *gap)
+{
+    bool possible = gap->first_sequence <= gap->next_sequence && gap->first_offset <= gap->next_offset &&
+                    gap->next_sequence < (UINT64_C(1) << 62) && gap->next_offset < (UINT64_C(1) << 62);
+    return !possible || gaps_add(&node->gaps, gap);
+}
+
+enum walrus_code recovery_take_record(const struct catalog_record *record, void *context, struct walrus_error *error)
+{
+    struct recovery *recovery = context;
+    recovery->record_count++;
+    switch (record->type) {
+    case CATALOG_SEGMENT_CREATED:
+        return recovery_expect_segment(recovery, record->node_id) ? WALRUS_OK : no_memory(error);
+    case CATALOG_SEGMENT_REMOVED:
+        recovery_found_segment(recovery, record->node_id);
+        /* The record that it was made may be lost: it is durable only with what was first acknowledged after it. */
+        segment_set_note_number(&recovery->log->segments, record->node_id);
+        recovery->dead_records += 2;
+        return WALRUS_OK;
+    case CATALOG_CURSORS_CREATED:
+        recovery->cursors_on_record = true;
+        return WALRUS_OK;
+    case CATALOG_JOURNAL_CREATED:
+        recovery->journal_on_record = true;
+        return WALRUS_OK;
+    case CATALOG_NAMES_WRITTEN:
+        recovery->settled_id = max_u64(recovery->settled_id, record->node_id);
+        recovery->highest_id = max_u64(recovery->highest_id, record->node_id);
+        return WALRUS_OK;
+    case CATALOG_LOG_CHANGED:
+        recovery->stored_retention = (struct walrus_retention){record->retention_mode, record->retention_limit};
+        recovery->dead_records++;
+        return WALRUS_OK;
+    case CATALOG_GROUP_CREATED:
+    case CATALOG_GROUP_DELETED:
+    case CATALOG_GROUP_CHANGED:
+        return take_group(recovery, record, error);
+    default:
+        break;
+    }
+    if (record->node_id == ROOT_NODE_ID) {
+        if (record->type == CATALOG_CHANGED) {
+            recovery->root = (struct walrus_attributes){record->mode, record->uid, record->gid};
+            recovery->root_changed = true;
+        }
+        return WALRUS_OK;
+    }
+    if (record->node_id == 0)
+        return WALRUS_OK;
+    struct found_node *node = recovery_node(recovery, record->node_id);
+    if (!node)
+        return no_memory(error);
+    /* Those two say nothing of owner and mode. */
+    if (record->type != CATALOG_TOPIC_TRIMMED && record->type != CATALOG_ENTRIES_GONE)
+        node->in_catalog = true;
+    switch (record->type) {
+    case CATALOG_TOPIC_CREATED:
+    case CATALOG_NAMESPACE_CREATED:
+        if (name_check(record->name) != NAME_OK) {
+            recovery_note(recovery, &recovery->log->findings.damages, "catalogue: record %" PRIu64 " has no valid name",
+                          record->number);
+            break;
+        }
+        node->is_topic = record->type == CATALOG_TOPIC_CREATED;
+        node->has_created = true;
+        node->record.time_ns = record->time_ns;
+        take_settings(node, record);
+        return recovery_name_node(node, record->name) ? WALRUS_OK : no_memory(error);
+    case CATALOG_TOPIC_DELETED:
+    case CATALOG_NAMESPACE_REMOVED:
+        node->is_topic = record->type == CATALOG_TOPIC_DELETED;
+        node->deleted = true;
+        recovery->dead_records += 2;
+        break;
+    case CATALOG_CHANGED:
+        take_settings(node, record);
+        recovery->dead_records++;
+        break;
+    case CATALOG_TOPIC_TRIMMED:
+        node->trimmed = true;
+        break;
+    case CATALOG_ENTRIES_GONE:
+        return take_gap(node, &record->gap) ? WALRUS_OK : no_memory(error);
+    default:
+        break;
+    }
+    return WALRUS_OK;
+}
+
+/* ---- 4. topics ---- */
+
+static enum walrus_code make_namespaces(struct recovery *recovery, struct walrus_error *error)
+{
+    for (struct found_node *node = recovery->nodes.first; node; node = node->next) {
+        if (node->is_topic || node->deleted || !node->has_created)
+            continue;
+        struct walrus_attributes attributes = {node->record.mode, node->record.uid, node->record.gid};
+        bool added;
+        enum walrus_code code = topic_table_insert_namespace(&recovery->log->names, node->record.name, node->id,
+                                                             &attributes, node->record.time_ns, &added, error);
+        if (code != WALRUS_OK)
+            return code;
+    }
+    return WALRUS_OK;
+}
+
+/* The topic as the catalogue knows it, and where its blocks say that it ends. */
+static enum walrus_code find_topic(struct recovery *recovery, struct found_node *node, struct walrus_error *error)
+{
+    struct walrus_log *log = recovery->log;
+    if (!node->has_created) {
+        /* The blocks survived a crash that the catalogue's record did not: the topic is there, so it keeps its name. */
+        recovery_note(recovery, &log->findings.adopted, "topic '%s' was found by its blocks", node->record.name);
+        log->names.has_unrecorded = true;
+    }
+    uint8_t framing = node->record.framing <= WALRUS_FRAMING_NUL ? node->record.framing : 0;
+    struct walrus_topic *topic = topic_create(log, node->id, node->record.name, (enum walrus_framing)framing);
+    if (!topic)
+        return no_memory(error);
+    topic->attributes = (struct walrus_attributes){node->record.mode, node->record.uid, node->record.gid};
+    topic_take_settings(topic, (struct walrus_sync_policy){node->record.sync_mode, node->record.sync_interval_ms},
+                        (struct walrus_retention){node->record.retention_mode, node->record.retention_limit});
+    topic->created_ns = node->record.time_ns;
+    node->topic = topic;
+    return recovery_walk(recovery, node, error);
+}
+
+/* The topic's name is taken. That an earlier topic of this name was deleted is lost, which is told where it stood; it
+ * is deleted again, and the catalogue written anew without it. */
+static void settle_name(struct recovery *recovery, struct found_node *node)
+{
+    struct walrus_topic *earlier = topic_table_settle_name(&recovery->log->names, node->topic);
+    if (!earlier) {
+        recovery_note(recovery, &recovery->log->findings.damages,
+                      "a namespace and a topic are named '%s'; topic %" PRIu64 " is left aside", node->record.name,
+                      node->id);
+        earlier = node->topic; /* not marked deleted: its blocks stay where they are */
+    } else {
+        atomic_store(&earlier->deleted, true);
+        recovery->log->names.has_unrecorded = true;
+    }
+    recovery_find_node(recovery, earlier->id)->topic = NULL;
+    topic_release(earlier);
+}
+
+/* Gives the topic its blocks and its name. */
+static enum walrus_code make_topic(struct recovery *recovery, struct found_node *node, struct walrus_error *error)
+{
+    struct walrus_topic *topic = node->topic;
+    bool added = false;
+    enum walrus_code code = recovery_attach(recovery, node, error);
+    if (code == WALRUS_OK)
+        code = recovery_restore_cursors(recovery, node, error);
+    if (code == WALRUS_OK)
+        code = topic_table_insert_topic(&recovery->log->names, topic, &added, error);
+    if (code != WALRUS_OK) {
+        node->topic = NULL;
+        topic_release(topic);
+    } else if (!added) {
+        settle_name(recovery, node);
+    }
+    return code;
+}
+
+/* Blocks of a topic whose deletion is durable, which a crash kept from being freed. */
+static void free_deleted(struct recovery *recovery, struct found_node *node)
+{
+    for (size_t i = 0; i < node->block_count; i++)
+        if (!recovery_release_block(recovery, &node->blocks[i]))
+            recovery->dead_blocks_left = true;
+}
+
+static enum walrus_code make_topics(struct recovery *recovery, struct walrus_error *error)
+{
+    enum walrus_code code = make_namespaces(recovery, error);
+    for (struct found_node *node = recovery->nodes.first; node; node = node->next) {
+        if (code == WALRUS_OK && node->is_topic && !node->deleted && node->record.name[0] != '\0')
+            code = find_topic(recovery, node, error);
+    }
+    if (code == WALRUS_OK)
+        code = recovery_settle_batches(recovery, error);
+    if (code == WALRUS_OK)
+        code = recovery_blot_parts(recovery, error);
+    recovery->log->names.next_id = max_u64(recovery->log->names.next_id, recovery->highest_id + 1);
+    for (struct found_node *node = recovery->nodes.first; node; node = node->next) {
+        if (code == WALRUS_OK && node->deleted)
+            free_deleted(recovery, node);
+        if (node->topic && code == WALRUS_OK) {
+            code = make_topic(recovery, node, error);
+        } else if (node->topic) {
+            topic_release(node->topic);
+            node->topic = NULL;
+        }
+    }
+    return code;
+}
+
+/* ---- the log's own settings ---- */
+
+/* What the opener has not said is as it was stored. */
+static void settle_retention(struct recovery *recovery)
+{
+    struct walrus_retention *stored = &recovery->stored_retention;
+    struct walrus_retention *in_force = &recovery->log->options.retention;
+    if (stored->mode == WALRUS_RETAIN_INHERIT)
+        *stored = (struct walrus_retention){.mode = WALRUS_RETAIN_CONSUMED};
+    else if (stored->mode > WALRUS_RETAIN_AGE)
+        *stored = (struct walrus_retention){.mode = WALRUS_RETAIN_ALL}; /* a newer version's; that one frees */
+    if (in_force->mode == WALRUS_RETAIN_INHERIT)
+        *in_force = *stored;
+}
+
+/* Before anything is freed by it: whoever opens the log next and says nothing must not free more. */
+static enum walrus_code store_retention(struct recovery *recovery, struct walrus_error *error)
+{
+    struct walrus_log *log = recovery->log;
+    const struct walrus_retention *stored = &recovery->stored_retention, *in_force = &log->options.retention;
+    if (stored->mode == in_force->mode && stored->limit == in_force->limit)
+        return WALRUS_OK;
+    struct catalog_record record = log_settings_record(in_force);
+    uint64_t ticket;
+    enum walrus_code code = catalog_append(&log->catalog, &record, &ticket, error);
+    if (code == WALRUS_OK)
+        code = catalog_wait(&log->catalog, ticket, error);
+    return error_prefix(error, code, "store the log's retention");
+}
+
+/* ---- all of it ---- */
+
+/* What is lost may have said so, and the next open knows of no loss. */
+static enum walrus_code keep_all(struct walrus_topic *topic, void *context, struct walrus_error *error)
+{
+    (void)context;
+    (void)error;
+    if (topic->retention.mode != WALRUS_RETAIN_INHERIT)
+        topic->retention = (struct walrus_retention){.mode = WALRUS_RETAIN_ALL};
+    return WALRUS_OK;
+}
+
+static enum walrus_code emit_names(struct catalog *into, void *context, struct walrus_error *error)
+{
+    struct recovery *recovery = context;
+    uint64_t highest_id = ROOT_NODE_ID;
+    enum walrus_code code = group_table_emit(&recovery->log->groups, into, &highest_id, error);
+    struct catalog_record of_log = log_settings_record(&recovery->log->options.retention);
+    uint64_t ticket;
+    if (recovery->log->catalog_damaged) {
+        of_log.retention_mode = WALRUS_RETAIN_ALL;
+        (void)topic_table_each(&recovery->log->names, keep_all, NULL, error);
+    }
+    if (code == WALRUS_OK && of_log.retention_mode != WALRUS_RETAIN_CONSUMED)
+        code = catalog_append(into, &of_log, &ticket, error);
+    if (code == WALRUS_OK)
+        code = topic_table_emit(&recovery->log->names, into, highest_id, error);
+    if (code == WALRUS_OK)
+        code = recovery_emit_deletions(recovery, into, error);
+    /* Where nobody looked, since the clean mark vouches for it, parts of batches may name deleted topics, too. Those
+     * that do not count were wiped before this. */
+    struct catalog_record settled = {.type = CATALOG_NAMES_WRITTEN, .node_id = recovery->log->names.next_id - 1};
+    if (code == WALRUS_OK)
+        code = catalog_append(into, &settled, &ticket, error);
+    return code == WALRUS_OK ? log_emit_files(recovery->log, into, error) : code;
+}
+
+/* Whether dead records outweigh the living so far that a rewrite pays, or names have to be written that the file lacks.
+ */
+static bool should_rewrite(const struct recovery *recovery)
+{
+    if (recovery->dead_blocks_left)
+        return false;
+    /* Somebody who saw a name must find it after the next crash too. */
+    if (recovery->log->names.has_unrecorded)
+        return true;
+    return recovery->dead_records > REWRITE_DEAD_MIN && recovery->dead_records * 2 > recovery->record_count;
+}
+
+/* Closed, a log has nothing in it. */
+static enum walrus_code settle_journal(struct recovery *recovery, struct walrus_error *error)
+{
+    struct walrus_log *log = recovery->log;
+    log->journal.on_record = recovery->journal_on_record;
+    if (!recovery->journal_on_record || recovery->journal.there)
+        return WALRUS_OK;
+    if (!recovery->mark.clean)
+        recovery_note(recovery, &log->findings.damages,
+                      "%s is missing: what was made durable last may have been in it only", JOURNAL_NAME);
+    int rc = journal_make_empty(log->io);
+    return rc < 0 && !io_lacks_room(rc) ? error_system(error, rc, "make %s", JOURNAL_NAME) : WALRUS_OK;
+}
+
+static enum walrus_code open_files(struct recovery *recovery, struct walrus_error *error)
+{
+    struct walrus_log *log = recovery->log;
+    struct catalog_contents contents;
+    struct mark_summary said;
+    bool marked = recovery_peek_mark(log->io, &said);
+    enum walrus_code code = catalog_open(&log->catalog, log->io, &log->syncs, marked ? &said : NULL,
+                                         recovery_take_record, recovery, &contents, error);
+    if (code != WALRUS_OK)
+        return code;
+    recovery->highest_recorded_id = recovery->highest_id;
+    log->log_id = log->catalog.log_id;
+    log->segments.log_id = log->journal.log_id = log->log_id;
+    log->catalog_damaged = contents.damages > 0;
+    if (contents.damages > 0)
+        recovery_note(recovery, &log->findings.damages, "catalogue: damaged at %" PRIu64, contents.damage_place);
+    settle_retention(recovery);
+    cursor_file_init(&log->cursors, log->io, log->log_id, &log->syncs);
+    log_keep_record(log);
+    code = recovery_load_mark(recovery, error); /* which may say that what was stored is lost */
+    log_settings_take_options(log);
+    if (code == WALRUS_OK)
+        code = recovery_find_blocks(recovery, error);
+    for (size_t i = 0; code == WALRUS_OK && i < recovery->expected_segment_count; i++) {
+        if (!recovery->expected_segments[i].settled)
+            recovery_note(recovery, &log->findings.damages, "segment file %016" PRIx64 " is missing",
+                          recovery->expected_segments[i].id);
+    }
+    return code == WALRUS_OK ? settle_journal(recovery, error) : code;
+}
+
+/*
+ * A power cut may have left bytes on the disk that the file's size does not cover. In the page that it ends in they
+ * would show as soon as it grows, where what is written over them is lost by the next one.
+ */
+static enum walrus_code clear_behind_ends(struct segment_set *segments, struct walrus_error *error)
+{
+    static const uint8_t zeros[BLOCK_ALIGNMENT];
+    for (size_t i = 0; i < segments->count; i++) {
+        struct io_file *file = segments->segments[i]->file;
+        uint64_t size = 0;
+        int rc = file->ops->size(file, &size);
+        if (rc == 0 && size % BLOCK_ALIGNMENT != 0)
+            rc = io_full_write_bytes(file, zeros, round_up(size, BLOCK_ALIGNMENT) - size, size);
+        if (rc < 0 && !io_lacks_room(rc)) /* a full disk can be opened */
+            return error_system(error, rc, "clear the end of segment %" PRIu64, segments->segments[i]->id);
+    }
+    return WALRUS_OK;
+}
+
+/* Step 5. The names too: a topic that somebody saw must not be gone after the next crash. */
+static enum walrus_code make_durable(struct recovery *recovery, struct walrus_error *error)
+{
+    struct walrus_log *log = recovery->log;
+    if (recovery->mark.clean)
+        return WALRUS_OK; /* it was before the mark said so */
+    enum walrus_code code = catalog_clear_tail(&log->catalog, error);
+    int rc = code == WALRUS_OK ? log->io->ops->sync_directory(log->io) : 0;
+    if (rc < 0)
+        code = error_system(error, rc, "sync the log's directory");
+    if (code == WALRUS_OK)
+        code = clear_behind_ends(&log->segments, error);
+    return code == WALRUS_OK ? segment_set_sync(&log->segments, error) : code;
+}
+
+void recovery_fini(struct recovery *recovery)
+{
+    recovery_free_nodes(recovery);
+    free(recovery->expected_segments);
+    free(recovery->bad_places);
+    free(recovery->parts);
+    journal_contents_free(&recovery->journal);
+    recovery_mark_fini(&recovery->mark);
+    recovery_free_windows(recovery);
+}
+
+enum walrus_code recovery_run(struct walrus_log *log, struct walrus_error *error)
+{
+    struct recovery recovery = {.log = log, .highest_id = ROOT_NODE_ID};
+    recovery_init_windows(&recovery);
+    enum walrus_code code = replay_journal(&recovery, error);
+    if (code == WALRUS_OK)
+        code = open_files(&recovery, error);
+    if (code == WALRUS_OK && recovery.root_changed)
+        topic_table_set_root(&log->names, &recovery.root);
+    if (code == WALRUS_OK)
+        code = recovery_load_cursors(&recovery, error);
+    /* Before any number is given out: parents made for adopted topics must not take one that a later node has. */
+    log->names.next_id = max_u64(log->names.next_id, recovery.highest_id + 1);
+    if (code == WALRUS_OK)
+        code = make_topics(&recovery, error);
+    if (code == WALRUS_OK)
+        code = acknowledged_file_take(&recovery, error);
+    if (code == WALRUS_OK)
+        code = make_durable(&recovery, error);
+    bool rewrite = code == WALRUS_OK && should_rewrite(&recovery);
+    if (rewrite) {
+        code = catalog_rewrite(&log->catalog, emit_names, &recovery, error);
+        /* Who wants to free space on a full disk has to open the log. What is not on record is found by its blocks. */
+        rewrite = code != WALRUS_E_NO_SPACE;
+        log->names.has_unrecorded = !rewrite;
+        code = rewrite ? code : WALRUS_OK;
+    }
+    if (code == WALRUS_OK && !rewrite)
+        code = store_retention(&recovery, error);
+    log->mark.state = recovery.mark.state;
+    if (!recovery.mark.clean || rewrite)
+        log->mark.state.mark_id = 0;
+    /* Where there is damage the mark is the witness of what there was: the next open needs it, too. */
+    if (code != WALRUS_OK && !recovery.read_only)
+        (void)clean_mark_put_back(log, recovery.mark.file);
+    if (code == WALRUS_OK)
+        marker_note_growth(&log->marker, recovery.unmarked_bytes);
+    if (code == WALRUS_OK) {
+        catalog_keep_room(&log->catalog);
+        cursor_file_keep_room(&log->cursors);
+    }
+
+    recovery_fini(&recovery);
+    return code;
+}

@@ -1,0 +1,547 @@
+/*
+ * recovery_batches.c - which batches over several topics count.
+ *
+ * A batch counts if every one of its parts is there. A part that the walk of its topic has met is there, whole, until
+ * its topic is cut before it. A part that was not met is judged where the mark before it in the ring says it should be:
+ *   - its topic was deleted, or no longer retains it: the batch was durable before that became durable;
+ *   - its place is below its topic's durable horizon, and what stands there does not say otherwise (it lies before the
+ *     part that had to be walked, or it is damaged): the batch was durable, too. The records are looked at and not only
+ *     counted, because after a failed or dropped batch a topic goes on with the same sequences;
+ *   - its place lies in the topic and is damaged, in a way that no crash can leave: it is there;
+ *   - else it is missing.
+ * What was durable counts, whatever is missing; that is damage then. (Once anything at or behind a batch is called
+ * durable in one topic, all of it is: shared_batch.h.) Any other batch with a missing part does not count: each topic
+ * that has a part of it ends before that part. That may take parts from other batches, so it is repeated until nothing
+ * changes; topics only ever get shorter, so it ends.
+ *
+ * The verdict is final. It depends on bytes that are on the disk for good: a cut in the middle of a recovery changes
+ * none of them but for marks of parts that do not count, and what is damaged there, which are overwritten, durably,
+ * before the open returns. So a batch that was dropped is never found whole again, whatever its topics append
+ * meanwhile.
+ *
+ * What can fail: memory, reads; and the overwriting of marks, which fails the open, since without it a later recovery
+ * might decide otherwise.
+ */
+#include "store/log/recovery.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+
+#include "base/bytes.h"
+#include "base/clock.h"
+#include "base/error.h"
+#include "store/block/block_scan.h"
+#include "store/files/sabotage.h"
+
+static enum walrus_code no_memory(struct walrus_error *error)
+{
+    return error_set(error, WALRUS_E_NO_MEMORY, 0, "recovery: out of memory");
+}
+
+bool recovery_keep_part(struct recovery *recovery, const struct found_part *part)
+{
+    if (recovery->part_count == recovery->part_capacity) {
+        size_t capacity = recovery->part_capacity ? recovery->part_capacity * 2 : 16;
+        struct found_part *grown = realloc(recovery->parts, capacity * sizeof(*grown));
+        if (!grown)
+            return false;
+        recovery->parts = grown;
+        recovery->part_capacity = capacity;
+    }
+    recovery->parts[recovery->part_count++] = *part;
+    /* A topic that only this mark tells of had its number all the same. */
+    recovery->highest_id = max_u64(recovery->highest_id, part->commit.next_topic_id);
+    return true;
+}
+
+static int by_batch(const void *a, const void *b)
+{
+    const struct found_part *x = a, *y = b;
+    if (x->commit.batch_id != y->commit.batch_id)
+        return x->commit.batch_id < y->commit.batch_id ? -1 : 1;
+    return (x->commit.part > y->commit.part) - (x->commit.part < y->commit.part);
+}
+
+/* The parts of one batch, which stand together. */
+struct ring {
+    struct found_part *parts;
+    size_t count;
+};
+
+static bool next_ring(const struct recovery *recovery, struct ring *ring)
+{
+    struct found_part *end = recovery->parts + recovery->part_count;
+    struct found_part *first = ring->parts ? ring->parts + ring->count : recovery->parts;
+    if (first == end)
+        return false;
+    *ring = (struct ring){.parts = first};
+    while (first + ring->count < end && first[ring->count].commit.batch_id == first->commit.batch_id)
+        ring->count++;
+    return true;
+}
+
+static bool is_present(const struct found_part *part)
+{
+    return part->first_sequence < part->node->cut_sequence;
+}
+
+static bool is_proven(const struct found_part *part)
+{
+    return part->first_sequence < part->node->horizon;
+}
+
+/* How many different parts are present. */
+static size_t count_present(const struct ring *ring)
+{
+    size_t count = 0;
+    for (size_t i = 0; i < ring->count; i++) {
+        bool again = i > 0 && ring->parts[i].commit.part == ring->parts[i - 1].commit.part;
+        count += is_present(&ring->parts[i]) && !again;
+    }
+    return count;
+}
+
+static bool is_complete(const struct ring *ring)
+{
+    return count_present(ring) >= ring->parts[0].commit.part_count;
+}
+
+/* ---- looking at a place in a topic ---- */
+
+/* Goes through the blocks of one topic, for places that only grow. */
+struct sweep {
+    struct recovery *recovery;
+    const struct found_node *node; /* NULL: nowhere yet */
+    size_t block;
+    uint64_t place;
+    struct block_scan scan;
+};
+
+static void enter_block(struct sweep *sweep, const struct found_node *node, size_t block)
+{
+    sweep->node = node;
+    sweep->block = block;
+    sweep->place = node->blocks[block].first_place;
+    recovery_scan(sweep->recovery, &sweep->scan, &node->blocks[block]);
+}
+
+/* What is sought, and what was met on the way. */
+struct search {
+    uint64_t batch_id;
+    uint64_t sequence;      /* of the part's first entry */
+    uint64_t next_sequence; /* where the records passed so far end */
+    bool broken;            /* something at the part's place, or behind it, is no valid record */
+};
+
+enum found { FOUND_GOES_ON, FOUND_PART, FOUND_BROKEN, FOUND_OTHERS };
+
+/* Something else stands where the part should end. What is broken before it may have been the part. */
+static enum found others(const struct search *search)
+{
+    return search->broken ? FOUND_BROKEN : FOUND_OTHERS;
+}
+
+static int judge_mark(struct sweep *sweep, const struct search *search, const struct record_header *header,
+                      enum found *found)
+{
+    uint8_t bytes[SHARED_COMMIT_BYTES];
+    struct batch_commit commit;
+    struct shared_commit shared = {0};
+    *found = others(search);
+    if (header->kind == RECORD_DURABLE_MARK)
+        return 0;
+    int rc = block_scan_copy(&sweep->scan, sweep->place + RECORD_HEADER_BYTES, bytes, header->payload_bytes);
+    if (rc < 0)
+        return rc;
+    batch_commit_decode(bytes, &commit);
+    if (header->kind == RECORD_SHARED_COMMIT)
+        shared_commit_decode(bytes, &shared);
+    if (commit.first_sequence == search->sequence && shared.batch_id == search->batch_id)
+        *found = FOUND_PART;
+    else if (commit.first_sequence <= search->sequence)
+        *found = FOUND_OTHERS; /* a mark stands behind its entries: this one covers the place */
+    return 0;
+}
+
+/* Takes the record at the current place. */
+static int judge_record(struct sweep *sweep, struct search *search, const struct record_header *header,
+                        enum found *found)
+{
+    uint64_t sequence = sweep->node->blocks[sweep->block].first_sequence + header->index;
+    *found = FOUND_GOES_ON;
+    if (header->kind != RECORD_ENTRY)
+        return sequence > search->sequence ? judge_mark(sweep, search, header, found) : 0;
+    if (sequence >= search->sequence && !(header->flags & RECORD_IN_BATCH))
+        *found = others(search);
+    search->next_sequence = sequence + 1;
+    return 0;
+}
+
+/* To the next valid record of the block; what is passed over may be the part. 1, 0 at the block's end, or an errno. */
+static int next_record(struct sweep *sweep, struct search *search, struct record_header *header)
+{
+    int rc = block_scan_header(&sweep->scan, sweep->place, header);
+    if (rc > 0 && header->kind != RECORD_ENTRY)
+        rc = block_scan_payload(&sweep->scan, sweep->place, header);
+    if (rc != 0)
+        return rc;
+    rc = block_scan_search(&sweep->scan, sweep->place + RECORD_ALIGNMENT, 0, &sweep->place, header);
+    if (rc > 0)
+        search->broken |= sweep->node->blocks[sweep->block].first_sequence + header->index > search->sequence;
+    return rc;
+}
+
+/* What stands in the topic at the place of a part, which is before the topic's end. 0 or a negated errno. */
+static int look_at(struct sweep *sweep, const struct found_node *node, struct search *search, enum found *found)
+{
+    size_t block = node->block_count;
+    while (block > 0 && node->blocks[block - 1].first_sequence > search->sequence)
+        block--;
+    *found = FOUND_BROKEN;
+    if (block == 0)
+        return 0; /* the topic's first blocks are lost */
+    if (sweep->node != node || sweep->block != block - 1)
+        enter_block(sweep, node, block - 1);
+    bool reached = false;
+    struct sweep start = *sweep;
+    search->next_sequence = node->blocks[sweep->block].first_sequence;
+    int rc = 0;
+    *found = FOUND_GOES_ON;
+    while (*found == FOUND_GOES_ON) {
+        struct record_header header;
+        size_t next = sweep->block + 1;
+        bool last = sweep->block == node->end.at.block;
+        uint64_t limit = last ? node->end.at.sequence : node->blocks[next].first_sequence;
+        rc = next_record(sweep, search, &header);
+        if (rc < 0)
+            break;
+        uint64_t sequence = node->blocks[sweep->block].first_sequence + header.index;
+        if (rc > 0 && (header.kind != RECORD_ENTRY || sequence < limit)) {
+            if (!reached && sequence >= search->sequence) {
+                reached = true;
+                start = *sweep;
+            }
+            rc = judge_record(sweep, search, &header, found);
+            if (rc < 0)
+                break;
+            sweep->place += record_total_bytes(&header);
+            continue;
+        }
+        search->broken |= search->next_sequence < limit && limit > search->sequence;
+        if (last)
+            *found = others(search);
+        else
+            enter_block(sweep, node, next);
+    }
+    *sweep = start;
+    return rc < 0 ? rc : 0;
+}
+
+/* ---- parts that were not met ---- */
+
+static enum next_part judge_found(const struct found_node *node, uint64_t sequence, enum found found)
+{
+    if (found == FOUND_OTHERS)
+        return NEXT_MISSING;
+    return sequence < node->horizon ? NEXT_PROVEN : NEXT_THERE;
+}
+
+/* What can be said of the part's next one without looking; NEXT_UNKNOWN: nothing. `node`: its topic, or NULL. */
+static enum next_part judge_by_topic(const struct recovery *recovery, const struct found_node *node,
+                                     const struct shared_commit *commit)
+{
+    uint64_t sequence = commit->next_sequence;
+    if (!node)
+        return commit->next_topic_id <= recovery->settled_id ? NEXT_PROVEN : NEXT_MISSING;
+    if (!node->is_topic)
+        return NEXT_MISSING;
+    if (node->deleted)
+        return NEXT_PROVEN;
+    if (sequence < node->begin.sequence)
+        return NEXT_PROVEN;
+    if (node->end.empty || sequence >= node->end.at.sequence)
+        return sequence < node->horizon ? NEXT_PROVEN : NEXT_MISSING;
+    return NEXT_UNKNOWN;
+}
+
+static struct found_node *next_node(const struct recovery *recovery, const struct found_part *part)
+{
+    struct found_node *node = recovery_find_node(recovery, part->commit.next_topic_id);
+    return node;
+}
+
+static bool has_part(const struct ring *ring, uint32_t number)
+{
+    for (size_t i = 0; i < ring->count; i++) {
+        if (ring->parts[i].commit.part == number)
+            return true;
+    }
+    return false;
+}
+
+static int by_next_place(const void *a, const void *b)
+{
+    const struct found_part *x = *(struct found_part *const *)a, *y = *(struct found_part *const *)b;
+    if (x->commit.next_topic_id != y->commit.next_topic_id)
+        return x->commit.next_topic_id < y->commit.next_topic_id ? -1 : 1;
+    return (x->commit.next_sequence > y->commit.next_sequence) - (x->commit.next_sequence < y->commit.next_sequence);
+}
+
+/* Which parts have a next one that only a look can judge; the others' are judged. */
+static size_t gather_questions(struct recovery *recovery, struct found_part **questions)
+{
+    size_t count = 0;
+    struct ring ring = {0};
+    while (next_ring(recovery, &ring)) {
+        if (is_complete(&ring))
+            continue;
+        for (size_t i = 0; i < ring.count; i++) {
+            struct found_part *part = &ring.parts[i];
+            struct found_node *node = next_node(recovery, part);
+            if (has_part(&ring, (part->commit.part + 1) % part->commit.part_count))
+                continue;
+            part->next = judge_by_topic(recovery, node, &part->commit);
+            if (part->next == NEXT_UNKNOWN)
+                questions[count++] = part;
+            if (node && node->deleted)
+                node->deletion_needed = true;
+        }
+    }
+    return count;
+}
+
+static enum walrus_code look_for_unmet(struct recovery *recovery, struct walrus_error *error)
+{
+    struct sweep sweep = {.recovery = recovery};
+    struct found_part **questions = malloc(recovery->part_count * sizeof(struct found_part *));
+    if (!questions)
+        return no_memory(error);
+    size_t count = gather_questions(recovery, questions);
+    if (count > 1)
+        qsort(questions, count, sizeof(*questions), by_next_place);
+    int rc = 0;
+    for (size_t i = 0; rc == 0 && i < count; i++) {
+        struct found_part *part = questions[i];
+        struct found_node *node = next_node(recovery, part);
+        struct search search = {.batch_id = part->commit.batch_id, .sequence = part->commit.next_sequence};
+        enum found found;
+        rc = look_at(&sweep, node, &search, &found);
+        if (rc == 0)
+            part->next = judge_found(node, part->commit.next_sequence, found);
+        else
+            (void)error_system(error, rc, "recover '%s': look for entry %" PRIu64, node->record.name,
+                               part->commit.next_sequence);
+    }
+    free(questions);
+    return rc < 0 ? WALRUS_E_IO : WALRUS_OK;
+}
+
+/* ---- verdicts ---- */
+
+static bool was_durable(const struct ring *ring)
+{
+    for (size_t i = 0; i < ring->count; i++) {
+        if (is_proven(&ring->parts[i]) || ring->parts[i].next == NEXT_PROVEN)
+            return true;
+    }
+    return false;
+}
+
+/* A batch that was durable was so in all its topics, with all that they had before. */
+static void spread_proofs(struct recovery *recovery)
+{
+    bool changed = true;
+    while (changed) {
+        struct ring ring = {0};
+        changed = false;
+        while (next_ring(recovery, &ring)) {
+            if (!was_durable(&ring))
+                continue;
+            for (size_t i = 0; i < ring.count; i++) {
+                const struct found_part *part = &ring.parts[i];
+                uint64_t end = part->first_sequence + part->entry_count;
+                changed |= end > part->node->horizon;
+                part->node->horizon = max_u64(part->node->horizon, end);
+            }
+        }
+    }
+}
+
+/* Whether the next part was not met and is there all the same. */
+static bool next_is_there(const struct recovery *recovery, const struct found_part *part)
+{
+    return part->next == NEXT_THERE && part->commit.next_sequence < next_node(recovery, part)->cut_sequence;
+}
+
+static size_t count_damaged(const struct recovery *recovery, const struct ring *ring)
+{
+    size_t count = 0;
+    for (size_t i = 0; i < ring->count; i++)
+        count += next_is_there(recovery, &ring->parts[i]);
+    return count;
+}
+
+static bool counts(const struct recovery *recovery, const struct ring *ring)
+{
+    size_t present = count_present(ring) + count_damaged(recovery, ring);
+    return present == 0 || was_durable(ring) || present >= ring->parts[0].commit.part_count;
+}
+
+static void cut(struct found_node *node, uint64_t sequence, uint64_t end)
+{
+    node->cut_sequence = sequence;
+    node->cut_end = end;
+}
+
+/* Ends the topics before the parts of batches that do not count. */
+static void cut_topics(struct recovery *recovery)
+{
+    bool changed = true;
+    while (changed) {
+        struct ring ring = {0};
+        changed = false;
+        while (next_ring(recovery, &ring)) {
+            if (counts(recovery, &ring))
+                continue;
+            changed = true;
+            for (size_t i = 0; i < ring.count; i++) {
+                const struct found_part *part = &ring.parts[i];
+                uint64_t next = part->commit.next_sequence;
+                if (is_present(part))
+                    cut(part->node, part->first_sequence, part->first_sequence + part->entry_count);
+                if (next_is_there(recovery, part))
+                    cut(next_node(recovery, part), next, next); /* how many entries it has only its mark said */
+            }
+        }
+    }
+}
+
+enum walrus_code recovery_settle_batches(struct recovery *recovery, struct walrus_error *error)
+{
+    if (recovery->part_count == 0 || SABOTAGED(no_ring_check))
+        return WALRUS_OK;
+    qsort(recovery->parts, recovery->part_count, sizeof(*recovery->parts), by_batch);
+    enum walrus_code code = look_for_unmet(recovery, error);
+    if (code != WALRUS_OK)
+        return code;
+    spread_proofs(recovery);
+    cut_topics(recovery);
+    for (struct found_node *node = recovery->nodes.first; node; node = node->next) {
+        if (code != WALRUS_OK || node->cut_sequence == UINT64_MAX)
+            continue;
+        /* Blocks whose file is gone were left out by the first walk, and told with the file. */
+        uint64_t lost = node->end.damages - node->end.told_damages;
+        recovery->log->findings.damages -= node->end.told_damages;
+        code = recovery_walk(recovery, node, error);
+        node->end.damages += lost;
+    }
+    return code;
+}
+
+/* ---- what must not be undone ---- */
+
+static enum walrus_code blot(const struct found_node *node, const struct found_block *block, uint64_t place,
+                             struct walrus_error *error)
+{
+    static const uint8_t nothing[RECORD_HEADER_BYTES];
+    uint64_t at = block->segment_offset + place;
+    if (place + sizeof(nothing) > block->bytes)
+        return WALRUS_OK; /* there is no record */
+    int rc = io_full_write_bytes(block->segment->file, nothing, sizeof(nothing), at);
+    if (rc < 0)
+        return error_system(error, rc, "drop a batch of '%s': write segment %" PRIu64 " at %" PRIu64, node->record.name,
+                            block->segment->id, at);
+    sync_point_note_write(&block->segment->sync);
+    return WALRUS_OK;
+}
+
+/* 1: the record at the place holds; 0: it does not; below 0: negated errno. */
+static int holds(struct block_scan *scan, uint64_t place, struct record_header *header)
+{
+    int rc = block_scan_header(scan, place, header);
+    return rc > 0 ? block_scan_payload(scan, place, header) : rc;
+}
+
+/*
+ * Where the topic ends before a part, nothing of it that is damaged must stand any more: it would count as such, with
+ * all behind it, once the mark does not say that it was of a batch that was dropped. The first such record is enough:
+ * without it the topic ends there. What holds is left: durable marks, of which other verdicts of this recovery may
+ * come, and entries, which are of a batch without a mark from now on. `end`: the part's mark; NULL: that is what is
+ * damaged.
+ */
+static enum walrus_code blot_first_damaged(struct recovery *recovery, const struct found_node *node,
+                                           const struct found_part *end, bool *blotted, struct walrus_error *error)
+{
+    struct record_place at = node->end.at;
+    struct block_scan scan;
+    recovery_forget_windows(recovery);
+    recovery_scan(recovery, &scan, &node->blocks[at.block]);
+    while (!end || at.block < end->block || (at.block == end->block && at.place < end->place)) {
+        struct record_header header;
+        if (at.block + 1 < node->block_count && node->blocks[at.block + 1].first_sequence == at.sequence) {
+            at.place = node->blocks[++at.block].first_place;
+            recovery_scan(recovery, &scan, &node->blocks[at.block]);
+            continue;
+        }
+        int rc = holds(&scan, at.place, &header);
+        if (rc < 0)
+            return error_system(error, rc, "drop a batch of '%s': read segment %" PRIu64, node->record.name,
+                                node->blocks[at.block].segment->id);
+        if (rc == 0) {
+            *blotted = true;
+            return blot(node, &node->blocks[at.block], at.place, error);
+        }
+        at.sequence += header.kind == RECORD_ENTRY;
+        at.place += record_total_bytes(&header);
+    }
+    return WALRUS_OK;
+}
+
+static bool ends_at(const struct found_node *node, uint64_t sequence)
+{
+    return sequence == node->end.at.sequence && !node->end.empty;
+}
+
+/* In all topics that end before a part that was dropped. */
+static enum walrus_code blot_damaged(struct recovery *recovery, bool *blotted, struct walrus_error *error)
+{
+    enum walrus_code code = WALRUS_OK;
+    for (size_t i = 0; code == WALRUS_OK && i < recovery->part_count; i++) {
+        const struct found_part *part = &recovery->parts[i];
+        const struct found_node *next = part->next == NEXT_THERE ? next_node(recovery, part) : NULL;
+        if (!is_present(part) && ends_at(part->node, part->first_sequence))
+            code = blot_first_damaged(recovery, part->node, part, blotted, error);
+        if (code == WALRUS_OK && next && !next_is_there(recovery, part) && ends_at(next, part->commit.next_sequence))
+            code = blot_first_damaged(recovery, next, NULL, blotted, error);
+    }
+    return code;
+}
+
+enum walrus_code recovery_blot_parts(struct recovery *recovery, struct walrus_error *error)
+{
+    bool blotted = false;
+    enum walrus_code code = blot_damaged(recovery, &blotted, error);
+    /* Durably, before the marks go that say what it was of: whatever ends this open, the next one decides the same. */
+    if (code == WALRUS_OK && blotted)
+        code = segment_set_sync(&recovery->log->segments, error);
+    for (size_t i = 0; code == WALRUS_OK && i < recovery->part_count; i++) {
+        const struct found_part *part = &recovery->parts[i];
+        if (!is_present(part))
+            code = blot(part->node, &part->node->blocks[part->block], part->place, error);
+    }
+    recovery_forget_windows(recovery);
+    return code;
+}
+
+enum walrus_code recovery_emit_deletions(struct recovery *recovery, struct catalog *into, struct walrus_error *error)
+{
+    enum walrus_code code = WALRUS_OK;
+    for (struct found_node *node = recovery->nodes.first; node; node = node->next) {
+        uint64_t ticket;
+        struct catalog_record record = {
+            .type = CATALOG_TOPIC_DELETED, .node_id = node->id, .time_ns = clock_realtime_ns()};
+        if (code == WALRUS_OK && node->deletion_needed)
+            code = catalog_append(into, &record, &ticket, error);
+    }
+    return code;
+}

@@ -1,0 +1,54 @@
+/* entries.c - collecting what a read hands out. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "store/read/read.h"
+
+void entries_reset(struct walrus_entries *entries)
+{
+    entries->count = 0;
+    entries->buffer_used = 0;
+}
+
+bool entries_reserve(struct walrus_entries *entries, size_t more_bytes)
+{
+    size_t needed = entries->buffer_used + more_bytes;
+    if (needed <= entries->buffer_capacity)
+        return true;
+    if (needed < entries->buffer_capacity * 2 && entries->buffer_capacity < (4u << 20))
+        needed = entries->buffer_capacity * 2;
+    uint8_t *grown = realloc(entries->buffer, needed);
+    if (!grown)
+        return false;
+    entries->buffer = grown;
+    entries->buffer_capacity = needed;
+    return true;
+}
+
+bool entries_grow_items(struct walrus_entries *entries)
+{
+    size_t capacity = entries->items_capacity ? entries->items_capacity * 2 : 16;
+    struct walrus_entry *grown = realloc(entries->items, capacity * sizeof(*grown));
+    if (!grown)
+        return false;
+    entries->items = grown;
+    entries->items_capacity = capacity;
+    return true;
+}
+
+bool entries_add_copy(struct walrus_entries *entries, const struct walrus_entry *entry)
+{
+    if (!entries_reserve(entries,
+                         entry->length + 1) || /* one more: data of an empty entry points into the buffer too */
+        !entries_add(entries, entries->buffer_used, entry->length, entry->sequence, entry->offset, entry->time_ns))
+        return false;
+    memcpy(entries->buffer + entries->buffer_used, entry->data, entry->length);
+    entries->buffer_used += entry->length;
+    return true;
+}
+
+void entries_settle(struct walrus_entries *entries)
+{
+    for (size_t i = 0; i < entries->count; i++)
+        entries->items[i].data = entries->buffer + (size_t)entries->items[i].data;
+}

@@ -1,0 +1,359 @@
+#include "store/retain/janitor.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <time.h>
+
+#include <utlist.h>
+
+#include "base/bytes.h"
+#include "base/clock.h"
+#include "store/retain/head.h"
+#include "store/log/log.h"
+#include "store/retain/retention.h"
+
+#define SECOND_NS UINT64_C(1000000000)
+#define RETRY_NS SECOND_NS
+#define LOOK_MIN_NS (SECOND_NS / 10)  /* between two looks at a topic for the sake of time */
+#define SLEEP_MAX_NS (10 * SECOND_NS) /* with dates ahead: the clock may be set */
+#define MOVES_MAX 1024u               /* heads that move together, and share the syncs that it takes */
+
+/* ---- blocks and files ---- */
+
+static void add_block_locked(struct janitor *janitor, struct block *block)
+{
+    block->next_gone = NULL;
+    *janitor->blocks_end = block;
+    janitor->blocks_end = &block->next_gone;
+}
+
+/* Puts the blocks that could not be cleared back. True: all were. */
+static bool clear_blocks(struct janitor *janitor)
+{
+    struct walrus_log *log = janitor->log;
+    bool all = true;
+    pthread_mutex_lock(&janitor->worker.lock);
+    struct block *blocks = janitor->blocks;
+    janitor->blocks = NULL;
+    janitor->blocks_end = &janitor->blocks;
+    pthread_mutex_unlock(&janitor->worker.lock);
+    while (blocks) {
+        struct block *block = blocks;
+        blocks = block->next_gone;
+        if (segment_set_release(&log->segments, block->segment, block->segment_offset, block->bytes)) {
+            atomic_fetch_add(&log->freed_blocks, 1);
+            atomic_fetch_add(&log->freed_bytes, block->bytes);
+            free(block);
+            continue;
+        }
+        all = false;
+        pthread_mutex_lock(&janitor->worker.lock);
+        add_block_locked(janitor, block);
+        pthread_mutex_unlock(&janitor->worker.lock);
+    }
+    return all;
+}
+
+static bool remove_files(struct janitor *janitor)
+{
+    pthread_mutex_lock(&janitor->worker.lock);
+    bool due = janitor->files_due;
+    janitor->files_due = false;
+    pthread_mutex_unlock(&janitor->worker.lock);
+    if (!due || segment_set_remove_empty(&janitor->log->segments))
+        return true;
+    pthread_mutex_lock(&janitor->worker.lock);
+    janitor->files_due = true;
+    pthread_mutex_unlock(&janitor->worker.lock);
+    return false;
+}
+
+/* False: something is to be tried again. */
+static bool clear(struct janitor *janitor)
+{
+    bool all = clear_blocks(janitor);
+    return remove_files(janitor) && all;
+}
+
+/* ---- topics ---- */
+
+static void queue_locked(struct janitor *janitor, struct walrus_topic *topic)
+{
+    topic->janitor.known = true;
+    if (topic->janitor.queued)
+        return;
+    topic->janitor.queued = true;
+    DL_APPEND2(janitor->topics, topic, janitor.prev, janitor.next);
+}
+
+static void drop_date_locked(struct janitor *janitor, struct walrus_topic *topic)
+{
+    if (topic->janitor.date == 0)
+        return;
+    struct janitor_date *place = &janitor->dates[topic->janitor.date - 1];
+    *place = janitor->dates[--janitor->date_count];
+    place->topic->janitor.date = topic->janitor.date;
+    topic->janitor.date = 0;
+}
+
+/* Without memory for it the topic is looked at with its next block. */
+static void set_date_locked(struct janitor *janitor, struct walrus_topic *topic, uint64_t due_ns)
+{
+    drop_date_locked(janitor, topic);
+    if (due_ns == UINT64_MAX)
+        return;
+    if (janitor->date_count == janitor->date_capacity) {
+        size_t capacity = janitor->date_capacity ? janitor->date_capacity * 2 : 64;
+        struct janitor_date *grown = realloc(janitor->dates, capacity * sizeof(*grown));
+        if (!grown)
+            return;
+        janitor->dates = grown;
+        janitor->date_capacity = capacity;
+    }
+    janitor->earliest_ns = janitor->date_count == 0 ? due_ns : min_u64(janitor->earliest_ns, due_ns);
+    janitor->dates[janitor->date_count++] = (struct janitor_date){due_ns, topic};
+    topic->janitor.known = true;
+    topic->janitor.date = janitor->date_count;
+}
+
+/* Queues the topics whose date has come. */
+static void queue_due_locked(struct janitor *janitor, uint64_t now_ns)
+{
+    if (janitor->date_count == 0 || janitor->earliest_ns > now_ns)
+        return;
+    uint64_t earliest_ns = UINT64_MAX;
+    for (size_t i = janitor->date_count; i-- > 0;) {
+        struct janitor_date date = janitor->dates[i];
+        if (date.due_ns > now_ns) {
+            earliest_ns = min_u64(earliest_ns, date.due_ns);
+            continue;
+        }
+        drop_date_locked(janitor, date.topic);
+        queue_locked(janitor, date.topic);
+    }
+    janitor->earliest_ns = earliest_ns;
+}
+
+/* The next topic of the queue, with a reference; NULL: none. One that is being freed has none to give. */
+static struct walrus_topic *next_topic(struct janitor *janitor)
+{
+    struct walrus_topic *topic;
+    pthread_mutex_lock(&janitor->worker.lock);
+    while ((topic = janitor->topics)) {
+        DL_DELETE2(janitor->topics, topic, janitor.prev, janitor.next);
+        topic->janitor.queued = false;
+        if (topic_try_acquire(topic))
+            break;
+    }
+    pthread_mutex_unlock(&janitor->worker.lock);
+    return topic;
+}
+
+static void finish(struct janitor *janitor, struct walrus_topic *topic, bool failed)
+{
+    uint64_t look_ns, now_ns = clock_realtime_ns();
+    retention_done(topic, failed, &look_ns);
+    if (look_ns != UINT64_MAX)
+        look_ns = max_u64(look_ns, now_ns + LOOK_MIN_NS);
+    if (failed && !atomic_load(&topic->deleted))
+        look_ns = now_ns + RETRY_NS;
+    /* Dates that lie close together are one: each time one is due all are gone through. */
+    if (look_ns < UINT64_MAX - LOOK_MIN_NS)
+        look_ns += LOOK_MIN_NS - 1 - (look_ns - 1) % LOOK_MIN_NS;
+    pthread_mutex_lock(&janitor->worker.lock);
+    set_date_locked(janitor, topic, look_ns);
+    pthread_mutex_unlock(&janitor->worker.lock);
+    /* Not before: who looks next has a date of his own. */
+    pthread_mutex_unlock(&topic->trim_lock);
+    topic_release(topic);
+}
+
+/* Looks at some of the queued topics and moves their heads together. False: none was queued. */
+static bool look_at_topics(struct janitor *janitor, uint64_t now_ns)
+{
+    struct head_move *moves = malloc(MOVES_MAX * sizeof(*moves));
+    size_t count = 0;
+    struct walrus_topic *topic = NULL;
+    while (moves && count < MOVES_MAX && (topic = next_topic(janitor))) {
+        /* Whoever trims it now may wait for what this thread does: no waiting with other topics in hand. */
+        if (count == 0) {
+            pthread_mutex_lock(&topic->trim_lock);
+        } else if (pthread_mutex_trylock(&topic->trim_lock) != 0) {
+            janitor_note_topic(janitor, topic);
+            topic_release(topic);
+            break;
+        }
+        if (retention_decide(topic, now_ns, &moves[count]))
+            count++;
+        else
+            finish(janitor, topic, moves[count].code != WALRUS_OK);
+    }
+    head_move_up(janitor->log, moves, count);
+    for (size_t i = 0; i < count; i++)
+        finish(janitor, moves[i].topic, moves[i].code != WALRUS_OK);
+    free(moves);
+    return count > 0 || topic;
+}
+
+static enum walrus_code note_progress(struct walrus_topic *topic, void *context, struct walrus_error *error)
+{
+    (void)context;
+    (void)error;
+    retention_note_progress(topic);
+    return WALRUS_OK;
+}
+
+static void queue_all_if_due(struct janitor *janitor)
+{
+    struct walrus_error error;
+    pthread_mutex_lock(&janitor->worker.lock);
+    bool due = janitor->all_due;
+    janitor->all_due = false;
+    pthread_mutex_unlock(&janitor->worker.lock);
+    if (due)
+        (void)topic_table_each(&janitor->log->names, note_progress, NULL, &error);
+}
+
+void janitor_look(struct janitor *janitor, uint64_t now_ns)
+{
+    queue_all_if_due(janitor);
+    pthread_mutex_lock(&janitor->worker.lock);
+    queue_due_locked(janitor, now_ns);
+    pthread_mutex_unlock(&janitor->worker.lock);
+    while (look_at_topics(janitor, now_ns))
+        ;
+}
+
+/* ---- the thread ---- */
+
+static bool is_due_locked(const struct janitor *janitor)
+{
+    return janitor->blocks || janitor->files_due || janitor->all_due || janitor->topics;
+}
+
+static void sleep_locked(struct janitor *janitor, uint64_t sleep_ns)
+{
+    worker_thread_sleep_locked(&janitor->worker, clock_monotonic_ns() + sleep_ns);
+}
+
+static void wait_for_work_locked(struct janitor *janitor)
+{
+    while (!janitor->worker.ending && !is_due_locked(janitor)) {
+        if (janitor->date_count == 0) {
+            worker_thread_sleep_locked(&janitor->worker, UINT64_MAX);
+            continue;
+        }
+        /* Where the clock was set back, the dates are another one's: all topics get new ones. */
+        uint64_t now_ns = clock_realtime_ns();
+        queue_due_locked(janitor, now_ns < janitor->slept_ns ? UINT64_MAX : now_ns);
+        janitor->slept_ns = now_ns;
+        if (!janitor->topics && janitor->date_count > 0)
+            sleep_locked(janitor, min_u64(janitor->earliest_ns - now_ns, SLEEP_MAX_NS));
+    }
+}
+
+static void *run(void *argument)
+{
+    struct janitor *janitor = argument;
+    pthread_mutex_lock(&janitor->worker.lock);
+    for (;;) {
+        wait_for_work_locked(janitor);
+        if (janitor->worker.ending)
+            break;
+        pthread_mutex_unlock(&janitor->worker.lock);
+        queue_all_if_due(janitor);
+        (void)look_at_topics(janitor, clock_realtime_ns());
+        bool all = clear(janitor);
+        pthread_mutex_lock(&janitor->worker.lock);
+        if (!all && !janitor->worker.ending)
+            sleep_locked(janitor, RETRY_NS);
+    }
+    pthread_mutex_unlock(&janitor->worker.lock);
+    return NULL;
+}
+
+void janitor_init(struct janitor *janitor, struct walrus_log *log)
+{
+    *janitor = (struct janitor){.log = log, .blocks_end = &janitor->blocks};
+    worker_thread_init(&janitor->worker, "walrus-janitor");
+}
+
+static void wake_locked(struct janitor *janitor)
+{
+    if (janitor->started && !janitor->log->io->no_threads && worker_thread_ready_locked(&janitor->worker, run, janitor))
+        pthread_cond_signal(&janitor->worker.wake);
+}
+
+void janitor_start(struct janitor *janitor)
+{
+    pthread_mutex_lock(&janitor->worker.lock);
+    janitor->started = true;
+    if (is_due_locked(janitor) || janitor->date_count > 0)
+        wake_locked(janitor);
+    pthread_mutex_unlock(&janitor->worker.lock);
+}
+
+void janitor_stop(struct janitor *janitor)
+{
+    worker_thread_end(&janitor->worker);
+    /* Space that was given up returns before the log is closed; what cannot be cleared is the next open's. */
+    (void)clear(janitor);
+}
+
+void janitor_fini(struct janitor *janitor)
+{
+    while (janitor->blocks) {
+        struct block *block = janitor->blocks;
+        janitor->blocks = block->next_gone;
+        free(block);
+    }
+    free(janitor->dates);
+    worker_thread_fini(&janitor->worker);
+}
+
+/* ---- what others hand over ---- */
+
+void janitor_take_block(struct janitor *janitor, struct block *block)
+{
+    pthread_mutex_lock(&janitor->worker.lock);
+    add_block_locked(janitor, block);
+    wake_locked(janitor);
+    pthread_mutex_unlock(&janitor->worker.lock);
+    if (janitor->log->io->no_threads)
+        (void)clear(janitor);
+}
+
+void janitor_note_files(struct janitor *janitor)
+{
+    pthread_mutex_lock(&janitor->worker.lock);
+    janitor->files_due = true;
+    wake_locked(janitor);
+    pthread_mutex_unlock(&janitor->worker.lock);
+}
+
+void janitor_note_all(struct janitor *janitor)
+{
+    pthread_mutex_lock(&janitor->worker.lock);
+    janitor->all_due = true;
+    wake_locked(janitor);
+    pthread_mutex_unlock(&janitor->worker.lock);
+}
+
+void janitor_note_topic(struct janitor *janitor, struct walrus_topic *topic)
+{
+    pthread_mutex_lock(&janitor->worker.lock);
+    queue_locked(janitor, topic);
+    wake_locked(janitor);
+    pthread_mutex_unlock(&janitor->worker.lock);
+}
+
+void janitor_forget_topic(struct janitor *janitor, struct walrus_topic *topic)
+{
+    if (!topic->janitor.known)
+        return;
+    pthread_mutex_lock(&janitor->worker.lock);
+    if (topic->janitor.queued)
+        DL_DELETE2(janitor->topics, topic, janitor.prev, janitor.next);
+    drop_date_locked(janitor, topic);
+    pthread_mutex_unlock(&janitor->worker.lock);
+}

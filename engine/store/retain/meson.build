@@ -1,0 +1,5 @@
+store_sources += files(
+  'head.c',
+  'janitor.c',
+  'retention.c',
+)

@@ -1,0 +1,311 @@
+#include "store/retain/retention.h"
+
+#include "base/bytes.h"
+#include "base/clock.h"
+#include "store/consume/group_cursor.h"
+#include "store/log/log.h"
+#include "store/read/seek.h"
+
+#define MS_NS UINT64_C(1000000)
+
+static struct walrus_retention in_force_locked(const struct walrus_topic *topic)
+{
+    return topic->retention.mode == WALRUS_RETAIN_INHERIT ? log_retention(topic->log) : topic->retention;
+}
+
+/* Whether the last block has entries that readers see, or saw before they were trimmed. */
+static bool has_filled_tail_locked(const struct walrus_topic *topic)
+{
+    return topic->block_count > 0 && topic->blocks[topic->block_count - 1]->first_sequence < topic->visible_sequence;
+}
+
+void retention_note_growth_locked(struct walrus_topic *topic)
+{
+    if (topic->block_count <= 1 && !has_filled_tail_locked(topic))
+        return;
+    enum walrus_retention_mode mode = in_force_locked(topic).mode;
+    if (mode == WALRUS_RETAIN_AGE || (topic->block_count > 1 && mode != WALRUS_RETAIN_ALL))
+        janitor_note_topic(&topic->log->janitor, topic);
+}
+
+void retention_note_settings(struct walrus_topic *topic)
+{
+    pthread_mutex_lock(&topic->lock);
+    retention_note_growth_locked(topic);
+    pthread_mutex_unlock(&topic->lock);
+}
+
+void retention_await_move(struct walrus_topic *topic)
+{
+    pthread_mutex_lock(&topic->lock);
+    bool under_way = topic->next_first_sequence != 0;
+    pthread_mutex_unlock(&topic->lock);
+    if (!under_way)
+        return;
+    pthread_mutex_lock(&topic->trim_lock);
+    pthread_mutex_unlock(&topic->trim_lock);
+}
+
+void retention_note_progress(struct walrus_topic *topic)
+{
+    pthread_mutex_lock(&topic->lock);
+    if (topic->block_count > 1 && in_force_locked(topic).mode == WALRUS_RETAIN_CONSUMED)
+        janitor_note_topic(&topic->log->janitor, topic);
+    pthread_mutex_unlock(&topic->lock);
+}
+
+/* ---- age ---- */
+
+static uint64_t end_of_life_ns(uint64_t newest_ns, uint64_t limit_ms)
+{
+    uint64_t limit_ns = limit_ms < UINT64_MAX / MS_NS ? limit_ms * MS_NS : UINT64_MAX;
+    return newest_ns < UINT64_MAX - limit_ns ? newest_ns + limit_ns : UINT64_MAX;
+}
+
+/*
+ * When the first block goes: its newest entry's time, once somebody has looked, tells. Before that its own time of
+ * making is a bound below, and that of the next block one above.
+ */
+static uint64_t earliest_ns(const struct walrus_topic *topic, size_t block, uint64_t limit_ms)
+{
+    const struct block *first = topic->blocks[block];
+    return end_of_life_ns(first->newest_ns ? first->newest_ns : first->created_ns, limit_ms);
+}
+
+static uint64_t latest_ns(const struct walrus_topic *topic, size_t block, uint64_t limit_ms)
+{
+    const struct block *first = topic->blocks[block];
+    return end_of_life_ns(first->newest_ns ? first->newest_ns : topic->blocks[block + 1]->created_ns, limit_ms);
+}
+
+/* The first block that stays; *unsure: whether that one stays is told only by its entries. */
+static size_t keep_by_age_locked(const struct walrus_topic *topic, uint64_t limit_ms, uint64_t now_ns, bool *unsure)
+{
+    size_t keep = 0;
+    while (keep + 1 < topic->block_count && latest_ns(topic, keep, limit_ms) < now_ns)
+        keep++;
+    *unsure = keep + 1 < topic->block_count && topic->blocks[keep]->newest_ns == 0 &&
+              earliest_ns(topic, keep, limit_ms) < now_ns;
+    return keep;
+}
+
+/* Time of the topic's newest entry. */
+static uint64_t newest_ns_locked(const struct walrus_topic *topic)
+{
+    return max_u64(topic->visible_ns, topic->blocks[topic->block_count - 1]->created_ns);
+}
+
+/* When there is something to do, for the sake of time, in a topic that has entries. */
+static uint64_t due_by_age_locked(const struct walrus_topic *topic, uint64_t limit_ms)
+{
+    if (topic->block_count > 1)
+        return earliest_ns(topic, 0, limit_ms);
+    const struct block *tail = topic->blocks[0];
+    return end_of_life_ns(atomic_load(&tail->closed) ? newest_ns_locked(topic) : tail->created_ns, limit_ms);
+}
+
+/*
+ * Puts an empty block behind everything, all of which is too old: so it can go, and the topic's numbers go on. Nothing
+ * is done while somebody appends.
+ */
+static enum walrus_code end_with_empty_block(struct walrus_topic *topic, struct walrus_error *error)
+{
+    if (pthread_mutex_trylock(&topic->append_lock) != 0)
+        return WALRUS_OK;
+    pthread_mutex_lock(&topic->lock);
+    /* Without its size: the next entries may be long in coming, so it is as small as a topic's first. */
+    const struct block last = {.index = topic->blocks[topic->block_count - 1]->index};
+    bool quiet = topic->next_sequence == topic->visible_sequence && has_filled_tail_locked(topic);
+    pthread_mutex_unlock(&topic->lock);
+    enum walrus_code code = WALRUS_OK;
+    if (quiet) {
+        struct block *block;
+        topic->must_not_wait = false;
+        code = topic_block_create(topic, 0, 0, &last, topic->next_sequence, topic->next_offset, NULL, &block, error);
+        if (code == WALRUS_OK) {
+            sync_point_note_write(&block->segment->sync);
+            code = topic_block_attach(topic, block, error);
+            if (code == WALRUS_OK) {
+                topic->tail = block;
+                topic->tail_place = block->first_place;
+            } else {
+                topic_block_withdraw(topic, block);
+            }
+        }
+    }
+    pthread_mutex_unlock(&topic->append_lock);
+    return code;
+}
+
+/*
+ * What was appended within one lifetime shares a block: a tail block that is older takes no more entries, so that what
+ * is in it does not wait for what comes later, and when all of them are too old it is not the tail block any more.
+ */
+static enum walrus_code age_tail(struct walrus_topic *topic, uint64_t now_ns, struct walrus_error *error)
+{
+    pthread_mutex_lock(&topic->lock);
+    struct walrus_retention retention = in_force_locked(topic);
+    bool old = retention.mode == WALRUS_RETAIN_AGE && has_filled_tail_locked(topic) && !atomic_load(&topic->deleted) &&
+               !topic->log->catalog_damaged;
+    if (old) {
+        struct block *tail = topic->blocks[topic->block_count - 1];
+        if (end_of_life_ns(tail->created_ns, retention.limit) < now_ns)
+            atomic_store(&tail->closed, true);
+        old = end_of_life_ns(newest_ns_locked(topic), retention.limit) < now_ns && !atomic_load(&topic->refuses);
+    }
+    pthread_mutex_unlock(&topic->lock);
+    return old ? end_with_empty_block(topic, error) : WALRUS_OK;
+}
+
+/* ---- consumed, bytes ---- */
+
+/* The last block that begins at or before the sequence. */
+static size_t keep_by_sequence_locked(const struct walrus_topic *topic, uint64_t sequence)
+{
+    size_t low = 0, high = topic->block_count;
+    while (low < high) {
+        size_t middle = low + (high - low) / 2;
+        if (topic->blocks[middle]->first_sequence <= sequence)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low > 0 ? low - 1 : 0;
+}
+
+/* The last block that has at least `bytes` of the stream from its beginning to the end. */
+static size_t keep_by_bytes_locked(const struct walrus_topic *topic, uint64_t bytes)
+{
+    size_t low = 0, high = topic->block_count;
+    while (low < high) {
+        size_t middle = low + (high - low) / 2;
+        uint64_t first = topic->blocks[middle]->first_offset;
+        if (first <= topic->visible_offset && topic->visible_offset - first >= bytes)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low > 0 ? low - 1 : 0;
+}
+
+bool retention_wants_none_locked(const struct walrus_topic *topic)
+{
+    uint64_t consumed;
+    return atomic_load(&topic->first_sequence) >= topic->next_sequence ||
+           (in_force_locked(topic).mode == WALRUS_RETAIN_CONSUMED && topic_consumed_locked(topic, &consumed) &&
+            consumed >= topic->next_sequence);
+}
+
+/* ---- the look ---- */
+
+/* When the system's clock will find the topic's to be there. */
+static uint64_t by_the_clock_locked(struct walrus_topic *topic, uint64_t topic_ns)
+{
+    uint64_t clock_ns = clock_realtime_ns(), now_ns = topic_now_locked(topic, clock_ns);
+    uint64_t ahead_ns = topic_ns > now_ns ? topic_ns - now_ns : 0;
+    return ahead_ns < UINT64_MAX / 4 ? min_u64(topic_ns, clock_ns + 2 * ahead_ns) : topic_ns;
+}
+
+/* What may go at all: what readers see; of a topic whose sync failed only what is durable. */
+static uint64_t limit_locked(const struct walrus_topic *topic)
+{
+    uint64_t limit = topic->visible_sequence;
+    return atomic_load(&topic->refuses) ? min_u64(limit, atomic_load(&topic->durable_sequence)) : limit;
+}
+
+static size_t keep_locked(const struct walrus_topic *topic, uint64_t now_ns, bool *unsure)
+{
+    struct walrus_retention retention = in_force_locked(topic);
+    uint64_t consumed;
+    size_t keep = 0;
+    *unsure = false;
+    if (topic->log->catalog_damaged)
+        return 0;
+    switch (retention.mode) {
+    case WALRUS_RETAIN_CONSUMED:
+        keep = topic_consumed_locked(topic, &consumed) ? keep_by_sequence_locked(topic, consumed) : 0;
+        break;
+    case WALRUS_RETAIN_BYTES:
+        keep = keep_by_bytes_locked(topic, retention.limit);
+        break;
+    case WALRUS_RETAIN_AGE:
+        keep = keep_by_age_locked(topic, retention.limit, now_ns, unsure);
+        break;
+    default:
+        break;
+    }
+    uint64_t limit = limit_locked(topic);
+    while (keep > 0 && topic->blocks[keep]->first_sequence > limit)
+        keep--;
+    return keep;
+}
+
+/* Looks into a block for the time of its newest entry. */
+static void learn_newest(struct walrus_topic *topic, struct block *block, uint64_t next_created_ns)
+{
+    uint64_t newest_ns;
+    if (seek_newest_time(topic, block, &newest_ns) < 0)
+        newest_ns = next_created_ns; /* unreadable: as old as it can be at the least */
+    pthread_mutex_lock(&topic->lock);
+    block->newest_ns = max_u64(newest_ns, 1);
+    pthread_mutex_unlock(&topic->lock);
+}
+
+bool retention_decide(struct walrus_topic *topic, uint64_t now_ns, struct head_move *move)
+{
+    bool goes = false;
+    *move = (struct head_move){.topic = topic};
+    pthread_mutex_lock(&topic->lock);
+    now_ns = topic_now_locked(topic, now_ns);
+    pthread_mutex_unlock(&topic->lock);
+    move->code = age_tail(topic, now_ns, &move->error);
+    for (;;) {
+        bool unsure = false;
+        struct block *unknown = NULL;
+        uint64_t next_created_ns = 0;
+        pthread_mutex_lock(&topic->lock);
+        size_t keep = topic->block_count > 1 && !atomic_load(&topic->deleted) ? keep_locked(topic, now_ns, &unsure) : 0;
+        if (unsure) {
+            unknown = topic->blocks[keep];
+            next_created_ns = topic->blocks[keep + 1]->created_ns;
+            atomic_fetch_add(&unknown->references, 1);
+        } else if (keep > 0) {
+            const struct block *first = topic->blocks[keep];
+            *move =
+                (struct head_move){.topic = topic, .sequence = first->first_sequence, .offset = first->first_offset};
+            topic->next_first_sequence = first->first_sequence;
+            goes = true;
+        }
+        pthread_mutex_unlock(&topic->lock);
+        if (!unknown)
+            return goes;
+        learn_newest(topic, unknown, next_created_ns);
+        topic_block_release(topic, unknown);
+    }
+}
+
+void retention_done(struct walrus_topic *topic, bool failed, uint64_t *look_ns)
+{
+    *look_ns = UINT64_MAX;
+    pthread_mutex_lock(&topic->lock);
+    struct walrus_retention retention = in_force_locked(topic);
+    bool filled = has_filled_tail_locked(topic);
+    bool frees = !atomic_load(&topic->deleted) && !topic->log->catalog_damaged;
+    bool may_go = frees && topic->block_count > 1;
+    uint64_t full_offset = UINT64_MAX;
+    topic->next_first_sequence = 0;
+    /* What is due and cannot go would have somebody look again at once, and for ever: after a failure time does. */
+    bool stuck =
+        failed || (atomic_load(&topic->refuses) && (!may_go || topic->blocks[1]->first_sequence > limit_locked(topic)));
+    if (may_go && !stuck && retention.mode == WALRUS_RETAIN_BYTES &&
+        retention.limit < UINT64_MAX - topic->blocks[1]->first_offset)
+        full_offset = topic->blocks[1]->first_offset + retention.limit;
+    if (frees && !stuck && retention.mode == WALRUS_RETAIN_AGE && (may_go || filled))
+        *look_ns = by_the_clock_locked(topic, due_by_age_locked(topic, retention.limit));
+    /* Time begins to count with the next entry. */
+    topic->due_offset = filled ? full_offset : min_u64(full_offset, topic->visible_offset);
+    /* It grew meanwhile. What readers do not see yet cannot go either: it is looked at when they do. */
+    if (topic->visible_offset >= full_offset && topic->blocks[1]->first_sequence <= limit_locked(topic))
+        janitor_note_topic(&topic->log->janitor, topic);
+    pthread_mutex_unlock(&topic->lock);
+}

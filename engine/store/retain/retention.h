@@ -1,0 +1,47 @@
+/*
+ * retention.h - which blocks of a topic no policy keeps, and when somebody should look.
+ *
+ * Only whole blocks go, the oldest first, never the tail block and never what readers do not see yet. By age all goes
+ * in time: a tail block begun a lifetime ago takes no more entries, and one whose newest entry is that old gets
+ * an empty block behind it, which is the tail block then.
+ *
+ * What may have made a block free notes the topic with the janitor, which looks (retention_decide) and moves the head
+ * up (head.h):
+ *   consumed  a cursor has passed a block durably, was deleted, or a block was added behind what all have passed
+ *   bytes     the topic has grown past the point that its last look worked out (topic->due_offset)
+ *   age       the time has come that its last look worked out, or there is an entry where there was none
+ * and for all of them a new block, new settings, and the opening of the log. Nothing is looked at for no reason.
+ */
+#ifndef WALRUS_STORE_RETENTION_H
+#define WALRUS_STORE_RETENTION_H
+
+#include "store/retain/head.h"
+#include "store/topic/topic.h"
+
+/* A cursor of the topic has passed a block durably, was set, or is no more. Must not wait, and takes no lock above the
+ * topic's. */
+void retention_note_progress(struct walrus_topic *topic);
+/* What is in force for the topic has changed. Likewise. */
+void retention_note_settings(struct walrus_topic *topic);
+/* What was decided before the settings changed is done when it returns: nothing that they keep goes after that. Waits
+ * for the disk, if there was something. */
+void retention_await_move(struct walrus_topic *topic);
+/* As retention_note_progress(), for who holds the topic's lock; also: a block was added, or due_offset was reached. */
+void retention_note_growth_locked(struct walrus_topic *topic);
+
+/* Whether nobody wants an entry of the topic's last block any more: it is freed as soon as another one follows, or by
+ * the next trim. Needs append_lock and lock. */
+bool retention_wants_none_locked(const struct walrus_topic *topic);
+
+/*
+ * Whether the topic has blocks that go now; then *move says where it is to begin. From here until retention_done() no
+ * cursor may be set to an entry before that. False with a code in *move: something is to be tried again. Needs
+ * trim_lock.
+ */
+bool retention_decide(struct walrus_topic *topic, uint64_t now_ns, struct head_move *move);
+
+/* After the move, if there was one: *look_ns is when to look again for the sake of time alone (UINT64_MAX: never). One
+ * that failed is the caller's to try again later. Needs trim_lock. */
+void retention_done(struct walrus_topic *topic, bool failed, uint64_t *look_ns);
+
+#endif

@@ -1,0 +1,99 @@
+/*
+ * log_settings.c - what topics without settings of their own go by: sync policy and retention of the log. They come
+ * from the options of the open, the retention also from the catalogue, and may be changed while the log is used.
+ */
+#include "base/clock.h"
+#include "base/error.h"
+#include "store/log/log.h"
+#include "store/retain/retention.h"
+
+static uint64_t pack(const struct walrus_sync_policy *policy)
+{
+    return (uint64_t)policy->mode << 32 | policy->interval_ms;
+}
+
+void log_settings_take_options(struct walrus_log *log)
+{
+    atomic_store(&log->settings.sync, pack(&log->options.sync));
+    log->settings.retention = log->options.retention;
+}
+
+void log_settings_init(struct walrus_log *log)
+{
+    pthread_mutex_init(&log->settings.change_lock, NULL);
+    pthread_mutex_init(&log->settings.lock, NULL);
+    log_settings_take_options(log);
+}
+
+void log_settings_fini(struct walrus_log *log)
+{
+    pthread_mutex_destroy(&log->settings.change_lock);
+    pthread_mutex_destroy(&log->settings.lock);
+}
+
+struct walrus_sync_policy log_sync_policy(const struct walrus_log *log)
+{
+    uint64_t word = atomic_load_explicit(&log->settings.sync, memory_order_relaxed);
+    return (struct walrus_sync_policy){.mode = (enum walrus_sync_mode)(word >> 32), .interval_ms = (uint32_t)word};
+}
+
+struct walrus_retention log_retention(struct walrus_log *log)
+{
+    pthread_mutex_lock(&log->settings.lock);
+    struct walrus_retention retention = log->settings.retention;
+    pthread_mutex_unlock(&log->settings.lock);
+    return retention;
+}
+
+struct catalog_record log_settings_record(const struct walrus_retention *retention)
+{
+    return (struct catalog_record){.type = CATALOG_LOG_CHANGED,
+                                   .time_ns = clock_realtime_ns(),
+                                   .retention_mode = (uint8_t)retention->mode,
+                                   .retention_limit = retention->limit};
+}
+
+static enum walrus_code look_again(struct walrus_topic *topic, void *context, struct walrus_error *error)
+{
+    (void)context;
+    (void)error;
+    retention_note_settings(topic);
+    retention_await_move(topic);
+    return WALRUS_OK;
+}
+
+/* Stored before anything is freed by it: whoever opens the log next and says nothing must not free more. */
+static enum walrus_code change_retention(struct walrus_log *log, const struct walrus_retention *retention,
+                                         struct walrus_error *error)
+{
+    struct catalog_record record = log_settings_record(retention);
+    uint64_t ticket;
+    enum walrus_code code = catalog_append(&log->catalog, &record, &ticket, error);
+    if (code == WALRUS_OK)
+        code = catalog_wait(&log->catalog, ticket, error);
+    if (code != WALRUS_OK)
+        return error_prefix(error, code, "store the log's retention");
+    pthread_mutex_lock(&log->settings.lock);
+    log->settings.retention = *retention;
+    pthread_mutex_unlock(&log->settings.lock);
+    return topic_table_each(&log->names, look_again, NULL, error);
+}
+
+enum walrus_code log_configure(struct walrus_log *log, const struct walrus_sync_policy *sync,
+                               const struct walrus_retention *retention, struct walrus_error *error)
+{
+    enum walrus_code code = WALRUS_OK;
+    pthread_mutex_lock(&log->settings.change_lock);
+    if (retention) {
+        struct walrus_retention before = log_retention(log);
+        if (before.mode != retention->mode || before.limit != retention->limit)
+            code = change_retention(log, retention, error);
+    }
+    if (code == WALRUS_OK && sync) {
+        atomic_store(&log->settings.sync, pack(sync));
+        if (sync->mode == WALRUS_SYNC_EVERY)
+            flusher_note_interval(&log->flusher, sync->interval_ms);
+    }
+    pthread_mutex_unlock(&log->settings.change_lock);
+    return code;
+}

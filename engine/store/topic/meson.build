@@ -1,0 +1,12 @@
+store_sources += files(
+  'batch_order.c',
+  'flusher.c',
+  'log_settings.c',
+  'sync.c',
+  'topic.c',
+  'topic_clock.c',
+  'topic_faults.c',
+  'topic_settings.c',
+  'topic_table.c',
+  'watch.c',
+)

@@ -1,0 +1,34 @@
+/* topic_clock.c - time within a topic, which never goes back, whatever the system's clock does. */
+#include "base/bytes.h"
+#include "base/clock.h"
+#include "store/topic/topic.h"
+
+uint64_t topic_now_locked(struct walrus_topic *topic, uint64_t clock_ns)
+{
+    uint64_t newest_ns = topic->visible_ns;
+    if (topic->block_count > 0)
+        newest_ns = max_u64(newest_ns, topic->blocks[topic->block_count - 1]->created_ns);
+    uint64_t since_ns = atomic_load(&topic->slow_since_ns);
+    if (since_ns == 0 && clock_ns >= newest_ns)
+        return clock_ns;
+    uint64_t monotonic_ns = clock_monotonic_ns();
+    if (since_ns == 0) {
+        since_ns = monotonic_ns;
+        topic->slow_from_ns = newest_ns;
+    }
+    uint64_t slow_ns = topic->slow_from_ns + (monotonic_ns - since_ns) / 2;
+    atomic_store(&topic->slow_since_ns, slow_ns > clock_ns ? since_ns : 0);
+    return max_u64(slow_ns, clock_ns);
+}
+
+uint64_t topic_tick(struct walrus_topic *topic)
+{
+    uint64_t now_ns = clock_realtime_ns();
+    if (now_ns < topic->append_ns || atomic_load_explicit(&topic->slow_since_ns, memory_order_relaxed) != 0) {
+        pthread_mutex_lock(&topic->lock);
+        now_ns = topic_now_locked(topic, now_ns);
+        pthread_mutex_unlock(&topic->lock);
+    }
+    topic->append_ns = max_u64(topic->append_ns, now_ns);
+    return topic->append_ns;
+}

@@ -1,0 +1,406 @@
+#include "store/write/append.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <string.h>
+#include <time.h>
+
+#include "base/bytes.h"
+#include "base/checksum.h"
+#include "base/clock.h"
+#include "base/error.h"
+#include "format/record_header.h"
+#include "store/block/block_scan.h"
+#include "store/log/log.h"
+#include "store/block/prewrite.h"
+#include "store/topic/sync.h"
+#include "store/topic/watch.h"
+
+/* Up to here, copying header and payload into one buffer beats handing two to the kernel. */
+#define COPY_MAX 2048u
+
+/* How often, and how far apart, lock_soon() looks: some microseconds in all. */
+#define LOOKS 32u
+#define LOOK_PAUSES 8u
+
+/* Whether a segment has failed that had something which the topic depends on and which was not durable. */
+static bool depends_on_failed(struct walrus_topic *topic)
+{
+    bool failed = false;
+    pthread_mutex_lock(&topic->lock);
+    for (size_t i = 0; !failed && i < topic->dirty_count; i++) {
+        struct sync_point *sync = &topic->dirty[i].segment->sync;
+        failed = atomic_load(&sync->failed) != 0 && !sync_point_is_durable(sync, topic->dirty[i].ticket);
+    }
+    pthread_mutex_unlock(&topic->lock);
+    return failed;
+}
+
+static enum walrus_code check_topic(struct walrus_topic *topic, struct walrus_error *error)
+{
+    if (atomic_load(&topic->deleted))
+        return error_set(error, WALRUS_E_DELETED, 0, "append to '%s': the topic was deleted", topic->name);
+    if (atomic_load(&topic->log->syncs.broken))
+        atomic_store(&topic->refuses, true);
+    /* A block in a segment whose sync failed is not written any more. What the topic has in there that was never
+     * durable may be lost already, so then the topic itself stops. */
+    if (topic->tail && sync_point_failed(&topic->tail->segment->sync)) {
+        if (topic->durable_sequence < topic->next_sequence)
+            atomic_store(&topic->refuses, true);
+        topic->tail = NULL;
+    }
+    /* So may be what it has in an earlier segment, and other topics' parts of a batch: without them a crash drops all
+     * that follows, durable or not. */
+    if (atomic_load(&topic->log->syncs.any_failed) && depends_on_failed(topic))
+        atomic_store(&topic->refuses, true);
+    if (atomic_load(&topic->refuses))
+        return error_set(error, WALRUS_E_REFUSED, 0,
+                         "append to '%s': an earlier sync failed; the topic takes no appends until the log is reopened",
+                         topic->name);
+    return log_check_writable(topic->log, error);
+}
+
+/* Waits for appends, not for batches: false when one has the lock. */
+static bool lock_unless_batch(struct walrus_topic *topic)
+{
+    while (pthread_mutex_trylock(&topic->append_lock) != 0) {
+        if (atomic_load(&topic->batch_running))
+            return false;
+        /* Not for long: after this append it may be a batch's turn. */
+        struct timespec soon;
+        clock_gettime(CLOCK_REALTIME, &soon);
+        soon.tv_nsec += 1000000;
+        soon.tv_sec += soon.tv_nsec / 1000000000;
+        soon.tv_nsec %= 1000000000;
+        if (pthread_mutex_timedlock(&topic->append_lock, &soon) == 0)
+            break;
+    }
+    return true;
+}
+
+static void pause_briefly(void)
+{
+#if defined(__x86_64__)
+    for (unsigned i = 0; i < LOOK_PAUSES; i++)
+        __builtin_ia32_pause();
+#endif
+}
+
+/*
+ * For those who must not wait: an append has the lock for less time than it takes them to hand their work to another
+ * thread, so they look again for a moment. A batch has it for longer.
+ */
+static bool lock_soon(struct walrus_topic *topic)
+{
+    for (unsigned look = 1; pthread_mutex_trylock(&topic->append_lock) != 0; look++) {
+        if (look == LOOKS || atomic_load(&topic->batch_running))
+            return false;
+        pause_briefly();
+    }
+    return true;
+}
+
+static bool take_lock(struct walrus_topic *topic, unsigned flags)
+{
+    if (flags & WALRUS_NONBLOCK)
+        return lock_soon(topic);
+    if (topic->log->options.fail_fast)
+        return lock_unless_batch(topic);
+    pthread_mutex_lock(&topic->append_lock);
+    return true;
+}
+
+enum walrus_code append_begin(struct walrus_topic *topic, unsigned flags, bool is_batch, struct append_turn *turn,
+                              struct walrus_error *error)
+{
+    enum walrus_sync_mode mode = topic_sync_policy(topic).mode;
+    turn->wait_durable = mode == WALRUS_SYNC_EACH || (flags & WALRUS_DURABLE) != 0;
+    turn->wake_flusher = mode == WALRUS_SYNC_EVERY;
+    turn->prewrite = prewrite_for(mode, topic->log->io);
+    turn->is_batch = is_batch;
+    bool must_not_wait = (flags & WALRUS_NONBLOCK) != 0 && (flags & APPEND_DEFERRED) == 0;
+    if ((turn->wait_durable && must_not_wait) || !take_lock(topic, flags))
+        return error_set(error, WALRUS_E_WOULD_BLOCK, 0, "append to '%s' would wait", topic->name);
+    if (is_batch)
+        atomic_store(&topic->batch_running, true);
+    topic->must_not_wait = (flags & WALRUS_NONBLOCK) != 0;
+    enum walrus_code code = check_topic(topic, error);
+    turn->behind = topic->last_shared;
+    if (code == WALRUS_OK && turn->behind != 0) {
+        if (batch_order_is_settled(&topic->log->batch_order, turn->behind))
+            turn->behind = 0;
+        else if (must_not_wait)
+            code = error_set(error, WALRUS_E_WOULD_BLOCK, 0, "append to '%s' would wait for a batch", topic->name);
+        else
+            turn->wait_durable = true;
+    }
+    if (code != WALRUS_OK)
+        append_end(topic, turn);
+    else
+        topic_probe_durable(topic);
+    return code;
+}
+
+void append_end(struct walrus_topic *topic, const struct append_turn *turn)
+{
+    if (turn->is_batch)
+        atomic_store(&topic->batch_running, false);
+    pthread_mutex_unlock(&topic->append_lock);
+}
+
+void append_note_probe(struct walrus_topic *topic, const struct append_result *result)
+{
+    if (!topic->probe.segment)
+        topic->probe = (struct durable_probe){result->segment, result->ticket, result->end.sequence};
+    topic->appended = true;
+}
+
+static void tell(struct walrus_topic *topic)
+{
+    topic_wake(topic);
+    marker_poll(&topic->log->marker);
+}
+
+enum walrus_code append_complete(struct walrus_topic *topic, const struct walrus_pending *pending,
+                                 struct walrus_error *error)
+{
+    const struct topic_end_of_stream end = {pending->sequence, pending->offset, pending->time_ns};
+    enum walrus_code code = topic_make_durable(topic, end.sequence, pending->segment, pending->ticket, error);
+    if (code != WALRUS_OK)
+        return code;
+    batch_order_wait(&topic->log->batch_order, pending->behind);
+    if (!topic_publish(topic, &end))
+        return sync_was_late(topic, error);
+    tell(topic);
+    return WALRUS_OK;
+}
+
+enum walrus_code append_finish(struct walrus_topic *topic, const struct append_turn *turn,
+                               const struct append_result *result, struct walrus_pending *pending,
+                               struct walrus_error *error)
+{
+    append_note_probe(topic, result);
+    append_end(topic, turn);
+    if (turn->wake_flusher)
+        flusher_note_write(&topic->log->flusher);
+    if (!turn->wait_durable) {
+        if (pending)
+            *pending = (struct walrus_pending){0};
+        tell(topic);
+        return WALRUS_OK;
+    }
+    struct walrus_pending own = {.waits = true,
+                                 .segment = result->segment,
+                                 .ticket = result->ticket,
+                                 .sequence = result->end.sequence,
+                                 .offset = result->end.offset,
+                                 .time_ns = result->end.time_ns,
+                                 .behind = turn->behind};
+    if (!pending)
+        return append_complete(topic, &own, error);
+    *pending = own;
+    return WALRUS_OK;
+}
+
+void append_give_up_tail(struct walrus_topic *topic, struct block *block, uint64_t place)
+{
+    static const uint8_t nothing[RECORD_HEADER_BYTES];
+    /* Best effort: what the failed write left there must not be taken for an entry if no later block says otherwise. */
+    (void)io_full_write_bytes(block->segment->file, nothing, sizeof(nothing), block->segment_offset + place);
+    sync_point_note_write(&block->segment->sync);
+    topic->tail = NULL;
+}
+
+/* Where an entry goes. A block that is made for it is written together with it, and in the topic only then. */
+struct append_place {
+    struct block *block;
+    uint64_t place;
+    bool made;
+    uint8_t block_header[BLOCK_HEADER_MAX]; /* of a made block */
+};
+
+/* A block with room for `need` bytes of records. */
+static enum walrus_code find_place(struct walrus_topic *topic, uint64_t need, struct append_place *at,
+                                   struct walrus_error *error)
+{
+    at->block = topic->tail;
+    at->place = topic->tail_place;
+    at->made = !topic_tail_takes(topic, need);
+    if (!at->made)
+        return WALRUS_OK;
+    enum walrus_code code = topic_block_create(topic, need, 0, NULL, topic->next_sequence, topic->next_offset,
+                                               at->block_header, &at->block, error);
+    if (code == WALRUS_OK)
+        at->place = at->block->first_place;
+    return code;
+}
+
+static int write_record(const struct append_place *at, const uint8_t header[RECORD_HEADER_BYTES], const void *data,
+                        size_t length)
+{
+    static const uint8_t padding[RECORD_ALIGNMENT];
+    struct io_file *file = at->block->segment->file;
+    size_t before = at->made ? at->block->first_place : 0;
+    uint64_t offset = at->block->segment_offset + at->place - before;
+    size_t total = (size_t)record_bytes(length);
+    if (before + total <= COPY_MAX) {
+        uint8_t copy[COPY_MAX];
+        uint8_t *record = copy + before;
+        if (before > 0)
+            memcpy(copy, at->block_header, before);
+        memcpy(record, header, RECORD_HEADER_BYTES);
+        if (length > 0)
+            memcpy(record + RECORD_HEADER_BYTES, data, length);
+        memset(record + RECORD_HEADER_BYTES + length, 0, total - RECORD_HEADER_BYTES - length);
+        return io_full_write_bytes(file, copy, before + total, offset);
+    }
+    struct iovec iov[4] = {
+        {.iov_base = (void *)(uintptr_t)at->block_header, .iov_len = before},
+        {.iov_base = (void *)(uintptr_t)header, .iov_len = RECORD_HEADER_BYTES},
+        {.iov_base = (void *)(uintptr_t)data, .iov_len = length},
+        {.iov_base = (void *)(uintptr_t)padding, .iov_len = total - RECORD_HEADER_BYTES - length},
+    };
+    return io_full_write(file, iov, iov[3].iov_len > 0 ? 4 : 3, offset);
+}
+
+/* The record is written, up to end_place: it becomes the topic's newest. */
+static enum walrus_code adopt_record(struct walrus_topic *topic, struct append_place *at, uint64_t end_place,
+                                     const struct written_bytes *written, const struct append_turn *turn,
+                                     struct append_result *result, struct walrus_error *error)
+{
+    /* What else there is, a new block's header or what nobody waits for, a sync of the file itself makes durable. */
+    if (at->made || !turn->wait_durable)
+        written = NULL;
+    atomic_store(&at->block->end_place, end_place);
+    if (at->made) {
+        enum walrus_code code = topic_block_attach(topic, at->block, error);
+        if (code != WALRUS_OK)
+            return code;
+        at->made = false;
+        topic->tail = at->block;
+    }
+    return topic_note_write(topic, at->block->segment, written, turn->wait_durable ? NULL : &result->end,
+                            &result->ticket, error);
+}
+
+static void give_up_record(struct walrus_topic *topic, const struct append_place *at)
+{
+    if (at->made)
+        topic_block_withdraw(topic, at->block);
+    else
+        append_give_up_tail(topic, at->block, at->place);
+}
+
+enum walrus_code topic_append(struct walrus_topic *topic, const void *data, size_t length, unsigned flags,
+                              struct walrus_pending *pending, struct walrus_receipt *receipt,
+                              struct walrus_error *error)
+{
+    struct append_turn turn;
+    uint32_t payload_crc = crc32c(0, data, length); /* before the lock: others append meanwhile */
+    enum walrus_code code = marker_await(&topic->log->marker, flags, error);
+    if (code == WALRUS_OK)
+        code = append_begin(topic, flags, false, &turn, error);
+    if (code != WALRUS_OK)
+        return code;
+
+    struct append_place at;
+    uint64_t need = record_bytes(length);
+    uint64_t time_ns = topic_tick(topic);
+    code = find_place(topic, need, &at, error);
+    if (code != WALRUS_OK) {
+        append_end(topic, &turn);
+        return error_prefix(error, code, "append to '%s'", topic->name);
+    }
+
+    struct block *block = at.block;
+    struct record_header header = {
+        .payload_crc = payload_crc,
+        .payload_bytes = (uint32_t)length,
+        .index = (uint32_t)(topic->next_sequence - block->first_sequence),
+        .stream_offset = (uint32_t)(topic->next_offset - block->first_offset),
+        .kind = RECORD_ENTRY,
+        .durable_lag = record_lag_encode(topic->next_sequence, topic->durable_sequence),
+        .time_ns = time_ns,
+    };
+    uint8_t bytes[RECORD_HEADER_BYTES];
+    record_header_encode(&header, block->seed, bytes);
+
+    struct append_result result = {
+        .segment = block->segment,
+        .end = {topic->next_sequence + 1, topic->next_offset + length + topic->delimiter_bytes, header.time_ns},
+    };
+    if (turn.prewrite.piece_bytes > 0 && at.place + need > block->prewritten_end)
+        prewrite_ahead(block, at.place, at.place + need, &turn.prewrite);
+    int rc = write_record(&at, bytes, data, length);
+    if (rc < 0) {
+        code = error_system(error, rc, "append to '%s': write at %" PRIu64 " of segment %" PRIu64, topic->name,
+                            block->segment_offset + at.place, block->segment->id);
+        error_place(error, block->segment->id, block->segment_offset + at.place, topic->next_sequence);
+    } else {
+        const struct written_bytes written = {block->segment_offset + at.place,
+                                              {{bytes, sizeof(bytes)}, {(void *)(uintptr_t)data, length}}};
+        code = adopt_record(topic, &at, at.place + need, &written, &turn, &result, error);
+    }
+    if (code != WALRUS_OK) {
+        give_up_record(topic, &at);
+        append_end(topic, &turn);
+        return code;
+    }
+
+    struct walrus_receipt got = {.sequence = topic->next_sequence, .offset = topic->next_offset};
+    topic->tail_place = at.place + need;
+    topic->next_sequence = result.end.sequence;
+    topic->next_offset = result.end.offset;
+    code = append_finish(topic, &turn, &result, pending, error);
+    if (code == WALRUS_OK && receipt)
+        *receipt = got;
+    return code;
+}
+
+static void blot(struct block *block, uint64_t place)
+{
+    uint8_t bytes[RECORD_HEADER_BYTES];
+    struct segment *segment = block->segment;
+    memset(bytes, RECORD_BLOT_BYTE, sizeof(bytes));
+    if (io_full_write_bytes(segment->file, bytes, sizeof(bytes), block->segment_offset + place) < 0)
+        return;
+    uint64_t ticket = sync_point_note_write(&segment->sync);
+    if (sync_point_failed(&segment->sync))
+        (void)segment->file->ops->sync(segment->file); /* claims nothing: the segment stays failed */
+    else
+        (void)sync_point_wait(&segment->sync, ticket);
+}
+
+/* The topic refuses appends, so no batch comes along any more. */
+static void lock_behind_batches(struct walrus_topic *topic, uint64_t batch)
+{
+    struct batch_order *order = &topic->log->batch_order;
+    pthread_mutex_lock(&topic->append_lock);
+    while (topic->last_shared < batch && !batch_order_is_settled(order, topic->last_shared)) {
+        uint64_t number = topic->last_shared;
+        pthread_mutex_unlock(&topic->append_lock);
+        batch_order_wait(order, number);
+        pthread_mutex_lock(&topic->append_lock);
+    }
+}
+
+void append_blot_unacknowledged(struct walrus_topic *topic, uint64_t batch)
+{
+    lock_behind_batches(topic, batch);
+    /* Whatever is visible or durable was acknowledged, with the meaning of its policy, or will be; what is not, was not
+     * and, from now on, will not. */
+    struct block *block;
+    uint64_t block_end;
+    pthread_mutex_lock(&topic->lock);
+    uint64_t first = max_u64(topic->visible_sequence, topic->durable_sequence);
+    topic->blotted_from = min_u64(topic->blotted_from, first);
+    pthread_mutex_unlock(&topic->lock);
+    if (first < topic->next_sequence && topic_find_block(topic, first, &block, &block_end)) {
+        uint64_t place;
+        if (block_scan_find_index(block, (uint32_t)(first - block->first_sequence), &place) == 0)
+            blot(block, place);
+        topic_block_release(topic, block);
+    }
+    topic->tail = NULL;
+    pthread_mutex_unlock(&topic->append_lock);
+}

@@ -1,0 +1,11 @@
+fs_sources += files(
+  'op_attributes.c',
+  'op_directory.c',
+  'op_file.c',
+  'op_lock.c',
+  'op_namespace.c',
+  'op_open.c',
+  'op_poll.c',
+  'op_xattr.c',
+  'operations.c',
+)

@@ -1,0 +1,127 @@
+#include "fs/process/guard.h"
+
+#include <fcntl.h>
+#include <libgen.h>
+#include <limits.h>
+#include <linux/fs.h>
+#include <linux/mount.h>
+#include <signal.h>
+#include <stdbool.h>
+#include <stdio.h>
+#include <sys/ioctl.h>
+#include <sys/socket.h>
+#include <sys/syscall.h>
+#include <sys/wait.h>
+#include <sys/xattr.h>
+#include <unistd.h>
+
+/* On a directory that is immutable by our doing. */
+#define GUARDED_XATTR "trusted.walrusfs.guarded"
+
+/* What lies below the mount: a copy of the mount around it has no other in it. */
+static int open_below(const char *mountpoint)
+{
+    char directory[PATH_MAX], name[PATH_MAX];
+    snprintf(directory, sizeof directory, "%s", mountpoint);
+    snprintf(name, sizeof name, "%s", mountpoint);
+    int around = (int)syscall(SYS_open_tree, AT_FDCWD, dirname(directory), OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC);
+    int below = around >= 0 ? openat(around, basename(name), O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC) : -1;
+    if (around >= 0) {
+        close(around);
+    }
+    return below;
+}
+
+/* Somebody else's chattr +i stays. One of ours that is there already was left by a guard that was killed. */
+static bool lock(int below)
+{
+    int flags;
+    if (ioctl(below, FS_IOC_GETFLAGS, &flags) != 0) {
+        return false;
+    }
+    if ((flags & FS_IMMUTABLE_FL) != 0) {
+        return fgetxattr(below, GUARDED_XATTR, NULL, 0) >= 0;
+    }
+    flags |= FS_IMMUTABLE_FL;
+    return fsetxattr(below, GUARDED_XATTR, "", 0, 0) == 0 && ioctl(below, FS_IOC_SETFLAGS, &flags) == 0;
+}
+
+static void unlock(int below)
+{
+    int flags;
+    if (fgetxattr(below, GUARDED_XATTR, NULL, 0) < 0 || ioctl(below, FS_IOC_GETFLAGS, &flags) != 0) {
+        return;
+    }
+    flags &= ~FS_IMMUTABLE_FL;
+    if (ioctl(below, FS_IOC_SETFLAGS, &flags) == 0) {
+        (void)fremovexattr(below, GUARDED_XATTR);
+    }
+}
+
+/* A byte raises the guard, and is answered; it ends when nobody holds the other end any more. */
+static void stand(const char *mountpoint, int fd)
+{
+    char byte;
+    if (read(fd, &byte, 1) != 1) {
+        return;
+    }
+    int below = open_below(mountpoint);
+    if (below < 0) {
+        return;
+    }
+    if (lock(below) && write(fd, &byte, 1) == 1) {
+        while (read(fd, &byte, 1) > 0) {
+        }
+    }
+    unlock(below);
+}
+
+void guard_clear(const char *mountpoint)
+{
+    int directory = open(mountpoint, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (directory >= 0) {
+        unlock(directory);
+        close(directory);
+    }
+}
+
+int guard_begin(const char *mountpoint)
+{
+    int ends[2];
+    if (geteuid() != 0 || socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends) != 0) {
+        return -1;
+    }
+    pid_t child = fork();
+    if (child == 0) {
+        if (fork() == 0) { /* nobody has to wait for it */
+            setsid();
+            signal(SIGTERM, SIG_IGN);
+            close(ends[0]);
+            stand(mountpoint, ends[1]);
+        }
+        _exit(0);
+    }
+    close(ends[1]);
+    if (child > 0) {
+        (void)waitpid(child, NULL, 0);
+        return ends[0];
+    }
+    close(ends[0]);
+    return -1;
+}
+
+void guard_raise(int guard)
+{
+    char byte = 0;
+    /* Without an answer the directory has none of this: the moment is short. */
+    if (guard >= 0 && send(guard, &byte, 1, MSG_NOSIGNAL) == 1) {
+        (void)!read(guard, &byte, 1);
+    }
+}
+
+void guard_end(int guard)
+{
+    if (guard >= 0) {
+        close(guard);
+    }
+}

@@ -1,0 +1,355 @@
+#include "fs/process/mountpoint.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <libgen.h>
+#include <limits.h>
+#include <poll.h>
+#include <signal.h>
+#include <stdbool.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/mount.h>
+#include <sys/stat.h>
+#include <sys/statvfs.h>
+#include <sys/wait.h>
+#include <sysexits.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "fs/process/report.h"
+
+#define FUSE_DEVICE "/dev/fuse"
+
+/* How long a daemon has to say that it is there. */
+#define ANSWER_MS 1000
+/* How long one that was told to end has to do so. */
+#define END_WAIT_MS 1000
+#define END_LOOK_MS 20
+
+/* What a mount says whose daemon has died, or is just being taken apart by the kernel. */
+static bool is_death(int status)
+{
+    return status == ENOTCONN || status == ECONNABORTED || status == ECANCELED;
+}
+
+/*
+ * Only the parent is resolved when the last component is a dead mount: nothing can be asked of that. NULL with errno.
+ */
+static char *absolute_path(const char *path)
+{
+    char *resolved = realpath(path, NULL);
+    if (resolved != NULL || !is_death(errno)) {
+        return resolved;
+    }
+    char *copy_for_directory = strdup(path);
+    char *copy_for_name = strdup(path);
+    char *parent = copy_for_directory != NULL ? realpath(dirname(copy_for_directory), NULL) : NULL;
+    if (parent == NULL || copy_for_name == NULL ||
+        asprintf(&resolved, "%s/%s", strcmp(parent, "/") == 0 ? "" : parent, basename(copy_for_name)) < 0) {
+        resolved = NULL;
+    }
+    free(parent);
+    free(copy_for_name);
+    free(copy_for_directory);
+    return resolved;
+}
+
+/* Undoes the octal escapes of /proc/self/mountinfo in place. */
+static void unescape(char *text)
+{
+    char *to = text;
+    for (const char *from = text; *from != '\0'; to++) {
+        unsigned value;
+        if (from[0] == '\\' && sscanf(from + 1, "%3o", &value) == 1 && strlen(from) >= 4) {
+            *to = (char)value;
+            from += 4;
+        } else {
+            *to = *from++;
+        }
+    }
+    *to = '\0';
+}
+
+/* The topmost mount at a path. */
+struct mount_found {
+    char type[64];
+    char source[PATH_MAX];
+};
+
+/* False if nothing is mounted there. */
+static bool find_mount(const char *path, struct mount_found *mount)
+{
+    FILE *table = fopen("/proc/self/mountinfo", "re");
+    char *line = NULL;
+    size_t capacity = 0;
+    bool found = false;
+    while (table != NULL && getline(&line, &capacity, table) > 0) {
+        char place[PATH_MAX];
+        if (sscanf(line, "%*s %*s %*s %*s %4095s", place) != 1) {
+            continue;
+        }
+        unescape(place);
+        const char *separator = strstr(line, " - ");
+        /* The last one that matches lies on top. */
+        if (strcmp(place, path) == 0 && separator != NULL &&
+            sscanf(separator, " - %63s %4095s", mount->type, mount->source) == 2) {
+            unescape(mount->source);
+            found = true;
+        }
+    }
+    free(line);
+    if (table != NULL) {
+        fclose(table);
+    }
+    return found;
+}
+
+static bool is_ours(const struct mount_found *mount)
+{
+    return strcmp(mount->type, "fuse.walrusfs") == 0;
+}
+
+static bool unmount_lazily(const char *path)
+{
+    if (umount2(path, MNT_DETACH | UMOUNT_NOFOLLOW) == 0) {
+        return true;
+    }
+    if (errno != EPERM) {
+        return false;
+    }
+    pid_t child = fork();
+    if (child == 0) {
+        execlp("fusermount3", "fusermount3", "-u", "-z", "-q", "--", path, (char *)NULL);
+        _exit(127);
+    }
+    int status = -1;
+    return child > 0 && waitpid(child, &status, 0) == child && WIFEXITED(status) && WEXITSTATUS(status) == 0;
+}
+
+/* stat(2) that a dead mount does not answer from what the kernel remembers of it. */
+static int look_at(const char *path, struct stat *st)
+{
+    if (stat(path, st) != 0) {
+        return -1;
+    }
+    int fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (fd >= 0) {
+        close(fd);
+    }
+    return fd < 0 && is_death(errno) ? -1 : 0;
+}
+
+int mountpoint_take_dead_away(const char *path)
+{
+    struct stat st;
+    (void)unmount_lazily(path); /* fails, too, where a daemon that was told to end has just done that */
+    if (look_at(path, &st) != 0 && is_death(errno)) {
+        report("%s: the daemon of the mount that lies there has died; run: fusermount3 -u %s", path, path);
+        return EX_UNAVAILABLE;
+    }
+    return 0;
+}
+
+/*
+ * A daemon that was killed needs a moment to end, in which the kernel goes on with what it remembers of the mount; this
+ * it asks the daemon each time. By a process of its own: one that is stopped does not answer, nor does who waits for it
+ * end.
+ */
+static bool is_dying(const char *path)
+{
+    struct statvfs figures;
+    int ends[2];
+    char dying = 0;
+    if (pipe2(ends, O_CLOEXEC) != 0) {
+        return false;
+    }
+    pid_t child = fork();
+    if (child == 0) {
+        dying = statvfs(path, &figures) != 0 && is_death(errno);
+        _exit(write(ends[1], &dying, 1) == 1 ? 0 : 1);
+    }
+    close(ends[1]);
+    struct pollfd answer = {.fd = ends[0], .events = POLLIN};
+    if (child > 0 && poll(&answer, 1, ANSWER_MS) == 1 && read(ends[0], &dying, 1) == 1) {
+        (void)waitpid(child, NULL, 0);
+    } else if (child > 0) {
+        (void)kill(child, SIGKILL);
+    }
+    close(ends[0]);
+    return dying != 0;
+}
+
+static bool is_empty(const char *path)
+{
+    DIR *directory = opendir(path);
+    bool empty = true;
+    const struct dirent *item;
+    while (empty && directory != NULL && (item = readdir(directory)) != NULL) {
+        empty = strcmp(item->d_name, ".") == 0 || strcmp(item->d_name, "..") == 0;
+    }
+    if (directory != NULL) {
+        closedir(directory);
+    }
+    return empty;
+}
+
+/* `walrusfs data` without a mount point would hide the log in it, and make a new one. */
+static bool holds_log(const char *path)
+{
+    char name[PATH_MAX];
+    snprintf(name, sizeof name, "%s/catalog", path);
+    bool has_catalog = access(name, F_OK) == 0;
+    snprintf(name, sizeof name, "%s/lock", path);
+    return has_catalog && access(name, F_OK) == 0;
+}
+
+static bool lies_in(const char *inner, const char *outer)
+{
+    size_t length = strlen(outer);
+    return strncmp(inner, outer, length) == 0 && (inner[length] == '\0' || inner[length] == '/');
+}
+
+/* What is at the path. A mount of ours: `found` says of which log, and `dead` whether it has no daemon any more. */
+struct place {
+    int silence; /* errno: the path does not say what it is; 0: `st` has it */
+    struct stat st;
+    bool ours;
+    bool dead;
+    struct mount_found found;
+};
+
+static void look(const char *path, struct place *place)
+{
+    place->silence = look_at(path, &place->st) != 0 ? errno : 0;
+    place->ours = find_mount(path, &place->found) && is_ours(&place->found);
+    place->dead = place->ours && (is_death(place->silence) || (place->silence == 0 && is_dying(path)));
+}
+
+/* Who is started right after the daemon before him was told to end does not meet that any more. */
+static void look_until_settled(const char *path, struct place *place)
+{
+    struct timespec begun;
+    struct timespec now;
+    clock_gettime(CLOCK_MONOTONIC, &begun);
+    do {
+        look(path, place);
+        bool ending = (place->ours && !place->dead) || (!place->ours && is_death(place->silence));
+        if (!ending) {
+            return;
+        }
+        usleep(END_LOOK_MS * 1000);
+        clock_gettime(CLOCK_MONOTONIC, &now);
+    } while ((now.tv_sec - begun.tv_sec) * 1000 + (now.tv_nsec - begun.tv_nsec) / 1000000 < END_WAIT_MS);
+}
+
+static int judge(const char *path, const struct place *place)
+{
+    if (place->dead) {
+        return 0;
+    }
+    if (place->silence != 0) {
+        report("%s%s: %s", is_death(place->silence) ? "" : "mount point ", path,
+               is_death(place->silence) ? "a dead mount of something else lies there; unmount it first"
+                                        : strerror(place->silence));
+        return is_death(place->silence) ? EX_UNAVAILABLE : EX_NOINPUT;
+    }
+    if (!S_ISDIR(place->st.st_mode)) {
+        report("mount point %s: not a directory", path);
+        return EX_NOINPUT;
+    }
+    /* A second mount would hide the first one, whose readers and writers go on with a log that nobody sees any more. */
+    if (place->ours) {
+        report("%s: the log in %s is mounted there; unmount it first: fusermount3 -u %s", path, place->found.source,
+               path);
+        return EX_UNAVAILABLE;
+    }
+    if (holds_log(path)) {
+        report("%s is a log, which a mount there would hide: walrusfs %s MOUNTPOINT", path, path);
+        return EX_USAGE;
+    }
+    return 0;
+}
+
+int mountpoint_prepare(char **mountpoint, const char *data_dir, bool *dead)
+{
+    struct place place;
+    char *path = absolute_path(*mountpoint);
+    if (path == NULL) {
+        report("mount point %s: %s", *mountpoint, strerror(errno));
+        return EX_NOINPUT;
+    }
+    free(*mountpoint);
+    *mountpoint = path;
+    look_until_settled(path, &place);
+    *dead = place.dead;
+    int code = judge(path, &place);
+    if (code != 0) {
+        return code;
+    }
+    if (lies_in(path, data_dir) || lies_in(data_dir, path)) {
+        report("the data directory %s and the mount point %s lie in one another", data_dir, path);
+        return EX_USAGE;
+    }
+    if (access(FUSE_DEVICE, F_OK) != 0) {
+        report("%s: %s; try: modprobe fuse, or --device /dev/fuse where a container is started", FUSE_DEVICE,
+               strerror(errno));
+        return EX_UNAVAILABLE;
+    }
+    /* fusermount3 opens it with the rights of whoever calls it. */
+    if (access(FUSE_DEVICE, R_OK | W_OK) != 0) {
+        int status = errno;
+        report("%s: %s; whoever mounts needs to read and write it (its usual mode is 666)", FUSE_DEVICE,
+               strerror(status));
+        return status == EACCES || status == EPERM ? EX_NOPERM : EX_UNAVAILABLE;
+    }
+    if (!*dead && !is_empty(path)) {
+        report_note("mount point %s is not empty: what is in it is hidden until the unmount", path);
+    }
+    return 0;
+}
+
+int mountpoint_is_where_it_was(const char *path)
+{
+    char *now = realpath(path, NULL);
+    int status = now == NULL ? errno : 0;
+    bool same = now != NULL && strcmp(now, path) == 0;
+    free(now);
+    if (!same) {
+        report("mount point %s: %s", path, status != 0 ? strerror(status) : "it leads elsewhere now; not mounted");
+    }
+    return same ? 0 : EX_NOINPUT;
+}
+
+int mountpoint_remount(const char *mountpoint, bool read_only)
+{
+    static const struct {
+        unsigned long told;
+        unsigned long flag;
+    } kept[] = {{ST_NOSUID, MS_NOSUID}, {ST_NODEV, MS_NODEV}, {ST_NOEXEC, MS_NOEXEC}, {ST_NOATIME, MS_NOATIME}};
+    unsigned long flags = MS_REMOUNT | (read_only ? MS_RDONLY : 0);
+    struct statvfs figures;
+    struct mount_found found;
+    char *path = absolute_path(mountpoint);
+    int code = 0;
+    if (path == NULL || !find_mount(path, &found) || !is_ours(&found) || statvfs(path, &figures) != 0) {
+        report("%s: no log is mounted there", mountpoint);
+        free(path);
+        return EX_UNAVAILABLE;
+    }
+    for (size_t i = 0; i < sizeof kept / sizeof kept[0]; i++) {
+        flags |= (figures.f_flag & kept[i].told) != 0 ? kept[i].flag : 0;
+    }
+    if (mount("none", path, NULL, flags, NULL) != 0) {
+        int status = errno;
+        report("remount %s: %s%s", path, strerror(status),
+               status == EBUSY   ? ": files are open there for writing"
+               : status == EPERM ? ": only root may; unmount it, and mount it again"
+                                 : "");
+        code = status == EPERM ? EX_NOPERM : EX_UNAVAILABLE;
+    }
+    free(path);
+    return code;
+}

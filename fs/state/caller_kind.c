@@ -1,0 +1,57 @@
+#include "fs/state/caller_kind.h"
+
+#include <stddef.h>
+#include <stdio.h>
+#include <string.h>
+
+#define NAMES_MAX 24
+
+/* As `ps` shows them: 15 characters at most. tail is here for -F, when the file is there again: after each restart of
+ * the daemon. */
+static const struct {
+    unsigned kinds;
+    const char *names[NAMES_MAX];
+} known[] = {
+    {CALLER_NEVER_HANGS,
+     {"tail", "grep", "egrep", "fgrep", "file", "blkid", "nginx", "lighttpd", "vsftpd", "syslog-ng", "mc", "mcview"}},
+    {CALLER_REPLACES,
+     {"vi", "vim", "vim.basic", "vim.tiny", "vim.nox", "vim.gtk3", "gvim", "nvim", "view", "vimdiff", "ex", "editor",
+      "cp", "install", "unzip", "cpio", "bsdtar", "git"}},
+    /* Linkers and what else writes object files; and compilers, which clear up after those when they fail. */
+    {CALLER_REPLACES,
+     {"ld", "ld.bfd", "ld.gold", "ld.lld", "as", "strip", "objcopy", "cc", "c++", "gcc", "g++", "clang", "clang++",
+      "x86_64-linux-gn", "aarch64-linux-g"}},
+    {CALLER_REPLACES | CALLER_MOVES,
+     {"mv", "7z", "7za", "7zr", "7zz", "bzip2", "bunzip2", "pbzip2", "lbzip2", "lbunzip2", "zstd", "unzstd", "zstdmt"}},
+    {CALLER_NEVER_HANGS | CALLER_REPLACES | CALLER_MOVES,
+     {"tar", "gzip", "gunzip", "xz", "xzcat", "unxz", "lzma", "lzcat", "unlzma"}},
+    {CALLER_READS_BACKWARDS, {"tac"}},
+};
+
+static void read_name(fuse_req_t req, char *name, size_t size)
+{
+    char path[64];
+    snprintf(path, sizeof path, "/proc/%ld/comm", (long)fuse_req_ctx(req)->pid);
+    FILE *file = fopen(path, "re");
+    if (file == NULL || fgets(name, (int)size, file) == NULL) {
+        name[0] = '\0';
+    }
+    name[strcspn(name, "\n")] = '\0';
+    if (file != NULL) {
+        fclose(file);
+    }
+}
+
+unsigned caller_kinds_of(fuse_req_t req)
+{
+    char name[32];
+    read_name(req, name, sizeof name);
+    for (size_t i = 0; i < sizeof known / sizeof known[0]; i++) {
+        for (size_t j = 0; j < NAMES_MAX && known[i].names[j] != NULL; j++) {
+            if (strcmp(name, known[i].names[j]) == 0) {
+                return known[i].kinds;
+            }
+        }
+    }
+    return 0;
+}

@@ -1,0 +1,88 @@
+/*
+ * fs_state.h - the one object behind a mount.
+ */
+#ifndef WALRUSFS_FS_STATE_H
+#define WALRUSFS_FS_STATE_H
+
+#include <stdatomic.h>
+#include <stdbool.h>
+#include <stdint.h>
+
+#include <fuse_lowlevel.h>
+
+#include <walrus/walrus.h>
+
+#include "service/text/budget.h"
+#include "fs/transport/colocation.h"
+#include "service/core/consumer.h"
+#include "service/control/control_server.h"
+#include "fs/state/durable_writes.h"
+#include "fs/state/error_list.h"
+#include "fs/state/file_lock.h"
+#include "fs/transport/loop.h"
+#include "fs/process/mounter.h"
+#include "fs/state/node_table.h"
+#include "fs/state/open_file.h"
+#include "fs/process/options.h"
+#include "fs/reclaim.h"
+#include "fs/state/topic_uses.h"
+#include "fs/transport/transport.h"
+#include "fs/state/waiting.h"
+#include "fs/process/workers.h"
+
+#define FS_MAX_WRITE_BYTES (1u << 20)        /* largest WRITE request */
+#define FS_TOPIC_PREFERRED_BYTES (512 << 10) /* st_blksize: what cat, cp and python read and write at a time */
+
+struct fs {
+    const struct fs_options *options;      /* constant from start to end, as are log and session */
+    struct fs_options *changeable_options; /* the same, for reload_options() only */
+    struct walrus_log *log;
+    bool log_read_only; /* it could not be opened for writing: no remount changes that */
+    struct fuse_session *session;
+    int data_dir_fd;
+    uint64_t started_ns;
+    uint64_t log_created_ns;  /* of its data directory */
+    bool initialised;         /* the kernel and we agree; the loop's thread only */
+    size_t read_bytes_max;    /* what the memory of a request can hold of a reply; set before the first read */
+    size_t whole_write_bytes; /* the kernel never splits a write(2) of so much, wherever its buffer begins; likewise */
+    struct loop loop;
+    struct transport transport;
+    struct colocation colocation;
+    struct reclaim reclaim;
+    struct sandbox sandbox;  /* constant from start to end */
+    struct mounter mounter;  /* likewise */
+    struct workers changers; /* run what may wait for a sync */
+    struct durable_writes durable_writes;
+    struct workers readers;   /* run what reads, which a disk busy with syncs must not hold up */
+    struct workers appenders; /* run appends that wait for a lock, or for the clean mark: not in line with the syncs,
+                                 nor in their way */
+    struct node_table nodes;
+    struct file_lock_table locks;
+    struct open_file_list files;
+    struct budget budget; /* what clients have begun and not finished */
+    struct budget opens;  /* open files and directories: apart, so that whoever has much in hand can still open more */
+    struct topic_uses uses;
+    struct consumer_table consumers;
+    struct control_server control;
+    struct waiting_list waitings;
+    struct error_list *errors;   /* constant; what it points to has a lock of its own */
+    atomic_uint records_held;    /* open .records files with memory for text */
+    atomic_uint framing_changes; /* how often a topic's framing was changed: see open_file_follow_framing() */
+};
+
+/* The table that libfuse calls. */
+extern const struct fuse_lowlevel_ops fs_operations;
+
+/* errno of a failed call of the engine. What is more than a refusal is remembered, and all is printed with --debug. */
+int fs_errno(const struct fs *fs, const struct walrus_error *error);
+
+/* Remembers an error (.walrus/errors), of the request that this thread is processing if there is one. */
+void fs_note_error(const struct fs *fs, int error_number, const char *text);
+
+/* As fs_note_error(), of the topic's file that the request names: its path in the mount goes in front. */
+void fs_note_refusal(const struct request *request, int error_number, const char *text);
+
+/* Nanoseconds since the epoch. */
+uint64_t fs_now_ns(void);
+
+#endif

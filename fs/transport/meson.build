@@ -1,0 +1,11 @@
+fs_sources += files(
+  'busy_poll.c',
+  'colocation.c',
+  'loop.c',
+  'request.c',
+  'transport.c',
+  'uring_entry.c',
+  'uring_group.c',
+  'uring_nudge.c',
+  'uring_queue.c',
+)

@@ -1,0 +1,18 @@
+fs_sources += files(
+  'attributes.c',
+  'file_batch.c',
+  'file_config.c',
+  'file_consume.c',
+  'file_cursor.c',
+  'file_follow.c',
+  'file_records.c',
+  'file_stat.c',
+  'file_take.c',
+  'file_text.c',
+  'file_topic.c',
+  'file_walrus.c',
+  'groups.c',
+  'held_entries.c',
+  'log_report.c',
+  'view.c',
+)

@@ -1,0 +1,558 @@
+#include "service/core/consumer.h"
+
+#include <errno.h>
+#include <sched.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+
+#include <utlist.h>
+
+#include "fs/transport/uring_queue.h"
+
+#define HASH_NONFATAL_OOM 1
+#define uthash_nonfatal_oom(element) ((element)->stored = false)
+#include <uthash.h>
+
+/* Entries of one bulk read at most: bounds what a read of very short entries allocates for their descriptions. */
+#define TAKE_ENTRIES_MAX ((size_t)65536)
+
+/* Answers that may be on their way at a time. */
+#define ANSWERS_MAX 32u
+
+/* An answer mostly arrives before so many others have run; then the processor is somebody else's. */
+#define ARRIVAL_YIELDS 20u
+#define ARRIVAL_PAUSE_NS 50000
+
+/* Hashed as bytes, so without padding. */
+struct consumer_key {
+    uint64_t topic_id;
+    uint64_t group_id;
+};
+
+struct consumer_part {
+    struct consumer_part *next; /* guarded by the consumer's mutex */
+    uint64_t sequence;
+    struct uring_answer last_answer; /* once it has ended */
+    atomic_bool ended;
+};
+
+struct consumer {
+    struct consumer_key key;
+    struct consumer_table *table;
+    struct walrus_log *log;
+    char *group;
+    struct walrus_topic *topic;
+    struct walrus_cursor *cursor;
+    unsigned share_count;                     /* guarded by the table's mutex */
+    pthread_mutex_t mutex;                    /* held over each use of the cursor; taken after an open file's mutex */
+    bool repeats;                             /* what is being taken is to come again if it does not arrive */
+    struct uring_answer answers[ANSWERS_MAX]; /* with such entries; guarded by mutex, as all around */
+    unsigned answer_count;
+    struct consumer_part *parts; /* held by `cursor` */
+    const struct open_file *claimant;
+    uint64_t claimed_sequence;
+    struct waiting *waiting; /* NULL until somebody waits */
+    bool stored;
+    UT_hash_handle hh;
+};
+
+void consumer_table_init(struct consumer_table *table, struct fs *fs, void (*close_waiting)(struct waiting *waiting),
+                         void (*wake_waiting)(struct waiting *waiting))
+{
+    *table = (struct consumer_table){.fs = fs, .close_waiting = close_waiting, .wake_waiting = wake_waiting};
+    pthread_mutex_init(&table->mutex, NULL);
+}
+
+void consumer_table_fini(struct consumer_table *table)
+{
+    pthread_mutex_destroy(&table->mutex);
+}
+
+/* ---- locking ----------------------------------------------------------------------------------------------------- */
+
+static void await(const struct uring_answer *answer)
+{
+    for (unsigned looks = 0; !uring_answer_has_arrived(answer); looks++) {
+        if (looks < ARRIVAL_YIELDS) {
+            sched_yield();
+        } else {
+            nanosleep(&(struct timespec){.tv_nsec = ARRIVAL_PAUSE_NS}, NULL);
+        }
+    }
+}
+
+/* What cannot be stored now is tried again by who comes next; who reads is told of it. */
+static void acknowledge_parts(struct consumer *consumer)
+{
+    struct consumer_part **at = &consumer->parts;
+    while (*at != NULL) {
+        struct consumer_part *part = *at;
+        if (!atomic_load(&part->ended)) {
+            at = &part->next;
+            continue;
+        }
+        await(&part->last_answer);
+        part->last_answer = (struct uring_answer){0};
+        enum walrus_code code = walrus_cursor_acknowledge(consumer->cursor, part->sequence, 1, NULL);
+        /* Out of range: the cursor was moved, and the entry is nobody's. */
+        if (code == WALRUS_OK || code == WALRUS_E_RANGE || code == WALRUS_E_DELETED) {
+            *at = part->next;
+            free(part);
+        } else {
+            at = &part->next;
+        }
+    }
+}
+
+/* Before the cursor may become durable. */
+static void settle_locked(struct consumer *consumer)
+{
+    for (unsigned i = 0; i < consumer->answer_count; i++) {
+        await(&consumer->answers[i]);
+    }
+    consumer->answer_count = 0;
+    acknowledge_parts(consumer);
+}
+
+/* Before something is taken that may have to wait for the disk. Strictly at once nobody waits for an answer: what is
+ * lost on its way is lost. */
+static void prepare_taking_locked(struct consumer *consumer)
+{
+    struct walrus_group_info group;
+    settle_locked(consumer);
+    consumer->repeats = walrus_group_find(consumer->log, consumer->group, &group, NULL) != WALRUS_OK ||
+                        group.consistency.mode == WALRUS_AT_LEAST_ONCE;
+}
+
+/* False: so much is on its way that one more answer finds no room. */
+static bool forget_arrived_locked(struct consumer *consumer)
+{
+    unsigned left = 0;
+    for (unsigned i = 0; i < consumer->answer_count; i++) {
+        if (!uring_answer_has_arrived(&consumer->answers[i])) {
+            consumer->answers[left++] = consumer->answers[i];
+        }
+    }
+    consumer->answer_count = left;
+    return left < ANSWERS_MAX;
+}
+
+void consumer_lock(struct consumer *consumer)
+{
+    pthread_mutex_lock(&consumer->mutex);
+    settle_locked(consumer);
+}
+
+void consumer_unlock(struct consumer *consumer)
+{
+    pthread_mutex_unlock(&consumer->mutex);
+}
+
+void consumer_unlock_answered(struct consumer *consumer)
+{
+    struct uring_answer answer = uring_last_answer();
+    if (consumer->repeats && answer.entry != NULL) {
+        consumer->answers[consumer->answer_count++] = answer;
+    }
+    pthread_mutex_unlock(&consumer->mutex);
+}
+
+void consumer_table_settle(struct consumer_table *table)
+{
+    pthread_mutex_lock(&table->mutex);
+    struct consumer *consumer;
+    struct consumer *next;
+    HASH_ITER(hh, table->index, consumer, next)
+    {
+        consumer_lock(consumer);
+        consumer_unlock(consumer);
+    }
+    pthread_mutex_unlock(&table->mutex);
+}
+
+/* Nothing new is in the topic, and yet there is something for those who wait. */
+static void end_claim_locked(struct consumer *consumer)
+{
+    if (consumer->claimant != NULL && consumer->waiting != NULL) {
+        consumer->table->wake_waiting(consumer->waiting);
+    }
+    consumer->claimant = NULL;
+}
+
+/* ---- coming and going -------------------------------------------------------------------------------------------- */
+
+static enum walrus_code fail(struct walrus_error *error, enum walrus_code code, int system_errno, const char *message)
+{
+    *error = (struct walrus_error){.code = code,
+                                   .system_errno = system_errno,
+                                   .segment = WALRUS_NOWHERE,
+                                   .segment_offset = WALRUS_NOWHERE,
+                                   .sequence = WALRUS_NOWHERE};
+    snprintf(error->message, sizeof error->message, "%s", message);
+    return code;
+}
+
+static enum walrus_code open_topic(struct consumer *consumer, struct walrus_log *log,
+                                   const struct consumer_place *place, struct walrus_error *error)
+{
+    struct walrus_topic_info info;
+    enum walrus_code code = walrus_topic_open(log, place->topic, 0, NULL, &consumer->topic, error);
+    if (code == WALRUS_OK) {
+        code = walrus_topic_info(consumer->topic, &info, error);
+    }
+    if (code == WALRUS_OK && info.id != place->topic_id) {
+        code = fail(error, WALRUS_E_DELETED, ESTALE, "open consumer: the topic was deleted");
+    }
+    return code;
+}
+
+static enum walrus_code open_cursor(struct consumer *consumer, struct walrus_log *log,
+                                    const struct consumer_place *place, struct walrus_error *error)
+{
+    struct walrus_group_info group = {0};
+    enum walrus_code code = walrus_cursor_open(consumer->topic, place->group, NULL, &consumer->cursor, error);
+    /* Asked afterwards: if the name stands for this group now, the cursor is either its or one of a deleted group. */
+    if (code == WALRUS_OK && place->group != NULL) {
+        code = walrus_group_find(log, place->group, &group, error);
+    }
+    if (code == WALRUS_OK && group.id != place->group_id) {
+        code = fail(error, WALRUS_E_NOT_FOUND, ENOENT, "open consumer: the group was deleted");
+    }
+    return code;
+}
+
+/* Frees the consumer, too. `error` may be NULL. */
+static enum walrus_code end_consumer(struct consumer *consumer, struct walrus_error *error)
+{
+    if (consumer->waiting != NULL) {
+        consumer->table->close_waiting(consumer->waiting);
+    }
+    acknowledge_parts(consumer);
+    while (consumer->parts != NULL) {
+        struct consumer_part *part = consumer->parts;
+        consumer->parts = part->next;
+        free(part);
+    }
+    enum walrus_code code = walrus_cursor_close(consumer->cursor, error);
+    walrus_topic_close(consumer->topic);
+    free(consumer->group);
+    pthread_mutex_destroy(&consumer->mutex);
+    free(consumer);
+    return code;
+}
+
+static enum walrus_code consumer_create(struct walrus_log *log, const struct consumer_place *place,
+                                        struct consumer **created, struct walrus_error *error)
+{
+    struct consumer *consumer = calloc(1, sizeof *consumer);
+    if (consumer == NULL) {
+        return fail(error, WALRUS_E_NO_MEMORY, ENOMEM, "open consumer: out of memory");
+    }
+    consumer->key = (struct consumer_key){.topic_id = place->topic_id, .group_id = place->group_id};
+    pthread_mutex_init(&consumer->mutex, NULL);
+    consumer->log = log;
+    consumer->group = strdup(place->group != NULL ? place->group : "default");
+    enum walrus_code code = consumer->group != NULL
+                                ? open_topic(consumer, log, place, error)
+                                : fail(error, WALRUS_E_NO_MEMORY, ENOMEM, "open consumer: out of memory");
+    if (code == WALRUS_OK) {
+        code = open_cursor(consumer, log, place, error);
+    }
+    if (code != WALRUS_OK) {
+        (void)end_consumer(consumer, NULL);
+        return code;
+    }
+    *created = consumer;
+    return WALRUS_OK;
+}
+
+static enum walrus_code add_locked(struct consumer_table *table, struct walrus_log *log,
+                                   const struct consumer_place *place, struct consumer **added,
+                                   struct walrus_error *error)
+{
+    struct consumer *consumer = NULL;
+    enum walrus_code code = consumer_create(log, place, &consumer, error);
+    if (code != WALRUS_OK) {
+        return code;
+    }
+    consumer->table = table;
+    consumer->stored = true;
+    HASH_ADD(hh, table->index, key, sizeof consumer->key, consumer);
+    if (!consumer->stored) {
+        (void)end_consumer(consumer, NULL);
+        return fail(error, WALRUS_E_NO_MEMORY, ENOMEM, "open consumer: out of memory");
+    }
+    *added = consumer;
+    return WALRUS_OK;
+}
+
+enum walrus_code consumer_open(struct consumer_table *table, struct walrus_log *log, const struct consumer_place *place,
+                               struct consumer **consumer, struct walrus_error *error)
+{
+    const struct consumer_key key = {.topic_id = place->topic_id, .group_id = place->group_id};
+    struct consumer *found;
+    enum walrus_code code = WALRUS_OK;
+    pthread_mutex_lock(&table->mutex);
+    HASH_FIND(hh, table->index, &key, sizeof key, found);
+    if (found == NULL) {
+        code = add_locked(table, log, place, &found, error);
+    }
+    if (code == WALRUS_OK) {
+        found->share_count++;
+        *consumer = found;
+    }
+    pthread_mutex_unlock(&table->mutex);
+    return code;
+}
+
+enum walrus_code consumer_close(struct consumer_table *table, struct consumer *consumer, const struct open_file *holder,
+                                struct walrus_error *error)
+{
+    if (consumer == NULL) {
+        return WALRUS_OK;
+    }
+    enum walrus_code code = WALRUS_OK;
+    pthread_mutex_lock(&consumer->mutex);
+    if (consumer->claimant == holder) {
+        end_claim_locked(consumer);
+    }
+    pthread_mutex_unlock(&consumer->mutex);
+    pthread_mutex_lock(&table->mutex);
+    if (--consumer->share_count == 0) {
+        HASH_DEL(table->index, consumer);
+        code = end_consumer(consumer, error);
+    }
+    pthread_mutex_unlock(&table->mutex);
+    return code;
+}
+
+/* ---- using ------------------------------------------------------------------------------------------------------- */
+
+struct fs *consumer_fs(const struct consumer *consumer)
+{
+    return consumer->table->fs;
+}
+
+struct waiting *consumer_waiting(struct consumer *consumer,
+                                 struct waiting *(*make)(struct fs *fs, struct walrus_topic *topic))
+{
+    pthread_mutex_lock(&consumer->mutex);
+    if (consumer->waiting == NULL) {
+        consumer->waiting = make(consumer->table->fs, consumer->topic);
+    }
+    struct waiting *waiting = consumer->waiting;
+    pthread_mutex_unlock(&consumer->mutex);
+    return waiting;
+}
+
+enum walrus_code consumer_position(struct consumer *consumer, uint64_t *sequence, struct walrus_error *error)
+{
+    return walrus_cursor_get(consumer->cursor, sequence, error);
+}
+
+enum walrus_code consumer_move_locked(struct consumer *consumer, uint64_t sequence, struct walrus_error *error)
+{
+    enum walrus_code code = walrus_cursor_set(consumer->cursor, sequence, error);
+    if (code == WALRUS_OK) {
+        end_claim_locked(consumer);
+    }
+    return code;
+}
+
+static bool claimed_by_another(const struct consumer *consumer, const struct open_file *holder)
+{
+    return consumer->claimant != NULL && consumer->claimant != holder;
+}
+
+static enum walrus_code find_next_locked(struct consumer *consumer, uint64_t *sequence, bool *found,
+                                         struct walrus_error *error)
+{
+    const struct walrus_read_limits one = {.max_entries = 1};
+    struct walrus_entries entries = {0};
+    enum walrus_code code = walrus_cursor_read(consumer->cursor, &one, WALRUS_PEEK, &entries, error);
+    *found = code == WALRUS_OK && entries.count > 0;
+    if (*found) {
+        *sequence = entries.items[0].sequence;
+    } else if (code == WALRUS_OK) {
+        code = walrus_cursor_get(consumer->cursor, sequence, error);
+    }
+    walrus_entries_free(&entries);
+    return code;
+}
+
+enum walrus_code consumer_find_next(struct consumer *consumer, const struct open_file *holder, uint64_t *sequence,
+                                    bool *found, struct walrus_error *error)
+{
+    pthread_mutex_lock(&consumer->mutex);
+    enum walrus_code code = find_next_locked(consumer, sequence, found, error);
+    *found = *found && !claimed_by_another(consumer, holder);
+    pthread_mutex_unlock(&consumer->mutex);
+    return code;
+}
+
+static void unlock_unless_taken(struct consumer *consumer, bool taken)
+{
+    if (!taken) {
+        consumer_unlock(consumer);
+    }
+}
+
+static bool is_too_large(const struct consumer_reader *reader, const struct walrus_entry *entry)
+{
+    return entry->length + reader->delimiter_length > reader->bytes;
+}
+
+/* Whether the next entry has to leave in pieces, and is to come again if the last one does not arrive. */
+static bool is_next_in_parts(struct consumer *consumer, const struct consumer_reader *reader,
+                             struct walrus_entries *entries)
+{
+    const struct walrus_read_limits one = {.max_entries = 1};
+    return consumer->repeats && walrus_cursor_read(consumer->cursor, &one, WALRUS_PEEK, entries, NULL) == WALRUS_OK &&
+           entries->count > 0 && is_too_large(reader, &entries->items[0]);
+}
+
+static enum walrus_code take_part(struct consumer *consumer, struct walrus_entries *entries,
+                                  struct consumer_part **taken, struct walrus_error *error)
+{
+    const struct walrus_read_limits one = {.max_entries = 1};
+    struct consumer_part *part = calloc(1, sizeof *part);
+    if (part == NULL) {
+        return fail(error, WALRUS_E_NO_MEMORY, ENOMEM, "take an entry: out of memory");
+    }
+    enum walrus_code code = walrus_cursor_take(consumer->cursor, &one, 0, 0, entries, error);
+    if (code != WALRUS_OK || entries->count == 0) {
+        free(part);
+        return code;
+    }
+    part->sequence = entries->items[0].sequence;
+    LL_PREPEND(consumer->parts, part);
+    *taken = part;
+    return WALRUS_OK;
+}
+
+void consumer_end_part(struct consumer_part *part, bool answered)
+{
+    if (answered) {
+        part->last_answer = uring_last_answer();
+    }
+    atomic_store(&part->ended, true);
+}
+
+/* Makes nothing durable, so what is on its way need not have arrived. */
+static enum walrus_code take_at_hand_locked(struct consumer *consumer, const struct consumer_reader *reader,
+                                            struct walrus_entries *entries, struct walrus_error *error)
+{
+    const struct walrus_read_limits one = {.max_bytes = reader->bytes, .max_entries = 1, .count_delimiters = true};
+    if (claimed_by_another(consumer, reader->file) || !forget_arrived_locked(consumer)) {
+        return fail(error, WALRUS_E_WOULD_BLOCK, EAGAIN, "another reader is at it");
+    }
+    consumer->repeats = true; /* else nothing is at hand */
+    return walrus_cursor_read(consumer->cursor, &one, WALRUS_AT_HAND, entries, error);
+}
+
+static enum walrus_code take_next_locked(struct consumer *consumer, const struct consumer_reader *reader,
+                                         struct walrus_entries *entries, struct consumer_part **part,
+                                         struct walrus_error *error)
+{
+    const struct walrus_read_limits one = {.max_entries = 1};
+    if (claimed_by_another(consumer, reader->file)) {
+        entries->count = 0;
+        return WALRUS_OK;
+    }
+    prepare_taking_locked(consumer);
+    return is_next_in_parts(consumer, reader, entries) ? take_part(consumer, entries, part, error)
+                                                       : walrus_cursor_read(consumer->cursor, &one, 0, entries, error);
+}
+
+enum walrus_code consumer_take_one(struct consumer *consumer, const struct consumer_reader *reader, bool may_wait,
+                                   struct walrus_entries *entries, struct consumer_part **part,
+                                   struct walrus_error *error)
+{
+    *part = NULL;
+    if (may_wait) {
+        pthread_mutex_lock(&consumer->mutex);
+    } else if (pthread_mutex_trylock(&consumer->mutex) != 0) {
+        return fail(error, WALRUS_E_WOULD_BLOCK, EAGAIN, "another reader is at it");
+    }
+    enum walrus_code code = take_at_hand_locked(consumer, reader, entries, error);
+    if (code == WALRUS_E_WOULD_BLOCK && may_wait) {
+        code = take_next_locked(consumer, reader, entries, part, error);
+    }
+    unlock_unless_taken(consumer, *part == NULL && code == WALRUS_OK && entries->count > 0);
+    return code;
+}
+
+enum walrus_code consumer_take_held(struct consumer *consumer, const struct open_file *holder,
+                                    struct walrus_cursor *cursor, struct walrus_entries *entries,
+                                    struct walrus_error *error)
+{
+    const struct walrus_read_limits one = {.max_entries = 1};
+    enum walrus_code code = WALRUS_OK;
+    consumer_lock(consumer);
+    if (claimed_by_another(consumer, holder)) {
+        entries->count = 0;
+    } else {
+        code = walrus_cursor_take(cursor, &one, 0, 0, entries, error);
+    }
+    consumer_unlock(consumer);
+    return code;
+}
+
+enum walrus_code consumer_take_fitting(struct consumer *consumer, const struct consumer_reader *reader,
+                                       struct walrus_entries *entries, bool *taken, bool *too_large,
+                                       struct walrus_error *error)
+{
+    const struct walrus_read_limits one = {.max_entries = 1};
+    const struct walrus_read_limits fitting = {
+        .max_bytes = reader->bytes, .max_entries = TAKE_ENTRIES_MAX, .count_delimiters = true};
+    enum walrus_code code = WALRUS_OK;
+    *taken = false;
+    *too_large = false;
+    pthread_mutex_lock(&consumer->mutex);
+    prepare_taking_locked(consumer);
+    if (claimed_by_another(consumer, reader->file)) {
+        entries->count = 0;
+    } else {
+        code = walrus_cursor_read(consumer->cursor, &one, WALRUS_PEEK, entries, error);
+        if (code == WALRUS_OK && entries->count > 0) {
+            if (is_too_large(reader, &entries->items[0])) {
+                consumer->claimant = reader->file;
+                consumer->claimed_sequence = entries->items[0].sequence;
+            } else {
+                code = walrus_cursor_read(consumer->cursor, &fitting, 0, entries, error);
+                *taken = code == WALRUS_OK && entries->count > 0;
+            }
+            /* Looked at again: an entry that is larger than what was asked for comes alone. */
+            *too_large = code == WALRUS_OK && entries->count > 0 && is_too_large(reader, &entries->items[0]);
+        }
+    }
+    unlock_unless_taken(consumer, *taken);
+    return code;
+}
+
+enum walrus_code consumer_take_claimed(struct consumer *consumer, const struct open_file *holder, bool *taken,
+                                       struct walrus_error *error)
+{
+    const struct walrus_read_limits one = {.max_entries = 1};
+    struct walrus_entries entries = {0};
+    enum walrus_code code = WALRUS_OK;
+    *taken = false;
+    pthread_mutex_lock(&consumer->mutex);
+    prepare_taking_locked(consumer);
+    if (consumer->claimant == holder) {
+        /* A client of the control socket knows of no claim, and may have been faster. */
+        code = walrus_cursor_read(consumer->cursor, &one, WALRUS_PEEK, &entries, error);
+        if (code == WALRUS_OK && entries.count > 0 && entries.items[0].sequence == consumer->claimed_sequence) {
+            code = walrus_cursor_read(consumer->cursor, &one, 0, &entries, error);
+            *taken = code == WALRUS_OK;
+        }
+        if (code == WALRUS_OK) {
+            end_claim_locked(consumer);
+        }
+    }
+    unlock_unless_taken(consumer, *taken);
+    walrus_entries_free(&entries);
+    return code;
+}

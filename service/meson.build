@@ -1,0 +1,8 @@
+service_sources = []
+service_dependencies = [walrus_dep, threads]
+subdir('text')
+subdir('core')
+subdir('control')
+
+service = static_library('walrus-service', service_sources, include_directories: project_root, dependencies: service_dependencies)
+service_dep = declare_dependency(link_with: service, include_directories: project_root, dependencies: service_dependencies)

@@ -1,0 +1,11 @@
+service_sources += files(
+  'batch_parser.c',
+  'budget.c',
+  'config_file.c',
+  'figures.c',
+  'json.c',
+  'metrics.c',
+  'offset_text.c',
+  'text.c',
+  'topic_config.c',
+)

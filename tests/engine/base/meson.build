@@ -1,0 +1,3 @@
+plain_tests += {
+  'checksum': files('test_checksum.c'),
+}

@@ -1,0 +1,4 @@
+on_memory += {
+  'check_places': files('test_check_places.c'),
+  'repair': files('test_repair.c'),
+}

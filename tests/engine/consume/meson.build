@@ -1,0 +1,15 @@
+plain_tests += {
+  'outstanding': files('test_outstanding.c'),
+}
+on_backends += {
+  'acknowledge': [files('test_acknowledge.c'), ['unit', 'threads']],
+  'acknowledge_model': [files('test_acknowledge_model.c'), ['unit', 'threads']],
+  'acknowledged_file': [files('test_acknowledged_file.c'), ['unit']],
+  'cursor': [files('test_cursor.c'), ['unit']],
+  'cursor_errors': [files('test_cursor_errors.c'), ['unit']],
+  'cursor_worker': [files('test_cursor_worker.c'), ['unit', 'threads']],
+  'damaged_cursors': [files('test_damaged_cursors.c'), ['unit']],
+  'group_cursors': [files('test_group_cursors.c'), ['unit', 'threads']],
+  'groups': [files('test_groups.c'), ['unit', 'threads']],
+  'kept': [files('test_kept.c'), ['unit', 'threads']],
+}

@@ -1,0 +1,154 @@
+/*
+ * test_journal_limits.c - what the journal has no room for is durable all the same, and a disk that fails while the
+ * journal is looked at or made anew costs nothing. On the simulated disk.
+ */
+#include "temp_log.h"
+
+#include "base/bytes.h"
+#include "store/check/inspect.h"
+#include "store/log/log.h"
+
+#define TOPICS 4u
+
+static const char *const names[TOPICS] = {"a", "b", "c", "d"};
+
+static void expect_entries(struct temp_log *temp, uint64_t count)
+{
+    temp_log_open(temp);
+    assert_int_equal(log_info_of(temp).recovered_damages, 0);
+    for (unsigned i = 0; i < TOPICS; i++) {
+        struct walrus_topic *topic = line_topic(temp, names[i]);
+        assert_keyed(topic, 0, count);
+        walrus_topic_close(topic);
+    }
+    temp_log_close(temp);
+}
+
+/* An entry for each topic, and one sync for all. */
+static void append_rounds(struct temp_log *temp, size_t length, unsigned rounds)
+{
+    struct walrus_topic *topics[TOPICS];
+    struct walrus_pending pending[TOPICS];
+    uint8_t *data = malloc(length);
+    for (; rounds > 0; rounds--) {
+        for (unsigned i = 0; i < TOPICS; i++) {
+            topics[i] = line_topic(temp, names[i]);
+            payload_fill(data, length, info_of(topics[i]).next_sequence);
+            OK(walrus_append_start(topics[i], &(struct walrus_slice){data, length}, 1, 0, &pending[i], NULL, &failure));
+        }
+        for (unsigned i = 0; i < TOPICS; i++) {
+            OK(walrus_append_complete(topics[i], &pending[i], &failure));
+            walrus_topic_close(topics[i]);
+        }
+    }
+    free(data);
+}
+
+static void open_with_journal(struct temp_log *temp, uint64_t journal_bytes)
+{
+    temp->options.sync.mode = WALRUS_SYNC_EACH;
+    temp->options.journal_bytes = journal_bytes;
+    temp_log_open(temp);
+}
+
+static void cut_power(struct temp_log *temp)
+{
+    struct memory_disk *left = memory_disk_crash_as(temp->disk, 1, MEMORY_CRASH_LOSES_ALL);
+    temp_log_close(temp);
+    memory_disk_destroy(temp->disk);
+    temp->disk = left;
+    assert_true(file_size(temp, JOURNAL_NAME) > 0);
+}
+
+static void more_than_the_journal_or_a_frame_holds(void **state)
+{
+    static const struct {
+        uint64_t journal_bytes;
+        size_t length;
+    } cases[] = {{16384, 5000}, {1u << 20, JOURNAL_FRAME_MAX / 3}, {1u << 20, JOURNAL_FRAME_MAX + 1}};
+    struct temp_log *temp = *state;
+    for (size_t i = 0; i < sizeof(cases) / sizeof(*cases); i++) {
+        /* A cut behind each round: a later sync would make up for one that was left out. */
+        for (unsigned rounds = 1; rounds <= 6; rounds++) {
+            temp_log_erase(temp);
+            open_with_journal(temp, cases[i].journal_bytes);
+            append_rounds(temp, 100, 20);
+            append_rounds(temp, cases[i].length, rounds);
+            cut_power(temp);
+            expect_entries(temp, 20 + rounds);
+        }
+    }
+}
+
+static void more_segment_files_than_it_keeps_track_of(void **state)
+{
+    struct temp_log *temp = *state;
+    unsigned rounds = 0;
+    size_t most_homes = 0;
+    temp->options.segment_bytes = 65536;
+    temp->options.block_bytes_max = 4096;
+    open_with_journal(temp, 4u << 20);
+    for (; log_info_of(temp).segment_count < 70; rounds++) {
+        append_rounds(temp, 500, 1);
+        most_homes = max_u64(most_homes, temp->log->journal.home_count);
+    }
+    assert_int_equal(most_homes, JOURNAL_HOMES_MAX);
+    cut_power(temp);
+    expect_entries(temp, rounds);
+}
+
+static void a_check_that_cannot_read_never_counts_less(void **state)
+{
+    static const enum memory_disk_kind kinds[] = {MEMORY_DISK_OPEN, MEMORY_DISK_READ, MEMORY_DISK_SIZE,
+                                                  MEMORY_DISK_NEXT_DATA};
+    struct temp_log *temp = *state;
+    open_with_journal(temp, 16384);
+    append_rounds(temp, 100, 8);
+    cut_power(temp);
+    for (size_t k = 0; k < sizeof(kinds) / sizeof(*kinds); k++) {
+        for (uint64_t nth = 1, hits = 1; hits > 0; nth++) {
+            struct walrus_inspect_summary seen;
+            struct memory_disk *disk = memory_disk_clone(temp->disk);
+            struct io *io = memory_disk_open(disk);
+            memory_disk_fail(disk, kinds[k], nth, EIO, MEMORY_FAULT_ONCE);
+            enum walrus_code code = inspect_on(io, 0, NULL, NULL, &seen, &failure);
+            hits = memory_disk_fault_hits(disk, kinds[k]);
+            io->ops->destroy(io);
+            memory_disk_destroy(disk);
+            assert_true(code == WALRUS_OK ? seen.entries == TOPICS * 8 : code == WALRUS_E_IO && hits > 0);
+        }
+    }
+}
+
+/* Of a closed log it was empty, so nothing is lost; and a full disk has to open. */
+static void a_missing_journal_that_cannot_be_made(void **state)
+{
+    struct temp_log *temp = *state;
+    unsigned opened_without = 0;
+    open_with_journal(temp, 16384);
+    append_rounds(temp, 100, 8);
+    temp_log_close(temp);
+    for (unsigned nth = 1; nth <= 12; nth++) {
+        file_remove(temp, JOURNAL_NAME);
+        memory_disk_fail(temp->disk, MEMORY_DISK_OPEN, nth, ENOSPC, MEMORY_FAULT_ONCE);
+        enum walrus_code code = temp_log_try_open(temp, &temp->log, &failure);
+        memory_disk_clear_faults(temp->disk);
+        if (code == WALRUS_OK) {
+            opened_without += !file_exists(temp, JOURNAL_NAME);
+            temp_log_close(temp);
+        }
+        expect_entries(temp, 8);
+    }
+    assert_int_equal(opened_without, 1);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        LOG_TEST(more_than_the_journal_or_a_frame_holds),
+        LOG_TEST(more_segment_files_than_it_keeps_track_of),
+        LOG_TEST(a_check_that_cannot_read_never_counts_less),
+        LOG_TEST(a_missing_journal_that_cannot_be_made),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,6 @@
+plain_tests += {
+  'catalog_record': files('test_catalog_record.c'),
+  'cursor_slot': files('test_cursor_slot.c'),
+  'formats': files('test_formats.c'),
+  'record_run': files('test_record_run.c'),
+}

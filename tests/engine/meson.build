@@ -1,0 +1,144 @@
+support_sources = files(
+  '../support/memory_disk.c', '../support/memory_disk_crash.c', '../support/memory_disk_io.c',
+  '../support/memory_disk_names.c', '../support/memory_disk_save.c', '../support/memory_image.c')
+support = static_library('test-support', support_sources, include_directories: test_includes,
+  dependencies: [threads, walrus_dep])
+temp_log = static_library('test-temp-log', 'support/temp_files.c', 'support/temp_log.c', 'support/temp_process.c',
+  include_directories: test_includes, link_with: support, dependencies: [threads, walrus_dep, cmocka])
+
+# Each folder lists its tests. The loops below say what each list means.
+plain_tests = {}
+on_backends = {}
+on_memory = {}
+on_files = {}
+subdir('base')
+subdir('check')
+subdir('consume')
+subdir('files')
+subdir('format')
+subdir('io')
+subdir('log')
+subdir('read')
+subdir('reference')
+subdir('retain')
+subdir('topic')
+subdir('write')
+
+# What knows no backend.
+foreach name, source : plain_tests
+  test(name, executable('test_' + name, source, include_directories: test_includes,
+    link_with: temp_log, dependencies: [walrus_dep, cmocka, uring]), suite: 'unit', timeout: 120)
+endforeach
+test('mmap', executable('test_mmap', 'io/test_mmap.c', include_directories: test_includes, link_with: temp_log,
+  dependencies: [walrus_dep, cmocka]), suite: ['unit', 'threads'], timeout: 120)
+test('gathering', executable('test_gathering', 'files/test_gathering.c', include_directories: test_includes,
+  link_args: ['-Wl,--wrap=clock_gettime', '-Wl,--wrap=sched_yield'], dependencies: [walrus_dep, cmocka]), suite: 'unit')
+test('overtaken', executable('test_overtaken', 'retain/test_overtaken.c', include_directories: test_includes, link_with: temp_log,
+  link_args: '-Wl,--wrap=pthread_mutex_lock', dependencies: [walrus_dep, cmocka]), suite: 'unit', timeout: 120)
+test('catalog tail', executable('test_catalog_tail', 'files/test_catalog_tail.c', include_directories: test_includes,
+  link_with: support, dependencies: [walrus_dep, cmocka]), suite: 'unit', timeout: 120)
+test('memory disk', executable('test_memory_disk', 'io/test_memory_disk.c', include_directories: test_includes,
+  link_with: support, dependencies: [walrus_dep, cmocka]), suite: 'unit', timeout: 120)
+test('crash model', executable('test_crash_model', 'sweeps/test_crash_model.c', '../crash/crash_model.c',
+  include_directories: test_includes, dependencies: [walrus_dep, cmocka]), suite: 'unit', timeout: 120)
+fault_sources = files('sweeps/fault_rig.c', 'sweeps/fault_rig_consume.c', 'sweeps/fault_sweeps.c', '../crash/crash_model.c', '../crash/crash_verify.c')
+faults = executable('test_faults', 'sweeps/test_faults.c', fault_sources, include_directories: test_includes,
+  link_with: support, dependencies: [walrus_dep, cmocka])
+sweeps = {'faults': faults}
+
+# The engine's allocations fail, those of the test do not (allocation_faults.h).
+only_the_engine = static_library('test-allocations', 'sweeps/allocation_faults.c', fault_sources, support_sources, 'sweeps/file_work.c',
+  'sweeps/test_allocations.c',
+  include_directories: [test_includes, include_directories('../../engine/include')], pic: false, build_by_default: false,
+  c_args: ['-Dmalloc=real_malloc', '-Dcalloc=real_calloc', '-Drealloc=real_realloc', '-Dstrdup=real_strdup'])
+sweeps += {'allocations': executable('test_allocations', link_whole: only_the_engine, include_directories: test_includes,
+  link_args: ['-Wl,--wrap=malloc', '-Wl,--wrap=calloc', '-Wl,--wrap=realloc', '-Wl,--wrap=strdup'],
+  dependencies: [walrus_dep, cmocka])}
+
+# The engine's system calls, and what comes back from its io_uring (syscall_faults.h).
+syscall_wraps = []
+foreach name : ['pread64', 'pwrite64', 'pwritev64', 'pwritev64v2', 'fdatasync', 'fsync', 'fallocate64', 'ftruncate64', 'fstat64',
+    'lseek64', 'renameat', 'unlinkat', 'mkdirat', 'flock', 'fdopendir', 'readdir64', 'mmap64', 'openat64', 'syscall',
+    'io_uring_queue_init', 'io_uring_submit_and_wait']
+  syscall_wraps += '-Wl,--wrap=' + name
+endforeach
+sweeps += {'system calls': executable('test_syscalls', 'sweeps/test_syscalls.c', 'sweeps/syscall_faults.c', 'sweeps/file_work.c',
+  include_directories: test_includes, link_args: syscall_wraps, dependencies: [walrus_dep, cmocka])}
+
+# All places take minutes: `meson test --suite sweeps`. CI tries some, others after each change.
+foreach name, program : sweeps
+  test(name, program, suite: 'sweeps', timeout: 900)
+  test(name + ', some', program, env: {'WALRUS_TEST_EVERY': '5'}, suite: 'fault', timeout: 240)
+endforeach
+
+# One test body, every backend (temp_log.h): 'batch on memory', suite on-memory.
+backends = ['fd', 'fd-no-uring', 'mmap', 'memory']
+programs = {}
+foreach name, entry : on_backends
+  source = entry[0]
+  suites = entry[1]
+  program = executable('test_' + name, source, include_directories: test_includes, link_with: temp_log,
+    dependencies: [walrus_dep, cmocka])
+  programs += {name: program}
+  foreach backend : backends
+    # These two differ from fd in a few lines of I/O. They are looked at where that is cheap, and under TSan where they matter to threads.
+    is_twin = backend in ['fd-no-uring', 'mmap']
+    suites_here = is_twin ? ['long'] : suites
+    if backend == 'fd' and name in ['journal', 'reference_batches', 'reference_reads', 'retention', 'retention_age']
+      suites_here = ['unit'] # a minute under TSan, which sees the same threads on the simulated disk
+    endif
+    if is_twin and name in ['threads', 'shared_threads']
+      suites_here += 'threads'
+    endif
+    test(name + ' on ' + backend, program, env: {'WALRUS_TEST_BACKEND': backend},
+      suite: suites_here + ['on-' + backend], timeout: 180)
+  endforeach
+endforeach
+
+# Thousands of openings: where they are cheap. (WALRUS_TEST_BACKEND=fd by hand.)
+test('torn tail on memory', executable('test_torn_tail', 'log/test_torn_tail.c', include_directories: test_includes, link_with: temp_log,
+  dependencies: [walrus_dep, cmocka]), env: {'WALRUS_TEST_BACKEND': 'memory'}, suite: ['long', 'on-memory'], timeout: 180)
+
+# A disk that is full to the page. (Real ones: tests/fs/views/full_disk.sh.)
+test('full disk on memory', executable('test_full_disk', 'retain/test_full_disk.c', include_directories: test_includes, link_with: temp_log,
+  dependencies: [walrus_dep, cmocka]), env: {'WALRUS_TEST_BACKEND': 'memory'}, suite: ['unit', 'on-memory'], timeout: 120)
+
+test('messages on memory', executable('test_messages', 'base/test_messages.c', include_directories: test_includes, link_with: temp_log,
+  dependencies: [walrus_dep, cmocka]), env: {'WALRUS_TEST_BACKEND': 'memory'}, suite: ['unit', 'on-memory'], timeout: 120)
+
+test('space limits on memory', executable('test_space_limits', 'retain/test_space_limits.c', include_directories: test_includes,
+  link_with: temp_log, dependencies: [walrus_dep, cmocka]), env: {'WALRUS_TEST_BACKEND': 'memory'},
+  suite: ['unit', 'on-memory'], timeout: 120)
+
+# What a check finds and a repair does; what an open and a read make of damage while the disk fails.
+foreach name, source : on_memory
+  test(name + ' on memory', executable('test_' + name, source, include_directories: test_includes, link_with: temp_log,
+    dependencies: [walrus_dep, cmocka]), env: {'WALRUS_TEST_BACKEND': 'memory'}, suite: ['unit', 'on-memory'], timeout: 120)
+endforeach
+
+# io_uring refused by the kernel: by the tests' own filters, and the bodies above with it refused from the beginning.
+test('io_uring denied', executable('test_uring_denied', 'io/test_uring_denied.c', include_directories: test_includes,
+  link_with: temp_log, dependencies: [walrus_dep, cmocka]), suite: 'unit', timeout: 120)
+test('file systems', executable('test_file_systems', 'io/test_file_systems.c', include_directories: test_includes,
+  link_with: temp_log, dependencies: [walrus_dep, cmocka]), env: {'WALRUS_TEST_BACKEND': 'fd'}, suite: 'unit', timeout: 120)
+deny_io_uring = executable('deny_io_uring', '../support/deny_io_uring.c')
+foreach denied : [['setup', 'EPERM'], ['setup', 'ENOSYS'], ['enter', 'EPERM'], ['enter', 'ENOSYS']]
+  foreach name : ['batch', 'read_spans'] + (denied in [['setup', 'EPERM'], ['enter', 'ENOSYS']] ? ['recovery'] : [])
+    test('@0@ with io_uring_@1@ @2@'.format(name, denied[0], denied[1]), deny_io_uring,
+      args: denied + [programs[name]], env: {'WALRUS_TEST_BACKEND': 'fd'}, suite: [name == 'recovery' ? 'long' : 'unit', 'on-fd-no-uring'], timeout: 180)
+  endforeach
+endforeach
+
+# About processes and directories, so on real files only.
+foreach name, entry : on_files
+  source = entry[0]
+  suites = entry[1]
+  program = executable('test_' + name, source, include_directories: test_includes, link_with: temp_log,
+    dependencies: [walrus_dep, cmocka])
+  foreach backend : backends
+    if backend != 'memory'
+      test(name + ' on ' + backend, program, env: {'WALRUS_TEST_BACKEND': backend}, suite: suites + ['on-' + backend],
+        timeout: 180)
+    endif
+  endforeach
+endforeach

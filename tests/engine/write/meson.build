@@ -1,0 +1,8 @@
+on_backends += {
+  'batch': [files('test_batch.c'), ['unit']],
+  'pending': [files('test_pending.c'), ['unit']],
+  'shared_batch': [files('test_shared_batch.c'), ['unit', 'threads']],
+  'shared_order': [files('test_shared_order.c'), ['unit', 'threads']],
+  'shared_recovery': [files('test_shared_recovery.c'), ['unit']],
+  'shared_threads': [files('test_shared_threads.c'), ['unit', 'threads']],
+}

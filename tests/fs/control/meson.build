@@ -1,0 +1,7 @@
+mount_tests += {
+  'socket': [files('socket.sh'), 'asan'],
+  'ways': [files('ways.sh'), 'asan'],
+}
+
+test('mount both ways', python, args: [files('both_ways.py')], env: fs_environment, depends: [walrusfs, walrus_tool], suite: 'long',
+  timeout: 300)

@@ -1,0 +1,8 @@
+mount_tests += {
+  'append_only': [files('append_only.sh'), 'asan'],
+  'namespace': [files('namespace.sh'), 'asan'],
+  'permissions': [files('permissions.sh'), 'asan'],
+  'read_only': [files('read_only.sh'), 'asan'],
+  'semantics': [files('semantics.sh'), 'asan'],
+  'trim': [files('trim.sh'), 'fs', 'fs'],
+}

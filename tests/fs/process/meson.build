@@ -1,0 +1,26 @@
+mount_tests += {
+  'config': [files('config.sh'), 'asan'],
+  'crash': [files('crash.sh'), 'asan', 'threads'],
+  'hostile': [files('hostile.sh'), 'asan'],
+  'owner': [files('owner.sh'), 'asan'],
+  'service': [files('service.sh'), 'asan'],
+  'start_stop': [files('start_stop.sh'), 'asan'],
+}
+
+# What is preloaded has no place before a sanitizer's library.
+if get_option('b_sanitize') == 'none'
+  escape = shared_library('escape', 'escape.c', dependencies: meson.get_compiler('c').find_library('dl', required: false))
+  test('mount confined', bash, args: files('confined.sh'), env: ['WALRUSFS=' + walrusfs.full_path(), 'ESCAPE_LIBRARY=' + escape.full_path()],
+    depends: [walrusfs, escape], suite: 'long', timeout: 120)
+  foreach transport : ['plain', 'uring'] # nor is a sanitizer's memory that of the daemon
+    test('mount memory, ' + transport, bash, args: files('memory.sh'),
+      env: ['WALRUSFS=' + walrusfs.full_path(), 'WALRUS_TEST_TRANSPORT=' + transport], depends: walrusfs, suite: 'long', timeout: 120)
+  endforeach
+endif
+test('mount containers', bash, args: files('containers.sh'), env: fs_environment, depends: [walrusfs, walrus_tool], suite: 'long', timeout: 120)
+test('mount call_filter unit', executable('test_call_filter', 'test_call_filter.c', include_directories: test_includes,
+  dependencies: [fs_dep, cmocka]), suite: 'unit', timeout: 120)
+test('mount confinement unit', executable('test_confinement', 'test_confinement.c', include_directories: test_includes,
+  dependencies: [fs_dep, cmocka]), suite: 'unit', timeout: 120)
+test('mount workers unit', executable('test_workers', 'test_workers.c', include_directories: test_includes,
+  dependencies: [fs_dep, cmocka]), suite: ['unit', 'threads'], timeout: 120)

@@ -1,0 +1,17 @@
+mount_tests += {
+  'ack': [files('ack.sh'), 'fs'],
+  'consume': [files('consume.sh'), 'fs', 'fs'],
+  'cursor': [files('cursor.sh'), 'asan'],
+  'groups': [files('groups.sh'), 'fs', 'fs'],
+  'overtaken': [files('overtaken.sh'), 'asan'],
+  'queue': [files('queue.sh'), 'fs'],
+  'waiting': [files('waiting.sh'), 'fs', 'fs'],
+}
+
+# What is preloaded has no place before a sanitizer's library.
+if get_option('b_sanitize') == 'none'
+  held_reply = shared_library('held_reply', 'held_reply.c', include_directories: project_root,
+    dependencies: [uring, meson.get_compiler('c').find_library('dl', required: false)])
+  test('mount delivery', bash, args: files('delivery.sh'), env: ['WALRUSFS=' + walrusfs.full_path(), 'WALRUS=' + walrus_tool.full_path(),
+    'HELD_REPLY_LIBRARY=' + held_reply.full_path()], depends: [walrusfs, walrus_tool, held_reply], suite: 'long', timeout: 120)
+endif

@@ -1,0 +1,13 @@
+mount_tests += {
+  'limits': [files('limits.sh'), 'long'],
+  'locks': [files('locks.sh'), 'fs', 'fs'],
+  'long_lines': [files('long_lines.sh'), 'asan'],
+  'responsive': [files('responsive.sh'), 'long', 'by-hand'],
+  'told': [files('told.sh'), 'fs', 'fs'],
+  'writers': [files('writers.sh'), 'fs', 'fs'],
+}
+
+foreach name : ['entry_runs', 'error_list', 'file_lock', 'framing', 'node_table', 'topic_uses']
+  test('mount ' + name + ' unit', executable('test_' + name, 'test_' + name + '.c', include_directories: test_includes,
+    dependencies: [fs_dep, cmocka]), suite: 'unit', timeout: 120)
+endforeach

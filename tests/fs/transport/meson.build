@@ -1,0 +1,17 @@
+mount_tests += {
+  'transport': [files('transport.sh'), 'asan'],
+}
+
+test('mount busy poll', bash, args: files('busy_poll.sh'), env: ['WALRUSFS=' + walrusfs.full_path(), 'WALRUS_TEST_TRANSPORT=plain'],
+  depends: walrusfs, suite: 'fs', timeout: 120)
+
+# Alone, since it needs an idle CPU.
+foreach transport : ['plain', 'uring']
+  test('mount colocation, ' + transport, bash, args: files('colocation.sh'),
+    env: ['WALRUSFS=' + walrusfs.full_path(), 'WALRUS_TEST_TRANSPORT=' + transport], depends: walrusfs, suite: 'fs', is_parallel: false, timeout: 120)
+endforeach
+
+test('mount colocation unit', executable('test_colocation', 'test_colocation.c', include_directories: test_includes,
+  dependencies: [fs_dep, cmocka]), suite: ['unit', 'threads'], is_parallel: false, timeout: 120)
+test('mount busy poll unit', executable('test_busy_poll', 'test_busy_poll.c', '../../../fs/transport/busy_poll.c', include_directories: test_includes,
+  c_args: ['-U_FORTIFY_SOURCE'], link_args: ['-Wl,--wrap=clock_gettime', '-Wl,--wrap=poll'], dependencies: cmocka), suite: 'unit')

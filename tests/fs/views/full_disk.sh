@@ -1,0 +1,152 @@
+#!/bin/bash
+# A full disk: the writer is told, each write is all or nothing, everything acknowledged stays readable, appends resume. And space can be
+# given back on it: by trimming, consuming, another retention and rm.
+. "$(dirname "$0")/../lib.sh"
+[ "$(id -u)" -eq 0 ] || skip "needs root, for a small tmpfs"
+setup
+mkdir "$DATA"
+mount -t tmpfs -o size=4m,mode=700 walrus-test "$DATA" || skip "no tmpfs can be mounted"
+trap 'cleanup_disk' EXIT
+cleanup_disk() {
+    local data=$DATA
+    fusermount3 -u -z -q "$MNT" 2>/dev/null
+    [ -n "$DAEMON" ] && kill -9 "$DAEMON" 2>/dev/null
+    wait 2>/dev/null
+    umount -l "$data" 2>/dev/null
+    DAEMON=
+    cleanup
+}
+start
+cd "$MNT" || exit 99
+python3 - "$DATA" <<'PY' || fail "full disk"
+import errno, os, sys
+def content():
+    with open('topic', 'rb') as f:
+        return f.read()
+filler = os.path.join(sys.argv[1], 'filler')
+f = os.open('topic', os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o644)
+with open(filler, 'wb') as out:
+    out.write(b'\0' * (2 << 20))
+wanted = b''
+number = 0
+held = b''
+refusals = 0
+while refusals < 3:
+    # Ten lines, and a part of one that the next write completes.
+    lines = b''.join(b'line %d %s\n' % (number + i, b'x' * 2000) for i in range(10))
+    tail = b'tail %d ' % number
+    data = lines + tail
+    try:
+        n = os.write(f, data)
+        assert n == len(data), n
+        wanted += held + lines
+        held = tail
+        number += 10
+    except OSError as e:
+        assert e.errno == errno.ENOSPC, e
+        refusals += 1
+        assert content() == wanted, 'what was refused shows, or what was accepted does not'
+    assert number < 100000
+assert number > 10
+try:
+    os.fsync(f)
+    wanted += held + b'\n'
+except OSError as e:
+    assert e.errno == errno.ENOSPC, e
+    assert content() == wanted
+    os.unlink(filler)
+    os.fsync(f)
+    wanted += held + b'\n'
+    filler = None
+if filler:
+    os.unlink(filler)
+assert content() == wanted
+assert os.write(f, b'resumed\n') == 8
+wanted += b'resumed\n'
+os.close(f)
+assert content() == wanted
+with open(sys.argv[1] + '.wanted', 'wb') as out:
+    out.write(wanted)
+PY
+# What a shell sees.
+head -c 6m /dev/zero | tr '\0' 'z' | fold -w 1000 >"$WORK/much"
+cat "$WORK/much" >>second 2>"$WORK/message" && fail "cat onto a full disk succeeded"
+grep -q "No space left" "$WORK/message" || fail "cat: $(cat "$WORK/message")"
+# And what the mount remembers of it, while the disk is still full.
+sed -n 's/^last_error //p' .stat/second | grep -q "^ENOSPC .*'second'" || fail "last error: $(cat .stat/second)"
+grep -q "ENOSPC uid=0 .*'second'" .walrus/errors || fail "errors: $(cat .walrus/errors)"
+# What was accepted before: a prefix. Its last line, of which the rest was refused, ends where it was cut.
+size=$(($(stat -c %s second) - 1))
+[ "$size" -gt 100000 ] || fail "only $size bytes"
+cmp -s <(head -c $size "$WORK/much"; echo) second || fail "not a prefix of what was written"
+cmp -s topic "$DATA.wanted" || fail "the other topic changed"
+# A write is all or nothing, and cat's are large: small ones find what is left.
+dd if="$WORK/much" bs=4k status=none >>second 2>"$WORK/message" && fail "dd onto a full disk succeeded"
+used=$(df --output=pcent . | tail -n1 | tr -d ' %')
+[ "$used" -ge 95 ] || fail "df of a full disk: $used %"
+rm second || fail "rm on a full disk"
+echo again >>third || fail "append after rm"
+cd / && stop
+start
+cmp -s "$MNT/topic" "$DATA.wanted" || fail "after a remount"
+expect "third" again "$(cat "$MNT/third")"
+
+# Space is given back while nothing is free, though nothing was ever trimmed or consumed here.
+fill() {
+    local size
+    for size in 64k 4k; do
+        dd if=/dev/zero of="$DATA/filler.$((++FILLERS))" bs=$size status=none 2>/dev/null
+    done
+    expect "free after filling" 0 "$(stat -f -c %f "$DATA")"
+}
+FILLERS=0
+freed() { # WHAT: waits for the janitor
+    local i
+    for ((i = 0; i < 200; i++)); do
+        [ "$(stat -f -c %f "$DATA")" -gt 0 ] && return
+        sleep 0.05
+    done
+    fail "$1: nothing was given back"
+}
+rm "$MNT/topic" "$MNT/third"
+mkdir "$MNT/ns" && echo x >>"$MNT/ns/t"
+for name in one two three four; do
+    head -c 300k "$WORK/much" >>"$MNT/$name" 2>/dev/null || fail "no room for $name"
+done
+fill
+for ((i = 0; i < 2000; i++)); do
+    mkdir "$MNT/name-$i" 2>"$WORK/message" || break
+done
+grep -q "No space left" "$WORK/message" || fail "names without end on a full disk: $(cat "$WORK/message")"
+refused "No space left" mkdir "$MNT/.consume/@g"
+# A line may still fit into the last block, but not many.
+cat "$WORK/much" >>"$MNT/one" 2>/dev/null && fail "appends go on"
+python3 - "$MNT/one" <<'PY' || fail "trim on a full disk"
+import ctypes, os, sys
+libc = ctypes.CDLL(None, use_errno=True)
+libc.fallocate.argtypes = [ctypes.c_int, ctypes.c_int, ctypes.c_int64, ctypes.c_int64]
+f = os.open(sys.argv[1], os.O_WRONLY | os.O_APPEND)
+assert libc.fallocate(f, 3, 0, 250 << 10) == 0, os.strerror(ctypes.get_errno())
+PY
+freed "trim"
+fill
+cat "$MNT/.drain/two" >"$WORK/drained" || fail "consuming on a full disk"
+head -c 300k "$WORK/much" | cmp -s -n 300000 - "$WORK/drained" || fail "what was consumed"
+freed "consuming"
+fill
+cd / && stop
+start
+[ -s "$MNT/one" ] || fail "a mount on a full disk"
+echo retention=bytes:1000 >"$MNT/.config/three" || fail "retention changed on a full disk"
+freed "retention"
+fill
+crash
+fusermount3 -u -z "$MNT"
+start
+rm "$MNT/four" || fail "rm on a full disk"
+freed "rm"
+fill
+rm "$MNT/ns/t" && rmdir "$MNT/ns" || fail "rmdir on a full disk"
+rm "$MNT/one" "$MNT/two" "$MNT/three" || fail "rm of the rest"
+freed "rm of the rest"
+finish

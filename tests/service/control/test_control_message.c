@@ -1,0 +1,97 @@
+/*
+ * What the control socket's messages consist of: numbers, texts, structures that may grow.
+ */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+#include "service/control/control_message.h"
+
+static void structures_survive(void **state)
+{
+    (void)state;
+    struct walrus_topic_info in = {.id = UINT64_MAX,
+                                   .settings = {.attributes = {.mode = 0640, .uid = 7, .gid = UINT32_MAX},
+                                                .sync = {.mode = WALRUS_SYNC_EVERY, .interval_ms = 5},
+                                                .framing = WALRUS_FRAMING_NUL,
+                                                .retention = {.mode = WALRUS_RETAIN_AGE, .limit = 1}},
+                                   .deleted = true,
+                                   .first_offset = (uint64_t)1 << 40};
+    struct walrus_topic_info out;
+    struct control_writer writer = {0};
+    memset(&out, 0xa5, sizeof out);
+    control_put_struct(&writer, &control_topic_info_table, &in);
+    control_put_number(&writer, 42);
+    struct control_reader reader = {.data = writer.data, .left = writer.used};
+    control_get_struct(&reader, &control_topic_info_table, &out);
+    assert_int_equal(control_get_number(&reader), 42);
+    assert_true(control_reader_is_done(&reader));
+    assert_int_equal(out.id, in.id);
+    assert_int_equal(out.settings.attributes.gid, UINT32_MAX);
+    assert_int_equal(out.settings.sync.interval_ms, 5);
+    assert_int_equal(out.settings.retention.mode, WALRUS_RETAIN_AGE);
+    assert_true(out.deleted);
+    assert_false(out.refuses_appends);
+    assert_int_equal(out.first_offset, in.first_offset);
+    control_writer_fini(&writer);
+}
+
+/* An older sender knows fewer fields, a newer one more. */
+static void structures_grow(void **state)
+{
+    (void)state;
+    struct walrus_receipt receipt;
+    struct control_writer writer = {0};
+    control_put_number(&writer, 8);
+    control_put_number(&writer, 11);
+    control_put_number(&writer, 24);
+    control_put_number(&writer, 12);
+    control_put_number(&writer, 13);
+    control_put_number(&writer, 14);
+    struct control_reader reader = {.data = writer.data, .left = writer.used};
+    control_get_struct(&reader, &control_receipt_table, &receipt);
+    assert_int_equal(receipt.sequence, 11);
+    assert_int_equal(receipt.offset, 0);
+    control_get_struct(&reader, &control_receipt_table, &receipt);
+    assert_int_equal(receipt.sequence, 12);
+    assert_int_equal(receipt.offset, 13);
+    assert_true(control_reader_is_done(&reader));
+    control_writer_fini(&writer);
+}
+
+/* A text ends where it says, and nowhere else. */
+static void texts_are_texts(void **state)
+{
+    (void)state;
+    static const struct {
+        const char *bytes;
+        uint64_t length;
+        bool good;
+    } cases[] = {{"abc", 3, true},   {"", 0, true},     {"abcd", 3, false},
+                 {"a\0b", 3, false}, {"abc", 4, false}, {"abc", UINT64_MAX, false}};
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        struct control_writer writer = {0};
+        control_put_number(&writer, cases[i].length);
+        control_put_bytes(&writer, cases[i].bytes, cases[i].length < 4 ? cases[i].length + 1 : 4);
+        struct control_reader reader = {.data = writer.data, .left = writer.used};
+        const char *text = control_get_text(&reader);
+        assert_int_equal(reader.failed, !cases[i].good);
+        assert_string_equal(text, cases[i].good ? cases[i].bytes : "");
+        control_writer_fini(&writer);
+    }
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(structures_survive),
+        cmocka_unit_test(structures_grow),
+        cmocka_unit_test(texts_are_texts),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

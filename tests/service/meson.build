@@ -1,0 +1,3 @@
+subdir('text')
+subdir('control')
+subdir('core')

@@ -1,0 +1,16 @@
+tool_tests += {
+  'bench': [files('bench.sh'), 'long'],
+}
+
+fake_rocksdb = shared_module('fake-rocksdb', 'fake-peers/rocksdb.c', name_prefix: '', dependencies: threads)
+peers_environment = environment()
+peers_environment.set('WALRUS', walrus_tool.full_path())
+peers_environment.set('FAKE_ROCKSDB', fake_rocksdb.full_path())
+test('tools peers', find_program('bash'), args: [files('peers.sh')], env: peers_environment, depends: [walrus_tool, fake_rocksdb],
+  suite: 'long', timeout: 120)
+test('tools peers, real', find_program('bash'), args: [files('peers.sh'), '--real'], env: peers_environment, depends: walrus_tool,
+  suite: 'long', timeout: 120)
+if get_option('mount')
+  test('mount bench', bash, args: files('mount.sh'), env: ['WALRUSFS=' + walrusfs.full_path(), 'WALRUS=' + walrus_tool.full_path()],
+    depends: [walrusfs, walrusfs_null, walrusfs_bare, walrus_tool], suite: 'asan', timeout: 120)
+endif

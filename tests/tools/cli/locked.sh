@@ -1,0 +1,187 @@
+#!/bin/bash
+# A log that another process holds: exit code 75, its name, and what to do instead.
+. "$(dirname "$0")/../lib.sh"
+
+lines 10 >"$tmp/lines"
+expect 0 "$WALRUS" produce t "$tmp/lines"
+
+# who only waits for more leaves the log to others, who may append what he waits for
+"$WALRUS" consume --follow t >"$tmp/followed" 2>"$tmp/holder-err" &
+follower=$!
+until_true 10 cmp "$tmp/followed" "$tmp/lines" || fail "consume --follow did not deliver"
+echo more | expect 0 "$WALRUS" produce t
+until_true 10 grep -qx more "$tmp/followed" || fail "consume --follow does not go on"
+"$WALRUS" consume --follow --peek -n 11 t >"$tmp/peeked" 2>/dev/null &
+peeker=$!
+sleep 0.5
+for more in 1 2; do
+    echo "$more" | expect 0 "$WALRUS" produce t
+    sleep 0.5 # the log is opened anew in between
+done
+kill "$peeker"
+wait "$peeker"
+[ "$(sort "$tmp/peeked" | uniq -d)" = "" ] || fail "consume --peek --follow shows entries twice"
+expect 0 "$WALRUS" topic rm t
+wait "$follower"
+[ $? = 66 ] || fail "consume --follow of a topic that was deleted"
+grep -q "no topic\|deleted\|no such" "$tmp/holder-err" || fail "it said: $(cat "$tmp/holder-err")"
+
+expect 0 "$WALRUS" produce t "$tmp/lines"
+"$WALRUS" consume --exec "touch '$tmp/has'; exec sleep 100" t 2>"$tmp/holder-err" &
+holder=$!
+until_true 10 test -e "$tmp/has" || fail "no holder"
+
+for command in "produce t" "cat t" "topic rm t" check "consume t"; do # each waits a second for the lock
+    # shellcheck disable=SC2086
+    expect 75 "$WALRUS" $command </dev/null
+    err_has "$holder"
+    err_has "mount"
+    [ ! -s "$tmp/out" ] || fail "$command printed data"
+done
+printf 't\tx\n' | expect 75 "$WALRUS" batch
+err_has "$holder"
+expect 0 "$WALRUS" dump --topic t
+
+kill -TERM "$holder"
+wait "$holder"
+[ $? = 143 ] || fail "the holder did not end by SIGTERM"
+grep -q "entry 0 was given back" "$tmp/holder-err" || fail "the holder said: $(cat "$tmp/holder-err")"
+expect 0 "$WALRUS" consume t
+out_is "$tmp/lines"
+
+# who is about to let go of it is waited for
+sh -c 'exec 9<>"$0"; flock 9; echo >"$1"; sleep 0.3' "$WALRUS_DATA_DIR/lock" "$tmp/held" &
+holder=$!
+until_true 10 test -e "$tmp/held" || fail "no holder"
+expect 0 "$WALRUS" check
+wait "$holder"
+
+# both ends of a pipeline may need the log, which each has for itself: nothing is lost between them
+lines 30000 >"$tmp/many"
+expect 0 "$WALRUS" produce from "$tmp/many"
+"$WALRUS" consume from | "$WALRUS" produce to
+[ "${PIPESTATUS[*]}" = "0 0" ] || fail "consume | produce"
+expect 0 "$WALRUS" cat to
+out_is "$tmp/many"
+"$WALRUS" cat to | sed 's/$/!/' | "$WALRUS" produce again
+[ "${PIPESTATUS[*]}" = "0 0 0" ] || fail "cat | sed | produce"
+[ "$("$WALRUS" cat again | wc -l)" = 30000 ] || fail "cat | sed | produce lost something"
+
+"$WALRUS" consume to | awk '{ print "batched\t" $0 } NR % 1000 == 0 { print "COMMIT" }' | "$WALRUS" batch
+[ "${PIPESTATUS[*]}" = "0 0 0" ] || fail "consume | awk | batch"
+expect 0 "$WALRUS" cat batched
+out_is "$tmp/many"
+
+# who has the log waits for this command: there is nothing to wait for
+lines 3 >"$tmp/three"
+expect 0 "$WALRUS" produce jobs "$tmp/three"
+expect 69 timeout 4 "$WALRUS" consume --exec "cat | '$WALRUS' produce done" jobs
+err_has "held by process"
+
+# Ctrl-C ends both, and what one has passed on the other still appends
+expect 0 "$WALRUS" produce endless "$tmp/many"
+printf '"%s" consume --follow endless | "%s" produce caught\n' "$WALRUS" "$WALRUS" >"$tmp/both"
+setsid bash "$tmp/both" 2>/dev/null &
+both=$!
+until_true 10 sh -c "\"$WALRUS\" dump --json --topic endless >/dev/null && [ \"\$(ps -o comm= -s $both | grep -c walrus)\" = 2 ]" || fail "no pipeline"
+sleep 1
+kill -INT -- "-$both"
+wait "$both"
+until_true 10 sh -c "[ \"\$('$WALRUS' cat caught | wc -l)\" -gt 0 ]" || fail "nothing came over"
+"$WALRUS" cat caught >"$tmp/caught"
+"$WALRUS" peek endless >>"$tmp/caught"
+cmp "$tmp/caught" "$tmp/many" || fail "Ctrl-C lost or repeated something"
+
+# who waits for input leaves the log to others
+mkfifo "$tmp/fifo"
+"$WALRUS" produce waiting <"$tmp/fifo" &
+waiting=$!
+exec 9>"$tmp/fifo"
+until_true 10 "$WALRUS" topic info waiting || fail "no topic yet"
+expect 0 "$WALRUS" check
+rm -f "$tmp/held" # also once it has read what it had to keep while somebody else had the log
+sh -c 'exec 8<>"$0"; flock 8; echo >"$1"; sleep 1.5' "$WALRUS_DATA_DIR/lock" "$tmp/held" 9>&- &
+holder=$!
+until_true 10 test -e "$tmp/held" || fail "no holder"
+echo kept >&9
+wait "$holder"
+until_true 10 sh -c "'$WALRUS' dump --topic waiting | grep -q '^entry'" || fail "what was kept is not there"
+sleep 0.3
+expect 0 "$WALRUS" check
+echo late >&9
+exec 9>&-
+wait "$waiting" || fail "produce did not end well"
+expect 0 "$WALRUS" cat waiting
+[ "$(xargs <"$tmp/out")" = "kept late" ] || fail "what came late"
+
+# who waits for the log with input that is nowhere else can be stopped, and leaves all of it in a file
+# shellcheck disable=SC2059
+stopped_while_waiting() { # COMMAND FIRST SECOND: what it left is in $tmp/out
+    rm -f "$tmp/held"
+    # shellcheck disable=SC2086
+    TMPDIR=$tmp "$WALRUS" $1 <"$tmp/fifo" 2>"$tmp/waiting-err" &
+    waiting=$!
+    exec 9>"$tmp/fifo"
+    printf "$2" >&9
+    until_true 10 sh -c "'$WALRUS' cat stopped | grep -q '${1%% *}'" || fail "$1 has appended nothing"
+    flock "$WALRUS_DATA_DIR/lock" sh -c 'echo >"$0"; while [ -e "$0" ]; do sleep 0.05; done' "$tmp/held" 9>&- &
+    holder=$!
+    until_true 10 test -e "$tmp/held" || fail "no holder"
+    printf "$3" >&9
+    until_true 10 grep -q "has the log" "$tmp/waiting-err" || fail "$1 does not wait"
+    printf 'kept\n' >&9
+    until_true 10 sh -c "ls '$tmp'/walrus-input-*" || fail "$1 keeps nothing"
+    until_true 10 eval '! kill -TERM "$waiting"' || fail "$1 cannot be stopped"
+    exec 9>&-
+    rm "$tmp/held"
+    wait "$holder"
+    wait "$waiting"
+    [ $? = 143 ] || fail "$1 did not end by SIGTERM"
+    cat "$(sed -n 's/.*were not appended: they are in //p' "$tmp/waiting-err")" >"$tmp/out"
+    rm -f "$tmp"/walrus-input-*
+}
+stopped_while_waiting "produce stopped" 'produce\nhalf a ' 'line\n'
+out_is <(printf 'half a line\nkept\n')
+stopped_while_waiting batch 'stopped\tbatch\nCOMMIT\n' 'stopped\tone\nCOMMIT\nstopped\t'
+out_is <(printf 'stopped =3\none\nCOMMIT\nstopped\tkept\n')
+
+# another key is another log
+echo job | expect 0 "$WALRUS" -k one produce t
+"$WALRUS" -k one consume --exec 'exec sleep 3' t &
+holder=$!
+until_true 10 sh -c "! '$WALRUS' -k one topic ls" || fail "no holder"
+expect 0 "$WALRUS" -k two topic create t
+kill -9 "$holder"
+wait "$holder" 2>/dev/null
+expect 0 "$WALRUS" -k one topic ls
+
+# After an upgrade the daemon is the old one until the log is mounted anew: one that knows nothing but the greeting.
+"$python" - "$WALRUS_DATA_DIR/control.sock" <<'PY' &
+import errno, os, socket, struct, sys
+INVALID = 1 # enum walrus_code
+server = socket.socket(socket.AF_UNIX)
+server.bind(sys.argv[1])
+server.listen()
+text = lambda words: struct.pack("<Q", len(words)) + words + b"\0"
+while True:
+    client = server.accept()[0]
+    client.recv(1000)
+    greeting = struct.pack("<Q", 1) + text(b"0.1.0") + struct.pack("<Q", os.getpid())
+    client.send(struct.pack("<III", len(greeting), 0, 0) + greeting)
+    client.recv(1000)
+    error = struct.pack("<QQQQQ", INVALID, errno.EPROTO, 2**64 - 1, 2**64 - 1, 2**64 - 1) + text(b"control socket: not a request")
+    client.send(struct.pack("<III", len(error) + 8, INVALID, 0) + struct.pack("<Q", len(error)) + error)
+    client.close()
+PY
+holder=$!
+until_true 10 test -S "$WALRUS_DATA_DIR/control.sock" || fail "no old daemon"
+for command in metrics stat "topic rm t"; do
+    # shellcheck disable=SC2086
+    expect 69 "$WALRUS" $command
+    err_has "older than this program"
+    err_has "mount the log anew"
+done
+kill "$holder"
+wait "$holder" 2>/dev/null
+
+finish

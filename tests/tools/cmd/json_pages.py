@@ -1,0 +1,207 @@
+#!/usr/bin/env python3
+"""Runs every report with --json and compares what comes with docs/json.md: every field of its tables, no other, each with its type.
+
+json_pages.py WALRUS docs/json.md           needs an empty directory to work in ($TMPDIR)
+json_pages.py WALRUS docs/json.md --self    takes fields out of the page, and puts some in, which must be noticed
+"""
+import json
+import os
+import pathlib
+import re
+import subprocess
+import sys
+import tempfile
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../import"))
+from crate_writer import HEADER, Crate
+
+NOTHING = {"mount", "umount", "help", "completion", "group config", "metrics", "top"}
+TYPES = {"string": str, "integer": int, "number": (int, float), "boolean": bool, "null": type(None)}
+
+
+class Field:
+    def __init__(self, types):
+        self.optional = ", optional" in types
+        self.types = types.replace(", optional", "").split(" or ")
+
+
+def read_page(text):
+    """Objects by name, and the names of the objects that a command prints."""
+    objects, printed = {}, {}
+    for name, body in re.findall(r"^### (.+?)\n(.*?)(?=^### |\Z)", text, re.M | re.S):
+        fields = {row[0]: Field(row[1]) for row in re.findall(r"^\| (\w+) \| ([^|]+?) \| [^|]+ \|$", body, re.M)}
+        fields.pop("field", None)
+        base = re.search(r"^As \*(.+?)\*, and:", body, re.M)
+        objects[name] = {**objects[base.group(1)], **fields} if base else fields
+        source = re.search(r"^From: (.*)$", body, re.M)
+        for command in re.findall(r"`([^`]+)`", source.group(1)) if source else []:
+            printed.setdefault(command, []).append(name)
+    return objects, printed
+
+
+def mismatch(objects, name, thing):
+    """None, or in what the thing is not the object of that name."""
+    fields = objects[name]
+    for key in thing:
+        if key not in fields:
+            return f"'{key}' stands nowhere in the table of '{name}'"
+    for key, field in fields.items():
+        if key not in thing:
+            if not field.optional:
+                return f"'{key}' of '{name}' is missing"
+            continue
+        value, fits, inner = thing[key], False, None
+        for kind in field.types:
+            if kind in TYPES:
+                fits = fits or (isinstance(value, TYPES[kind]) and (kind == "boolean" or not isinstance(value, bool)))
+            elif kind.startswith("list of "):
+                inner = [mismatch(objects, kind[8:], one) for one in value] if isinstance(value, list) else ["no list"]
+                fits = fits or not any(inner)
+            elif isinstance(value, dict):
+                inner = [mismatch(objects, kind, value)]
+                fits = fits or not any(inner)
+        if not fits:
+            return f"'{key}' of '{name}' is {value!r}, not {' or '.join(field.types)}; {inner or ''}"
+    return None
+
+
+class Runner:
+    def __init__(self, walrus, folder):
+        self.walrus, self.folder = walrus, folder
+        self.outputs = {}  # command: objects
+        self.found = []
+        self.environment = {name: value for name, value in os.environ.items() if not name.startswith("WALRUS_")}
+        self.listing = subprocess.run([walrus, "help"], capture_output=True, text=True, check=True).stdout
+        self.environment.update(WALRUS_DATA_DIR=os.path.join(folder, "log"), TMPDIR=folder)
+
+    def run(self, command, *arguments, stdin=b"", code=0, name=None):
+        run = subprocess.run([self.walrus, *command.split(), *arguments, "--json"], input=stdin, capture_output=True,
+                             env=self.environment, cwd=self.folder)
+        if run.returncode != code:
+            self.found.append(f"{command} {' '.join(arguments)} ended with {run.returncode}: {run.stderr.decode()}")
+        for line in run.stdout.splitlines():
+            try:
+                thing = json.loads(line)
+                assert isinstance(thing, dict), "not an object"
+                self.outputs.setdefault(name or command, []).append(thing)
+            except (ValueError, AssertionError) as problem:
+                self.found.append(f"{command}: {problem}: {line[:100]!r}")
+
+
+def damage(folder):
+    segment = next(path for path in pathlib.Path(folder, "log").glob("segment-*") if b"spoil me" in path.read_bytes())
+    data = bytearray(segment.read_bytes())
+    data[data.index(b"spoil me")] ^= 1
+    segment.write_bytes(data)
+
+
+def run_all(runner):
+    run = runner.run
+    run("version")
+    run("topic create", "empty", "gone", "--sync", "each")
+    run("topic rm", "gone")
+    run("produce", "t", stdin=b"one\ntwo\n\xff\xfe\nfour\n")
+    run("produce", "--sync", "bad", stdin=b"first\nspoil me\nlast\n")
+    run("batch", stdin=b"t\tfive\nu\tsix\n")
+    run("cat", "t")
+    run("tail", "t")
+    run("group ls")
+    run("group create", "g", "--consistency", "at-least-once:5")
+    run("group ls")
+    run("consume", "t", "-n", "2")
+    run("consume", "t", "-g", "g", "-n", "3")
+    run("peek", "t")
+    run("topic ls")
+    run("topic info", "t", "empty")
+    run("topic config", "t")
+    run("group describe", "g", "default")
+    run("cursor get", "t")
+    run("cursor set", "t", "1")
+    run("cursor set", "t", "2", "--dry-run")
+    run("cursor rm", "t")
+    run("cursor rm", "--damaged")
+    run("trim", "t", "1")
+    run("stat")
+    run("stat", "--watch=50ms", "-n", "2")
+    run("dump", "--payload")
+    run("group rm", "g")
+    crate = Crate(os.path.join(runner.folder, "crate"))
+    for payload in (b"one", b"two"):
+        block, at = crate.append(b"imported", payload)
+        crate.read_to(b"imported", block, block["used"], True)
+    crate.write_index()
+    with open(crate.path, "r+b") as file:
+        file.seek(at + HEADER)
+        file.write(b"?")
+    run("import", crate.folder)
+    run("check", "-v")
+    damage(runner.folder)
+    run("topic info", "bad")
+    run("cat", "bad", code=65)
+    run("check", code=65)
+    run("check", "--repair", "--dry-run", code=65, name="check --repair")
+    run("check", "--repair", name="check --repair")
+    small = ["--dir", runner.folder]
+    for what in ("writes", "reads", "batch"):
+        run("bench " + what, "-t", "1", "--entries=500", "--runs=1", "--duration=1s", *small)
+    run("bench reference", "scaling", "--threads=1", "--duration=50ms", "--output", runner.folder, *small)
+    run("bench all", "--quick", "--output", os.path.join(runner.folder, "all"), "topics", *small)
+    run("bench limits", "--runs=1", "--duration=2ms", *small)
+    run("bench open", "--bytes=1M", "--since=1M", "--rounds=1", *small)
+    run("bench topics", "--topics=10", "--rounds=1", *small)
+    run("bench scale", "--bytes=1M", "--topics=10", "--groups=1", *small)
+
+
+def compare(page, runner):
+    objects, printed = read_page(page)
+    found, seen = list(runner.found), {}
+    for command in re.findall(r"^  (\S+(?: \S+)?)  ", runner.listing, re.M):
+        if command not in printed and command not in NOTHING:
+            found.append(f"the page has no object from `{command}`")
+        if command in printed and command not in runner.outputs and command not in ("bench mount", "bench peers"):  # which want what may be missing
+            found.append(f"`{command}` printed nothing")
+    for command, things in runner.outputs.items():
+        names = printed.get(command, []) + (printed.get("check", []) if command.startswith("check") else [])
+        for thing in things:
+            reasons = {name: mismatch(objects, name, thing) for name in names}
+            fits = [name for name, reason in reasons.items() if reason is None]
+            if not fits:
+                kind = thing.get("type")
+                found.append(f"{command}: {json.dumps(thing)[:200]}: {list(reasons.values())} ({kind})")
+            for name in fits:
+                seen.setdefault(name, set()).update(thing)
+    for name, fields in objects.items():
+        missing = [key for key in fields if key not in seen.get(name, set())]
+        if name in ("error", "cursor", "mount side", "imported", "left out"):  # within others, whose types were compared; wants a mount
+            continue
+        if missing:
+            found.append(f"no '{name}' was seen with {missing}")
+    return found
+
+
+def main():
+    walrus, page = os.path.abspath(sys.argv[1]), pathlib.Path(sys.argv[2]).read_text()
+    with tempfile.TemporaryDirectory() as folder:
+        runner = Runner(walrus, folder)
+        run_all(runner)
+    found = compare(page, runner)
+    if "--self" in sys.argv[3:] and not found:
+        rows = list(re.finditer(r"^\| (\w+) \| ((?:string|integer|number|boolean)[^|]*) \| [^|]+ \|\n", page, re.M))
+        tried = 0
+        for row in rows:
+            section = page[:row.start()].rsplit("\n### ", 1)[1].split("\n", 1)[0]
+            if section in ("mount side", "error"):
+                continue
+            tried += 1
+            without = page[:row.start()] + page[row.end():]
+            another = page[:row.start()] + "| no_such_field | integer | x |\n" + page[row.start():]
+            other_type = page[:row.start(2)] + "list of version" + page[row.end(2):]
+            for change, text in (("taken out", without), ("joined by another", another), ("of another type", other_type)):
+                if not compare(text, runner):
+                    found.append(f"{section}.{row.group(1)} was {change}, and nobody noticed")
+        assert tried > 100, tried
+    print("\n".join(found) or "ok")
+    return 1 if found else 0
+
+
+sys.exit(main())

@@ -1,0 +1,23 @@
+tool_tests += {
+  'check': [files('check.sh'), 'tools'],
+  'tail': [files('tail.sh'), 'tools'],
+  'repair': [files('repair.sh'), 'tools'],
+  'watch': [files('watch.sh'), 'tools'],
+  'completion': [files('completion.sh'), 'long'],
+}
+
+test('tools json pages', python, args: [files('json_pages.py'), walrus_tool, files('../../../docs/json.md'), '--self'], env: tool_environment,
+  suite: 'long', timeout: 120)
+
+test('tools monitoring', python, args: [files('monitoring.py', '../../../docs/grafana/walrus.json', '../../../docs/monitoring.md')], env: tool_environment,
+  depends: walrus_tool, suite: 'tools', timeout: 120)
+
+manual_environment = environment()
+manual_environment.set('WALRUS', walrus_tool.full_path())
+manual_depends = [walrus_tool, manual_pages]
+if get_option('mount')
+  manual_environment.set('WALRUSFS', walrusfs.full_path())
+  manual_depends += walrusfs
+endif
+test('tools manual', python, args: [files('manual.py'), meson.project_source_root() / 'docs' / 'man', manual_pages],
+  env: manual_environment, depends: manual_depends, suite: 'long', timeout: 120)

@@ -1,0 +1,563 @@
+#include "tools/cli/cli.h"
+
+#include <ctype.h>
+#include <errno.h>
+#include <libgen.h>
+#include <limits.h>
+#include <mntent.h>
+#include <signal.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <time.h>
+#include <unistd.h>
+
+static volatile sig_atomic_t stop_signal;
+
+static error_t parse_global(int key, char *argument, struct argp_state *state)
+{
+    struct cli *cli = state->input;
+
+    switch (key) {
+    case 'D':
+        cli->data_dir = argument;
+        return 0;
+    case 'k':
+        cli->instance_key = argument;
+        return 0;
+    case CLI_KEY_JSON:
+        cli->json = true;
+        return 0;
+    default:
+        return ARGP_ERR_UNKNOWN;
+    }
+}
+
+static const struct argp_option global_options[] = {
+    {"data-dir", 'D', "DIR", 0, "directory of the log (default: $WALRUS_DATA_DIR, else wal_files)", 90},
+    {"key", 'k', "KEY", 0, "instance key: the log lives in DIR/KEY (default: $WALRUS_INSTANCE_KEY)", 90},
+    {"json", CLI_KEY_JSON, NULL, 0, "report as JSON, one object per line", 90},
+    {0},
+};
+
+const struct argp cli_global_argp = {.options = global_options, .parser = parse_global};
+
+/* -h as in `walrus -h` and `walrusfs -h`; argp itself has -? and --help. */
+static error_t parse_short_help(int key, char *argument, struct argp_state *state)
+{
+    (void)argument;
+    if (key != 'h')
+        return ARGP_ERR_UNKNOWN;
+    argp_state_help(state, stdout, ARGP_HELP_STD_HELP);
+    return 0;
+}
+
+static const struct argp_option short_help_options[] = {{NULL, 'h', NULL, OPTION_HIDDEN, NULL, 0}, {0}};
+static const struct argp short_help_argp = {.options = short_help_options, .parser = parse_short_help};
+
+/* The input of the parser that stands around that of a subcommand. */
+struct parse_input {
+    struct cli *cli;
+    void *args;
+};
+
+/* "TOPIC" is "a topic" in a sentence. */
+static const char *argument_noun(const struct command *command)
+{
+    static const char *const nouns[][2] = {{"TOPIC", "a topic"},
+                                           {"GROUP", "a group"},
+                                           {"MOUNTPOINT", "a mount point"},
+                                           {"FILE", "a file"},
+                                           {"DIR", "a directory"},
+                                           {"[FILE", "a file"},
+                                           {"[NAMESPACE", "a namespace"},
+                                           {"bash", "a shell: bash, zsh or fish"}};
+
+    for (size_t i = 0; i < sizeof(nouns) / sizeof(nouns[0]); i++) {
+        if (command->arguments != NULL && strncmp(command->arguments, nouns[i][0], strlen(nouns[i][0])) == 0)
+            return nouns[i][1];
+    }
+    return "an argument";
+}
+
+static void check_arguments(const struct cli *cli, struct argp_state *state)
+{
+    const struct command *command = cli->command;
+
+    if (cli->argument_count < command->arguments_min)
+        argp_error(state, "name %s", argument_noun(command));
+    if (command->arguments_max == 0 && cli->argument_count > 0)
+        argp_error(state, "'%s': no argument is wanted here", cli->arguments[0]);
+    if (cli->argument_count > command->arguments_max && command->arguments_max == 1)
+        argp_error(state, "one %s at a time", strchr(argument_noun(command), ' ') + 1);
+    if (cli->argument_count > command->arguments_max)
+        argp_error(state, "'%s': too many arguments", cli->arguments[command->arguments_max]);
+}
+
+static error_t parse_command(int key, char *argument, struct argp_state *state)
+{
+    struct parse_input *input = state->input;
+    const struct command *command = input->cli->command;
+    error_t result;
+
+    switch (key) {
+    case ARGP_KEY_INIT:
+        state->child_inputs[0] = input->cli;
+        return 0;
+    case ARGP_KEY_ARGS:
+        input->cli->arguments = state->argv + state->next;
+        input->cli->argument_count = (unsigned)(state->argc - state->next);
+        input->cli->quoted_from = input->cli->argument_count;
+        if (state->quoted > 0)
+            input->cli->quoted_from = state->quoted > state->next ? (unsigned)(state->quoted - state->next) : 0;
+        return 0;
+    case ARGP_KEY_END:
+        check_arguments(input->cli, state);
+        break;
+    default:
+        break;
+    }
+    if (command->parse == NULL)
+        return ARGP_ERR_UNKNOWN;
+    state->input = input->args; /* argp sets it anew for each call */
+    result = command->parse(key, argument, state);
+    state->input = input;
+    return result;
+}
+
+void cli_parse(struct cli *cli, int argc, char **argv, void *args)
+{
+    static const struct argp_child children[] = {
+        {&cli_global_argp, 0, "Everywhere:", 90}, {&short_help_argp, 0, NULL, 0}, {0}};
+    const struct argp argp = {.options = cli->command->options,
+                              .parser = parse_command,
+                              .args_doc = cli->command->arguments,
+                              .doc = cli->command->doc,
+                              .children = children};
+    struct parse_input input = {cli, args};
+    error_t failed;
+
+    argp_err_exit_status = CLI_USAGE;
+    failed = argp_parse(&argp, argc, argv, 0, NULL, &input);
+    if (failed != 0)
+        exit(cli_error(cli, failed == ENOMEM ? CLI_UNAVAILABLE : CLI_USAGE, "%s", strerror(failed)));
+}
+
+int cli_exit_code(enum walrus_code code)
+{
+    switch (code) {
+    case WALRUS_OK:
+        return CLI_OK;
+    case WALRUS_E_INVALID:
+    case WALRUS_E_EXISTS:
+    case WALRUS_E_NOT_EMPTY:
+    case WALRUS_E_TOO_MANY:
+    case WALRUS_E_TOO_LARGE:
+    case WALRUS_E_NAME_TOO_LONG:
+    case WALRUS_E_RANGE:
+        return CLI_USAGE;
+    case WALRUS_E_DAMAGED:
+        return CLI_DATA;
+    case WALRUS_E_NOT_FOUND:
+    case WALRUS_E_NOT_TOPIC:
+    case WALRUS_E_NOT_NAMESPACE:
+    case WALRUS_E_DELETED:
+        return CLI_NO_INPUT;
+    case WALRUS_E_NO_MEMORY:
+    case WALRUS_E_VERSION:
+        return CLI_UNAVAILABLE;
+    case WALRUS_E_NO_SPACE:
+    case WALRUS_E_IO:
+    case WALRUS_E_REFUSED:
+        return CLI_IO;
+    case WALRUS_E_BUSY:
+    case WALRUS_E_WOULD_BLOCK:
+        return CLI_LOCKED;
+    case WALRUS_E_READ_ONLY:
+    case WALRUS_E_PERMISSION:
+        return CLI_PERMISSION;
+    case WALRUS_E_TIMED_OUT:
+        return CLI_TIMEOUT;
+    }
+    return CLI_UNAVAILABLE;
+}
+
+static const char *default_hint(enum walrus_code code)
+{
+    switch (code) {
+    case WALRUS_E_BUSY:
+        return "that process has the log for itself: try again when it has ended (a mount: walrus umount MOUNTPOINT)";
+    case WALRUS_E_NOT_FOUND:
+        return "`walrus topic ls` shows what is there; -D DIR or WALRUS_DATA_DIR names the log";
+    case WALRUS_E_NOT_TOPIC:
+        return "that name is a namespace (a directory of topics): name a topic in it";
+    case WALRUS_E_NO_SPACE:
+        return "free some space and try again: nothing that was acknowledged is lost";
+    case WALRUS_E_DAMAGED:
+        return "`walrus check` lists every damaged place; --skip-damage (cat, consume) goes past it";
+    case WALRUS_E_VERSION:
+        return "this log was written by a newer walrus: use that version";
+    case WALRUS_E_REFUSED:
+        return "an earlier sync failed: check the disk, then open the log again";
+    case WALRUS_E_READ_ONLY:
+        return "`cat` and `peek` change nothing; all else needs a log that neither walrusfs nor its disk has mounted "
+               "with -o ro";
+    case WALRUS_E_PERMISSION:
+        return "the data directory and all that is in it belong to one user: run as that user, or `chown -R` what was "
+               "restored as another";
+    default:
+        return NULL;
+    }
+}
+
+static void say(const struct cli *cli, const char *format, va_list arguments)
+{
+    fprintf(stderr, cli->command != NULL ? "walrus %s: " : "walrus: ", cli->command != NULL ? cli->command->name : "");
+    vfprintf(stderr, format, arguments);
+    fputc('\n', stderr);
+}
+
+int cli_error(const struct cli *cli, int exit_code, const char *format, ...)
+{
+    va_list arguments;
+
+    va_start(arguments, format);
+    say(cli, format, arguments);
+    va_end(arguments);
+    return exit_code;
+}
+
+void cli_note(const struct cli *cli, const char *format, ...)
+{
+    va_list arguments;
+
+    va_start(arguments, format);
+    say(cli, format, arguments);
+    va_end(arguments);
+}
+
+/* No disk says that: the daemon that has the log ended, and its connections with it. */
+static bool daemon_is_gone(const struct walrus_error *error)
+{
+    return error->code == WALRUS_E_IO && (error->system_errno == ECONNRESET || error->system_errno == EPIPE);
+}
+
+int cli_fail(const struct cli *cli, const struct walrus_error *error, const char *hint)
+{
+    if (hint == NULL && error->code == WALRUS_E_DAMAGED && error->sequence == WALRUS_NOWHERE)
+        hint = "`walrus check` tells what, and `walrus check --repair` puts right what it can";
+    if (hint == NULL && error->code == WALRUS_E_NO_SPACE && error->system_errno == EDQUOT)
+        hint =
+            "that is a limit, not the disk: remove what is not needed, or raise it (topics_max and topic_bytes_max of "
+            "the mount, a quota of the file system)";
+    if (hint == NULL && error->code == WALRUS_E_VERSION && error->system_errno == EPROTO)
+        hint = "a daemon stays what it was when it was started: `walrus umount MOUNTPOINT`, and mount the log anew";
+    /* EPERM: the message says what to change. */
+    if (hint == NULL && !(error->code == WALRUS_E_PERMISSION && error->system_errno == EPERM))
+        hint = default_hint(error->code);
+    cli_error(cli, 0, "%s", error->message[0] != '\0' ? error->message : walrus_code_name(error->code));
+    if (hint != NULL)
+        fprintf(stderr, "  hint: %s\n", hint);
+    return daemon_is_gone(error) ? CLI_UNAVAILABLE : cli_exit_code(error->code);
+}
+
+int cli_fail_group(const struct cli *cli, const struct walrus_error *error)
+{
+    return cli_fail(cli, error,
+                    error->code == WALRUS_E_NOT_FOUND
+                        ? "`walrus group ls` shows the groups that there are; `walrus group create` makes one"
+                        : NULL);
+}
+
+int cli_fail_log(const struct cli *cli, const struct walrus_error *error, const char *hint)
+{
+    if (error->code == WALRUS_E_READ_ONLY)
+        hint = "commands that only read, and `walrusfs -o ro`, take it as it is";
+    return cli_fail(cli, error,
+                    error->code == WALRUS_E_NOT_FOUND
+                        ? "-D DIR or WALRUS_DATA_DIR names the log; `walrus produce TOPIC` makes one"
+                        : hint);
+}
+
+enum walrus_code cli_read_options(const struct cli *cli, struct walrus_options *options, struct walrus_error *error)
+{
+    enum walrus_code code = walrus_options_init(options, error);
+
+    if (code != WALRUS_OK)
+        return code;
+    if (cli->data_dir != NULL)
+        options->data_dir = cli->data_dir;
+    if (cli->instance_key != NULL)
+        options->instance_key = cli->instance_key;
+    return WALRUS_OK;
+}
+
+/* Whether the directory lies, or would be made, in a mount; then *log_dir is the log that is mounted there. */
+static bool is_in_mount(const char *dir, char log_dir[PATH_MAX])
+{
+    char path[PATH_MAX];
+    char copy[PATH_MAX];
+    size_t longest = 0;
+    FILE *mounts = setmntent("/proc/self/mounts", "re");
+    const struct mntent *mount;
+
+    snprintf(copy, sizeof(copy), "%s", dir);
+    if (mounts == NULL || (realpath(dir, path) == NULL && realpath(dirname(copy), path) == NULL))
+        path[0] = '\0';
+    while (mounts != NULL && (mount = getmntent(mounts)) != NULL) {
+        size_t length = strlen(mount->mnt_dir);
+
+        if (length < longest || strncmp(path, mount->mnt_dir, length) != 0 ||
+            (path[length] != '\0' && path[length] != '/'))
+            continue;
+        longest = length;
+        snprintf(log_dir, PATH_MAX, "%s", strcmp(mount->mnt_type, "fuse.walrusfs") == 0 ? mount->mnt_fsname : "");
+    }
+    if (mounts != NULL)
+        endmntent(mounts);
+    return longest > 0 && log_dir[0] != '\0';
+}
+
+int cli_options(const struct cli *cli, struct walrus_options *options)
+{
+    char mounted[PATH_MAX];
+    struct walrus_error error = {0};
+
+    if (cli_read_options(cli, options, &error) != WALRUS_OK)
+        return cli_fail(cli, &error, "correct or unset that environment variable");
+    if (!is_in_mount(options->data_dir, mounted))
+        return CLI_OK;
+    cli_error(cli, 0, "'%s' is in a mount, not a log", options->data_dir);
+    fprintf(stderr, "  hint: the log that is mounted there (by a key: with -k KEY) is -D %s\n", mounted);
+    return CLI_USAGE;
+}
+
+/* holder: as cli_try_log(); NULL: waits a while if another process has it, and says so. */
+static int open_log(const struct cli *cli, bool create, pid_t *holder, struct client_log **log)
+{
+    struct walrus_options options;
+    struct walrus_error error = {0};
+    int status = cli_options(cli, &options);
+
+    if (status != CLI_OK)
+        return status;
+    options.create = create;
+    if (holder != NULL)
+        options.lock_wait_ms = 0;
+    if (client_open(&options, log, &error) == WALRUS_OK) {
+        struct walrus_log_info info;
+        if (!options.quiet && !client_is_remote(*log) && client_log_info(*log, &info, &error) == WALRUS_OK &&
+            info.recovered_damages > 0)
+            cli_note(cli, "%s (`walrus check` tells all)", info.recovery_note);
+        return CLI_OK;
+    }
+    if (holder != NULL && error.code == WALRUS_E_BUSY) {
+        const char *who = strstr(error.message, "held by process ");
+
+        *holder = who != NULL ? (pid_t)atoi(who + strlen("held by process ")) : 0;
+        return CLI_LOCKED;
+    }
+    if (error.code == WALRUS_E_PERMISSION && strstr(error.message, "held by process ") != NULL)
+        return cli_fail(cli, &error, "run as the user of that process, or as root");
+    if (error.code == WALRUS_E_NOT_FOUND && create)
+        return cli_fail(cli, &error, "the parent of the data directory must exist");
+    /* Most often nobody named a log, and the current directory is somebody else's. */
+    if (error.code == WALRUS_E_PERMISSION && create && access(options.data_dir, F_OK) != 0 && errno == ENOENT)
+        return cli_fail(cli, &error, "you may not make it there; -D DIR or WALRUS_DATA_DIR names another place");
+    return cli_fail_log(cli, &error, NULL);
+}
+
+int cli_open_log(const struct cli *cli, bool create, struct client_log **log)
+{
+    return open_log(cli, create, NULL, log);
+}
+
+int cli_try_log(const struct cli *cli, bool create, struct client_log **log, pid_t *holder)
+{
+    return open_log(cli, create, holder, log);
+}
+
+int cli_close_log(const struct cli *cli, struct client_log *log, int status)
+{
+    struct walrus_error error = {0};
+
+    if (client_close(log, &error) == WALRUS_OK)
+        return status;
+    cli_fail(cli, &error, NULL);
+    return status == CLI_OK ? cli_exit_code(error.code) : status;
+}
+
+int cli_check_topic_name(const struct cli *cli, const char *name)
+{
+    if (walrus_name_is_valid(name))
+        return CLI_OK;
+    cli_error(cli, 0, "'%s' is no topic name", name);
+    fputs("  hint: 1 to 255 bytes between slashes, no control characters, no leading '.' or '@'\n", stderr);
+    return CLI_USAGE;
+}
+
+struct walrus_attributes cli_new_attributes(void)
+{
+    mode_t mask = umask(0); /* there is no other way to ask */
+
+    umask(mask);
+    return (struct walrus_attributes){.mode = 0666 & ~mask, .uid = geteuid(), .gid = getegid()};
+}
+
+int cli_open_topic(const struct cli *cli, struct client_log *log, const char *name, unsigned flags,
+                   const struct walrus_topic_settings *settings, struct client_topic **topic)
+{
+    struct walrus_error error = {0};
+
+    if (cli_check_topic_name(cli, name) != CLI_OK)
+        return CLI_USAGE;
+    if (client_topic_open(log, name, flags, settings, topic, &error) != WALRUS_OK)
+        return cli_fail(cli, &error, NULL);
+    return CLI_OK;
+}
+
+int cli_on_log(const struct cli *cli, bool create, int (*work)(struct client_log *log, void *args), void *args)
+{
+    struct client_log *log = NULL;
+    int status = cli_open_log(cli, create, &log);
+
+    if (status == CLI_OK)
+        status = work(log, args);
+    return cli_close_log(cli, log, status);
+}
+
+int cli_on_topic(const struct cli *cli, const char *name,
+                 int (*work)(struct client_log *log, struct client_topic *topic, void *args), void *args)
+{
+    struct client_log *log = NULL;
+    struct client_topic *topic = NULL;
+    int status = cli_open_log(cli, false, &log);
+
+    if (status == CLI_OK)
+        status = cli_open_topic(cli, log, name, 0, NULL, &topic);
+    if (status == CLI_OK)
+        status = work(log, topic, args);
+    client_topic_close(topic);
+    return cli_close_log(cli, log, status);
+}
+
+bool cli_parse_u64(const char *text, uint64_t *value)
+{
+    char *end;
+    unsigned long long number;
+
+    if (!isdigit((unsigned char)text[0]))
+        return false;
+    errno = 0;
+    number = strtoull(text, &end, 10);
+    if (errno != 0 || *end != '\0')
+        return false;
+    *value = number;
+    return true;
+}
+
+bool cli_parse_duration_ns(const char *text, uint64_t *duration_ns)
+{
+    static const struct {
+        const char *unit;
+        double seconds;
+    } units[] = {{"", 1}, {"ms", 1e-3}, {"s", 1}, {"m", 60}, {"h", 3600}, {"d", 86400}};
+    char *end;
+    double number;
+
+    if (!isdigit((unsigned char)text[0]))
+        return false;
+    number = strtod(text, &end);
+    for (size_t i = 0; i < sizeof(units) / sizeof(units[0]); i++) {
+        double seconds = number * units[i].seconds;
+
+        if (strcmp(end, units[i].unit) != 0)
+            continue;
+        if (!(seconds >= 0 && seconds < 1e9))
+            return false;
+        *duration_ns = (uint64_t)(seconds * 1e9);
+        return true;
+    }
+    return false;
+}
+
+bool cli_parse_bytes(const char *text, uint64_t *bytes)
+{
+    char *end;
+    unsigned long long number;
+    unsigned shift = 0;
+
+    if (!isdigit((unsigned char)text[0]))
+        return false;
+    errno = 0;
+    number = strtoull(text, &end, 10);
+    if (*end == 'k' || *end == 'K')
+        shift = 10;
+    else if (*end == 'm' || *end == 'M')
+        shift = 20;
+    else if (*end == 'g' || *end == 'G')
+        shift = 30;
+    if (errno != 0 || (shift != 0 ? end[1] : end[0]) != '\0' || number > UINT64_MAX >> shift)
+        return false;
+    *bytes = (uint64_t)number << shift;
+    return true;
+}
+
+bool cli_parse_byte(const char *text, char *byte)
+{
+    static const char escapes[] = "n\nr\rt\t0\0\\\\";
+    unsigned value;
+    int consumed = 0;
+
+    if (text[0] != '\\' || text[1] == '\0') {
+        *byte = text[0];
+        return text[0] != '\0' && text[1] == '\0';
+    }
+    if (text[1] == 'x') {
+        if (sscanf(text + 2, "%2x%n", &value, &consumed) != 1 || text[2 + consumed] != '\0')
+            return false;
+        *byte = (char)value;
+        return true;
+    }
+    for (size_t i = 0; i + 1 < sizeof(escapes); i += 2) {
+        if (text[1] == escapes[i] && text[2] == '\0') {
+            *byte = escapes[i + 1];
+            return true;
+        }
+    }
+    return false;
+}
+
+/* One signal may come just before a call that blocks: the alarm comes again until the call has been interrupted. */
+static void on_signal(int number)
+{
+    if (number != SIGALRM)
+        stop_signal = number;
+    alarm(1);
+}
+
+void cli_catch_signals(void)
+{
+    struct sigaction action = {.sa_handler = on_signal}; /* no SA_RESTART: blocked reads and writes must wake */
+
+    sigemptyset(&action.sa_mask);
+    sigaction(SIGINT, &action, NULL);
+    sigaction(SIGTERM, &action, NULL);
+    sigaction(SIGHUP, &action, NULL);
+    sigaction(SIGALRM, &action, NULL);
+}
+
+int cli_stop_signal(void)
+{
+    return stop_signal;
+}
+
+uint64_t cli_clock_ns(void)
+{
+    struct timespec now;
+
+    clock_gettime(CLOCK_MONOTONIC, &now);
+    return (uint64_t)now.tv_sec * 1000000000u + (uint64_t)now.tv_nsec;
+}

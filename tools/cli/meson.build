@@ -1,0 +1,10 @@
+tool_sources += files(
+  'child.c',
+  'cli.c',
+  'format.c',
+  'offsets.c',
+  'output.c',
+  'pipe_input.c',
+  'progress.c',
+  'shared_options.c',
+)

@@ -1,0 +1,80 @@
+/*
+ * output.h - data on stdout: one buffered writer that knows how far it got, JSON lines, base64, times.
+ *
+ * Not stdio, because consume must know which entries left the process when a write fails. Not thread-safe.
+ */
+#ifndef WALRUS_TOOLS_OUTPUT_H
+#define WALRUS_TOOLS_OUTPUT_H
+
+#include <jansson.h>
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "tools/cli/cli.h"
+
+struct out {
+    int fd;
+    int error;         /* errno of the first failed write; everything after it is dropped */
+    uint64_t queued;   /* bytes given to out_*() */
+    uint64_t written;  /* of these, bytes that write(2) took */
+    uint64_t grace_ns; /* so long a signal that ends the program waits for what is to be written; 0: not at all */
+    uint64_t grace_end_ns;
+    size_t used;
+    char buffer[65536];
+};
+
+/* Standard output: main() begins and finishes it. */
+extern struct out std_out;
+
+void out_init(struct out *out, int fd);
+
+/* False after an error. A write is given up on EINTR when cli_stop_signal() says so (error is EINTR then). */
+bool out_write(struct out *out, const void *data, size_t length);
+bool out_text(struct out *out, const char *text);
+bool out_printf(struct out *out, const char *format, ...) __attribute__((format(printf, 2, 3)));
+bool out_flush(struct out *out);
+
+/* Writes `object` as one line and drops the reference. NULL counts as out of memory. */
+bool out_json(struct out *out, json_t *object);
+
+/* Waits so long; false when the reader of the output has gone or we are told to stop. */
+bool out_idle(struct out *out, int milliseconds);
+
+/*
+ * Flushes; returns `status`, or what a failed write means when status is CLI_OK or CLI_BROKEN_PIPE: the latter without
+ * a word, or CLI_IO with one.
+ */
+int out_finish(struct out *out, const struct cli *cli, int status);
+
+/* WALRUS_NOWHERE (and anything above INT64_MAX) becomes null. */
+json_t *json_u64(uint64_t value);
+
+/* A string when the bytes are UTF-8, else NULL. */
+json_t *json_text(const void *data, size_t length);
+
+/* A topic or file name: as it is when it is UTF-8, else with its other bytes as \\xHH. */
+json_t *json_name(const char *name);
+
+/* Sets "data" (a string) or, when the bytes are not UTF-8, "base64". False when out of memory. */
+bool json_set_payload(json_t *object, const void *data, size_t length);
+
+/* NUL-terminated; the caller frees. NULL when out of memory. */
+char *base64_encode(const void *data, size_t length);
+
+/* 2026-01-31T12:00:00.123456789Z */
+#define TIME_TEXT_MAX 40
+const char *time_text(uint64_t time_ns, char text[TIME_TEXT_MAX]);
+
+/* Four figures and a unit at most: 0 12 1.5k 999k 12M. `text` has room for NUMBER_TEXT_MAX. */
+#define NUMBER_TEXT_MAX 16
+const char *number_text(double number, char text[NUMBER_TEXT_MAX]);
+/* The same in powers of 1024: 4.0K 1.5G. */
+const char *bytes_text(double bytes, char text[NUMBER_TEXT_MAX]);
+/* 850ns 12us 3.4ms 1.2s 4m10s 13h27m, or "-" for 0. */
+const char *duration_text(uint64_t duration_ns, char text[NUMBER_TEXT_MAX]);
+
+/* Writes bytes in C style: printable ASCII as is, the rest as \n \t \\ \" \xHH, without quotes around. */
+bool out_escaped(struct out *out, const void *data, size_t length);
+
+#endif

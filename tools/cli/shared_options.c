@@ -1,0 +1,96 @@
+#include "tools/cli/shared_options.h"
+
+#include <stdio.h>
+#include <string.h>
+
+error_t printing_parse(int key, char *argument, struct argp_state *state, struct printing *printing)
+{
+    const char *bad;
+
+    switch (key) {
+    case 'n':
+        if (!cli_parse_u64(argument, &printing->count))
+            argp_error(state, "-n takes a number, not '%s'", argument);
+        return 0;
+    case 'f':
+    case CLI_KEY_FORMAT:
+        if (!format_check(argument, &bad))
+            argp_error(state, "--format does not know '%.2s'; it knows %s", bad, FORMAT_HELP);
+        /* Most likely a topic, behind an -f that was meant as that of `walrus tail`. */
+        if (argument[0] != '\0' && strpbrk(argument, "%\\") == NULL)
+            argp_error(state,
+                       "the format '%s' has nothing of an entry in it; what waits for more is `walrus tail -f` and "
+                       "`walrus consume --follow`",
+                       argument);
+        printing->format = argument;
+        return 0;
+    case CLI_KEY_SKIP_DAMAGE:
+        printing->skip_damage = true;
+        return 0;
+    default:
+        return ARGP_ERR_UNKNOWN;
+    }
+}
+
+static void take_place(const char *text, struct argp_state *state, struct place *place)
+{
+    if (place->is_given)
+        argp_error(state, "one place at a time");
+    if (!offset_parse(text, &place->at.from))
+        argp_error(state, "'%s' is no place in a topic; there are " OFFSETS_HELP, text);
+    place->at.to.kind = OFFSET_END;
+    place->is_given = true;
+}
+
+error_t place_parse(int key, char *argument, struct argp_state *state, const struct cli *cli, const char *wanted,
+                    struct place *place)
+{
+    char text[64];
+
+    if (key == 'o') {
+        take_place(argument, state, place);
+    } else if (key >= '0' && key <= '9') {
+        snprintf(text, sizeof(text), "-%c%s", key, argument != NULL ? argument : "");
+        take_place(text, state, place);
+    } else if (key == ARGP_KEY_END) {
+        if (cli->argument_count > 1)
+            take_place(cli->arguments[1], state, place);
+        if (!place->is_given)
+            argp_error(state, "%s: " OFFSETS_HELP, wanted);
+    } else {
+        return ARGP_ERR_UNKNOWN;
+    }
+    return 0;
+}
+
+void shared_parse_sync(const char *argument, struct argp_state *state, struct walrus_sync_policy *sync)
+{
+    struct walrus_error error = {0};
+
+    sync->mode = WALRUS_SYNC_INHERIT;
+    if (strcmp(argument, "log") != 0 && walrus_sync_policy_parse(argument, sync, &error) != WALRUS_OK)
+        argp_error(state, "--sync: %s", error.message);
+}
+
+void shared_parse_retention(const char *argument, struct argp_state *state, struct walrus_retention *retention)
+{
+    struct walrus_error error = {0};
+
+    retention->mode = WALRUS_RETAIN_INHERIT;
+    if (strcmp(argument, "log") != 0 && walrus_retention_parse(argument, retention, &error) != WALRUS_OK)
+        argp_error(state, "--retention: %s", error.message);
+}
+
+void shared_parse_framing(const char *argument, struct argp_state *state, enum walrus_framing *framing)
+{
+    if (walrus_framing_parse(argument, framing, NULL) != WALRUS_OK)
+        argp_error(state, "--framing is line, write or nul, not '%s'", argument);
+}
+
+void shared_parse_consistency(const char *argument, struct argp_state *state, struct walrus_consistency *consistency)
+{
+    struct walrus_error error = {0};
+
+    if (walrus_consistency_parse(argument, consistency, &error) != WALRUS_OK)
+        argp_error(state, "--consistency: %s", error.message);
+}

@@ -1,0 +1,166 @@
+/* walrus cat - replays a topic; consumes nothing. */
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "tools/cmd/commands.h"
+#include "tools/cli/offsets.h"
+#include "tools/report/replay.h"
+#include "tools/cli/shared_options.h"
+
+#define STREAM_BYTES ((size_t)1 << 20) /* each run costs a seek; the control socket gives no more at a time */
+
+struct cat {
+    struct cli *cli;
+    bool has_range;
+    struct offset_range range;
+    struct printing printing;
+};
+
+static error_t parse(int key, char *argument, struct argp_state *state)
+{
+    struct cat *cat = state->input;
+
+    switch (key) {
+    case 'o':
+        if (!offset_range_parse(argument, &cat->range))
+            argp_error(state, "'%s' is no range A[:B] of %s", argument, OFFSET_RANGE_HELP);
+        cat->has_range = true;
+        return 0;
+    case 'g':
+        cat->range.group = argument;
+        return 0;
+    default:
+        return printing_parse(key, argument, state, &cat->printing);
+    }
+}
+
+/* Writes the stream from *offset up to `end`, and moves *offset. `hints`: as walrus_read_stream() wants them. */
+static enum walrus_code write_stream(struct client_topic *topic, struct walrus_position *hints, uint64_t *offset,
+                                     uint64_t end, char *buffer, struct walrus_error *error)
+{
+    while (*offset < end) {
+        size_t size = end - *offset < STREAM_BYTES ? (size_t)(end - *offset) : STREAM_BYTES;
+        size_t got = 0;
+        enum walrus_code code = client_read_stream(topic, hints, *offset, buffer, size, &got, error);
+
+        if (code != WALRUS_OK || got < size || !out_write(&std_out, buffer, got))
+            return code;
+        *offset += got;
+    }
+    return WALRUS_OK;
+}
+
+/* Where the run ends that begins at `from`: whole entries that the buffer holds, or one that it does not. */
+static enum walrus_code find_end_of_run(struct client_topic *topic, const struct walrus_topic_info *info,
+                                        const struct walrus_position *from, struct walrus_position *end,
+                                        struct walrus_error *error)
+{
+    *end = (struct walrus_position){.sequence = info->next_sequence, .offset = info->next_offset};
+    if (end->offset - from->offset <= STREAM_BYTES)
+        return WALRUS_OK;
+    enum walrus_code code = client_seek_offset(topic, from->offset + STREAM_BYTES, end, error);
+    if (code == WALRUS_OK && end->offset == from->offset)
+        code = client_seek_sequence(topic, end->sequence + 1, end, error);
+    return code;
+}
+
+/*
+ * The short cut for a whole topic as it is: runs of entries straight from the engine to write(2). *sequence: where it
+ * came to. It ends before whatever is out of the ordinary (damage, a gap, entries that were freed meanwhile), which
+ * replay_print() deals with. Only an entry that goes out in pieces can be cut short, and that is a failure.
+ */
+static int stream_plain_part(const struct cli *cli, struct client_topic *topic, const struct walrus_topic_info *info,
+                             uint64_t *sequence)
+{
+    struct walrus_position done = {.sequence = info->first_sequence, .offset = info->first_offset};
+    struct walrus_position hints = {0};
+    struct walrus_position end;
+    struct walrus_error error = {0};
+    enum walrus_code code = WALRUS_OK;
+    uint64_t offset = done.offset;
+    char *buffer = malloc(STREAM_BYTES);
+
+    while (buffer != NULL && offset < info->next_offset &&
+           find_end_of_run(topic, info, &done, &end, &error) == WALRUS_OK && end.offset > offset) {
+        if (end.offset - offset > STREAM_BYTES && end.sequence != done.sequence + 1)
+            break; /* a gap lies in it */
+        code = write_stream(topic, &hints, &offset, end.offset, buffer, &error);
+        if (offset < end.offset)
+            break;
+        done = end;
+    }
+    free(buffer);
+    *sequence = done.sequence;
+    if (offset == done.offset || std_out.error != 0)
+        return CLI_OK;
+    out_flush(&std_out);
+    if (code == WALRUS_E_RANGE)
+        return cli_error(cli, CLI_NO_INPUT, "entry %" PRIu64 " was freed while it was shown: it is cut short",
+                         done.sequence);
+    if (code != WALRUS_OK)
+        return cli_fail(cli, &error, NULL);
+    return cli_error(cli, CLI_IO, "entry %" PRIu64 " could not be read to its end", done.sequence);
+}
+
+static int cat_topic(struct client_log *log, struct client_topic *topic, void *args)
+{
+    const struct cat *cat = args;
+    const struct printing *printing = &cat->printing;
+    struct walrus_topic_info info;
+    struct walrus_error error = {0};
+    int status = CLI_OK;
+
+    (void)log;
+    if (client_topic_info(topic, &info, &error) != WALRUS_OK)
+        return cli_fail(cat->cli, &error, NULL);
+    struct replay replay = {.cli = cat->cli,
+                            .topic = topic,
+                            .printer = {.topic = client_topic_name(topic),
+                                        .json = cat->cli->json,
+                                        .format = printing->format,
+                                        .framing = info.settings.framing},
+                            .skip_damage = printing->skip_damage};
+    uint64_t to = info.next_sequence;
+    if (!cat->has_range && printing->count == UINT64_MAX && printing->format == NULL && !cat->cli->json)
+        status = stream_plain_part(cat->cli, topic, &info, &replay.position.sequence);
+    else
+        status = offset_range_resolve(cat->cli, topic, &cat->range, &replay.position.sequence, &to);
+    if (status == CLI_OK)
+        status = replay_print(&replay, to, printing->count);
+    replay_free(&replay);
+    return status;
+}
+
+static int run_cat(struct cli *cli, int argc, char **argv)
+{
+    struct cat cat = {.cli = cli, .range = {.to = {.kind = OFFSET_END}}, .printing = {.count = UINT64_MAX}};
+
+    cli_parse(cli, argc, argv, &cat);
+    return cli_on_topic(cli, cli->arguments[0], cat_topic, &cat);
+}
+
+static const struct argp_option cat_options[] = {
+    {"offset", 'o', "A[:B]", 0, "from A up to, but without, B; each is one of: " OFFSET_RANGE_HELP, 0},
+    {"group", 'g', "GROUP", 0, "the group that `stored` in -o means (default: default)", 0},
+    FORMAT_OPTION('f'),
+    COUNT_OPTION("N entries at most"),
+    SKIP_DAMAGE_OPTION,
+    {0},
+};
+
+const struct command cmd_cat = {
+    .name = "cat",
+    .summary = "replay a topic without consuming it",
+    .parse = parse,
+    .arguments = "TOPIC",
+    .arguments_min = 1,
+    .arguments_max = 1,
+    .doc = "Replays a topic: every retained entry and its delimiter. Consumes nothing. Where retention overtakes it, "
+           "it says how many entries are missing, and goes on; but it fails if that cuts short an entry of over 1 MiB, "
+           "which is shown in pieces.\v"
+           "--json: one object per entry: sequence, offset, time_ns, length, and data (text) or base64.",
+    .options = cat_options,
+    .run = run_cat,
+};

@@ -1,0 +1,113 @@
+/* walrus dump - what is in the files of a log, one line per item, in the order of the bytes. Works on a log in use. */
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "tools/cmd/commands.h"
+#include "tools/report/items.h"
+
+struct dump {
+    struct cli *cli;
+    bool payload;
+    const char *topic;
+    bool found; /* something of it */
+};
+
+enum { KEY_PAYLOAD = CLI_KEY_PRIVATE, KEY_TOPIC };
+
+static error_t parse(int key, char *argument, struct argp_state *state)
+{
+    struct dump *dump = state->input;
+
+    switch (key) {
+    case KEY_PAYLOAD:
+        dump->payload = true;
+        return 0;
+    case KEY_TOPIC:
+        dump->topic = argument;
+        return 0;
+    case ARGP_KEY_ARG:
+        argp_error(state, "'%s': no argument is wanted here; for one topic: --topic=%s", argument, argument);
+        return 0;
+    default:
+        return ARGP_ERR_UNKNOWN;
+    }
+}
+
+static const char *place_text(uint64_t number, char text[24])
+{
+    if (number == WALRUS_NOWHERE)
+        return strcpy(text, "-");
+    snprintf(text, 24, "%" PRIu64, number);
+    return text;
+}
+
+static int visit(const struct walrus_item *item, void *context)
+{
+    struct dump *dump = context;
+    char numbers[4][24];
+    char place[300];
+    char time[TIME_TEXT_MAX];
+
+    if (dump->topic != NULL && (item->topic_name == NULL || strcmp(item->topic_name, dump->topic) != 0))
+        return 0;
+    dump->found = true;
+    if (dump->cli->json) {
+        out_json(&std_out, item_json(item, dump->payload));
+        return std_out.error != 0;
+    }
+    snprintf(place, sizeof(place), "%s:%" PRIu64, item->file != NULL ? item->file : "-", item->file_offset);
+    out_printf(&std_out, "%-7s %-11s %-32s %10" PRIu64 " topic=%s id=%" PRIu64 " block=%s seq=%s off=%s",
+               item_kind_name(item->kind), item_verdict_name(item->verdict), place, item->file_bytes,
+               item->topic_name != NULL ? item->topic_name : "-", item->topic_id,
+               place_text(item->block_index, numbers[0]), place_text(item->sequence, numbers[1]),
+               place_text(item->offset, numbers[2]));
+    if (item->kind == WALRUS_ITEM_ENTRY)
+        out_printf(&std_out, " len=%s batch=%d", place_text(item->payload_bytes, numbers[3]), (int)item->in_batch);
+    if (item->time_ns != 0 && item->time_ns != WALRUS_NOWHERE)
+        out_printf(&std_out, " time=%s", time_text(item->time_ns, time));
+    if (item->note[0] != '\0')
+        out_printf(&std_out, " # %s", item->note);
+    if (dump->payload && item->kind == WALRUS_ITEM_ENTRY && item->payload != NULL) {
+        out_text(&std_out, " \"");
+        out_escaped(&std_out, item->payload, (size_t)item->payload_bytes);
+        out_text(&std_out, "\"");
+    }
+    out_text(&std_out, "\n");
+    return std_out.error != 0;
+}
+
+static int run_dump(struct cli *cli, int argc, char **argv)
+{
+    struct dump dump = {.cli = cli};
+    struct walrus_options log_options;
+    struct walrus_error error = {0};
+    int status;
+
+    cli_parse(cli, argc, argv, &dump);
+    status = cli_options(cli, &log_options);
+    if (status == CLI_OK && walrus_inspect(log_options.data_dir, log_options.instance_key, WALRUS_INSPECT_UNLOCKED,
+                                           visit, &dump, NULL, &error) != WALRUS_OK)
+        status = cli_fail_log(cli, &error, NULL);
+    if (status == CLI_OK && dump.topic != NULL && !dump.found)
+        status = cli_error(cli, CLI_NO_INPUT, "nothing in this log belongs to a topic '%s'", dump.topic);
+    return status;
+}
+
+static const struct argp_option dump_options[] = {
+    {"payload", KEY_PAYLOAD, NULL, 0, "show payloads too, in C style (--json: data or base64)", 0},
+    {"topic", KEY_TOPIC, "TOPIC", 0, "only what belongs to TOPIC", 0},
+    {0},
+};
+
+const struct command cmd_dump = {
+    .name = "dump",
+    .summary = "the structure of a log, one line per item",
+    .parse = parse,
+    .doc = "Prints the structure of a log, one line per item: kind, verdict, file:byte, bytes, then name=value. Takes "
+           "no lock: on a log in use the last items may look torn.\v"
+           "--json: one object per item: " ITEM_JSON_HELP ".",
+    .options = dump_options,
+    .run = run_dump,
+};

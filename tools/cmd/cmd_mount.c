@@ -1,0 +1,105 @@
+/* walrus mount - runs walrusfs: for whoever has only one name in mind. */
+#include <errno.h>
+#include <libgen.h>
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "tools/cmd/commands.h"
+
+#define ARGUMENTS_MAX 40
+
+struct mount {
+    struct cli *cli;
+    bool foreground;
+    const char *options[ARGUMENTS_MAX - 10];
+    size_t option_count;
+};
+
+/* The daemon that lies beside this program, or that the shell finds. */
+static void run_daemon(char *const argv[])
+{
+    char path[PATH_MAX];
+    ssize_t length = readlink("/proc/self/exe", path, sizeof(path) - sizeof("/walrusfs"));
+
+    if (length > 0) {
+        path[length] = '\0';
+        strcpy(strrchr(path, '/'), "/walrusfs");
+        execv(path, argv);
+    }
+    execvp("walrusfs", argv);
+}
+
+static error_t parse_mount(int key, char *argument, struct argp_state *state)
+{
+    struct mount *mount = state->input;
+
+    switch (key) {
+    case 'o':
+        if (mount->option_count == sizeof(mount->options) / sizeof(mount->options[0]))
+            argp_error(state, "too many -o; options may be joined by commas");
+        mount->options[mount->option_count++] = argument;
+        return 0;
+    case 'f':
+        mount->foreground = true;
+        return 0;
+    default:
+        return ARGP_ERR_UNKNOWN;
+    }
+}
+
+static int run_mount(struct cli *cli, int argc, char **argv)
+{
+    struct mount mount = {.cli = cli};
+    struct walrus_options log_options;
+    char name[] = "walrusfs", o[] = "-o", f[] = "-f", separator[] = "--";
+    char *arguments[2 * ARGUMENTS_MAX] = {name};
+    char *key = NULL;
+    size_t count = 1;
+    int status;
+
+    cli_parse(cli, argc, argv, &mount);
+    status = cli_options(cli, &log_options);
+    if (status != CLI_OK)
+        return status;
+    if (mount.foreground)
+        arguments[count++] = f;
+    if (log_options.instance_key != NULL && log_options.instance_key[0] != '\0') {
+        if (asprintf(&key, "key=%s", log_options.instance_key) < 0)
+            return cli_error(cli, CLI_UNAVAILABLE, "out of memory");
+        arguments[count++] = o;
+        arguments[count++] = key;
+    }
+    for (size_t i = 0; i < mount.option_count; i++) {
+        arguments[count++] = o;
+        arguments[count++] = (char *)mount.options[i];
+    }
+    arguments[count++] = separator;
+    arguments[count++] = (char *)log_options.data_dir;
+    arguments[count] = cli->arguments[0];
+    run_daemon(arguments);
+    free(key);
+    return cli_error(cli, CLI_UNAVAILABLE, "walrusfs: %s; it is part of the same installation as this program",
+                     strerror(errno));
+}
+
+static const struct argp_option mount_options[] = {
+    {"options", 'o', "OPTION[,OPTION...]", 0, "options of walrusfs, see `walrusfs --help`", 0},
+    {"foreground", 'f', NULL, 0, "stay in the foreground", 0},
+    {0},
+};
+
+const struct command cmd_mount = {
+    .name = "mount",
+    .summary = "mount a log: each topic is a file",
+    .parse = parse_mount,
+    .arguments = "MOUNTPOINT",
+    .arguments_min = 1,
+    .arguments_max = 1,
+    .doc = "Mounts the log on MOUNTPOINT: runs walrusfs, and ends with its exit code when the mount answers.\v"
+           "`walrus umount MOUNTPOINT` ends it.",
+    .options = mount_options,
+    .run = run_mount,
+};

@@ -1,0 +1,480 @@
+/*
+ * walrus produce - appends what it reads, cut at a delimiter, as entries.
+ *
+ * What one read(2) gave is appended before the next one, so a slow writer's lines are never held back, and a fast
+ * one's lines go out in batches of up to 2,000. Only an unfinished line waits in the buffer, which grows up to the
+ * largest entry.
+ */
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "tools/cmd/commands.h"
+#include "tools/cli/output.h"
+#include "tools/cli/pipe_input.h"
+#include "tools/cli/progress.h"
+
+#define BUFFER_BYTES ((size_t)256 << 10)
+#define IDLE_MS 200        /* without input, and then the log is free */
+#define OWN_NS 1000000000u /* at a time, of a log that a daemon served before */
+#define WAY_MS 100
+#define OPENING_SHARE 4 /* and so many times as long as it took to open it, which would else be all that is done */
+
+enum produce_sync { PRODUCE_SYNC_POLICY, PRODUCE_SYNC_END, PRODUCE_SYNC_EACH };
+
+struct produce {
+    struct cli *cli;
+    const char *topic_name;
+    char delimiter;
+    bool nul;
+    bool whole_file;
+    bool one_by_one;
+    enum produce_sync sync;
+
+    struct client_log *log; /* NULL, as is the topic: let go of while nothing comes */
+    struct client_topic *topic;
+    int patience_ms; /* before that */
+    uint64_t opened_ns;
+    bool was_served; /* by a daemon, which may be started anew */
+    struct pipe_input standard_input;
+    char *buffer;
+    size_t capacity;
+    size_t used;    /* bytes in buffer */
+    size_t scanned; /* of these, bytes known to hold no delimiter */
+    size_t done;    /* of these, bytes that are appended */
+    int fd;         /* that they come from */
+    struct walrus_slice slices[WALRUS_BATCH_ENTRIES_MAX];
+    size_t slice_count;
+
+    uint64_t entries;
+    uint64_t bytes;
+    uint64_t first_sequence;
+    uint64_t next_sequence;
+
+    struct progress progress;
+    uint64_t read_bytes; /* of all files */
+};
+
+enum { KEY_WHOLE_FILE = CLI_KEY_PRIVATE, KEY_SYNC, KEY_EACH };
+
+static error_t parse(int key, char *argument, struct argp_state *state)
+{
+    struct produce *produce = state->input;
+
+    switch (key) {
+    case 'd':
+        if (!cli_parse_byte(argument, &produce->delimiter))
+            argp_error(state, "-d takes one byte (a character, \\n \\t \\0 or \\xHH), not '%s'", argument);
+        return 0;
+    case '0':
+        produce->delimiter = '\0';
+        produce->nul = true;
+        return 0;
+    case KEY_WHOLE_FILE:
+        produce->whole_file = true;
+        return 0;
+    case KEY_SYNC:
+        if (argument == NULL || strcmp(argument, "end") == 0)
+            produce->sync = PRODUCE_SYNC_END;
+        else if (strcmp(argument, "each") == 0)
+            produce->sync = PRODUCE_SYNC_EACH;
+        else
+            argp_error(state, "--sync takes end or each, not '%s'", argument);
+        return 0;
+    case KEY_EACH:
+        produce->one_by_one = true;
+        return 0;
+    default:
+        return ARGP_ERR_UNKNOWN;
+    }
+}
+
+static int fail(struct produce *produce, const struct walrus_error *error)
+{
+    int status;
+
+    progress_hide(&produce->progress);
+    status = cli_fail(produce->cli, error, NULL);
+    cli_note(produce->cli, "%" PRIu64 " entries were appended before that", produce->entries);
+    return status;
+}
+
+static void count(struct produce *produce, const struct walrus_receipt *receipt, size_t entries)
+{
+    if (produce->entries == 0)
+        produce->first_sequence = receipt->sequence;
+    produce->next_sequence = receipt->sequence + entries;
+    produce->entries += entries;
+}
+
+static bool reads_standard_input(const struct produce *produce)
+{
+    bool reads = produce->cli->argument_count == 1;
+
+    for (unsigned i = 1; i < produce->cli->argument_count; i++)
+        reads |= strcmp(produce->cli->arguments[i], "-") == 0;
+    return reads;
+}
+
+static void write_unappended(void *context, FILE *file)
+{
+    const struct produce *produce = context;
+
+    if (produce->fd == STDIN_FILENO && produce->done < produce->used)
+        fwrite(produce->buffer + produce->done, 1, produce->used - produce->done, file);
+}
+
+static int open_topic(struct produce *produce)
+{
+    struct cli *cli = produce->cli;
+    struct walrus_topic_settings settings = {.attributes = cli_new_attributes()};
+    uint64_t begun_ns = cli_clock_ns();
+    uint64_t opening_ns;
+    int status = reads_standard_input(produce) || produce->standard_input.began
+                     ? pipe_input_open_log(&produce->standard_input, cli, &produce->log)
+                     : cli_open_log(cli, true, &produce->log);
+
+    settings.framing = produce->whole_file ? WALRUS_FRAMING_WRITE
+                       : produce->nul      ? WALRUS_FRAMING_NUL
+                                           : WALRUS_FRAMING_LINE;
+    produce->standard_input.began = true;
+    if (status == CLI_OK)
+        status = cli_open_topic(cli, produce->log, produce->topic_name, WALRUS_CREATE | WALRUS_CREATE_PARENTS,
+                                &settings, &produce->topic);
+    produce->was_served = produce->was_served || (status == CLI_OK && client_is_remote(produce->log));
+    produce->opened_ns = cli_clock_ns();
+    if (produce->standard_input.asked_ns > begun_ns)
+        begun_ns = produce->standard_input.asked_ns;
+    opening_ns = produce->opened_ns - begun_ns;
+    produce->patience_ms = IDLE_MS + (int)(opening_ns / 1000000u) * OPENING_SHARE;
+    return status;
+}
+
+static int close_topic(struct produce *produce, int status)
+{
+    client_topic_close(produce->topic);
+    status = cli_close_log(produce->cli, produce->log, status);
+    produce->topic = NULL;
+    produce->log = NULL;
+    return status;
+}
+
+/* After a failed call: the log anew, if its daemon ended before the call. CLI_OK: try again. */
+static int outlive_daemon(struct produce *produce, const struct walrus_error *error)
+{
+    if (!client_lost_request(produce->log, error))
+        return fail(produce, error);
+    close_topic(produce, CLI_OK);
+    return open_topic(produce);
+}
+
+/* Appends the collected slices. */
+static int append(struct produce *produce)
+{
+    unsigned flags = produce->sync == PRODUCE_SYNC_EACH ? WALRUS_DURABLE : 0;
+    size_t step = produce->one_by_one ? 1 : produce->slice_count;
+    struct walrus_error error = {0};
+    struct walrus_receipt receipt;
+    enum walrus_code code;
+    int status = produce->topic == NULL && produce->slice_count > 0 ? open_topic(produce) : CLI_OK;
+
+    for (size_t i = 0; status == CLI_OK && i < produce->slice_count;) {
+        if (step == 1)
+            code = client_append(produce->topic, produce->slices[i].data, produce->slices[i].length, flags, &receipt,
+                                 &error);
+        else
+            code = client_append_batch(produce->topic, produce->slices, produce->slice_count, flags, &receipt, &error);
+        if (code != WALRUS_OK) {
+            status = outlive_daemon(produce, &error);
+            continue;
+        }
+        count(produce, &receipt, step);
+        for (size_t end = i + step; i < end; i++)
+            produce->bytes += produce->slices[i].length;
+        const struct walrus_slice *last = &produce->slices[i - 1];
+        produce->done = (size_t)((const char *)last->data - produce->buffer) + last->length + 1;
+    }
+    produce->slice_count = 0;
+    return status;
+}
+
+static int add(struct produce *produce, const char *data, size_t length)
+{
+    produce->slices[produce->slice_count++] = (struct walrus_slice){.data = data, .length = length};
+    return produce->slice_count == WALRUS_BATCH_ENTRIES_MAX ? append(produce) : CLI_OK;
+}
+
+/* Appends the complete entries in the buffer and keeps the rest at its start. */
+static int append_complete(struct produce *produce)
+{
+    size_t start = 0;
+    int status = CLI_OK;
+
+    while (status == CLI_OK) {
+        char *end = memchr(produce->buffer + produce->scanned, produce->delimiter, produce->used - produce->scanned);
+
+        if (end == NULL)
+            break;
+        status = add(produce, produce->buffer + start, (size_t)(end - produce->buffer) - start);
+        start = (size_t)(end - produce->buffer) + 1;
+        produce->scanned = start;
+    }
+    if (status == CLI_OK)
+        status = append(produce);
+    memmove(produce->buffer, produce->buffer + start, produce->used - start);
+    produce->used -= start;
+    produce->scanned = produce->used;
+    produce->done = 0;
+    return status;
+}
+
+/* Makes room for the next read. One byte more than the largest entry is room for its delimiter. */
+static int grow(struct produce *produce, const char *file)
+{
+    size_t limit = (size_t)WALRUS_ENTRY_MAX + 1;
+    size_t capacity = produce->capacity == 0 ? BUFFER_BYTES : produce->capacity * 2;
+    char *larger;
+
+    if (produce->used < produce->capacity)
+        return CLI_OK;
+    if (produce->capacity == limit) {
+        progress_hide(&produce->progress);
+        cli_error(produce->cli, 0, "%s: entry %" PRIu64 " is larger than 1 GiB, the limit of an entry", file,
+                  produce->entries + 1);
+        cli_note(produce->cli, "%" PRIu64 " entries were appended before that", produce->entries);
+        return CLI_DATA;
+    }
+    if (capacity > limit)
+        capacity = limit;
+    larger = realloc(produce->buffer, capacity);
+    if (larger == NULL)
+        return cli_error(produce->cli, CLI_UNAVAILABLE, "%s: no memory for an entry of more than %zu bytes", file,
+                         produce->used);
+    produce->buffer = larger;
+    produce->capacity = capacity;
+    return CLI_OK;
+}
+
+static int make_durable(struct produce *produce)
+{
+    struct walrus_error error = {0};
+    int status = CLI_OK;
+
+    if (produce->sync == PRODUCE_SYNC_POLICY || produce->topic == NULL)
+        return CLI_OK;
+    while (status == CLI_OK && client_topic_sync(produce->topic, &error) != WALRUS_OK)
+        status = outlive_daemon(produce, &error);
+    return status;
+}
+
+/* A daemon that is started anew, and waits three seconds for the log, is not kept out by input that never pauses. */
+static int make_way(struct produce *produce)
+{
+    int status;
+
+    if (!produce->was_served || produce->log == NULL || client_is_remote(produce->log) ||
+        cli_clock_ns() - produce->opened_ns < OWN_NS)
+        return CLI_OK;
+    status = close_topic(produce, make_durable(produce));
+    usleep(WAY_MS * 1000);
+    return status == CLI_OK ? open_topic(produce) : status;
+}
+
+/* As long as nothing arrives, others may have the log. */
+static int wait_for_input(struct produce *produce)
+{
+    int status;
+
+    if (!pipe_input_is_idle(&produce->standard_input, produce->read_bytes > 0 ? produce->patience_ms : 0))
+        return CLI_OK;
+    status = close_topic(produce, make_durable(produce));
+    return status == CLI_OK && pipe_input_wait(&produce->standard_input) ? open_topic(produce) : status;
+}
+
+static int produce_fd(struct produce *produce, int fd, const char *file)
+{
+    int status;
+
+    produce->used = 0;
+    produce->scanned = 0;
+    produce->done = 0;
+    produce->fd = fd;
+    for (;;) {
+        ssize_t got;
+
+        status = grow(produce, file);
+        if (status == CLI_OK)
+            status = make_way(produce);
+        if (status == CLI_OK && fd == STDIN_FILENO)
+            status = wait_for_input(produce);
+        if (status != CLI_OK)
+            return status;
+        got = fd == STDIN_FILENO ? pipe_input_read(&produce->standard_input, produce->buffer + produce->used,
+                                                   produce->capacity - produce->used)
+                                 : read(fd, produce->buffer + produce->used, produce->capacity - produce->used);
+        if (got < 0 && errno == EINTR)
+            continue;
+        if (got < 0)
+            progress_hide(&produce->progress);
+        if (got < 0)
+            return cli_error(produce->cli, CLI_IO, "reading %s: %s (%" PRIu64 " entries were appended)", file,
+                             strerror(errno), produce->entries);
+        if (got == 0)
+            break;
+        produce->used += (size_t)got;
+        produce->read_bytes += (uint64_t)got;
+        progress_update(&produce->progress, produce->read_bytes);
+        if (!produce->whole_file) {
+            status = append_complete(produce);
+            if (status != CLI_OK)
+                return status;
+        }
+    }
+    if (produce->used > WALRUS_ENTRY_MAX)
+        return grow(produce, file);
+    if (produce->used == 0 && !produce->whole_file)
+        return CLI_OK;
+    status = add(produce, produce->buffer, produce->used);
+    return status == CLI_OK ? append(produce) : status;
+}
+
+static int produce_file(struct produce *produce, const char *file)
+{
+    int fd;
+    int status;
+
+    if (strcmp(file, "-") == 0)
+        return produce_fd(produce, STDIN_FILENO, "standard input");
+    fd = open(file, O_RDONLY | O_CLOEXEC);
+    if (fd < 0)
+        return cli_error(produce->cli, errno == EACCES ? CLI_PERMISSION : CLI_NO_INPUT, "%s: %s", file,
+                         strerror(errno));
+    status = produce_fd(produce, fd, file);
+    close(fd);
+    return status;
+}
+
+/* Finds a misspelt file before anything is appended or created. */
+static int check_files(const struct produce *produce)
+{
+    for (unsigned i = 1; i < produce->cli->argument_count; i++) {
+        const char *file = produce->cli->arguments[i];
+        struct stat attributes;
+
+        if (strcmp(file, "-") == 0)
+            continue;
+        if (stat(file, &attributes) != 0 || access(file, R_OK) != 0)
+            return cli_error(produce->cli, errno == EACCES ? CLI_PERMISSION : CLI_NO_INPUT, "%s: %s%s", file,
+                             strerror(errno), errno == ENOENT ? " (text to append is read from standard input)" : "");
+        if (S_ISDIR(attributes.st_mode))
+            return cli_error(produce->cli, CLI_NO_INPUT, "%s: is a directory", file);
+    }
+    return CLI_OK;
+}
+
+/* Of all inputs together; 0: who knows. */
+static uint64_t input_bytes(const struct produce *produce)
+{
+    char *standard_input[] = {"-"};
+    unsigned count = produce->cli->argument_count - 1;
+    char **files = count > 0 ? produce->cli->arguments + 1 : standard_input;
+    uint64_t total = 0;
+
+    for (unsigned i = 0; i < (count > 0 ? count : 1); i++) {
+        struct stat attributes;
+        bool found =
+            strcmp(files[i], "-") == 0 ? fstat(STDIN_FILENO, &attributes) == 0 : stat(files[i], &attributes) == 0;
+
+        if (!found || !S_ISREG(attributes.st_mode))
+            return 0;
+        total += (uint64_t)attributes.st_size;
+    }
+    return total;
+}
+
+static int produce_all(struct produce *produce)
+{
+    struct walrus_error error = {0};
+    struct walrus_topic_info info;
+    int status = CLI_OK;
+
+    if (client_topic_info(produce->topic, &info, &error) != WALRUS_OK)
+        return cli_fail(produce->cli, &error, NULL);
+    produce->first_sequence = info.next_sequence;
+    produce->next_sequence = info.next_sequence;
+    progress_begin(&produce->progress, "produce", true, input_bytes(produce));
+    if (produce->cli->argument_count == 1)
+        status = produce_file(produce, "-");
+    for (unsigned i = 1; status == CLI_OK && i < produce->cli->argument_count; i++)
+        status = produce_file(produce, produce->cli->arguments[i]);
+    progress_end(&produce->progress);
+    int synced = make_durable(produce);
+    return status == CLI_OK ? synced : status;
+}
+
+static void report(const struct produce *produce)
+{
+    out_json(&std_out, json_pack("{s:o, s:o, s:o, s:o, s:o}", "topic", json_name(produce->topic_name), "entries",
+                                 json_u64(produce->entries), "bytes", json_u64(produce->bytes), "first_sequence",
+                                 json_u64(produce->first_sequence), "next_sequence", json_u64(produce->next_sequence)));
+}
+
+static int run_produce(struct cli *cli, int argc, char **argv)
+{
+    static struct produce produce;
+    int status;
+
+    produce.cli = cli;
+    produce.delimiter = '\n';
+    cli_parse(cli, argc, argv, &produce);
+    produce.topic_name = cli->arguments[0];
+    produce.standard_input = (struct pipe_input){
+        .is_read = reads_standard_input(&produce), .write_unappended = write_unappended, .context = &produce};
+    if (produce.standard_input.is_read)
+        pipe_input_outlive_writer();
+    status = cli_check_topic_name(cli, produce.topic_name);
+    if (status == CLI_OK)
+        status = check_files(&produce);
+    if (status == CLI_OK)
+        status = open_topic(&produce); /* what can be wrong shows at once */
+    if (status == CLI_OK)
+        status = produce_all(&produce);
+    status = close_topic(&produce, status);
+    pipe_input_end_as_told();
+    if (status == CLI_OK && cli->json)
+        report(&produce);
+    free(produce.buffer);
+    return status;
+}
+
+static const struct argp_option produce_options[] = {
+    {"delimiter", 'd', "BYTE", 0, "entries end with BYTE (default \\n)", 0},
+    {"null", '0', NULL, 0, "entries end with a NUL byte; a topic made here gets nul framing", 0},
+    {"whole-file", KEY_WHOLE_FILE, NULL, 0, "each file is one entry; a topic made here gets write framing", 0},
+    {"sync", KEY_SYNC, "WHEN", OPTION_ARG_OPTIONAL,
+     "durable before the program ends (end, default), or before the next read (each)", 0},
+    {"each", KEY_EACH, NULL, 0, "append entries one at a time, not in batches", 0},
+    {0},
+};
+
+const struct command cmd_produce = {
+    .name = "produce",
+    .summary = "append lines (or files) to a topic",
+    .parse = parse,
+    .arguments = "TOPIC [FILE...]",
+    .arguments_min = 1,
+    .arguments_max = COMMAND_ARGUMENTS_ANY,
+    .doc = "Appends the lines of the files (or of standard input, also -) to TOPIC, which is made if there is "
+           "none, with its namespaces. A last line without a newline is an entry too.\v"
+           "Lines are appended as they arrive; those that arrive together are one batch of up to 2,000. Where whoever "
+           "writes into the pipe has the log for himself (`walrus consume a | walrus produce b` without a mount), they "
+           "are kept until he has ended; stopped meanwhile, it leaves them in a file, and names it. While nothing "
+           "comes, others have the log, and a walrusfs may come and go.\n"
+           "--json: one object at the end: topic, entries, bytes, first_sequence, next_sequence.",
+    .options = produce_options,
+    .run = run_produce,
+};

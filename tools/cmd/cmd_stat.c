@@ -1,0 +1,397 @@
+/* walrus stat - figures of a log and of each topic, once or again and again with what changes. */
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "service/text/metrics.h"
+#include "tools/cmd/commands.h"
+#include "tools/report/look.h"
+#include "tools/cli/shared_options.h"
+#include "tools/report/snapshot.h"
+
+#define WATCH_DEFAULT_NS 2000000000u
+#define WATCH_LEAST_NS 50000000u
+
+struct stat_command {
+    struct cli *cli;
+    uint64_t interval_ns; /* 0: once */
+    bool bare_watch;      /* --watch without a time */
+    uint64_t rounds;
+    bool clears; /* the terminal, before each round */
+    bool served; /* by a daemon, at this look */
+    struct snapshot before;
+    struct snapshot now;
+};
+
+enum { KEY_WATCH = CLI_KEY_PRIVATE };
+
+/* What was meant by it. */
+static void refuse_argument(const struct stat_command *stat, const char *argument, struct argp_state *state)
+{
+    uint64_t interval_ns;
+
+    if (stat->bare_watch && cli_parse_duration_ns(argument, &interval_ns))
+        argp_error(state, "'%s': no argument is wanted here; the time goes into the same word: --watch=%s", argument,
+                   argument);
+    else
+        argp_error(state, "'%s': no argument is wanted here; for one topic: `walrus topic info %s`", argument,
+                   argument);
+}
+
+static error_t parse(int key, char *argument, struct argp_state *state)
+{
+    struct stat_command *stat = state->input;
+
+    switch (key) {
+    case KEY_WATCH:
+        stat->interval_ns = WATCH_DEFAULT_NS;
+        stat->bare_watch = argument == NULL;
+        if (argument != NULL &&
+            (!cli_parse_duration_ns(argument, &stat->interval_ns) || stat->interval_ns < WATCH_LEAST_NS))
+            argp_error(state, "--watch takes seconds or 500ms, 30s, 2m (50ms at least), not '%s'", argument);
+        return 0;
+    case 'n':
+        if (!cli_parse_u64(argument, &stat->rounds) || stat->rounds == 0)
+            argp_error(state, "-n takes a number of 1 or more, not '%s'", argument);
+        return 0;
+    case ARGP_KEY_ARG:
+        refuse_argument(stat, argument, state);
+        return 0;
+    default:
+        return ARGP_ERR_UNKNOWN;
+    }
+}
+
+/* ---- the log ----------------------------------------------------------------------------------------------------- */
+
+static const char *backend_text(const struct walrus_log_info *info)
+{
+    return info->backend == WALRUS_BACKEND_MMAP ? "mmap" : "fd";
+}
+
+static const char *io_uring_text(const struct walrus_log_info *info)
+{
+    if (!info->io_uring_active)
+        return "no";
+    return info->io_uring_writes && info->io_uring_reads ? "writes and reads"
+           : info->io_uring_reads                        ? "reads"
+                                                         : "writes";
+}
+
+static void set_rate(json_t *object, const char *name, bool known, double rate)
+{
+    json_object_set_new(object, name, known ? json_real(rate) : json_null());
+}
+
+static void print_log_json(const struct stat_command *stat)
+{
+    const struct walrus_log_info *info = &stat->now.log;
+    char sync[TIME_TEXT_MAX];
+    char consistency[TIME_TEXT_MAX];
+    char retention[TIME_TEXT_MAX];
+    struct log_metric figures[LOG_METRICS_MAX];
+    size_t count = metrics_of_log(info, figures);
+    json_t *object =
+        json_pack("{s:s, s:s, s:s, s:s, s:s, s:o, s:b, s:b, s:b, s:o, s:o}", "type", "log", "sync",
+                  walrus_sync_policy_text(&info->sync, sync), "consistency",
+                  walrus_consistency_text(&info->consistency, consistency), "retention",
+                  walrus_retention_text(&info->retention, retention), "backend", backend_text(info), "backend_reason",
+                  json_name(info->backend_reason), "io_uring", (int)info->io_uring_active, "io_uring_writes",
+                  (int)info->io_uring_writes, "io_uring_reads", (int)info->io_uring_reads, "io_uring_reason",
+                  json_name(info->io_uring_reason), "recovery_note", json_name(info->recovery_note));
+
+    for (size_t i = 0; object != NULL && i < count; i++)
+        json_object_set_new(object, figures[i].name, json_u64(figures[i].value));
+    if (object != NULL && stat->interval_ns > 0) {
+        struct log_rates rates;
+        bool known = snapshot_log_rates(&stat->before, &stat->now, &rates);
+
+        set_rate(object, "in_per_second", known, rates.entries);
+        set_rate(object, "in_bytes_per_second", known, rates.bytes);
+        set_rate(object, "syncs_per_second", known, rates.syncs);
+    }
+    out_json(&std_out, object);
+}
+
+static void print_log(const struct walrus_log_info *info)
+{
+    char text[TIME_TEXT_MAX];
+    char median[NUMBER_TEXT_MAX];
+    char p99[NUMBER_TEXT_MAX];
+    char longest[NUMBER_TEXT_MAX];
+
+    out_printf(&std_out, "topics         %" PRIu64 " (in %" PRIu64 " namespaces)\n", info->topic_count,
+               info->namespace_count);
+    out_printf(&std_out, "segments       %" PRIu64 "\n", info->segment_count);
+    out_printf(&std_out, "blocks         %" PRIu64 "\n", info->block_count);
+    out_printf(&std_out, "bytes on disk  %" PRIu64 " (and %" PRIu64 " reserved while the log is open)\n",
+               info->block_bytes, info->reserved_bytes);
+    out_printf(&std_out, "sync           %s\n", walrus_sync_policy_text(&info->sync, text));
+    out_printf(&std_out, "consistency    %s\n", walrus_consistency_text(&info->consistency, text));
+    out_printf(&std_out, "retention      %s; freed since open: %" PRIu64 " blocks, %" PRIu64 " bytes\n",
+               walrus_retention_text(&info->retention, text), info->freed_blocks, info->freed_bytes);
+    out_printf(&std_out, "backend        %s%s%s\n", backend_text(info), info->backend_reason[0] != '\0' ? ": " : "",
+               info->backend_reason);
+    out_printf(&std_out, "io_uring       %s%s%s\n", io_uring_text(info), info->io_uring_reason[0] != '\0' ? ": " : "",
+               info->io_uring_reason);
+    out_printf(&std_out,
+               "recovery       %" PRIu64 " torn tails dropped, %" PRIu64 " unfinished batches dropped, %" PRIu64
+               " damaged places, %" PRIu64 " topics adopted\n",
+               info->recovered_torn_tails, info->recovered_batches_dropped, info->recovered_damages,
+               info->recovered_adopted);
+    out_printf(&std_out, "               took %.3f ms, walked %" PRIu64 " bytes; clean marks since: %" PRIu64 "\n",
+               (double)info->recovery_ns / 1e6, info->recovery_walked_bytes, info->clean_marks);
+    if (info->recovery_note[0] != '\0')
+        out_printf(&std_out, "               %s\n", info->recovery_note);
+    if (info->damaged_cursors > 0)
+        out_printf(&std_out,
+                   "cursors        %" PRIu64
+                   " damaged, of topics that nobody knows: nothing is freed as consumed until "
+                   "`walrus cursor rm --damaged`\n",
+                   info->damaged_cursors);
+    if (info->syncs > 0)
+        out_printf(&std_out,
+                   "syncs          %" PRIu64 " (%" PRIu64 " failed); half took %s, 99 of 100 %s, the longest %s\n",
+                   info->syncs, info->sync_failures, duration_text(info->sync_p50_ns, median),
+                   duration_text(info->sync_p99_ns, p99), duration_text(info->sync_max_ns, longest));
+}
+
+static void print_log_rates(const struct stat_command *stat)
+{
+    const struct walrus_log_info *info = &stat->now.log;
+    struct log_rates rates;
+    char texts[5][NUMBER_TEXT_MAX];
+    char time[TIME_TEXT_MAX];
+    struct timespec now;
+
+    clock_gettime(CLOCK_REALTIME, &now);
+    time_text((uint64_t)now.tv_sec * 1000000000u, time);
+    snapshot_log_rates(&stat->before, &stat->now, &rates);
+    out_printf(&std_out, "%.19sZ  in %s/s, %sB/s; disk %s, %" PRIu64 " topics", time,
+               number_text(rates.entries, texts[0]), bytes_text(rates.bytes, texts[1]),
+               bytes_text((double)info->block_bytes, texts[2]), info->topic_count);
+    if (stat->served) /* else the only syncs that are known are those of this look */
+        out_printf(&std_out, "; %s syncs/s, p99 %s", number_text(rates.syncs, texts[3]),
+                   duration_text(info->sync_p99_ns, texts[4]));
+    out_text(&std_out, "\n");
+}
+
+/* ---- its topics -------------------------------------------------------------------------------------------------- */
+
+static const struct group_report *default_group(const struct topic_report *report)
+{
+    for (size_t i = 0; i < report->group_count; i++) {
+        if (strcmp(report->groups[i].name, "default") == 0)
+            return &report->groups[i];
+    }
+    return NULL;
+}
+
+static void print_topic_json(const struct stat_command *stat, const struct snapshot_topic *topic)
+{
+    const struct group_report *group = default_group(&topic->report);
+    json_t *object = topic_report_json(topic->name, &topic->report);
+
+    if (object != NULL) {
+        json_object_set_new(object, "type", json_string("topic"));
+        json_object_set_new(object, "cursor", group != NULL ? json_u64(group->cursor.sequence) : json_null());
+    }
+    if (object != NULL && stat->interval_ns > 0) {
+        struct topic_rates rates;
+        bool known = snapshot_topic_rates(&stat->before, &stat->now, topic, &rates);
+
+        set_rate(object, "in_per_second", known, rates.entries);
+        set_rate(object, "in_bytes_per_second", known, rates.bytes);
+        set_rate(object, "out_per_second", known, rates.consumed);
+    }
+    out_json(&std_out, object);
+}
+
+static void print_topic(const struct stat_command *stat, const struct snapshot_topic *topic)
+{
+    const struct walrus_topic_info *info = &topic->report.info;
+    const struct group_report *last = topic_report_last(&topic->report);
+    char texts[3][NUMBER_TEXT_MAX];
+    char lag[24] = "-";
+
+    if (last != NULL)
+        snprintf(lag, sizeof(lag), "%" PRIu64, last->cursor.lag_entries);
+    if (stat->interval_ns > 0) {
+        struct topic_rates rates;
+
+        snapshot_topic_rates(&stat->before, &stat->now, topic, &rates);
+        out_printf(&std_out, "%8s %8s %8s ", number_text(rates.entries, texts[0]), bytes_text(rates.bytes, texts[1]),
+                   number_text(rates.consumed, texts[2]));
+    } else {
+        out_printf(&std_out, "%10" PRIu64 " %14" PRIu64 " %10" PRIu64 " ", info->next_sequence - info->first_sequence,
+                   info->next_offset - info->first_offset, info->first_sequence);
+    }
+    out_printf(&std_out, "%10" PRIu64 " %10" PRIu64 " %10s %-12s %s%s%s\n", info->next_sequence, info->durable_sequence,
+               lag, last != NULL ? last->name : "-", topic->name, info->damages > 0 ? " (damaged)" : "",
+               info->refuses_appends ? " (refuses appends: a sync failed)" : "");
+}
+
+static void print_head(const struct stat_command *stat)
+{
+    if (stat->interval_ns > 0)
+        out_printf(&std_out, "\n%8s %8s %8s ", "IN/s", "B/s", "OUT/s");
+    else
+        out_printf(&std_out, "\n%10s %14s %10s ", "ENTRIES", "BYTES", "FIRST");
+    out_printf(&std_out, "%10s %10s %10s %-12s %s\n", "NEXT", "DURABLE", "LAG", "GROUP", "TOPIC");
+}
+
+static void print_all(const struct stat_command *stat)
+{
+    bool json = stat->cli->json;
+
+    if (json)
+        print_log_json(stat);
+    else if (stat->interval_ns > 0)
+        print_log_rates(stat);
+    else
+        print_log(&stat->now.log);
+    if (!json)
+        print_head(stat);
+    for (size_t i = 0; i < stat->now.topic_count && std_out.error == 0; i++) {
+        if (json)
+            print_topic_json(stat, &stat->now.topics[i]);
+        else
+            print_topic(stat, &stat->now.topics[i]);
+    }
+}
+
+/* ---- once, and again and again ------------------------------------------------------------------------------------
+ */
+
+static int stat_once(struct client_log *log, void *args)
+{
+    struct stat_command *stat = args;
+    struct walrus_error error = {0};
+    int status = CLI_OK;
+
+    if (snapshot_take(log, &stat->now, &error) == WALRUS_OK)
+        print_all(stat);
+    else
+        status = cli_fail(stat->cli, &error, NULL);
+    snapshot_free(&stat->now);
+    return status;
+}
+
+static enum walrus_code take_snapshot(struct stat_command *stat, struct look *look, bool first,
+                                      struct walrus_error *error)
+{
+    enum walrus_code code = WALRUS_OK;
+
+    if (look_is_same(look)) {
+        stat->now = stat->before;
+        memset(&stat->before, 0, sizeof(stat->before));
+        snapshot_holds(&stat->now);
+        return WALRUS_OK;
+    }
+    code = look_begin(look, first, error);
+    if (code != WALRUS_OK)
+        return code;
+    stat->served = look_is_served(look);
+    code = snapshot_take(look->log, &stat->now, error);
+    if (code != WALRUS_OK)
+        snapshot_free(&stat->now);
+    return code;
+}
+
+/* One round. Nothing is shown while somebody has the log for himself. */
+static enum walrus_code look_at(struct stat_command *stat, struct look *look, bool first, struct walrus_error *error)
+{
+    enum walrus_code code = take_snapshot(stat, look, first, error);
+
+    if (code != WALRUS_OK)
+        return code;
+    if (stat->clears)
+        out_text(&std_out, "\033[H\033[2J");
+    else if (!first && !stat->cli->json)
+        out_text(&std_out, "\n");
+    print_all(stat);
+    out_flush(&std_out);
+    snapshot_free(&stat->before);
+    stat->before = stat->now;
+    memset(&stat->now, 0, sizeof(stat->now));
+    return look_rest(look, error);
+}
+
+static int watch(struct stat_command *stat)
+{
+    struct look look = {.cli = stat->cli};
+    struct walrus_error error = {0};
+    enum walrus_code code = WALRUS_OK;
+    bool told = false;
+
+    for (uint64_t round = 0; round < stat->rounds; round++) {
+        if (round > 0 && !out_idle(&std_out, (int)(stat->interval_ns / 1000000u)))
+            break;
+        code = look_at(stat, &look, round == 0, &error);
+        if (code == WALRUS_E_IO && round > 0 &&
+            client_is_cut_off(look.log)) { /* the next round looks for another one */
+            code = look_end(&look, &error);
+            continue;
+        }
+        if (code == WALRUS_E_BUSY && round > 0) {
+            if (!told)
+                cli_note(stat->cli, "%s; waiting for it", error.message);
+            told = true;
+            continue;
+        }
+        if (code != WALRUS_OK)
+            break;
+        told = false;
+    }
+    int status = code == WALRUS_OK || code == WALRUS_E_BUSY ? CLI_OK : cli_fail(stat->cli, &error, NULL);
+    if (code == WALRUS_E_BUSY && stat->before.taken_ns == 0)
+        status = cli_fail(stat->cli, &error, NULL);
+    look_end(&look, NULL);
+    snapshot_free(&stat->before);
+    return status;
+}
+
+static int run_stat(struct cli *cli, int argc, char **argv)
+{
+    struct stat_command stat = {.cli = cli, .rounds = UINT64_MAX};
+    const char *terminal = getenv("TERM");
+
+    cli_parse(cli, argc, argv, &stat);
+    if (stat.interval_ns == 0)
+        return cli_on_log(cli, false, stat_once, &stat);
+    stat.clears = !cli->json && isatty(STDOUT_FILENO) && terminal != NULL && strcmp(terminal, "dumb") != 0;
+    cli_catch_signals();
+    return watch(&stat);
+}
+
+static const struct argp_option stat_options[] = {
+    {"watch", KEY_WATCH, "TIME", OPTION_ARG_OPTIONAL, "again every TIME (default 2s), with rates", 0},
+    COUNT_OPTION("end after N rounds of --watch"),
+    {0},
+};
+
+const struct command cmd_stat = {
+    .name = "stat",
+    .summary = "figures of a log and its topics",
+    .parse = parse,
+    .doc =
+        "Figures of the log, then a line per topic. Every entry before DURABLE survives a power cut; NEXT is the one "
+        "that is appended next. GROUP is the group that is furthest behind, by LAG entries.\v"
+        "With --watch: IN/s and B/s are entries and bytes appended, OUT/s entries consumed by all groups. On a log "
+        "that no walrusfs serves, it is opened for a look when it has changed, and free in between. `walrus top` "
+        "shows the same on a "
+        "terminal.\n"
+        "--json: one object of type log (topics, namespaces, segments, blocks, disk_bytes, reserved_bytes, "
+        "appended_entries, "
+        "batches, syncs, sync_failures, sync_p50_ns, sync_p99_ns, sync_max_ns, checkpoints, freed_blocks, "
+        "freed_bytes, clean_marks, recovery_ns, recovery_walked_bytes, recovered_torn_tails, "
+        "recovered_batches_dropped, recovered_damages, recovered_adopted, damaged_cursors, recovery_note, sync, "
+        "consistency, retention, backend, backend_reason, io_uring, io_uring_writes, io_uring_reads, "
+        "io_uring_reason), then one of type topic for each: as `topic info --json`, with cursor (of the default "
+        "group, or null). With --watch also in_per_second, in_bytes_per_second, out_per_second (topics) and "
+        "syncs_per_second (log); null in the first round.",
+    .options = stat_options,
+    .run = run_stat,
+};

@@ -1,0 +1,183 @@
+/* walrus tail - the last entries of a topic, and with -f what comes after them; consumes nothing. */
+#include <errno.h>
+#include <inttypes.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "tools/cmd/commands.h"
+#include "tools/report/look.h"
+#include "tools/report/replay.h"
+#include "tools/cli/shared_options.h"
+
+#define SERVED_POLL_MS 50
+#define ALONE_POLL_MS 500
+#define ALONE_SHARE 4
+
+struct tail {
+    struct cli *cli;
+    const char *topic_name;
+    struct printing printing;
+    bool follow;
+
+    struct look look;
+    struct client_topic *topic;
+    uint64_t topic_id;
+    uint64_t seen_ns;     /* the topic's appended_ns at the last look */
+    bool begun;           /* what is next is known: the topic's id, and the position */
+    struct replay replay; /* the sequence of its position outlives the handles */
+};
+
+static error_t parse(int key, char *argument, struct argp_state *state)
+{
+    struct tail *tail = state->input;
+
+    if (key != 'f')
+        return printing_parse(key, argument, state, &tail->printing);
+    tail->follow = true;
+    return 0;
+}
+
+/* A daemon that ends is what the next look misses. */
+static int fail(const struct tail *tail, const struct walrus_error *error)
+{
+    if (tail->follow && error->code == WALRUS_E_IO && client_is_cut_off(tail->look.log))
+        return CLI_OK;
+    return cli_fail(tail->cli, error, NULL);
+}
+
+static int show(struct tail *tail, uint64_t sequence, const struct walrus_topic_info *info)
+{
+    tail->replay.position = (struct walrus_position){.sequence = sequence};
+    tail->replay.topic = tail->topic;
+    tail->replay.follows = tail->follow ? tail->look.log : NULL;
+    tail->replay.printer = (struct entry_printer){.topic = tail->topic_name,
+                                                  .json = tail->cli->json,
+                                                  .format = tail->printing.format,
+                                                  .framing = info->settings.framing};
+    int status = replay_print(&tail->replay, info->next_sequence, UINT64_MAX);
+    out_flush(&std_out);
+    return status;
+}
+
+/* One look at the open topic: what was appended since the last one. */
+static int look(struct tail *tail, bool reopened)
+{
+    uint64_t sequence = tail->replay.position.sequence;
+    struct walrus_topic_info info;
+    struct walrus_error error = {0};
+
+    if (client_topic_info(tail->topic, &info, &error) != WALRUS_OK)
+        return fail(tail, &error);
+    if (!tail->begun)
+        sequence = info.next_sequence - info.first_sequence > tail->printing.count
+                       ? info.next_sequence - tail->printing.count
+                       : info.first_sequence;
+    if (tail->begun && info.id != tail->topic_id) {
+        cli_note(tail->cli, "'%s' was made anew", tail->topic_name);
+        sequence = info.first_sequence;
+    } else if (reopened) {
+        sequence = replay_resume(tail->cli, tail->topic, sequence, tail->seen_ns);
+    }
+    tail->begun = true;
+    tail->seen_ns = info.appended_ns;
+    tail->topic_id = info.id;
+    int status = show(tail, sequence, &info);
+    if (status == CLI_OK && tail->follow && info.deleted)
+        return cli_error(tail->cli, CLI_NO_INPUT, "'%s' was deleted", tail->topic_name);
+    return status;
+}
+
+/* Lets go of the topic, and of the log. */
+static int let_go(struct tail *tail, int status)
+{
+    struct walrus_error error = {0};
+
+    client_topic_close(tail->topic);
+    tail->topic = NULL;
+    if (look_end(&tail->look, &error) != WALRUS_OK && status == CLI_OK)
+        status = cli_fail(tail->cli, &error, NULL);
+    return status;
+}
+
+/* Opens log and topic again. Where somebody else has the log for the moment, or nothing has changed, there is no topic.
+ */
+static int open_again(struct tail *tail)
+{
+    struct walrus_error error = {0};
+
+    if (look_is_same(&tail->look))
+        return CLI_OK;
+    if (look_begin(&tail->look, false, &error) != WALRUS_OK)
+        return error.code == WALRUS_E_BUSY ? CLI_OK : cli_fail(tail->cli, &error, NULL);
+    return client_topic_open(tail->look.log, tail->topic_name, 0, NULL, &tail->topic, &error) == WALRUS_OK
+               ? CLI_OK
+               : fail(tail, &error);
+}
+
+static int follow(struct tail *tail)
+{
+    uint64_t opened_ns = cli_clock_ns();
+    int status = CLI_OK;
+
+    while (status == CLI_OK) {
+        bool served = look_is_served(&tail->look);
+        int pause_ms = SERVED_POLL_MS;
+
+        if (!served) { /* who appends has the log for most of the time, also where it takes long to open */
+            status = let_go(tail, CLI_OK);
+            pause_ms = ALONE_POLL_MS + (int)((cli_clock_ns() - opened_ns) / 1000000u) * ALONE_SHARE;
+        }
+        if (status != CLI_OK || !out_idle(&std_out, pause_ms))
+            break;
+        opened_ns = cli_clock_ns();
+        bool reopens = tail->look.log == NULL;
+        if (reopens)
+            status = open_again(tail);
+        if (status == CLI_OK && tail->topic != NULL)
+            status = look(tail, reopens);
+    }
+    return status;
+}
+
+static int run_tail(struct cli *cli, int argc, char **argv)
+{
+    struct tail tail = {.cli = cli, .printing = {.count = 10}, .look = {.cli = cli}, .replay = {.cli = cli}};
+    int status;
+
+    cli_parse(cli, argc, argv, &tail);
+    tail.topic_name = cli->arguments[0];
+    tail.replay.skip_damage = tail.printing.skip_damage;
+    cli_catch_signals();
+    status = cli_open_log(cli, false, &tail.look.log);
+    if (status == CLI_OK)
+        status = cli_open_topic(cli, tail.look.log, tail.topic_name, 0, NULL, &tail.topic);
+    if (status == CLI_OK)
+        status = look(&tail, false);
+    if (status == CLI_OK && tail.follow)
+        status = follow(&tail);
+    replay_free(&tail.replay);
+    return let_go(&tail, status);
+}
+
+static const struct argp_option tail_options[] = {
+    COUNT_OPTION("the last N entries (default: 10)"),
+    {"follow", 'f', NULL, 0, "go on with what is appended, until a signal", 0},
+    FORMAT_OPTION(CLI_KEY_FORMAT),
+    SKIP_DAMAGE_OPTION,
+    {0},
+};
+
+const struct command cmd_tail = {
+    .name = "tail",
+    .summary = "the last entries of a topic, and what is appended",
+    .parse = parse,
+    .arguments = "TOPIC",
+    .arguments_min = 1,
+    .arguments_max = 1,
+    .doc = "Shows the last entries of a topic. Consumes nothing.\v"
+           "With -f on a log that no walrusfs serves, the log is free, and opened for a look when "
+           "it has changed; a walrusfs may come and go meanwhile.\n"
+           "--json: one object per entry: sequence, offset, time_ns, length, and data (text) or base64.",
+    .options = tail_options,
+    .run = run_tail,
+};

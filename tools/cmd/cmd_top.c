@@ -1,0 +1,416 @@
+/* walrus top - the topics of a log on a terminal, again and again: rates, lag, what is not synced yet, disk. */
+#include <curses.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "tools/cmd/commands.h"
+#include "tools/report/look.h"
+#include "tools/cli/shared_options.h"
+#include "tools/report/top_rows.h"
+#include "tools/report/top_terminal.h"
+
+#define INTERVAL_DEFAULT_NS 2000000000u
+#define INTERVAL_LEAST_NS 100000000u
+#define INTERVAL_MOST_NS ((uint64_t)3600 * 1000000000u)
+#define FIRST_ROW 4 /* of the list, on the screen */
+#define KEY_WAIT_MS 50
+
+struct top {
+    struct cli *cli;
+    uint64_t interval_ns;
+    struct top_order order;
+    struct look look;
+    struct snapshot before;
+    struct snapshot now;
+    struct walrus_error error; /* of the last look, or WALRUS_OK */
+    uint64_t next_look_ns;
+    bool looked; /* at least once */
+    bool paused;
+    bool typing; /* the filter */
+    bool help;
+    bool done;
+    size_t scrolled; /* rows above the screen */
+    struct top_row *rows;
+    size_t row_count;
+};
+
+/* ---- figures ----------------------------------------------------------------------------------------------------- */
+
+/* What cannot be had is said on the screen, beside the figures of the last time, and tried again. */
+static void look(struct top *top)
+{
+    struct snapshot fresh = {0};
+    struct walrus_error error = {0};
+
+    if (look_is_same(&top->look)) {
+        snapshot_holds(&top->now);
+    } else if (look_begin(&top->look, !top->looked, &error) == WALRUS_OK &&
+               snapshot_take(top->look.log, &fresh, &error) == WALRUS_OK) {
+        snapshot_free(&top->before);
+        top->before = top->now;
+        top->now = fresh;
+        error = (struct walrus_error){0}; /* a call that succeeds may have filled it on the way */
+        (void)look_rest(&top->look, &error);
+    } else {
+        snapshot_free(&fresh);
+        (void)look_end(&top->look, NULL); /* a daemon that has gone is looked for anew */
+    }
+    top->error = error;
+    top->looked = true;
+    top->next_look_ns =
+        cli_clock_ns() + top->interval_ns; /* between two there is time for keys, however long they take */
+}
+
+/* ---- the screen -------------------------------------------------------------------------------------------------- */
+
+static void draw_head(const struct top *top)
+{
+    const struct walrus_log_info *info = &top->now.log;
+    struct walrus_options options = {0};
+    struct walrus_error error = {0};
+    struct log_rates rates;
+    struct timespec now;
+    char time[TIME_TEXT_MAX];
+    char texts[7][NUMBER_TEXT_MAX];
+
+    (void)cli_read_options(top->cli, &options, &error);
+    clock_gettime(CLOCK_REALTIME, &now);
+    time_text((uint64_t)now.tv_sec * 1000000000u, time);
+    mvprintw(0, 0, "walrus top  %s%s%s  %.19sZ  every %s  %s%s", options.data_dir != NULL ? options.data_dir : "",
+             options.instance_key != NULL ? "/" : "", options.instance_key != NULL ? options.instance_key : "", time,
+             duration_text(top->interval_ns, texts[0]),
+             look_is_served(&top->look) ? "served by a mount" : "opened when it has changed",
+             top->paused ? "  PAUSED" : "");
+    snapshot_log_rates(&top->before, &top->now, &rates);
+    mvprintw(1, 0, "in %s/s %sB/s   disk %s   topics %" PRIu64, number_text(rates.entries, texts[1]),
+             bytes_text(rates.bytes, texts[2]), bytes_text((double)info->block_bytes, texts[3]), info->topic_count);
+    if (look_is_served(&top->look)) /* else the only syncs that are known are those of this look */
+        printw("   syncs %s/s, p99 %s, max %s", number_text(rates.syncs, texts[4]),
+               duration_text(info->sync_p99_ns, texts[5]), duration_text(info->sync_max_ns, texts[6]));
+    if (top->error.code != WALRUS_OK)
+        mvprintw(2, 0, "%.*s", COLS, top->error.message);
+    else if (top->typing || top->order.filter[0] != '\0')
+        mvprintw(2, 0, "filter: %s%s", top->order.filter, top->typing ? "_" : "");
+}
+
+static void draw_heading(const struct top *top)
+{
+    static const char *const heads[TOP_COLUMNS] = {
+        [TOP_IN] = "IN/s", [TOP_BYTES] = "B/s",         [TOP_OUT] = "OUT/s",
+        [TOP_LAG] = "LAG", [TOP_UNSYNCED] = "UNSYNCED", [TOP_DISK] = "DISK",
+    };
+
+    attron(A_REVERSE);
+    mvhline(FIRST_ROW - 1, 0, ' ', COLS);
+    move(FIRST_ROW - 1, 0);
+    for (unsigned i = TOP_IN; i < TOP_COLUMNS; i++)
+        printw("%s%8s ", top->order.column == i ? "*" : " ", heads[i]);
+    printw("%-14s %sTOPIC", "GROUP", top->order.column == TOP_NAME ? "*" : "");
+    attroff(A_REVERSE);
+}
+
+static void draw_row(const struct top_row *row, int y)
+{
+    const struct walrus_topic_info *info = &row->topic->report.info;
+    char texts[6][NUMBER_TEXT_MAX];
+    char line[64];
+    bool broken = info->damages > 0 || info->refuses_appends || (row->group != NULL && row->group->cursor.damaged);
+
+    if (broken)
+        attron(A_BOLD | COLOR_PAIR(1));
+    if (row->group != NULL) {
+        snprintf(line, sizeof(line), " %8s  %8s  %8s  %8s  %8s  %8s ", "", "",
+                 number_text(row->rates.consumed, texts[0]), number_text((double)row->lag, texts[1]), "", "");
+        mvprintw(y, 0, "%s%-14.14s  - %s%s", line, row->group->name, row->topic->name,
+                 row->group->cursor.damaged ? " (damaged cursor)" : "");
+    } else {
+        snprintf(line, sizeof(line), " %8s  %8s  %8s  %8s  %8s  %8s ", number_text(row->rates.entries, texts[0]),
+                 bytes_text(row->rates.bytes, texts[1]), number_text(row->rates.consumed, texts[2]),
+                 row->lag_group != NULL ? number_text((double)row->lag, texts[3]) : "-",
+                 number_text((double)row->unsynced, texts[4]), bytes_text((double)info->block_bytes, texts[5]));
+        mvprintw(y, 0, "%s%-14.14s %s%s%s", line, row->lag_group != NULL ? row->lag_group : "-", row->topic->name,
+                 info->damages > 0 ? " (damaged)" : "", info->refuses_appends ? " (refuses appends)" : "");
+    }
+    if (broken)
+        attroff(A_BOLD | COLOR_PAIR(1));
+}
+
+static void draw_help(void)
+{
+    static const char *const lines[] = {
+        "n i b o l u d   sort by name, IN/s, B/s, OUT/s, LAG, UNSYNCED, DISK; the same again turns it round",
+        "/               filter: topics and groups with that text in their name; Enter ends it, Escape clears it",
+        "g               a line for each group of a topic",
+        "+ -             look less often, more often        space   look now        p   pause",
+        "arrows PgUp PgDn Home                              scroll",
+        "q               end",
+        "",
+        "IN/s, B/s       entries and bytes appended         OUT/s   entries consumed, by all groups",
+        "LAG GROUP       entries that the group furthest behind has not consumed",
+        "UNSYNCED        entries that a power cut may take  DISK    file space",
+    };
+
+    for (size_t i = 0; i < sizeof(lines) / sizeof(lines[0]) && FIRST_ROW + (int)i < LINES - 1; i++)
+        mvaddstr(FIRST_ROW + (int)i, 2, lines[i]);
+}
+
+static void draw(struct top *top)
+{
+    int room = LINES - 1 - FIRST_ROW;
+
+    free(top->rows);
+    top->row_count = top_rows_make(&top->before, &top->now, &top->order, &top->rows);
+    erase();
+    if (top->scrolled + 1 > top->row_count)
+        top->scrolled = top->row_count > 0 ? top->row_count - 1 : 0;
+    draw_head(top);
+    draw_heading(top);
+    if (top->help) {
+        draw_help();
+    } else {
+        for (int i = 0; i < room && top->scrolled + (size_t)i < top->row_count; i++)
+            draw_row(&top->rows[top->scrolled + (size_t)i], FIRST_ROW + i);
+        if (top->row_count == 0 && top->now.taken_ns != 0)
+            mvaddstr(FIRST_ROW, 1, top->order.filter[0] != '\0' ? "no topic has that in its name" : "no topics yet");
+    }
+    mvaddstr(LINES - 1, 0, "q end  / filter  n i b o l u d sort  g groups  p pause  + - interval  ? help");
+    refresh();
+}
+
+/* ---- keys -------------------------------------------------------------------------------------------------------- */
+
+static void type_filter(struct top *top, int key)
+{
+    size_t length = strlen(top->order.filter);
+
+    if (key == '\n' || key == '\r' || key == KEY_ENTER) {
+        top->typing = false;
+    } else if (key == 27) {
+        top->order.filter[0] = '\0';
+        top->typing = false;
+    } else if (key == KEY_BACKSPACE || key == 127 || key == 8) {
+        if (length > 0)
+            top->order.filter[length - 1] = '\0';
+    } else if (key >= ' ' && key < 256 && length + 1 < sizeof(top->order.filter)) {
+        top->order.filter[length] = (char)key;
+        top->order.filter[length + 1] = '\0';
+    }
+    top->scrolled = 0;
+}
+
+static bool sort_by(struct top *top, int key)
+{
+    for (unsigned i = 0; i < TOP_COLUMNS; i++) {
+        if (key != top_column_names[i][0])
+            continue;
+        top->order.reversed = top->order.column == i && !top->order.reversed;
+        top->order.column = (enum top_column)i;
+        return true;
+    }
+    return false;
+}
+
+static void scroll_by(struct top *top, long rows)
+{
+    if (rows < 0 && top->scrolled < (size_t)-rows)
+        top->scrolled = 0;
+    else
+        top->scrolled += (size_t)rows;
+}
+
+static void change_interval(struct top *top, bool longer)
+{
+    uint64_t interval_ns = longer ? top->interval_ns * 2 : top->interval_ns / 2;
+
+    if (interval_ns < INTERVAL_LEAST_NS || interval_ns > INTERVAL_MOST_NS)
+        return;
+    top->interval_ns = interval_ns;
+    top->next_look_ns = cli_clock_ns() + interval_ns;
+}
+
+static void take_key(struct top *top, int key)
+{
+    if (top->typing) {
+        type_filter(top, key);
+        return;
+    }
+    switch (key) {
+    case 'q':
+        top->done = true;
+        break;
+    case '/':
+        top->typing = true;
+        break;
+    case 27:
+        top->order.filter[0] = '\0';
+        break;
+    case 'g':
+        top->order.groups = !top->order.groups;
+        break;
+    case 'p':
+        top->paused = !top->paused;
+        break;
+    case ' ':
+        look(top);
+        break;
+    case '?':
+    case 'h':
+        top->help = !top->help;
+        break;
+    case '+':
+    case '-':
+        change_interval(top, key == '+');
+        break;
+    case KEY_UP:
+        scroll_by(top, -1);
+        break;
+    case KEY_DOWN:
+        scroll_by(top, 1);
+        break;
+    case KEY_PPAGE:
+        scroll_by(top, -(LINES - FIRST_ROW - 2));
+        break;
+    case KEY_NPAGE:
+        scroll_by(top, LINES - FIRST_ROW - 2);
+        break;
+    case KEY_HOME:
+        top->scrolled = 0;
+        break;
+    default:
+        (void)sort_by(top, key);
+    }
+}
+
+/* ---- the loop ---------------------------------------------------------------------------------------------------- */
+
+/* NULL: the terminal is not known after all. */
+static SCREEN *begin_screen(void)
+{
+    SCREEN *screen = newterm(NULL, stdout, stdin);
+
+    if (screen == NULL)
+        return NULL;
+    set_escdelay(100);
+    cbreak();
+    noecho();
+    keypad(stdscr, TRUE);
+    curs_set(0);
+    if (has_colors() && getenv("NO_COLOR") == NULL && start_color() == OK) {
+        use_default_colors();
+        init_pair(1, COLOR_RED, -1);
+    }
+    return screen;
+}
+
+static void run_loop(struct top *top)
+{
+    bool stale = true;
+
+    while (!top->done && cli_stop_signal() == 0) {
+        int key;
+
+        if (!top->paused && cli_clock_ns() >= top->next_look_ns) {
+            look(top);
+            stale = true;
+        }
+        timeout(stale ? 0 : KEY_WAIT_MS);
+        key = getch();
+        if (key != ERR) { /* all that were typed meanwhile, and then one drawing */
+            take_key(top, key);
+            stale = true;
+        } else if (stale) {
+            draw(top);
+            stale = false;
+        } else if (!isatty(STDIN_FILENO)) {
+            break; /* the terminal has gone */
+        }
+    }
+}
+
+static error_t parse(int key, char *argument, struct argp_state *state)
+{
+    struct top *top = state->input;
+
+    switch (key) {
+    case 'i':
+        if (!cli_parse_duration_ns(argument, &top->interval_ns) || top->interval_ns < INTERVAL_LEAST_NS ||
+            top->interval_ns > INTERVAL_MOST_NS)
+            argp_error(state, "-i takes seconds or 500ms, 30s, 2m (from 100ms to 1h), not '%s'", argument);
+        return 0;
+    case 's':
+        if (!top_column_parse(argument, &top->order.column))
+            argp_error(state, "--sort takes name, in, bytes, out, lag, unsynced or disk, not '%s'", argument);
+        return 0;
+    case 'g':
+        top->order.groups = true;
+        return 0;
+    case ARGP_KEY_END:
+        if (top->cli->json)
+            argp_error(state, "for JSON: `walrus stat --watch --json`");
+        if (top->cli->argument_count > 0)
+            snprintf(top->order.filter, sizeof(top->order.filter), "%s", top->cli->arguments[0]);
+        return 0;
+    default:
+        return ARGP_ERR_UNKNOWN;
+    }
+}
+
+static int run_top(struct cli *cli, int argc, char **argv)
+{
+    static struct top top = {.interval_ns = INTERVAL_DEFAULT_NS};
+    SCREEN *screen;
+    int status = CLI_OK;
+
+    top.cli = cli;
+    top.look.cli = cli;
+    cli_parse(cli, argc, argv, &top);
+    if (!top_terminal_moves())
+        return cli_error(cli, CLI_UNAVAILABLE,
+                         "needs a terminal on which it can move about; `walrus stat --watch` prints the same as lines");
+    cli_catch_signals();
+    screen = begin_screen();
+    if (screen == NULL)
+        return cli_error(cli, CLI_UNAVAILABLE, "this terminal is not known; `walrus stat --watch` prints lines");
+    mvaddstr(0, 0, "walrus top  opening the log ..."); /* of 100,000 topics that takes a second */
+    refresh();
+    look(&top);
+    if (top.error.code == WALRUS_OK || top.error.code == WALRUS_E_BUSY)
+        run_loop(&top);
+    endwin();
+    delscreen(screen);
+    if (top.now.taken_ns == 0 && top.error.code != WALRUS_OK) /* what is wrong from the start is told where it stays */
+        status = cli_fail(cli, &top.error, NULL);
+    look_end(&top.look, NULL);
+    snapshot_free(&top.before);
+    snapshot_free(&top.now);
+    free(top.rows);
+    return status;
+}
+
+static const struct argp_option top_options[] = {
+    {"interval", 'i', "TIME", 0, "look every TIME (default 2s)", 0},
+    {"sort", 's', "name|in|bytes|out|lag|unsynced|disk", 0, "by which column (default: name)", 0},
+    {"groups", 'g', NULL, 0, "a line for each group of a topic", 0},
+    {0},
+};
+
+const struct command cmd_top = {
+    .name = "top",
+    .summary = "the topics on a terminal: rates, lag, disk",
+    .parse = parse,
+    .arguments = "[FILTER]",
+    .arguments_max = 1,
+    .doc =
+        "Shows the topics of a log on the terminal, sorted and filtered, again and again: entries and bytes appended "
+        "and consumed per second, the group that is furthest behind, what is not synced yet, disk. `?` tells the "
+        "keys, `q` ends it.\v"
+        "FILTER: only topics and groups with that text in their name. Works beside a mount; a log that no walrusfs "
+        "serves is opened for a look when it has changed, and free in between. Where there is no such terminal "
+        "(TERM=dumb, a pipe): "
+        "`walrus stat --watch`.",
+    .options = top_options,
+    .run = run_top,
+};

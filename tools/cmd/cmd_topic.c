@@ -1,0 +1,367 @@
+/* walrus topic ls|create|info|rm (cmd_topic_config.c has `config`) */
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "tools/cmd/commands.h"
+#include "tools/cli/output.h"
+#include "tools/cli/shared_options.h"
+#include "tools/report/topics.h"
+
+/* ---- ls ---------------------------------------------------------------------------------------------------------- */
+
+struct ls {
+    struct cli *cli;
+    bool detailed;
+    char *name_space; /* or NULL */
+};
+
+static error_t parse_ls(int key, char *argument, struct argp_state *state)
+{
+    struct ls *ls = state->input;
+
+    (void)argument;
+    if (key != 'l')
+        return ARGP_ERR_UNKNOWN;
+    ls->detailed = true;
+    return 0;
+}
+
+static int ls_topic(const char *name, struct topic_report *report, void *context)
+{
+    const struct ls *ls = context;
+    const struct walrus_topic_info *info = &report->info;
+    const struct group_report *last = topic_report_last(report);
+    char lag[24] = "-";
+    char appended[TIME_TEXT_MAX];
+    char last_entry[24] = "-";
+
+    if (ls->cli->json) {
+        out_json(&std_out, topic_report_json(name, report));
+        return std_out.error;
+    }
+    if (last != NULL)
+        snprintf(lag, sizeof(lag), "%" PRIu64, last->cursor.lag_entries);
+    if (info->next_sequence > 0)
+        snprintf(last_entry, sizeof(last_entry), "%.19sZ", time_text(info->appended_ns, appended));
+    out_printf(&std_out, "%12" PRIu64 " %14" PRIu64 " %14" PRIu64 " %12s %-20s %s\n",
+               info->next_sequence - info->first_sequence, info->next_offset - info->first_offset, info->block_bytes,
+               lag, last_entry, name);
+    return std_out.error;
+}
+
+static int ls_names(const struct ls *ls, struct client_log *log)
+{
+    struct topic_names names;
+    struct walrus_error error = {0};
+    int status = CLI_OK;
+
+    if (topic_names_list(log, ls->name_space, &names, &error) != WALRUS_OK)
+        status = cli_fail(ls->cli, &error, NULL);
+    for (size_t i = 0; status == CLI_OK && i < names.count && std_out.error == 0; i++)
+        out_printf(&std_out, "%s\n", names.names[i]);
+    topic_names_free(&names);
+    return status;
+}
+
+/* An empty name space lists nothing, and one that is not there is an error. */
+static int check_name_space(const struct ls *ls, struct client_log *log)
+{
+    struct client_topic *topic;
+    struct walrus_error error = {0};
+    enum walrus_code code = client_topic_open(log, ls->name_space, 0, NULL, &topic, &error);
+
+    if (code == WALRUS_OK)
+        client_topic_close(topic);
+    return code == WALRUS_OK || code == WALRUS_E_NOT_TOPIC ? CLI_OK : cli_fail(ls->cli, &error, NULL);
+}
+
+static int list(struct client_log *log, void *args)
+{
+    struct ls *ls = args;
+    int status = ls->name_space != NULL ? check_name_space(ls, log) : CLI_OK;
+
+    if (status != CLI_OK)
+        return status;
+    if (!ls->detailed && !ls->cli->json)
+        return ls_names(ls, log);
+    if (!ls->cli->json)
+        out_printf(&std_out, "%12s %14s %14s %12s %-20s %s\n", "ENTRIES", "BYTES", "DISK", "LAG", "LAST", "NAME");
+    return topics_for_each(ls->cli, log, ls->name_space, ls_topic, ls);
+}
+
+static int run_topic_ls(struct cli *cli, int argc, char **argv)
+{
+    struct ls ls = {.cli = cli};
+    size_t length;
+
+    cli_parse(cli, argc, argv, &ls);
+    ls.name_space = cli->argument_count > 0 ? cli->arguments[0] : NULL;
+    for (length = ls.name_space != NULL ? strlen(ls.name_space) : 0; length > 1 && ls.name_space[length - 1] == '/';
+         length--)
+        ls.name_space[length - 1] = '\0';
+    return cli_on_log(cli, false, list, &ls);
+}
+
+static const struct argp_option topic_ls_options[] = {
+    {"long", 'l', NULL, 0,
+     "entries, bytes, bytes on disk, entries that the group furthest behind has yet to consume, time of the last "
+     "entry, name",
+     0},
+    {0}};
+
+const struct command cmd_topic_ls = {
+    .name = "topic ls",
+    .summary = "list topics",
+    .parse = parse_ls,
+    .arguments = "[NAMESPACE]",
+    .arguments_max = 1,
+    .doc = "Lists all topics, or those in NAMESPACE, sorted by name.\v"
+           "--json: one object per topic, as `topic info --json`.",
+    .options = topic_ls_options,
+    .run = run_topic_ls,
+};
+
+/* ---- create ------------------------------------------------------------------------------------------------------ */
+
+struct create {
+    struct cli *cli;
+    struct walrus_topic_settings settings;
+};
+
+static error_t parse_create(int key, char *argument, struct argp_state *state)
+{
+    struct create *create = state->input;
+    char *end;
+
+    switch (key) {
+    case CLI_KEY_FRAMING:
+        shared_parse_framing(argument, state, &create->settings.framing);
+        return 0;
+    case CLI_KEY_SYNC:
+        shared_parse_sync(argument, state, &create->settings.sync);
+        return 0;
+    case CLI_KEY_RETENTION:
+        shared_parse_retention(argument, state, &create->settings.retention);
+        return 0;
+    case 'm':
+        create->settings.attributes.mode = (uint32_t)strtoul(argument, &end, 8);
+        if (*argument == '\0' || *end != '\0' || create->settings.attributes.mode > 07777)
+            argp_error(state, "--mode takes octal permission bits, not '%s'", argument);
+        return 0;
+    default:
+        return ARGP_ERR_UNKNOWN;
+    }
+}
+
+static int create_topic(const struct create *create, struct client_log *log, const char *name)
+{
+    struct client_topic *topic;
+    struct topic_report report;
+    int status = cli_open_topic(create->cli, log, name, WALRUS_CREATE | WALRUS_EXCLUSIVE | WALRUS_CREATE_PARENTS,
+                                &create->settings, &topic);
+
+    if (status != CLI_OK)
+        return status;
+    client_topic_close(topic);
+    if (!create->cli->json)
+        return CLI_OK;
+    status = topic_report_by_name(create->cli, log, name, &report);
+    if (status == CLI_OK)
+        out_json(&std_out, topic_report_json(name, &report));
+    topic_report_free(&report);
+    return status;
+}
+
+static int create_topics(struct client_log *log, void *args)
+{
+    const struct create *create = args;
+    int status = CLI_OK;
+
+    for (unsigned i = 0; status == CLI_OK && i < create->cli->argument_count; i++)
+        status = create_topic(create, log, create->cli->arguments[i]);
+    return status;
+}
+
+static int run_topic_create(struct cli *cli, int argc, char **argv)
+{
+    struct create create = {.cli = cli, .settings.attributes = cli_new_attributes()};
+    int status = CLI_OK;
+
+    cli_parse(cli, argc, argv, &create);
+    for (unsigned i = 0; status == CLI_OK && i < cli->argument_count; i++)
+        status = cli_check_topic_name(cli, cli->arguments[i]);
+    return status == CLI_OK ? cli_on_log(cli, true, create_topics, &create) : status;
+}
+
+static const struct argp_option topic_create_options[] = {
+    FRAMING_OPTION(" (default: line)"),
+    SYNC_POLICY_OPTION(" (default: as the log)"),
+    RETENTION_OPTION(" (default: as the log)"),
+    {"mode", 'm', "BITS", 0, "permissions, octal (default 644)", 0},
+    {0},
+};
+
+const struct command cmd_topic_create = {
+    .name = "topic create",
+    .summary = "make empty topics",
+    .parse = parse_create,
+    .arguments = "TOPIC...",
+    .arguments_min = 1,
+    .arguments_max = COMMAND_ARGUMENTS_ANY,
+    .doc = "Makes empty topics and the namespaces they are in. One that exists is an error.\v"
+           "--json: one object per topic, as `topic info --json`.",
+    .options = topic_create_options,
+    .run = run_topic_create,
+};
+
+/* ---- info -------------------------------------------------------------------------------------------------------- */
+
+static void print_groups(const struct topic_report *report)
+{
+    if (report->group_count > 0)
+        out_printf(&std_out, "%-24s %12s %12s %14s\n", "GROUP", "CURSOR", "LAG", "BYTES");
+    for (size_t i = 0; i < report->group_count; i++) {
+        const struct walrus_cursor_info *cursor = &report->groups[i].cursor;
+
+        out_printf(&std_out, "%-24s %12" PRIu64 " %12" PRIu64 " %14" PRIu64 "%s\n", report->groups[i].name,
+                   cursor->sequence, cursor->lag_entries, cursor->lag_bytes, cursor->damaged ? "  damaged" : "");
+    }
+}
+
+static void print_info(const char *name, const struct topic_report *report)
+{
+    const struct walrus_topic_info *info = &report->info;
+    char text[TIME_TEXT_MAX];
+
+    out_printf(&std_out, "topic             %s\n", name);
+    out_printf(&std_out, "id                %" PRIu64 "\n", info->id);
+    out_printf(&std_out, "entries           %" PRIu64 "\n", info->next_sequence - info->first_sequence);
+    out_printf(&std_out, "bytes             %" PRIu64 "\n", info->next_offset - info->first_offset);
+    out_printf(&std_out, "first sequence    %" PRIu64 "\n", info->first_sequence);
+    out_printf(&std_out, "next sequence     %" PRIu64 "\n", info->next_sequence);
+    out_printf(&std_out, "first offset      %" PRIu64 "\n", info->first_offset);
+    out_printf(&std_out, "next offset       %" PRIu64 "\n", info->next_offset);
+    out_printf(&std_out, "durable sequence  %" PRIu64 "\n", info->durable_sequence);
+    out_printf(&std_out, "blocks            %" PRIu64 "\n", info->block_count);
+    out_printf(&std_out, "bytes on disk     %" PRIu64 "\n", info->block_bytes);
+    out_printf(&std_out, "created           %s\n", time_text(info->created_ns, text));
+    out_printf(&std_out, "last entry        %s\n", info->next_sequence > 0 ? time_text(info->appended_ns, text) : "-");
+    out_printf(&std_out, "sync              %s%s\n", walrus_sync_policy_text(&info->settings.sync, text),
+               info->sync_inherited ? " (log)" : "");
+    out_printf(&std_out, "retention         %s%s\n", walrus_retention_text(&info->settings.retention, text),
+               info->retention_inherited ? " (log)" : "");
+    out_printf(&std_out, "framing           %s\n", walrus_framing_text(info->settings.framing));
+    out_printf(&std_out, "mode              %04o\n", (unsigned)info->settings.attributes.mode);
+    out_printf(&std_out, "uid               %u\n", (unsigned)info->settings.attributes.uid);
+    out_printf(&std_out, "gid               %u\n", (unsigned)info->settings.attributes.gid);
+    out_printf(&std_out, "damages           %" PRIu64 "\n", info->damages);
+    out_printf(&std_out, "refuses appends   %s\n", info->refuses_appends ? "yes" : "no");
+    if (info->last_error == WALRUS_OK)
+        out_text(&std_out, "last error        none since the log was opened\n");
+    else
+        out_printf(&std_out, "last error        %s: %s\n", time_text(info->last_error_ns, text),
+                   info->last_error_message);
+    print_groups(report);
+}
+
+static int print_topics(struct client_log *log, void *args)
+{
+    const struct cli *cli = args;
+    int status = CLI_OK;
+
+    for (unsigned i = 0; status == CLI_OK && i < cli->argument_count; i++) {
+        struct topic_report report;
+
+        status = topic_report_by_name(cli, log, cli->arguments[i], &report);
+        if (status == CLI_OK && cli->json) {
+            out_json(&std_out, topic_report_json(cli->arguments[i], &report));
+        } else if (status == CLI_OK) {
+            if (i > 0)
+                out_text(&std_out, "\n");
+            print_info(cli->arguments[i], &report);
+        }
+        topic_report_free(&report);
+    }
+    return status;
+}
+
+static int run_topic_info(struct cli *cli, int argc, char **argv)
+{
+    cli_parse(cli, argc, argv, NULL);
+    return cli_on_log(cli, false, print_topics, cli);
+}
+
+const struct command cmd_topic_info = {
+    .name = "topic info",
+    .summary = "figures and settings of a topic",
+    .arguments = "TOPIC...",
+    .arguments_min = 1,
+    .arguments_max = COMMAND_ARGUMENTS_ANY,
+    .doc = "Figures and settings of topics, and where the groups stand that have a cursor there.\v"
+           "--json: one object per topic: topic, id, entries, bytes, first_sequence, next_sequence, first_offset, "
+           "next_offset, durable_sequence, blocks, disk_bytes, created_ns, appended_ns, sync, retention, framing, "
+           "mode, uid, gid, damages, refuses_appends, last_error (null, or code, errno, time_ns, message), lag (of "
+           "the "
+           "group furthest behind; null without groups), groups (group, cursor, durable, lag, lag_bytes, damaged).",
+    .run = run_topic_info,
+};
+
+/* ---- rm ---------------------------------------------------------------------------------------------------------- */
+
+/* Behind `name/`, as a shell completes it, is no topic. */
+static enum walrus_code remove_name(struct client_log *log, const char *name, struct walrus_error *error)
+{
+    size_t length = strlen(name);
+    enum walrus_code code = WALRUS_E_NOT_TOPIC;
+    char *name_space;
+
+    if (length < 2 || name[length - 1] != '/')
+        code = client_topic_delete(log, name, error);
+    if (code != WALRUS_E_NOT_TOPIC)
+        return code;
+    while (length > 1 && name[length - 1] == '/')
+        length--;
+    name_space = strndup(name, length);
+    if (name_space == NULL)
+        return topics_no_memory(error);
+    code = client_namespace_remove(log, name_space, error);
+    free(name_space);
+    return code;
+}
+
+static int remove_names(struct client_log *log, void *args)
+{
+    const struct cli *cli = args;
+    int failed = CLI_OK;
+
+    for (unsigned i = 0; i < cli->argument_count; i++) {
+        struct walrus_error error = {0};
+
+        if (remove_name(log, cli->arguments[i], &error) != WALRUS_OK)
+            failed = cli_fail(cli, &error, NULL);
+        else if (cli->json)
+            out_json(&std_out, json_pack("{s:o, s:b}", "topic", json_name(cli->arguments[i]), "removed", 1));
+    }
+    return failed;
+}
+
+static int run_topic_rm(struct cli *cli, int argc, char **argv)
+{
+    cli_parse(cli, argc, argv, NULL);
+    return cli_on_log(cli, false, remove_names, cli);
+}
+
+const struct command cmd_topic_rm = {
+    .name = "topic rm",
+    .summary = "delete topics, and empty namespaces",
+    .arguments = "TOPIC...",
+    .arguments_min = 1,
+    .arguments_max = COMMAND_ARGUMENTS_ANY,
+    .doc = "Deletes topics with all their entries and cursors, and namespaces that have nothing in them any more, "
+           "neither a topic nor a namespace. Goes on after one that fails.\v"
+           "--json: one object for each that was deleted: topic (its name), removed (true).",
+    .run = run_topic_rm,
+};

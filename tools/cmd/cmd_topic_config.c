@@ -1,0 +1,127 @@
+/* walrus topic config - the settings of a topic: shows them, or changes those that are named. */
+#include <errno.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "tools/cmd/commands.h"
+#include "tools/cli/output.h"
+#include "tools/cli/shared_options.h"
+
+struct config {
+    struct cli *cli;
+    struct walrus_topic_settings settings;
+    unsigned which;
+};
+
+static error_t parse(int key, char *argument, struct argp_state *state);
+
+/* name=value, as the settings are printed, here and in .config of a mount. */
+static void take_setting(char *argument, struct argp_state *state)
+{
+    const struct argp_option *option = cmd_topic_config.options;
+    const char *value = strchr(argument, '=');
+
+    while (value != NULL && option->name != NULL) {
+        if (strlen(option->name) == (size_t)(value - argument) &&
+            strncmp(option->name, argument, strlen(option->name)) == 0) {
+            parse(option->key, argument + strlen(option->name) + 1, state);
+            return;
+        }
+        option++;
+    }
+    argp_error(state, "'%s' is no setting: there are sync=POLICY, retention=WHICH and framing=HOW", argument);
+}
+
+static error_t parse(int key, char *argument, struct argp_state *state)
+{
+    struct config *config = state->input;
+
+    switch (key) {
+    case CLI_KEY_SYNC:
+        config->which |= WALRUS_SET_SYNC;
+        shared_parse_sync(argument, state, &config->settings.sync);
+        return 0;
+    case CLI_KEY_RETENTION:
+        config->which |= WALRUS_SET_RETENTION;
+        shared_parse_retention(argument, state, &config->settings.retention);
+        return 0;
+    case CLI_KEY_FRAMING:
+        config->which |= WALRUS_SET_FRAMING;
+        shared_parse_framing(argument, state, &config->settings.framing);
+        return 0;
+    case ARGP_KEY_END:
+        for (unsigned i = 1; i < config->cli->argument_count; i++)
+            take_setting(config->cli->arguments[i], state);
+        return 0;
+    default:
+        return ARGP_ERR_UNKNOWN;
+    }
+}
+
+static int show(const struct config *config, struct client_topic *topic)
+{
+    struct walrus_topic_info info;
+    struct walrus_error error = {0};
+    char sync[TIME_TEXT_MAX];
+    char retention[TIME_TEXT_MAX];
+
+    if (client_topic_info(topic, &info, &error) != WALRUS_OK)
+        return cli_fail(config->cli, &error, NULL);
+    walrus_sync_policy_text(&info.settings.sync, sync);
+    walrus_retention_text(&info.settings.retention, retention);
+    if (config->cli->json) {
+        out_json(&std_out,
+                 json_pack("{s:o, s:s, s:b, s:s, s:b, s:s}", "topic", json_name(client_topic_name(topic)), "sync", sync,
+                           "sync_inherited", (int)info.sync_inherited, "retention", retention, "retention_inherited",
+                           (int)info.retention_inherited, "framing", walrus_framing_text(info.settings.framing)));
+        return CLI_OK;
+    }
+    out_printf(&std_out, "sync=%s%s\n", sync, info.sync_inherited ? " (log)" : "");
+    out_printf(&std_out, "retention=%s%s\n", retention, info.retention_inherited ? " (log)" : "");
+    out_printf(&std_out, "framing=%s\n", walrus_framing_text(info.settings.framing));
+    return CLI_OK;
+}
+
+static int configure(struct client_log *log, struct client_topic *topic, void *args)
+{
+    const struct config *config = args;
+    struct walrus_error error = {0};
+
+    (void)log;
+    if (config->which == 0)
+        return show(config, topic);
+    if (client_topic_configure(topic, &config->settings, config->which, &error) != WALRUS_OK ||
+        client_topic_sync(topic, &error) != WALRUS_OK)
+        return cli_fail(config->cli, &error, NULL);
+    return CLI_OK;
+}
+
+static int run_topic_config(struct cli *cli, int argc, char **argv)
+{
+    struct config config = {.cli = cli};
+
+    cli_parse(cli, argc, argv, &config);
+    return cli_on_topic(cli, cli->arguments[0], configure, &config);
+}
+
+static const struct argp_option topic_config_options[] = {
+    SYNC_POLICY_OPTION(", or log: as the log"),
+    RETENTION_OPTION(", or log: as the log"),
+    FRAMING_OPTION("; only while the topic is empty"),
+    {0},
+};
+
+const struct command cmd_topic_config = {
+    .name = "topic config",
+    .summary = "show or change settings of a topic",
+    .parse = parse,
+    .arguments = "TOPIC [SETTING=VALUE...]",
+    .arguments_min = 1,
+    .arguments_max = 4,
+    .doc = "Shows the settings of a topic, or changes those that are named.\v"
+           "`sync=each` means the same as `--sync=each`.\n"
+           "--json, without changes: one object: topic, sync, sync_inherited, retention, retention_inherited, "
+           "framing.",
+    .options = topic_config_options,
+    .run = run_topic_config,
+};

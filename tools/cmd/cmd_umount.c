@@ -1,0 +1,340 @@
+/*
+ * walrus umount - runs fusermount3, and waits until the daemon has ended: only then is the log closed, and may be
+ * opened, moved or copied by others.
+ *
+ * A daemon that is stopped or hangs answers nothing, and who asks its mount cannot even be killed. So the one question
+ * that has to go through the mount is asked by a child, which is left behind when no answer comes.
+ */
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <poll.h>
+#include <signal.h>
+#include <spawn.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/mount.h>
+#include <sys/syscall.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "service/control/client_connection.h"
+#include "tools/cmd/commands.h"
+
+#define ANSWER_MS 3000    /* for a question to the mount */
+#define LOOK_MS 1000      /* how often to look what the daemon does, once the mount is gone */
+#define PATIENCE_MS 10000 /* for a daemon that closes its log */
+
+struct umount {
+    struct cli *cli;
+    bool lazy;
+    bool force;
+    char *mountpoint;        /* absolute; NULL: there is no telling */
+    bool mounted;            /* something is */
+    char data_dir[PATH_MAX]; /* of the instance that is mounted there; "": it is none of ours */
+    unsigned connection;     /* number of the mount in /sys/fs/fuse/connections */
+    unsigned user;           /* who mounted it */
+    pid_t daemon;            /* 0: there is no telling */
+    int daemon_fd;           /* readable once the daemon has ended; -1 with it */
+};
+
+/* ---- who serves it ----------------------------------------------------------------------------------------------- */
+
+/* Undoes how a path is written in mountinfo (\040 for a space), in place. */
+static void unescape(char *text)
+{
+    char *to = text;
+
+    while (*text != '\0') {
+        unsigned value;
+
+        if (text[0] == '\\' && strlen(text) >= 4 && sscanf(text + 1, "%3o", &value) == 1) {
+            *to++ = (char)value;
+            text += 4;
+        } else {
+            *to++ = *text++;
+        }
+    }
+    *to = '\0';
+}
+
+/* Which log is mounted there. */
+static void find_mount(struct umount *umount)
+{
+    FILE *table = fopen("/proc/self/mountinfo", "re");
+    char *line = NULL;
+    size_t capacity = 0;
+
+    while (table != NULL && getline(&line, &capacity, table) > 0) {
+        const char *separator = strstr(line, " - fuse.walrusfs "), *user = strstr(line, "user_id=");
+        char place[PATH_MAX];
+        unsigned device;
+
+        if (sscanf(line, "%*s %*s %*u:%u %*s %4095s", &device, place) != 2)
+            continue;
+        unescape(place);
+        if (strcmp(place, umount->mountpoint) != 0)
+            continue;
+        umount->mounted = true; /* the last one lies on top */
+        umount->data_dir[0] = '\0';
+        umount->connection = device;
+        umount->user = user != NULL ? (unsigned)strtoul(user + strlen("user_id="), NULL, 10) : 0;
+        if (separator != NULL)
+            sscanf(separator, " - %*s %4095s", umount->data_dir);
+    }
+    free(line);
+    if (table != NULL)
+        fclose(table);
+    unescape(umount->data_dir);
+}
+
+/* Writes the instance key of the log, as the mount itself says. */
+static void tell_key(const char *mountpoint, int fd)
+{
+    char path[PATH_MAX + 32], *line = NULL;
+    size_t capacity = 0;
+    FILE *options;
+
+    snprintf(path, sizeof(path), "%s/.walrus/options", mountpoint);
+    options = fopen(path, "re");
+    while (options != NULL && getline(&line, &capacity, options) > 0)
+        if (strncmp(line, "key=", 4) == 0)
+            dprintf(fd, "%.*s", (int)strcspn(line + 4, "\n"), line + 4);
+    _exit(0);
+}
+
+/* Which instance in that directory it is. False: the mount does not answer. */
+static bool add_key(struct umount *umount)
+{
+    size_t length = strlen(umount->data_dir);
+    char key[NAME_MAX + 1] = "";
+    int fds[2];
+    pid_t child;
+    bool answered;
+
+    if (pipe2(fds, O_CLOEXEC) != 0)
+        return true;
+    child = fork();
+    if (child == 0)
+        tell_key(umount->mountpoint, fds[1]);
+    close(fds[1]);
+    answered = child < 0 || poll(&(struct pollfd){.fd = fds[0], .events = POLLIN}, 1, ANSWER_MS) != 0;
+    if (answered && read(fds[0], key, sizeof(key) - 1) > 0)
+        snprintf(umount->data_dir + length, sizeof(umount->data_dir) - length, "/%s", key);
+    close(fds[0]);
+    if (answered && child > 0)
+        waitpid(child, NULL, 0);
+    else if (child > 0)
+        kill(child, SIGKILL);
+    return answered;
+}
+
+/* The one daemon that serves an instance in that directory; 0 where there are several. */
+static pid_t find_only_daemon(const char *data_dir)
+{
+    DIR *directory = opendir(data_dir);
+    const struct dirent *item;
+    pid_t found = 0;
+    unsigned count = 0;
+
+    while (directory != NULL && (item = readdir(directory)) != NULL) {
+        char path[PATH_MAX + NAME_MAX + 2];
+        pid_t daemon;
+
+        snprintf(path, sizeof(path), "%s/%s", data_dir, item->d_name); /* "." is the instance without a key */
+        daemon = strcmp(item->d_name, "..") != 0 ? connection_find_daemon(path) : 0;
+        count += daemon > 0;
+        found = daemon > 0 ? daemon : found;
+    }
+    if (directory != NULL)
+        closedir(directory);
+    return count == 1 ? found : 0;
+}
+
+/* Before the unmount: afterwards nothing leads to the daemon. */
+static void find_daemon(struct umount *umount)
+{
+    if (umount->data_dir[0] == '\0')
+        return;
+    if (add_key(umount)) {
+        umount->daemon = connection_find_daemon(umount->data_dir);
+    } else {
+        cli_note(umount->cli, "the daemon does not answer");
+        umount->daemon = find_only_daemon(umount->data_dir);
+    }
+    if (umount->daemon > 0)
+        umount->daemon_fd = (int)syscall(SYS_pidfd_open, umount->daemon, 0);
+}
+
+/* ---- its end ----------------------------------------------------------------------------------------------------- */
+
+static bool is_stopped(pid_t process)
+{
+    char path[64], state = 0;
+    FILE *file;
+
+    snprintf(path, sizeof(path), "/proc/%d/stat", (int)process);
+    file = fopen(path, "re");
+    if (file != NULL) {
+        if (fscanf(file, "%*d (%*[^)]) %c", &state) != 1) /* its name has no brackets */
+            state = 0;
+        fclose(file);
+    }
+    return state == 'T' || state == 't';
+}
+
+/* Waits for the end of the daemon. One that gives no sign of it is ended with --force, else told of, once. */
+static void wait_for_daemon(const struct umount *umount)
+{
+    struct pollfd daemon = {.fd = umount->daemon_fd, .events = POLLIN};
+    bool told = false;
+    int ready;
+
+    for (int waited_ms = 0; (ready = poll(&daemon, 1, LOOK_MS)) <= 0; waited_ms += ready == 0 ? LOOK_MS : 0) {
+        bool stopped = is_stopped(umount->daemon);
+
+        if (ready < 0 || told || (!stopped && waited_ms < PATIENCE_MS))
+            continue;
+        told = true;
+        if (umount->force) {
+            cli_note(umount->cli, "killed process %d, which did not end", (int)umount->daemon);
+            syscall(SYS_pidfd_send_signal, umount->daemon_fd, SIGKILL, NULL, 0);
+        } else if (stopped) {
+            cli_note(umount->cli,
+                     "unmounted, but the daemon, process %d, is stopped and has the log open: `kill -CONT %d` lets it "
+                     "go on and end",
+                     (int)umount->daemon, (int)umount->daemon);
+        } else if (connection_find_daemon(umount->data_dir) == umount->daemon) {
+            cli_note(
+                umount->cli,
+                "unmounted here, but process %d still serves the log, since it is mounted elsewhere too (a container, "
+                "a bind mount): `kill %d` ends it for all",
+                (int)umount->daemon, (int)umount->daemon);
+        } else {
+            cli_note(umount->cli,
+                     "unmounted, but the daemon, process %d, is still closing the log. If that takes for ever, `kill "
+                     "-9 %d`: the next start recovers the log, as after a crash",
+                     (int)umount->daemon, (int)umount->daemon);
+        }
+    }
+}
+
+/* ---- the command ------------------------------------------------------------------------------------------------- */
+
+static error_t parse(int key, char *argument, struct argp_state *state)
+{
+    struct umount *umount = state->input;
+
+    (void)argument;
+    switch (key) {
+    case 'z':
+        umount->lazy = true;
+        return 0;
+    case 'f':
+        umount->force = true;
+        return 0;
+    default:
+        return ARGP_ERR_UNKNOWN;
+    }
+}
+
+/* Ends the connection between kernel and daemon: all who wait for an answer get an error. Root may, and who mounted.
+ * True: the mount is gone with it. */
+static bool cut_connection(const struct umount *umount)
+{
+    char path[64];
+    int fd;
+
+    snprintf(path, sizeof(path), "/sys/fs/fuse/connections/%u/abort", umount->connection);
+    fd = open(path, O_WRONLY | O_CLOEXEC);
+    if (fd >= 0 && write(fd, "1", 1) == 1) {
+        close(fd);
+        return false;
+    }
+    if (fd >= 0)
+        close(fd);
+    /* Where that file system is not mounted. It may say "busy", and has cut all the same. */
+    if (umount2(umount->mountpoint, MNT_FORCE | UMOUNT_NOFOLLOW) == 0)
+        return true;
+    if (errno != EBUSY)
+        cli_note(umount->cli, "cannot cut the connection to the daemon: %s", strerror(errno));
+    return false;
+}
+
+static int unmount(const struct umount *umount)
+{
+    extern char **environ;
+    char name[] = "fusermount3", unmount_now[] = "-u", unmount_lazily[] = "-uz", separator[] = "--";
+    /* fusermount3 takes no link to a mount point. */
+    char *const argv[] = {name, umount->lazy || umount->force ? unmount_lazily : unmount_now, separator,
+                          umount->mountpoint != NULL ? umount->mountpoint : umount->cli->arguments[0], NULL};
+    pid_t child;
+    int status, failed = posix_spawnp(&child, name, NULL, NULL, argv, environ);
+
+    if (failed != 0)
+        return cli_error(umount->cli, CLI_UNAVAILABLE, "fusermount3: %s; Debian's package fuse3 has it",
+                         strerror(failed));
+    while (waitpid(child, &status, 0) < 0 && errno == EINTR)
+        ;
+    return WIFEXITED(status) && WEXITSTATUS(status) == 0 ? CLI_OK : CLI_UNAVAILABLE; /* it has said why */
+}
+
+static int run(struct cli *cli, int argc, char **argv)
+{
+    struct umount umount = {.cli = cli, .daemon_fd = -1};
+    int status;
+
+    cli_parse(cli, argc, argv, &umount);
+    umount.mountpoint = realpath(cli->arguments[0], NULL);
+    if (umount.mountpoint == NULL && errno == ENOENT)
+        return cli_error(cli, CLI_NO_INPUT, "%s: %s", cli->arguments[0], strerror(errno));
+    if (umount.mountpoint != NULL)
+        find_mount(&umount);
+    if (umount.mountpoint != NULL && !umount.mounted) {
+        free(umount.mountpoint);
+        return cli_error(cli, CLI_UNAVAILABLE, "nothing is mounted on %s", cli->arguments[0]);
+    }
+    /* Whoever still uses a mount that was detached may do so for long. */
+    if (umount.mountpoint != NULL && (!umount.lazy || umount.force))
+        find_daemon(&umount);
+    status = umount.force && umount.data_dir[0] != '\0' && cut_connection(&umount) ? CLI_OK : unmount(&umount);
+    if (status == CLI_OK && umount.daemon_fd >= 0)
+        wait_for_daemon(&umount);
+    /* Which fusermount3 does not say. */
+    if (status != CLI_OK && umount.mounted && getuid() != 0 && getuid() != umount.user)
+        status = cli_error(cli, CLI_PERMISSION, "%s was mounted by the user %u: only he and root may unmount it",
+                           cli->arguments[0], umount.user);
+    else if (status != CLI_OK && umount.daemon_fd >= 0)
+        cli_error(cli, status, "still mounted; `fuser -vm %s` tells who uses it, -z takes it away all the same",
+                  cli->arguments[0]);
+    if (umount.daemon_fd >= 0)
+        close(umount.daemon_fd);
+    free(umount.mountpoint);
+    return status;
+}
+
+static const struct argp_option options[] = {
+    {"lazy", 'z', NULL, 0, "take it away now, and end it when nobody uses it any more; do not wait for that", 0},
+    {"force", 'f', NULL, 0,
+     "for a daemon that hangs: cut its connection, so that all who wait for it get an error, take the mount away, and "
+     "kill the daemon if it does not end by itself. What was durable stays",
+     0},
+    {0},
+};
+
+const struct command cmd_umount = {
+    .name = "umount",
+    .summary = "unmount a log, and wait until it is closed",
+    .parse = parse,
+    .arguments = "MOUNTPOINT",
+    .arguments_min = 1,
+    .arguments_max = 1,
+    .doc = "Unmounts MOUNTPOINT: runs fusermount3 -u. The daemon makes everything durable and ends.\v"
+           "When the command returns, the daemon has ended, and the log may be moved, copied or opened. (fusermount3 "
+           "itself "
+           "returns before that.)",
+    .options = options,
+    .run = run,
+};

@@ -1,0 +1,52 @@
+/* The table of subcommands. */
+#include "tools/cmd/commands.h"
+
+/* clang-format off */
+const struct command *const commands[] = {
+    &cmd_topic_ls,
+    &cmd_topic_create,
+    &cmd_topic_info,
+    &cmd_topic_config,
+    &cmd_topic_rm,
+    &cmd_produce,
+    &cmd_cat,
+    &cmd_tail,
+    &cmd_consume,
+    &cmd_peek,
+    &cmd_group_ls,
+    &cmd_group_create,
+    &cmd_group_config,
+    &cmd_group_rm,
+    &cmd_group_describe,
+    &cmd_cursor_get,
+    &cmd_cursor_set,
+    &cmd_cursor_rm,
+    &cmd_batch,
+    &cmd_trim,
+    &cmd_import,
+    &cmd_check,
+    &cmd_dump,
+    &cmd_stat,
+    &cmd_top,
+    &cmd_metrics,
+    &cmd_mount,
+    &cmd_umount,
+    &cmd_bench_writes,
+    &cmd_bench_reads,
+    &cmd_bench_batch,
+    &cmd_bench_peers,
+    &cmd_bench_reference,
+    &cmd_bench_limits,
+    &cmd_bench_mount,
+    &cmd_bench_open,
+    &cmd_bench_topics,
+    &cmd_bench_scale,
+    &cmd_bench_all,
+    &cmd_completion,
+    &cmd_complete_words,
+    &cmd_version,
+    &cmd_help,
+};
+/* clang-format on */
+
+const size_t command_count = sizeof(commands) / sizeof(commands[0]);

@@ -1,0 +1,51 @@
+/* commands.h - the subcommands, each in the file with its name. */
+#ifndef WALRUS_TOOLS_COMMANDS_H
+#define WALRUS_TOOLS_COMMANDS_H
+
+#include "tools/cli/cli.h"
+
+extern const struct command cmd_topic_ls;
+extern const struct command cmd_topic_create;
+extern const struct command cmd_topic_info;
+extern const struct command cmd_topic_config;
+extern const struct command cmd_topic_rm;
+extern const struct command cmd_produce;
+extern const struct command cmd_cat;
+extern const struct command cmd_tail;
+extern const struct command cmd_consume;
+extern const struct command cmd_peek;
+extern const struct command cmd_group_ls;
+extern const struct command cmd_group_create;
+extern const struct command cmd_group_config;
+extern const struct command cmd_group_rm;
+extern const struct command cmd_group_describe;
+extern const struct command cmd_cursor_get;
+extern const struct command cmd_cursor_set;
+extern const struct command cmd_cursor_rm;
+extern const struct command cmd_batch;
+extern const struct command cmd_trim;
+extern const struct command cmd_import;
+extern const struct command cmd_check;
+extern const struct command cmd_dump;
+extern const struct command cmd_stat;
+extern const struct command cmd_top;
+extern const struct command cmd_metrics;
+extern const struct command cmd_mount;
+extern const struct command cmd_umount;
+extern const struct command cmd_bench_writes;
+extern const struct command cmd_bench_reads;
+extern const struct command cmd_bench_batch;
+extern const struct command cmd_bench_peers;
+extern const struct command cmd_bench_reference;
+extern const struct command cmd_bench_limits;
+extern const struct command cmd_bench_mount;
+extern const struct command cmd_bench_open;
+extern const struct command cmd_bench_topics;
+extern const struct command cmd_bench_scale;
+extern const struct command cmd_bench_all;
+extern const struct command cmd_completion;
+extern const struct command cmd_complete_words;
+extern const struct command cmd_version;
+extern const struct command cmd_help;
+
+#endif

@@ -1,0 +1,273 @@
+/* walrus cursor get|set|rm - where a group stands on a topic. */
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "tools/cmd/commands.h"
+#include "tools/cli/output.h"
+#include "tools/cli/shared_options.h"
+
+struct arguments {
+    struct cli *cli;
+    const char *group;
+    bool moves; /* `set` */
+    bool dry_run;
+    bool damaged;
+    struct place to;
+};
+
+enum { KEY_DAMAGED = CLI_KEY_PRIVATE };
+
+static error_t parse(int key, char *argument, struct argp_state *state)
+{
+    struct arguments *arguments = state->input;
+
+    switch (key) {
+    case 'g':
+        arguments->group = argument;
+        return 0;
+    case CLI_KEY_DRY_RUN:
+        arguments->dry_run = true;
+        return 0;
+    case KEY_DAMAGED:
+        arguments->damaged = true;
+        return 0;
+    case ARGP_KEY_END:
+        if (arguments->damaged && arguments->cli->argument_count > 0)
+            argp_error(state, "--damaged is about cursors of which nobody knows the topic");
+        if (arguments->cli->argument_count == 0 && !arguments->damaged)
+            argp_error(state, "name a topic");
+        break;
+    default:
+        break;
+    }
+    return arguments->moves ? place_parse(key, argument, state, arguments->cli, "say where to", &arguments->to)
+                            : ARGP_ERR_UNKNOWN;
+}
+
+/* rm --damaged */
+static int forget_damaged(struct client_log *log, void *args)
+{
+    const struct arguments *arguments = args;
+    struct walrus_error error = {0};
+    uint64_t forgotten = 0;
+
+    if (client_cursors_forget_damaged(log, &forgotten, &error) != WALRUS_OK)
+        return cli_fail(arguments->cli, &error, NULL);
+    if (arguments->cli->json)
+        out_json(&std_out, json_pack("{s:o}", "forgotten", json_u64(forgotten)));
+    else
+        out_printf(&std_out, "%" PRIu64 " damaged cursors forgotten\n", forgotten);
+    return CLI_OK;
+}
+
+static int read_cursor(struct arguments *arguments, struct client_topic *topic, struct client_cursor **cursor,
+                       uint64_t *sequence)
+{
+    struct walrus_error error = {0};
+
+    if (client_cursor_open(topic, arguments->group, NULL, cursor, &error) != WALRUS_OK)
+        return cli_fail_group(arguments->cli, &error);
+    if (client_cursor_get(*cursor, sequence, &error) == WALRUS_OK)
+        return CLI_OK;
+    client_cursor_close(*cursor, NULL);
+    return cli_fail(arguments->cli, &error, NULL);
+}
+
+static int close_cursor(const struct arguments *arguments, struct client_cursor *cursor, int status)
+{
+    struct walrus_error error = {0};
+
+    if (client_cursor_close(cursor, &error) != WALRUS_OK && status == CLI_OK)
+        return cli_fail(arguments->cli, &error, NULL);
+    return status;
+}
+
+/* ---- get --------------------------------------------------------------------------------------------------------- */
+
+static int get(struct client_log *log, struct client_topic *topic, void *args)
+{
+    struct arguments *arguments = args;
+    struct client_cursor *cursor;
+    uint64_t sequence;
+    int status = read_cursor(arguments, topic, &cursor, &sequence);
+
+    (void)log;
+    if (status != CLI_OK)
+        return status;
+    if (arguments->cli->json)
+        out_json(&std_out, json_pack("{s:o, s:o, s:o}", "topic", json_name(client_topic_name(topic)), "group",
+                                     json_name(arguments->group), "cursor", json_u64(sequence)));
+    else
+        out_printf(&std_out, "%" PRIu64 "\n", sequence);
+    return close_cursor(arguments, cursor, CLI_OK);
+}
+
+static int run_cursor_get(struct cli *cli, int argc, char **argv)
+{
+    struct arguments arguments = {.cli = cli, .group = "default"};
+
+    cli_parse(cli, argc, argv, &arguments);
+    return cli_on_topic(cli, cli->arguments[0], get, &arguments);
+}
+
+static const struct argp_option cursor_get_options[] = {GROUP_OPTION, {0}};
+
+const struct command cmd_cursor_get = {
+    .name = "cursor get",
+    .summary = "which entry a group gets next",
+    .parse = parse,
+    .arguments = "TOPIC",
+    .arguments_min = 1,
+    .arguments_max = 1,
+    .doc = "Prints the sequence of the entry that the group gets next.\v"
+           "--json: one object: topic, group, cursor. `group describe` tells more.",
+    .options = cursor_get_options,
+    .run = run_cursor_get,
+};
+
+/* ---- set --------------------------------------------------------------------------------------------------------- */
+
+/* Times are clipped to what is there. */
+static void note_what_is_gone(const struct arguments *arguments, struct client_topic *topic, uint64_t to)
+{
+    enum offset_kind kind = arguments->to.at.from.kind;
+    struct walrus_topic_info info;
+
+    if ((kind == OFFSET_TIME || kind == OFFSET_AGO) && client_topic_info(topic, &info, NULL) == WALRUS_OK &&
+        info.first_sequence > 0 && to <= info.first_sequence)
+        cli_note(arguments->cli, "what '%s' had before entry %" PRIu64 " is not retained any more",
+                 client_topic_name(topic), info.first_sequence);
+}
+
+/* A place that was not given by its number is clipped to what is there, even if retention has just moved on. */
+static enum walrus_code set_clipped(struct client_topic *topic, struct client_cursor *cursor, enum offset_kind kind,
+                                    uint64_t *to, struct walrus_error *error)
+{
+    for (;;) {
+        struct walrus_topic_info info;
+        struct walrus_error ignored = {0};
+        uint64_t now;
+        enum walrus_code code = client_cursor_set(cursor, *to, error);
+
+        if (code != WALRUS_E_RANGE || kind == OFFSET_SEQUENCE ||
+            client_cursor_get(cursor, &now, &ignored) != WALRUS_OK ||
+            client_topic_info(topic, &info, &ignored) != WALRUS_OK)
+            return code;
+        /* While entries are being freed, a new cursor is behind them already. */
+        uint64_t first = info.first_sequence > *to ? info.first_sequence : now;
+        if (first <= *to)
+            return code;
+        *to = first;
+    }
+}
+
+static int set(struct client_log *log, struct client_topic *topic, void *args)
+{
+    struct arguments *arguments = args;
+    struct walrus_error error = {0};
+    struct client_cursor *cursor;
+    uint64_t before;
+    uint64_t to;
+    uint64_t end;
+    int status;
+
+    (void)log;
+    arguments->to.at.group = arguments->group;
+    status = offset_range_resolve(arguments->cli, topic, &arguments->to.at, &to, &end);
+    if (status == CLI_OK)
+        status = read_cursor(arguments, topic, &cursor, &before);
+    if (status != CLI_OK)
+        return status;
+    note_what_is_gone(arguments, topic, to);
+    if (!arguments->dry_run && set_clipped(topic, cursor, arguments->to.at.from.kind, &to, &error) != WALRUS_OK)
+        status = cli_fail(arguments->cli, &error, NULL);
+    if (status == CLI_OK && arguments->cli->json)
+        out_json(&std_out, json_pack("{s:o, s:o, s:o, s:o, s:b}", "topic", json_name(client_topic_name(topic)), "group",
+                                     json_name(arguments->group), "from", json_u64(before), "to", json_u64(to), "moved",
+                                     (int)!arguments->dry_run));
+    else if (status == CLI_OK && arguments->dry_run)
+        out_printf(&std_out, "%s: %" PRIu64 " -> %" PRIu64 " (not moved)\n", client_topic_name(topic), before, to);
+    else if (status == CLI_OK)
+        out_printf(&std_out, "%s: %" PRIu64 " -> %" PRIu64 "\n", client_topic_name(topic), before, to);
+    return close_cursor(arguments, cursor, status);
+}
+
+static int run_cursor_set(struct cli *cli, int argc, char **argv)
+{
+    struct arguments arguments = {.cli = cli, .group = "default", .moves = true};
+
+    cli_parse(cli, argc, argv, &arguments);
+    return cli_on_topic(cli, cli->arguments[0], set, &arguments);
+}
+
+static const struct argp_option cursor_set_options[] = {
+    GROUP_OPTION,
+    PLACE_OPTIONS,
+    DRY_RUN_OPTION("say where it would go, and leave it"),
+    {0},
+};
+
+const struct command cmd_cursor_set = {
+    .name = "cursor set",
+    .summary = "move a group on a topic",
+    .parse = parse,
+    .arguments = "TOPIC OFFSET",
+    .arguments_min = 1,
+    .arguments_max = 2,
+    .doc = "Moves a group on a topic, durably. OFFSET: " OFFSETS_HELP
+           ". Counts are from the ends of the topic; what is written to .cursor/TOPIC in a mount (`echo -2 "
+           ">MOUNT/.cursor/TOPIC`) counts from where the group stands.\v"
+           "--json: one object: topic, group, from, to, moved.",
+    .options = cursor_set_options,
+    .run = run_cursor_set,
+};
+
+/* ---- rm ---------------------------------------------------------------------------------------------------------- */
+
+static int rm(struct client_log *log, struct client_topic *topic, void *args)
+{
+    struct arguments *arguments = args;
+    struct walrus_error error = {0};
+
+    (void)log;
+    if (client_cursor_delete(topic, arguments->group, &error) != WALRUS_OK)
+        return cli_fail(arguments->cli, &error,
+                        error.code == WALRUS_E_NOT_FOUND ? "`walrus group describe` shows which group stands where"
+                                                         : NULL);
+    if (arguments->cli->json)
+        out_json(&std_out, json_pack("{s:o, s:o, s:b}", "topic", json_name(client_topic_name(topic)), "group",
+                                     json_name(arguments->group), "removed", 1));
+    return CLI_OK;
+}
+
+static int run_cursor_rm(struct cli *cli, int argc, char **argv)
+{
+    struct arguments arguments = {.cli = cli, .group = "default"};
+
+    cli_parse(cli, argc, argv, &arguments);
+    if (arguments.damaged)
+        return cli_on_log(cli, false, forget_damaged, &arguments);
+    return cli_on_topic(cli, cli->arguments[0], rm, &arguments);
+}
+
+static const struct argp_option cursor_rm_options[] = {
+    GROUP_OPTION,
+    {"damaged", KEY_DAMAGED, NULL, 0,
+     "give up the damaged cursors of which `walrus check` cannot tell the topic; what was kept for them may go", 0},
+    {0},
+};
+
+const struct command cmd_cursor_rm = {
+    .name = "cursor rm",
+    .summary = "forget where a group stands on a topic",
+    .parse = parse,
+    .arguments = "TOPIC\n--damaged",
+    .arguments_max = 1,
+    .doc = "Forgets where a group stands on a topic, which then keeps nothing for it; the group stays. It would begin "
+           "anew at the first entry.\v"
+           "--json: one object: topic, group, removed (true); with --damaged: forgotten (their number).",
+    .options = cursor_rm_options,
+    .run = run_cursor_rm,
+};

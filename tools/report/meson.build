@@ -1,0 +1,13 @@
+tool_sources += files(
+  'items.c',
+  'look.c',
+  'repair.c',
+  'replay.c',
+  'snapshot.c',
+  'top_rows.c',
+  'topics.c',
+  'verdict.c',
+)
+if curses.found()
+  tool_sources += files('top_terminal.c')
+endif

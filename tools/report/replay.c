@@ -1,0 +1,83 @@
+#include "tools/report/replay.h"
+
+#include <inttypes.h>
+
+#define READ_BYTES ((size_t)256 << 10)
+
+static enum walrus_code skip(struct replay *replay, struct walrus_error *error)
+{
+    struct walrus_error damage = *error;
+    uint64_t skipped = 0;
+    enum walrus_code code = client_skip_damage(replay->topic, &replay->position, &skipped, error);
+
+    if (code == WALRUS_OK)
+        cli_note(replay->cli, "skipped %" PRIu64 " entries: %s", skipped, damage.message);
+    return code;
+}
+
+enum walrus_code replay_pass_freed(const struct cli *cli, struct client_topic *topic, struct walrus_position *position,
+                                   uint64_t to, struct walrus_error *error)
+{
+    const uint64_t from = position->sequence;
+    struct walrus_topic_info info;
+    struct walrus_error own = {0};
+
+    if (client_topic_info(topic, &info, &own) != WALRUS_OK) {
+        *error = own;
+        return own.code;
+    }
+    if (from >= info.first_sequence)
+        return WALRUS_E_RANGE;
+    *position = (struct walrus_position){.sequence = info.first_sequence < to ? info.first_sequence : to};
+    cli_note(cli, "%" PRIu64 " entries were freed before they were shown", position->sequence - from);
+    return WALRUS_OK;
+}
+
+uint64_t replay_resume(const struct cli *cli, struct client_topic *topic, uint64_t sequence, uint64_t seen_ns)
+{
+    struct walrus_position newer;
+    struct walrus_error ignored = {0}; /* the read that follows meets it, if it matters */
+
+    if (client_seek_time(topic, seen_ns + 1, &newer, &ignored) != WALRUS_OK || newer.sequence >= sequence)
+        return sequence;
+    cli_note(cli, "'%s' has lost entries that it had: going on at entry %" PRIu64 ", not %" PRIu64,
+             client_topic_name(topic), newer.sequence, sequence);
+    return newer.sequence;
+}
+
+int replay_print(struct replay *replay, uint64_t to, uint64_t count)
+{
+    struct walrus_error error = {0};
+
+    while (replay->position.sequence < to && count > 0 && std_out.error == 0 && cli_stop_signal() == 0) {
+        uint64_t wanted = to - replay->position.sequence < count ? to - replay->position.sequence : count;
+        struct walrus_read_limits limits = {.max_bytes = READ_BYTES};
+        enum walrus_code code;
+
+        limits.max_entries = wanted < WALRUS_BATCH_ENTRIES_MAX ? (size_t)wanted : WALRUS_BATCH_ENTRIES_MAX;
+        code = client_read_entries(replay->topic, &replay->position, &limits, &replay->entries, &error);
+        if (code == WALRUS_E_DAMAGED && replay->skip_damage) {
+            code = skip(replay, &error);
+        } else if (code == WALRUS_E_RANGE) {
+            code = replay_pass_freed(replay->cli, replay->topic, &replay->position, to, &error);
+        } else if (code == WALRUS_OK) {
+            if (replay->entries.count == 0)
+                break;
+            for (size_t i = 0; i < replay->entries.count; i++)
+                print_entry(&std_out, &replay->printer, &replay->entries.items[i]);
+            count -= replay->entries.count;
+        }
+        if (code != WALRUS_OK) {
+            out_flush(&std_out);
+            if (code == WALRUS_E_IO && replay->follows != NULL && client_is_cut_off(replay->follows))
+                return CLI_OK;
+            return cli_fail(replay->cli, &error, NULL);
+        }
+    }
+    return CLI_OK;
+}
+
+void replay_free(struct replay *replay)
+{
+    client_entries_free(&replay->entries);
+}

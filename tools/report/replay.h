@@ -1,0 +1,41 @@
+/* replay.h - prints the entries of a topic from a position on, for who consumes nothing: cat and tail. */
+#ifndef WALRUS_TOOLS_REPLAY_H
+#define WALRUS_TOOLS_REPLAY_H
+
+#include "tools/cli/format.h"
+
+/* Zero-initialise, set the first part; ended by replay_free(). */
+struct replay {
+    const struct cli *cli;
+    struct client_topic *topic;
+    struct entry_printer printer;
+    bool skip_damage;
+    struct walrus_position position;  /* of what is printed next; the sequence will do */
+    const struct client_log *follows; /* set: that its daemon ends is no failure */
+
+    struct client_entries entries;
+};
+
+/*
+ * Prints up to, but without, the sequence `to`, `count` entries at most, until all are printed, standard output fails,
+ * or a signal asks to stop. Returns an exit code, having printed the reason.
+ */
+int replay_print(struct replay *replay, uint64_t to, uint64_t count);
+void replay_free(struct replay *replay);
+
+/*
+ * After a read that was WALRUS_E_RANGE. If retention has overtaken `position`, moves it to the first retained entry, to
+ * the sequence `to` at most, and tells the user how many are missing. Else it is WALRUS_E_RANGE still, and `error`
+ * stands.
+ */
+enum walrus_code replay_pass_freed(const struct cli *cli, struct client_topic *topic, struct walrus_position *position,
+                                   uint64_t to, struct walrus_error *error);
+
+/*
+ * For who follows a topic and has opened it anew: an older copy of the log may have been put in its place. No entry
+ * before `sequence` was newer than `seen_ns`; if one is now, or the topic ends before it, that is told. Returns where
+ * to go on.
+ */
+uint64_t replay_resume(const struct cli *cli, struct client_topic *topic, uint64_t sequence, uint64_t seen_ns);
+
+#endif

@@ -1,0 +1,297 @@
+#include "tools/report/topics.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include <walrus/walrus_inspect.h>
+
+#define REPORTS_AT_ONCE 500u /* topics that a daemon is asked for in one request */
+
+/* Of a topic: below the name space that is wanted, or the topic that was named in its place? */
+static bool is_in(const char *name, const char *name_space)
+{
+    size_t length = name_space != NULL ? strlen(name_space) : 0;
+
+    return length == 0 || (strncmp(name, name_space, length) == 0 && (name[length] == '/' || name[length] == '\0'));
+}
+
+static int collect(const char *name, struct topic_names *names)
+{
+    if (!is_in(name, names->name_space))
+        return 0;
+
+    if (names->count == names->capacity) {
+        size_t capacity = names->capacity * 2 + 64;
+        char **larger = realloc(names->names, capacity * sizeof(*larger));
+
+        if (larger == NULL) {
+            names->out_of_memory = true;
+            return 1;
+        }
+        names->names = larger;
+        names->capacity = capacity;
+    }
+    names->names[names->count] = strdup(name);
+    if (names->names[names->count] == NULL) {
+        names->out_of_memory = true;
+        return 1;
+    }
+    names->count++;
+    return 0;
+}
+
+static int collect_node(const struct walrus_node *node, void *context)
+{
+    return collect(node->name, context);
+}
+
+static int collect_name(enum walrus_name_kind kind, const char *name, void *context)
+{
+    struct topic_names *names = context;
+
+    return kind == WALRUS_NAME_TOPIC && strncmp(name, names->beginning, strlen(names->beginning)) == 0
+               ? collect(name, names)
+               : 0;
+}
+
+static int compare(const void *a, const void *b)
+{
+    return strcmp(*(char *const *)a, *(char *const *)b);
+}
+
+enum walrus_code topics_no_memory(struct walrus_error *error)
+{
+    *error = (struct walrus_error){.code = WALRUS_E_NO_MEMORY, .system_errno = ENOMEM};
+    snprintf(error->message, sizeof(error->message), "out of memory");
+    return error->code;
+}
+
+static enum walrus_code finish_names(struct topic_names *names, enum walrus_code code, struct walrus_error *error)
+{
+    if (code == WALRUS_OK && names->out_of_memory)
+        code = topics_no_memory(error);
+    if (code == WALRUS_OK && names->count > 0)
+        qsort(names->names, names->count, sizeof(*names->names), compare);
+    return code;
+}
+
+enum walrus_code topic_names_list(struct client_log *log, const char *name_space, struct topic_names *names,
+                                  struct walrus_error *error)
+{
+    *names = (struct topic_names){.name_space = name_space};
+    return finish_names(names, client_list_topics(log, collect_node, names, error), error);
+}
+
+enum walrus_code topic_names_read(const struct walrus_options *options, const char *beginning,
+                                  struct topic_names *names, struct walrus_error *error)
+{
+    *names = (struct topic_names){.beginning = beginning};
+    return finish_names(
+        names, walrus_inspect_names(options->data_dir, options->instance_key, collect_name, names, error), error);
+}
+
+void topic_names_free(struct topic_names *names)
+{
+    for (size_t i = 0; i < names->count; i++)
+        free(names->names[i]);
+    free(names->names);
+}
+
+/* ---- with its groups --------------------------------------------------------------------------------------------- */
+
+static int take_group(const struct walrus_cursor_info *cursor, void *context)
+{
+    struct topic_report *report = context;
+    struct group_report *grown = realloc(report->groups, (report->group_count + 1) * sizeof(*grown));
+
+    if (grown == NULL) {
+        report->out_of_memory = true;
+        return 1;
+    }
+    report->groups = grown;
+    grown += report->group_count++;
+    grown->cursor = *cursor;
+    snprintf(grown->name, sizeof(grown->name), "%s", cursor->group);
+    return 0;
+}
+
+static int by_name(const void *a, const void *b)
+{
+    return strcmp(((const struct group_report *)a)->name, ((const struct group_report *)b)->name);
+}
+
+static enum walrus_code finish_report(struct topic_report *report, struct walrus_error *error)
+{
+    if (report->group_count > 0)
+        qsort(report->groups, report->group_count, sizeof(*report->groups), by_name);
+    return report->out_of_memory ? topics_no_memory(error) : WALRUS_OK;
+}
+
+/* ---- of many ----------------------------------------------------------------------------------------------------- */
+
+struct portion {
+    struct {
+        const char *name;
+        struct topic_report report;
+    } items[REPORTS_AT_ONCE];
+    size_t count;
+};
+
+static void take_topic(const char *name, const struct walrus_topic_info *info, void *context)
+{
+    struct portion *portion = context;
+
+    portion->items[portion->count].name = name;
+    portion->items[portion->count++].report = (struct topic_report){.info = *info};
+}
+
+static int take_cursor(const struct walrus_cursor_info *cursor, void *context)
+{
+    struct portion *portion = context;
+
+    return take_group(cursor, &portion->items[portion->count - 1].report);
+}
+
+enum walrus_code topic_reports_visit(struct client_log *log, const struct topic_names *names, topic_visitor *visit,
+                                     void *context, struct walrus_error *error)
+{
+    struct portion *portion = malloc(sizeof(*portion));
+    const struct client_report_reader reader = {take_topic, take_cursor, portion};
+    enum walrus_code code = portion != NULL ? WALRUS_OK : topics_no_memory(error);
+    bool ended = false;
+
+    for (size_t i = 0; code == WALRUS_OK && !ended && i < names->count; i += REPORTS_AT_ONCE) {
+        size_t count = names->count - i < REPORTS_AT_ONCE ? names->count - i : REPORTS_AT_ONCE;
+
+        portion->count = 0;
+        code = client_topic_reports(log, names->names + i, count, &reader, error);
+        for (size_t j = 0; j < portion->count; j++) {
+            struct topic_report *report = &portion->items[j].report;
+
+            if (code == WALRUS_OK && !ended)
+                code = finish_report(report, error);
+            if (code == WALRUS_OK && !ended)
+                ended = visit(portion->items[j].name, report, context) != 0;
+            topic_report_free(report);
+        }
+    }
+    free(portion);
+    return code;
+}
+
+int topics_for_each(const struct cli *cli, struct client_log *log, const char *name_space, topic_visitor *visit,
+                    void *context)
+{
+    struct topic_names names;
+    struct walrus_error error = {0};
+    enum walrus_code code = topic_names_list(log, name_space, &names, &error);
+
+    if (code == WALRUS_OK)
+        code = topic_reports_visit(log, &names, visit, context, &error);
+    topic_names_free(&names);
+    return code == WALRUS_OK ? CLI_OK : cli_fail(cli, &error, NULL);
+}
+
+/* ---- of one ------------------------------------------------------------------------------------------------------ */
+
+enum walrus_code topic_report_read(struct client_log *log, const char *name, struct topic_report *report,
+                                   struct walrus_error *error)
+{
+    struct client_topic *topic;
+    enum walrus_code code;
+
+    memset(report, 0, sizeof(*report));
+    code = client_topic_open(log, name, 0, NULL, &topic, error);
+    if (code != WALRUS_OK)
+        return code;
+    code = client_topic_info(topic, &report->info, error);
+    if (code == WALRUS_OK)
+        code = client_cursor_list(topic, take_group, report, error);
+    if (code == WALRUS_OK)
+        code = finish_report(report, error);
+    client_topic_close(topic);
+    return code;
+}
+
+int topic_report_by_name(const struct cli *cli, struct client_log *log, const char *name, struct topic_report *report)
+{
+    struct walrus_error error = {0};
+
+    memset(report, 0, sizeof(*report));
+    if (cli_check_topic_name(cli, name) != CLI_OK)
+        return CLI_USAGE;
+    return topic_report_read(log, name, report, &error) == WALRUS_OK ? CLI_OK : cli_fail(cli, &error, NULL);
+}
+
+void topic_report_free(struct topic_report *report)
+{
+    free(report->groups);
+    report->groups = NULL;
+}
+
+const struct group_report *topic_report_last(const struct topic_report *report)
+{
+    const struct group_report *last = NULL;
+
+    for (size_t i = 0; i < report->group_count; i++) {
+        if (last == NULL || report->groups[i].cursor.lag_entries > last->cursor.lag_entries)
+            last = &report->groups[i];
+    }
+    return last;
+}
+
+json_t *topic_report_json(const char *name, const struct topic_report *report)
+{
+    json_t *object = topic_info_json(name, &report->info);
+    json_t *groups = json_array();
+    const struct group_report *last = topic_report_last(report);
+
+    for (size_t i = 0; i < report->group_count; i++) {
+        const struct walrus_cursor_info *cursor = &report->groups[i].cursor;
+
+        json_array_append_new(groups,
+                              json_pack("{s:o, s:o, s:o, s:o, s:o, s:b}", "group", json_name(report->groups[i].name),
+                                        "cursor", json_u64(cursor->sequence), "durable",
+                                        json_u64(cursor->durable_sequence), "lag", json_u64(cursor->lag_entries),
+                                        "lag_bytes", json_u64(cursor->lag_bytes), "damaged", (int)cursor->damaged));
+    }
+    if (object != NULL) {
+        json_object_set_new(object, "lag", last != NULL ? json_u64(last->cursor.lag_entries) : json_null());
+        json_object_set_new(object, "groups", groups);
+    } else {
+        json_decref(groups);
+    }
+    return object;
+}
+
+/* ---- alone ------------------------------------------------------------------------------------------------------- */
+
+json_t *topic_info_json(const char *name, const struct walrus_topic_info *info)
+{
+    char sync[TIME_TEXT_MAX];
+    char retention[TIME_TEXT_MAX];
+    char mode[8];
+    json_t *last_error = json_null();
+
+    snprintf(mode, sizeof(mode), "%04o", (unsigned)info->settings.attributes.mode);
+    if (info->last_error != WALRUS_OK)
+        last_error =
+            json_pack("{s:s, s:i, s:o, s:o}", "code", walrus_code_name(info->last_error), "errno", info->last_errno,
+                      "time_ns", json_u64(info->last_error_ns), "message", json_name(info->last_error_message));
+    return json_pack("{s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:s, s:s, s:s, s:s, s:o, s:o, "
+                     "s:o, s:b, s:o}",
+                     "topic", json_name(name), "id", json_u64(info->id), "entries",
+                     json_u64(info->next_sequence - info->first_sequence), "bytes",
+                     json_u64(info->next_offset - info->first_offset), "first_sequence", json_u64(info->first_sequence),
+                     "next_sequence", json_u64(info->next_sequence), "first_offset", json_u64(info->first_offset),
+                     "next_offset", json_u64(info->next_offset), "durable_sequence", json_u64(info->durable_sequence),
+                     "blocks", json_u64(info->block_count), "disk_bytes", json_u64(info->block_bytes), "created_ns",
+                     json_u64(info->created_ns), "appended_ns", json_u64(info->appended_ns), "sync",
+                     walrus_sync_policy_text(&info->settings.sync, sync), "retention",
+                     walrus_retention_text(&info->settings.retention, retention), "framing",
+                     walrus_framing_text(info->settings.framing), "mode", mode, "uid",
+                     json_u64(info->settings.attributes.uid), "gid", json_u64(info->settings.attributes.gid), "damages",
+                     json_u64(info->damages), "refuses_appends", (int)info->refuses_appends, "last_error", last_error);
+}

@@ -1,0 +1,63 @@
+/* topics.h - walking over the topics of a log, and a topic's figures as JSON. */
+#ifndef WALRUS_TOOLS_TOPICS_H
+#define WALRUS_TOOLS_TOPICS_H
+
+#include "tools/cli/output.h"
+
+/* Sorted. Given back with topic_names_free(), also after a failure. */
+struct topic_names {
+    const char *name_space; /* whose topics these are; NULL: all */
+    const char *beginning;  /* of the names that are wanted; NULL: any */
+    char **names;
+    size_t count;
+    size_t capacity;
+    bool out_of_memory;
+};
+
+enum walrus_code topic_names_list(struct client_log *log, const char *name_space, struct topic_names *names,
+                                  struct walrus_error *error);
+/* Those that begin so, from the catalogue alone: at once, and whoever has the log open. See walrus_inspect_names(). */
+enum walrus_code topic_names_read(const struct walrus_options *options, const char *beginning,
+                                  struct topic_names *names, struct walrus_error *error);
+void topic_names_free(struct topic_names *names);
+enum walrus_code topics_no_memory(struct walrus_error *error);
+
+/* What is to be told of a topic: its figures, and those of the groups that have a cursor on it. */
+struct topic_report {
+    struct walrus_topic_info info;
+    struct group_report {
+        char name[WALRUS_NAME_COMPONENT_MAX + 1];
+        struct walrus_cursor_info cursor; /* but for `group` */
+    } * groups;
+    size_t group_count;
+    bool out_of_memory;
+};
+
+/* A visitor may keep the report: it sets `groups` to NULL. Something else than 0 ends the walk. */
+typedef int topic_visitor(const char *name, struct topic_report *report, void *context);
+
+/* Calls visit for each topic of the names that is still there, in their order. Memory does not grow with their number.
+ */
+enum walrus_code topic_reports_visit(struct client_log *log, const struct topic_names *names, topic_visitor *visit,
+                                     void *context, struct walrus_error *error);
+/* The same for all topics, or those of a name space; returns an exit code, having printed the reason. */
+int topics_for_each(const struct cli *cli, struct client_log *log, const char *name_space, topic_visitor *visit,
+                    void *context);
+
+/* Of one topic. Given back with topic_report_free(), also after a failure. */
+enum walrus_code topic_report_read(struct client_log *log, const char *name, struct topic_report *report,
+                                   struct walrus_error *error);
+/* The same; returns an exit code, having printed the reason. */
+int topic_report_by_name(const struct cli *cli, struct client_log *log, const char *name, struct topic_report *report);
+void topic_report_free(struct topic_report *report);
+
+/* The group that is furthest behind; NULL: no group has a cursor here. */
+const struct group_report *topic_report_last(const struct topic_report *report);
+
+/* As topic_info_json(), with `lag` and `groups`. */
+json_t *topic_report_json(const char *name, const struct topic_report *report);
+
+/* NULL when out of memory. */
+json_t *topic_info_json(const char *name, const struct walrus_topic_info *info);
+
+#endif
