@@ -1,7 +1,7 @@
 engine_private = include_directories('.')
 engine_public = include_directories('include')
 
-# Probes for tracers, where the header is there that makes them (systemtap-sdt-dev): docs/tracing.md.
+# Probes for tracers, where the header is there that makes them (systemtap-sdt-dev): docs/internals/tracing.md.
 probes = meson.get_compiler('c').has_header('sys/sdt.h', required: get_option('probes'))
 if probes
   add_project_arguments('-DWALRUS_PROBES', language: 'c')

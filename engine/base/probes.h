@@ -1,5 +1,5 @@
 /*
- * probes.h - places where a tracer can look in (USDT: bpftrace, perf, SystemTap). docs/tracing.md lists them with their
+ * probes.h - places where a tracer can look in (USDT: bpftrace, perf, SystemTap). docs/internals/tracing.md lists them with their
  * arguments. A probe that nobody uses is one instruction that does nothing, and a note in the file; what its arguments
  * cost to compute is paid always, so they are what is at hand.
  */

@@ -1,5 +1,5 @@
 /*
- * acknowledged_record.h - what a group has acknowledged out of turn, as a closed log keeps it. docs/format.md,
+ * acknowledged_record.h - what a group has acknowledged out of turn, as a closed log keeps it. docs/internals/format.md,
  * "Acknowledged out of turn".
  */
 #ifndef WALRUS_FORMAT_ACKNOWLEDGED_RECORD_H

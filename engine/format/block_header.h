@@ -1,5 +1,5 @@
 /*
- * block_header.h - the start of a block: a part of a segment file that belongs to one topic. docs/format.md, "Block".
+ * block_header.h - the start of a block: a part of a segment file that belongs to one topic. docs/internals/format.md, "Block".
  */
 #ifndef WALRUS_FORMAT_BLOCK_HEADER_H
 #define WALRUS_FORMAT_BLOCK_HEADER_H

@@ -1,5 +1,5 @@
 /*
- * catalog_record.h - one record of the catalogue: a topic, namespace or group made, changed or removed. docs/format.md,
+ * catalog_record.h - one record of the catalogue: a topic, namespace or group made, changed or removed. docs/internals/format.md,
  * "Catalogue".
  */
 #ifndef WALRUS_FORMAT_CATALOG_RECORD_H

@@ -1,5 +1,5 @@
 /*
- * file_header.h - the 64 bytes at the start of every file of a log. docs/format.md, "File header".
+ * file_header.h - the 64 bytes at the start of every file of a log. docs/internals/format.md, "File header".
  */
 #ifndef WALRUS_FORMAT_FILE_HEADER_H
 #define WALRUS_FORMAT_FILE_HEADER_H

@@ -1,5 +1,5 @@
 /*
- * journal_frame.h - the frames of the journal: what one sync made durable, side by side. docs/format.md, "Journal".
+ * journal_frame.h - the frames of the journal: what one sync made durable, side by side. docs/internals/format.md, "Journal".
  */
 #ifndef WALRUS_FORMAT_JOURNAL_FRAME_H
 #define WALRUS_FORMAT_JOURNAL_FRAME_H

@@ -1,6 +1,6 @@
 /*
  * mark_record.h - the bytes of the clean mark: which blocks there are and where each topic ends, so that an open need
- * not look. docs/format.md, "Clean mark".
+ * not look. docs/internals/format.md, "Clean mark".
  *
  * File header; state (in use or clean), overwritten in place; summary, with the checksum of the body; body: a record
  * per topic, each followed by those of its blocks, then a record per segment file.

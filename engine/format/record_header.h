@@ -1,5 +1,5 @@
 /*
- * record_header.h - the 32 bytes before everything that a block holds: entries and marks. docs/format.md, "Record".
+ * record_header.h - the 32 bytes before everything that a block holds: entries and marks. docs/internals/format.md, "Record".
  */
 #ifndef WALRUS_FORMAT_RECORD_HEADER_H
 #define WALRUS_FORMAT_RECORD_HEADER_H

@@ -1,5 +1,5 @@
 /*
- * control_message.h - the messages of the control socket, as bytes: docs/control-socket.md. Shared by the daemon and
+ * control_message.h - the messages of the control socket, as bytes: docs/internals/control-socket.md. Shared by the daemon and
  * the command line; no I/O, no FUSE.
  *
  * A message is a header and a body. A body is a row of numbers (8 bytes, little-endian), texts (a number, that many

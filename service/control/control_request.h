@@ -1,5 +1,5 @@
 /*
- * control_request.h - a request of the control socket, taken apart: docs/control-socket.md has what each call wants.
+ * control_request.h - a request of the control socket, taken apart: docs/internals/control-socket.md has what each call wants.
  *
  * All that a client can send is looked at here, without a log and without I/O, so that it can be tried by itself
  * (tests/fuzz/fuzz_request.c). Whether the topics and cursors that it names are open is the session's to say.

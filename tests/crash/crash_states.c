@@ -48,7 +48,7 @@ static struct walrus_log *recover(struct crash_visits *visits, struct memory_dis
     return log;
 }
 
-/* What a cut leaves and the format cannot tell from damage, so that the open reports it, too: docs/testing.md. */
+/* What a cut leaves and the format cannot tell from damage, so that the open reports it, too: docs/internals/testing.md. */
 static bool may_look_damaged(const struct walrus_item *item)
 {
     return (item->kind == WALRUS_ITEM_GAP && strcmp(item->file, CATALOG_NAME) == 0) ||

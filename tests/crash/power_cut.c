@@ -10,7 +10,7 @@
  * Without --disk, --through, --sync, --way all of them take turns (kill and volatile, both file systems on the volatile
  * disk, only when asked for; mmap through the library), and the cuts are shared among them. --fail-writes,
  * --fail-flushes: in some lives the volatile disk fails some, and then the kernel may tell other syncs that all is well
- * (docs/testing.md). --break: one guarantee is broken on purpose, and the loss must be found. The seed decides what
+ * (docs/internals/testing.md). --break: one guarantee is broken on purpose, and the loss must be found. The seed decides what
  * each life does and about when it ends; threads and disk do the rest, so a seed does not repeat a run exactly.
  *
  * SIGTERM and SIGINT end it early, with its counts.

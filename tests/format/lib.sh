@@ -1,5 +1,5 @@
 # lib.sh - sourced by the format tests: what they plant in logs, and how they compare what reader.py, written from
-# docs/format.md alone, finds in a log with what the walrus command says.
+# docs/internals/format.md alone, finds in a log with what the walrus command says.
 # shellcheck shell=bash
 export LC_ALL=C
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Reads a log from its files, by docs/format.md alone: shares no code and no knowledge with the engine.
+"""Reads a log from its files, by docs/internals/format.md alone: shares no code and no knowledge with the engine.
 
 reader.py LOGDIR [--data]            everything in the log, one JSON object per line
 reader.py LOGDIR --topic T --raw     the stream of a topic: each payload and its delimiter

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Compares what reader.py, written from docs/format.md alone, finds in logs with what the walrus command says: whole
+# Compares what reader.py, written from docs/internals/format.md alone, finds in logs with what the walrus command says: whole
 # logs, logs of a killed process, and logs with planted damage.
 # WALRUS: the command. WALRUS_TEST_DATA: a directory with real *.log files (default: made lines).
 set -euo pipefail

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# A log whose last entries a power cut left in the journal only: reader.py, written from docs/format.md alone, and the walrus
+# A log whose last entries a power cut left in the journal only: reader.py, written from docs/internals/format.md alone, and the walrus
 # command both find them there, and neither changes anything by looking.
 # WALRUS: the command. JOURNALED_LOG: the program that makes such a log.
 set -euo pipefail

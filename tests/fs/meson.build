@@ -28,7 +28,7 @@ foreach name, entry : mount_tests
   endif
 endforeach
 
-# A short soak; the long one is run by hand (docs/testing.md).
+# A short soak; the long one is run by hand (docs/internals/testing.md).
 soak_environment = environment()
 soak_environment.set('WALRUSFS', walrusfs.full_path())
 soak_environment.set('WALRUS', walrus_tool.full_path())

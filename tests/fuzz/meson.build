@@ -1,4 +1,4 @@
-# Fuzzers. With -Dfuzz=true and clang they are driven by libFuzzer (docs/testing.md); else a small driver hands each the
+# Fuzzers. With -Dfuzz=true and clang they are driven by libFuzzer (docs/internals/testing.md); else a small driver hands each the
 # inputs that were kept, which any compiler can build.
 fuzz_log_sources = files('fuzz_log.c', 'fuzz_sums.c', '../fault/corrupt_sample.c', '../fault/sample_standing.c')
 control_sources = files('../support/no_mount.c')

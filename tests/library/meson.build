@@ -36,7 +36,7 @@ test('C in the pages', python, args: [files('test_pages.py'), compiler.cmd_array
 
 # What a tracer finds. Without sys/sdt.h there is nothing to find.
 if probes
-  probe_arguments = [find_program('readelf').full_path(), files('../../docs/tracing.md'),
+  probe_arguments = [find_program('readelf').full_path(), files('../../docs/internals/tracing.md'),
     meson.project_source_root() / 'tools' / 'trace']
   probed = get_option('mount') ? [walrusfs] : []
   probed += [walrus_shared, walrus_static] + (get_option('tools') ? [walrus_tool] : [])

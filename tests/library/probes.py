@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The probes (USDT) are where docs/tracing.md says that they are, and the scripts of tools/trace use them as they are.
+"""The probes (USDT) are where docs/internals/tracing.md says that they are, and the scripts of tools/trace use them as they are.
 
 probes.py READELF PAGE SCRIPT_DIR FILE...       each FILE: a library or program with the probes in it
 probes.py --self READELF PAGE SCRIPT_DIR FILE   the same with a probe renamed on the page, and in a script: must be found

@@ -297,7 +297,7 @@ void check_info(struct run *run)
         if (listed[t] != run->topics[t].exists)
             differ(run, "%s: %s", topic_names[t], listed[t] ? "listed, but not there" : "not listed");
     }
-    /* A sector that a power cut tore within a record of the catalogue can look like damage (docs/format.md). */
+    /* A sector that a power cut tore within a record of the catalogue can look like damage (docs/internals/format.md). */
     bool damaged = info.recovered_damages != 0 && run->tally.cuts == 0;
     if (info.topic_count != existing || damaged || info.sync_failures != 0)
         differ(run,

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Checks which part of the tree includes which: the arrows of docs/architecture.md.
+"""Checks which part of the tree includes which: the arrows of docs/internals/architecture.md.
 
 test_includes.py ROOT            checks the tree
 test_includes.py ROOT --self     plants a forbidden include in a copy of the rules' input and must find it

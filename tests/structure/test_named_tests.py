@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Checks that the tests, planted bugs and scripts that docs/bugs-of-others.md names are there.
+"""Checks that the tests, planted bugs and scripts that docs/internals/bugs-of-others.md names are there.
 
 test_named_tests.py ROOT           checks the tree
 test_named_tests.py ROOT --self    renames each of them in turn, which must be noticed
@@ -8,7 +8,7 @@ import pathlib
 import re
 import sys
 
-PAGE = 'docs/bugs-of-others.md'
+PAGE = 'docs/internals/bugs-of-others.md'
 
 
 def names_of(text):

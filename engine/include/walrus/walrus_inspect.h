@@ -2,7 +2,7 @@
  * walrus_inspect.h - a read-only walk over the files of a log, for dump and check.
  *
  * Opens nothing for writing, repairs nothing, and trusts nothing: every item comes with a verdict. Works on a log that
- * cannot be opened. See docs/format.md for what the items are.
+ * cannot be opened. See docs/internals/format.md for what the items are.
  */
 #ifndef WALRUS_INSPECT_H
 #define WALRUS_INSPECT_H

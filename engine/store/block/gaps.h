@@ -1,5 +1,5 @@
 /*
- * gaps.h - entries of a topic that are on record as gone (docs/format.md, "Entries that are gone"): what a repair found
+ * gaps.h - entries of a topic that are on record as gone (docs/internals/format.md, "Entries that are gone"): what a repair found
  * damaged and gave up. They keep their sequences and stream offsets, and no read has them: readers go on behind.
  *
  * A list is filled when a log is opened or inspected and does not change afterwards, so readers need no lock.

@@ -1,5 +1,5 @@
 /*
- * journal.h - one file that makes small appends to many topics durable at once. docs/format.md, "Journal".
+ * journal.h - one file that makes small appends to many topics durable at once. docs/internals/format.md, "Journal".
  *
  * What a sync costs is the pages that lie apart. So where appends to several topics wait for one, their bytes are
  * written side by side into the journal, with their places, and that is synced instead of the segment file. After a

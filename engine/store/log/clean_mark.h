@@ -1,6 +1,6 @@
 /*
  * clean_mark.h - the file that says which blocks there are and where each topic ends, so that an open need not look:
- * what it names was durable before it was written. docs/format.md, "Clean mark".
+ * what it names was durable before it was written. docs/internals/format.md, "Clean mark".
  *
  * Written when the log is closed (then it also says that nothing was written after it), and after so many bytes of new
  * blocks, while appends go on. It is only ever a short cut: without it, or where it does not hold, recovery walks

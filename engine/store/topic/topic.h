@@ -1,5 +1,5 @@
 /*
- * topic.h - a topic in memory: its blocks, its ends, and what is not durable yet. docs/concurrency.md has the locks.
+ * topic.h - a topic in memory: its blocks, its ends, and what is not durable yet. docs/internals/concurrency.md has the locks.
  */
 #ifndef WALRUS_STORE_TOPIC_H
 #define WALRUS_STORE_TOPIC_H

@@ -4,7 +4,7 @@
  * A batch has one part per topic, which is all entries of that topic in their order, with a commit mark behind them.
  * A part is cut into runs, one per block it touches; a run is one stretch of a file. All runs of all parts go out
  * together. Nothing orders the pieces of a submission: what makes a part count is its mark, and what makes a batch over
- * several topics count are the marks of all its parts (docs/format.md, "Batch").
+ * several topics count are the marks of all its parts (docs/internals/format.md, "Batch").
  *
  * The steps: lay out, reserve, write, adopt; or after a failure: withdraw (nothing was written yet) or give up. Between
  * the first and the last the caller holds append_lock of every part's topic, and nothing is visible.

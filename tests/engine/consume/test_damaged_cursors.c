@@ -210,7 +210,7 @@ static void a_slot_that_may_be_anybodys_holds_everything(void **state)
 static void a_slot_that_may_be_one_of_two_holds_everything(void **state)
 {
     struct temp_log *temp = *state;
-    enum { AT_TOPIC = 8, AT_GROUP = 16 }; /* docs/format.md */
+    enum { AT_TOPIC = 8, AT_GROUP = 16 }; /* docs/internals/format.md */
     for (unsigned way = 0; way < 2; way++) {
         uint8_t id[8];
         uint64_t place = cursor_slot_place(SLOT_OF_SLOW) + CURSOR_COPY_BYTES;

@@ -1,5 +1,5 @@
 /*
- * golden_bytes.h - what the encoders of engine/format are compared with: bytes that a program made from docs/format.md
+ * golden_bytes.h - what the encoders of engine/format are compared with: bytes that a program made from docs/internals/format.md
  * which shares nothing with the engine. They change only with the format's version.
  */
 #ifndef WALRUS_TESTS_GOLDEN_BYTES_H
