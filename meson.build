@@ -1,5 +1,5 @@
 project('walrus', 'c',
-  version: '0.2.0',
+  version: '0.3.0',
   license: 'MIT',
   meson_version: '>=1.0',
   default_options: ['c_std=gnu17', 'warning_level=2', 'werror=true', 'buildtype=release', 'b_ndebug=false'])
@@ -14,6 +14,21 @@ endif
 threads = dependency('threads')
 uring = dependency('liburing', version: '>=2.3')
 isal = dependency('libisal', version: '>=2.30')
+
+# Optional libraries of the two programs. A build of the library alone does not look for them.
+with_programs = get_option('mount') or get_option('tools')
+cluster_option = get_option('cluster').disable_auto_if(not with_programs)
+raft = dependency('raft', version: '>=0.22.1', required: cluster_option)
+uv = dependency('libuv', version: '>=1.44', required: cluster_option)
+openssl = dependency('openssl', version: '>=3.0', required: cluster_option)
+have_cluster = raft.found() and uv.found() and openssl.found()
+microhttpd = dependency('libmicrohttpd', required: get_option('metrics_http').disable_auto_if(not get_option('mount')))
+editline = dependency('libedit', required: get_option('line_editing').disable_auto_if(not get_option('tools')))
+foreach macro, found : {'CLUSTER': have_cluster, 'METRICS_HTTP': microhttpd.found(), 'LINE_EDITING': editline.found()}
+  if found
+    add_project_arguments('-DWALRUS_' + macro, language: 'c')
+  endif
+endforeach
 
 # Outside the engine, an include names its header from the top of the tree.
 project_root = include_directories('.')
