@@ -189,6 +189,7 @@ int main(int argc, char **argv)
     int status;
 
     keep_standard_descriptors();
+    out_escape_stderr();
     sigaction(SIGPIPE, &ignore, &inherited); /* a log is closed before the process ends: see the end of main */
     signal(SIGCHLD, SIG_DFL);                /* where our caller ignores it, no command that we run has an exit code */
     argp_err_exit_status = CLI_USAGE;

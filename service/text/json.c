@@ -3,67 +3,11 @@
 #include <stdint.h>
 #include <string.h>
 
-/* Length of the character that begins here; 0: none does. */
-static size_t character_length(const uint8_t *at, size_t left)
-{
-    static const struct {
-        uint8_t mask, lead, length;
-        uint32_t least;
-    } forms[] = {{0x80, 0x00, 1, 0}, {0xe0, 0xc0, 2, 0x80}, {0xf0, 0xe0, 3, 0x800}, {0xf8, 0xf0, 4, 0x10000}};
-    for (size_t i = 0; i < sizeof forms / sizeof forms[0]; i++) {
-        if ((at[0] & forms[i].mask) != forms[i].lead) {
-            continue;
-        }
-        if (left < forms[i].length) {
-            return 0;
-        }
-        uint32_t value = at[0] & (uint8_t)~forms[i].mask;
-        for (size_t k = 1; k < forms[i].length; k++) {
-            if ((at[k] & 0xc0) != 0x80) {
-                return 0;
-            }
-            value = value << 6 | (at[k] & 0x3f);
-        }
-        bool allowed = value >= forms[i].least && value <= 0x10ffff && (value < 0xd800 || value > 0xdfff);
-        return allowed ? forms[i].length : 0;
-    }
-    return 0;
-}
-
-/* Length of the run of ASCII that begins here, eight bytes at a time. */
-static size_t ascii_length(const uint8_t *at, size_t left)
-{
-    size_t done = 0;
-    while (left - done >= 8) {
-        uint64_t word;
-        memcpy(&word, at + done, sizeof word);
-        if ((word & UINT64_C(0x8080808080808080)) != 0) {
-            break;
-        }
-        done += 8;
-    }
-    while (done < left && at[done] < 0x80) {
-        done++;
-    }
-    return done;
-}
+#include "service/text/escape.h"
 
 bool json_is_text(const void *bytes, size_t length)
 {
-    const uint8_t *at = bytes;
-    size_t left = length;
-    while (left > 0) {
-        size_t step = ascii_length(at, left);
-        if (step == 0) {
-            step = character_length(at, left);
-        }
-        if (step == 0) {
-            return false;
-        }
-        at += step;
-        left -= step;
-    }
-    return true;
+    return utf8_is_valid(bytes, length);
 }
 
 static bool stands_for_itself(uint8_t byte)
@@ -128,8 +72,10 @@ void json_add_name(struct text *text, const char *name)
     size_t left = strlen(name);
     text_append(text, "\"", 1);
     while (left > 0) {
-        size_t step = character_length(at, left);
-        if (step > 0) {
+        size_t step = utf8_character_length(at, left);
+        if (step == 2 && escape_plain_length(at, step) == 0) {
+            text_printf(text, "\\u%04x", at[1]);
+        } else if (step > 0) {
             json_add_escaped(text, at, step);
         } else {
             text_printf(text, "\\\\x%02x", at[0]);

@@ -3,175 +3,173 @@
 #include <ctype.h>
 #include <errno.h>
 #include <stdbool.h>
-#include <stddef.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
+#include <strings.h>
 
-#define NS_PER_SECOND 1000000000u
+#include <walrus/walrus.h>
 
-#define SECONDS_MAX (INT64_MAX / NS_PER_SECOND)
+#include "service/text/time_text.h"
+#include "service/text/words.h"
+
 #define DIGITS "0123456789"
 
-/* Reads ".45" as ns, or nothing; `date -Ins` writes ",45". */
-static const char *parse_fraction(const char *text, uint64_t *fraction_ns)
-{
-    uint64_t scale = NS_PER_SECOND / 10;
+static const char unknown_position[] = "expected start, end, a sequence number, +N, -N, an age such as -1.5h, now, or "
+                                       "a time such as 2026-01-31T12:00+01:00";
 
-    *fraction_ns = 0;
-    if (*text != '.' && *text != ',')
-        return text;
-    for (text++; isdigit((unsigned char)*text); text++, scale /= 10)
-        *fraction_ns += (uint64_t)(*text - '0') * scale;
-    return text;
+static bool is_number(const char *text)
+{
+    return text[0] != '\0' && text[strspn(text, DIGITS)] == '\0';
 }
 
-/* Reads "123" or "123.45" as ns. */
-static const char *parse_seconds(const char *text, uint64_t *time_ns)
+static const char *parse_count(const char *text, enum offset_kind kind, struct offset *offset)
 {
-    char *end;
-    const char *behind;
-    unsigned long long seconds;
-
-    if (!isdigit((unsigned char)text[0]))
-        return NULL;
     errno = 0;
-    seconds = strtoull(text, &end, 10);
-    if (errno != 0 || seconds > SECONDS_MAX)
-        return NULL;
-    behind = parse_fraction(end, time_ns);
-    *time_ns += seconds * NS_PER_SECOND;
-    return behind;
+    *offset = (struct offset){kind, strtoull(text, NULL, 10)};
+    return errno == 0 ? NULL : "the number is too large";
 }
 
-static int two_digits(const char *text)
+/* The unit is required: without one, -10 counts entries. */
+static const char *parse_age(const char *text, struct offset *offset)
 {
-    return (text[0] - '0') * 10 + text[1] - '0';
+    static const char invalid[] = "expected an age with a unit, such as -90s, -1.5h or -7days";
+    offset->kind = OFFSET_AGO;
+    if (text[0] == '\0' || !isalpha((unsigned char)text[strlen(text) - 1])) {
+        return invalid;
+    }
+    char *unit;
+    double seconds = strtod(text, &unit);
+    seconds *= *unit == 'd' ? 86400 : *unit == 'h' ? 3600 : *unit == 'm' ? 60 : 1;
+    if (!isdigit((unsigned char)text[0]) || strlen(unit) != 1 || strchr("smhd", *unit) == NULL || seconds > 9e9) {
+        return invalid;
+    }
+    offset->value = (uint64_t)(seconds * 1e9);
+    return NULL;
 }
 
-/* Reads "Z", "+02:00" or "-0530", or nothing, which is UTC too. */
-static const char *parse_zone(const char *text, time_t *seconds_east)
-{
-    const char *minutes;
-    size_t digits;
-
-    *seconds_east = 0;
-    if (*text == 'Z')
-        return text + 1;
-    if (*text != '+' && *text != '-')
-        return text;
-    digits = strspn(text + 1, DIGITS);
-    if (digits == 4)
-        minutes = text + 3;
-    else if (digits == 2 && text[3] == ':' && strspn(text + 4, DIGITS) == 2)
-        minutes = text + 4;
-    else
-        return text;
-    if (two_digits(text + 1) > 23 || two_digits(minutes) > 59)
-        return text;
-    *seconds_east = (two_digits(text + 1) * 60 + two_digits(minutes)) * 60;
-    if (*text == '-')
-        *seconds_east = -*seconds_east;
-    return minutes + 2;
-}
-
-/* Reads "12:00", "12:00:30" or "12:00:30.5" behind a date. NULL: it is none. */
-static const char *parse_time_of_day(const char *text, struct tm *broken_down, uint64_t *fraction_ns)
-{
-    const char *end = strptime(text, "%H:%M:%S", broken_down);
-
-    return end != NULL ? parse_fraction(end, fraction_ns) : strptime(text, "%H:%M", broken_down);
-}
-
-/* strptime() takes the 31st of any month, and timegm() carries it over into the next. */
-static bool is_in_calendar(struct tm date)
-{
-    int month = date.tm_mon;
-
-    timegm(&date);
-    return date.tm_mon == month;
-}
-
-static const char *parse_iso(const char *text, uint64_t *time_ns)
-{
-    struct tm broken_down = {0};
-    const char *end = strptime(text, "%Y-%m-%d", &broken_down);
-    uint64_t fraction_ns = 0;
-    time_t seconds, seconds_east;
-
-    if (end == NULL || !is_in_calendar(broken_down))
-        return NULL;
-    if (*end == 'T' || *end == ' ')
-        end = parse_time_of_day(end + 1, &broken_down, &fraction_ns);
-    if (end == NULL)
-        return NULL;
-    end = parse_zone(end, &seconds_east);
-    seconds = timegm(&broken_down) - seconds_east;
-    if (seconds < 0)
-        return NULL;
-    if (seconds > (time_t)SECONDS_MAX) /* later than any entry, which it must stay */
-        seconds = SECONDS_MAX;
-    *time_ns = (uint64_t)seconds * NS_PER_SECOND + fraction_ns;
-    return end;
-}
-
-static const char *parse_count(const char *text, uint64_t *count)
-{
-    char *end;
-
-    if (!isdigit((unsigned char)text[0]))
-        return NULL;
-    errno = 0;
-    *count = strtoull(text, &end, 10);
-    return errno == 0 ? end : NULL;
-}
-
-const char *offset_text_parse(const char *text, struct offset *offset)
+static const char *parse_word(char *word, size_t length, struct offset *offset)
 {
     static const struct {
         const char *word;
         enum offset_kind kind;
-    } words[] = {{"start", OFFSET_START}, {"begin", OFFSET_START}, {"end", OFFSET_END}, {"stored", OFFSET_STORED}};
-    static const struct {
-        char unit;
-        uint64_t seconds;
-    } units[] = {{'s', 1}, {'m', 60}, {'h', 3600}, {'d', 86400}};
-    const char *end;
-
-    for (size_t i = 0; i < sizeof(words) / sizeof(words[0]); i++) {
-        size_t length = strlen(words[i].word);
-
-        if (strncmp(text, words[i].word, length) == 0) {
-            offset->kind = words[i].kind;
-            return text + length;
+    } names[] = {{"start", OFFSET_START}, {"begin", OFFSET_START},   {"beginning", OFFSET_START},
+                 {"end", OFFSET_END},     {"stored", OFFSET_STORED}, {"now", OFFSET_AGO}};
+    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
+        if (strcasecmp(word, names[i].word) == 0) {
+            *offset = (struct offset){names[i].kind, 0};
+            return NULL;
         }
     }
-    if (text[0] == '@') {
-        offset->kind = OFFSET_TIME;
-        return parse_seconds(text + 1, &offset->value);
+    if (is_number(word)) {
+        return parse_count(word, OFFSET_SEQUENCE, offset);
     }
-    if (text[0] == '+') {
-        offset->kind = OFFSET_PLUS;
-        return parse_count(text + 1, &offset->value);
+    if (word[0] == '+') {
+        return is_number(word + 1) ? parse_count(word + 1, OFFSET_PLUS, offset) : unknown_position;
     }
-    if (text[0] == '-') {
-        offset->kind = OFFSET_MINUS;
-        end = parse_count(text + 1, &offset->value);
-        for (size_t i = 0; end != NULL && i < sizeof(units) / sizeof(units[0]); i++) {
-            if (*end != units[i].unit)
-                continue;
-            offset->kind = OFFSET_AGO;
-            if (offset->value > INT64_MAX / NS_PER_SECOND / units[i].seconds)
-                return NULL;
-            offset->value *= units[i].seconds * NS_PER_SECOND;
-            return end + 1;
+    if (word[0] == '-') {
+        return is_number(word + 1) ? parse_count(word + 1, OFFSET_MINUS, offset) : parse_age(word + 1, offset);
+    }
+    if (length > 4 && strcasecmp(word + length - 4, " ago") == 0) {
+        word[length - 4] = '\0';
+        return parse_age(word, offset);
+    }
+    /* Only text that resembles a time gets the time parser's reason. */
+    if (word[0] != '@' && (length < 8 || strpbrk(word, DIGITS) == NULL)) {
+        return unknown_position;
+    }
+    offset->kind = OFFSET_TIME;
+    return time_text_parse(word, &offset->value);
+}
+
+const char *offset_from_text(const void *bytes, size_t length, struct offset *offset)
+{
+    char word[OFFSET_TEXT_MAX + 1];
+    const char *start = word_trim(bytes, &length);
+    if (length >= 2 && (start[0] == '"' || start[0] == '\'') && start[length - 1] == start[0]) {
+        start++;
+        length -= 2;
+    }
+    if (length == 0 || length > OFFSET_TEXT_MAX || memchr(start, '\0', length) != NULL) {
+        return unknown_position;
+    }
+    memcpy(word, start, length);
+    word[length] = '\0';
+    return parse_word(word, length, offset);
+}
+
+/* "2026-01-31T12:00:75" has wrong seconds. It is not a range that ends at sequence 75. */
+static bool splits_seconds(const char *text, const char *colon)
+{
+    return colon - text > 3 && strchr(text, ':') == colon - 3 && strlen(colon + 1) == 2 && is_number(colon + 1);
+}
+
+/* Times contain colons too. Of the splits that give two valid positions, the one with the longest A is used. */
+const char *offset_range_from_text(const char *text, struct offset *from, struct offset *to)
+{
+    const char *reason = offset_from_text(text, strlen(text), from);
+    *to = (struct offset){OFFSET_END, 0};
+    if (reason == NULL) {
+        return NULL;
+    }
+    for (size_t at = strlen(text); at-- > 0;) {
+        if (text[at] != ':' || splits_seconds(text, text + at)) {
+            continue;
         }
-        return end;
+        *from = (struct offset){OFFSET_START, 0};
+        *to = (struct offset){OFFSET_END, 0};
+        if (at > 0 && offset_from_text(text, at, from) != NULL) {
+            continue;
+        }
+        reason = text[at + 1] != '\0' ? offset_from_text(text + at + 1, strlen(text + at + 1), to) : NULL;
+        if (reason == NULL) {
+            break;
+        }
     }
-    if (strspn(text, DIGITS) == 4 && text[4] == '-') {
-        offset->kind = OFFSET_TIME;
-        return parse_iso(text, &offset->value);
+    return reason;
+}
+
+enum offset_result offset_resolve(const struct offset *offset, const struct offset_origin *origin, uint64_t *value)
+{
+    bool before = false;
+    bool after = false;
+    switch (offset->kind) {
+    case OFFSET_START:
+        *value = origin->first_sequence;
+        break;
+    case OFFSET_END:
+        *value = origin->next_sequence;
+        break;
+    case OFFSET_STORED:
+        *value = origin->stored;
+        break;
+    case OFFSET_SEQUENCE:
+        *value = offset->value;
+        break;
+    case OFFSET_PLUS:
+        after = __builtin_add_overflow(origin->plus, offset->value, value);
+        break;
+    case OFFSET_MINUS:
+        before = __builtin_sub_overflow(origin->minus, offset->value, value);
+        break;
+    case OFFSET_TIME:
+        *value = offset->value;
+        return OFFSET_SEEK_TIME;
+    case OFFSET_AGO:
+        *value = offset->value < origin->now_ns ? origin->now_ns - offset->value : 0;
+        return OFFSET_SEEK_TIME;
     }
-    offset->kind = OFFSET_SEQUENCE;
-    return parse_count(text, &offset->value);
+    if (before || (!after && *value < origin->first_sequence)) {
+        *value = origin->first_sequence;
+        return OFFSET_BEFORE_FIRST;
+    }
+    if (after || *value > origin->next_sequence) {
+        *value = origin->next_sequence;
+        return OFFSET_AFTER_END;
+    }
+    return OFFSET_FOUND;
+}
+
+const char *offset_text_parse(const char *text, struct offset *offset)
+{
+    return offset_from_text(text, strlen(text), offset) == NULL ? text + strlen(text) : NULL;
 }

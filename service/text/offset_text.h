@@ -1,10 +1,11 @@
 /*
- * offset_text.h - the words for a place in a topic: `begin end 17 +5 -10 @1767225600 2026-01-31T12:00 -1h`. Knows
- * nothing of FUSE or of topics; the command line takes the same words.
+ * offset_text.h - positions in a topic as text: `begin end 17 +5 -10 now -1.5h @1767225600 2026-01-31T12:00`, and every
+ * format of time_text.h. The mount and the command line share this parser and resolver.
  */
 #ifndef WALRUSFS_OFFSET_TEXT_H
 #define WALRUSFS_OFFSET_TEXT_H
 
+#include <stddef.h>
 #include <stdint.h>
 
 enum offset_kind {
@@ -15,7 +16,7 @@ enum offset_kind {
     OFFSET_PLUS,
     OFFSET_MINUS,
     OFFSET_TIME, /* value: ns since the epoch */
-    OFFSET_AGO,  /* value: ns */
+    OFFSET_AGO,  /* value: ns; `now` is 0 */
 };
 
 struct offset {
@@ -23,7 +24,37 @@ struct offset {
     uint64_t value;
 };
 
-/* Reads one word. Returns where it ends, or NULL when it is none of these (then *offset holds nothing of use). */
+/* The longest position that is accepted, without the white space around it. */
+#define OFFSET_TEXT_MAX 96
+
+/*
+ * Parses one position, in any letter case. A byte order mark, white space and quotes around it are ignored. Returns
+ * NULL on success, or else a constant phrase that says why the text is invalid.
+ */
+const char *offset_from_text(const void *bytes, size_t length, struct offset *offset);
+
+/* The same for "A", "A:B", "A:" and ":B". A defaults to the start and B to the end. */
+const char *offset_range_from_text(const char *text, struct offset *from, struct offset *to);
+
+/* What positions are counted from. */
+struct offset_origin {
+    uint64_t first_sequence, next_sequence; /* of the topic */
+    uint64_t plus;                          /* +N counts from here */
+    uint64_t minus;                         /* -N counts from here */
+    uint64_t stored;                        /* the group's cursor; read only for OFFSET_STORED */
+    uint64_t now_ns;
+};
+
+enum offset_result {
+    OFFSET_FOUND,        /* *value is a sequence from first_sequence to next_sequence */
+    OFFSET_BEFORE_FIRST, /* *value is first_sequence: the caller clips or refuses */
+    OFFSET_AFTER_END,    /* *value is next_sequence: the caller clips or refuses */
+    OFFSET_SEEK_TIME,    /* *value is a time: the caller seeks the first entry that is not older */
+};
+
+enum offset_result offset_resolve(const struct offset *offset, const struct offset_origin *origin, uint64_t *value);
+
+/* Being replaced by offset_from_text(). Returns the end of the text, or NULL if it is invalid. */
 const char *offset_text_parse(const char *text, struct offset *offset);
 
 #endif

@@ -4,7 +4,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
+
+#include "service/text/time_text.h"
 
 char *text_reserve(struct text *text, size_t length)
 {
@@ -73,29 +74,11 @@ void text_add_number(struct text *text, uint64_t value)
     text_append(text, digits + at, sizeof digits - at);
 }
 
-static void put_digits(char *end, unsigned value, int count)
-{
-    for (int i = 0; i < count; i++) {
-        *--end = (char)('0' + value % 10);
-        value /= 10;
-    }
-}
-
-/* Not by strftime(3): entries are many. */
 void text_add_time(struct text *text, uint64_t time_ns)
 {
-    char words[] = "0000-00-00T00:00:00.000000000Z";
-    time_t seconds = (time_t)(time_ns / 1000000000u);
-    struct tm parts;
-    gmtime_r(&seconds, &parts);
-    put_digits(words + 4, (unsigned)parts.tm_year + 1900, 4);
-    put_digits(words + 7, (unsigned)parts.tm_mon + 1, 2);
-    put_digits(words + 10, (unsigned)parts.tm_mday, 2);
-    put_digits(words + 13, (unsigned)parts.tm_hour, 2);
-    put_digits(words + 16, (unsigned)parts.tm_min, 2);
-    put_digits(words + 19, (unsigned)parts.tm_sec, 2);
-    put_digits(words + 29, (unsigned)(time_ns % 1000000000u), 9);
-    text_append(text, words, sizeof words - 1);
+    char words[TIME_TEXT_MAX];
+    time_text(time_ns, words);
+    text_append(text, words, strlen(words));
 }
 
 void text_clear(struct text *text)

@@ -36,8 +36,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     MUST(text);
     memcpy(text, data, size);
     text[size] = '\0';
-    const char *end = offset_text_parse(text, &offset);
-    MUST(!end || (end >= text && end <= text + size));
+    struct offset from, to;
+    const char *invalid = offset_from_text(data, size, &offset);
+    const char *invalid_range = offset_range_from_text(text, &from, &to);
+    MUST(invalid || (!invalid_range && from.kind == offset.kind && from.value == offset.value));
     if (walrus_name_is_valid(text)) {
         MUST(strlen(text) <= WALRUS_NAME_MAX && text[0] != '\0' && text[0] != '.' && text[0] != '/' && text[0] != '@');
         MUST(strstr(text, "/.") == NULL && strstr(text, "//") == NULL);

@@ -14,6 +14,8 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "service/text/words.h"
+
 static volatile sig_atomic_t stop_signal;
 
 static error_t parse_global(int key, char *argument, struct argp_state *state)
@@ -96,6 +98,16 @@ static void check_arguments(const struct cli *cli, struct argp_state *state)
         argp_error(state, "'%s': too many arguments", cli->arguments[command->arguments_max]);
 }
 
+static bool takes_group(const struct command *command, int key)
+{
+    for (const struct argp_option *option = command->options;
+         option != NULL && (option->name != NULL || option->key != 0 || option->doc != NULL); option++) {
+        if (option->key == key && option->arg != NULL && strcmp(option->arg, "GROUP") == 0)
+            return true;
+    }
+    return false;
+}
+
 static error_t parse_command(int key, char *argument, struct argp_state *state)
 {
     struct parse_input *input = state->input;
@@ -121,6 +133,8 @@ static error_t parse_command(int key, char *argument, struct argp_state *state)
     }
     if (command->parse == NULL)
         return ARGP_ERR_UNKNOWN;
+    if (takes_group(command, key))
+        argument = (char *)word_group(argument);
     state->input = input->args; /* argp sets it anew for each call */
     result = command->parse(key, argument, state);
     state->input = input;

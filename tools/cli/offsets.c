@@ -1,37 +1,14 @@
 #include "tools/cli/offsets.h"
 
-#include <ctype.h>
-#include <errno.h>
 #include <inttypes.h>
-#include <stdlib.h>
-#include <string.h>
 #include <time.h>
 
-#define NS_PER_SECOND 1000000000u
-
-bool offset_parse(const char *text, struct offset *offset)
+uint64_t offset_now_ns(void)
 {
-    const char *end = offset_text_parse(text, offset);
+    struct timespec now;
 
-    return end != NULL && *end == '\0';
-}
-
-bool offset_range_parse(const char *text, struct offset_range *range)
-{
-    range->from = (struct offset){.kind = OFFSET_START};
-    range->to = (struct offset){.kind = OFFSET_END};
-    if (*text == '\0')
-        return false;
-    if (*text != ':') {
-        text = offset_text_parse(text, &range->from);
-        if (text == NULL)
-            return false;
-    }
-    if (*text == ':' && text[1] != '\0')
-        text = offset_text_parse(text + 1, &range->to);
-    else if (*text == ':')
-        text++;
-    return text != NULL && *text == '\0';
+    clock_gettime(CLOCK_REALTIME, &now);
+    return (uint64_t)now.tv_sec * 1000000000u + (uint64_t)now.tv_nsec;
 }
 
 /* The first entry not older than time_ns. */
@@ -66,35 +43,18 @@ static enum walrus_code resolve(struct client_topic *topic, const struct walrus_
                                 const struct offset *offset, const char *group, uint64_t base, uint64_t *sequence,
                                 struct walrus_error *error)
 {
-    uint64_t entries = info->next_sequence - info->first_sequence;
-    struct timespec now;
-    uint64_t now_ns;
+    struct offset_origin origin = {.first_sequence = info->first_sequence,
+                                   .next_sequence = info->next_sequence,
+                                   .plus = base,
+                                   .minus = info->next_sequence,
+                                   .now_ns = offset_now_ns()};
 
-    switch (offset->kind) {
-    case OFFSET_START:
-        *sequence = info->first_sequence;
-        return WALRUS_OK;
-    case OFFSET_END:
-        *sequence = info->next_sequence;
-        return WALRUS_OK;
-    case OFFSET_STORED:
+    if (offset->kind == OFFSET_STORED)
         return find_stored(topic, group, sequence, error);
-    case OFFSET_SEQUENCE:
+    if (offset_resolve(offset, &origin, sequence) == OFFSET_SEEK_TIME)
+        return find_time(topic, *sequence, sequence, error);
+    if (offset->kind == OFFSET_SEQUENCE) /* not clipped: the caller refuses it */
         *sequence = offset->value;
-        return WALRUS_OK;
-    case OFFSET_PLUS:
-        *sequence = offset->value < info->next_sequence - base ? base + offset->value : info->next_sequence;
-        return WALRUS_OK;
-    case OFFSET_MINUS:
-        *sequence = offset->value < entries ? info->next_sequence - offset->value : info->first_sequence;
-        return WALRUS_OK;
-    case OFFSET_TIME:
-        return find_time(topic, offset->value, sequence, error);
-    case OFFSET_AGO:
-        clock_gettime(CLOCK_REALTIME, &now);
-        now_ns = (uint64_t)now.tv_sec * NS_PER_SECOND + (uint64_t)now.tv_nsec;
-        return find_time(topic, offset->value < now_ns ? now_ns - offset->value : 0, sequence, error);
-    }
     return WALRUS_OK;
 }
 

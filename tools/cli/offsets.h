@@ -21,11 +21,8 @@ struct offset_range {
     const char *group; /* whose cursor "stored" is; NULL: the default group's */
 };
 
-/* One word. False when it is none. */
-bool offset_parse(const char *text, struct offset *offset);
-
-/* "A", "A:B", ":B", "A:". False when it is none of these. */
-bool offset_range_parse(const char *text, struct offset_range *range);
+/* The time from which ages count. */
+uint64_t offset_now_ns(void);
 
 /*
  * Turns the words into sequences of `topic`, from <= to. A sequence before the retained range, or `from` past the end,

@@ -8,14 +8,44 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 #include <unistd.h>
 
+#include "service/text/escape.h"
+#include "service/text/json.h"
+
 struct out std_out;
+
+static ssize_t write_stderr(void *cookie, const char *data, size_t length)
+{
+    struct text shown = {0};
+    int saved = errno;
+
+    (void)cookie;
+    escape_add_lines(&shown, data, length);
+    for (size_t done = 0; done < shown.length;) {
+        ssize_t count = write(STDERR_FILENO, shown.bytes + done, shown.length - done);
+
+        if (count <= 0)
+            break;
+        done += (size_t)count;
+    }
+    text_free(&shown);
+    errno = saved;
+    return (ssize_t)length;
+}
+
+void out_escape_stderr(void)
+{
+    FILE *stream = fopencookie(NULL, "w", (cookie_io_functions_t){.write = write_stderr});
+
+    if (stream != NULL && setvbuf(stream, NULL, _IONBF, 0) == 0)
+        stderr = stream;
+}
 
 void out_init(struct out *out, int fd)
 {
     out->fd = fd;
+    out->is_terminal = isatty(fd);
     out->error = 0;
     out->queued = 0;
     out->written = 0;
@@ -94,9 +124,24 @@ bool out_write(struct out *out, const void *data, size_t length)
     return true;
 }
 
+static bool out_report(struct out *out, const char *text, size_t length)
+{
+    struct text shown = {0};
+
+    if (!out->is_terminal)
+        return out_write(out, text, length);
+    escape_add_lines(&shown, text, length);
+    if (shown.failed && out->error == 0)
+        out->error = ENOMEM;
+    if (shown.length > 0)
+        out_write(out, shown.bytes, shown.length);
+    text_free(&shown);
+    return out->error == 0;
+}
+
 bool out_text(struct out *out, const char *text)
 {
-    return out_write(out, text, strlen(text));
+    return out_report(out, text, strlen(text));
 }
 
 bool out_printf(struct out *out, const char *format, ...)
@@ -111,7 +156,7 @@ bool out_printf(struct out *out, const char *format, ...)
     length = vsnprintf(text, sizeof(text), format, arguments);
     va_end(arguments);
     if (length >= 0 && (size_t)length < sizeof(text))
-        return out_write(out, text, (size_t)length);
+        return out_report(out, text, (size_t)length);
     va_start(arguments, format);
     length = vasprintf(&large, format, arguments);
     va_end(arguments);
@@ -119,14 +164,26 @@ bool out_printf(struct out *out, const char *format, ...)
         out->error = ENOMEM;
         return false;
     }
-    written = out_write(out, large, (size_t)length);
+    written = out_report(out, large, (size_t)length);
     free(large);
     return written;
 }
 
+/* jansson leaves C1 controls as they are, and a terminal would obey them. It never splits a character between calls. */
 static int write_json(const char *data, size_t length, void *context)
 {
-    return out_write(context, data, length) ? 0 : -1;
+    const char *end = data + length;
+    const char *lead;
+
+    while ((lead = memchr(data, 0xc2, (size_t)(end - data))) != NULL && lead + 1 < end) {
+        bool is_control = escape_plain_length(lead, 2) == 0;
+
+        out_write(context, data, (size_t)(lead - data) + (is_control ? 0 : 2));
+        if (is_control)
+            out_printf(context, "\\u%04x", (unsigned char)lead[1]);
+        data = lead + 2;
+    }
+    return out_write(context, data, (size_t)(end - data)) ? 0 : -1;
 }
 
 bool out_json(struct out *out, json_t *object)
@@ -177,78 +234,28 @@ json_t *json_text(const void *data, size_t length)
 
 json_t *json_name(const char *name)
 {
-    json_t *text = json_string(name);
-    char *escaped;
-    char *next;
+    json_t *string = json_string(name);
+    struct text text = {0};
 
-    if (text != NULL)
-        return text;
-    escaped = malloc(strlen(name) * 4 + 1);
-    if (escaped == NULL)
-        return NULL;
-    next = escaped;
-    for (const char *at = name; *at != '\0'; at++) {
-        if ((unsigned char)*at < 0x80)
-            *next++ = *at;
-        else
-            next += sprintf(next, "\\x%02x", (unsigned char)*at);
-    }
-    *next = '\0';
-    text = json_string(escaped);
-    free(escaped);
-    return text;
+    if (string != NULL)
+        return string;
+    json_add_name(&text, name);
+    string = text.failed ? NULL : json_loadb(text.bytes, text.length, JSON_DECODE_ANY, NULL);
+    text_free(&text);
+    return string;
 }
 
 bool json_set_payload(json_t *object, const void *data, size_t length)
 {
-    json_t *text = json_text(data, length);
-    char *encoded;
+    json_t *string = json_text(data, length);
+    struct text text = {0};
 
-    if (text != NULL)
-        return json_object_set_new_nocheck(object, "data", text) == 0;
-    encoded = base64_encode(data, length);
-    if (encoded == NULL)
-        return false;
-    text = json_string_nocheck(encoded);
-    free(encoded);
-    return text != NULL && json_object_set_new_nocheck(object, "base64", text) == 0;
-}
-
-char *base64_encode(const void *data, size_t length)
-{
-    static const char digits[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-    const uint8_t *bytes = data;
-    char *text = malloc((length + 2) / 3 * 4 + 1);
-    char *next = text;
-
-    if (text == NULL)
-        return NULL;
-    for (size_t i = 0; i < length; i += 3) {
-        size_t left = length - i;
-        uint32_t group = (uint32_t)bytes[i] << 16;
-
-        group |= left > 1 ? (uint32_t)bytes[i + 1] << 8 : 0;
-        group |= left > 2 ? bytes[i + 2] : 0;
-        *next++ = digits[group >> 18];
-        *next++ = digits[group >> 12 & 63];
-        *next++ = left > 1 ? digits[group >> 6 & 63] : '=';
-        *next++ = left > 2 ? digits[group & 63] : '=';
-    }
-    *next = '\0';
-    return text;
-}
-
-const char *time_text(uint64_t time_ns, char text[TIME_TEXT_MAX])
-{
-    time_t seconds = (time_t)(time_ns / 1000000000u);
-    struct tm broken_down;
-    size_t length;
-
-    if (time_ns == WALRUS_NOWHERE || gmtime_r(&seconds, &broken_down) == NULL)
-        return strcpy(text, "-");
-    length = strftime(text, TIME_TEXT_MAX, "%Y-%m-%dT%H:%M:%S", &broken_down);
-    snprintf(text + length, TIME_TEXT_MAX - length, ".%09" PRIu64 "Z", time_ns % 1000000000u);
-    return text;
+    if (string != NULL)
+        return json_object_set_new_nocheck(object, "data", string) == 0;
+    json_add_base64(&text, data, length);
+    string = text.failed ? NULL : json_stringn_nocheck(text.bytes, text.length);
+    text_free(&text);
+    return string != NULL && json_object_set_new_nocheck(object, "base64", string) == 0;
 }
 
 static const char *scaled_text(double number, double step, const char *units, char text[NUMBER_TEXT_MAX])

@@ -1,5 +1,5 @@
 /*
- * output.h - data on stdout: one buffered writer that knows how far it got, JSON lines, base64, times.
+ * output.h - data on stdout: one buffered writer that knows how far it got, JSON lines, short numbers.
  *
  * Not stdio, because consume must know which entries left the process when a write fails. Not thread-safe.
  */
@@ -11,10 +11,12 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "service/text/time_text.h"
 #include "tools/cli/cli.h"
 
 struct out {
     int fd;
+    bool is_terminal;
     int error;         /* errno of the first failed write; everything after it is dropped */
     uint64_t queued;   /* bytes given to out_*() */
     uint64_t written;  /* of these, bytes that write(2) took */
@@ -27,10 +29,17 @@ struct out {
 /* Standard output: main() begins and finishes it. */
 extern struct out std_out;
 
+/*
+ * Makes `stderr` escape control characters other than newline and tab, so that no message, argp's included, can pass
+ * them from a name or an argument to a terminal. Code that draws on the terminal writes to the descriptor.
+ */
+void out_escape_stderr(void);
+
 void out_init(struct out *out, int fd);
 
 /* False after an error. A write is given up on EINTR when cli_stop_signal() says so (error is EINTR then). */
 bool out_write(struct out *out, const void *data, size_t length);
+/* For reports, not for payloads: on a terminal these two escape control characters other than newline and tab. */
 bool out_text(struct out *out, const char *text);
 bool out_printf(struct out *out, const char *format, ...) __attribute__((format(printf, 2, 3)));
 bool out_flush(struct out *out);
@@ -58,13 +67,6 @@ json_t *json_name(const char *name);
 
 /* Sets "data" (a string) or, when the bytes are not UTF-8, "base64". False when out of memory. */
 bool json_set_payload(json_t *object, const void *data, size_t length);
-
-/* NUL-terminated; the caller frees. NULL when out of memory. */
-char *base64_encode(const void *data, size_t length);
-
-/* 2026-01-31T12:00:00.123456789Z */
-#define TIME_TEXT_MAX 40
-const char *time_text(uint64_t time_ns, char text[TIME_TEXT_MAX]);
 
 /* Four figures and a unit at most: 0 12 1.5k 999k 12M. `text` has room for NUMBER_TEXT_MAX. */
 #define NUMBER_TEXT_MAX 16

@@ -39,8 +39,7 @@ static void draw(struct progress *progress, uint64_t done, uint64_t elapsed_ns)
     if (progress->total > done && rate > 0)
         snprintf(line + length, sizeof(line) - (size_t)length, ", %s left",
                  duration_text((uint64_t)((double)(progress->total - done) / rate * 1e9), texts[3]));
-    fprintf(stderr, "\r%s\033[K", line);
-    fflush(stderr);
+    dprintf(STDERR_FILENO, "\r%s\033[K", line);
     progress->drawn = true;
 }
 
@@ -63,7 +62,7 @@ void progress_update(struct progress *progress, uint64_t done)
 void progress_hide(struct progress *progress)
 {
     if (progress->drawn)
-        fputs("\r\033[K", stderr);
+        dprintf(STDERR_FILENO, "\r\033[K");
     progress->drawn = false;
 }
 

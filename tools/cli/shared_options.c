@@ -34,10 +34,12 @@ error_t printing_parse(int key, char *argument, struct argp_state *state, struct
 
 static void take_place(const char *text, struct argp_state *state, struct place *place)
 {
+    const char *reason = offset_from_text(text, strlen(text), &place->at.from);
+
     if (place->is_given)
         argp_error(state, "one place at a time");
-    if (!offset_parse(text, &place->at.from))
-        argp_error(state, "'%s' is no place in a topic; there are " OFFSETS_HELP, text);
+    if (reason != NULL)
+        argp_error(state, "invalid offset '%s': %s", text, reason);
     place->at.to.kind = OFFSET_END;
     place->is_given = true;
 }

@@ -21,11 +21,13 @@ struct cat {
 static error_t parse(int key, char *argument, struct argp_state *state)
 {
     struct cat *cat = state->input;
+    const char *reason;
 
     switch (key) {
     case 'o':
-        if (!offset_range_parse(argument, &cat->range))
-            argp_error(state, "'%s' is no range A[:B] of %s", argument, OFFSET_RANGE_HELP);
+        reason = offset_range_from_text(argument, &cat->range.from, &cat->range.to);
+        if (reason != NULL)
+            argp_error(state, "invalid offset or range '%s': %s", argument, reason);
         cat->has_range = true;
         return 0;
     case 'g':

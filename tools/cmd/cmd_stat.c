@@ -308,7 +308,7 @@ static enum walrus_code look_at(struct stat_command *stat, struct look *look, bo
     if (code != WALRUS_OK)
         return code;
     if (stat->clears)
-        out_text(&std_out, "\033[H\033[2J");
+        out_write(&std_out, "\033[H\033[2J", 7);
     else if (!first && !stat->cli->json)
         out_text(&std_out, "\n");
     print_all(stat);

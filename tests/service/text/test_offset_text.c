@@ -5,6 +5,8 @@
 #include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
 
 #include <cmocka.h>
 
@@ -15,13 +17,15 @@
 
 static void expect(const char *text, enum offset_kind kind, uint64_t value, const char *rest)
 {
-    struct offset offset;
-    const char *end = offset_text_parse(text, &offset);
+    struct offset from, to, expected = {OFFSET_END, 0};
     printf("%s\n", text);
-    assert_non_null(end);
-    assert_string_equal(end, rest);
-    assert_int_equal(offset.kind, kind);
-    assert_int_equal(offset.value, value);
+    assert_null(offset_range_from_text(text, &from, &to));
+    assert_int_equal(from.kind, kind);
+    assert_int_equal(from.value, value);
+    assert_true(rest[0] == '\0' ? offset_from_text(text, strlen(text), &from) == NULL
+                                : offset_from_text(rest + 1, strlen(rest + 1), &expected) == NULL);
+    assert_int_equal(to.kind, expected.kind);
+    assert_int_equal(to.value, expected.value);
 }
 
 static void expect_time(const char *text, uint64_t seconds, uint64_t fraction_ns)
@@ -67,7 +71,82 @@ static void test_zones(void **state)
     expect("2026-01-31T14:00+02:00:end", OFFSET_TIME, NOON * NS_PER_SECOND, ":end");
 }
 
-/* NULL, or something is left over, which every caller refuses. */
+static void test_as_typed(void **state)
+{
+    (void)state;
+    expect("\xef\xbb\xbf END \r\n", OFFSET_END, 0, "");
+    expect("Now", OFFSET_AGO, 0, "");
+    expect("-1.5h", OFFSET_AGO, 5400 * NS_PER_SECOND, "");
+    expect("\"17\"", OFFSET_SEQUENCE, 17, "");
+    expect("-1h:now", OFFSET_AGO, 3600 * NS_PER_SECOND, ":now");
+    expect("2026-01-31T12:00:2099-01-01T11:00", OFFSET_TIME, NOON * NS_PER_SECOND, ":2099-01-01T11:00");
+    expect("Sat Jan 31 12:00:00 UTC 2026:+5", OFFSET_TIME, NOON * NS_PER_SECOND, ":+5");
+    expect(":20", OFFSET_START, 0, ":20");
+    expect("100:20", OFFSET_SEQUENCE, 100, ":20");
+    struct offset from, to;
+    assert_non_null(offset_range_from_text("2026-01-31T12:00:75", &from, &to));
+    assert_non_null(offset_range_from_text("", &from, &to));
+}
+
+static void test_formats_of_date(void **state)
+{
+    (void)state;
+    static const char *const noon[] = {"Sat Jan 31 12:00:00 UTC 2026",    "Sat Jan 31 01:00:00 PM CET 2026",
+                                       "Sat 31 Jan 12:00:00 GMT 2026",    "Sat 31 Jan 2026 07:00:00 AM EST",
+                                       "Sat Jan 31 15:00:00 +03 2026",    "Sat Jan 31 12:00:00 2026",
+                                       "Sat, 31 Jan 2026 13:00:00 +0100", "January 31, 2026 12:00 pm",
+                                       "2026-01-31T13+01:00",             "2026-01-31 13:00:00 +0100 CET",
+                                       "2026-01-31 13:00:00+01",          "2026-01-31 12:00:00 UTC",
+                                       "Sat 2026-01-31 13:00:00 CET",     "2026/01/31 12:00",
+                                       "20260131T120000Z",                "2026-01-31t12:00z"};
+    for (size_t i = 0; i < sizeof noon / sizeof noon[0]; i++) {
+        expect_time(noon[i], NOON, 0);
+    }
+    expect_time("Sun Feb  1 12:00:00 AM UTC 2026", NOON + 12 * 3600, 0);
+}
+
+/* CST is used in America and in China. Only the local zone can say which one is meant. */
+static void test_shared_abbreviation(void **state)
+{
+    (void)state;
+    struct offset offset;
+    const char *text = "Sat Jan 31 12:00:00 CST 2026";
+    assert_int_equal(setenv("TZ", "CST6CDT,M3.2.0,M11.1.0", 1), 0);
+    expect_time(text, NOON + 6 * 3600, 0);
+    assert_int_equal(setenv("TZ", "CST-8", 1), 0);
+    expect_time(text, NOON - 8 * 3600, 0);
+    assert_int_equal(setenv("TZ", "UTC0", 1), 0);
+    assert_non_null(strstr(offset_from_text(text, strlen(text), &offset), "ambiguous"));
+    assert_non_null(strstr(offset_from_text("01/02/2026", 10, &offset), "ambiguous"));
+}
+
+static void test_resolving(void **state)
+{
+    (void)state;
+    const struct offset_origin origin = {
+        .first_sequence = 10, .next_sequence = 30, .plus = 15, .minus = 25, .stored = 12, .now_ns = 100};
+    static const struct {
+        struct offset offset;
+        enum offset_result result;
+        uint64_t value;
+    } cases[] = {{{OFFSET_START, 0}, OFFSET_FOUND, 10},
+                 {{OFFSET_END, 0}, OFFSET_FOUND, 30},
+                 {{OFFSET_STORED, 0}, OFFSET_FOUND, 12},
+                 {{OFFSET_SEQUENCE, 9}, OFFSET_BEFORE_FIRST, 10},
+                 {{OFFSET_SEQUENCE, 31}, OFFSET_AFTER_END, 30},
+                 {{OFFSET_PLUS, 15}, OFFSET_FOUND, 30},
+                 {{OFFSET_PLUS, UINT64_MAX}, OFFSET_AFTER_END, 30},
+                 {{OFFSET_MINUS, 15}, OFFSET_FOUND, 10},
+                 {{OFFSET_MINUS, 26}, OFFSET_BEFORE_FIRST, 10},
+                 {{OFFSET_AGO, 30}, OFFSET_SEEK_TIME, 70},
+                 {{OFFSET_AGO, 101}, OFFSET_SEEK_TIME, 0}};
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        uint64_t value;
+        assert_int_equal(offset_resolve(&cases[i].offset, &origin, &value), cases[i].result);
+        assert_int_equal(value, cases[i].value);
+    }
+}
+
 static void test_nonsense(void **state)
 {
     (void)state;
@@ -93,9 +172,8 @@ static void test_nonsense(void **state)
                                         "1970-01-01T00:00+00:01"};
     for (size_t i = 0; i < sizeof words / sizeof words[0]; i++) {
         struct offset offset;
-        const char *end = offset_text_parse(words[i], &offset);
         printf("%s\n", words[i]);
-        assert_true(end == NULL || *end != '\0');
+        assert_non_null(offset_from_text(words[i], strlen(words[i]), &offset));
     }
 }
 
@@ -105,6 +183,10 @@ int main(void)
         cmocka_unit_test(test_counts),
         cmocka_unit_test(test_times),
         cmocka_unit_test(test_zones),
+        cmocka_unit_test(test_as_typed),
+        cmocka_unit_test(test_formats_of_date),
+        cmocka_unit_test(test_shared_abbreviation),
+        cmocka_unit_test(test_resolving),
         cmocka_unit_test(test_nonsense),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
