@@ -1,0 +1,65 @@
+#include "tools/bench/common/bench_common.h"
+
+#include <errno.h>
+#include <ftw.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/mman.h>
+
+int bench_directory_make(const struct cli *cli, const char *parent, char dir[BENCH_PATH_BYTES])
+{
+    if (parent == NULL)
+        parent = getenv("TMPDIR");
+    snprintf(dir, BENCH_PATH_BYTES, "%s/walrus-bench-XXXXXX", parent != NULL ? parent : ".");
+    if (mkdtemp(dir) == NULL)
+        return cli_error(cli, CLI_IO, "%s: %s; --dir names another place", dir, strerror(errno));
+    return CLI_OK;
+}
+
+int bench_touch_memory(const struct cli *cli, uint64_t bytes)
+{
+    if (bytes == 0)
+        return CLI_OK;
+    void *memory = mmap(NULL, bytes, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS | MAP_POPULATE, -1, 0);
+
+    if (memory == MAP_FAILED)
+        return cli_error(cli, CLI_UNAVAILABLE, "--touch: %s", strerror(errno));
+    munmap(memory, bytes);
+    return CLI_OK;
+}
+
+static int remove_one(const char *path, const struct stat *attributes, int kind, struct FTW *where)
+{
+    (void)attributes;
+    (void)kind;
+    (void)where;
+    remove(path);
+    return 0;
+}
+
+void bench_remove_tree(const char *path)
+{
+    nftw(path, remove_one, 16, FTW_DEPTH | FTW_PHYS | FTW_MOUNT);
+}
+
+static int compare(const void *a, const void *b)
+{
+    double left = *(const double *)a;
+    double right = *(const double *)b;
+
+    return left < right ? -1 : left > right;
+}
+
+double bench_median(const double *values, unsigned count, double *low, double *high)
+{
+    double sorted[BENCH_RUNS_MAX];
+
+    memcpy(sorted, values, count * sizeof(*values));
+    qsort(sorted, count, sizeof(*sorted), compare);
+    if (low != NULL)
+        *low = sorted[0];
+    if (high != NULL)
+        *high = sorted[count - 1];
+    return count % 2 == 1 ? sorted[count / 2] : (sorted[count / 2 - 1] + sorted[count / 2]) / 2;
+}

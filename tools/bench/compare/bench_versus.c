@@ -1,0 +1,137 @@
+/* bench peers: walrus and other logs, one entry at a time and many, the same payloads in the same call. */
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "tools/bench/compare/peers.h"
+#include "tools/bench/compare/wire.h"
+
+const char *const peer_names[PEER_COUNT] = {"rocksdb", "redis", "nats"};
+const char *const peer_packages[PEER_COUNT] = {"librocksdb7.8", "redis-server", "nats-server"};
+
+static const struct {
+    bool (*is_there)(void);
+    struct bench_side (*side)(const struct bench *bench, bool many);
+    bool syncs; /* it can make each append durable */
+} kinds[PEER_COUNT] = {
+    [PEER_ROCKSDB] = {peer_rocksdb_is_there, peer_rocksdb_side, true},
+    [PEER_REDIS] = {peer_redis_is_there, peer_redis_side, true},
+    [PEER_NATS] = {peer_nats_is_there, peer_nats_side, false},
+};
+
+uint64_t peer_acknowledged(const struct bench *bench)
+{
+    uint64_t entries = 0;
+
+    for (unsigned i = 0; i < bench->threads; i++)
+        entries += bench->loads[i].entries;
+    return entries;
+}
+
+int peer_check_count(struct bench *bench, const char *name, uint64_t held)
+{
+    uint64_t acknowledged = peer_acknowledged(bench);
+
+    if (held == acknowledged)
+        return CLI_OK;
+    return cli_error(bench->cli, CLI_DATA, "%s has acknowledged %" PRIu64 " entries and holds %" PRIu64, name,
+                     acknowledged, held);
+}
+
+int peer_error(struct bench_load *load, const char *name, const char *what)
+{
+    load->error.code = WALRUS_E_IO;
+    snprintf(load->error.message, sizeof(load->error.message), "%s: %.200s", name, what);
+    return CLI_IO;
+}
+
+int peer_exchange(struct bench_load *load, uint64_t window, const struct peer_protocol *protocol)
+{
+    char answer[PEER_ANSWER_BYTES];
+    uint64_t entries = 0;
+    uint64_t bytes = 0;
+
+    while (entries < load->limit && !bench_stopped(load)) {
+        bool sampled = window > 1 || (entries & load->sample_mask) == 0;
+        uint64_t begin_ns = sampled ? cli_clock_ns() : 0;
+        uint64_t count = load->limit - entries < window ? load->limit - entries : window;
+
+        for (uint64_t i = 0; i < count; i++) {
+            size_t length = bench_next_size(load);
+            uint64_t number = entries + i;
+
+            memcpy(load->payload, &number, sizeof(number));
+            if (!protocol->put(load, length))
+                return peer_error(load, protocol->name, strerror(errno));
+            bytes += length;
+        }
+        if (!wire_send(load->wire))
+            return peer_error(load, protocol->name, strerror(errno));
+        for (uint64_t i = 0; i < count; i++) {
+            const char *problem = protocol->take(load, answer);
+
+            if (problem != NULL)
+                return peer_error(load, protocol->name, problem);
+        }
+        entries += count;
+        bench_count(load, entries, bytes);
+        if (sampled)
+            histogram_add(&load->latency, cli_clock_ns() - begin_ns);
+    }
+    return CLI_OK;
+}
+
+int bench_peers_look(struct bench *bench)
+{
+    unsigned there = 0;
+
+    for (unsigned i = 0; i < PEER_COUNT; i++) {
+        if ((bench->options->peers & 1u << i) == 0)
+            continue;
+        if (kinds[i].is_there()) {
+            bench->peers_there |= 1u << i;
+            there++;
+        } else {
+            cli_note(bench->cli, "%s is not installed (apt-get install %s), so it is left out", peer_names[i],
+                     peer_packages[i]);
+        }
+    }
+    if (there > 0)
+        return CLI_OK;
+    return cli_error(bench->cli, CLI_UNAVAILABLE, "there is nothing to measure against");
+}
+
+static int run_scenario(struct bench *bench, bool many)
+{
+    bool synced = bench->sync.mode == WALRUS_SYNC_EACH;
+    struct bench_scenario *scenario = calloc(1, sizeof(*scenario));
+    char name[64];
+    int status = CLI_OK;
+
+    if (scenario == NULL)
+        return cli_error(bench->cli, CLI_UNAVAILABLE, "out of memory");
+    snprintf(name, sizeof(name), "peers, %" PRIu64 " at a time", bench->options->batch_entries);
+    scenario->name = many ? name : "peers, one at a time";
+    scenario->latency_of = many ? "batch, pipeline or window" : "entry";
+    scenario->sample_mask = synced ? 0 : 15;
+    scenario->duration_ns = bench->options->write_duration_ns;
+    scenario->sides[scenario->side_count++] = many ? bench_side_batches() : bench_side_append("walrus append");
+    for (unsigned i = 0; i < PEER_COUNT; i++) {
+        if ((bench->peers_there & 1u << i) != 0 && (!synced || kinds[i].syncs))
+            scenario->sides[scenario->side_count++] = kinds[i].side(bench, many);
+    }
+    if (scenario->side_count > 1)
+        status = bench_scenario_run(bench, scenario);
+    else
+        cli_note(bench->cli, "none of the peers syncs before it acknowledges: sync each is left out");
+    free(scenario);
+    return status;
+}
+
+int bench_versus(struct bench *bench)
+{
+    int status = run_scenario(bench, false);
+
+    return status == CLI_OK ? run_scenario(bench, true) : status;
+}

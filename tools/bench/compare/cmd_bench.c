@@ -1,0 +1,458 @@
+/* walrus bench writes|reads|batch: options, environment, and the life of the temporary directory. */
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "tools/cmd/commands.h"
+#include "tools/bench/compare/bench.h"
+#include "tools/bench/compare/bench_plot.h"
+#include "tools/bench/common/gnuplot.h"
+#include "tools/bench/common/live.h"
+#include "tools/bench/compare/peers.h"
+
+#define DEFAULT_ENTRIES 500000u
+
+struct arguments {
+    struct bench_options options;
+    bool entries_given;
+    bool duration_given;
+    bool sync_given;
+};
+
+enum {
+    KEY_TOPICS = CLI_KEY_PRIVATE,
+    KEY_DURATION,
+    KEY_ENTRIES,
+    KEY_MIN_SIZE,
+    KEY_MAX_SIZE,
+    KEY_BATCH,
+    KEY_FSYNC,
+    KEY_PEER,
+    KEY_RUNS,
+    KEY_BACKEND,
+    KEY_MARK,
+    KEY_JOURNAL,
+};
+
+/* "4", "1-8", "1,2,10": each number from 1 to BENCH_THREADS_MAX. */
+static bool parse_threads(const char *text, struct bench_options *options)
+{
+    char copy[64];
+    char *rest = copy;
+    char *word;
+
+    if (strlen(text) >= sizeof(copy))
+        return false;
+    strcpy(copy, text);
+    options->threads_count = 0;
+    while ((word = strsep(&rest, ",")) != NULL) {
+        char *dash = strchr(word, '-');
+        uint64_t low;
+        uint64_t high;
+
+        if (dash != NULL)
+            *dash = '\0';
+        if (!cli_parse_u64(word, &low) || !cli_parse_u64(dash != NULL ? dash + 1 : word, &high) || low == 0 ||
+            low > high || high > BENCH_THREADS_MAX)
+            return false;
+        for (; low <= high && options->threads_count < BENCH_THREADS_MAX; low++)
+            options->threads[options->threads_count++] = (unsigned)low;
+    }
+    return true;
+}
+
+/* "each,none,every:10ms" */
+static bool parse_policies(const char *text, struct bench_options *options)
+{
+    char *copy = strdup(text);
+    char *rest = copy;
+    char *word;
+    bool valid = copy != NULL;
+
+    options->policy_count = 0;
+    while (valid && (word = strsep(&rest, ",")) != NULL) {
+        valid = options->policy_count < sizeof(options->policies) / sizeof(options->policies[0]) &&
+                walrus_sync_policy_parse(word, &options->policies[options->policy_count], NULL) == WALRUS_OK;
+        options->policy_count++;
+    }
+    free(copy);
+    return valid;
+}
+
+static bool parse_peer(const char *text, enum bench_peer *peer)
+{
+    static const char *const names[] = {"auto", "none", "fdatasync", "dsync", "direct", "all", "shared"};
+
+    for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
+        if (strcmp(text, names[i]) == 0) {
+            *peer = (enum bench_peer)i;
+            return true;
+        }
+    }
+    return false;
+}
+
+/* "redis,nats" */
+static bool parse_peers(const char *text, unsigned *peers)
+{
+    char copy[64];
+    char *rest = copy;
+    char *word;
+
+    *peers = 0;
+    if (strlen(text) >= sizeof(copy))
+        return false;
+    strcpy(copy, text);
+    while ((word = strsep(&rest, ",")) != NULL) {
+        unsigned i = 0;
+
+        while (i < PEER_COUNT && strcmp(word, peer_names[i]) != 0)
+            i++;
+        if (i == PEER_COUNT)
+            return false;
+        *peers |= 1u << i;
+    }
+    return true;
+}
+
+static bool parse_value(int key, const char *text, struct arguments *arguments)
+{
+    struct bench_options *options = &arguments->options;
+    uint64_t number;
+
+    switch (key) {
+    case 't':
+        return parse_threads(text, options);
+    case KEY_TOPICS:
+        options->topics = cli_parse_u64(text, &number) && number <= 100000 ? (unsigned)number : 0;
+        return options->topics > 0;
+    case KEY_DURATION:
+        arguments->duration_given = true;
+        if (!cli_parse_duration_ns(text, &options->write_duration_ns) || options->write_duration_ns == 0)
+            return false;
+        options->read_duration_ns = options->write_duration_ns;
+        return true;
+    case KEY_ENTRIES:
+        arguments->entries_given = true;
+        return cli_parse_u64(text, &options->entries);
+    case KEY_MIN_SIZE:
+        return cli_parse_bytes(text, &options->min_bytes) && options->min_bytes >= BENCH_PAYLOAD_MIN;
+    case KEY_MAX_SIZE:
+        return cli_parse_bytes(text, &options->max_bytes) && options->max_bytes <= (uint64_t)64 << 20;
+    case KEY_BATCH:
+        return cli_parse_u64(text, &options->batch_entries) && options->batch_entries > 0 &&
+               options->batch_entries <= WALRUS_BATCH_ENTRIES_MAX;
+    case KEY_FSYNC:
+        arguments->sync_given = true;
+        return parse_policies(text, options);
+    case KEY_BACKEND:
+        options->backend = text;
+        return strcmp(text, "fd") == 0 || strcmp(text, "mmap") == 0;
+    case KEY_MARK:
+        options->mark_given = true;
+        return cli_parse_bytes(text, &options->mark_bytes);
+    case KEY_JOURNAL:
+        options->journal_given = true;
+        return cli_parse_bytes(text, &options->journal_bytes);
+    case KEY_PEER:
+        return options->kind == BENCH_PEERS ? parse_peers(text, &options->peers) : parse_peer(text, &options->peer);
+    case BENCH_KEY_TOUCH:
+        return cli_parse_bytes(text, &options->touch_bytes);
+    case KEY_RUNS:
+        options->runs = cli_parse_u64(text, &number) && number <= BENCH_RUNS_MAX ? (unsigned)number : 0;
+        return options->runs > 0;
+    default:
+        return false;
+    }
+}
+
+static error_t parse(int key, char *argument, struct argp_state *state)
+{
+    struct arguments *arguments = state->input;
+
+    switch (key) {
+    case BENCH_KEY_DIR:
+        arguments->options.dir = argument;
+        return 0;
+    case BENCH_KEY_PLOT:
+        gnuplot_require(state, argument);
+        arguments->options.plot_path = argument;
+        return 0;
+    case BENCH_KEY_CSV:
+        arguments->options.csv_path = argument;
+        return 0;
+    case BENCH_KEY_LIVE:
+        arguments->options.live = true;
+        return 0;
+    case 't':
+    case KEY_TOPICS:
+    case KEY_DURATION:
+    case KEY_ENTRIES:
+    case KEY_MIN_SIZE:
+    case KEY_MAX_SIZE:
+    case KEY_BATCH:
+    case KEY_FSYNC:
+    case KEY_PEER:
+    case KEY_RUNS:
+    case KEY_BACKEND:
+    case KEY_MARK:
+    case KEY_JOURNAL:
+    case BENCH_KEY_TOUCH:
+        if (!parse_value(key, argument, arguments))
+            argp_error(state, "'%s' is no value for that option; see --help", argument);
+        return 0;
+    default:
+        return ARGP_ERR_UNKNOWN;
+    }
+}
+
+/* The variables of the reference; a variable without meaning is an error, not a default. */
+static int read_environment(const struct cli *cli, struct arguments *arguments)
+{
+    static const struct {
+        const char *variable;
+        int key;
+    } variables[] = {{"WALRUS_THREADS", 't'},
+                     {"WALRUS_DURATION", KEY_DURATION},
+                     {"WALRUS_BATCH_SIZE", KEY_BATCH},
+                     {"WALRUS_FSYNC", KEY_FSYNC}};
+    const char *writes = getenv("WALRUS_WRITE_DURATION");
+    const char *reads = getenv("WALRUS_READ_DURATION");
+
+    for (size_t i = 0; i < sizeof(variables) / sizeof(variables[0]); i++) {
+        const char *text = getenv(variables[i].variable);
+
+        if (text != NULL && !parse_value(variables[i].key, text, arguments))
+            return cli_error(cli, CLI_USAGE, "%s has no meaning: '%s'", variables[i].variable, text);
+    }
+    if (writes != NULL && !cli_parse_duration_ns(writes, &arguments->options.write_duration_ns))
+        return cli_error(cli, CLI_USAGE, "WALRUS_WRITE_DURATION has no meaning: '%s'", writes);
+    if (reads != NULL && !cli_parse_duration_ns(reads, &arguments->options.read_duration_ns))
+        return cli_error(cli, CLI_USAGE, "WALRUS_READ_DURATION has no meaning: '%s'", reads);
+    arguments->duration_given = arguments->duration_given || writes != NULL;
+    return CLI_OK;
+}
+
+static int run_one(struct bench *bench, unsigned threads, const struct walrus_sync_policy *sync)
+{
+    static int (*const works[])(struct bench * bench) = {[BENCH_WRITES] = bench_writes,
+                                                         [BENCH_READS] = bench_reads,
+                                                         [BENCH_BATCH] = bench_batch,
+                                                         [BENCH_PEERS] = bench_versus};
+    int status;
+
+    bench->threads = threads;
+    bench->topic_count = bench->options->topics != 0 ? bench->options->topics : threads;
+    bench->sync = *sync;
+    bench->limit_per_thread = bench->options->entries == 0 ? UINT64_MAX : bench->options->entries / threads;
+    status = bench_allocate(bench);
+    if (status == CLI_OK)
+        status = works[bench->options->kind](bench);
+    bench_release(bench);
+    return status;
+}
+
+static int run(struct bench *bench)
+{
+    const struct bench_options *options = bench->options;
+    int status = bench_directory_make(bench->cli, options->dir, bench->dir);
+
+    if (status != CLI_OK)
+        return status;
+    if (options->csv_path != NULL) {
+        bench->csv = fopen(options->csv_path, "we");
+        if (bench->csv == NULL)
+            status = cli_error(bench->cli, CLI_IO, "%s: %s", options->csv_path, strerror(errno));
+        bench_csv_header(bench);
+    }
+    if (options->live && status == CLI_OK)
+        bench->live = live_begin(bench->cli);
+    for (unsigned j = 0; j < options->threads_count; j++) {
+        for (unsigned i = 0; status == CLI_OK && i < options->policy_count; i++)
+            status = run_one(bench, options->threads[j], &options->policies[i]);
+    }
+    live_end(bench->live);
+    if (status == CLI_OK)
+        status = bench_plot_draw(bench);
+    bench_plot_free(bench);
+    if (bench->csv != NULL && fclose(bench->csv) != 0)
+        status = cli_error(bench->cli, CLI_IO, "%s: %s", options->csv_path, strerror(errno));
+    bench_remove_tree(bench->dir);
+    return status;
+}
+
+static int run_bench(struct cli *cli, enum bench_kind kind, int argc, char **argv)
+{
+    struct arguments arguments = {.options = {.kind = kind,
+                                              .threads = {10},
+                                              .threads_count = 1,
+                                              .peers = (1u << PEER_COUNT) - 1,
+                                              .write_duration_ns = 2000000000u,
+                                              .read_duration_ns = 2000000000u,
+                                              .entries = DEFAULT_ENTRIES,
+                                              .min_bytes = 500,
+                                              .max_bytes = 1024,
+                                              .batch_entries = 256,
+                                              .runs = 5}};
+    static struct bench bench;
+    static struct bench_plot plot;
+    int status;
+
+    if (kind == BENCH_PEERS) {
+        parse_threads("1,10", &arguments.options);
+        arguments.options.write_duration_ns = 1000000000u;
+        arguments.options.runs = 3;
+    }
+    status = read_environment(cli, &arguments);
+    if (status != CLI_OK)
+        return status;
+    cli_parse(cli, argc, argv, &arguments);
+    if (!arguments.sync_given)
+        parse_policies(kind == BENCH_WRITES || kind == BENCH_PEERS ? "none,each" : "none", &arguments.options);
+    if (arguments.duration_given && !arguments.entries_given && (kind == BENCH_WRITES || kind == BENCH_BATCH))
+        arguments.options.entries = 0;
+    if (kind == BENCH_READS && arguments.options.entries == 0)
+        return cli_error(cli, CLI_USAGE, "bench reads needs --entries: what the write phase writes");
+    if (arguments.options.min_bytes > arguments.options.max_bytes)
+        return cli_error(cli, CLI_USAGE, "--min-size is larger than --max-size");
+    cli_catch_signals();
+    bench.cli = cli;
+    bench.options = &arguments.options;
+    bench.plot = arguments.options.plot_path != NULL ? &plot : NULL;
+    if (kind == BENCH_PEERS)
+        status = bench_peers_look(&bench);
+    return status == CLI_OK ? run(&bench) : status;
+}
+
+static int run_bench_writes(struct cli *cli, int argc, char **argv)
+{
+    return run_bench(cli, BENCH_WRITES, argc, argv);
+}
+
+static int run_bench_reads(struct cli *cli, int argc, char **argv)
+{
+    return run_bench(cli, BENCH_READS, argc, argv);
+}
+
+static int run_bench_batch(struct cli *cli, int argc, char **argv)
+{
+    return run_bench(cli, BENCH_BATCH, argc, argv);
+}
+
+static int run_bench_peers(struct cli *cli, int argc, char **argv)
+{
+    return run_bench(cli, BENCH_PEERS, argc, argv);
+}
+
+static const struct argp_option bench_options[] = {
+    {"threads", 't', "N|A-B|N,...", 0, "threads, or one series for each of these numbers (default 10)", 0},
+    {"topics", KEY_TOPICS, "N", 0, "topics; thread i uses topic i modulo N (default: as many as threads)", 0},
+    {"duration", KEY_DURATION, "TIME", 0, "longest time of one phase: 500ms, 30s, 2m, 1h (default 2s)", 0},
+    {"entries", KEY_ENTRIES, "N", 0,
+     "entries of one phase, all threads together; 0: until the time is over "
+     "(default 500000; 0 for writes and batch when a duration is given)",
+     0},
+    {"min-size", KEY_MIN_SIZE, "BYTES", 0, "smallest payload (default 500)", 0},
+    {"max-size", KEY_MAX_SIZE, "BYTES", 0, "largest payload (default 1024)", 0},
+    {"batch", KEY_BATCH, "N", 0, "entries of a batch (default 256)", 0},
+    {"fsync", KEY_FSYNC, "POLICY,...", 0,
+     "each, none, every:<n>ms; several: one after the other (default: none,each; "
+     "batch and reads: none)",
+     0},
+    BENCH_DIR_OPTION,
+    BENCH_CSV_OPTION("write the rows described below"),
+    BENCH_PLOT_OPTION,
+    BENCH_LIVE_OPTION,
+    {"peer", KEY_PEER, "auto|none|fdatasync|dsync|direct|all|shared", 0,
+     "what walrus is measured against; synced writes: fdatasync (auto), dsync, direct, all; shared: one thread that "
+     "writes what all would, each topic's in its place, and syncs once",
+     0},
+    {"backend", KEY_BACKEND, "fd|mmap", 0, "of the log (default: $WALRUS_BACKEND, else fd)", 0},
+    {"journal", KEY_JOURNAL, "BYTES", 0,
+     "size of the journal for synced appends to several topics, 0: none (default 4M)", 0},
+    {"mark", KEY_MARK, "BYTES", 0, "the log writes a clean mark after so much, 0: never (default 512M)", 0},
+    {"runs", KEY_RUNS, "N", 0, "pairs of runs (default 5)", 0},
+    BENCH_TOUCH_OPTION,
+    {0},
+};
+
+static const char bench_doc[] =
+    "Does the same work through walrus and through plain files, in pairs in one run, and prints rates, "
+    "latencies and their ratio. Every entry is verified.\v"
+    "Environment: WALRUS_FSYNC, WALRUS_THREADS, WALRUS_DURATION, WALRUS_WRITE_DURATION, "
+    "WALRUS_READ_DURATION, WALRUS_BATCH_SIZE; options win.\n\n"
+    "CSV: a header; per second of a walrus run: timestamp,elapsed_seconds,writes_per_second,bytes_per_second,"
+    "total_writes,total_bytes,dirty_pages_kb,dirty_ratio_percent (reads: reads for writes); before each run: "
+    "#run,scenario,threads,topics,sync,run; after each scenario a row per side: #summary,scenario,side,threads,"
+    "topics,sync,runs,entries_per_second,megabytes_per_second,p50_ns,p99_ns,p999_ns,max_ns,ratio (walrus "
+    "to that side, median; 0 for walrus).\n\n"
+    "--json: one object per side with the same names, ratio_low and ratio_high.";
+
+const struct command cmd_bench_writes = {
+    .name = "bench writes",
+    .summary = "append rate beside plain files",
+    .doc = bench_doc,
+    .options = bench_options,
+    .parse = parse,
+    .run = run_bench_writes,
+};
+
+const struct command cmd_bench_reads = {
+    .name = "bench reads",
+    .summary = "read and consume rates beside plain files",
+    .doc = bench_doc,
+    .options = bench_options,
+    .parse = parse,
+    .run = run_bench_reads,
+};
+
+const struct command cmd_bench_batch = {
+    .name = "bench batch",
+    .summary = "batch append rate beside plain files",
+    .doc = bench_doc,
+    .options = bench_options,
+    .parse = parse,
+    .run = run_bench_batch,
+};
+
+static const struct argp_option bench_peers_options[] = {
+    {"threads", 't', "N|A-B|N,...", 0, "threads, or one series for each of these numbers (default 1,10)", 0},
+    {"topics", KEY_TOPICS, "N", 0, "topics; thread i uses topic i modulo N (default: as many as threads)", 0},
+    {"duration", KEY_DURATION, "TIME", 0, "longest time of one phase: 500ms, 30s (default 1s)", 0},
+    {"entries", KEY_ENTRIES, "N", 0,
+     "entries of one phase, all threads together; 0: until the time is over (default 500000)", 0},
+    {"min-size", KEY_MIN_SIZE, "BYTES", 0, "smallest payload (default 500)", 0},
+    {"max-size", KEY_MAX_SIZE, "BYTES", 0, "largest payload (default 1024)", 0},
+    {"batch", KEY_BATCH, "N", 0, "entries of a batch, a pipeline, a window (default 256)", 0},
+    {"fsync", KEY_FSYNC, "POLICY,...", 0, "each, none, every:<n>ms; several: one after the other (default: none,each)",
+     0},
+    BENCH_DIR_OPTION,
+    BENCH_CSV_OPTION("write rows, as bench writes does"),
+    BENCH_PLOT_OPTION,
+    BENCH_LIVE_OPTION,
+    {"peer", KEY_PEER, "rocksdb,redis,nats", 0, "these only (default: all that are installed)", 0},
+    {"backend", KEY_BACKEND, "fd|mmap", 0, "of the log (default: $WALRUS_BACKEND, else fd)", 0},
+    {"runs", KEY_RUNS, "N", 0, "runs of each side, in turn (default 3)", 0},
+    BENCH_TOUCH_OPTION,
+    {0},
+};
+
+const struct command cmd_bench_peers = {
+    .name = "bench peers",
+    .summary = "append rates beside RocksDB, Redis streams, NATS JetStream",
+    .doc =
+        "Appends the same payloads through walrus, RocksDB's write-ahead log, Redis streams and NATS JetStream, in "
+        "turn "
+        "in one run, an entry at a time and many (a batch; a pipeline; a window), and prints rates, latencies and "
+        "their "
+        "ratio. Those that are installed take part: librocksdb7.8, redis-server, nats-server.\v"
+        "Each gets an empty directory of its own; the servers are started for each run, Redis on a socket there and "
+        "NATS at a port of 127.0.0.1, and killed. Afterwards each must hold as many entries as it acknowledged.\n\n"
+        "Policy each: RocksDB with sync, Redis with appendfsync always; NATS, which acknowledges without a sync, "
+        "is left out. Otherwise: without sync, appendfsync everysec, a stream in files. RocksDB's memory table takes "
+        "all entries, so that nothing is flushed.\n\nEnvironment, CSV and --json as for bench writes.",
+    .options = bench_peers_options,
+    .parse = parse,
+    .run = run_bench_peers,
+};

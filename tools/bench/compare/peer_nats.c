@@ -1,0 +1,266 @@
+/*
+ * NATS JetStream: a server of ours on a port of the loopback interface that it chooses, with a stream in files for each
+ * topic; its text protocol from each thread. It acknowledges without a sync, whatever is asked for.
+ */
+#include <dirent.h>
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "tools/bench/compare/peers.h"
+#include "tools/bench/compare/wire.h"
+
+static pid_t server;
+
+bool peer_nats_is_there(void)
+{
+    char path[BENCH_PATH_BYTES];
+
+    return wire_find_program("nats-server", path, sizeof(path));
+}
+
+/* ---- its protocol ------------------------------------------------------------------------------------------------ */
+
+/* The payload of the next message, as text; NULL and the reason in `answer`. */
+static const char *take_message(struct wire *wire, char answer[PEER_ANSWER_BYTES])
+{
+    for (;;) {
+        char *line = wire_line(wire);
+        const char *last;
+        uint64_t length;
+
+        if (line == NULL) {
+            snprintf(answer, PEER_ANSWER_BYTES, "%s", strerror(errno));
+            return NULL;
+        }
+        if (strcmp(line, "PING") == 0) {
+            if (!wire_putf(wire, "PONG\r\n") || !wire_send(wire)) {
+                snprintf(answer, PEER_ANSWER_BYTES, "%s", strerror(errno));
+                return NULL;
+            }
+            continue;
+        }
+        if (strncmp(line, "INFO ", 5) == 0 || strcmp(line, "+OK") == 0 || strcmp(line, "PONG") == 0)
+            continue;
+        last = strrchr(line, ' ');
+        if (strncmp(line, "MSG ", 4) != 0 || !cli_parse_u64(last + 1, &length)) {
+            snprintf(answer, PEER_ANSWER_BYTES, "%s", line); /* -ERR and the reason */
+            return NULL;
+        }
+        if (!wire_take(wire, (size_t)length, answer, PEER_ANSWER_BYTES)) {
+            snprintf(answer, PEER_ANSWER_BYTES, "%s", strerror(errno));
+            return NULL;
+        }
+        return answer;
+    }
+}
+
+/* Asks the server's JetStream interface; the answer is JSON. NULL: the reason is in `answer`. */
+static json_t *ask(struct wire *wire, unsigned reply_to, const char *subject, const char *body,
+                   char answer[PEER_ANSWER_BYTES])
+{
+    json_t *object = NULL;
+
+    if (!wire_putf(wire, "PUB $JS.API.%s _INBOX.%u %zu\r\n%s\r\n", subject, reply_to, strlen(body), body) ||
+        !wire_send(wire))
+        snprintf(answer, PEER_ANSWER_BYTES, "%s", strerror(errno));
+    else if (take_message(wire, answer) != NULL)
+        object = json_loads(answer, 0, NULL);
+    if (object != NULL && json_object_get(object, "error") != NULL) {
+        json_decref(object);
+        object = NULL;
+    }
+    return object;
+}
+
+/* ---- its life ---------------------------------------------------------------------------------------------------- */
+
+static void directory(const struct bench *bench, char *path, size_t size)
+{
+    snprintf(path, size, "%s/nats", bench->dir);
+}
+
+/* The server writes where it listens into NAME.ports: {"nats":["nats://127.0.0.1:4711"]}. 0: not yet. */
+static uint16_t read_port(const char *dir)
+{
+    DIR *files = opendir(dir);
+    struct dirent *file;
+    uint16_t port = 0;
+
+    while (files != NULL && port == 0 && (file = readdir(files)) != NULL) {
+        const char *ending = strrchr(file->d_name, '.');
+        char path[BENCH_PATH_BYTES + 300];
+        json_t *ports;
+        const char *address;
+
+        if (ending == NULL || strcmp(ending, ".ports") != 0)
+            continue;
+        snprintf(path, sizeof(path), "%s/%s", dir, file->d_name);
+        ports = json_load_file(path, 0, NULL);
+        address = json_string_value(json_array_get(json_object_get(ports, "nats"), 0));
+        if (address != NULL && strrchr(address, ':') != NULL)
+            port = (uint16_t)strtoul(strrchr(address, ':') + 1, NULL, 10);
+        json_decref(ports);
+    }
+    if (files != NULL)
+        closedir(files);
+    return port;
+}
+
+static uint16_t wait_for_port(const char *dir)
+{
+    for (unsigned waited = 0; waited < WIRE_START_MS; waited++) {
+        uint16_t port = read_port(dir);
+
+        if (port != 0 || wire_has_ended(server) || cli_stop_signal() != 0)
+            return port;
+        usleep(1000);
+    }
+    return 0;
+}
+
+static void clean_up(struct bench *bench)
+{
+    char path[BENCH_PATH_BYTES + 16];
+
+    for (unsigned i = 0; i < bench->threads; i++) {
+        wire_close(bench->loads[i].wire);
+        bench->loads[i].wire = NULL;
+    }
+    wire_stop(server);
+    server = 0;
+    directory(bench, path, sizeof(path));
+    bench_remove_tree(path);
+}
+
+static int greet(struct bench *bench, struct bench_load *load, uint16_t port)
+{
+    load->wire = wire_connect_loopback(port);
+    if (load->wire == NULL ||
+        !wire_putf(load->wire, "CONNECT {\"verbose\":false,\"pedantic\":false}\r\nSUB _INBOX.%u 1\r\n", load->index) ||
+        !wire_send(load->wire))
+        return cli_error(bench->cli, CLI_UNAVAILABLE, "nats-server at port %u: %s", port, strerror(errno));
+    return CLI_OK;
+}
+
+static int make_stream(struct bench *bench, unsigned topic)
+{
+    char subject[64];
+    char body[256];
+    char answer[PEER_ANSWER_BYTES];
+    json_t *made;
+
+    snprintf(subject, sizeof(subject), "STREAM.CREATE.topic-%u", topic);
+    snprintf(body, sizeof(body),
+             "{\"name\":\"topic-%u\",\"subjects\":[\"topic-%u\"],\"storage\":\"file\",\"retention\":\"limits\"}", topic,
+             topic);
+    made = ask(bench->loads[0].wire, 0, subject, body, answer);
+    if (made == NULL)
+        return cli_error(bench->cli, CLI_UNAVAILABLE, "nats-server makes no stream: %s", answer);
+    json_decref(made);
+    return CLI_OK;
+}
+
+static int start(struct bench *bench, const char *dir)
+{
+    char program[BENCH_PATH_BYTES];
+    char log_path[BENCH_PATH_BYTES + 32];
+    char store[BENCH_PATH_BYTES + 32];
+    char *argv[] = {program, "-a", "127.0.0.1", "-p", "-1", "-js", "-sd", store, "--ports_file_dir", (char *)dir, NULL};
+    int status = CLI_OK;
+    uint16_t port;
+
+    if (!wire_find_program("nats-server", program, sizeof(program)))
+        return cli_error(bench->cli, CLI_UNAVAILABLE, "nats-server is gone");
+    if (mkdir(dir, 0700) != 0)
+        return cli_error(bench->cli, CLI_IO, "%s: %s", dir, strerror(errno));
+    snprintf(store, sizeof(store), "%s/store", dir);
+    snprintf(log_path, sizeof(log_path), "%s/log", dir);
+    int error = wire_start(argv, log_path, &server);
+    if (error != 0)
+        return cli_error(bench->cli, CLI_UNAVAILABLE, "%s: %s", program, strerror(error));
+    port = wait_for_port(dir);
+    if (port == 0)
+        return cli_error(bench->cli, CLI_UNAVAILABLE, "%s does not start", program);
+    for (unsigned i = 0; status == CLI_OK && i < bench->threads; i++)
+        status = greet(bench, &bench->loads[i], port);
+    for (unsigned i = 0; status == CLI_OK && i < bench->topic_count; i++)
+        status = make_stream(bench, i);
+    return status;
+}
+
+static int prepare(struct bench *bench)
+{
+    char path[BENCH_PATH_BYTES + 16];
+    int status;
+
+    directory(bench, path, sizeof(path));
+    status = start(bench, path);
+    if (status != CLI_OK)
+        clean_up(bench);
+    return status;
+}
+
+static int finish(struct bench *bench)
+{
+    uint64_t held = 0;
+    int status = CLI_OK;
+
+    for (unsigned i = 0; status == CLI_OK && i < bench->topic_count; i++) {
+        char subject[64];
+        char answer[PEER_ANSWER_BYTES];
+        json_t *info;
+
+        snprintf(subject, sizeof(subject), "STREAM.INFO.topic-%u", i);
+        info = ask(bench->loads[0].wire, 0, subject, "", answer);
+        if (info == NULL)
+            status = cli_error(bench->cli, CLI_IO, "nats-server, asked for the length of topic-%u: %s", i, answer);
+        held += (uint64_t)json_integer_value(json_object_get(json_object_get(info, "state"), "messages"));
+        json_decref(info);
+    }
+    clean_up(bench);
+    return status == CLI_OK ? peer_check_count(bench, "NATS", held) : status;
+}
+
+/* ---- the work ---------------------------------------------------------------------------------------------------- */
+
+static bool put_publish(struct bench_load *load, size_t length)
+{
+    struct wire *wire = load->wire;
+
+    return wire_putf(wire, "PUB topic-%u _INBOX.%u %zu\r\n", peer_topic(load), load->index, length) &&
+           wire_put(wire, load->payload, length) && wire_put(wire, "\r\n", 2);
+}
+
+/* That it was stored: {"stream":"topic-0","seq":1}. */
+static const char *take_acknowledgement(struct bench_load *load, char *answer)
+{
+    bool stored = take_message(load->wire, answer) != NULL && strstr(answer, "\"seq\":") != NULL &&
+                  strstr(answer, "\"error\":") == NULL;
+
+    return stored ? NULL : answer;
+}
+
+static const struct peer_protocol nats = {.name = "NATS", .put = put_publish, .take = take_acknowledgement};
+
+static int publish_each(struct bench_load *load)
+{
+    return peer_exchange(load, 1, &nats);
+}
+
+static int publish_window(struct bench_load *load)
+{
+    return peer_exchange(load, load->bench->options->batch_entries, &nats);
+}
+
+struct bench_side peer_nats_side(const struct bench *bench, bool many)
+{
+    (void)bench;
+    return (struct bench_side){.name = many ? "NATS JetStream, a window" : "NATS JetStream",
+                               .prepare = prepare,
+                               .work = many ? publish_window : publish_each,
+                               .finish = finish};
+}

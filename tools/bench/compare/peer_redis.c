@@ -1,0 +1,193 @@
+/* Redis streams: a server of ours on a socket in the bench's directory, with an append-only file; XADD from each
+ * thread. */
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "tools/bench/compare/peers.h"
+#include "tools/bench/compare/wire.h"
+
+static pid_t server;
+
+bool peer_redis_is_there(void)
+{
+    char path[BENCH_PATH_BYTES];
+
+    return wire_find_program("redis-server", path, sizeof(path));
+}
+
+/* ---- its protocol ------------------------------------------------------------------------------------------------ */
+
+static bool put_xadd(struct bench_load *load, size_t length)
+{
+    struct wire *wire = load->wire;
+    char name[32];
+    int name_length = snprintf(name, sizeof(name), "topic-%u", peer_topic(load));
+
+    return wire_putf(wire, "*5\r\n$4\r\nXADD\r\n$%d\r\n%s\r\n$1\r\n*\r\n$1\r\np\r\n$%zu\r\n", name_length, name,
+                     length) &&
+           wire_put(wire, load->payload, length) && wire_put(wire, "\r\n", 2);
+}
+
+/* One reply to XADD, the new entry's name. NULL, or what is wrong. */
+static const char *take_id(struct bench_load *load, char *answer)
+{
+    struct wire *wire = load->wire;
+    char *line = wire_line(wire);
+    uint64_t length;
+
+    (void)answer;
+    if (line == NULL)
+        return strerror(errno);
+    if (line[0] != '$' || !cli_parse_u64(line + 1, &length))
+        return line; /* -ERR and the reason */
+    return wire_take(wire, (size_t)length, NULL, 0) ? NULL : strerror(errno);
+}
+
+/* ---- its life ---------------------------------------------------------------------------------------------------- */
+
+static void directory(const struct bench *bench, char *path, size_t size)
+{
+    snprintf(path, size, "%s/redis", bench->dir);
+}
+
+static struct wire *connect_when_up(const char *socket)
+{
+    struct wire *wire = NULL;
+
+    for (unsigned waited = 0; waited < WIRE_START_MS; waited++) {
+        char *line;
+
+        wire = wire_connect_unix(socket);
+        if (wire != NULL && wire_putf(wire, "*1\r\n$4\r\nPING\r\n") && wire_send(wire) &&
+            (line = wire_line(wire)) != NULL && strcmp(line, "+PONG") == 0)
+            return wire;
+        wire_close(wire);
+        if (wire_has_ended(server) || cli_stop_signal() != 0)
+            break;
+        usleep(1000);
+    }
+    return NULL;
+}
+
+static void clean_up(struct bench *bench)
+{
+    char path[BENCH_PATH_BYTES + 16];
+
+    for (unsigned i = 0; i < bench->threads; i++) {
+        wire_close(bench->loads[i].wire);
+        bench->loads[i].wire = NULL;
+    }
+    wire_stop(server);
+    server = 0;
+    directory(bench, path, sizeof(path));
+    bench_remove_tree(path);
+}
+
+static int start(struct bench *bench, const char *dir)
+{
+    char program[BENCH_PATH_BYTES];
+    char socket[BENCH_PATH_BYTES + 32];
+    char log_path[BENCH_PATH_BYTES + 32];
+    const char *fsync = bench->sync.mode == WALRUS_SYNC_EACH ? "always" : "everysec";
+    /* No copy of the whole in between, neither as a snapshot nor as a shorter append-only file. */
+    char *argv[] = {program,
+                    "--port",
+                    "0",
+                    "--unixsocket",
+                    socket,
+                    "--dir",
+                    (char *)dir,
+                    "--save",
+                    "",
+                    "--appendonly",
+                    "yes",
+                    "--appendfsync",
+                    (char *)fsync,
+                    "--auto-aof-rewrite-percentage",
+                    "0",
+                    "--daemonize",
+                    "no",
+                    NULL};
+
+    if (!wire_find_program("redis-server", program, sizeof(program)))
+        return cli_error(bench->cli, CLI_UNAVAILABLE, "redis-server is gone");
+    if (mkdir(dir, 0700) != 0)
+        return cli_error(bench->cli, CLI_IO, "%s: %s", dir, strerror(errno));
+    snprintf(socket, sizeof(socket), "%s/socket", dir);
+    snprintf(log_path, sizeof(log_path), "%s/log", dir);
+    int error = wire_start(argv, log_path, &server);
+    if (error != 0)
+        return cli_error(bench->cli, CLI_UNAVAILABLE, "%s: %s", program, strerror(error));
+    for (unsigned i = 0; i < bench->threads; i++) {
+        bench->loads[i].wire = i == 0 ? connect_when_up(socket) : wire_connect_unix(socket);
+        if (bench->loads[i].wire == NULL)
+            return cli_error(bench->cli, CLI_UNAVAILABLE, "%s does not answer on %s", program, socket);
+    }
+    return CLI_OK;
+}
+
+static int prepare(struct bench *bench)
+{
+    char path[BENCH_PATH_BYTES + 16];
+    int status;
+
+    directory(bench, path, sizeof(path));
+    status = start(bench, path);
+    if (status != CLI_OK)
+        clean_up(bench);
+    return status;
+}
+
+static int finish(struct bench *bench)
+{
+    struct wire *wire = bench->loads[0].wire;
+    uint64_t held = 0;
+    int status = CLI_OK;
+
+    for (unsigned i = 0; status == CLI_OK && i < bench->topic_count; i++) {
+        char name[32];
+        int length = snprintf(name, sizeof(name), "topic-%u", i);
+        char *line = NULL;
+        uint64_t entries;
+
+        if (wire_putf(wire, "*2\r\n$4\r\nXLEN\r\n$%d\r\n%s\r\n", length, name) && wire_send(wire))
+            line = wire_line(wire);
+        if (line == NULL || line[0] != ':' || !cli_parse_u64(line + 1, &entries))
+            status = cli_error(bench->cli, CLI_IO, "Redis, asked for the length of %s: %s", name,
+                               line != NULL ? line : strerror(errno));
+        else
+            held += entries;
+    }
+    clean_up(bench);
+    return status == CLI_OK ? peer_check_count(bench, "Redis", held) : status;
+}
+
+/* ---- the work ---------------------------------------------------------------------------------------------------- */
+
+static const struct peer_protocol redis = {.name = "Redis", .put = put_xadd, .take = take_id};
+
+static int add_each(struct bench_load *load)
+{
+    return peer_exchange(load, 1, &redis);
+}
+
+static int add_pipelined(struct bench_load *load)
+{
+    return peer_exchange(load, load->bench->options->batch_entries, &redis);
+}
+
+struct bench_side peer_redis_side(const struct bench *bench, bool many)
+{
+    bool each = bench->sync.mode == WALRUS_SYNC_EACH;
+
+    return (struct bench_side){.name = many ? each ? "Redis XADD, pipelined, always" : "Redis XADD, pipelined, everysec"
+                                       : each ? "Redis XADD, always"
+                                              : "Redis XADD, everysec",
+                               .prepare = prepare,
+                               .work = many ? add_pipelined : add_each,
+                               .finish = finish};
+}

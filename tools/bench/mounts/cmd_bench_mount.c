@@ -1,0 +1,577 @@
+/*
+ * walrus bench mount: the same work through the mount, through a mount that only counts (walrusfs-null) and through a
+ * plain file, in turn, in one run; that of one caller also through the barest server that there can be (walrusfs-bare).
+ * What counts is the ratio between sides of one run. Each side of each run has a mount and a data directory of its own.
+ */
+#include <errno.h>
+#include <fcntl.h>
+#include <libgen.h>
+#include <pthread.h>
+#include <sched.h>
+#include <signal.h>
+#include <stdatomic.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/mount.h>
+#include <sys/prctl.h>
+#include <sys/stat.h>
+#include <sys/wait.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "tools/cmd/commands.h"
+#include "tools/cli/progress.h"
+#include "tools/bench/common/bars.h"
+#include "tools/bench/compare/bench.h"
+#include "tools/bench/common/gnuplot.h"
+
+#define PATH_BYTES 4352
+#define LINE_BYTES 100u
+#define MOUNT_WAIT_MS 10000
+
+enum server { SERVER_WALRUS, SERVER_BARE, SERVER_NULL, SERVER_LIBFUSE, SERVER_LIBFUSE_THREADS, SERVER_NONE };
+
+struct mount_side {
+    const char *name;
+    enum server server;
+    const char *options; /* of walrusfs */
+    unsigned threads;    /* that write; one file each unless `one_file` */
+    bool one_file;
+    const char *script; /* instead of the row's */
+    double rates[BENCH_RUNS_MAX];
+};
+
+struct mount_row {
+    const char *name;
+    const char *what;   /* that is counted */
+    const char *script; /* for bash, see run_script(); NULL: threads write 64 bytes a time */
+    const char *before; /* another one, on each side, before the clock starts; or NULL */
+    uint64_t count;     /* done by the script; 0: the lines of the input. With `before`, no more than those */
+    struct mount_side sides[5];
+    unsigned side_count;
+};
+
+struct mount_bench {
+    struct cli *cli;
+    unsigned runs;
+    uint64_t duration_ns;
+    uint64_t input_bytes;
+    uint64_t touch_bytes;
+    const char *parent;
+    const char *transport;
+    char walrus[PATH_BYTES]; /* this program */
+    char walrusfs[PATH_BYTES];
+    char null[PATH_BYTES];
+    char bare[PATH_BYTES];
+    char dir[BENCH_PATH_BYTES];
+    char input[PATH_BYTES];
+    char target[PATH_BYTES]; /* the directory that the side writes into */
+    pid_t server;
+    int cpu; /* that the server and its caller are pinned to; -1: none */
+    char **rows;
+    unsigned row_count;
+    const char *csv_path;
+    const char *plot_path;
+    struct progress progress;
+    uint64_t done; /* sides of runs */
+    struct bars bars;
+};
+
+#define WRITES(label, count, single)                                                                                   \
+    {                                                                                                                  \
+        .name = label, .what = "writes", .side_count = 5,                                                              \
+        .sides = {{"walrus", SERVER_WALRUS, "sync=none", count, single},                                               \
+                  {"a mount that counts, same transport", SERVER_NULL, NULL, count, single},                           \
+                  {"the same, libfuse's loop", SERVER_LIBFUSE, NULL, count, single},                                   \
+                  {"the same, libfuse's threads", SERVER_LIBFUSE_THREADS, NULL, count, single},                        \
+                  {"plain files", SERVER_NONE, NULL, count, single}},                                                  \
+    }
+
+#define FILL "cat \"$IN\" >>\"$F\""
+
+#define BAREST "the barest server, on the caller's CPU"
+
+#define COUNTS                                                                                                         \
+    {                                                                                                                  \
+        .name = "a mount that counts, same transport", .server = SERVER_NULL                                           \
+    }
+
+#define SHELL(label, counted, first, text, number)                                                                     \
+    {                                                                                                                  \
+        .name = label, .what = counted, .before = first, .script = text, .count = number, .side_count = 4,             \
+        .sides = {{.name = "walrus", .server = SERVER_WALRUS, .options = "sync=none"},                                 \
+                  {.name = "a plain file", .server = SERVER_NONE},                                                     \
+                  COUNTS,                                                                                              \
+                  {.name = BAREST, .server = SERVER_BARE}},                                                            \
+    }
+
+static struct mount_row all_rows[] = {
+    WRITES("write", 1, true),
+    WRITES("write10", 10, false),
+    WRITES("write10x1", 10, true),
+    SHELL("cat-in", "lines", NULL, FILL, 0),
+    SHELL("cat-out", "lines", FILL, "cat \"$F\" >/dev/null", 0),
+    /* As awk reads; sed and others that use stdio take twice as much. */
+    SHELL("read-4k", "lines", FILL, "dd if=\"$F\" of=/dev/null bs=4K count=$((COUNT * 100 / 4096 + 1)) status=none",
+          200000),
+    SHELL("echo", "lines", NULL, "for ((i = 0; i < 10000; i++)); do echo a line of some length >>\"$F\"; done", 10000),
+    SHELL("descriptor", "lines", NULL, "for ((i = 0; i < 50000; i++)); do echo a line of some length; done >>\"$F\"",
+          50000),
+    {.name = "colocation",
+     .what = "writes",
+     .side_count = 3,
+     .sides = {{"walrus, 1 writer", SERVER_WALRUS, "sync=none", 1, true},
+               {"the same with -o no_colocation", SERVER_WALRUS, "sync=none,no_colocation", 1, true},
+               {"and with -o no_busy_poll", SERVER_WALRUS, "sync=none,no_colocation,no_busy_poll", 1, true}}},
+    /* One entry a read(2), and a cursor that is durable every thousand. */
+    {.name = "drain",
+     .what = "lines",
+     .before = "head -n 100000 \"$IN\" >>\"$F\" && if [ -d \"$DATA\" ]; then \"$WALRUS\" -D \"$DATA\" group create "
+               "g --consistency at-least-once:1000; fi",
+     .count = 100000,
+     .side_count = 4,
+     .sides = {{.name = "walrus, cat .drain",
+                .server = SERVER_WALRUS,
+                .options = "sync=none",
+                .script = "cat \"$DIR/.drain/@g/t0\" >/dev/null"},
+               {.name = "a plain file, a line a read (dd)",
+                .server = SERVER_NONE,
+                .script = "dd if=\"$F\" of=/dev/null bs=100 status=none"},
+               {.name = "a mount that counts: a line a read",
+                .server = SERVER_NULL,
+                .script = "cat \"$DIR/lines\" >/dev/null"},
+               {.name = BAREST, .server = SERVER_BARE, .script = "cat \"$DIR/lines\" >/dev/null"}}},
+    {.name = "consume",
+     .what = "lines",
+     .before = "head -n 1000000 \"$IN\" >>\"$F\"",
+     .count = 1000000,
+     .side_count = 2,
+     .sides = {{.name = "walrus consume, beside the mount",
+                .server = SERVER_WALRUS,
+                .options = "sync=none",
+                .script = "\"$WALRUS\" -D \"$DATA\" consume t0 >/dev/null"},
+               {.name = "a plain file, cat", .server = SERVER_NONE, .script = "cat \"$F\" >/dev/null"}}},
+    {.name = "each10x1",
+     .what = "writes",
+     .side_count = 2,
+     .sides = {{"walrus, sync each, 10 writers of a topic", SERVER_WALRUS, "sync=each", 10, true},
+               {"walrus, sync each, 1 writer", SERVER_WALRUS, "sync=each", 1, true}}},
+};
+
+static double seconds_now(void)
+{
+    struct timespec now;
+    clock_gettime(CLOCK_MONOTONIC, &now);
+    return (double)now.tv_sec + (double)now.tv_nsec / 1e9;
+}
+
+/* ---- mounts ---- */
+
+static const char *program_of(const struct mount_bench *bench, const struct mount_side *side)
+{
+    return side->server == SERVER_WALRUS ? bench->walrusfs : side->server == SERVER_BARE ? bench->bare : bench->null;
+}
+
+/* In a child. */
+static void pin(const struct mount_bench *bench)
+{
+    cpu_set_t cpus;
+    if (bench->cpu < 0)
+        return;
+    CPU_ZERO(&cpus);
+    CPU_SET(bench->cpu, &cpus);
+    if (sched_setaffinity(0, sizeof(cpus), &cpus) != 0)
+        _exit(127);
+}
+
+static void exec_server(const struct mount_bench *bench, const struct mount_side *side, const char *data)
+{
+    static const char *const loops[] = {
+        [SERVER_NULL] = NULL, [SERVER_LIBFUSE] = "libfuse", [SERVER_LIBFUSE_THREADS] = "libfuse-threads"};
+    int null_fd = open("/dev/null", O_RDWR | O_CLOEXEC);
+    dup2(null_fd, STDOUT_FILENO);
+    dup2(null_fd, STDERR_FILENO);
+    /* As a daemon has: the scheduler treats another session as another group, which changes where callers are woken. */
+    setsid();
+    prctl(PR_SET_PDEATHSIG, SIGTERM);
+    pin(bench);
+    if (side->server == SERVER_WALRUS) {
+        char options[128];
+        snprintf(options, sizeof(options), "%s,transport=%s", side->options, bench->transport);
+        execl(bench->walrusfs, "walrusfs", data, bench->target, "-f", "-o", options, (char *)NULL);
+    } else if (side->server == SERVER_BARE) {
+        execl(bench->bare, "walrusfs-bare", bench->target, bench->input, (char *)NULL);
+    } else {
+        const char *loop = loops[side->server] != NULL ? loops[side->server] : bench->transport;
+        execl(bench->null, "walrusfs-null", loop, bench->target, (char *)NULL);
+    }
+    _exit(127);
+}
+
+static int start(struct mount_bench *bench, const struct mount_side *side)
+{
+    char data[PATH_BYTES];
+    struct stat before;
+    struct stat now;
+    bench->server = 0;
+    bench->cpu = side->server == SERVER_BARE ? sched_getcpu() : -1;
+    snprintf(bench->target, sizeof(bench->target), "%s/target", bench->dir);
+    snprintf(data, sizeof(data), "%s/data", bench->dir);
+    if (mkdir(bench->target, 0700) != 0 || stat(bench->target, &before) != 0)
+        return cli_error(bench->cli, CLI_IO, "%s: %s", bench->target, strerror(errno));
+    if (side->server == SERVER_NONE)
+        return CLI_OK;
+    bench->server = fork();
+    if (bench->server == 0)
+        exec_server(bench, side, data);
+    for (unsigned i = 0; bench->server > 0 && i < MOUNT_WAIT_MS; i++) {
+        if (stat(bench->target, &now) == 0 && now.st_dev != before.st_dev) {
+            usleep(50000); /* the handshake of its transport */
+            return CLI_OK;
+        }
+        if (waitpid(bench->server, NULL, WNOHANG) != 0)
+            break;
+        usleep(1000);
+    }
+    return cli_error(bench->cli, CLI_UNAVAILABLE, "%s does not mount", program_of(bench, side));
+}
+
+static void stop(struct mount_bench *bench)
+{
+    char data[PATH_BYTES];
+    if (bench->server > 0) {
+        kill(bench->server, SIGTERM);
+        while (waitpid(bench->server, NULL, 0) < 0 && errno == EINTR) {
+        }
+        rmdir(bench->target);
+        snprintf(data, sizeof(data), "%s/data", bench->dir);
+        bench_remove_tree(data);
+    } else {
+        bench_remove_tree(bench->target);
+    }
+}
+
+/* ---- the work ---- */
+
+struct writer {
+    pthread_t thread;
+    const struct mount_bench *bench;
+    char path[PATH_BYTES + 16];
+    uint64_t count;
+    int status; /* errno */
+    pthread_barrier_t *start;
+    atomic_bool *end;
+};
+
+static void *write_lines(void *argument)
+{
+    struct writer *writer = argument;
+    char line[64];
+    int fd = open(writer->path, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, 0644);
+    memset(line, 'x', sizeof(line));
+    line[sizeof(line) - 1] = '\n';
+    writer->status = fd < 0 ? errno : 0;
+    pthread_barrier_wait(writer->start);
+    while (writer->status == 0 && !atomic_load_explicit(writer->end, memory_order_relaxed)) {
+        if (write(fd, line, sizeof(line)) != (ssize_t)sizeof(line))
+            writer->status = errno;
+        writer->count++;
+    }
+    if (fd >= 0)
+        close(fd);
+    return NULL;
+}
+
+static int run_writers(struct mount_bench *bench, const struct mount_side *side, double *rate)
+{
+    struct writer *writers = calloc(side->threads, sizeof(*writers));
+    pthread_barrier_t barrier;
+    atomic_bool end = false;
+    uint64_t count = 0;
+    int status = 0;
+    unsigned started = 0;
+    if (writers == NULL)
+        return cli_error(bench->cli, CLI_UNAVAILABLE, "out of memory");
+    pthread_barrier_init(&barrier, NULL, side->threads + 1);
+    for (; started < side->threads; started++) {
+        struct writer *writer = &writers[started];
+        writer->start = &barrier;
+        writer->end = &end;
+        snprintf(writer->path, sizeof(writer->path), "%s/t%u", bench->target, side->one_file ? 0 : started);
+        if (pthread_create(&writer->thread, NULL, write_lines, writer) != 0)
+            exit(cli_error(bench->cli, CLI_UNAVAILABLE, "cannot start a thread"));
+    }
+    pthread_barrier_wait(&barrier);
+    double begun = seconds_now();
+    usleep((useconds_t)(bench->duration_ns / 1000));
+    atomic_store(&end, true);
+    for (unsigned i = 0; i < started; i++) {
+        pthread_join(writers[i].thread, NULL);
+        count += writers[i].count;
+        status = status != 0 ? status : writers[i].status;
+    }
+    *rate = (double)count / (seconds_now() - begun);
+    pthread_barrier_destroy(&barrier);
+    free(writers);
+    return status == 0 ? CLI_OK : cli_error(bench->cli, CLI_IO, "write into %s: %s", bench->target, strerror(status));
+}
+
+/* $F: the file, $DIR: the directory that it is in, $DATA: the log, $IN: the input, $WALRUS: this program, $COUNT: what
+ * is counted as done. */
+static int run_script(struct mount_bench *bench, const char *script, uint64_t count)
+{
+    char file[PATH_BYTES + 16];
+    char data[PATH_BYTES];
+    char number[24];
+    int status = 0;
+    snprintf(file, sizeof(file), "%s/t0", bench->target);
+    snprintf(data, sizeof(data), "%s/data", bench->dir);
+    snprintf(number, sizeof(number), "%llu", (unsigned long long)count);
+    pid_t child = fork();
+    if (child == 0) {
+        setenv("F", file, 1);
+        setenv("DIR", bench->target, 1);
+        setenv("DATA", data, 1);
+        setenv("IN", bench->input, 1);
+        setenv("COUNT", number, 1);
+        setenv("WALRUS", bench->walrus, 1);
+        pin(bench);
+        execlp("bash", "bash", "-c", script, (char *)NULL);
+        _exit(127);
+    }
+    while (waitpid(child, &status, 0) < 0 && errno == EINTR) {
+    }
+    return status == 0 ? CLI_OK : cli_error(bench->cli, CLI_IO, "'%s' failed", script);
+}
+
+static int make_input(struct mount_bench *bench)
+{
+    const char *path = bench->input;
+    char line[LINE_BYTES];
+    snprintf(bench->input, sizeof(bench->input), "%s/input", bench->dir);
+    FILE *file = fopen(path, "we");
+    for (uint64_t i = 0; file != NULL && i < bench->input_bytes / LINE_BYTES; i++) {
+        memset(line, 'a' + (int)(i % 26), sizeof(line));
+        line[LINE_BYTES - 1] = '\n';
+        fwrite(line, 1, sizeof(line), file);
+    }
+    return file != NULL && fclose(file) == 0 ? CLI_OK : cli_error(bench->cli, CLI_IO, "%s: %s", path, strerror(errno));
+}
+
+static int run_side(struct mount_bench *bench, const struct mount_row *row, struct mount_side *side, unsigned run)
+{
+    int status = start(bench, side);
+    const char *script = side->script != NULL ? side->script : row->script;
+    if (status == CLI_OK && row->before == NULL)
+        status = bench_touch_memory(bench->cli, bench->touch_bytes);
+    if (status == CLI_OK && script == NULL) {
+        status = run_writers(bench, side, &side->rates[run]);
+    } else if (status == CLI_OK) {
+        uint64_t lines = bench->input_bytes / LINE_BYTES;
+        uint64_t count = row->count == 0 || (row->before != NULL && row->count > lines) ? lines : row->count;
+        if (row->before != NULL)
+            status = run_script(bench, row->before, count);
+        double begun = seconds_now();
+        if (status == CLI_OK)
+            status = run_script(bench, script, count);
+        side->rates[run] = (double)count / (seconds_now() - begun);
+    }
+    stop(bench);
+    return status;
+}
+
+/* ---- the report ---- */
+
+/* The targets are ratios to the plain file, which is the second side wherever there is a barest one. */
+static void report_limit(const struct mount_bench *bench, const struct mount_row *row, const struct mount_side *bare)
+{
+    double ratios[BENCH_RUNS_MAX];
+    double low;
+    double high;
+    for (unsigned run = 0; run < bench->runs; run++)
+        ratios[run] = bare->rates[run] / row->sides[1].rates[run];
+    double ratio = bench_median(ratios, bench->runs, &low, &high);
+    out_printf(&std_out, "  %-55s   which is  %.2f (%.2f .. %.2f) times the plain file\n", "", ratio, low, high);
+}
+
+static void report_row(struct mount_bench *bench, const struct mount_row *row)
+{
+    if (!bench->cli->json)
+        out_printf(&std_out, "%s: %s per second, median of %u\n", row->name, row->what, bench->runs);
+    for (unsigned i = 0; i < row->side_count; i++) {
+        const struct mount_side *side = &row->sides[i];
+        double ratios[BENCH_RUNS_MAX];
+        double low;
+        double high;
+        double rate = bench_median(side->rates, bench->runs, &low, &high);
+        char group[96];
+        snprintf(group, sizeof(group), "%s: %s", row->name, row->what);
+        bars_add(&bench->bars, group, side->name, "per second", rate, low, high);
+        for (unsigned run = 0; run < bench->runs; run++)
+            ratios[run] = row->sides[0].rates[run] / side->rates[run];
+        double ratio = bench_median(ratios, bench->runs, &low, &high);
+        if (bench->cli->json)
+            out_json(&std_out, json_pack("{s:s, s:s, s:s, s:i, s:f, s:f, s:f, s:f}", "row", row->name, "side",
+                                         side->name, "what", row->what, "runs", (int)bench->runs, "per_second", rate,
+                                         "ratio", ratio, "ratio_low", low, "ratio_high", high));
+        else if (i == 0)
+            out_printf(&std_out, "  %-42s %12.0f\n", side->name, rate);
+        else
+            out_printf(&std_out, "  %-42s %12.0f   walrus is %.2f (%.2f .. %.2f) times that\n", side->name, rate, ratio,
+                       low, high);
+        if (!bench->cli->json && side->server == SERVER_BARE)
+            report_limit(bench, row, side);
+    }
+    out_flush(&std_out);
+}
+
+static bool is_wanted(const struct mount_bench *bench, const char *name)
+{
+    bool wanted = bench->row_count == 0;
+    for (unsigned i = 0; i < bench->row_count; i++)
+        wanted = wanted || strcmp(bench->rows[i], name) == 0;
+    return wanted;
+}
+
+static uint64_t count_sides(const struct mount_bench *bench)
+{
+    uint64_t count = 0;
+    for (size_t i = 0; i < sizeof(all_rows) / sizeof(all_rows[0]); i++)
+        count += is_wanted(bench, all_rows[i].name) ? (uint64_t)all_rows[i].side_count * bench->runs : 0;
+    return count;
+}
+
+static int run_rows(struct mount_bench *bench)
+{
+    int status = make_input(bench);
+    progress_begin(&bench->progress, "mount", false, count_sides(bench));
+    for (size_t i = 0; i < sizeof(all_rows) / sizeof(all_rows[0]) && status == CLI_OK; i++) {
+        struct mount_row *row = &all_rows[i];
+        if (!is_wanted(bench, row->name))
+            continue;
+        for (unsigned run = 0; run < bench->runs && status == CLI_OK; run++) {
+            for (unsigned j = 0; j < row->side_count && status == CLI_OK; j++) {
+                unsigned which = run % 2 == 0 ? j : row->side_count - 1 - j;
+                status = cli_stop_signal() != 0 ? CLI_IO : run_side(bench, row, &row->sides[which], run);
+                progress_update(&bench->progress, ++bench->done);
+            }
+        }
+        progress_hide(&bench->progress);
+        if (status == CLI_OK)
+            report_row(bench, row);
+    }
+    progress_end(&bench->progress);
+    return status;
+}
+
+/* ---- the command line ---- */
+
+enum { KEY_RUNS = CLI_KEY_PRIVATE, KEY_DURATION, KEY_SIZE, KEY_TRANSPORT, KEY_WALRUSFS };
+
+static error_t parse(int key, char *argument, struct argp_state *state)
+{
+    struct mount_bench *bench = state->input;
+    uint64_t number;
+    switch (key) {
+    case KEY_RUNS:
+        bench->runs = cli_parse_u64(argument, &number) && number <= BENCH_RUNS_MAX ? (unsigned)number : 0;
+        if (bench->runs == 0)
+            argp_error(state, "--runs: from 1 to %u", BENCH_RUNS_MAX);
+        return 0;
+    case KEY_DURATION:
+        if (!cli_parse_duration_ns(argument, &bench->duration_ns) || bench->duration_ns == 0)
+            argp_error(state, "'%s' is no time", argument);
+        return 0;
+    case KEY_SIZE:
+        if (!cli_parse_bytes(argument, &bench->input_bytes) || bench->input_bytes < LINE_BYTES)
+            argp_error(state, "'%s' is no size", argument);
+        return 0;
+    case BENCH_KEY_TOUCH:
+        if (!cli_parse_bytes(argument, &bench->touch_bytes))
+            argp_error(state, "'%s' is no size", argument);
+        return 0;
+    case BENCH_KEY_DIR:
+        bench->parent = argument;
+        return 0;
+    case BENCH_KEY_CSV:
+        bench->csv_path = argument;
+        return 0;
+    case BENCH_KEY_PLOT:
+        bench->plot_path = argument;
+        gnuplot_require(state, argument);
+        return 0;
+    case KEY_TRANSPORT:
+        bench->transport = argument;
+        return 0;
+    case KEY_WALRUSFS:
+        snprintf(bench->walrusfs, sizeof(bench->walrusfs), "%s", argument);
+        return 0;
+    default:
+        return ARGP_ERR_UNKNOWN;
+    }
+}
+
+/* Where this program was built; walrusfs-null and walrusfs-bare lie beside walrusfs. */
+static void find_programs(struct mount_bench *bench)
+{
+    char self[4096] = "";
+    char copy[PATH_BYTES];
+    (void)!readlink("/proc/self/exe", self, sizeof(self) - 1);
+    snprintf(bench->walrus, sizeof(bench->walrus), "%s", self);
+    if (bench->walrusfs[0] == '\0' && self[0] != '\0')
+        snprintf(bench->walrusfs, sizeof(bench->walrusfs), "%s/../fs/walrusfs", dirname(self));
+    snprintf(copy, sizeof(copy), "%s", bench->walrusfs);
+    const char *directory = dirname(copy);
+    snprintf(bench->null, sizeof(bench->null), "%.4300s/walrusfs-null", directory);
+    snprintf(bench->bare, sizeof(bench->bare), "%.4300s/walrusfs-bare", directory);
+}
+
+static int run_bench_mount(struct cli *cli, int argc, char **argv)
+{
+    static struct mount_bench bench;
+    bench.cli = cli;
+    bench.runs = 5;
+    bench.duration_ns = 2000000000u;
+    bench.input_bytes = (uint64_t)256 << 20;
+    bench.transport = "auto";
+    cli_parse(cli, argc, argv, &bench);
+    bench.rows = cli->arguments;
+    bench.row_count = cli->argument_count;
+    find_programs(&bench);
+    int status = bench_directory_make(cli, bench.parent, bench.dir);
+    if (status != CLI_OK)
+        return status;
+    cli_catch_signals();
+    status = run_rows(&bench);
+    bench_remove_tree(bench.dir);
+    return bars_end(cli, status, bench.csv_path, bench.plot_path, "through the mount, and beside it", &bench.bars);
+}
+
+static const struct argp_option bench_mount_options[] = {
+    {"runs", KEY_RUNS, "N", 0, "runs of each side, in turn (default 5)", 0},
+    {"duration", KEY_DURATION, "TIME", 0, "of a run of writers (default 2s)", 0},
+    {"size", KEY_SIZE, "BYTES", 0, "of the input, lines of 100 bytes (default 256M)", 0},
+    BENCH_TOUCH_OPTION,
+    BENCH_DIR_OPTION,
+    BENCH_CSV_OPTION("write group,name,unit,value,low,high"),
+    BENCH_PLOT_OPTION,
+    {"transport", KEY_TRANSPORT, "auto|uring|plain", 0, "of walrusfs and walrusfs-null (default auto)", 0},
+    {"walrusfs", KEY_WALRUSFS, "FILE", 0,
+     "the daemon; walrusfs-null and walrusfs-bare lie beside it (default: of this build)", 0},
+    {0},
+};
+
+const struct command cmd_bench_mount = {
+    .name = "bench mount",
+    .summary = "the mount beside one that only counts, and plain files",
+    .parse = parse,
+    .arguments = "[ROW...]",
+    .arguments_max = COMMAND_ARGUMENTS_ANY,
+    .doc =
+        "Does the same work through a mount, through one that only counts, and through plain files, and prints "
+        "rates and ratios. The work of one caller is also done through the barest server that there can be, on one "
+        "CPU with it.\vRows, all by default: write write10 write10x1 cat-in cat-out read-4k echo descriptor colocation "
+        "drain consume each10x1. Writers write 64 bytes a time.",
+    .options = bench_mount_options,
+    .run = run_bench_mount,
+};
