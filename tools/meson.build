@@ -2,19 +2,32 @@ jansson = dependency('jansson', version: '>=2.14')
 math = meson.get_compiler('c').find_library('m', required: false)
 curses = dependency('ncursesw', required: get_option('top'))
 
-tool_sources = files('main.c')
+# Programs that only walrus runs are installed outside the PATH. Each finds the others by a relative path.
+private_dir = get_option('libexecdir') / 'walrus'
+relative_paths = run_command(find_program('python3'), '-c',
+  'import os, sys; a, b = sys.argv[1:]; print(os.path.relpath(a, b), os.path.relpath(b, a), sep="\\n")',
+  get_option('prefix') / private_dir, get_option('prefix') / get_option('bindir'), check: true).stdout().split('\n')
+program_places = ['-DPRIVATE_DIR_FROM_BINDIR="@0@"'.format(relative_paths[0]), '-DBINDIR_FROM_PRIVATE_DIR="@0@"'.format(relative_paths[1])]
+
+tool_main = files('main.c')
+tool_sources = files('cli/bench_program.c', 'cli/programs.c', 'cmd/cmd_bench.c')
+tool_dependencies = [service_dep, jansson, threads, curses, math]
 subdir('cli')
 subdir('report')
 subdir('queue')
 subdir('cmd')
 subdir('import')
+
+tool_parts = static_library('walrus-tool', tool_sources, c_args: program_places, dependencies: tool_dependencies)
+tool_dep = declare_dependency(link_with: tool_parts, dependencies: tool_dependencies)
 subdir('bench')
 
-walrus_tool = executable('walrus', tool_sources, dependencies: [service_dep, jansson, threads, curses, math, uring, isal], install: true)
+# link_depends: building walrus also builds the program that `walrus bench` and its --help need.
+walrus_tool = executable('walrus', tool_main, dependencies: tool_dep, link_depends: walrus_bench, install: true)
 
-# meson test --benchmark: some five minutes; --test-args=--quick for half of one, --test-args=--full for half an hour.
+# meson test --benchmark takes about five minutes; --test-args=--quick half a minute, and --test-args=--full half an hour.
 benchmark('bench all', walrus_tool, args: ['bench', 'all', '--output', meson.project_build_root() / 'bench-results'],
-  depends: get_option('mount') ? [walrusfs, walrusfs_null, walrusfs_bare] : [], timeout: 3600)
+  depends: bench_mounts + (get_option('mount') ? [walrusfs] : []), timeout: 3600)
 
 install_data('../docs/grafana/walrus.json', install_dir: get_option('datadir') / 'walrus' / 'grafana')
 install_data('trace/sync-latency.bt', 'trace/slow-calls.bt', install_dir: get_option('datadir') / 'walrus' / 'trace', install_mode: 'rwxr-xr-x')

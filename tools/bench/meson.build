@@ -1,8 +1,13 @@
-tool_sources += files(
+bench_sources = files(
   'all/all_steps.c',
   'all/all_summary.c',
+  'all/cmd_bench_all.c',
+  'commands.c',
   'common/bars.c',
   'common/bench_common.c',
+  'common/gnuplot.c',
+  'common/histogram.c',
+  'common/live.c',
   'compare/bench_files.c',
   'compare/bench_log.c',
   'compare/bench_mapped.c',
@@ -13,24 +18,31 @@ tool_sources += files(
   'compare/bench_versus.c',
   'compare/bench_writes.c',
   'compare/cmd_bench.c',
-  'all/cmd_bench_all.c',
-  'limits/cmd_bench_limits.c',
-  'mounts/cmd_bench_mount.c',
-  'scale/cmd_bench_open.c',
-  'reference/cmd_bench_reference.c',
-  'scale/cmd_bench_scale.c',
-  'common/gnuplot.c',
-  'common/histogram.c',
-  'limits/limits_disk.c',
-  'limits/limits_memory.c',
-  'limits/limits_read.c',
-  'common/live.c',
   'compare/peer_nats.c',
   'compare/peer_redis.c',
   'compare/peer_rocksdb.c',
+  'compare/wire.c',
+  'limits/cmd_bench_limits.c',
+  'limits/limits_disk.c',
+  'limits/limits_memory.c',
+  'limits/limits_read.c',
+  'mounts/cmd_bench_mount.c',
+  'reference/cmd_bench_reference.c',
   'reference/reference_csv.c',
   'reference/reference_work.c',
+  'scale/cmd_bench_open.c',
+  'scale/cmd_bench_scale.c',
   'scale/scale_log.c',
   'scale/scale_report.c',
-  'compare/wire.c',
 )
+
+# commands.c here takes the place of walrus's table, so the linker leaves walrus's other commands in the archive.
+walrus_bench = executable('walrus-bench', tool_main, bench_sources, c_args: program_places, dependencies: [tool_dep, uring, isal],
+  install: true, install_dir: private_dir)
+
+# For `walrus bench mount`: what our transports cost by themselves, and the least that any FUSE server costs.
+bench_mounts = []
+if get_option('mount')
+  bench_mounts += executable('walrusfs-null', 'mounts/null_mount.c', dependencies: fs_dep, install: true, install_dir: private_dir)
+  bench_mounts += executable('walrusfs-bare', 'mounts/bare_mount.c', dependencies: fuse, install: true, install_dir: private_dir)
+endif

@@ -114,6 +114,10 @@ done
 [ -z "$plots" ] || drawn "$tmp/all/open.svg" "open after a kill"
 mkdir "$tmp/elsewhere"
 cp "$WALRUS" "$tmp/elsewhere/walrus"
+expect 69 "$tmp/elsewhere/walrus" bench topics
+err_has "cannot run the benchmark program"
+mkdir "$tmp/elsewhere/bench"
+cp "${WALRUS%/*}/bench/walrus-bench" "$tmp/elsewhere/bench"
 expect 0 "$tmp/elsewhere/walrus" bench all --quick --output "$tmp/all" mount topics
 err_has "does not mount"
 out_has "not to be had here"

@@ -12,5 +12,5 @@ test('tools peers, real', find_program('bash'), args: [files('peers.sh'), '--rea
   suite: 'long', timeout: 120)
 if get_option('mount')
   test('mount bench', bash, args: files('mount.sh'), env: ['WALRUSFS=' + walrusfs.full_path(), 'WALRUS=' + walrus_tool.full_path()],
-    depends: [walrusfs, walrusfs_null, walrusfs_bare, walrus_tool], suite: 'asan', timeout: 120)
+    depends: [walrusfs, bench_mounts, walrus_tool], suite: 'asan', timeout: 120)
 endif

@@ -8,6 +8,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "tools/cli/bench_program.h"
 #include "tools/cmd/commands.h"
 #include "tools/cli/output.h"
 #include "tools/cli/progress.h"
@@ -311,7 +312,7 @@ static const struct argp_option bench_all_options[] = {
 
 const struct command cmd_bench_all = {
     .name = "bench all",
-    .summary = "every benchmark, with pictures and a summary",
+    .summary = BENCH_ALL_SUMMARY,
     .parse = parse,
     .arguments = "[STEP...]",
     .arguments_max = COMMAND_ARGUMENTS_ANY,

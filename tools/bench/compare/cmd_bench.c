@@ -4,6 +4,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "tools/cli/bench_program.h"
 #include "tools/cmd/commands.h"
 #include "tools/bench/compare/bench.h"
 #include "tools/bench/compare/bench_plot.h"
@@ -391,7 +392,7 @@ static const char bench_doc[] =
 
 const struct command cmd_bench_writes = {
     .name = "bench writes",
-    .summary = "append rate beside plain files",
+    .summary = BENCH_WRITES_SUMMARY,
     .doc = bench_doc,
     .options = bench_options,
     .parse = parse,
@@ -400,7 +401,7 @@ const struct command cmd_bench_writes = {
 
 const struct command cmd_bench_reads = {
     .name = "bench reads",
-    .summary = "read and consume rates beside plain files",
+    .summary = BENCH_READS_SUMMARY,
     .doc = bench_doc,
     .options = bench_options,
     .parse = parse,
@@ -409,7 +410,7 @@ const struct command cmd_bench_reads = {
 
 const struct command cmd_bench_batch = {
     .name = "bench batch",
-    .summary = "batch append rate beside plain files",
+    .summary = BENCH_BATCH_SUMMARY,
     .doc = bench_doc,
     .options = bench_options,
     .parse = parse,
@@ -440,7 +441,7 @@ static const struct argp_option bench_peers_options[] = {
 
 const struct command cmd_bench_peers = {
     .name = "bench peers",
-    .summary = "append rates beside RocksDB, Redis streams, NATS JetStream",
+    .summary = BENCH_PEERS_SUMMARY,
     .doc =
         "Appends the same payloads through walrus, RocksDB's write-ahead log, Redis streams and NATS JetStream, in "
         "turn "

@@ -4,6 +4,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "tools/cli/bench_program.h"
 #include "tools/cmd/commands.h"
 #include "tools/cli/output.h"
 #include "tools/cli/progress.h"
@@ -224,7 +225,7 @@ static const struct argp_option bench_limits_options[] = {
 
 const struct command cmd_bench_limits = {
     .name = "bench limits",
-    .summary = "what processor, kernel and disk allow",
+    .summary = BENCH_LIMITS_SUMMARY,
     .parse = parse,
     .doc =
         "Measures the barest loops that a log could consist of, with one thread: entries into the page cache by each "

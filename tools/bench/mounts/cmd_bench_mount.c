@@ -19,7 +19,9 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "tools/cli/bench_program.h"
 #include "tools/cmd/commands.h"
+#include "tools/cli/programs.h"
 #include "tools/cli/progress.h"
 #include "tools/bench/common/bars.h"
 #include "tools/bench/compare/bench.h"
@@ -59,7 +61,7 @@ struct mount_bench {
     uint64_t touch_bytes;
     const char *parent;
     const char *transport;
-    char walrus[PATH_BYTES]; /* this program */
+    char walrus[PATH_BYTES];
     char walrusfs[PATH_BYTES];
     char null[PATH_BYTES];
     char bare[PATH_BYTES];
@@ -316,7 +318,7 @@ static int run_writers(struct mount_bench *bench, const struct mount_side *side,
     return status == 0 ? CLI_OK : cli_error(bench->cli, CLI_IO, "write into %s: %s", bench->target, strerror(status));
 }
 
-/* $F: the file, $DIR: the directory that it is in, $DATA: the log, $IN: the input, $WALRUS: this program, $COUNT: what
+/* $F: the file, $DIR: the directory that it is in, $DATA: the log, $IN: the input, $WALRUS: the command, $COUNT: what
  * is counted as done. */
 static int run_script(struct mount_bench *bench, const char *script, uint64_t count)
 {
@@ -511,19 +513,24 @@ static error_t parse(int key, char *argument, struct argp_state *state)
     }
 }
 
-/* Where this program was built; walrusfs-null and walrusfs-bare lie beside walrusfs. */
+/* A server beside the daemon that --walrusfs names is of that daemon's build, and so comes first. */
+static void find_server(const struct mount_bench *bench, const char *name, char path[PATH_BYTES])
+{
+    char daemon[PATH_BYTES];
+    snprintf(daemon, sizeof(daemon), "%s", bench->walrusfs);
+    snprintf(path, PATH_BYTES, "%.4300s/%s", dirname(daemon), name);
+    if (bench->walrusfs[0] == '\0' || access(path, X_OK) != 0)
+        program_find(name, ".", ".", path);
+}
+
+/* A program that is missing is reported by the first row that needs it. */
 static void find_programs(struct mount_bench *bench)
 {
-    char self[4096] = "";
-    char copy[PATH_BYTES];
-    (void)!readlink("/proc/self/exe", self, sizeof(self) - 1);
-    snprintf(bench->walrus, sizeof(bench->walrus), "%s", self);
-    if (bench->walrusfs[0] == '\0' && self[0] != '\0')
-        snprintf(bench->walrusfs, sizeof(bench->walrusfs), "%s/../fs/walrusfs", dirname(self));
-    snprintf(copy, sizeof(copy), "%s", bench->walrusfs);
-    const char *directory = dirname(copy);
-    snprintf(bench->null, sizeof(bench->null), "%.4300s/walrusfs-null", directory);
-    snprintf(bench->bare, sizeof(bench->bare), "%.4300s/walrusfs-bare", directory);
+    find_server(bench, "walrusfs-null", bench->null);
+    find_server(bench, "walrusfs-bare", bench->bare);
+    program_find("walrus", "..", BINDIR_FROM_PRIVATE_DIR, bench->walrus);
+    if (bench->walrusfs[0] == '\0')
+        program_find("walrusfs", "../../fs", BINDIR_FROM_PRIVATE_DIR, bench->walrusfs);
 }
 
 static int run_bench_mount(struct cli *cli, int argc, char **argv)
@@ -563,7 +570,7 @@ static const struct argp_option bench_mount_options[] = {
 
 const struct command cmd_bench_mount = {
     .name = "bench mount",
-    .summary = "the mount beside one that only counts, and plain files",
+    .summary = BENCH_MOUNT_SUMMARY,
     .parse = parse,
     .arguments = "[ROW...]",
     .arguments_max = COMMAND_ARGUMENTS_ANY,

@@ -5,6 +5,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "tools/cli/bench_program.h"
 #include "tools/cmd/commands.h"
 #include "tools/bench/common/gnuplot.h"
 #include "tools/bench/common/live.h"
@@ -532,7 +533,7 @@ static const struct argp_option bench_reference_options[] = {
 
 const struct command cmd_bench_reference = {
     .name = "bench reference",
-    .summary = "the benchmarks of the Rust reference, with its CSV files",
+    .summary = BENCH_REFERENCE_SUMMARY,
     .parse = parse,
     .arguments = "[SCENARIO...]",
     .arguments_max = COMMAND_ARGUMENTS_ANY,

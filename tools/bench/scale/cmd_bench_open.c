@@ -14,6 +14,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "tools/cli/bench_program.h"
 #include "tools/cmd/commands.h"
 #include "tools/cli/output.h"
 #include "tools/cli/progress.h"
@@ -490,7 +491,7 @@ static const struct argp_option bench_open_options[] = {
 
 const struct command cmd_bench_open = {
     .name = "bench open",
-    .summary = "how long a log takes to open, after a close and after a kill",
+    .summary = BENCH_OPEN_SUMMARY,
     .parse = parse,
     .doc = "Writes a log and ends without closing it, opens it, closes it, opens it again; then appends, and so on. "
            "Each opening is a process of its own; the kernel's cache stays as it is.\v"
@@ -519,7 +520,7 @@ static const struct argp_option bench_topics_options[] = {
 
 const struct command cmd_bench_topics = {
     .name = "bench topics",
-    .summary = "what a hundred thousand topics cost",
+    .summary = BENCH_TOPICS_SUMMARY,
     .parse = parse,
     .doc = "Makes many topics with one small entry each, ends without closing the log, opens and lists it, closes it, "
            "opens and lists it again. Beside it the system calls and the memory that making them takes, alone.\v"

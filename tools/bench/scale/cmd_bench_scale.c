@@ -4,6 +4,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "tools/cli/bench_program.h"
 #include "tools/cmd/commands.h"
 #include "tools/bench/common/gnuplot.h"
 #include "tools/bench/scale/scale.h"
@@ -135,7 +136,7 @@ static const struct argp_option bench_scale_options[] = {
 
 const struct command cmd_bench_scale = {
     .name = "bench scale",
-    .summary = "cost of an operation as log, topics and groups grow",
+    .summary = BENCH_SCALE_SUMMARY,
     .parse = parse,
     .doc = "Measures what an operation costs as the log, the number of topics, or the number of groups grows, and how "
            "much more that is than at the smallest size (x 1.00: nothing).\v"
