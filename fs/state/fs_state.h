@@ -66,6 +66,7 @@ struct fs {
     struct control_server control;
     struct waiting_list waitings;
     struct error_list *errors;   /* constant; what it points to has a lock of its own */
+    bool abandoning;             /* files are closed for a restart: closing must not change the log */
     atomic_uint records_held;    /* open .records files with memory for text */
     atomic_uint framing_changes; /* how often a topic's framing was changed: see open_file_follow_framing() */
 };

@@ -196,6 +196,9 @@ void open_file_unlock(struct open_file *file)
         file->part = NULL;
     }
     count_entries(file);
+    if (file->kind->unlocking != NULL) {
+        file->kind->unlocking(file);
+    }
     pthread_mutex_unlock(&file->mutex);
 }
 

@@ -22,8 +22,11 @@
 
 struct consumer;
 struct consumer_part;
+struct consuming;
 struct fs;
 struct fuse_pollhandle;
+struct handover;
+struct handover_record;
 struct node;
 struct open_file;
 struct request;
@@ -52,6 +55,13 @@ struct file_kind {
     bool (*close_waits)(struct open_file *file);
     /* Ends what the kind added to the file; reports what nobody else can be told. Called once, without other users. */
     void (*close)(struct fs *fs, struct open_file *file);
+    /* Called by open_file_unlock() while the mutex is still held. */
+    void (*unlocking)(struct open_file *file);
+    /* For a restart: adds the kind's fields to the file's record. More records may follow it. */
+    void (*save)(struct open_file *file, struct handover *state);
+    /* Replaces `open` after a restart. `node` is what was opened. 0 or an errno; the file is then closed as usual. */
+    int (*restore)(struct fs *fs, struct open_file *file, const struct node *node,
+                   const struct handover_record *record);
 };
 
 struct open_file {
@@ -101,6 +111,8 @@ struct open_file {
     bool piece_active;
     uint64_t last_start; /* file_take.c: file position of the last entry, and of its end */
     uint64_t last_end;
+
+    struct consuming *consuming; /* of the kinds that use a cursor; else NULL */
 
     void *state; /* the kind's own: made by its open, ended by its close */
 
