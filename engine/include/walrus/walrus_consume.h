@@ -177,6 +177,147 @@ enum walrus_code walrus_cursor_acknowledge(struct walrus_cursor *cursor, uint64_
 enum walrus_code walrus_cursor_give_back(struct walrus_cursor *cursor, uint64_t sequence, uint64_t count,
                                          struct walrus_error *error);
 
+/* ---- work queues ------------------------------------------------------------------------------------------------- */
+
+/* How a work queue treats jobs that hang or keep failing. All zero: no timeout and no limit. */
+struct walrus_queue_settings {
+    uint32_t job_timeout_ms; /* a holder loses an entry this long after taking it; 0: never */
+    uint32_t max_deliveries; /* an entry goes to the dead-letter topic after this many deliveries; 0: no limit */
+    char dead_letter[WALRUS_NAME_MAX + 1]; /* name of that topic; "": none. max_deliveries needs one */
+};
+
+/*
+ * Stores the queue settings of a group (NULL: "default"); durable on return. They apply only to calls that ask for
+ * them, so walrus_cursor_take() and walrus_cursor_read() are not affected. WALRUS_E_INVALID for an invalid topic name,
+ * or for max_deliveries without a dead-letter topic.
+ */
+enum walrus_code walrus_group_set_queue(struct walrus_log *log, const char *group,
+                                        const struct walrus_queue_settings *settings, struct walrus_error *error);
+
+/* Gets the queue settings of a group (NULL: "default"). Does no I/O. */
+enum walrus_code walrus_group_get_queue(struct walrus_log *log, const char *group,
+                                        struct walrus_queue_settings *settings, struct walrus_error *error);
+
+/*
+ * Takes entries as walrus_cursor_take() does, under queue settings (NULL: the group's).
+ *
+ * The delivery counts are written before the call returns, so they survive a kill of the process. With max_deliveries
+ * they are synced and survive power loss too. After job_timeout_ms the entries are given back and watches are woken;
+ * a later acknowledgement is WALRUS_E_RANGE even if nobody else has taken them.
+ *
+ * With max_deliveries, entries that were delivered before are handed out one at a time, and an entry that has reached
+ * the limit is moved as by walrus_cursor_dead_letter() instead. `*dead_letters` (may be NULL) is the number moved,
+ * also on failure. If a move fails, the call fails and the entry stays in the queue. The limit does not apply to
+ * consumers of the dead-letter topic itself.
+ */
+enum walrus_code walrus_cursor_take_jobs(struct walrus_cursor *cursor, const struct walrus_read_limits *limits,
+                                         unsigned flags, const struct walrus_queue_settings *settings,
+                                         struct walrus_entries *entries, uint64_t *dead_letters,
+                                         struct walrus_error *error);
+
+/*
+ * Gets how often the group has taken an entry that this handle holds, this time included: 1 for a first delivery.
+ * WALRUS_E_RANGE if the handle does not hold it. walrus_cursor_take() counts too, but a crash may lose its counts.
+ * walrus_cursor_set() resets all counts.
+ */
+enum walrus_code walrus_cursor_deliveries(struct walrus_cursor *cursor, uint64_t sequence, uint32_t *deliveries,
+                                          struct walrus_error *error);
+
+/*
+ * Reports failed jobs: gives entries back as walrus_cursor_give_back() does, but moves those that have reached
+ * max_deliveries (`settings` NULL: the group's) to the dead-letter topic at once. `*dead_letters` (may be NULL) is the
+ * number moved. An entry that cannot be moved is given back; the next walrus_cursor_take_jobs() reports why.
+ */
+enum walrus_code walrus_cursor_reject(struct walrus_cursor *cursor, uint64_t sequence, uint64_t count,
+                                      const struct walrus_queue_settings *settings, uint64_t *dead_letters,
+                                      struct walrus_error *error);
+
+/* As walrus_cursor_give_back(), for jobs that never ran or were interrupted: the delivery is not counted. */
+enum walrus_code walrus_cursor_release(struct walrus_cursor *cursor, uint64_t sequence, uint64_t count,
+                                       struct walrus_error *error);
+
+/*
+ * Appends an entry that this handle holds to the topic `dead_letter` and acknowledges it. Both are durable on return,
+ * and a crash leaves both or neither. A missing topic is created, with its namespaces, and gets the attributes and the
+ * framing of the cursor's topic. On failure the handle still holds the entry. WALRUS_E_RANGE if it does not hold it or
+ * the entry was trimmed; WALRUS_E_INVALID if `dead_letter` is the cursor's own topic.
+ */
+enum walrus_code walrus_cursor_dead_letter(struct walrus_cursor *cursor, uint64_t sequence, const char *dead_letter,
+                                           struct walrus_error *error);
+
+/*
+ * Takes `count` given entries from `sequence` on without reading them, for a consumer that held them before the log was
+ * reopened. This is not a new delivery. job_timeout_ms is the time that remains (0: no timeout). Entries before them
+ * that the group has not seen are handed out to others. WALRUS_E_RANGE, with nothing done, if one of the entries is
+ * acknowledged, held or not in the topic.
+ */
+enum walrus_code walrus_cursor_claim(struct walrus_cursor *cursor, uint64_t sequence, uint64_t count,
+                                     uint32_t job_timeout_ms, struct walrus_error *error);
+
+/*
+ * Gets the number of entries that retention or a trim removed before the group consumed them, and resets it, so one
+ * consumer is told once. The number survives closing the log. Call it after a read or take, or before the first one.
+ * It takes no lock and does no I/O while the number is 0.
+ */
+enum walrus_code walrus_cursor_missed(struct walrus_cursor *cursor, uint64_t *missed_entries,
+                                      struct walrus_error *error);
+
+/* Work queue statistics of one cursor. The totals survive closing the log; a crash may lose recent increments. */
+struct walrus_queue_info {
+    uint64_t in_flight;      /* entries that handles hold */
+    uint64_t oldest_age_ns;  /* time since the oldest of them was taken, up to a second too high; 0: none */
+    uint64_t waiting_again;  /* entries that were given back and wait for a consumer */
+    uint64_t redeliveries;   /* total of takes of an entry after its first */
+    uint64_t dead_letters;   /* total of entries moved to a dead-letter topic */
+    uint64_t missed_entries; /* what walrus_cursor_missed() would report */
+};
+
+/* As walrus_cursor_list(), with the work queue statistics. */
+enum walrus_code walrus_cursor_list_queues(struct walrus_topic *topic,
+                                           int (*visit)(const struct walrus_cursor_info *cursor,
+                                                        const struct walrus_queue_info *queue, void *context),
+                                           void *context, struct walrus_error *error);
+
+/*
+ * Describes the cursor of one group (NULL: "default"), in a time that does not depend on the number of groups.
+ * info->group is NULL here, and `queue` may be NULL. WALRUS_E_NOT_FOUND if the group or its cursor does not exist.
+ */
+enum walrus_code walrus_cursor_find(struct walrus_topic *topic, const char *group, struct walrus_cursor_info *info,
+                                    struct walrus_queue_info *queue, struct walrus_error *error);
+
+/* ---- consumers of a replica -------------------------------------------------------------------------------------- */
+
+/*
+ * On a replica, leases and job timeouts end only against the stamped time of a call. Take, read, acknowledge, give back
+ * and the other calls that change a cursor first end that cursor's leases. Peeking, walrus_cursor_get() and the
+ * statistics never do. This call returns the earliest deadline of the log in nanoseconds since the epoch, or UINT64_MAX
+ * if there is none. It may be too early, never too late.
+ */
+uint64_t walrus_consumers_next_deadline(struct walrus_log *log);
+
+/* Ends every lease and job timeout of the log that is due at the time of the call, and wakes the watches. */
+enum walrus_code walrus_consumers_expire(struct walrus_log *log, struct walrus_error *error);
+
+/* Gives a handle the id under which export and import know it. Ids must be unique for a cursor; 0 is "no id". */
+void walrus_cursor_set_holder(struct walrus_cursor *cursor, uint64_t holder_id);
+
+/*
+ * Serializes the exact state of all cursors: positions, claims with their holder ids and deadlines, entries that were
+ * given back or kept, delivery counts and statistics. Free `*bytes` with free(). No other call may change the log
+ * meanwhile. Entries that a handle without an id holds are exported as given back.
+ */
+enum walrus_code walrus_consumers_export(struct walrus_log *log, void **bytes, size_t *size,
+                                         struct walrus_error *error);
+
+/*
+ * Restores exported state, durably. The log must have the topics, groups and entries that it had at the export, and
+ * the handles must be open again with their ids; what a missing handle held is given back. Cursors that the state does
+ * not name are left alone. WALRUS_E_DAMAGED for invalid bytes, with nothing changed. After another failure some cursors
+ * may be restored, and the call can be repeated.
+ */
+enum walrus_code walrus_consumers_import(struct walrus_log *log, const void *bytes, size_t size,
+                                         struct walrus_error *error);
+
 #ifdef __cplusplus
 }
 #endif
