@@ -35,6 +35,7 @@ struct io_request {
     const struct iovec *iov;
     int iov_count;
     uint64_t offset;
+    bool use_ring;  /* through io_uring wherever it works, even where a system call would be faster */
     ssize_t result; /* set by submit: bytes written or read, maybe short, or a negated errno */
 };
 

@@ -163,7 +163,8 @@ static int fd_submit(struct io *io, struct io_request *requests, size_t request_
 {
     /* A single read is a pread, and waking the kernel's thread for a single write takes longer than the write
      * (measured: a batch of 256 entries takes half the time without); several go out as one submission. */
-    bool alone = request_count == 1 && (of(io)->uring_defers || requests[0].direction == IO_READ);
+    bool alone = request_count == 1 && !requests[0].use_ring &&
+                 (of(io)->uring_defers || requests[0].direction == IO_READ);
     bool is_own = of(io)->births == lock_file_births;
     if (of(io)->rings && !alone && is_own && atomic_load_explicit(&io->uring_error, memory_order_relaxed) == 0) {
         int refused = 0;
