@@ -1,94 +1,178 @@
 #!/usr/bin/env python3
-"""Checks which part of the tree includes which: the arrows of docs/internals/architecture.md.
+"""Checks the design that docs/internals/architecture.md describes.
 
-test_includes.py ROOT            checks the tree
-test_includes.py ROOT --self     plants a forbidden include in a copy of the rules' input and must find it
+test_includes.py ROOT [PREFIX]...   checks the tree, or reports only on files that begin with a PREFIX
+test_includes.py ROOT --self        plants a fault of each kind, and fails if one is not found
+
+Within a block, a folder includes only the folders listed before it. A module is the .c and .h file of one name, and
+modules include each other without cycles. Front ends reach a log through service/, never with the engine's handles.
 """
+import collections
 import os
 import pathlib
 import re
 import sys
 
-# A part may include itself, what is listed, and system headers.
-MAY_INCLUDE = {
-    "engine/base": {"walrus"},
-    "engine/format": {"walrus", "base"},
-    "engine/io": {"walrus", "base"},
-    "engine/store": {"walrus", "base", "format", "io"},
-    "engine/api": {"walrus", "base", "format", "io", "store"},
-    "engine/include": {"walrus"},
-    "service": {"walrus", "fs/transport/uring_queue.h"},
-    "fs": {"walrus"},
-    "tools/bench/mounts": {"walrus", "fs/process/daemon.h", "fs/state/fs_state.h", "fs/process/report.h", "fs/transport/request.h"},
-    "tools": {"walrus", "service/text/batch_parser.h", "service/control/control_message.h", "service/text/metrics.h", "service/text/offset_text.h"},
+# The folders of each block, lowest first. "" stands for the files directly in the block.
+FOLDERS = {
+    "engine": ["include/walrus", "base", "format", "io", "store/files", "store/block", "store/topic", "store/read",
+               "store/write", "store/consume", "store/retain", "store/log", "store/check", "store/backup", "api"],
+    "service": ["text", "core", "control", "cluster", "tcp"],
+    "fs": ["process", "transport", "state", "views", "ops", ""],
+    "tools": ["cli", "report", "cmd", "queue", "import", "bench/common", "bench/compare", "bench/reference",
+              "bench/limits", "bench/scale", "bench/mounts", "bench/all", "bench", ""],
 }
-ENGINE_LAYERS = {"base", "format", "io", "store", "api"}
-INCLUDE = re.compile(r'^\s*#\s*include\s+(["<])([^">]+)[">]', re.M)
+# What a block may include of the others.
+SEES = {
+    "engine": (),
+    "service": ("engine/include/",),
+    "fs": ("engine/include/", "service/"),
+    "tools": ("engine/include/", "service/"),
+}
+# walrusfs-null measures the daemon's transports, so it is built from them.
+USES_TRANSPORTS = "tools/bench/mounts/null_mount.c"
+FUSE_USERS = ("fs/", "tools/bench/mounts/")
+HANDLE_USERS = ("engine/", "service/", "tools/bench/", "tools/import/", "tools/cmd/cmd_check.", "tools/cmd/cmd_dump.",
+                "tools/report/repair.")
+MODULES_MAX = 24
+
+INCLUDE = re.compile(r'^\s*#\s*include\s+["<]([^">]+)[">]', re.M)
+COMMENT_OR_STRING = re.compile(r'/\*.*?\*/|//[^\n]*|\'(?:\\.|[^\'\\])*\'|"(?:\\.|[^"\\])*"', re.S)
+HANDLE = re.compile(r"\bstruct\s+walrus_(?:log|topic|cursor|watch)\b")
 
 
-def part_of(path):
-    """The longest listed folder that holds the path."""
-    fits = [part for part in MAY_INCLUDE if path.as_posix().startswith(part + "/")]
-    return max(fits, key=len) if fits else None
+def read_tree(root):
+    return {path.relative_to(root).as_posix(): path.read_text()
+            for block in FOLDERS for path in sorted((root / block).rglob("*.[ch]"))}
 
 
-def target_of(part, folder, bracket, name):
-    """What an include reaches: a layer, "walrus", a file of another part, or None for its own and the system's."""
-    if bracket == '"' and name.startswith(".."):
-        name = os.path.normpath(folder / name)
-    first = name.split("/")[0]
-    if part.startswith("engine/") and name.startswith(part + "/"):
-        return None
-    if first == "walrus" and "/" in name:
-        return "walrus"
-    if first in ENGINE_LAYERS and "/" in name:
-        return None if part == "engine/" + first else first
-    if bracket == '"' and first in ("fs", "tools", "engine", "tests") and first != part:
-        return name
+def includes_of(tree):
+    """For each file, the files of the tree that it includes."""
+    def resolve(source, name):
+        places = (os.path.normpath(f"{folder}/{name}")
+                  for folder in (os.path.dirname(source), ".", "engine", "engine/include"))
+        return next((place for place in places if place in tree), None)
+
+    return {source: [target for name in INCLUDE.findall(text) if (target := resolve(source, name))]
+            for source, text in tree.items()}
+
+
+def place_of(path):
+    """The block and the rank of the folder in it; the rank is None for a folder that is not listed."""
+    block, _, folder = os.path.dirname(path).partition("/")
+    return block, FOLDERS[block].index(folder) if folder in FOLDERS[block] else None
+
+
+def check_direction(includes):
+    for source, targets in includes.items():
+        block, rank = place_of(source)
+        if rank is None:
+            yield source, "its folder is not in FOLDERS of tests/structure/test_includes.py"
+            continue
+        for target in targets:
+            target_block, target_rank = place_of(target)
+            if target_block == block:
+                if target_rank is not None and target_rank > rank:
+                    yield source, f"includes {target}, of a higher folder"
+                elif source.startswith("engine/io/") and target.startswith("engine/format/"):
+                    yield source, f"includes {target}; I/O knows nothing of the format"
+            elif not target.startswith(SEES[block]) and not (source == USES_TRANSPORTS and target_block == "fs"):
+                yield source, f"includes {target}, which {block}/ must not see"
+
+
+def shortest_cycle(graph, start):
+    paths, seen = collections.deque([[start]]), set()
+    while paths:
+        path = paths.popleft()
+        for module in sorted(graph[path[-1]]):
+            if module == start:
+                return path
+            if module not in seen:
+                seen.add(module)
+                paths.append([*path, module])
     return None
 
 
-def violations(root, text_of=lambda path: path.read_text()):
-    found = []
-    for folder in ("engine", "fs", "tools"):
-        for path in sorted((root / folder).rglob("*.[ch]")):
-            relative = path.relative_to(root)
-            part = part_of(relative)
-            for bracket, name in INCLUDE.findall(text_of(path)):
-                if part is None:
-                    found.append(f"{relative}: in no known part of the tree")
-                    break
-                target = target_of(part, relative.parent, bracket, name)
-                if target is not None and target not in MAY_INCLUDE[part]:
-                    found.append(f"{relative}: includes {name}")
-                if name.startswith("fuse") and part.startswith("engine"):
-                    found.append(f"{relative}: the engine knows nothing of FUSE")
-    return found
+def check_cycles(includes):
+    graph = collections.defaultdict(set)
+    for source, targets in includes.items():
+        # The public headers are one module: programs may include any one of them and rely on getting walrus.h.
+        if not source.startswith("engine/include/"):
+            graph[source[:-2]] |= {target[:-2] for target in targets} - {source[:-2]}
+    reported = set()
+    for module in sorted(graph):
+        cycle = shortest_cycle(graph, module)
+        if cycle and frozenset(cycle) not in reported:
+            reported.add(frozenset(cycle))
+            yield module, "include cycle: " + " -> ".join([*cycle[1:], module])
 
 
-def self_test(root):
-    """Each planted include must be found, or the check checks nothing."""
-    plants = {
-        "engine/format/name.c": '#include "io/io.h"\n',
-        "engine/io/io.c": '#include "store/log.h"\n',
-        "engine/base/error.c": '#include "format/name.h"\n',
-        "engine/store/log/log.c": '#include "api/api_check.h"\n',
-        "engine/store/read/read.c": "#include <fuse_lowlevel.h>\n",
-        "fs/main.c": '#include "store/log.h"\n',
-        "tools/main.c": '#include "../engine/store/log/log.h"\n',
-    }
-    for planted, line in plants.items():
-        found = violations(root, lambda p: (line if p == root / planted else "") + p.read_text())
-        if not any(entry.startswith(planted) for entry in found):
-            return [f"a forbidden include planted in {planted} was not noticed"]
-    return []
+def check_fuse(tree):
+    for source, text in tree.items():
+        if not source.startswith(FUSE_USERS):
+            for name in INCLUDE.findall(text):
+                if re.match(r"fuse|linux/fuse", name):
+                    yield source, f"includes {name}; only the mount knows FUSE"
+
+
+def check_handles(tree):
+    headers = "".join(COMMENT_OR_STRING.sub(" ", text) for path, text in tree.items()
+                      if path.startswith("engine/include/"))
+    calls = {name for name, parameters in re.findall(r"\b(walrus_\w+)\s*\(([^;{]*)\)\s*;", headers)
+             if HANDLE.search(parameters)}
+    for source, text in tree.items():
+        if not source.startswith(HANDLE_USERS):
+            code = COMMENT_OR_STRING.sub(" ", text)
+            used = calls.intersection(re.findall(r"(?<!struct )\bwalrus_\w+", code)) | set(HANDLE.findall(code))
+            if used:
+                yield source, "uses the engine's handles instead of the service: " + ", ".join(sorted(used))
+
+
+def check_sizes(tree):
+    counts = collections.Counter(os.path.dirname(module) for module in {path[:-2] for path in tree})
+    for folder, count in counts.items():
+        if count > MODULES_MAX:
+            yield folder + "/", f"has {count} modules; split it into folders of about 20"
+
+
+def violations(tree):
+    includes = includes_of(tree)
+    return sorted([*check_direction(includes), *check_cycles(includes), *check_fuse(tree), *check_handles(tree),
+                   *check_sizes(tree)])
+
+
+def self_test(tree):
+    plants = [
+        ("higher folder", {"engine/store/files/planted.c": '#include "store/log/log.h"'}),
+        ("higher folder", {"fs/state/planted.c": '#include "../ops/planted.h"', "fs/ops/planted.h": ""}),
+        ("must not see", {"tools/cli/planted.c": '#include "fs/ops/planted.h"', "fs/ops/planted.h": ""}),
+        ("must not see", {"service/core/planted.c": '#include "store/log/log.h"'}),
+        ("of the format", {"engine/io/planted.c": '#include "format/planted.h"', "engine/format/planted.h": ""}),
+        ("not in FOLDERS", {"service/planted/a.c": ""}),
+        ("include cycle", {"fs/ops/planted.c": '#include "planted_too.h"', "fs/ops/planted.h": "",
+                           "fs/ops/planted_too.c": '#include "fs/ops/planted.h"', "fs/ops/planted_too.h": ""}),
+        ("knows FUSE", {"service/core/planted.c": "#include <fuse_lowlevel.h>"}),
+        ("handles", {"fs/views/planted.c": "int f(void *t) { return walrus_append(t, 0, 0, 0, 0, 0); }"}),
+        ("handles", {"tools/cmd/planted.h": "struct walrus_log *log;"}),
+        ("modules", {f"fs/planted/{number}.c": "" for number in range(MODULES_MAX + 1)}),
+    ]
+    needed = {path: text for path, text in tree.items() if path.startswith("engine/include/")}
+    needed["engine/store/log/log.h"] = ""
+    for words, files in plants:
+        if not any("planted" in where and words in what for where, what in violations({**needed, **files})):
+            yield min(files), f"the planted fault '{words}' was not found"
+    yield from violations({**needed, "fs/ops/fine.c": '/* walrus_append() */ f(walrus_version(), "walrus_open");'})
 
 
 def main():
-    root = pathlib.Path(sys.argv[1])
-    found = self_test(root) if "--self" in sys.argv[2:] else violations(root)
-    print("\n".join(found) or "ok")
+    tree = read_tree(pathlib.Path(sys.argv[1]))
+    if sys.argv[2:] == ["--self"]:
+        found = list(self_test(tree))
+    else:
+        found = [row for row in violations(tree) if row[0].startswith(tuple(sys.argv[2:]) or "")]
+    print("\n".join(f"{where}: {what}" for where, what in found) or "ok")
     return 1 if found else 0
 
 
-sys.exit(main())
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,58 @@
+#!/bin/bash
+# tests/lint/run fails on a fault that each linter must find, and its list of exempt files follows moves and cannot grow.
+set -eu
+top=$(cd "$(dirname "$0")/../.." && pwd)
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
+cd "$work"
+mkdir -p tests/lint build
+cp "$top/.clang-format" "$top/.clang-tidy" .
+cp "$top/tests/lint/run" tests/lint
+printf '%s\n' old.sh tests/lint/run >tests/lint/exempt.txt
+echo "[{\"directory\": \"$work\", \"file\": \"a.c\", \"command\": \"cc -c a.c\"}]" >build/compile_commands.json
+
+# finds TEXT [ARGUMENT]...: lint fails and says TEXT
+finds() {
+    local text=$1 status=0
+    shift
+    tests/lint/run "$@" >"$work/build/said" 2>&1 || status=$?
+    if [ $status != 1 ] || ! grep -qF -- "$text" "$work/build/said"; then
+        cat "$work/build/said"
+        echo "FAIL: expected exit status 1 and '$text', got $status"
+        exit 1
+    fi
+}
+
+# Without git, as in a source tarball.
+printf '#!/bin/sh\ncd /tmp\n' >old.sh
+tests/lint/run
+cp old.sh script
+printf 'int f(void)\n{\n    int *p = 0;\n    return *p;\n}\n' >a.c
+printf 'int  g(void);\n' >b.h
+printf 'import os\n' >tests/c.py
+printf 'def f(x):\n    return x\n' >d.py
+finds '5 checks failed'
+for text in 'script:2:1' 'core.NullDereference' 'b.h:1:4' 'tests/c.py:1:1: F401' 'd.py:1: error'; do
+    grep -qF "$text" build/said || { cat build/said; echo "FAIL: no '$text'"; exit 1; }
+done
+rm script a.c b.h tests/c.py d.py
+
+command -v git >/dev/null || exit 0
+export GIT_CONFIG_GLOBAL=/dev/null GIT_CONFIG_NOSYSTEM=1
+commit() {
+    git add old* tests
+    git -c user.name=test -c user.email=test@localhost commit -qam change
+}
+git init -q 2>/dev/null
+commit
+sed -i "s/^LAST_UNCHECKED_COMMIT = .*/LAST_UNCHECKED_COMMIT = \"$(git rev-parse HEAD)\"/" tests/lint/run
+git mv old.sh old-moved.sh
+commit
+tests/lint/run old-moved.sh
+finds 'old.sh has moved'
+tests/lint/run --update
+tests/lint/run
+cp old-moved.sh new.sh
+echo new.sh >>tests/lint/exempt.txt
+finds 'new.sh:2:1'
+finds 'may only shrink'
