@@ -47,6 +47,14 @@ struct waiting_read {
     struct waiting_read *next;
 };
 
+/* The poll state of one open file. Zero-initialize. The mutex of the file's struct waiting guards it. */
+struct waiting_poll {
+    struct fuse_pollhandle *handle;
+    bool armed;
+    struct waiting_poll *prev;
+    struct waiting_poll *next;
+};
+
 struct waiting_list {
     pthread_mutex_t mutex;
     struct waiting *head;
