@@ -8,65 +8,95 @@
 #include "tools/cmd/complete.h"
 #include "tools/cli/output.h"
 
-/* The words are joined again where bash has cut them at = and :, and the answers are cut where it expects them to be.
- */
 static const char bash_script[] =
-    "# Completion of walrus for bash: `source <(walrus completion bash)`, or put it into\n"
+    "# bash completion for walrus. Load it with `source <(walrus completion bash)`, or save it as\n"
     "# /usr/share/bash-completion/completions/walrus\n"
+    "\n"
+    "# Splits $1 into `words` and removes the quoting. Sets `quote` to the quote that is still open, and `dangling` "
+    "if the\n"
+    "# text ends in the middle of a backslash escape. Expands nothing.\n"
+    "_walrus_split() {\n"
+    "    local i c word='' begun=''\n"
+    "    for ((i = 0; i < ${#1}; i++)); do\n"
+    "        c=${1:i:1}\n"
+    "        case $quote$c in\n"
+    "        \"''\" | '\"\"') quote='' ;;\n"
+    "        \\\\ | \\\"\\\\)\n"
+    "            if ((i + 1 == ${#1})); then\n"
+    "                dangling=1\n"
+    "            elif [[ ! $quote || ${1:i+1:1} == [\\$\\`\\\"\\\\] ]]; then\n"
+    "                word+=${1:i+1:1} i=$((i + 1))\n"
+    "            else\n"
+    "                word+=$c\n"
+    "            fi\n"
+    "            ;;\n"
+    "        \\' | \\\") quote=$c ;;\n"
+    "        \\$) [[ ${1:i+1:1} == [\\'\\\"] ]] || word+=$c ;;\n"
+    "        ' ' | $'\\t')\n"
+    "            [[ $begun ]] && words+=(\"$word\")\n"
+    "            word='' begun=''\n"
+    "            continue\n"
+    "            ;;\n"
+    "        *) word+=$c ;;\n"
+    "        esac\n"
+    "        begun=1\n"
+    "    done\n"
+    "    words+=(\"$word\")\n"
+    "}\n"
+    "\n"
+    "# Sets `quoted` to text that means $1 after the open `quote`, and closes that quote. Special characters are "
+    "escaped\n"
+    "# outside the quotes, where one rule holds for \"...\", '...' and $'...'.\n"
+    "_walrus_quote() {\n"
+    "    local i c LC_ALL=C\n"
+    "    quoted=$1\n"
+    "    if [[ $1 == *[^[:alnum:]_./=:-]* ]]; then\n"
+    "        quoted=''\n"
+    "        for ((i = 0; i < ${#1}; i++)); do\n"
+    "            c=${1:i:1}\n"
+    "            case $c in\n"
+    "            [\\$\\`\\\\\\!] | \"$quote\") quoted+=$quote\\\\$c$quote ;;\n"
+    "            [[:alnum:]_./=:,@%+-] | [^[:print:]]) quoted+=$c ;;\n"
+    "            *) [[ $quote ]] && quoted+=$c || quoted+=\\\\$c ;;\n"
+    "            esac\n"
+    "        done\n"
+    "    fi\n"
+    "    quoted+=$quote\n"
+    "}\n"
+    "\n"
     "_walrus() {\n"
-    "    local words=() current=0 i word line typed cut\n"
-    "    for ((i = 0; i <= COMP_CWORD; i++)); do\n"
-    "        word=${COMP_WORDS[i]}\n"
-    "        if ((i > 1)) && [[ $word == [=:]* || ${COMP_WORDS[i - 1]} == [=:] ]]; then\n"
-    "            words[current]+=$word\n"
-    "        else\n"
-    "            ((i > 0)) && ((current++))\n"
-    "            words[current]=$word\n"
-    "        fi\n"
-    "    done\n"
-    "    typed=${words[current]}\n"
-    "    [[ $typed == [\\'\\\"]* ]] && local quoted=1 || local quoted=\n"
-    "    for i in \"${!words[@]}\"; do\n"
-    "        word=${words[i]//\\\\/}\n"
-    "        word=${word//[\\'\\\"]/}\n"
-    "        words[i]=$word\n"
-    "    done\n"
-    "    words[0]=${words[0]/#\\~/$HOME}\n"
-    "    typed=${words[current]}\n"
-    "    cut=${typed%\"${typed##*[=:]}\"}\n"
+    "    local words=() quote='' dangling='' quoted line kept=$2 open=''\n"
+    "    _walrus_split \"${COMP_LINE:0:COMP_POINT}\"\n"
+    "    [[ $dangling ]] && kept=${kept%\\\\}\n"
     "    COMPREPLY=()\n"
     "    while IFS= read -r line; do\n"
     "        case $line in\n"
-    "        $'\\tfiles')\n"
-    "            compopt -o filenames\n"
-    "            mapfile -t COMPREPLY < <(compgen -f -- \"${typed#\"$cut\"}\")\n"
-    "            return\n"
-    "            ;;\n"
-    "        $'\\tdirectories')\n"
-    "            compopt -o filenames\n"
-    "            mapfile -t COMPREPLY < <(compgen -d -- \"${typed#\"$cut\"}\")\n"
-    "            return\n"
+    "        $'\\tfiles') compopt -o default ;;\n"
+    "        $'\\tdirectories') compopt -o dirnames ;;\n"
+    "        *)\n"
+    "            line=${line%%$'\\t'*}\n"
+    "            [[ $line == *[=/] ]] && open=1\n"
+    "            _walrus_quote \"${line#\"${words[-1]}\"}\"\n"
+    "            quoted=$kept$quoted\n"
+    "            # Readline drops the opening quote if the answer starts with the same character.\n"
+    "            [[ $quote && $quoted == \"$quote\"* ]] && quoted=$quote$quoted\n"
+    "            COMPREPLY+=(\"$quoted\")\n"
     "            ;;\n"
     "        esac\n"
-    "        line=${line%%$'\\t'*}\n"
-    "        line=${line#\"$cut\"}\n"
-    "        [[ $quoted ]] || printf -v line %q \"$line\"\n"
-    "        COMPREPLY+=(\"$line\")\n"
-    "    done < <(\"${words[0]}\" complete-words \"$current\" \"${words[@]}\" 2>/dev/null)\n"
-    "    [[ ${#COMPREPLY[@]} == 1 && ${COMPREPLY[0]} == *[=/] ]] && compopt -o nospace\n"
+    "    done < <(\"${words[0]/#\\~/$HOME}\" complete-words $((${#words[@]} - 1)) \"${words[@]}\" 2>/dev/null)\n"
+    "    [[ ${#COMPREPLY[@]} == 1 && $open ]] && compopt -o nospace\n"
     "    return 0\n"
     "}\n"
     "complete -F _walrus walrus\n";
 
 static const char zsh_script[] =
     "#compdef walrus\n"
-    "# Completion of walrus for zsh: `source <(walrus completion zsh)` after compinit, or put it into a directory of "
-    "$fpath\n"
-    "# as _walrus\n"
+    "# zsh completion for walrus. Load it with `source <(walrus completion zsh)` after compinit, or save it as\n"
+    "# _walrus in a directory of $fpath\n"
     "_walrus() {\n"
     "    local line word\n"
     "    local -a typed plain open plain_shown open_shown\n"
-    "    typed=(\"${(@Q)words[1,CURRENT]}\")\n"
+    "    typed=(\"${(@Q)words[1,CURRENT-1]}\" \"${(Q)${:-$QIPREFIX$PREFIX${QIPREFIX:+${QIPREFIX[-1]}}}}\")\n"
     "    while IFS= read -r line; do\n"
     "        case $line in\n"
     "        ($'\\tfiles') compset -P '*='; _files; return ;;\n"
@@ -92,7 +122,7 @@ static const char zsh_script[] =
     "fi\n";
 
 static const char fish_script[] =
-    "# Completion of walrus for fish: `walrus completion fish | source`, or put it into\n"
+    "# fish completion for walrus. Load it with `walrus completion fish | source`, or save it as\n"
     "# ~/.config/fish/completions/walrus.fish\n"
     "function __walrus_complete\n"
     "    set -l typed (commandline -opc)\n"
@@ -103,9 +133,9 @@ static const char fish_script[] =
     "            case \\tfiles\n"
     "                __fish_complete_path (string replace -r '^--[^=]*=' '' -- $current)\n"
     "            case \\tdirectories\n"
-    "                __fish_complete_directories (string replace -r '^--[^=]*=' '' -- $current)\n"
+    "                __fish_complete_directories (commandline -ct | string replace -r '^--[^=]*=' '')\n"
     "            case '*'\n"
-    "                echo $line\n"
+    "                printf '%s\\n' $line\n"
     "        end\n"
     "    end\n"
     "end\n"
@@ -125,20 +155,21 @@ static int run_completion(struct cli *cli, int argc, char **argv)
             return CLI_OK;
         }
     }
-    return cli_error(cli, CLI_USAGE, "there is a completion for bash, zsh and fish, not for '%s'", cli->arguments[0]);
+    return cli_error(cli, CLI_USAGE, "unsupported shell '%s' (expected bash, zsh or fish)", cli->arguments[0]);
 }
 
 const struct command cmd_completion = {
     .name = "completion",
-    .summary = "completion of commands, topics and groups for a shell",
+    .summary = "print the completion script for a shell",
     .arguments = "bash|zsh|fish",
     .arguments_min = 1,
     .arguments_max = 1,
-    .doc =
-        "Prints the script with which a shell completes commands, options, topics and groups: "
-        "`source <(walrus completion bash)`, the same for zsh after compinit, `walrus completion fish | source`.\v"
-        "Topics and groups are those of the log that the line names by -D (or WALRUS_DATA_DIR), whoever has it open. "
-        "Of more than a thousand topics the first ones are offered: a few letters more tell which.",
+    .doc = "Prints a script that completes commands, options, topics and groups. Load it with "
+           "`source <(walrus completion bash)`, `source <(walrus completion zsh)` after compinit, or "
+           "`walrus completion fish | source`.\v"
+           "Topics and groups come from the log given by -D or WALRUS_DATA_DIR, even while another process has it "
+           "open. At most 1,000 topics are offered; type more letters to narrow the list. Names that contain control "
+           "characters or invalid UTF-8 are not offered. Names that start with a dash are offered only after `--`.",
     .run = run_completion,
 };
 
@@ -148,7 +179,7 @@ static int run_complete_words(struct cli *cli, int argc, char **argv)
     uint64_t current;
 
     if (argc < 3 || !cli_parse_u64(argv[1], &current) || current == 0)
-        return cli_error(cli, CLI_USAGE, "this is for the scripts of `walrus completion`");
+        return cli_error(cli, CLI_USAGE, "this command is only for the scripts that `walrus completion` prints");
     complete_print(argv + 2, (unsigned)(argc - 2), (unsigned)current);
     return CLI_OK;
 }
@@ -156,7 +187,7 @@ static int run_complete_words(struct cli *cli, int argc, char **argv)
 const struct command cmd_complete_words = {
     .name = "complete-words",
     .hidden = true,
-    .summary = "what the scripts of completion ask",
-    .doc = "For the scripts of `walrus completion`: what the word with that number could become.",
+    .summary = "list completions for a shell script",
+    .doc = "Lists the completions of one word of a command line. The scripts of `walrus completion` call it.",
     .run = run_complete_words,
 };

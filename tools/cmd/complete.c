@@ -6,6 +6,8 @@
 
 #include <walrus/walrus_inspect.h>
 
+#include "service/text/escape.h"
+#include "tools/cli/bench_program.h"
 #include "tools/cli/output.h"
 #include "tools/report/topics.h"
 
@@ -25,8 +27,8 @@ struct line {
 /* ---- the tables -------------------------------------------------------------------------------------------------- */
 
 static const struct argp_option everywhere[] = {
-    {"help", '?', NULL, 0, "all options of this command", 0},
-    {"usage", CLI_KEY_PRIVATE, NULL, 0, "the same in short", 0},
+    {"help", '?', NULL, 0, "show the options of this command", 0},
+    {"usage", CLI_KEY_PRIVATE, NULL, 0, "show a short usage message", 0},
     {0},
 };
 
@@ -166,11 +168,14 @@ static void take_word(struct line *line, char *word)
 struct offer {
     const char *prefix; /* "--group=", or "" */
     const char *typed;
+    bool is_argument; /* a word that starts with a dash would be taken for an option */
 };
 
 static void offer_word(const struct offer *offer, const char *word, size_t length, const char *description)
 {
     if (length < strlen(offer->typed) || strncmp(word, offer->typed, strlen(offer->typed)) != 0)
+        return;
+    if ((offer->is_argument && word[0] == '-') || escape_plain_length(word, length) < length)
         return;
     out_printf(&std_out, "%s%.*s\t%s\n", offer->prefix, (int)length, word, description != NULL ? description : "");
 }
@@ -222,8 +227,13 @@ static void offer_topics(const struct offer *offer, const struct topic_names *na
 
 static int offer_group(enum walrus_name_kind kind, const char *name, void *context)
 {
-    if (kind == WALRUS_NAME_GROUP)
-        offer_word(context, name, strlen(name), NULL);
+    const struct offer *offer = context;
+    char word[WALRUS_NAME_COMPONENT_MAX + 2];
+
+    if (kind == WALRUS_NAME_GROUP) {
+        snprintf(word, sizeof(word), "%s%s", offer->typed[0] == '@' ? "@" : "", name);
+        offer_word(offer, word, strlen(word), NULL);
+    }
     return 0;
 }
 
@@ -315,6 +325,7 @@ static void offer_argument(const struct line *line, struct offer *offer)
             return; /* no further argument is wanted */
         at += length + (at[length] == ' ');
     }
+    offer->is_argument = !line->options_ended;
     offer_kind(line, offer, kind);
 }
 
@@ -355,6 +366,7 @@ void complete_print(char **words, unsigned word_count, unsigned current)
 
     for (unsigned i = 1; i < current && i < word_count; i++)
         take_word(&line, words[i]);
+    bench_program_complete(line.command, words, word_count, current);
     if (line.pending != NULL)
         offer_kind(&line, &offer, line.pending->arg);
     else if (!line.options_ended && strncmp(typed, "--", 2) == 0 && strchr(typed, '=') != NULL)

@@ -4,3 +4,6 @@ tool_tests += {
   'groups': [files('groups.sh'), 'tools'],
   'workers': [files('workers.sh'), 'tools'],
 }
+
+test('tools completion quoting', python, args: files('completion_quoting.py'), env: tool_environment,
+  depends: walrus_tool, suite: 'long', timeout: 120)
