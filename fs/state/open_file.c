@@ -86,7 +86,7 @@ void open_file_destroy(struct fs *fs, struct open_file *file)
     if (file->waiting != NULL) {
         waiting_set_poll(file->waiting, file, NULL);
     }
-    if (file->waiting != NULL && file->consumer == NULL) {
+    if (file->waiting != NULL && file->consumer == NULL && file->consuming == NULL) {
         waiting_close(file->waiting);
     }
     if (file->kind->close != NULL) {

@@ -19,6 +19,7 @@
 #include "service/text/budget.h"
 #include "fs/state/cut_entry.h"
 #include "fs/state/framing.h"
+#include "fs/state/waiting.h"
 
 struct consumer;
 struct consumer_part;
@@ -118,6 +119,7 @@ struct open_file {
 
     struct waiting *waiting; /* that its reads and polls wait with: the consumer's, else owned. NULL: none do */
     _Atomic bool polled;     /* somebody polls or has polled it: `waiting` is there and stays */
+    struct waiting_poll poll;
     struct fuse_pollhandle *poll_handle; /* guarded by the mutex of what the file waits with (waiting.c), as the next */
     bool poll_armed;
     struct open_file *poll_prev;

@@ -1,11 +1,6 @@
 /*
- * file_follow.c - .follow and .peek: replay that begins elsewhere than at the first retained entry, and consumes
- * nothing.
- *
- * .follow begins at the end of the topic as of the open, and waits there for more (waiting.h); with O_NONBLOCK it says
- * EAGAIN. A topic that is deleted ends it, once its entries are read. .peek begins at the entry that the group would
- * get next, and ends at the end. Entries that others of the group hold unacknowledged are shown too, if they come after
- * that one.
+ * file_follow.c - .follow: replay from the end of the topic as of the open. A read waits there for more (waiting.h), or
+ * returns EAGAIN with O_NONBLOCK. Deleting the topic ends the file, once its entries are read.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -103,37 +98,4 @@ const struct file_kind file_kind_follow = {
     .ready = follow_ready,
     .sync = file_topic_sync,
     .close_waits = open_file_close_waits,
-};
-
-static int peek_open(struct request *request, struct open_file *file, const struct node *node)
-{
-    struct walrus_error error;
-    struct walrus_position position;
-    uint64_t sequence;
-    bool found;
-    int status = open_file_open_consuming(request, file, node);
-    if (status != 0) {
-        return status;
-    }
-    enum walrus_code code = consumer_find_next(file->consumer, file, &sequence, &found, &error);
-    if (code == WALRUS_E_DAMAGED) { /* is for the read to report */
-        code = consumer_position(file->consumer, &sequence, &error);
-    }
-    if (code == WALRUS_OK) {
-        code = file_topic_seek(file, sequence, &position, &error);
-    }
-    if (code != WALRUS_OK) {
-        return fs_errno(request->fs, &error);
-    }
-    file->base_offset = position.offset;
-    return 0;
-}
-
-const struct file_kind file_kind_peek = {
-    .open_waits = true,
-    .open = peek_open,
-    .read = file_topic_read,
-    .sync = file_topic_sync,
-    .close_waits = open_file_close_waits,
-    .close = open_file_end_consumer,
 };

@@ -1,10 +1,12 @@
 fs_sources += files(
   'attributes.c',
+  'consuming.c',
   'file_batch.c',
   'file_config.c',
   'file_consume.c',
   'file_cursor.c',
   'file_follow.c',
+  'file_peek.c',
   'file_records.c',
   'file_stat.c',
   'file_take.c',
