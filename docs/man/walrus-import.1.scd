@@ -2,20 +2,21 @@ walrus-import(1)
 
 # NAME
 
-walrus-import - take over topics of the Rust crate walrus-rust
+walrus-import - import a log of the Rust crate walrus-rust
 
 # SYNOPSIS
 
 @usages@
 # DESCRIPTION
 
-What all commands have, exit codes and environment are in *walrus*(1).
+*walrus*(1) describes the common options, the exit codes and the environment.
 
 @command import@
-The directory is the one that the crate was given as WALRUS_DATA_DIR (by default _wal\_files_), or, for an instance with a key, the directory
-below it that is named by the key. Nothing in it is changed. The crate does not lock its files: see to it that no program has them open.
+DIR is the crate's WALRUS_DATA_DIR (by default _wal\_files_). For an instance with a key, it is the subdirectory named
+after that key. The import changes nothing in DIR.
 
-What it has read is consumed here too: with the retention *consumed* (the default) it is freed. *WALRUS_RETENTION=all* keeps it.
+Entries that the crate had read count as consumed, so the default retention frees them. Set *WALRUS_RETENTION=all* to
+keep them.
 
 # EXAMPLES
 

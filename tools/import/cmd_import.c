@@ -77,9 +77,9 @@ static error_t parse(int key, char *argument, struct argp_state *state)
         return 0;
     case KEY_RENAME:
         if (strchr(argument, '=') == NULL)
-            argp_error(state, "--rename takes OLD=NEW, not '%s'", argument);
+            argp_error(state, "invalid value '%s' for --rename (expected OLD=NEW)", argument);
         if (import->rename_count == RENAMES_MAX)
-            argp_error(state, "--rename at most %d times", RENAMES_MAX);
+            argp_error(state, "too many --rename options (the limit is %d)", RENAMES_MAX);
         import->renames[import->rename_count++] = argument;
         return 0;
     default:
@@ -127,11 +127,12 @@ static int plan_names(struct import *import)
 
         taking->name = new_name(import, import->crate.topics[i].name);
         if (cli_check_topic_name(import->cli, taking->name) != CLI_OK)
-            return cli_error(import->cli, CLI_USAGE, "give it another name: --rename '%s'=NEW; nothing was imported",
+            return cli_error(import->cli, CLI_USAGE, "nothing was imported; rename the topic with --rename '%s'=NEW",
                              import->crate.topics[i].name);
         for (uint32_t j = 0; j < i; j++)
             if (strcmp(import->takings[j].name, taking->name) == 0)
-                return cli_error(import->cli, CLI_USAGE, "two topics would be '%s'; nothing was imported",
+                return cli_error(import->cli, CLI_USAGE,
+                                 "nothing was imported: two topics would be named '%s'; change one with --rename",
                                  taking->name);
     }
     return CLI_OK;
@@ -149,7 +150,7 @@ static int check_directories(const struct import *import)
         return cli_fail(import->cli, &error, NULL);
     if (stat(options.data_dir, &ours) == 0 && fstat(import->crate.directory, &theirs) == 0 &&
         ours.st_dev == theirs.st_dev && ours.st_ino == theirs.st_ino)
-        return cli_error(import->cli, CLI_USAGE, "%s is the log to import into as well: name another with -D DIR",
+        return cli_error(import->cli, CLI_USAGE, "cannot import %s into itself; name another log directory with -D DIR",
                          options.data_dir);
     return CLI_OK;
 }
@@ -187,8 +188,8 @@ static int look_at_topic(struct import *import, struct taking *taking, const str
     taking->next_sequence = info.next_sequence;
     if (info.next_sequence > source->entry_count)
         return cli_error(import->cli, CLI_DATA,
-                         "'%s' has %" PRIu64 " entries here and %" PRIu64
-                         " there: it holds something else, or goes on being used; nothing was imported",
+                         "nothing was imported: topic '%s' already has %" PRIu64 " entries, but the source has %" PRIu64
+                         "; use --rename to import into a new topic",
                          taking->name, info.next_sequence, source->entry_count);
     return CLI_OK;
 }
@@ -241,8 +242,8 @@ static bool compare(struct import *import, const uint8_t *data, size_t length)
         return true;
     progress_hide(&import->progress);
     return stop(import, cli_error(import->cli, CLI_DATA,
-                                  "entry %" PRIu64 " of '%s' is not the one to import: the topic holds something else; "
-                                  "nothing was appended to it",
+                                  "entry %" PRIu64 " of topic '%s' differs from the source, so nothing was appended to "
+                                  "it; use --rename to import into a new topic",
                                   import->sequence, import->taking->name));
 }
 
@@ -314,7 +315,8 @@ static int verify_count(struct import *import, const struct crate_topic *source)
         return fail_log(import, &error);
     if (info.next_sequence != source->entry_count)
         return cli_error(import->cli, CLI_DATA,
-                         "'%s' has %" PRIu64 " entries now, not %" PRIu64 ": somebody else appends",
+                         "topic '%s' has %" PRIu64 " entries instead of %" PRIu64
+                         ": another program appended during the import; stop it and import into a new topic",
                          import->taking->name, info.next_sequence, source->entry_count);
     return CLI_OK;
 }
@@ -459,13 +461,14 @@ static void report_text(const struct import *import)
                  crate_damage_text(damage->kind));
     }
     if (crate->index_damaged)
-        cli_note(import->cli, "the file of read positions cannot be read: groups begin at the first entry");
+        cli_note(import->cli,
+                 "the crate's file of read positions is damaged; the group may start at the first entries");
     for (uint32_t i = 0; i < crate->topic_count; i++) {
         if (crate->topics[i].position_lost)
-            cli_note(import->cli, "'%s': where it was read to is in no file that is here: it begins at the first entry",
+            cli_note(import->cli, "topic '%s': cannot find its read position; the group starts at the first entry",
                      import->takings[i].name);
         if (crate->topics[i].has_position && import->takings[i].cursor_was_there)
-            cli_note(import->cli, "'%s': group '%s' has a cursor here already, which was left where it is",
+            cli_note(import->cli, "topic '%s': group '%s' already has a cursor, which was not moved",
                      import->takings[i].name, import->group);
     }
     if (import->dry_run)
@@ -532,25 +535,26 @@ static int run_import(struct cli *cli, int argc, char **argv)
 
 static const struct argp_option import_options[] = {
     GROUP_OPTION,
-    DRY_RUN_OPTION("verify and count, write nothing"),
-    FRAMING_OPTION(", of the topics that are made (default: line)"),
-    {"rename", KEY_RENAME, "OLD=NEW", 0, "the topic OLD becomes NEW here", 0},
+    DRY_RUN_OPTION("verify and count the entries, but write nothing"),
+    FRAMING_OPTION(" (for new topics; default: line)"),
+    {"rename", KEY_RENAME, "OLD=NEW", 0, "import the topic OLD under the name NEW", 0},
     {0},
 };
 
 const struct command cmd_import = {
     .name = "import",
-    .summary = "take over topics of the Rust crate walrus-rust",
+    .summary = "import a log of the Rust crate walrus-rust",
     .parse = parse,
     .arguments = "DIR",
     .arguments_min = 1,
     .arguments_max = 1,
     .doc =
-        "Appends the entries of all topics in the directory DIR, which the Rust crate walrus-rust has written and no "
-        "program has open, and sets the group's cursors to what was read of them.\v"
-        "Every entry is verified before anything is written. What is damaged is left out, told of with its place, and "
-        "makes the exit code 65. Run again, it goes on where it was interrupted and appends nothing twice; topics that "
-        "hold anything else are refused.\n"
+        "Imports every topic that the Rust crate walrus-rust wrote in DIR, and sets the group's cursors to the crate's "
+        "read positions. Stop the program that uses DIR first.\v"
+        "All entries are verified before anything is written. Damaged entries are skipped and reported with their file "
+        "and offset, and the exit code is then 65. If an import is interrupted, run it again: it appends nothing "
+        "twice. "
+        "It refuses a topic that already holds other entries.\n"
         "--json: one object: dry_run, group, topics, positions_damaged, damages.",
     .options = import_options,
     .run = run_import,

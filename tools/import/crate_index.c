@@ -64,36 +64,59 @@ static bool is_wanted(const struct crate_block *block, uint64_t stored, uint64_t
     return (recovered ? block->recovered_id : block->allocated_id) == (stored & ~TAIL_FLAG);
 }
 
-/* The ids are looked up as they were given out, then as the crate counts after a restart; an offset at which no entry
- * ends tells that it is the wrong block. */
-static void find_position(struct crate_log *log, uint32_t index)
+/*
+ * Whether the crate left an empty block in the topic's chain before this one. A process gives each topic one unit
+ * first, and seals it unused if the entry needs more. `previous` is the topic's block before this one, or NULL; `gap`
+ * says that an unused unit lies between the two. A new process begins a new file.
+ */
+static bool follows_empty_block(const struct crate_block *block, const struct crate_block *previous, bool gap)
+{
+    return block->bytes > CRATE_UNIT_BYTES && (previous == NULL || (gap && previous->file != block->file));
+}
+
+/* Looks for the position with blocks counted as the process that wrote them did, or as the crate does after a restart.
+ */
+static bool find_in_chain(struct crate_log *log, uint32_t index, bool recovered)
 {
     struct crate_topic *topic = &log->topics[index];
+    const struct crate_block *previous = NULL;
+    uint64_t entries = 0;
+    uint64_t chain_index = 0;
+    bool gap = false;
 
-    for (int recovered = 0; recovered < 2; recovered++) {
-        uint64_t entries = 0;
-        uint64_t chain_index = 0;
+    for (size_t i = 0; i < log->block_count; i++) {
+        const struct crate_block *block = &log->blocks[i];
+        uint64_t before;
 
-        for (size_t i = 0; i < log->block_count; i++) {
-            const struct crate_block *block = &log->blocks[i];
-            uint64_t before;
-
-            if (block->topic != index)
-                continue;
-            if (is_wanted(block, topic->stored_block, chain_index, recovered) &&
-                try_block(log, block, topic->stored_offset, &before)) {
-                topic->consumed_count = entries + before;
-                return;
-            }
-            entries += block->entry_count;
+        gap = gap || (i > 0 && block->allocated_id != block[-1].allocated_id + 1);
+        if (block->topic != index)
+            continue;
+        if (!recovered && follows_empty_block(block, previous, gap)) {
+            if (topic->stored_block == chain_index && topic->stored_offset == 0)
+                break;
             chain_index++;
         }
-        if (topic->stored_block == chain_index && topic->stored_offset == 0) {
-            topic->consumed_count = entries;
-            return;
+        if (is_wanted(block, topic->stored_block, chain_index, recovered) &&
+            try_block(log, block, topic->stored_offset, &before)) {
+            topic->consumed_count = entries + before;
+            return true;
         }
+        entries += block->entry_count;
+        chain_index++;
+        previous = block;
+        gap = false;
     }
-    topic->position_lost = true;
+    if (topic->stored_block != chain_index || topic->stored_offset != 0)
+        return false;
+    topic->consumed_count = entries;
+    return true;
+}
+
+/* An offset at which no entry ends shows that the count was the wrong one. If both fit, the first gives the earlier
+ * position: an entry is then read again rather than lost. */
+static void find_position(struct crate_log *log, uint32_t index)
+{
+    log->topics[index].position_lost = !find_in_chain(log, index, false) && !find_in_chain(log, index, true);
 }
 
 static bool take_entry(struct crate_log *log, const uint8_t *archive, size_t size, size_t place)
@@ -149,7 +172,7 @@ bool crate_index_apply(struct crate_log *log, struct crate_error *error)
 
         if (fd >= 0)
             close(fd);
-        return crate_fail(error, error_number, "%s: %s", INDEX_NAME, strerror(error_number));
+        return crate_fail(error, error_number, "cannot read %s: %s", INDEX_NAME, strerror(error_number));
     }
     size_t size = S_ISREG(attributes.st_mode) && attributes.st_size <= INDEX_BYTES_MAX ? (size_t)attributes.st_size : 1;
     uint8_t *archive = malloc(size + 1);
@@ -158,7 +181,7 @@ bool crate_index_apply(struct crate_log *log, struct crate_error *error)
     close(fd);
     if (got < 0) {
         free(archive);
-        return crate_fail(error, error_number, "%s: %s", INDEX_NAME, strerror(error_number));
+        return crate_fail(error, error_number, "cannot read %s: %s", INDEX_NAME, strerror(error_number));
     }
     log->index_damaged = !take_archive(log, archive, (size_t)got);
     free(archive);

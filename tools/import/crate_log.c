@@ -120,7 +120,7 @@ static bool make_room(struct crate_log *log, uint64_t bytes, struct crate_error 
     log->buffer = calloc(1, bytes);
     log->buffer_bytes = log->buffer == NULL ? 0 : bytes;
     log->loaded_bytes = 0;
-    return log->buffer != NULL || crate_fail(error, ENOMEM, "no memory for a block of %" PRIu64 " bytes", bytes);
+    return log->buffer != NULL || crate_fail(error, ENOMEM, "out of memory for a block of %" PRIu64 " bytes", bytes);
 }
 
 bool crate_load(struct crate_log *log, uint32_t file, uint64_t offset, uint64_t bytes, struct crate_error *error)
@@ -138,8 +138,8 @@ bool crate_load(struct crate_log *log, uint32_t file, uint64_t offset, uint64_t 
         if (got < 0 && done > log->loaded_bytes)
             log->loaded_bytes = done;
         if (got < 0)
-            return crate_fail(error, errno, "%s: read at %" PRIu64 ": %s", log->files[file].name, offset + done,
-                              strerror(errno));
+            return crate_fail(error, errno, "cannot read %s at offset %" PRIu64 ": %s", log->files[file].name,
+                              offset + done, strerror(errno));
         if (got == 0)
             break;
         done += (uint64_t)got;
@@ -196,9 +196,9 @@ static bool add_file(struct crate_log *log, const char *name, struct crate_error
     log->file_count++;
     file->fd = openat(log->directory, name, O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK);
     if (file->fd < 0 || fstat(file->fd, &attributes) != 0)
-        return crate_fail(error, errno, "%s: %s", name, strerror(errno));
+        return crate_fail(error, errno, "cannot open %s: %s", name, strerror(errno));
     if (!S_ISREG(attributes.st_mode))
-        return crate_fail(error, 0, "%s: is no regular file", name);
+        return crate_fail(error, 0, "cannot import %s: it is not a regular file", name);
     file->bytes = (uint64_t)attributes.st_size;
     return true;
 }
@@ -209,10 +209,10 @@ bool crate_log_open(struct crate_log *log, const char *directory, struct crate_e
 
     log->directory = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (log->directory < 0)
-        return crate_fail(error, errno, "%s: %s", directory, strerror(errno));
+        return crate_fail(error, errno, "cannot open %s: %s", directory, strerror(errno));
     DIR *listing = fdopendir(dup(log->directory));
     if (listing == NULL)
-        return crate_fail(error, errno, "%s: %s", directory, strerror(errno));
+        return crate_fail(error, errno, "cannot open %s: %s", directory, strerror(errno));
     for (struct dirent *entry; well && (entry = readdir(listing)) != NULL;)
         if (is_log_file(entry->d_name))
             well = add_file(log, entry->d_name, error);
@@ -220,8 +220,8 @@ bool crate_log_open(struct crate_log *log, const char *directory, struct crate_e
     if (well && log->file_count == 0)
         return crate_fail(
             error, ENOENT,
-            "%s: has no files of walrus-rust, whose names are numbers (an instance with a key has them in "
-            "a directory below, named by the key)",
+            "%s contains no walrus-rust files (their names are numbers); if the instance has a key, name the "
+            "subdirectory of that key",
             directory);
     if (well)
         qsort(log->files, log->file_count, sizeof(*log->files), compare_files);

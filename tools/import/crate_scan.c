@@ -309,6 +309,9 @@ static bool scan_unit(struct crate_log *log, uint32_t file, uint64_t *offset, bo
     if (found ? block.topic == CRATE_NO_TOPIC || !crate_load(log, file, *offset, block.bytes, error)
               : !odd_unit(log, file, *offset, &block, &found, error))
         return false;
+    /* A topic's first block has one unit. This one did not fit behind it, so that one ends the file before. */
+    if (units > 1 && *offset == 0 && file > 0 && log->topics[block.topic].block_count == 0)
+        log->next_allocated_id++;
     block.allocated_id = log->next_allocated_id++;
     block.recovered_id = log->next_recovered_id;
     unsigned steps = units > 0 ? units : 1;
@@ -358,7 +361,8 @@ bool crate_log_scan(struct crate_log *log, bool (*done)(uint64_t bytes, void *co
         before += log->files[file].bytes;
     }
     if (log->block_count == 0 && log->damage_count > 0)
-        return crate_fail(error, 0, "no entry of walrus-rust can be found in these files");
+        return crate_fail(error, 0,
+                          "the files contain no valid walrus-rust entry; check that this is the crate's directory");
     find_unfinished(log);
     return crate_index_apply(log, error);
 }

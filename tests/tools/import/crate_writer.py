@@ -1,4 +1,4 @@
-"""Writes files as the Rust crate walrus-rust does, from docs/migrating.md alone: for the tests of `walrus import`.
+"""Writes files as the Rust crate walrus-rust does, from docs/internals/crate-format.md alone: for the tests of `walrus import`.
 
 Fields stand in an archived struct in an order that the compiler chose: LAYOUTS has those that were seen.
 """

@@ -169,6 +169,21 @@ def positions(folder):
         check(f"first of {name}", b"one\n", walrus(log, "peek", "t", "-n", "1").stdout)
 
 
+def empty_first_block(folder):
+    """A process gives each topic a block of one unit first. An entry that does not fit leaves it empty, yet in the chain."""
+    for name, small, read in (("first", 0, 1), ("unread", 0, 0), ("all", 0, 4), ("restarted", 1, 2)):
+        crate = Crate(f"{folder}/empty-{name}")
+        if small:
+            crate.append(b"t", b"small")
+            crate.start(crate.id)
+        blocks = [crate.append(b"t", bytes(12_000_000))[0] for _ in range(4)]
+        crate.read_to(b"t", blocks[max(read - 1, 0)], blocks[0]["used"] if read else 0, False)
+        crate.write_index()
+        report = import_json(f"{folder}/unused", crate.folder, "--dry-run")
+        check(f"cursor after an empty block, {name}", small + read, report["topics"][0]["cursor"])
+        shutil.rmtree(crate.folder)
+
+
 def repeated(folder):
     """One topic a hundred thousand times in the index: its blocks are read once for it, not each time, which took a quarter of an hour."""
     crate, log = Crate(f"{folder}/repeated"), f"{folder}/log-repeated"
@@ -254,6 +269,7 @@ def main():
             whole(folder, layout, seed)
         damages(folder)
         positions(folder)
+        empty_first_block(folder)
         repeated(folder)
         refusals(folder)
         interrupted(folder)
