@@ -1,14 +1,14 @@
 /* api_options.c - options from defaults, environment and text. */
 #include <walrus/walrus.h>
 
-#include <ctype.h>
-#include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/bytes.h"
 #include "base/error.h"
+#include "base/value_text.h"
 
 #define DEFAULT_INTERVAL_MS 200u
 #define INTERVAL_MS_MAX 3600000u
@@ -21,38 +21,79 @@ const char *walrus_version(void)
     return VERSION_TEXT(WALRUS_VERSION_MAJOR, WALRUS_VERSION_MINOR, WALRUS_VERSION_PATCH);
 }
 
-/* A whole decimal number up to `most`, then `rest`. */
-static bool parse_number(const char *text, const char *rest, unsigned long long most, unsigned long long *value)
+static enum walrus_code invalid(const char *what, const char *text, const char *expected, struct walrus_error *error)
 {
-    char *end;
-    if (!isdigit((unsigned char)text[0]))
-        return false;
-    errno = 0;
-    *value = strtoull(text, &end, 10);
-    return errno == 0 && *value <= most && strcmp(end, rest) == 0;
+    struct value_text value = value_text_of(text);
+    return error_set(error, WALRUS_E_INVALID, 0, "invalid %s '%.*s' (%s)", what, (int)min_u64(value.length, 100),
+                     value.bytes, expected);
+}
+
+static const char *size_advice(enum value_verdict verdict)
+{
+    return verdict == VALUE_TOO_LARGE ? "it must be less than 16384P" : "expected a size such as 4096, 64K or 1.5GiB";
+}
+
+static const char *duration_advice(enum value_verdict verdict)
+{
+    switch (verdict) {
+    case VALUE_TOO_LARGE:
+        return "it must be less than 584 years";
+    case VALUE_NO_UNIT:
+        return "add a unit: ms, s, m, h, d or w";
+    case VALUE_AMBIGUOUS:
+        return "'M' could mean minutes or months; write m for minutes, or use days";
+    default:
+        return "expected a duration such as 500ms, 30s, 1.5h or 7d";
+    }
+}
+
+enum walrus_code walrus_size_parse(const char *text, uint64_t *bytes, struct walrus_error *error)
+{
+    enum value_verdict verdict = value_size(value_text_of(text), bytes);
+    return verdict == VALUE_OK ? WALRUS_OK : invalid("size", text, size_advice(verdict), error);
+}
+
+enum walrus_code walrus_count_parse(const char *text, uint64_t *count, struct walrus_error *error)
+{
+    if (value_count(value_text_of(text), count) == VALUE_OK)
+        return WALRUS_OK;
+    return invalid("number", text, "expected a whole number from 0 to 18446744073709551615", error);
+}
+
+enum walrus_code walrus_duration_parse(const char *text, uint64_t bare_unit_ns, uint64_t *duration_ns,
+                                       struct walrus_error *error)
+{
+    enum value_verdict verdict = value_duration(value_text_of(text), bare_unit_ns, 1, duration_ns);
+    return verdict == VALUE_OK ? WALRUS_OK : invalid("duration", text, duration_advice(verdict), error);
+}
+
+enum walrus_code walrus_boolean_parse(const char *text, bool *value, struct walrus_error *error)
+{
+    struct value_text word = value_text_of(text);
+    bool yes = value_text_is(word, "yes|y|true|on|1");
+    if (!yes && !value_text_is(word, "no|n|false|off|0"))
+        return invalid("value", text, "expected yes or no", error);
+    *value = yes;
+    return WALRUS_OK;
 }
 
 enum walrus_code walrus_sync_policy_parse(const char *text, struct walrus_sync_policy *policy,
                                           struct walrus_error *error)
 {
-    unsigned long long number;
+    struct value_text value = value_text_of(text);
     struct walrus_sync_policy parsed = {.mode = WALRUS_SYNC_EVERY, .interval_ms = DEFAULT_INTERVAL_MS};
-    if (!text)
-        return error_set(error, WALRUS_E_INVALID, 0, "no sync policy given");
-    const char *interval = strncmp(text, "every:", 6) == 0 ? text + 6 : text;
-    if (strcmp(text, "each") == 0 || strcmp(text, "sync-each") == 0)
+    if (value_text_is(value, "each|sync-each")) {
         parsed = (struct walrus_sync_policy){.mode = WALRUS_SYNC_EACH};
-    else if (strcmp(text, "none") == 0 || strcmp(text, "no-fsync") == 0)
+    } else if (value_text_is(value, "none|no-fsync")) {
         parsed = (struct walrus_sync_policy){.mode = WALRUS_SYNC_NONE};
-    else if (strcmp(text, "async") == 0)
-        ;
-    else if (parse_number(interval, "ms", INTERVAL_MS_MAX, &number) && number > 0)
-        parsed.interval_ms = (uint32_t)number;
-    else if (parse_number(interval, "s", INTERVAL_MS_MAX / 1000, &number) && number > 0)
-        parsed.interval_ms = (uint32_t)number * 1000;
-    else
-        return error_set(error, WALRUS_E_INVALID, 0,
-                         "sync policy '%s' is none of: each, none, async, every:<n>ms, every:<n>s", text);
+    } else if (!value_text_is(value, "async")) {
+        uint64_t interval_ms;
+        (void)value_text_skip(&value, "every");
+        if (value_duration(value, VALUE_MS_NS, VALUE_MS_NS, &interval_ms) != VALUE_OK || interval_ms == 0 ||
+            interval_ms > INTERVAL_MS_MAX)
+            return invalid("sync policy", text, "expected each, none, async, or every:TIME from 1ms to 1h", error);
+        parsed.interval_ms = (uint32_t)interval_ms;
+    }
     *policy = parsed;
     return WALRUS_OK;
 }
@@ -60,65 +101,45 @@ enum walrus_code walrus_sync_policy_parse(const char *text, struct walrus_sync_p
 enum walrus_code walrus_consistency_parse(const char *text, struct walrus_consistency *consistency,
                                           struct walrus_error *error)
 {
-    unsigned long long number;
-    if (!text)
-        return error_set(error, WALRUS_E_INVALID, 0, "no read consistency given");
-    if (strcmp(text, "strict") == 0 || strcmp(text, "strictly-at-once") == 0) {
+    struct value_text value = value_text_of(text);
+    uint64_t count;
+    if (value_text_is(value, "strict|strictly-at-once")) {
         *consistency = (struct walrus_consistency){.mode = WALRUS_STRICTLY_AT_ONCE};
         return WALRUS_OK;
     }
-    static const char prefix[] = "at-least-once:";
-    if (strncmp(text, prefix, sizeof(prefix) - 1) == 0 &&
-        parse_number(text + sizeof(prefix) - 1, "", UINT32_MAX, &number) && number > 0) {
-        *consistency = (struct walrus_consistency){.mode = WALRUS_AT_LEAST_ONCE, .interval_entries = (uint32_t)number};
-        return WALRUS_OK;
-    }
-    return error_set(error, WALRUS_E_INVALID, 0, "read consistency '%s' is none of: strict, at-least-once:<n>", text);
+    if (!value_text_skip(&value, "at-least-once") || value_count(value, &count) != VALUE_OK || count == 0 ||
+        count > UINT32_MAX)
+        return invalid("read consistency", text, "expected strict, or at-least-once:N with N from 1 to 4294967295",
+                       error);
+    *consistency = (struct walrus_consistency){.mode = WALRUS_AT_LEAST_ONCE, .interval_entries = (uint32_t)count};
+    return WALRUS_OK;
 }
 
-/* The factor that a unit stands for, or 0. */
-static uint64_t unit_of(const char *text, const char *const names[], const uint64_t factors[])
-{
-    for (size_t i = 0; names[i]; i++)
-        if (strcmp(text, names[i]) == 0)
-            return factors[i];
-    return 0;
-}
-
-static bool parse_with_unit(const char *text, const char *const names[], const uint64_t factors[], uint64_t *value)
-{
-    char *end;
-    if (!isdigit((unsigned char)text[0]))
-        return false;
-    errno = 0;
-    unsigned long long number = strtoull(text, &end, 10);
-    uint64_t factor = unit_of(end, names, factors);
-    if (errno != 0 || number == 0 || factor == 0 || number > UINT64_MAX / factor)
-        return false;
-    *value = number * factor;
-    return true;
-}
-
-static const char *const times[] = {"ms", "s", "m", "h", "d", NULL};
+static const char *const times[] = {"ms", "s", "m", "h", "d"};
 static const uint64_t time_factors[] = {1, 1000, 60000, 3600000, 86400000};
 
 enum walrus_code walrus_retention_parse(const char *text, struct walrus_retention *retention,
                                         struct walrus_error *error)
 {
-    static const char *const sizes[] = {"", "K", "M", "G", "T", NULL};
-    static const uint64_t size_factors[] = {1, 1u << 10, 1u << 20, 1u << 30, (uint64_t)1 << 40};
+    struct value_text value = value_text_of(text);
     struct walrus_retention parsed = {.mode = WALRUS_RETAIN_CONSUMED};
-    if (!text)
-        return error_set(error, WALRUS_E_INVALID, 0, "no retention given");
-    if (strcmp(text, "all") == 0)
+    enum value_verdict verdict = VALUE_OK;
+    if (value_text_is(value, "all")) {
         parsed.mode = WALRUS_RETAIN_ALL;
-    else if (strncmp(text, "bytes:", 6) == 0 && parse_with_unit(text + 6, sizes, size_factors, &parsed.limit))
+    } else if (value_text_skip(&value, "bytes")) {
         parsed.mode = WALRUS_RETAIN_BYTES;
-    else if (strncmp(text, "age:", 4) == 0 && parse_with_unit(text + 4, times, time_factors, &parsed.limit))
+        verdict = value_size(value, &parsed.limit);
+    } else if (value_text_skip(&value, "age")) {
         parsed.mode = WALRUS_RETAIN_AGE;
-    else if (strcmp(text, "consumed") != 0)
-        return error_set(error, WALRUS_E_INVALID, 0,
-                         "retention '%s' is none of: consumed, all, bytes:<n>[KMGT], age:<n>(ms|s|m|h|d)", text);
+        verdict = value_duration(value, 0, VALUE_MS_NS, &parsed.limit);
+    } else if (!value_text_is(value, "consumed")) {
+        return invalid("retention", text, "expected consumed, all, bytes:SIZE or age:TIME", error);
+    }
+    if (verdict != VALUE_OK)
+        return invalid("retention", text, (parsed.mode == WALRUS_RETAIN_AGE ? duration_advice : size_advice)(verdict),
+                       error);
+    if (parsed.limit == 0 && (parsed.mode == WALRUS_RETAIN_BYTES || parsed.mode == WALRUS_RETAIN_AGE))
+        return invalid("retention", text, "the limit must be more than 0; 'all' keeps everything", error);
     *retention = parsed;
     return WALRUS_OK;
 }
@@ -178,18 +199,20 @@ enum walrus_code walrus_framing_parse(const char *text, enum walrus_framing *fra
 {
     static const enum walrus_framing framings[] = {WALRUS_FRAMING_LINE, WALRUS_FRAMING_WRITE, WALRUS_FRAMING_NUL};
     for (size_t i = 0; text && i < sizeof(framings) / sizeof(framings[0]); i++) {
-        if (strcmp(text, walrus_framing_text(framings[i])) == 0) {
+        if (value_text_is(value_text_of(text), walrus_framing_text(framings[i]))) {
             *framing = framings[i];
             return WALRUS_OK;
         }
     }
-    return error_set(error, WALRUS_E_INVALID, 0, "framing '%s' is none of: line, write, nul", text ? text : "");
+    return invalid("framing", text, "expected line, write or nul", error);
 }
 
 static bool is_set(const char *variable)
 {
     const char *value = getenv(variable);
-    return value && value[0] != '\0' && strcmp(value, "0") != 0;
+    bool set = value_text_of(value).length > 0;
+    (void)walrus_boolean_parse(value, &set, NULL); /* any other word means yes */
+    return set;
 }
 
 void walrus_options_defaults(struct walrus_options *options)
@@ -225,18 +248,18 @@ enum walrus_code walrus_options_init(struct walrus_options *options, struct walr
     filled.quiet = is_set("WALRUS_QUIET");
     filled.io_uring_disabled = is_set("WALRUS_DISABLE_IO_URING");
     value = getenv("WALRUS_BACKEND");
-    if (value && strcmp(value, "mmap") == 0)
+    if (value_text_is(value_text_of(value), "mmap"))
         filled.backend = WALRUS_BACKEND_MMAP;
-    else if (value && value[0] && strcmp(value, "fd") != 0)
-        return error_set(error, WALRUS_E_INVALID, 0, "WALRUS_BACKEND: '%s' is not known (fd, mmap)", value);
+    else if (!value_text_is(value_text_of(value), "|fd"))
+        return error_prefix(error, invalid("backend", value, "expected fd or mmap", error), "WALRUS_BACKEND");
     value = getenv("WALRUS_FSYNC");
-    if (value && value[0]) {
+    if (value_text_of(value).length > 0) {
         enum walrus_code code = walrus_sync_policy_parse(value, &filled.sync, error);
         if (code != WALRUS_OK)
             return error_prefix(error, code, "WALRUS_FSYNC");
     }
     value = getenv("WALRUS_RETENTION");
-    if (value && value[0]) {
+    if (value_text_of(value).length > 0) {
         enum walrus_code code = walrus_retention_parse(value, &filled.retention, error);
         if (code != WALRUS_OK)
             return error_prefix(error, code, "WALRUS_RETENTION");

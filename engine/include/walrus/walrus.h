@@ -30,12 +30,12 @@
 extern "C" {
 #endif
 
-/* Of this header. Until 1.0 a program runs with libraries of the same major and minor version. */
+/* The version of this header. A program also runs with any later library of the same major version. */
 #define WALRUS_VERSION_MAJOR 0
-#define WALRUS_VERSION_MINOR 2
+#define WALRUS_VERSION_MINOR 3
 #define WALRUS_VERSION_PATCH 0
 
-/* "0.2.0": of the library that is linked, which need not be that of this header. */
+/* "0.3.0": of the library that is linked, which need not be that of this header. */
 const char *walrus_version(void);
 
 /* ---- limits ------------------------------------------------------------------------------------------------------ */
@@ -167,20 +167,38 @@ enum walrus_code walrus_options_init(struct walrus_options *options, struct walr
 void walrus_options_defaults(struct walrus_options *options);
 
 /*
- * Parses a sync policy: "each" or "sync-each", "none" or "no-fsync", "async" (every 200 ms), "every:<n>ms", "<n>ms",
- * "<n>s". WALRUS_E_INVALID otherwise.
+ * Parses a size in bytes: "4096", "64k", "1 GB", "1.5GiB". The units K, M, G, T and P are powers of 1024, with or
+ * without "B" or "iB". Like every parse call, it ignores letter case, a byte order mark, surrounding white space and
+ * one pair of quotes. Other text is WALRUS_E_INVALID, with a message that says what was expected.
+ */
+enum walrus_code walrus_size_parse(const char *text, uint64_t *bytes, struct walrus_error *error);
+
+/* Parses a whole number without a unit. */
+enum walrus_code walrus_count_parse(const char *text, uint64_t *count, struct walrus_error *error);
+
+/*
+ * Parses a duration: "500ms", "1.5h", "7 days", "1h30m". The units are ns, us, ms, s, m, h, d and w, also spelled out.
+ * A capital "M" is rejected, because it could mean months. A bare number counts in `bare_unit_ns`. If that is 0, every
+ * number except 0 needs a unit.
+ */
+enum walrus_code walrus_duration_parse(const char *text, uint64_t bare_unit_ns, uint64_t *duration_ns,
+                                       struct walrus_error *error);
+
+/* Parses "yes", "y", "true", "on" or "1", and "no", "n", "false", "off" or "0". */
+enum walrus_code walrus_boolean_parse(const char *text, bool *value, struct walrus_error *error);
+
+/*
+ * Parses a sync policy: "each" or "sync-each", "none" or "no-fsync", "async" (every 200 ms), "every:TIME" or "TIME".
+ * TIME is a duration from 1 ms to 1 hour. A bare number means milliseconds.
  */
 enum walrus_code walrus_sync_policy_parse(const char *text, struct walrus_sync_policy *policy,
                                           struct walrus_error *error);
 
-/* Parses a read consistency: "strict" or "strictly-at-once", "at-least-once:<n>". WALRUS_E_INVALID otherwise. */
+/* Parses a read consistency: "strict" or "strictly-at-once", or "at-least-once:N". */
 enum walrus_code walrus_consistency_parse(const char *text, struct walrus_consistency *consistency,
                                           struct walrus_error *error);
 
-/*
- * Parses a retention: "consumed", "all", "bytes:<n>" with an optional K, M, G or T (of 1024), "age:<n>" with ms, s, m,
- * h or d. WALRUS_E_INVALID otherwise.
- */
+/* Parses a retention: "consumed", "all", "bytes:SIZE" or "age:TIME". TIME needs a unit, and neither may be 0. */
 enum walrus_code walrus_retention_parse(const char *text, struct walrus_retention *retention,
                                         struct walrus_error *error);
 

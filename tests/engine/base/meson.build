@@ -1,3 +1,4 @@
 plain_tests += {
   'checksum': files('test_checksum.c'),
+  'values': files('test_values.c'),
 }
