@@ -10,7 +10,7 @@ endif
 # One static library per layer; tests/structure/test_includes.py checks that none includes a layer above its own. What
 # they define is hidden, so that calls within the library are direct; nor does it leave the libraries that are installed.
 base = static_library('walrus-base', 'base/checksum.c', 'base/checksum_fold.c', 'base/error.c', 'base/thread.c',
-  'base/value_text.c',
+  'base/stamp.c', 'base/value_text.c',
   include_directories: [engine_private, engine_public], gnu_symbol_visibility: 'hidden', dependencies: [isal, threads])
 format = static_library('walrus-format', 'format/acknowledged_record.c', 'format/block_header.c', 'format/catalog_record.c', 'format/cursor_slot.c',
   'format/file_header.c', 'format/journal_frame.c', 'format/mark_record.c', 'format/name.c', 'format/record_header.c', 'format/record_run.c',
@@ -38,6 +38,7 @@ api_sources = files(
   'api/api_names.c',
   'api/api_options.c',
   'api/api_read.c',
+  'api/api_replica.c',
   'api/api_watch.c',
 )
 
@@ -67,6 +68,8 @@ public_headers = files(
   'include/walrus/walrus_error.h',
   'include/walrus/walrus_inspect.h',
   'include/walrus/walrus_repair.h',
+  'include/walrus/walrus_replica.h',
+  'include/walrus/walrus_undo.h',
 )
 install_headers(public_headers, subdir: 'walrus')
 import('pkgconfig').generate(walrus_shared, name: 'walrus', description: 'message log engine: topics, batches, cursors',

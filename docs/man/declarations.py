@@ -1,7 +1,8 @@
 """Functions and types of the public headers, with the comments before them: what the manual pages of section 3 are made of."""
 import re
 
-HEADERS = ("walrus.h", "walrus_consume.h", "walrus_error.h", "walrus_inspect.h", "walrus_repair.h")
+HEADERS = ("walrus.h", "walrus_consume.h", "walrus_error.h", "walrus_inspect.h", "walrus_repair.h",
+           "walrus_replica.h", "walrus_undo.h")
 
 ITEM = re.compile(r"""
     (?P<comment>/\*.*?\*/)

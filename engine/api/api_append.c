@@ -13,6 +13,7 @@
 #include "store/topic/topic_faults.h"
 
 #define FLAGS ((unsigned)WALRUS_DURABLE | (unsigned)WALRUS_NONBLOCK)
+#define BATCH_FLAGS (FLAGS | (unsigned)WALRUS_USE_RING)
 
 static enum walrus_code check_count(const struct walrus_log *log, size_t entry_count, struct walrus_error *error)
 {
@@ -67,7 +68,9 @@ static enum walrus_code append_entries(struct walrus_topic *topic, const struct 
                                        struct walrus_receipt *receipt, struct walrus_error *error)
 {
     uint64_t bytes = 0;
-    enum walrus_code code = api_check_flags(flags, FLAGS | APPEND_DEFERRED, error);
+    enum walrus_code code = api_check_flags(flags, BATCH_FLAGS, error);
+    if (pending)
+        flags |= APPEND_DEFERRED;
     if (code == WALRUS_OK)
         code = check_count(topic->log, entry_count, error);
     if (code == WALRUS_OK)
@@ -81,11 +84,11 @@ static enum walrus_code append_entries(struct walrus_topic *topic, const struct 
     if (code != WALRUS_OK)
         return code;
     struct walrus_error own;
-    if (entry_count == 1) {
+    if (entry_count == 1 && !(flags & WALRUS_USE_RING)) {
         PROBE3(append_begin, topic->id, topic->name, bytes);
         code = topic_append(topic, entries[0].data, entries[0].length, flags, pending, receipt, &own);
         PROBE3(append_end, topic->id, bytes, code);
-    } else if (entry_count > 1) {
+    } else if (entry_count > 0) {
         PROBE4(batch_begin, topic->id, topic->name, entry_count, bytes);
         code = topic_append_batch(topic, entries, entry_count, flags, pending, receipt, &own);
         PROBE4(batch_end, topic->id, entry_count, bytes, code);
@@ -113,7 +116,7 @@ enum walrus_code walrus_append_start(struct walrus_topic *topic, const struct wa
     if (!pending)
         return error_set(error, WALRUS_E_INVALID, 0, "no place given for what is pending");
     struct walrus_pending got = {0};
-    enum walrus_code code = append_entries(topic, entries, entry_count, flags | APPEND_DEFERRED, &got, receipt, error);
+    enum walrus_code code = append_entries(topic, entries, entry_count, flags, &got, receipt, error);
     if (code == WALRUS_OK)
         *pending = got;
     return code;
@@ -146,7 +149,7 @@ enum walrus_code walrus_append_batch_topics(struct walrus_log *log, const struct
                                             struct walrus_error *error)
 {
     uint64_t bytes = 0;
-    enum walrus_code code = api_check_flags(flags, FLAGS, error);
+    enum walrus_code code = api_check_flags(flags, BATCH_FLAGS, error);
     if (code == WALRUS_OK)
         code = check_count(log, entry_count, error);
     if (code == WALRUS_OK)

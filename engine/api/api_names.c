@@ -5,6 +5,7 @@
 
 #include "api/api_check.h"
 #include "base/error.h"
+#include "base/stamp.h"
 #include "store/retain/head.h"
 #include "store/log/log.h"
 #include "store/topic/sync.h"
@@ -59,15 +60,26 @@ enum walrus_code walrus_namespace_remove(struct walrus_log *log, const char *nam
     return code == WALRUS_OK ? names_remove_namespace(log, name, error) : code;
 }
 
+#define ALL_ATTRIBUTES ((unsigned)(WALRUS_SET_MODE | WALRUS_SET_UID | WALRUS_SET_GID))
+
 enum walrus_code walrus_set_attributes(struct walrus_log *log, const char *name,
                                        const struct walrus_attributes *attributes, struct walrus_error *error)
 {
+    return walrus_change_attributes(log, name, attributes, ALL_ATTRIBUTES, error);
+}
+
+enum walrus_code walrus_change_attributes(struct walrus_log *log, const char *name,
+                                          const struct walrus_attributes *attributes, unsigned which,
+                                          struct walrus_error *error)
+{
     if (!name || !attributes)
         return error_set(error, WALRUS_E_INVALID, 0, "no name or no attributes given");
-    enum walrus_code code = api_check_attributes(attributes, error);
+    enum walrus_code code = api_check_flags(which, ALL_ATTRIBUTES, error);
+    if (code == WALRUS_OK && (which & WALRUS_SET_MODE))
+        code = api_check_attributes(attributes, error);
     if (code == WALRUS_OK)
         code = log_check_writable(log, error);
-    return code == WALRUS_OK ? names_set_attributes(log, name, attributes, error) : code;
+    return code == WALRUS_OK ? names_set_attributes(log, name, attributes, which, error) : code;
 }
 
 #define ALL_SETTINGS ((unsigned)(WALRUS_SET_SYNC | WALRUS_SET_RETENTION | WALRUS_SET_FRAMING))
@@ -87,7 +99,7 @@ static enum walrus_code check_settings(const struct walrus_topic_settings *setti
 
 void walrus_topic_settings_init(struct walrus_topic_settings *settings)
 {
-    *settings = (struct walrus_topic_settings){.attributes = names_default_attributes(0644)};
+    *settings = (struct walrus_topic_settings){.attributes = stamp_attributes(0644)};
 }
 
 enum walrus_code walrus_topic_open(struct walrus_log *log, const char *name, unsigned flags,

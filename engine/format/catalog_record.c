@@ -33,6 +33,8 @@ enum {
     FIELD_GAP_NEXT_SEQUENCE = 14,
     FIELD_GAP_NEXT_OFFSET = 15,
     FIELD_HAS_STOOD = 16,
+    FIELD_JOB_TIMEOUT_MS = 17,
+    FIELD_MAX_DELIVERIES = 18,
 };
 
 static uint32_t checksum(const uint8_t *bytes, size_t size, uint64_t log_id)
@@ -94,6 +96,10 @@ size_t catalog_record_encode(const struct catalog_record *record, uint64_t log_i
         p = put_u32(p, FIELD_CONSISTENCY_INTERVAL, record->consistency_interval);
         if (record->has_stood)
             p = put(p, FIELD_HAS_STOOD, &record->has_stood, 1);
+        if (record->job_timeout_ms)
+            p = put_u32(p, FIELD_JOB_TIMEOUT_MS, record->job_timeout_ms);
+        if (record->max_deliveries)
+            p = put_u32(p, FIELD_MAX_DELIVERIES, record->max_deliveries);
     }
     if (record->type == CATALOG_ENTRIES_GONE) {
         p = put_u64(p, FIELD_GAP_FIRST_SEQUENCE, record->gap.first_sequence);
@@ -159,6 +165,12 @@ static void take(struct catalog_record *record, uint16_t tag, const uint8_t *val
         break;
     case FIELD_GAP_NEXT_OFFSET:
         record->gap.next_offset = size == 8 ? load_le64(value) : record->gap.next_offset;
+        break;
+    case FIELD_JOB_TIMEOUT_MS:
+        record->job_timeout_ms = size == 4 ? load_le32(value) : record->job_timeout_ms;
+        break;
+    case FIELD_MAX_DELIVERIES:
+        record->max_deliveries = size == 4 ? load_le32(value) : record->max_deliveries;
         break;
     case FIELD_HAS_STOOD:
         record->has_stood = size == 1 ? value[0] : record->has_stood;

@@ -56,9 +56,11 @@ struct catalog_record {
     uint64_t retention_limit;
     uint8_t consistency_mode; /* groups: 0: the log's, else 1 + enum walrus_consistency_mode */
     uint32_t consistency_interval;
+    uint32_t job_timeout_ms; /* groups; 0: none */
+    uint32_t max_deliveries; /* groups; 0: no limit */
     uint8_t has_stood; /* groups: 1: on a topic that it may stand on no more, so that it is not a new one */
     struct entry_gap gap;
-    char name[1024]; /* created: the whole name, or the group's; else empty */
+    char name[1024]; /* created: the whole name, or the group's; group changed: its dead-letter topic */
 };
 
 /* Returns the record's bytes, a multiple of 8. */

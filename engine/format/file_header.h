@@ -15,7 +15,7 @@
 #define FORMAT_JOURNAL 0x2u /* incompatible: the journal may hold what a segment file with this lacks after a crash */
 #define FORMAT_INCOMPATIBLE (FORMAT_SHARED_BATCHES | FORMAT_JOURNAL)
 
-enum file_kind { FILE_CATALOG = 1, FILE_SEGMENT, FILE_CURSORS, FILE_MARK, FILE_JOURNAL, FILE_ACKNOWLEDGED };
+enum file_kind { FILE_CATALOG = 1, FILE_SEGMENT, FILE_CURSORS, FILE_MARK, FILE_JOURNAL, FILE_ACKNOWLEDGED, FILE_QUEUE };
 
 struct file_header {
     enum file_kind kind;

@@ -378,6 +378,13 @@ enum walrus_code walrus_log_configure(struct walrus_log *log, const struct walru
 enum walrus_code walrus_set_attributes(struct walrus_log *log, const char *name,
                                        const struct walrus_attributes *attributes, struct walrus_error *error);
 
+enum walrus_attribute { WALRUS_SET_MODE = 1 << 0, WALRUS_SET_UID = 1 << 1, WALRUS_SET_GID = 1 << 2 };
+
+/* Like walrus_set_attributes(), but atomically sets only the attributes named in `which` (enum walrus_attribute). */
+enum walrus_code walrus_change_attributes(struct walrus_log *log, const char *name,
+                                          const struct walrus_attributes *attributes, unsigned which,
+                                          struct walrus_error *error);
+
 /* ---- topics ------------------------------------------------------------------------------------------------------ */
 
 enum walrus_topic_flags {
@@ -485,7 +492,9 @@ enum walrus_code walrus_topic_wait(struct walrus_topic *topic, uint64_t sequence
 
 enum walrus_append_flags {
     WALRUS_DURABLE = 1 << 0, /* durable on return, whatever the policy */
-    WALRUS_NONBLOCK = 1 << 1 /* WALRUS_E_WOULD_BLOCK instead of waiting for a sync, a batch or another append */
+    WALRUS_NONBLOCK = 1 << 1, /* WALRUS_E_WOULD_BLOCK instead of waiting for a sync, a batch or another append */
+    /* For batches: submit through io_uring wherever it works, even if a plain write would be faster. */
+    WALRUS_USE_RING = 1 << 8
 };
 
 struct walrus_receipt {

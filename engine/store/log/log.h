@@ -60,6 +60,7 @@ struct walrus_log {
     struct walrus_options options; /* strings are not kept; sync and retention: as they were at the open */
     struct log_settings settings;
     int read_only_errno; /* constant after the open: why nothing can be changed (`io` is an overlay then), or 0 */
+    bool is_replica;     /* constant: opened by walrus_open_replica() */
     uint64_t log_id;
     _Atomic uint64_t salts; /* of the blocks that are made: random at the open, then moved on for each */
     struct catalog catalog;
@@ -95,6 +96,21 @@ struct walrus_log {
  */
 enum walrus_code log_open_on(struct io *io, const struct walrus_options *options, struct walrus_log **log,
                              struct walrus_error *error);
+
+static inline struct group_table *log_groups(const struct walrus_log *log)
+{
+    return (struct group_table *)(uintptr_t)&log->groups;
+}
+
+static inline struct cursor_worker *log_cursor_worker(const struct walrus_log *log)
+{
+    return (struct cursor_worker *)(uintptr_t)&log->cursor_worker;
+}
+
+static inline struct read_ahead *log_read_ahead(const struct walrus_log *log)
+{
+    return (struct read_ahead *)(uintptr_t)&log->read_ahead;
+}
 
 /* For whatever is about to change the log: the error, if it is open read-only. */
 static inline enum walrus_code log_check_writable(const struct walrus_log *log, struct walrus_error *error)

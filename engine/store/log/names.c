@@ -13,8 +13,8 @@
 
 #include <utlist.h>
 
-#include "base/clock.h"
 #include "base/error.h"
+#include "base/stamp.h"
 #include "format/name.h"
 #include "store/consume/group_cursor.h"
 #include "store/log/log.h"
@@ -27,11 +27,6 @@ static enum walrus_code no_memory(struct walrus_error *error)
     return error_set(error, WALRUS_E_NO_MEMORY, 0, "names: out of memory");
 }
 
-struct walrus_attributes names_default_attributes(uint32_t mode)
-{
-    return (struct walrus_attributes){.mode = mode, .uid = geteuid(), .gid = getegid()};
-}
-
 /* Adds a node below its parent and writes its record; takes nothing back but itself on failure. */
 static enum walrus_code create_locked(struct walrus_log *log, struct table_node *node, struct table_node *parent,
                                       uint64_t *ticket, struct walrus_error *error)
@@ -41,8 +36,10 @@ static enum walrus_code create_locked(struct walrus_log *log, struct table_node 
         return no_memory(error);
     table_record(node, node->topic ? CATALOG_TOPIC_CREATED : CATALOG_NAMESPACE_CREATED, &record);
     enum walrus_code code = catalog_append(&log->catalog, &record, ticket, error);
-    if (code == WALRUS_OK)
+    if (code == WALRUS_OK) {
+        log->names.next_id = node->id + 1;
         return WALRUS_OK;
+    }
     (void)error_prefix(error, code, "create '%s'", node->name);
     if (node->topic)
         topic_acquire(node->topic); /* the caller's reference stays his */
@@ -80,9 +77,9 @@ static enum walrus_code make_namespace_locked(struct walrus_log *log, const char
     struct table_node *node = table_node_create(name, NULL);
     if (!node)
         return no_memory(error);
-    node->id = log->names.next_id++;
-    node->attributes = attributes ? *attributes : names_default_attributes(0755);
-    node->created_ns = clock_realtime_ns();
+    node->id = stamp_id(log->names.next_id);
+    node->attributes = attributes ? *attributes : stamp_attributes(0755);
+    node->created_ns = stamp_time_ns();
     code = create_locked(log, node, parent, ticket, error);
     if (code == WALRUS_OK)
         *made = node;
@@ -132,20 +129,20 @@ static enum walrus_code create_topic_locked(struct walrus_log *log, const char *
     if (code != WALRUS_OK)
         return code;
     struct walrus_topic *made =
-        topic_create(log, log->names.next_id, name, settings ? settings->framing : WALRUS_FRAMING_LINE);
+        topic_create(log, stamp_id(log->names.next_id), name, settings ? settings->framing : WALRUS_FRAMING_LINE);
     struct table_node *node = made ? table_node_create(name, made) : NULL;
     if (!node) {
         if (made)
             topic_release(made);
         return no_memory(error);
     }
-    node->id = log->names.next_id++;
-    made->attributes = settings ? settings->attributes : names_default_attributes(0644);
+    node->id = made->id;
+    made->attributes = settings ? settings->attributes : stamp_attributes(0644);
     if (settings) {
         topic_set_sync(made, settings->sync);
         made->retention = settings->retention;
     }
-    made->created_ns = made->visible_ns = clock_realtime_ns();
+    made->created_ns = made->visible_ns = made->append_ns = stamp_time_ns();
     uint64_t ticket;
     code = create_locked(log, node, parent, &ticket, error);
     atomic_store(&made->catalog_ticket, ticket);
@@ -230,7 +227,7 @@ static enum walrus_code record_removal(struct walrus_log *log, const struct tabl
     if (log->names.has_unrecorded)
         record_parents_locked(log, node);
     table_record(node, node->topic ? CATALOG_TOPIC_DELETED : CATALOG_NAMESPACE_REMOVED, &record);
-    record.time_ns = clock_realtime_ns();
+    record.time_ns = stamp_time_ns();
     enum walrus_code code = catalog_append(&log->catalog, &record, &ticket, error);
     pthread_mutex_unlock(&log->names.lock);
     *begun = code != WALRUS_E_NO_SPACE;
@@ -302,7 +299,8 @@ enum walrus_code names_create_namespace(struct walrus_log *log, const char *name
 }
 
 enum walrus_code names_set_attributes(struct walrus_log *log, const char *name,
-                                      const struct walrus_attributes *attributes, struct walrus_error *error)
+                                      const struct walrus_attributes *attributes, unsigned which,
+                                      struct walrus_error *error)
 {
     enum walrus_code code = WALRUS_OK;
     uint64_t ticket;
@@ -314,7 +312,9 @@ enum walrus_code names_set_attributes(struct walrus_log *log, const char *name,
         struct walrus_attributes *target = node->topic ? &node->topic->attributes : &node->attributes;
         struct walrus_attributes before = *target;
         struct catalog_record record;
-        *target = *attributes;
+        target->mode = (which & WALRUS_SET_MODE) ? attributes->mode : before.mode;
+        target->uid = (which & WALRUS_SET_UID) ? attributes->uid : before.uid;
+        target->gid = (which & WALRUS_SET_GID) ? attributes->gid : before.gid;
         table_record(node, CATALOG_CHANGED, &record);
         code = error_prefix(error, catalog_append(&log->catalog, &record, &ticket, error), "change '%s'", name);
         if (code != WALRUS_OK)

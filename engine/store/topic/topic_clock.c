@@ -1,6 +1,7 @@
 /* topic_clock.c - time within a topic, which never goes back, whatever the system's clock does. */
 #include "base/bytes.h"
 #include "base/clock.h"
+#include "base/stamp.h"
 #include "store/topic/topic.h"
 
 uint64_t topic_now_locked(struct walrus_topic *topic, uint64_t clock_ns)
@@ -23,8 +24,9 @@ uint64_t topic_now_locked(struct walrus_topic *topic, uint64_t clock_ns)
 
 uint64_t topic_tick(struct walrus_topic *topic)
 {
-    uint64_t now_ns = clock_realtime_ns();
-    if (now_ns < topic->append_ns || atomic_load_explicit(&topic->slow_since_ns, memory_order_relaxed) != 0) {
+    uint64_t now_ns = stamp_time_ns();
+    bool behind = now_ns < topic->append_ns || atomic_load_explicit(&topic->slow_since_ns, memory_order_relaxed) != 0;
+    if (behind && !stamp_has_time()) {
         pthread_mutex_lock(&topic->lock);
         now_ns = topic_now_locked(topic, now_ns);
         pthread_mutex_unlock(&topic->lock);

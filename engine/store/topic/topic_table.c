@@ -14,6 +14,7 @@
 
 #include "base/clock.h"
 #include "base/error.h"
+#include "base/stamp.h"
 #include "format/catalog_record.h"
 #include "format/name.h"
 #include "store/log/log.h"
@@ -101,7 +102,7 @@ void table_drop(struct topic_table *table, struct table_node *node)
 {
     struct table_node *parent = table_parent(table, node);
     DL_DELETE(parent->children, node);
-    note_change(parent, clock_realtime_ns());
+    note_change(parent, stamp_time_ns());
     HASH_DEL(table->nodes, node);
     if (node->topic) {
         table->topic_count--;

@@ -49,9 +49,6 @@ void topic_table_set_root(struct topic_table *table, const struct walrus_attribu
 enum walrus_code topic_table_emit(struct topic_table *table, struct catalog *into, uint64_t highest_id,
                                   struct walrus_error *error);
 
-/* With the caller's ids. */
-struct walrus_attributes names_default_attributes(uint32_t mode);
-
 /* The calls of walrus.h, arguments checked. */
 enum walrus_code names_open_topic(struct walrus_log *log, const char *name, unsigned flags,
                                   const struct walrus_topic_settings *settings, struct walrus_topic **topic,
@@ -61,7 +58,8 @@ enum walrus_code names_create_namespace(struct walrus_log *log, const char *name
                                         const struct walrus_attributes *attributes, struct walrus_error *error);
 enum walrus_code names_remove_namespace(struct walrus_log *log, const char *name, struct walrus_error *error);
 enum walrus_code names_set_attributes(struct walrus_log *log, const char *name,
-                                      const struct walrus_attributes *attributes, struct walrus_error *error);
+                                      const struct walrus_attributes *attributes, unsigned which,
+                                      struct walrus_error *error);
 enum walrus_code names_lookup(struct walrus_log *log, const char *name, struct walrus_node *node,
                               struct walrus_error *error);
 /* name_space NULL: every topic at any depth, with its whole name. */

@@ -291,9 +291,9 @@ static void give_up_record(struct walrus_topic *topic, const struct append_place
         append_give_up_tail(topic, at->block, at->place);
 }
 
-enum walrus_code topic_append(struct walrus_topic *topic, const void *data, size_t length, unsigned flags,
-                              struct walrus_pending *pending, struct walrus_receipt *receipt,
-                              struct walrus_error *error)
+static enum walrus_code append_one(struct walrus_topic *topic, const void *data, size_t length, unsigned flags,
+                                   append_announce *announce, void *context, struct walrus_pending *pending,
+                                   struct walrus_receipt *receipt, struct walrus_error *error)
 {
     struct append_turn turn;
     uint32_t payload_crc = crc32c(0, data, length); /* before the lock: others append meanwhile */
@@ -306,7 +306,10 @@ enum walrus_code topic_append(struct walrus_topic *topic, const void *data, size
     struct append_place at;
     uint64_t need = record_bytes(length);
     uint64_t time_ns = topic_tick(topic);
-    code = find_place(topic, need, &at, error);
+    if (announce)
+        code = announce(topic->next_sequence, time_ns, context, error);
+    if (code == WALRUS_OK)
+        code = find_place(topic, need, &at, error);
     if (code != WALRUS_OK) {
         append_end(topic, &turn);
         return error_prefix(error, code, "append to '%s'", topic->name);
@@ -355,6 +358,19 @@ enum walrus_code topic_append(struct walrus_topic *topic, const void *data, size
     if (code == WALRUS_OK && receipt)
         *receipt = got;
     return code;
+}
+
+enum walrus_code topic_append(struct walrus_topic *topic, const void *data, size_t length, unsigned flags,
+                              struct walrus_pending *pending, struct walrus_receipt *receipt,
+                              struct walrus_error *error)
+{
+    return append_one(topic, data, length, flags, NULL, NULL, pending, receipt, error);
+}
+
+enum walrus_code topic_append_announced(struct walrus_topic *topic, const void *data, size_t length,
+                                        append_announce *announce, void *context, struct walrus_error *error)
+{
+    return append_one(topic, data, length, WALRUS_DURABLE, announce, context, NULL, NULL, error);
 }
 
 static void blot(struct block *block, uint64_t place)

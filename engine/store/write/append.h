@@ -70,6 +70,14 @@ enum walrus_code topic_append(struct walrus_topic *topic, const void *data, size
                               struct walrus_pending *pending, struct walrus_receipt *receipt,
                               struct walrus_error *error);
 
+/* Told the sequence and time that an entry is about to get, under append_lock. A failure cancels the append. */
+typedef enum walrus_code append_announce(uint64_t sequence, uint64_t time_ns, void *context,
+                                         struct walrus_error *error);
+
+/* Appends one entry durably, and calls `announce` before anything is written. */
+enum walrus_code topic_append_announced(struct walrus_topic *topic, const void *data, size_t length,
+                                        append_announce *announce, void *context, struct walrus_error *error);
+
 /* Notes what was written for the durable horizon. Needs append_lock. */
 void append_note_probe(struct walrus_topic *topic, const struct append_result *result);
 

@@ -20,7 +20,7 @@ enum walrus_code topic_append_batch(struct walrus_topic *topic, const struct wal
                                     struct walrus_error *error)
 {
     struct batch_part part = {.topic = topic, .entries = entries, .entry_count = entry_count};
-    struct batch_plan plan = {.log = topic->log, .parts = &part, .part_count = 1};
+    struct batch_plan plan = {.log = topic->log, .parts = &part, .part_count = 1, .flags = flags};
     enum walrus_code code = marker_await(&topic->log->marker, flags, error);
     if (code == WALRUS_OK)
         code = append_begin(topic, flags, true, &part.turn, error);

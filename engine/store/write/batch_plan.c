@@ -325,6 +325,7 @@ enum walrus_code batch_write(struct batch_plan *plan, struct walrus_error *error
         for (size_t done = 0; done < run->iov_count;) {
             size_t part = run->iov_count - done < IOV_MAX ? run->iov_count - done : IOV_MAX;
             requests[next++] = (struct io_request){.file = run->block->segment->file,
+                                                   .use_ring = (plan->flags & WALRUS_USE_RING) != 0,
                                                    .iov = plan->iov + run->first_iov + done,
                                                    .iov_count = (int)part,
                                                    .offset = at};

@@ -49,6 +49,7 @@ struct batch_plan {
     struct walrus_log *log;
     struct batch_part *parts;
     size_t part_count; /* more than one: a batch over several topics */
+    unsigned flags;    /* enum walrus_append_flags */
     /* private */
     uint64_t batch_id;
     uint64_t time_ns;

@@ -323,7 +323,7 @@ static enum walrus_code settle(struct shared_batch *batch, const struct batch_pl
 static enum walrus_code append_parts(struct shared_batch *batch, unsigned flags, struct walrus_receipt *receipts,
                                      struct walrus_error *error)
 {
-    struct batch_plan plan = {.log = batch->log, .parts = batch->parts, .part_count = batch->part_count};
+    struct batch_plan plan = {.log = batch->log, .parts = batch->parts, .part_count = batch->part_count, .flags = flags};
     struct batch_ticket ticket;
     bool wait = false, wake_flusher = false;
     enum walrus_code code = begin_all(batch, flags, error);
@@ -364,9 +364,10 @@ static enum walrus_code append_one_topic(struct shared_batch *batch, size_t coun
 {
     struct walrus_topic *topic = batch->parts[0].topic;
     struct walrus_receipt next;
+    bool single = count == 1 && !(flags & WALRUS_USE_RING);
     enum walrus_code code =
-        count == 1 ? topic_append(topic, batch->slices[0].data, batch->slices[0].length, flags, NULL, &next, error)
-                   : topic_append_batch(topic, batch->slices, count, flags, NULL, &next, error);
+        single ? topic_append(topic, batch->slices[0].data, batch->slices[0].length, flags, NULL, &next, error)
+               : topic_append_batch(topic, batch->slices, count, flags, NULL, &next, error);
     for (size_t i = 0; code == WALRUS_OK && receipts && i < count; i++) {
         receipts[i] = next; /* one topic: the order is the caller's */
         next.sequence++;

@@ -44,8 +44,8 @@ static void durations(void **state)
 {
     (void)state;
     static const struct row good[] = {
-        {"0", 0},           {"0.1", SECOND / 10},    {"1e3ms", SECOND},          {"7days", SECOND * 604800},
-        {"0.1ns", 1},       {"1.5H", SECOND * 5400}, {"1h 30m", SECOND * 5400},  {"'2 Minutes' ", SECOND * 120},
+        {"0", 0},           {"0.1", SECOND / 10},    {"1e3ms", SECOND},         {"7days", SECOND * 604800},
+        {"0.1ns", 1},       {"1.5H", SECOND * 5400}, {"1h 30m", SECOND * 5400}, {"'2 Minutes' ", SECOND * 120},
         {"2.", SECOND * 2}, {"1w", SECOND * 604800}, {"1m1s", SECOND * 61}};
     static const char *const bad[] = {"", "h", "-1s", "1h30", "1 2", "1month", "1M", "1,5h", "40000w"};
     uint64_t value = 0;
@@ -68,7 +68,8 @@ static void policies(void **state)
                                                 {"bytes:1k", "bytes:1024"},
                                                 {"ALL\r\n", "all"},
                                                 {"age:18446744073709551615ms", "age:18446744073709551615ms"}};
-    static const char *const syncs[][2] = {{"500", "every:500ms"}, {"Every 1.5s", "every:1500ms"}, {"NO_FSYNC", "none"}};
+    static const char *const syncs[][2] = {
+        {"500", "every:500ms"}, {"Every 1.5s", "every:1500ms"}, {"NO_FSYNC", "none"}};
     char text[WALRUS_POLICY_TEXT_MAX];
     struct walrus_retention retention;
     struct walrus_sync_policy sync;
