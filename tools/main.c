@@ -11,18 +11,17 @@
 
 static void print_commands(FILE *stream)
 {
-    fputs(
-        "Usage: walrus [-D DIR] [-k KEY] [--json] COMMAND [OPTION...] [ARGUMENT...]\n"
-        "Topics as files: a message log. Works on the log directly or, where walrusfs holds it, through walrusfs.\n\n",
-        stream);
+    fputs("Usage: walrus [-D DIR] [-k KEY] [--json] COMMAND [OPTION...] [ARGUMENT...]\nwalrus is a message log whose "
+          "topics are files. Commands work with or without a mount.\nThe log is in -D DIR, or else $WALRUS_DATA_DIR, "
+          "or else ./wal_files.\n\n",
+          stream);
     for (size_t i = 0; i < command_count; i++) {
         if (!commands[i]->hidden)
             fprintf(stream, "  %-16s %s\n", commands[i]->name, commands[i]->summary);
     }
-    fputs("\n`walrus COMMAND --help` tells all options of one.\n"
-          "Exit codes: 0 ok, 1 nothing to consume, 64 usage, 65 damaged data, 66 no such topic, group or log, 69 "
-          "unavailable,\n"
-          "74 I/O, 75 locked, 77 permission, 124 time-out.\n",
+    fputs("\nRun `walrus COMMAND --help` for the options of a command.\nExit codes: 0 success, 1 nothing to consume, "
+          "64 usage error, 65 damaged or invalid data,\n66 no such topic, group or log, 69 unavailable, 74 I/O error, "
+          "75 locked, 77 permission denied, 124 timeout.\n",
           stream);
 }
 
@@ -56,13 +55,13 @@ static int unknown_command(const struct cli *cli, int argc, char **argv)
     for (size_t i = 0; i < command_count; i++)
         group = group || (strncmp(commands[i]->name, argv[0], length) == 0 && commands[i]->name[length] == ' ');
     if (!group)
-        return cli_error(cli, CLI_USAGE, "no command '%s'; `walrus help` lists them", argv[0]);
+        return cli_error(cli, CLI_USAGE, "unknown command '%s'; `walrus help` lists the commands", argv[0]);
     bool asked = argc > 1 && is_help_option(argv[1]);
     FILE *to = asked ? stdout : stderr;
     if (!asked && argc > 1)
-        cli_error(cli, 0, "no command '%s %s'; there are:", argv[0], argv[1]);
+        cli_error(cli, 0, "unknown command '%s %s'; use one of these:", argv[0], argv[1]);
     else if (!asked)
-        cli_error(cli, 0, "'%s' needs a second word:", argv[0]);
+        cli_error(cli, 0, "'%s' needs a subcommand; use one of these:", argv[0]);
     for (size_t i = 0; i < command_count; i++) {
         if (strncmp(commands[i]->name, argv[0], length) == 0 && commands[i]->name[length] == ' ')
             fprintf(to, "  walrus %-16s %s\n", commands[i]->name, commands[i]->summary);
@@ -97,7 +96,7 @@ static int run_version(struct cli *cli, int argc, char **argv)
 
 const struct command cmd_version = {
     .name = "version",
-    .summary = "version of this program",
+    .summary = "print the version",
     .doc = "Prints the version.\v--json: one object: version.",
     .run = run_version,
 };
@@ -125,10 +124,10 @@ static int run_help(struct cli *cli, int argc, char **argv)
 
 const struct command cmd_help = {
     .name = "help",
-    .summary = "this list, or help on one subcommand",
+    .summary = "list the commands, or explain one",
     .arguments = "[COMMAND...]",
     .arguments_max = COMMAND_ARGUMENTS_ANY,
-    .doc = "Lists the commands, or tells all options of one.",
+    .doc = "Lists the commands, or prints the options of one command.",
     .run = run_help,
 };
 
@@ -179,7 +178,7 @@ int main(int argc, char **argv)
         {"help", 'h', NULL, 0, "list the commands", 0},
         {0},
     };
-    static const struct argp_child children[] = {{&cli_global_argp, 0, "Everywhere:", 90}, {0}};
+    static const struct argp_child children[] = {{&cli_global_argp, 0, "Global options:", 90}, {0}};
     static const struct argp argp = {
         .options = options, .parser = parse_main, .children = children, .args_doc = "COMMAND [ARGUMENT...]"};
     struct cli cli = {.command = NULL};

@@ -1,6 +1,5 @@
 #include "service/text/offset_text.h"
 
-#include <ctype.h>
 #include <errno.h>
 #include <stdbool.h>
 #include <stdlib.h>
@@ -32,19 +31,10 @@ static const char *parse_count(const char *text, enum offset_kind kind, struct o
 /* The unit is required: without one, -10 counts entries. */
 static const char *parse_age(const char *text, struct offset *offset)
 {
-    static const char invalid[] = "expected an age with a unit, such as -90s, -1.5h or -7days";
     offset->kind = OFFSET_AGO;
-    if (text[0] == '\0' || !isalpha((unsigned char)text[strlen(text) - 1])) {
-        return invalid;
-    }
-    char *unit;
-    double seconds = strtod(text, &unit);
-    seconds *= *unit == 'd' ? 86400 : *unit == 'h' ? 3600 : *unit == 'm' ? 60 : 1;
-    if (!isdigit((unsigned char)text[0]) || strlen(unit) != 1 || strchr("smhd", *unit) == NULL || seconds > 9e9) {
-        return invalid;
-    }
-    offset->value = (uint64_t)(seconds * 1e9);
-    return NULL;
+    return walrus_duration_parse(text, 0, &offset->value, NULL) == WALRUS_OK
+               ? NULL
+               : "expected an age with a unit, such as -90s, -1.5h or -7days";
 }
 
 static const char *parse_word(char *word, size_t length, struct offset *offset)

@@ -4,6 +4,8 @@
 #include <string.h>
 #include <strings.h>
 
+#include <walrus/walrus.h>
+
 #define BOM "\xef\xbb\xbf"
 #define NO_BREAK_SPACE "\xc2\xa0"
 
@@ -45,4 +47,30 @@ bool word_is(const void *bytes, size_t length, const char *word)
 const char *word_group(const char *typed)
 {
     return typed != NULL && typed[0] == '@' && typed[1] != '\0' ? typed + 1 : typed;
+}
+
+const char *word_name_problem(const char *name)
+{
+    _Static_assert(WALRUS_NAME_MAX == 1023 && WALRUS_NAME_COMPONENT_MAX == 255, "the phrases state these limits");
+    if (strlen(name) > WALRUS_NAME_MAX) {
+        return "it is longer than the limit of 1023 bytes";
+    }
+    for (const char *part = name;; part++) {
+        size_t length = strcspn(part, "/");
+        if (length == 0) {
+            return name[0] == '\0' ? "it is empty" : "it starts or ends with '/', or contains '//'";
+        }
+        if (length > WALRUS_NAME_COMPONENT_MAX) {
+            return "a part between slashes is longer than the limit of 255 bytes";
+        }
+        if (part[0] == '.' || part[0] == '@') {
+            return "a name, and each part after a slash, must not start with '.' or '@'";
+        }
+        part += length;
+        if (*part == '\0') {
+            break;
+        }
+    }
+    return strchr(name, '\r') != NULL ? "it contains a carriage return; check for Windows line endings"
+                                      : "it contains a control character";
 }

@@ -23,4 +23,7 @@ bool word_is(const void *bytes, size_t length, const char *word);
 /* The name of a group that was typed as "name" or "@name". The result points into `typed`. NULL stays NULL. */
 const char *word_group(const char *typed);
 
+/* A constant phrase that says why walrus_name_is_valid() refuses `name`. */
+const char *word_name_problem(const char *name);
+
 #endif

@@ -1,6 +1,5 @@
 #include "tools/cli/cli.h"
 
-#include <ctype.h>
 #include <errno.h>
 #include <libgen.h>
 #include <limits.h>
@@ -14,7 +13,9 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "service/text/escape.h"
 #include "service/text/words.h"
+#include "tools/cli/log_notes.h"
 
 static volatile sig_atomic_t stop_signal;
 
@@ -38,9 +39,10 @@ static error_t parse_global(int key, char *argument, struct argp_state *state)
 }
 
 static const struct argp_option global_options[] = {
-    {"data-dir", 'D', "DIR", 0, "directory of the log (default: $WALRUS_DATA_DIR, else wal_files)", 90},
-    {"key", 'k', "KEY", 0, "instance key: the log lives in DIR/KEY (default: $WALRUS_INSTANCE_KEY)", 90},
-    {"json", CLI_KEY_JSON, NULL, 0, "report as JSON, one object per line", 90},
+    {"data-dir", 'D', "DIR", 0, "data directory of the log (default: $WALRUS_DATA_DIR, or else wal_files)", 90},
+    {"key", 'k', "KEY", 0, "use the separate log in DIR/KEY; this is not a message key (default: $WALRUS_INSTANCE_KEY)",
+     90},
+    {"json", CLI_KEY_JSON, NULL, 0, "print reports as JSON, one object per line", 90},
     {0},
 };
 
@@ -89,13 +91,13 @@ static void check_arguments(const struct cli *cli, struct argp_state *state)
     const struct command *command = cli->command;
 
     if (cli->argument_count < command->arguments_min)
-        argp_error(state, "name %s", argument_noun(command));
+        argp_error(state, "missing argument: expected %s", argument_noun(command));
     if (command->arguments_max == 0 && cli->argument_count > 0)
-        argp_error(state, "'%s': no argument is wanted here", cli->arguments[0]);
+        argp_error(state, "unexpected argument '%s'", cli->arguments[0]);
     if (cli->argument_count > command->arguments_max && command->arguments_max == 1)
-        argp_error(state, "one %s at a time", strchr(argument_noun(command), ' ') + 1);
+        argp_error(state, "too many arguments: expected one %s", strchr(argument_noun(command), ' ') + 1);
     if (cli->argument_count > command->arguments_max)
-        argp_error(state, "'%s': too many arguments", cli->arguments[command->arguments_max]);
+        argp_error(state, "unexpected argument '%s'", cli->arguments[command->arguments_max]);
 }
 
 static bool takes_group(const struct command *command, int key)
@@ -144,7 +146,7 @@ static error_t parse_command(int key, char *argument, struct argp_state *state)
 void cli_parse(struct cli *cli, int argc, char **argv, void *args)
 {
     static const struct argp_child children[] = {
-        {&cli_global_argp, 0, "Everywhere:", 90}, {&short_help_argp, 0, NULL, 0}, {0}};
+        {&cli_global_argp, 0, "Global options:", 90}, {&short_help_argp, 0, NULL, 0}, {0}};
     const struct argp argp = {.options = cli->command->options,
                               .parser = parse_command,
                               .args_doc = cli->command->arguments,
@@ -202,25 +204,27 @@ static const char *default_hint(enum walrus_code code)
 {
     switch (code) {
     case WALRUS_E_BUSY:
-        return "that process has the log for itself: try again when it has ended (a mount: walrus umount MOUNTPOINT)";
+        return "another process holds the log's lock; try again after it exits (for a mount, run `walrus umount "
+               "MOUNTPOINT`)";
     case WALRUS_E_NOT_FOUND:
-        return "`walrus topic ls` shows what is there; -D DIR or WALRUS_DATA_DIR names the log";
+        return "`walrus topic ls` lists the topics; -D DIR or WALRUS_DATA_DIR selects the log";
     case WALRUS_E_NOT_TOPIC:
-        return "that name is a namespace (a directory of topics): name a topic in it";
+        return "that name is a namespace (a directory of topics); `walrus topic ls NAME` lists its topics";
     case WALRUS_E_NO_SPACE:
-        return "free some space and try again: nothing that was acknowledged is lost";
+        return "free disk space, for example with `walrus trim` or `walrus topic rm`, and try again; no acknowledged "
+               "entry is lost";
     case WALRUS_E_DAMAGED:
-        return "`walrus check` lists every damaged place; --skip-damage (cat, consume) goes past it";
+        return "`walrus check` lists the damage; use --skip-damage with cat, tail or consume to read past it";
     case WALRUS_E_VERSION:
-        return "this log was written by a newer walrus: use that version";
+        return "a newer version of walrus wrote this log; upgrade walrus to open it";
     case WALRUS_E_REFUSED:
-        return "an earlier sync failed: check the disk, then open the log again";
+        return "an earlier sync failed; check the disk, then remount or reopen the log";
     case WALRUS_E_READ_ONLY:
-        return "`cat` and `peek` change nothing; all else needs a log that neither walrusfs nor its disk has mounted "
-               "with -o ro";
+        return "the log is read-only; `cat` and `peek` still work, but changes need both walrusfs and the disk mounted "
+               "without -o ro";
     case WALRUS_E_PERMISSION:
-        return "the data directory and all that is in it belong to one user: run as that user, or `chown -R` what was "
-               "restored as another";
+        return "the data directory and its files must belong to one user; run as that user, or fix the owner with "
+               "`chown -R`";
     default:
         return NULL;
     }
@@ -261,13 +265,12 @@ static bool daemon_is_gone(const struct walrus_error *error)
 int cli_fail(const struct cli *cli, const struct walrus_error *error, const char *hint)
 {
     if (hint == NULL && error->code == WALRUS_E_DAMAGED && error->sequence == WALRUS_NOWHERE)
-        hint = "`walrus check` tells what, and `walrus check --repair` puts right what it can";
+        hint = "`walrus check` lists the damage, and `walrus check --repair` keeps everything that is intact";
     if (hint == NULL && error->code == WALRUS_E_NO_SPACE && error->system_errno == EDQUOT)
-        hint =
-            "that is a limit, not the disk: remove what is not needed, or raise it (topics_max and topic_bytes_max of "
-            "the mount, a quota of the file system)";
+        hint = "a quota was reached; delete or trim topics, or raise the limit (mount options topics_max and "
+               "topic_bytes_max, or the file system's quota)";
     if (hint == NULL && error->code == WALRUS_E_VERSION && error->system_errno == EPROTO)
-        hint = "a daemon stays what it was when it was started: `walrus umount MOUNTPOINT`, and mount the log anew";
+        hint = "the running daemon is a different version; run `walrus umount MOUNTPOINT` and mount the log again";
     /* EPERM: the message says what to change. */
     if (hint == NULL && !(error->code == WALRUS_E_PERMISSION && error->system_errno == EPERM))
         hint = default_hint(error->code);
@@ -281,17 +284,17 @@ int cli_fail_group(const struct cli *cli, const struct walrus_error *error)
 {
     return cli_fail(cli, error,
                     error->code == WALRUS_E_NOT_FOUND
-                        ? "`walrus group ls` shows the groups that there are; `walrus group create` makes one"
+                        ? "`walrus group ls` lists the groups; `walrus group create` creates one"
                         : NULL);
 }
 
 int cli_fail_log(const struct cli *cli, const struct walrus_error *error, const char *hint)
 {
     if (error->code == WALRUS_E_READ_ONLY)
-        hint = "commands that only read, and `walrusfs -o ro`, take it as it is";
+        hint = "commands that only read still work, and so does `walrusfs -o ro`";
     return cli_fail(cli, error,
                     error->code == WALRUS_E_NOT_FOUND
-                        ? "-D DIR or WALRUS_DATA_DIR names the log; `walrus produce TOPIC` makes one"
+                        ? "-D DIR or WALRUS_DATA_DIR selects the log; `walrus produce TOPIC` creates one"
                         : hint);
 }
 
@@ -343,8 +346,8 @@ int cli_options(const struct cli *cli, struct walrus_options *options)
         return cli_fail(cli, &error, "correct or unset that environment variable");
     if (!is_in_mount(options->data_dir, mounted))
         return CLI_OK;
-    cli_error(cli, 0, "'%s' is in a mount, not a log", options->data_dir);
-    fprintf(stderr, "  hint: the log that is mounted there (by a key: with -k KEY) is -D %s\n", mounted);
+    cli_error(cli, 0, "'%s' is inside a walrus mount, so it cannot be a data directory", options->data_dir);
+    fprintf(stderr, "  hint: to use the mounted log, give -D %s (and -k KEY if it was mounted with a key)\n", mounted);
     return CLI_USAGE;
 }
 
@@ -360,11 +363,17 @@ static int open_log(const struct cli *cli, bool create, pid_t *holder, struct cl
     options.create = create;
     if (holder != NULL)
         options.lock_wait_ms = 0;
+    bool is_second = create && !options.quiet && log_is_new_beside_another(&options);
     if (client_open(&options, log, &error) == WALRUS_OK) {
         struct walrus_log_info info;
+        if (is_second)
+            cli_note(cli,
+                     "created a new log in '%s/%s' beside an existing one; -k (WALRUS_INSTANCE_KEY) selects a separate "
+                     "log and is not a message key",
+                     options.data_dir, options.instance_key);
         if (!options.quiet && !client_is_remote(*log) && client_log_info(*log, &info, &error) == WALRUS_OK &&
             info.recovered_damages > 0)
-            cli_note(cli, "%s (`walrus check` tells all)", info.recovery_note);
+            cli_note(cli, "%s (run `walrus check` for details)", info.recovery_note);
         return CLI_OK;
     }
     if (holder != NULL && error.code == WALRUS_E_BUSY) {
@@ -374,12 +383,13 @@ static int open_log(const struct cli *cli, bool create, pid_t *holder, struct cl
         return CLI_LOCKED;
     }
     if (error.code == WALRUS_E_PERMISSION && strstr(error.message, "held by process ") != NULL)
-        return cli_fail(cli, &error, "run as the user of that process, or as root");
+        return cli_fail(cli, &error, "run as the user who owns that process, or as root");
     if (error.code == WALRUS_E_NOT_FOUND && create)
         return cli_fail(cli, &error, "the parent of the data directory must exist");
     /* Most often nobody named a log, and the current directory is somebody else's. */
     if (error.code == WALRUS_E_PERMISSION && create && access(options.data_dir, F_OK) != 0 && errno == ENOENT)
-        return cli_fail(cli, &error, "you may not make it there; -D DIR or WALRUS_DATA_DIR names another place");
+        return cli_fail(cli, &error,
+                        "you cannot create the log there; choose another directory with -D DIR or WALRUS_DATA_DIR");
     return cli_fail_log(cli, &error, NULL);
 }
 
@@ -405,11 +415,13 @@ int cli_close_log(const struct cli *cli, struct client_log *log, int status)
 
 int cli_check_topic_name(const struct cli *cli, const char *name)
 {
+    char shown[128];
+
     if (walrus_name_is_valid(name))
         return CLI_OK;
-    cli_error(cli, 0, "'%s' is no topic name", name);
-    fputs("  hint: 1 to 255 bytes between slashes, no control characters, no leading '.' or '@'\n", stderr);
-    return CLI_USAGE;
+    escape_string(name, shown, sizeof(shown));
+    return cli_error(cli, CLI_USAGE, "invalid topic name '%s%s': %s", shown, strlen(name) >= sizeof(shown) ? "..." : "",
+                     word_name_problem(name));
 }
 
 struct walrus_attributes cli_new_attributes(void)
@@ -459,64 +471,20 @@ int cli_on_topic(const struct cli *cli, const char *name,
 
 bool cli_parse_u64(const char *text, uint64_t *value)
 {
-    char *end;
-    unsigned long long number;
-
-    if (!isdigit((unsigned char)text[0]))
-        return false;
-    errno = 0;
-    number = strtoull(text, &end, 10);
-    if (errno != 0 || *end != '\0')
-        return false;
-    *value = number;
-    return true;
+    return walrus_count_parse(text, value, NULL) == WALRUS_OK;
 }
 
 bool cli_parse_duration_ns(const char *text, uint64_t *duration_ns)
 {
-    static const struct {
-        const char *unit;
-        double seconds;
-    } units[] = {{"", 1}, {"ms", 1e-3}, {"s", 1}, {"m", 60}, {"h", 3600}, {"d", 86400}};
-    char *end;
-    double number;
+    const uint64_t second_ns = 1000000000u;
 
-    if (!isdigit((unsigned char)text[0]))
-        return false;
-    number = strtod(text, &end);
-    for (size_t i = 0; i < sizeof(units) / sizeof(units[0]); i++) {
-        double seconds = number * units[i].seconds;
-
-        if (strcmp(end, units[i].unit) != 0)
-            continue;
-        if (!(seconds >= 0 && seconds < 1e9))
-            return false;
-        *duration_ns = (uint64_t)(seconds * 1e9);
-        return true;
-    }
-    return false;
+    return walrus_duration_parse(text, second_ns, duration_ns, NULL) == WALRUS_OK &&
+           *duration_ns < 1000000000u * second_ns;
 }
 
 bool cli_parse_bytes(const char *text, uint64_t *bytes)
 {
-    char *end;
-    unsigned long long number;
-    unsigned shift = 0;
-
-    if (!isdigit((unsigned char)text[0]))
-        return false;
-    errno = 0;
-    number = strtoull(text, &end, 10);
-    if (*end == 'k' || *end == 'K')
-        shift = 10;
-    else if (*end == 'm' || *end == 'M')
-        shift = 20;
-    else if (*end == 'g' || *end == 'G')
-        shift = 30;
-    if (errno != 0 || (shift != 0 ? end[1] : end[0]) != '\0' || number > UINT64_MAX >> shift)
-        return false;
-    *bytes = (uint64_t)number << shift;
-    return true;
+    return walrus_size_parse(text, bytes, NULL) == WALRUS_OK;
 }
 
 bool cli_parse_byte(const char *text, char *byte)

@@ -102,13 +102,13 @@ int cli_on_log(const struct cli *cli, bool create, int (*work)(struct client_log
 int cli_on_topic(const struct cli *cli, const char *name,
                  int (*work)(struct client_log *log, struct client_topic *topic, void *args), void *args);
 
-/* Decimal digits only, no sign, no overflow. */
+/* walrus_count_parse(). */
 bool cli_parse_u64(const char *text, uint64_t *value);
 
-/* "90" (seconds), "500ms", "30s", "2m", "1h", "1d"; fractions allowed. */
+/* walrus_duration_parse(), below 10^9 seconds. A bare number means seconds. */
 bool cli_parse_duration_ns(const char *text, uint64_t *duration_ns);
 
-/* "4096", "64k", "1M", "2G" (powers of 1024). */
+/* walrus_size_parse(). */
 bool cli_parse_bytes(const char *text, uint64_t *bytes);
 
 /*

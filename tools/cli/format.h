@@ -8,8 +8,8 @@
 
 /* The tokens, for --help texts. */
 #define FORMAT_HELP                                                                                                    \
-    "%t topic, %o sequence, %s payload, %S its length, %T time in ms, "                                                \
-    "%R length as 4 bytes big-endian, %%; \\n \\t \\r \\0 \\\\ \\xHH"
+    "%t topic, %o sequence, %s payload, %S payload length, %T time in ms, %R length as 4 big-endian bytes, %%, and "   \
+    "the escapes \\n \\t \\r \\0 \\\\ \\xHH"
 
 struct entry_printer {
     const char *topic;

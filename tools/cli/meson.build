@@ -2,6 +2,7 @@ tool_sources += files(
   'child.c',
   'cli.c',
   'format.c',
+  'log_notes.c',
   'offsets.c',
   'output.c',
   'pipe_input.c',

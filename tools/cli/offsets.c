@@ -69,8 +69,7 @@ int offset_range_resolve(const struct cli *cli, struct client_topic *topic, cons
         return cli_fail(cli, &error, NULL);
     if (*from < info.first_sequence || *from > info.next_sequence)
         return cli_error(cli, CLI_USAGE,
-                         "sequence %" PRIu64 " is outside of '%s', which has %" PRIu64 " to %" PRIu64
-                         " (`-o start` and `-o end` always work)",
+                         "sequence %" PRIu64 " is outside topic '%s'; use %" PRIu64 " to %" PRIu64 ", or start or end",
                          *from, client_topic_name(topic), info.first_sequence, info.next_sequence);
     if (resolve(topic, &info, &range->to, range->group, *from, to, &error) != WALRUS_OK)
         return cli_fail(cli, &error, NULL);

@@ -11,9 +11,10 @@
 #include "tools/cli/cli.h"
 
 #define OFFSETS_HELP                                                                                                   \
-    "start, end, stored (the group's cursor), N (sequence), +N (from the start), -N (before the end), "                \
-    "@SECONDS or 2026-01-31[T12:00[:00]][+02:00] (else UTC), -90s -15m -1h -7d (ago)"
-#define OFFSET_RANGE_HELP OFFSETS_HELP "; +N in B counts from A"
+    "start, end, stored (the group's cursor), a sequence number N, +N (from the start), -N (before the end), an age "  \
+    "such as -90s or -1.5h, now, @SECONDS, or a time such as 2026-01-31T12:00+02:00 or the output of date(1). Times "  \
+    "without a zone are UTC"
+#define OFFSET_RANGE_HELP OFFSETS_HELP ". In B, +N counts from A"
 
 struct offset_range {
     struct offset from;

@@ -218,7 +218,7 @@ int out_finish(struct out *out, const struct cli *cli, int status)
         return status;
     if (out->error == EPIPE)
         return status == CLI_OK ? CLI_BROKEN_PIPE : status;
-    cli_error(cli, 0, "writing the output: %s", strerror(out->error));
+    cli_error(cli, 0, "cannot write the output: %s", strerror(out->error));
     return status == CLI_OK ? CLI_IO : status;
 }
 

@@ -117,6 +117,11 @@ static void release_signals(void)
     held_count = 0;
 }
 
+bool pipe_input_was_interrupted(void)
+{
+    return told_by != 0 || held_count > 0;
+}
+
 void pipe_input_end_as_told(void)
 {
     release_signals();
@@ -132,7 +137,7 @@ static FILE *make_file(char path[PATH_MAX])
     const char *directory = getenv("TMPDIR");
     int fd;
 
-    snprintf(path, PATH_MAX, "%s/walrus-input-XXXXXX", directory != NULL ? directory : "/tmp");
+    snprintf(path, PATH_MAX, "%s/walrus-input-XXXXXX", directory != NULL && directory[0] != '\0' ? directory : "/tmp");
     fd = mkostemp(path, O_CLOEXEC);
     return fd >= 0 ? fdopen(fd, "w+") : NULL;
 }
@@ -167,7 +172,7 @@ static int keep(struct pipe_input *input)
 
 static int fail(const struct cli *cli)
 {
-    return cli_error(cli, CLI_IO, "keeping the input until the log is free: %s", strerror(errno));
+    return cli_error(cli, CLI_IO, "cannot buffer the input in $TMPDIR while the log is locked: %s", strerror(errno));
 }
 
 /* The log is ours: from now on what was kept can be read. */
@@ -207,13 +212,13 @@ static void leave_rest(struct pipe_input *input, const struct cli *cli)
     if (has_come(0))
         (void)keep(input); /* a write that fails shows when it is flushed */
     if (file != NULL && write_rest(input, file)) {
-        cli_note(cli, "%ld bytes of input were not appended: they are in %s", ftell(file), path);
+        cli_note(cli, "%ld bytes of input were not appended; they are in %s", ftell(file), path);
     } else {
         fail(cli);
         if (file != NULL)
             unlink(path);
         if (input->path[0] != '\0')
-            cli_note(cli, "what came while it waited is in %s", input->path);
+            cli_note(cli, "the input that arrived while waiting is in %s", input->path);
         input->path[0] = '\0'; /* so that it stays */
     }
     if (file != NULL)
@@ -296,8 +301,8 @@ static int wait_for_log(struct pipe_input *input, const struct cli *cli, struct 
             (is_long_ago(ended_ns, now_ns) && !half_done))
             return give_up(input, cli, log);
         if (!told && now_ns - begun_ns > SILENCE_NS) {
-            cli_note(cli, "process %d has the log: %s", (int)holder,
-                     keeps ? "what comes in is kept until it ends" : "waiting for it");
+            cli_note(cli, "process %d holds the log's lock; %s", (int)holder,
+                     keeps ? "buffering the input until it exits" : "waiting for it");
             told = true;
         }
         if (!keeps || ended_ns != 0 || input->kept_bytes > KEPT_BYTES_MAX) {

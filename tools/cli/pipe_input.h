@@ -56,4 +56,7 @@ ssize_t pipe_input_read(struct pipe_input *input, void *buffer, size_t size);
 void pipe_input_outlive_writer(void);
 void pipe_input_end_as_told(void);
 
+/* True after such a signal. The writer may then have been stopped in the middle of a line. */
+bool pipe_input_was_interrupted(void);
+
 #endif

@@ -3,6 +3,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "service/text/words.h"
+
 error_t printing_parse(int key, char *argument, struct argp_state *state, struct printing *printing)
 {
     const char *bad;
@@ -10,17 +12,17 @@ error_t printing_parse(int key, char *argument, struct argp_state *state, struct
     switch (key) {
     case 'n':
         if (!cli_parse_u64(argument, &printing->count))
-            argp_error(state, "-n takes a number, not '%s'", argument);
+            argp_error(state, "invalid value '%s' for -n: expected a whole number", argument);
         return 0;
     case 'f':
     case CLI_KEY_FORMAT:
         if (!format_check(argument, &bad))
-            argp_error(state, "--format does not know '%.2s'; it knows %s", bad, FORMAT_HELP);
+            argp_error(state, "invalid token '%.2s' in --format: expected %s", bad, FORMAT_HELP);
         /* Most likely a topic, behind an -f that was meant as that of `walrus tail`. */
         if (argument[0] != '\0' && strpbrk(argument, "%\\") == NULL)
             argp_error(state,
-                       "the format '%s' has nothing of an entry in it; what waits for more is `walrus tail -f` and "
-                       "`walrus consume --follow`",
+                       "the format '%s' contains no %% token; to wait for new entries, use `walrus tail -f` or `walrus "
+                       "consume --follow`",
                        argument);
         printing->format = argument;
         return 0;
@@ -37,7 +39,7 @@ static void take_place(const char *text, struct argp_state *state, struct place 
     const char *reason = offset_from_text(text, strlen(text), &place->at.from);
 
     if (place->is_given)
-        argp_error(state, "one place at a time");
+        argp_error(state, "more than one offset was given");
     if (reason != NULL)
         argp_error(state, "invalid offset '%s': %s", text, reason);
     place->at.to.kind = OFFSET_END;
@@ -47,7 +49,7 @@ static void take_place(const char *text, struct argp_state *state, struct place 
 error_t place_parse(int key, char *argument, struct argp_state *state, const struct cli *cli, const char *wanted,
                     struct place *place)
 {
-    char text[64];
+    char text[OFFSET_TEXT_MAX + 2];
 
     if (key == 'o') {
         take_place(argument, state, place);
@@ -58,7 +60,7 @@ error_t place_parse(int key, char *argument, struct argp_state *state, const str
         if (cli->argument_count > 1)
             take_place(cli->arguments[1], state, place);
         if (!place->is_given)
-            argp_error(state, "%s: " OFFSETS_HELP, wanted);
+            argp_error(state, "%s. An offset is %s", wanted, OFFSETS_HELP);
     } else {
         return ARGP_ERR_UNKNOWN;
     }
@@ -70,7 +72,7 @@ void shared_parse_sync(const char *argument, struct argp_state *state, struct wa
     struct walrus_error error = {0};
 
     sync->mode = WALRUS_SYNC_INHERIT;
-    if (strcmp(argument, "log") != 0 && walrus_sync_policy_parse(argument, sync, &error) != WALRUS_OK)
+    if (!word_is(argument, strlen(argument), "log") && walrus_sync_policy_parse(argument, sync, &error) != WALRUS_OK)
         argp_error(state, "--sync: %s", error.message);
 }
 
@@ -79,14 +81,14 @@ void shared_parse_retention(const char *argument, struct argp_state *state, stru
     struct walrus_error error = {0};
 
     retention->mode = WALRUS_RETAIN_INHERIT;
-    if (strcmp(argument, "log") != 0 && walrus_retention_parse(argument, retention, &error) != WALRUS_OK)
+    if (!word_is(argument, strlen(argument), "log") && walrus_retention_parse(argument, retention, &error) != WALRUS_OK)
         argp_error(state, "--retention: %s", error.message);
 }
 
 void shared_parse_framing(const char *argument, struct argp_state *state, enum walrus_framing *framing)
 {
     if (walrus_framing_parse(argument, framing, NULL) != WALRUS_OK)
-        argp_error(state, "--framing is line, write or nul, not '%s'", argument);
+        argp_error(state, "invalid value '%s' for --framing: expected line, write or nul", argument);
 }
 
 void shared_parse_consistency(const char *argument, struct argp_state *state, struct walrus_consistency *consistency)

@@ -33,11 +33,11 @@ enum {
 /* -f is taken where it means --follow. */
 #define FORMAT_OPTION(key)                                                                                             \
     {                                                                                                                  \
-        "format", key, "FMT", 0, "print each entry as FMT says: " FORMAT_HELP, 0                                       \
+        "format", key, "FMT", 0, "print each entry in this format: " FORMAT_HELP, 0                                    \
     }
 #define SKIP_DAMAGE_OPTION                                                                                             \
     {                                                                                                                  \
-        "skip-damage", CLI_KEY_SKIP_DAMAGE, NULL, 0, "go past damaged entries, with a note on standard error", 0       \
+        "skip-damage", CLI_KEY_SKIP_DAMAGE, NULL, 0, "skip damaged entries and report them on standard error", 0       \
     }
 #define DRY_RUN_OPTION(help)                                                                                           \
     {                                                                                                                  \
@@ -49,18 +49,19 @@ enum {
     }
 #define SYNC_POLICY_OPTION(log)                                                                                        \
     {                                                                                                                  \
-        "sync", CLI_KEY_SYNC, "POLICY", 0, "each, every:<n>ms, none" log, 0                                            \
+        "sync", CLI_KEY_SYNC, "POLICY", 0,                                                                             \
+            "when appends are synced to disk: each, every:TIME (such as every:200ms) or none" log, 0                   \
     }
 #define RETENTION_OPTION(log)                                                                                          \
     {                                                                                                                  \
         "retention", CLI_KEY_RETENTION, "WHICH", 0,                                                                    \
-            "what may be freed: consumed (what every group has passed), all (nothing), bytes:<n>[KMGT], "              \
-            "age:<n>(ms|s|m|h|d)" log,                                                                                 \
+            "which entries to keep: consumed (until every group has consumed them), all, bytes:SIZE (such as 10G) "    \
+            "or age:TIME (such as 7d)" log,                                                                            \
             0                                                                                                          \
     }
 #define FRAMING_OPTION(when)                                                                                           \
     {                                                                                                                  \
-        "framing", CLI_KEY_FRAMING, "line|write|nul", 0, "how a mount cuts writes into entries" when, 0                \
+        "framing", CLI_KEY_FRAMING, "line|write|nul", 0, "how a mount splits writes into entries" when, 0              \
     }
 
 /* -5 and -1h are places, too, though they begin as options. */
@@ -69,7 +70,7 @@ enum {
         NULL, digit, "", OPTION_ARG_OPTIONAL | OPTION_HIDDEN, NULL, 0                                                  \
     }
 #define PLACE_OPTIONS                                                                                                  \
-    {"offset", 'o', "OFFSET", 0, "the same as the second argument", 0}, PLACE_DIGIT('0'), PLACE_DIGIT('1'),            \
+    {"offset", 'o', "OFFSET", 0, "same as the OFFSET argument", 0}, PLACE_DIGIT('0'), PLACE_DIGIT('1'),                \
         PLACE_DIGIT('2'), PLACE_DIGIT('3'), PLACE_DIGIT('4'), PLACE_DIGIT('5'), PLACE_DIGIT('6'), PLACE_DIGIT('7'),    \
         PLACE_DIGIT('8'), PLACE_DIGIT('9')
 

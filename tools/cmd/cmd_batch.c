@@ -45,7 +45,7 @@ static error_t parse(int key, char *argument, struct argp_state *state)
         return 0;
     case ARGP_KEY_END:
         if (batch->cli->quoted_from > 0 && batch->cli->argument_count > 1)
-            argp_error(state, "one FILE, or `-- COMMAND`");
+            argp_error(state, "too many arguments: expected one FILE, or `-- COMMAND`");
         return 0;
     default:
         return ARGP_ERR_UNKNOWN;
@@ -172,9 +172,9 @@ static int commit(struct batch *batch)
 
 static int reject(const struct batch *batch, const char *reason, int failed_errno)
 {
-    cli_error(batch->cli, 0, "%s; nothing of this batch was appended", reason);
+    cli_error(batch->cli, 0, "%s; no entry of this batch was appended", reason);
     if (batch->committed_batches > 0)
-        cli_note(batch->cli, "%" PRIu64 " batches before it were committed", batch->committed_batches);
+        cli_note(batch->cli, "%" PRIu64 " earlier batches were committed", batch->committed_batches);
     if (failed_errno == ENOMEM)
         return CLI_UNAVAILABLE;
     return failed_errno == E2BIG || failed_errno == EFBIG || failed_errno == EMSGSIZE ? CLI_USAGE : CLI_DATA;
@@ -190,11 +190,13 @@ static int feed(struct batch *batch, const void *data, size_t length)
         case BATCH_MORE:
             break;
         case BATCH_COMMIT:
-            status = batch->command == NULL ? commit(batch)
-                                            : reject(batch, "the command says COMMIT: its exit code does that", EINVAL);
+            status =
+                batch->command == NULL
+                    ? commit(batch)
+                    : reject(batch, "the command printed COMMIT, but only its exit code may commit the batch", EINVAL);
             break;
         case BATCH_ABORT:
-            cli_note(batch->cli, "ABORT: %zu entries dropped", batch->parser.aborted_count);
+            cli_note(batch->cli, "ABORT: %zu entries discarded", batch->parser.aborted_count);
             break;
         case BATCH_FAILED:
             status = reject(batch, batch->parser.reason, batch->parser.failed_errno);
@@ -240,11 +242,11 @@ static int feed_file(struct batch *batch, int fd, const char *name)
         int status;
 
         if (cli_stop_signal() != 0)
-            return cli_error(batch->cli, CLI_NOTHING, "stopped by a signal; nothing of this batch was appended");
+            return cli_error(batch->cli, CLI_NOTHING, "interrupted by a signal; no entry of this batch was appended");
         if (got < 0 && errno == EINTR)
             continue;
         if (got < 0)
-            return cli_error(batch->cli, CLI_IO, "reading %s: %s; nothing of this batch was appended", name,
+            return cli_error(batch->cli, CLI_IO, "cannot read %s: %s; no entry of this batch was appended", name,
                              strerror(errno));
         if (got == 0)
             return feed_end(batch);
@@ -281,8 +283,8 @@ static int batch_of_file(struct batch *batch)
     if (batch->file != NULL && strcmp(batch->file, "-") != 0) {
         fd = open(batch->file, O_RDONLY | O_CLOEXEC);
         if (fd < 0)
-            return cli_error(batch->cli, errno == EACCES ? CLI_PERMISSION : CLI_NO_INPUT, "%s: %s", batch->file,
-                             strerror(errno));
+            return cli_error(batch->cli, errno == EACCES ? CLI_PERMISSION : CLI_NO_INPUT, "cannot open %s: %s",
+                             batch->file, strerror(errno));
     }
     batch->reads_standard_input = fd == STDIN_FILENO;
     batch->standard_input = (struct pipe_input){
@@ -304,18 +306,18 @@ static int batch_of_command(struct batch *batch)
     int failed = child_start(batch->command, STDOUT_FILENO, &child, &output);
 
     if (failed != 0)
-        return cli_error(batch->cli, failed == ENOENT ? CLI_NO_INPUT : CLI_UNAVAILABLE, "%s: %s", batch->command[0],
-                         strerror(failed));
+        return cli_error(batch->cli, failed == ENOENT ? CLI_NO_INPUT : CLI_UNAVAILABLE, "cannot run %s: %s",
+                         batch->command[0], strerror(failed));
     status = feed_file(batch, output, "the command's output");
     close(output);
     wait_status = child_wait(child);
     if (status != CLI_OK)
         return status;
     if (!child_succeeded(wait_status))
-        return cli_error(batch->cli, CLI_UNAVAILABLE, "the command %s; nothing of this batch was appended",
+        return cli_error(batch->cli, CLI_UNAVAILABLE, "the command %s; no entry of this batch was appended",
                          child_end_text(wait_status, end));
     if (cli_stop_signal() != 0)
-        return cli_error(batch->cli, CLI_NOTHING, "stopped by a signal; nothing of this batch was appended");
+        return cli_error(batch->cli, CLI_NOTHING, "interrupted by a signal; no entry of this batch was appended");
     return commit(batch);
 }
 
@@ -343,24 +345,23 @@ static int run_batch(struct cli *cli, int argc, char **argv)
 }
 
 static const struct argp_option batch_options[] = {
-    {"sync", KEY_SYNC, NULL, 0, "each batch is durable when committed", 0}, {0}};
+    {"sync", KEY_SYNC, NULL, 0, "sync each batch to disk when it is committed", 0}, {0}};
 
 const struct command cmd_batch = {
     .name = "batch",
-    .summary = "append entries all or none",
+    .summary = "append entries to several topics atomically",
     .parse = parse,
     .arguments = "[FILE]\n-- COMMAND [ARGUMENT...]",
     .arguments_max = COMMAND_ARGUMENTS_ANY,
-    .doc = "Appends the entries in FILE (or standard input) as one batch: all of them or none, also across a crash. "
-           "Lines are `<topic> TAB <payload>`, or `<topic> =<length>` followed by that many bytes and a newline; up "
-           "to 2,000 of them, of any number of topics.\v"
-           "The batch is committed at the end of the input; COMMIT on a line of its own commits earlier and begins "
-           "the next one, ABORT drops what is staged. With a COMMAND, its standard output is FILE, and the batch is "
-           "committed when it ends with code 0; else nothing is appended, and the exit code is 69. It says no COMMIT. "
-           "A syntax error (65), a signal or a kill before that append "
-           "nothing.\n"
-           "--json: one object for each topic of a batch: batch (its number), topic, entries, bytes, first_sequence, "
-           "next_sequence.",
+    .doc =
+        "Appends the entries in FILE or standard input as one batch. Either all entries are appended or none, even "
+        "after a crash. A batch holds up to 2,000 entries for any number of topics.\vEach line is `TOPIC<tab>PAYLOAD`. "
+        "For binary payloads, write `TOPIC =LENGTH`, a newline, that many bytes, and a newline. The end of the input "
+        "commits the batch. A line COMMIT commits earlier and starts the next batch, and a line ABORT discards the "
+        "uncommitted entries. A syntax error (exit code 65) or a signal also discards them.\n\nWith COMMAND, the input "
+        "is that command's standard output, which must not contain COMMIT. The batch is committed if the command exits "
+        "with 0. Otherwise nothing is appended and the exit code is 69.\n--json prints one object per batch and topic: "
+        "batch (its number), topic, entries, bytes, first_sequence, next_sequence.",
     .options = batch_options,
     .run = run_batch,
 };

@@ -99,7 +99,9 @@ static int stream_plain_part(const struct cli *cli, struct client_topic *topic, 
         return CLI_OK;
     out_flush(&std_out);
     if (code == WALRUS_E_RANGE)
-        return cli_error(cli, CLI_NO_INPUT, "entry %" PRIu64 " was freed while it was shown: it is cut short",
+        return cli_error(cli, CLI_NO_INPUT,
+                         "entry %" PRIu64
+                         " was removed while it was being printed, so the output ends in the middle of it",
                          done.sequence);
     if (code != WALRUS_OK)
         return cli_fail(cli, &error, NULL);
@@ -144,25 +146,25 @@ static int run_cat(struct cli *cli, int argc, char **argv)
 }
 
 static const struct argp_option cat_options[] = {
-    {"offset", 'o', "A[:B]", 0, "from A up to, but without, B; each is one of: " OFFSET_RANGE_HELP, 0},
-    {"group", 'g', "GROUP", 0, "the group that `stored` in -o means (default: default)", 0},
+    {"offset", 'o', "A[:B]", 0, "print from A up to, but not including, B. Each is " OFFSET_RANGE_HELP, 0},
+    {"group", 'g', "GROUP", 0, "the group whose cursor `-o stored` uses (default: default)", 0},
     FORMAT_OPTION('f'),
-    COUNT_OPTION("N entries at most"),
+    COUNT_OPTION("print at most N entries"),
     SKIP_DAMAGE_OPTION,
     {0},
 };
 
 const struct command cmd_cat = {
     .name = "cat",
-    .summary = "replay a topic without consuming it",
+    .summary = "print the entries of a topic without consuming them",
     .parse = parse,
     .arguments = "TOPIC",
     .arguments_min = 1,
     .arguments_max = 1,
-    .doc = "Replays a topic: every retained entry and its delimiter. Consumes nothing. Where retention overtakes it, "
-           "it says how many entries are missing, and goes on; but it fails if that cuts short an entry of over 1 MiB, "
-           "which is shown in pieces.\v"
-           "--json: one object per entry: sequence, offset, time_ns, length, and data (text) or base64.",
+    .doc = "Prints every retained entry of TOPIC, followed by its delimiter. Consumes nothing.\vIf retention removes "
+           "entries before they are printed, cat reports how many are missing and continues. Entries over 1 MiB are "
+           "printed in pieces; cat fails if one is removed halfway.\n--json prints one object per entry: sequence, "
+           "offset, time_ns, length, and data (text) or base64.",
     .options = cat_options,
     .run = run_cat,
 };

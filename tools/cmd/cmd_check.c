@@ -117,11 +117,11 @@ static void print_summary(const struct check *check, const struct walrus_inspect
                    summary->damaged, summary->missing, summary->unknown);
     if (summary->torn + summary->uncommitted + summary->superseded > 0)
         out_printf(&std_out,
-                   "notes: %" PRIu64 " torn, %" PRIu64 " uncommitted, %" PRIu64 " superseded: what a crash leaves, "
-                   "nothing acknowledged%s\n",
+                   "notes: %" PRIu64 " torn, %" PRIu64 " uncommitted, %" PRIu64
+                   " superseded; these are normal after a crash and hold no acknowledged entries%s\n",
                    summary->torn, summary->uncommitted, summary->superseded, check->verbose ? "" : " (-v lists them)");
     if (summary->gone > 0)
-        out_printf(&std_out, "gone: %" PRIu64 " items that a repair has given up%s\n", summary->gone,
+        out_printf(&std_out, "gone: %" PRIu64 " items that an earlier repair dropped%s\n", summary->gone,
                    check->verbose ? "" : " (-v lists them)");
     if (summary->trimmed > 0)
         out_printf(&std_out, "trimmed: %" PRIu64 " items before their topic's first retained entry\n",
@@ -176,7 +176,7 @@ static int run_check(struct cli *cli, int argc, char **argv)
         return cli_fail_log(
             cli, &error,
             error.code == WALRUS_E_DAMAGED
-                ? "`walrus check --dry-run` says what a repair would do, `walrus check --repair` does it"
+                ? "`walrus check --dry-run` shows what a repair would do, and `walrus check --repair` does it"
                 : NULL);
     }
     clean = summary.damaged == 0 && summary.missing == 0 && summary.unknown == 0;
@@ -186,29 +186,27 @@ static int run_check(struct cli *cli, int argc, char **argv)
 
 static const struct argp_option check_options[] = {
     {"verbose", 'v', NULL, 0,
-     "list also what a crash may leave (torn tails, uncommitted batches), what was trimmed, and what a repair gave up",
+     "also list harmless remains of crashes (torn tails, uncommitted batches), trimmed items, and items that a repair "
+     "dropped",
      0},
     {"repair", 'r', NULL, 0,
-     "repair: keep all that is good where it is, put on record what is gone, and keep the dropped bytes beside the log",
+     "repair the log: keep everything that is intact, record what is lost, and save the dropped bytes in the data "
+     "directory",
      0},
-    {"dry-run", 'n', NULL, 0, "say what --repair would do, and change nothing", 0},
+    {"dry-run", 'n', NULL, 0, "report what --repair would do, but change nothing", 0},
     {0}};
 
 const struct command cmd_check = {
     .name = "check",
-    .summary = "verify every header, record and entry of a log, with the exact place of damage",
+    .summary = "verify or repair a log",
     .parse = parse,
-    .doc = "Verifies every header, record and entry of a log that nobody has open, each by its checksum. Repairs "
-           "nothing unless told. Exit code 0: clean; 65: "
-           "damaged.\v"
-           "Each finding is a line: what is wrong, with what, at which file and byte, of which topic and sequence.\n"
-           "--json: one object per finding (type item, as `walrus dump --json`) and one of type summary: clean, "
-           "topics, segments, blocks, entries, payload_bytes, cursors, torn, uncommitted, superseded, trimmed, "
-           "damaged, missing, unknown, gone.\n"
-           "--repair: a line for each thing done, then the check of what is left. Entries that are gone keep their "
-           "numbers; readers go on behind them. What was dropped stands in repair-N.report and repair-N.bytes in the "
-           "log's directory. With --json: objects of type repair (kind, file, file_offset, file_bytes, topic, "
-           "first_sequence, next_sequence, note) and one of type repair_summary before the summary.",
+    .doc = "Verifies the checksum of every header, record and entry. The log must not be mounted or in use. Nothing is "
+           "changed without --repair. The exit code is 0 if the log is clean and 65 if it is damaged.\vEach finding is "
+           "one line: the problem, the kind of item, its file and byte offset, and its topic and sequence.\n\n--repair "
+           "prints one line per step and then checks the result. Lost entries keep their sequence numbers, and readers "
+           "skip them. The files repair-N.report and repair-N.bytes in the data directory hold what was "
+           "dropped.\n--json prints one object of type item per finding and one of type summary. With --repair, "
+           "objects of type repair and repair_summary come first. docs/json.md lists the fields.",
     .options = check_options,
     .run = run_check,
 };

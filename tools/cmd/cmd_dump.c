@@ -28,7 +28,7 @@ static error_t parse(int key, char *argument, struct argp_state *state)
         dump->topic = argument;
         return 0;
     case ARGP_KEY_ARG:
-        argp_error(state, "'%s': no argument is wanted here; for one topic: --topic=%s", argument, argument);
+        argp_error(state, "unexpected argument '%s'; for one topic, use --topic=%s", argument, argument);
         return 0;
     default:
         return ARGP_ERR_UNKNOWN;
@@ -91,23 +91,24 @@ static int run_dump(struct cli *cli, int argc, char **argv)
                                            visit, &dump, NULL, &error) != WALRUS_OK)
         status = cli_fail_log(cli, &error, NULL);
     if (status == CLI_OK && dump.topic != NULL && !dump.found)
-        status = cli_error(cli, CLI_NO_INPUT, "nothing in this log belongs to a topic '%s'", dump.topic);
+        status = cli_error(cli, CLI_NO_INPUT, "the log has no items of topic '%s'; `walrus topic ls` lists the topics",
+                           dump.topic);
     return status;
 }
 
 static const struct argp_option dump_options[] = {
-    {"payload", KEY_PAYLOAD, NULL, 0, "show payloads too, in C style (--json: data or base64)", 0},
-    {"topic", KEY_TOPIC, "TOPIC", 0, "only what belongs to TOPIC", 0},
+    {"payload", KEY_PAYLOAD, NULL, 0, "also print payloads, with C escapes (in JSON: data or base64)", 0},
+    {"topic", KEY_TOPIC, "TOPIC", 0, "print only the items of TOPIC", 0},
     {0},
 };
 
 const struct command cmd_dump = {
     .name = "dump",
-    .summary = "the structure of a log, one line per item",
+    .summary = "print the on-disk structure of a log",
     .parse = parse,
-    .doc = "Prints the structure of a log, one line per item: kind, verdict, file:byte, bytes, then name=value. Takes "
-           "no lock: on a log in use the last items may look torn.\v"
-           "--json: one object per item: " ITEM_JSON_HELP ".",
+    .doc = "Prints one line for each item in the log's files: kind, verdict, file:offset, size, and NAME=VALUE "
+           "details. It takes no lock, so the newest items of a log in use may look torn.\v--json prints one object "
+           "per item: " ITEM_JSON_HELP ".",
     .options = dump_options,
     .run = run_dump,
 };

@@ -131,9 +131,9 @@ static int run_metrics(struct cli *cli, int argc, char **argv)
 
 const struct command cmd_metrics = {
     .name = "metrics",
-    .summary = "figures of a log, its topics and groups for Prometheus",
-    .doc = "Figures of a log, its topics and the groups on them, in the text format of Prometheus: for its node "
-           "exporter's textfile collector, say. A mount has the same in .walrus/metrics.\v"
-           "Counters begin anew when the log is opened. For JSON: `walrus stat --json`.",
+    .summary = "print metrics for Prometheus",
+    .doc = "Prints the metrics of the log, its topics and its groups in the Prometheus text format, for example for "
+           "the node exporter's textfile collector. A mount provides the same metrics in .walrus/metrics.\vMost "
+           "counters restart at 0 when the log is opened. For JSON, use `walrus stat --json`.",
     .run = run_metrics,
 };

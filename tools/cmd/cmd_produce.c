@@ -13,6 +13,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "service/text/words.h"
 #include "tools/cmd/commands.h"
 #include "tools/cli/output.h"
 #include "tools/cli/pipe_input.h"
@@ -68,7 +69,7 @@ static error_t parse(int key, char *argument, struct argp_state *state)
     switch (key) {
     case 'd':
         if (!cli_parse_byte(argument, &produce->delimiter))
-            argp_error(state, "-d takes one byte (a character, \\n \\t \\0 or \\xHH), not '%s'", argument);
+            argp_error(state, "invalid value '%s' for -d: expected one character, \\n, \\t, \\0 or \\xHH", argument);
         return 0;
     case '0':
         produce->delimiter = '\0';
@@ -78,12 +79,12 @@ static error_t parse(int key, char *argument, struct argp_state *state)
         produce->whole_file = true;
         return 0;
     case KEY_SYNC:
-        if (argument == NULL || strcmp(argument, "end") == 0)
+        if (argument == NULL || word_is(argument, strlen(argument), "end"))
             produce->sync = PRODUCE_SYNC_END;
-        else if (strcmp(argument, "each") == 0)
+        else if (word_is(argument, strlen(argument), "each"))
             produce->sync = PRODUCE_SYNC_EACH;
         else
-            argp_error(state, "--sync takes end or each, not '%s'", argument);
+            argp_error(state, "invalid value '%s' for --sync: expected end or each", argument);
         return 0;
     case KEY_EACH:
         produce->one_by_one = true;
@@ -99,7 +100,7 @@ static int fail(struct produce *produce, const struct walrus_error *error)
 
     progress_hide(&produce->progress);
     status = cli_fail(produce->cli, error, NULL);
-    cli_note(produce->cli, "%" PRIu64 " entries were appended before that", produce->entries);
+    cli_note(produce->cli, "%" PRIu64 " entries were appended before the error", produce->entries);
     return status;
 }
 
@@ -243,16 +244,18 @@ static int grow(struct produce *produce, const char *file)
         return CLI_OK;
     if (produce->capacity == limit) {
         progress_hide(&produce->progress);
-        cli_error(produce->cli, 0, "%s: entry %" PRIu64 " is larger than 1 GiB, the limit of an entry", file,
-                  produce->entries + 1);
-        cli_note(produce->cli, "%" PRIu64 " entries were appended before that", produce->entries);
+        cli_error(produce->cli, 0,
+                  "%s: entry %" PRIu64
+                  " is larger than the fixed limit of 1 GiB; split it, or check the delimiter (-d)",
+                  file, produce->entries + 1);
+        cli_note(produce->cli, "%" PRIu64 " entries were appended before the error", produce->entries);
         return CLI_DATA;
     }
     if (capacity > limit)
         capacity = limit;
     larger = realloc(produce->buffer, capacity);
     if (larger == NULL)
-        return cli_error(produce->cli, CLI_UNAVAILABLE, "%s: no memory for an entry of more than %zu bytes", file,
+        return cli_error(produce->cli, CLI_UNAVAILABLE, "%s: out of memory for an entry of more than %zu bytes", file,
                          produce->used);
     produce->buffer = larger;
     produce->capacity = capacity;
@@ -321,7 +324,7 @@ static int produce_fd(struct produce *produce, int fd, const char *file)
         if (got < 0)
             progress_hide(&produce->progress);
         if (got < 0)
-            return cli_error(produce->cli, CLI_IO, "reading %s: %s (%" PRIu64 " entries were appended)", file,
+            return cli_error(produce->cli, CLI_IO, "cannot read %s: %s (%" PRIu64 " entries were appended)", file,
                              strerror(errno), produce->entries);
         if (got == 0)
             break;
@@ -338,6 +341,12 @@ static int produce_fd(struct produce *produce, int fd, const char *file)
         return grow(produce, file);
     if (produce->used == 0 && !produce->whole_file)
         return CLI_OK;
+    if (fd == STDIN_FILENO && pipe_input_was_interrupted()) {
+        progress_hide(&produce->progress);
+        cli_note(produce->cli, "interrupted by a signal; the unfinished last entry (%zu bytes) was not appended",
+                 produce->used);
+        return CLI_OK;
+    }
     status = add(produce, produce->buffer, produce->used);
     return status == CLI_OK ? append(produce) : status;
 }
@@ -351,7 +360,7 @@ static int produce_file(struct produce *produce, const char *file)
         return produce_fd(produce, STDIN_FILENO, "standard input");
     fd = open(file, O_RDONLY | O_CLOEXEC);
     if (fd < 0)
-        return cli_error(produce->cli, errno == EACCES ? CLI_PERMISSION : CLI_NO_INPUT, "%s: %s", file,
+        return cli_error(produce->cli, errno == EACCES ? CLI_PERMISSION : CLI_NO_INPUT, "cannot open %s: %s", file,
                          strerror(errno));
     status = produce_fd(produce, fd, file);
     close(fd);
@@ -368,10 +377,12 @@ static int check_files(const struct produce *produce)
         if (strcmp(file, "-") == 0)
             continue;
         if (stat(file, &attributes) != 0 || access(file, R_OK) != 0)
-            return cli_error(produce->cli, errno == EACCES ? CLI_PERMISSION : CLI_NO_INPUT, "%s: %s%s", file,
-                             strerror(errno), errno == ENOENT ? " (text to append is read from standard input)" : "");
+            return cli_error(produce->cli, errno == EACCES ? CLI_PERMISSION : CLI_NO_INPUT, "cannot open %s: %s%s",
+                             file, strerror(errno),
+                             errno == ENOENT ? " (arguments are file names; text to append is read from standard input)"
+                                             : "");
         if (S_ISDIR(attributes.st_mode))
-            return cli_error(produce->cli, CLI_NO_INPUT, "%s: is a directory", file);
+            return cli_error(produce->cli, CLI_NO_INPUT, "cannot read %s: it is a directory", file);
     }
     return CLI_OK;
 }
@@ -452,29 +463,30 @@ static int run_produce(struct cli *cli, int argc, char **argv)
 }
 
 static const struct argp_option produce_options[] = {
-    {"delimiter", 'd', "BYTE", 0, "entries end with BYTE (default \\n)", 0},
-    {"null", '0', NULL, 0, "entries end with a NUL byte; a topic made here gets nul framing", 0},
-    {"whole-file", KEY_WHOLE_FILE, NULL, 0, "each file is one entry; a topic made here gets write framing", 0},
+    {"delimiter", 'd', "BYTE", 0, "split the input at BYTE (default: \\n)", 0},
+    {"null", '0', NULL, 0, "split the input at NUL bytes; a new topic gets nul framing", 0},
+    {"whole-file", KEY_WHOLE_FILE, NULL, 0, "append each file as one entry; a new topic gets write framing", 0},
     {"sync", KEY_SYNC, "WHEN", OPTION_ARG_OPTIONAL,
-     "durable before the program ends (end, default), or before the next read (each)", 0},
-    {"each", KEY_EACH, NULL, 0, "append entries one at a time, not in batches", 0},
+     "sync to disk before exiting (end, the default WHEN) or before reading more input (each)", 0},
+    {"each", KEY_EACH, NULL, 0, "append entries one at a time instead of in batches", 0},
     {0},
 };
 
 const struct command cmd_produce = {
     .name = "produce",
-    .summary = "append lines (or files) to a topic",
+    .summary = "append lines or files to a topic",
     .parse = parse,
     .arguments = "TOPIC [FILE...]",
     .arguments_min = 1,
     .arguments_max = COMMAND_ARGUMENTS_ANY,
-    .doc = "Appends the lines of the files (or of standard input, also -) to TOPIC, which is made if there is "
-           "none, with its namespaces. A last line without a newline is an entry too.\v"
-           "Lines are appended as they arrive; those that arrive together are one batch of up to 2,000. Where whoever "
-           "writes into the pipe has the log for himself (`walrus consume a | walrus produce b` without a mount), they "
-           "are kept until he has ended; stopped meanwhile, it leaves them in a file, and names it. While nothing "
-           "comes, others have the log, and a walrusfs may come and go.\n"
-           "--json: one object at the end: topic, entries, bytes, first_sequence, next_sequence.",
+    .doc =
+        "Appends each line of the FILEs to TOPIC as an entry. Reads standard input if FILE is missing or is -. Creates "
+        "the topic and its namespaces if needed.\vLines are appended as they arrive, in batches of up to 2,000. A last "
+        "line without a newline is an entry too, unless a signal interrupted the input.\n\nIf the upstream command "
+        "holds the log's lock, as in `walrus consume a | walrus produce b` without a mount, input is buffered until it "
+        "exits. If produce is stopped during that wait, it saves the input in a file and prints the file's name. While "
+        "no input arrives, produce releases the log, so other commands can use it and a mount can start or "
+        "stop.\n--json prints one object at the end: topic, entries, bytes, first_sequence, next_sequence.",
     .options = produce_options,
     .run = run_produce,
 };

@@ -33,11 +33,9 @@ static void refuse_argument(const struct stat_command *stat, const char *argumen
     uint64_t interval_ns;
 
     if (stat->bare_watch && cli_parse_duration_ns(argument, &interval_ns))
-        argp_error(state, "'%s': no argument is wanted here; the time goes into the same word: --watch=%s", argument,
-                   argument);
+        argp_error(state, "unexpected argument '%s'; to set the interval, write --watch=%s", argument, argument);
     else
-        argp_error(state, "'%s': no argument is wanted here; for one topic: `walrus topic info %s`", argument,
-                   argument);
+        argp_error(state, "unexpected argument '%s'; for one topic, use `walrus topic info %s`", argument, argument);
 }
 
 static error_t parse(int key, char *argument, struct argp_state *state)
@@ -50,11 +48,13 @@ static error_t parse(int key, char *argument, struct argp_state *state)
         stat->bare_watch = argument == NULL;
         if (argument != NULL &&
             (!cli_parse_duration_ns(argument, &stat->interval_ns) || stat->interval_ns < WATCH_LEAST_NS))
-            argp_error(state, "--watch takes seconds or 500ms, 30s, 2m (50ms at least), not '%s'", argument);
+            argp_error(state,
+                       "invalid value '%s' for --watch: expected a duration of at least 50ms, such as 500ms, 30s or 2m",
+                       argument);
         return 0;
     case 'n':
         if (!cli_parse_u64(argument, &stat->rounds) || stat->rounds == 0)
-            argp_error(state, "-n takes a number of 1 or more, not '%s'", argument);
+            argp_error(state, "invalid value '%s' for -n: expected a whole number of at least 1", argument);
         return 0;
     case ARGP_KEY_ARG:
         refuse_argument(stat, argument, state);
@@ -148,14 +148,12 @@ static void print_log(const struct walrus_log_info *info)
     if (info->damaged_cursors > 0)
         out_printf(&std_out,
                    "cursors        %" PRIu64
-                   " damaged, of topics that nobody knows: nothing is freed as consumed until "
-                   "`walrus cursor rm --damaged`\n",
+                   " damaged, topic unknown; consumed entries are kept until you run `walrus cursor rm --damaged`\n",
                    info->damaged_cursors);
     if (info->syncs > 0)
-        out_printf(&std_out,
-                   "syncs          %" PRIu64 " (%" PRIu64 " failed); half took %s, 99 of 100 %s, the longest %s\n",
-                   info->syncs, info->sync_failures, duration_text(info->sync_p50_ns, median),
-                   duration_text(info->sync_p99_ns, p99), duration_text(info->sync_max_ns, longest));
+        out_printf(&std_out, "syncs          %" PRIu64 " (%" PRIu64 " failed); p50 %s, p99 %s, max %s\n", info->syncs,
+                   info->sync_failures, duration_text(info->sync_p50_ns, median), duration_text(info->sync_p99_ns, p99),
+                   duration_text(info->sync_max_ns, longest));
 }
 
 static void print_log_rates(const struct stat_command *stat)
@@ -367,31 +365,22 @@ static int run_stat(struct cli *cli, int argc, char **argv)
 }
 
 static const struct argp_option stat_options[] = {
-    {"watch", KEY_WATCH, "TIME", OPTION_ARG_OPTIONAL, "again every TIME (default 2s), with rates", 0},
-    COUNT_OPTION("end after N rounds of --watch"),
+    {"watch", KEY_WATCH, "TIME", OPTION_ARG_OPTIONAL, "repeat every TIME (default: 2s) and print rates", 0},
+    COUNT_OPTION("with --watch, exit after N reports"),
     {0},
 };
 
 const struct command cmd_stat = {
     .name = "stat",
-    .summary = "figures of a log and its topics",
+    .summary = "print the statistics of the log and its topics",
     .parse = parse,
     .doc =
-        "Figures of the log, then a line per topic. Every entry before DURABLE survives a power cut; NEXT is the one "
-        "that is appended next. GROUP is the group that is furthest behind, by LAG entries.\v"
-        "With --watch: IN/s and B/s are entries and bytes appended, OUT/s entries consumed by all groups. On a log "
-        "that no walrusfs serves, it is opened for a look when it has changed, and free in between. `walrus top` "
-        "shows the same on a "
-        "terminal.\n"
-        "--json: one object of type log (topics, namespaces, segments, blocks, disk_bytes, reserved_bytes, "
-        "appended_entries, "
-        "batches, syncs, sync_failures, sync_p50_ns, sync_p99_ns, sync_max_ns, checkpoints, freed_blocks, "
-        "freed_bytes, clean_marks, recovery_ns, recovery_walked_bytes, recovered_torn_tails, "
-        "recovered_batches_dropped, recovered_damages, recovered_adopted, damaged_cursors, recovery_note, sync, "
-        "consistency, retention, backend, backend_reason, io_uring, io_uring_writes, io_uring_reads, "
-        "io_uring_reason), then one of type topic for each: as `topic info --json`, with cursor (of the default "
-        "group, or null). With --watch also in_per_second, in_bytes_per_second, out_per_second (topics) and "
-        "syncs_per_second (log); null in the first round.",
+        "Prints the statistics of the log, then one line per topic. NEXT is the sequence of the next append. Every "
+        "entry before DURABLE survives a power cut. GROUP is the group that is furthest behind, and LAG is its number "
+        "of unconsumed entries.\vWith --watch, IN/s and B/s are the entries and bytes appended per second, and OUT/s "
+        "is the entries consumed by all groups. Without a mount, the log is opened only briefly when it has changed. "
+        "`walrus top` is the interactive form.\n--json prints one object of type log, then one of type topic per "
+        "topic. With --watch they include rates, which are null in the first report. docs/json.md lists the fields.",
     .options = stat_options,
     .run = run_stat,
 };

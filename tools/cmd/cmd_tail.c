@@ -73,7 +73,8 @@ static int look(struct tail *tail, bool reopened)
                        ? info.next_sequence - tail->printing.count
                        : info.first_sequence;
     if (tail->begun && info.id != tail->topic_id) {
-        cli_note(tail->cli, "'%s' was made anew", tail->topic_name);
+        cli_note(tail->cli, "topic '%s' was deleted and created again; continuing at its first entry",
+                 tail->topic_name);
         sequence = info.first_sequence;
     } else if (reopened) {
         sequence = replay_resume(tail->cli, tail->topic, sequence, tail->seen_ns);
@@ -83,7 +84,7 @@ static int look(struct tail *tail, bool reopened)
     tail->topic_id = info.id;
     int status = show(tail, sequence, &info);
     if (status == CLI_OK && tail->follow && info.deleted)
-        return cli_error(tail->cli, CLI_NO_INPUT, "'%s' was deleted", tail->topic_name);
+        return cli_error(tail->cli, CLI_NO_INPUT, "topic '%s' was deleted", tail->topic_name);
     return status;
 }
 
@@ -160,8 +161,8 @@ static int run_tail(struct cli *cli, int argc, char **argv)
 }
 
 static const struct argp_option tail_options[] = {
-    COUNT_OPTION("the last N entries (default: 10)"),
-    {"follow", 'f', NULL, 0, "go on with what is appended, until a signal", 0},
+    COUNT_OPTION("print the last N entries (default: 10)"),
+    {"follow", 'f', NULL, 0, "keep printing new entries until interrupted", 0},
     FORMAT_OPTION(CLI_KEY_FORMAT),
     SKIP_DAMAGE_OPTION,
     {0},
@@ -169,15 +170,14 @@ static const struct argp_option tail_options[] = {
 
 const struct command cmd_tail = {
     .name = "tail",
-    .summary = "the last entries of a topic, and what is appended",
+    .summary = "print the last entries of a topic, or follow it",
     .parse = parse,
     .arguments = "TOPIC",
     .arguments_min = 1,
     .arguments_max = 1,
-    .doc = "Shows the last entries of a topic. Consumes nothing.\v"
-           "With -f on a log that no walrusfs serves, the log is free, and opened for a look when "
-           "it has changed; a walrusfs may come and go meanwhile.\n"
-           "--json: one object per entry: sequence, offset, time_ns, length, and data (text) or base64.",
+    .doc = "Prints the last entries of TOPIC. Consumes nothing.\vWithout a mount, -f opens the log only briefly when "
+           "it has changed, so producers are not locked out. It keeps following when a mount starts or stops.\n--json "
+           "prints one object per entry: sequence, offset, time_ns, length, and data (text) or base64.",
     .options = tail_options,
     .run = run_tail,
 };

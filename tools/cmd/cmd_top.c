@@ -1,6 +1,7 @@
 /* walrus top - the topics of a log on a terminal, again and again: rates, lag, what is not synced yet, disk. */
 #include <curses.h>
 #include <inttypes.h>
+#include <locale.h>
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
@@ -10,6 +11,7 @@
 #include "tools/report/look.h"
 #include "tools/cli/shared_options.h"
 #include "tools/report/top_rows.h"
+#include "tools/report/top_screen.h"
 #include "tools/report/top_terminal.h"
 
 #define INTERVAL_DEFAULT_NS 2000000000u
@@ -75,86 +77,48 @@ static void draw_head(const struct top *top)
     struct timespec now;
     char time[TIME_TEXT_MAX];
     char texts[7][NUMBER_TEXT_MAX];
+    char syncs[96] = "";
 
     (void)cli_read_options(top->cli, &options, &error);
     clock_gettime(CLOCK_REALTIME, &now);
     time_text((uint64_t)now.tv_sec * 1000000000u, time);
-    mvprintw(0, 0, "walrus top  %s%s%s  %.19sZ  every %s  %s%s", options.data_dir != NULL ? options.data_dir : "",
+    top_line(0, "walrus top  %s%s%s  %.19sZ  every %s  %s%s", options.data_dir != NULL ? options.data_dir : "",
              options.instance_key != NULL ? "/" : "", options.instance_key != NULL ? options.instance_key : "", time,
              duration_text(top->interval_ns, texts[0]),
-             look_is_served(&top->look) ? "served by a mount" : "opened when it has changed",
-             top->paused ? "  PAUSED" : "");
+             look_is_served(&top->look) ? "served by a mount" : "not mounted", top->paused ? "  PAUSED" : "");
     snapshot_log_rates(&top->before, &top->now, &rates);
-    mvprintw(1, 0, "in %s/s %sB/s   disk %s   topics %" PRIu64, number_text(rates.entries, texts[1]),
-             bytes_text(rates.bytes, texts[2]), bytes_text((double)info->block_bytes, texts[3]), info->topic_count);
     if (look_is_served(&top->look)) /* else the only syncs that are known are those of this look */
-        printw("   syncs %s/s, p99 %s, max %s", number_text(rates.syncs, texts[4]),
-               duration_text(info->sync_p99_ns, texts[5]), duration_text(info->sync_max_ns, texts[6]));
+        snprintf(syncs, sizeof(syncs), "   syncs %s/s, p99 %s, max %s", number_text(rates.syncs, texts[4]),
+                 duration_text(info->sync_p99_ns, texts[5]), duration_text(info->sync_max_ns, texts[6]));
+    top_line(1, "in %s/s %sB/s   disk %s   topics %" PRIu64 "%s", number_text(rates.entries, texts[1]),
+             bytes_text(rates.bytes, texts[2]), bytes_text((double)info->block_bytes, texts[3]), info->topic_count,
+             syncs);
     if (top->error.code != WALRUS_OK)
-        mvprintw(2, 0, "%.*s", COLS, top->error.message);
+        top_line(2, "%s", top->error.message);
     else if (top->typing || top->order.filter[0] != '\0')
-        mvprintw(2, 0, "filter: %s%s", top->order.filter, top->typing ? "_" : "");
-}
-
-static void draw_heading(const struct top *top)
-{
-    static const char *const heads[TOP_COLUMNS] = {
-        [TOP_IN] = "IN/s", [TOP_BYTES] = "B/s",         [TOP_OUT] = "OUT/s",
-        [TOP_LAG] = "LAG", [TOP_UNSYNCED] = "UNSYNCED", [TOP_DISK] = "DISK",
-    };
-
-    attron(A_REVERSE);
-    mvhline(FIRST_ROW - 1, 0, ' ', COLS);
-    move(FIRST_ROW - 1, 0);
-    for (unsigned i = TOP_IN; i < TOP_COLUMNS; i++)
-        printw("%s%8s ", top->order.column == i ? "*" : " ", heads[i]);
-    printw("%-14s %sTOPIC", "GROUP", top->order.column == TOP_NAME ? "*" : "");
-    attroff(A_REVERSE);
-}
-
-static void draw_row(const struct top_row *row, int y)
-{
-    const struct walrus_topic_info *info = &row->topic->report.info;
-    char texts[6][NUMBER_TEXT_MAX];
-    char line[64];
-    bool broken = info->damages > 0 || info->refuses_appends || (row->group != NULL && row->group->cursor.damaged);
-
-    if (broken)
-        attron(A_BOLD | COLOR_PAIR(1));
-    if (row->group != NULL) {
-        snprintf(line, sizeof(line), " %8s  %8s  %8s  %8s  %8s  %8s ", "", "",
-                 number_text(row->rates.consumed, texts[0]), number_text((double)row->lag, texts[1]), "", "");
-        mvprintw(y, 0, "%s%-14.14s  - %s%s", line, row->group->name, row->topic->name,
-                 row->group->cursor.damaged ? " (damaged cursor)" : "");
-    } else {
-        snprintf(line, sizeof(line), " %8s  %8s  %8s  %8s  %8s  %8s ", number_text(row->rates.entries, texts[0]),
-                 bytes_text(row->rates.bytes, texts[1]), number_text(row->rates.consumed, texts[2]),
-                 row->lag_group != NULL ? number_text((double)row->lag, texts[3]) : "-",
-                 number_text((double)row->unsynced, texts[4]), bytes_text((double)info->block_bytes, texts[5]));
-        mvprintw(y, 0, "%s%-14.14s %s%s%s", line, row->lag_group != NULL ? row->lag_group : "-", row->topic->name,
-                 info->damages > 0 ? " (damaged)" : "", info->refuses_appends ? " (refuses appends)" : "");
-    }
-    if (broken)
-        attroff(A_BOLD | COLOR_PAIR(1));
+        top_line(2, "filter: %s%s", top->order.filter, top->typing ? "_" : "");
 }
 
 static void draw_help(void)
 {
     static const char *const lines[] = {
-        "n i b o l u d   sort by name, IN/s, B/s, OUT/s, LAG, UNSYNCED, DISK; the same again turns it round",
-        "/               filter: topics and groups with that text in their name; Enter ends it, Escape clears it",
-        "g               a line for each group of a topic",
-        "+ -             look less often, more often        space   look now        p   pause",
-        "arrows PgUp PgDn Home                              scroll",
-        "q               end",
+        "n i b o l u d   sort by a column; press again to reverse",
+        "/               filter by name; Enter keeps, Esc clears",
+        "g               show a row for each group",
+        "+ -             double or halve the refresh interval",
+        "space, p        refresh now, pause",
+        "arrows          scroll (also PgUp, PgDn, Home)",
+        "q               quit",
         "",
-        "IN/s, B/s       entries and bytes appended         OUT/s   entries consumed, by all groups",
-        "LAG GROUP       entries that the group furthest behind has not consumed",
-        "UNSYNCED        entries that a power cut may take  DISK    file space",
+        "IN/s, B/s       entries and bytes appended",
+        "OUT/s           entries consumed by all groups",
+        "LAG, GROUP      unconsumed entries of the slowest group",
+        "UNSYNCED        entries that a power cut could lose",
+        "DISK            disk space used",
     };
 
     for (size_t i = 0; i < sizeof(lines) / sizeof(lines[0]) && FIRST_ROW + (int)i < LINES - 1; i++)
-        mvaddstr(FIRST_ROW + (int)i, 2, lines[i]);
+        top_line(FIRST_ROW + (int)i, "  %s", lines[i]);
 }
 
 static void draw(struct top *top)
@@ -167,16 +131,16 @@ static void draw(struct top *top)
     if (top->scrolled + 1 > top->row_count)
         top->scrolled = top->row_count > 0 ? top->row_count - 1 : 0;
     draw_head(top);
-    draw_heading(top);
+    top_draw_heading(FIRST_ROW - 1, top->order.column);
     if (top->help) {
         draw_help();
     } else {
         for (int i = 0; i < room && top->scrolled + (size_t)i < top->row_count; i++)
-            draw_row(&top->rows[top->scrolled + (size_t)i], FIRST_ROW + i);
+            top_draw_row(FIRST_ROW + i, &top->rows[top->scrolled + (size_t)i], top->order.column);
         if (top->row_count == 0 && top->now.taken_ns != 0)
-            mvaddstr(FIRST_ROW, 1, top->order.filter[0] != '\0' ? "no topic has that in its name" : "no topics yet");
+            top_line(FIRST_ROW, " %s", top->order.filter[0] != '\0' ? "no topic matches the filter" : "no topics yet");
     }
-    mvaddstr(LINES - 1, 0, "q end  / filter  n i b o l u d sort  g groups  p pause  + - interval  ? help");
+    top_line(LINES - 1, "%s", "q quit  ? help  / filter  n i b o l u d sort  g groups  p pause  + - interval");
     refresh();
 }
 
@@ -289,8 +253,10 @@ static void take_key(struct top *top, int key)
 /* NULL: the terminal is not known after all. */
 static SCREEN *begin_screen(void)
 {
-    SCREEN *screen = newterm(NULL, stdout, stdin);
+    SCREEN *screen;
 
+    setlocale(LC_CTYPE, "");
+    screen = newterm(NULL, stdout, stdin);
     if (screen == NULL)
         return NULL;
     set_escdelay(100);
@@ -298,7 +264,7 @@ static SCREEN *begin_screen(void)
     noecho();
     keypad(stdscr, TRUE);
     curs_set(0);
-    if (has_colors() && getenv("NO_COLOR") == NULL && start_color() == OK) {
+    if (has_colors() && (getenv("NO_COLOR") == NULL || getenv("NO_COLOR")[0] == '\0') && start_color() == OK) {
         use_default_colors();
         init_pair(1, COLOR_RED, -1);
     }
@@ -338,18 +304,21 @@ static error_t parse(int key, char *argument, struct argp_state *state)
     case 'i':
         if (!cli_parse_duration_ns(argument, &top->interval_ns) || top->interval_ns < INTERVAL_LEAST_NS ||
             top->interval_ns > INTERVAL_MOST_NS)
-            argp_error(state, "-i takes seconds or 500ms, 30s, 2m (from 100ms to 1h), not '%s'", argument);
+            argp_error(state,
+                       "invalid value '%s' for -i: expected a duration from 100ms to 1h, such as 500ms, 30s or 2m",
+                       argument);
         return 0;
     case 's':
         if (!top_column_parse(argument, &top->order.column))
-            argp_error(state, "--sort takes name, in, bytes, out, lag, unsynced or disk, not '%s'", argument);
+            argp_error(state, "invalid value '%s' for --sort: expected name, in, bytes, out, lag, unsynced or disk",
+                       argument);
         return 0;
     case 'g':
         top->order.groups = true;
         return 0;
     case ARGP_KEY_END:
         if (top->cli->json)
-            argp_error(state, "for JSON: `walrus stat --watch --json`");
+            argp_error(state, "top has no JSON output; use `walrus stat --watch --json`");
         if (top->cli->argument_count > 0)
             snprintf(top->order.filter, sizeof(top->order.filter), "%s", top->cli->arguments[0]);
         return 0;
@@ -369,11 +338,12 @@ static int run_top(struct cli *cli, int argc, char **argv)
     cli_parse(cli, argc, argv, &top);
     if (!top_terminal_moves())
         return cli_error(cli, CLI_UNAVAILABLE,
-                         "needs a terminal on which it can move about; `walrus stat --watch` prints the same as lines");
+                         "this command needs a full-screen terminal; use `walrus stat --watch` instead");
     cli_catch_signals();
     screen = begin_screen();
     if (screen == NULL)
-        return cli_error(cli, CLI_UNAVAILABLE, "this terminal is not known; `walrus stat --watch` prints lines");
+        return cli_error(cli, CLI_UNAVAILABLE,
+                         "unknown terminal type; check $TERM, or use `walrus stat --watch` instead");
     mvaddstr(0, 0, "walrus top  opening the log ..."); /* of 100,000 topics that takes a second */
     refresh();
     look(&top);
@@ -391,26 +361,22 @@ static int run_top(struct cli *cli, int argc, char **argv)
 }
 
 static const struct argp_option top_options[] = {
-    {"interval", 'i', "TIME", 0, "look every TIME (default 2s)", 0},
-    {"sort", 's', "name|in|bytes|out|lag|unsynced|disk", 0, "by which column (default: name)", 0},
-    {"groups", 'g', NULL, 0, "a line for each group of a topic", 0},
+    {"interval", 'i', "TIME", 0, "refresh every TIME (default: 2s)", 0},
+    {"sort", 's', "name|in|bytes|out|lag|unsynced|disk", 0, "sort by this column (default: name)", 0},
+    {"groups", 'g', NULL, 0, "show a row for each group of a topic", 0},
     {0},
 };
 
 const struct command cmd_top = {
     .name = "top",
-    .summary = "the topics on a terminal: rates, lag, disk",
+    .summary = "show live rates, lag and disk use on the terminal",
     .parse = parse,
     .arguments = "[FILTER]",
     .arguments_max = 1,
-    .doc =
-        "Shows the topics of a log on the terminal, sorted and filtered, again and again: entries and bytes appended "
-        "and consumed per second, the group that is furthest behind, what is not synced yet, disk. `?` tells the "
-        "keys, `q` ends it.\v"
-        "FILTER: only topics and groups with that text in their name. Works beside a mount; a log that no walrusfs "
-        "serves is opened for a look when it has changed, and free in between. Where there is no such terminal "
-        "(TERM=dumb, a pipe): "
-        "`walrus stat --watch`.",
+    .doc = "Shows a live table of the topics: append and consume rates, the lag of the slowest group, unsynced entries "
+           "and disk use. Press ? for the keys and q to quit.\vFILTER shows only topics and groups whose name contains "
+           "that text. Narrow terminals show fewer columns. Without a mount, the log is opened only briefly when it "
+           "has changed. For a pipe or TERM=dumb, use `walrus stat --watch`.",
     .options = top_options,
     .run = run_top,
 };

@@ -5,8 +5,7 @@ static int run_top(struct cli *cli, int argc, char **argv)
 {
     (void)argc;
     (void)argv;
-    return cli_error(cli, CLI_UNAVAILABLE,
-                     "this program was built without ncurses; `walrus stat --watch` prints the same as lines");
+    return cli_error(cli, CLI_UNAVAILABLE, "walrus was built without ncurses; use `walrus stat --watch` instead");
 }
 
 const struct command cmd_top = {
@@ -14,6 +13,6 @@ const struct command cmd_top = {
     .summary = "(not in this build: use stat --watch)",
     .arguments = "[FILTER]",
     .arguments_max = 1,
-    .doc = "This program was built without ncurses: use `walrus stat --watch`.",
+    .doc = "walrus was built without ncurses. Use `walrus stat --watch` instead.",
     .run = run_top,
 };

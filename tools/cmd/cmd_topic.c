@@ -107,9 +107,7 @@ static int run_topic_ls(struct cli *cli, int argc, char **argv)
 
 static const struct argp_option topic_ls_options[] = {
     {"long", 'l', NULL, 0,
-     "entries, bytes, bytes on disk, entries that the group furthest behind has yet to consume, time of the last "
-     "entry, name",
-     0},
+     "also print entries, bytes, bytes on disk, the largest lag of any group, and the time of the last entry", 0},
     {0}};
 
 const struct command cmd_topic_ls = {
@@ -118,8 +116,8 @@ const struct command cmd_topic_ls = {
     .parse = parse_ls,
     .arguments = "[NAMESPACE]",
     .arguments_max = 1,
-    .doc = "Lists all topics, or those in NAMESPACE, sorted by name.\v"
-           "--json: one object per topic, as `topic info --json`.",
+    .doc = "Lists all topics, or those in NAMESPACE, sorted by name.\v--json prints one object per topic, like `topic "
+           "info --json`.",
     .options = topic_ls_options,
     .run = run_topic_ls,
 };
@@ -149,7 +147,7 @@ static error_t parse_create(int key, char *argument, struct argp_state *state)
     case 'm':
         create->settings.attributes.mode = (uint32_t)strtoul(argument, &end, 8);
         if (*argument == '\0' || *end != '\0' || create->settings.attributes.mode > 07777)
-            argp_error(state, "--mode takes octal permission bits, not '%s'", argument);
+            argp_error(state, "invalid value '%s' for --mode: expected octal permission bits such as 644", argument);
         return 0;
     default:
         return ARGP_ERR_UNKNOWN;
@@ -198,21 +196,21 @@ static int run_topic_create(struct cli *cli, int argc, char **argv)
 
 static const struct argp_option topic_create_options[] = {
     FRAMING_OPTION(" (default: line)"),
-    SYNC_POLICY_OPTION(" (default: as the log)"),
-    RETENTION_OPTION(" (default: as the log)"),
-    {"mode", 'm', "BITS", 0, "permissions, octal (default 644)", 0},
+    SYNC_POLICY_OPTION(" (default: the log's setting)"),
+    RETENTION_OPTION(" (default: the log's setting)"),
+    {"mode", 'm', "BITS", 0, "permissions in octal (default: 666 minus the umask)", 0},
     {0},
 };
 
 const struct command cmd_topic_create = {
     .name = "topic create",
-    .summary = "make empty topics",
+    .summary = "create empty topics",
     .parse = parse_create,
     .arguments = "TOPIC...",
     .arguments_min = 1,
     .arguments_max = COMMAND_ARGUMENTS_ANY,
-    .doc = "Makes empty topics and the namespaces they are in. One that exists is an error.\v"
-           "--json: one object per topic, as `topic info --json`.",
+    .doc = "Creates empty topics and their namespaces. Fails if a topic already exists.\v--json prints one object per "
+           "topic, like `topic info --json`.",
     .options = topic_create_options,
     .run = run_topic_create,
 };
@@ -296,16 +294,12 @@ static int run_topic_info(struct cli *cli, int argc, char **argv)
 
 const struct command cmd_topic_info = {
     .name = "topic info",
-    .summary = "figures and settings of a topic",
+    .summary = "print the statistics and settings of topics",
     .arguments = "TOPIC...",
     .arguments_min = 1,
     .arguments_max = COMMAND_ARGUMENTS_ANY,
-    .doc = "Figures and settings of topics, and where the groups stand that have a cursor there.\v"
-           "--json: one object per topic: topic, id, entries, bytes, first_sequence, next_sequence, first_offset, "
-           "next_offset, durable_sequence, blocks, disk_bytes, created_ns, appended_ns, sync, retention, framing, "
-           "mode, uid, gid, damages, refuses_appends, last_error (null, or code, errno, time_ns, message), lag (of "
-           "the "
-           "group furthest behind; null without groups), groups (group, cursor, durable, lag, lag_bytes, damaged).",
+    .doc = "Prints the statistics and settings of each TOPIC, and the cursor of each group that consumes it.\v--json "
+           "prints one object per topic. docs/json.md lists its fields.",
     .run = run_topic_info,
 };
 
@@ -356,12 +350,12 @@ static int run_topic_rm(struct cli *cli, int argc, char **argv)
 
 const struct command cmd_topic_rm = {
     .name = "topic rm",
-    .summary = "delete topics, and empty namespaces",
+    .summary = "delete topics or empty namespaces permanently",
     .arguments = "TOPIC...",
     .arguments_min = 1,
     .arguments_max = COMMAND_ARGUMENTS_ANY,
-    .doc = "Deletes topics with all their entries and cursors, and namespaces that have nothing in them any more, "
-           "neither a topic nor a namespace. Goes on after one that fails.\v"
-           "--json: one object for each that was deleted: topic (its name), removed (true).",
+    .doc = "Deletes topics with their entries and cursors, or empty namespaces. Unlike deleting a topic through a "
+           "mount, this cannot be undone. If one name fails, the others are still deleted.\v--json prints one object "
+           "per deleted name: topic, removed (true).",
     .run = run_topic_rm,
 };

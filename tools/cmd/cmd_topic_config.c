@@ -3,6 +3,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "service/text/topic_config.h"
 #include "tools/cmd/commands.h"
 #include "tools/cli/output.h"
 #include "tools/cli/shared_options.h"
@@ -105,23 +106,22 @@ static int run_topic_config(struct cli *cli, int argc, char **argv)
 }
 
 static const struct argp_option topic_config_options[] = {
-    SYNC_POLICY_OPTION(", or log: as the log"),
-    RETENTION_OPTION(", or log: as the log"),
-    FRAMING_OPTION("; only while the topic is empty"),
+    SYNC_POLICY_OPTION("; log means the log's setting"),
+    RETENTION_OPTION("; log means the log's setting"),
+    FRAMING_OPTION("; it can be changed only while the topic is empty"),
     {0},
 };
 
 const struct command cmd_topic_config = {
     .name = "topic config",
-    .summary = "show or change settings of a topic",
+    .summary = "print or change the settings of a topic",
     .parse = parse,
     .arguments = "TOPIC [SETTING=VALUE...]",
     .arguments_min = 1,
     .arguments_max = 4,
-    .doc = "Shows the settings of a topic, or changes those that are named.\v"
-           "`sync=each` means the same as `--sync=each`.\n"
-           "--json, without changes: one object: topic, sync, sync_inherited, retention, retention_inherited, "
-           "framing.",
+    .doc = "Prints the settings of TOPIC, or changes the given ones.\v`sync=each` is the same as "
+           "`--sync=each`.\n--json prints one object if nothing is changed: topic, sync, sync_inherited, retention, "
+           "retention_inherited, framing.",
     .options = topic_config_options,
     .run = run_topic_config,
 };

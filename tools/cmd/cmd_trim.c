@@ -1,5 +1,6 @@
 /* walrus trim - gives up the oldest entries of a topic. */
 #include <inttypes.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "tools/cmd/commands.h"
@@ -17,7 +18,7 @@ static error_t parse(int key, char *argument, struct argp_state *state)
     struct arguments *arguments = state->input;
 
     if (key != CLI_KEY_DRY_RUN)
-        return place_parse(key, argument, state, arguments->cli, "say which entry is the first to keep",
+        return place_parse(key, argument, state, arguments->cli, "missing OFFSET: give the first entry to keep",
                            &arguments->to);
     arguments->dry_run = true;
     return 0;
@@ -44,8 +45,28 @@ static int trim(struct client_log *log, struct client_topic *topic, void *args)
                                      json_u64(before.first_sequence), "to", json_u64(before.first_sequence + entries),
                                      "entries", json_u64(entries), "trimmed", (int)!arguments->dry_run));
     else
-        out_printf(&std_out, "%s: %" PRIu64 " entries %s; the first is %" PRIu64 "\n", client_topic_name(topic),
-                   entries, arguments->dry_run ? "would go" : "gone", before.first_sequence + entries);
+        out_printf(&std_out, "%s: %s %" PRIu64 " entries; the first remaining sequence %s %" PRIu64 "\n",
+                   client_topic_name(topic), arguments->dry_run ? "would remove" : "removed", entries,
+                   arguments->dry_run ? "would be" : "is", before.first_sequence + entries);
+    return CLI_OK;
+}
+
+/* East of Greenwich, a local time that is read as UTC removes more than the user meant. */
+static int check_time(const struct cli *cli, uint64_t time_ns)
+{
+    time_t seconds = (time_t)(time_ns / 1000000000u);
+    char given[TIME_TEXT_MAX];
+    char now[TIME_TEXT_MAX];
+    struct tm local;
+
+    time_text(time_ns, given);
+    if (time_ns > offset_now_ns())
+        return cli_error(cli, CLI_USAGE,
+                         "%.19sZ is in the future (it is now %.19sZ), so nothing was removed. Times without a zone are "
+                         "UTC: add a zone such as +01:00, or use `end` to remove all entries",
+                         given, time_text(offset_now_ns(), now));
+    if (localtime_r(&seconds, &local) != NULL && local.tm_gmtoff != 0)
+        cli_note(cli, "the time was read as %.19sZ (times without a zone are UTC)", given);
     return CLI_OK;
 }
 
@@ -54,25 +75,27 @@ static int run_trim(struct cli *cli, int argc, char **argv)
     struct arguments arguments = {.cli = cli};
 
     cli_parse(cli, argc, argv, &arguments);
+    if (arguments.to.at.from.kind == OFFSET_TIME && check_time(cli, arguments.to.at.from.value) != CLI_OK)
+        return CLI_USAGE;
     return cli_on_topic(cli, cli->arguments[0], trim, &arguments);
 }
 
 static const struct argp_option trim_options[] = {
     PLACE_OPTIONS,
-    DRY_RUN_OPTION("say what would go, and leave it"),
+    DRY_RUN_OPTION("report what would be removed, but remove nothing"),
     {0},
 };
 
 const struct command cmd_trim = {
     .name = "trim",
-    .summary = "give up the oldest entries of a topic",
+    .summary = "remove the oldest entries of a topic",
     .parse = parse,
     .arguments = "TOPIC OFFSET",
     .arguments_min = 1,
     .arguments_max = 2,
-    .doc = "Gives up all entries of a topic before OFFSET, whatever its retention and whoever has not consumed them; "
-           "durably. OFFSET: " OFFSETS_HELP ".\v"
-           "--json: one object: topic, from, to, entries, trimmed.",
+    .doc = "Removes all entries of TOPIC before OFFSET, even if retention would keep them or a group has not consumed "
+           "them. This cannot be undone. A time in the future is refused.\vOFFSET is " OFFSETS_HELP
+           ".\n--json prints one object: topic, from, to, entries, trimmed.",
     .options = trim_options,
     .run = run_trim,
 };

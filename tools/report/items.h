@@ -9,7 +9,7 @@
 /* The fields of item_json(), for --help texts. */
 #define ITEM_JSON_HELP                                                                                                 \
     "type (item), kind, verdict, file, file_offset, file_bytes, segment, topic_id, topic, block, "                     \
-    "sequence, offset, time_ns, payload_bytes, in_batch, note (null or absent: does not apply)"
+    "sequence, offset, time_ns, payload_bytes, in_batch, note (null or absent if not applicable)"
 
 const char *item_kind_name(enum walrus_item_kind kind);
 const char *item_verdict_name(enum walrus_verdict verdict);

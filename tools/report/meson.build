@@ -9,5 +9,5 @@ tool_sources += files(
   'verdict.c',
 )
 if curses.found()
-  tool_sources += files('top_terminal.c')
+  tool_sources += files('top_screen.c', 'top_terminal.c')
 endif

@@ -81,10 +81,10 @@ static void print_summary(const struct repairing *repairing, const struct walrus
         out_printf(out, "%s: %" PRIu64 " steps, %" PRIu64 " entries gone\n",
                    repairing->dry_run ? "would repair" : "repaired", summary->steps, summary->gone_entries);
     if (summary->report[0] != '\0')
-        out_printf(out, "what was dropped, %" PRIu64 " bytes, is listed in %s in the log's directory\n",
-                   summary->dropped_bytes, summary->report);
+        out_printf(out, "dropped %" PRIu64 " bytes; see %s in the data directory\n", summary->dropped_bytes,
+                   summary->report);
     if (summary->looked_on)
-        out_text(out, "files must get their own names first; what else there is to repair is seen then\n");
+        out_text(out, "some files must be renamed first; the real repair may then find more to do\n");
 }
 
 int repair_log(const struct cli *cli, struct out *out, const struct walrus_options *options, bool dry_run)

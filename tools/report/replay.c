@@ -29,7 +29,8 @@ enum walrus_code replay_pass_freed(const struct cli *cli, struct client_topic *t
     if (from >= info.first_sequence)
         return WALRUS_E_RANGE;
     *position = (struct walrus_position){.sequence = info.first_sequence < to ? info.first_sequence : to};
-    cli_note(cli, "%" PRIu64 " entries were freed before they were shown", position->sequence - from);
+    cli_note(cli, "%" PRIu64 " entries were removed by retention or a trim before they could be printed",
+             position->sequence - from);
     return WALRUS_OK;
 }
 
@@ -40,7 +41,9 @@ uint64_t replay_resume(const struct cli *cli, struct client_topic *topic, uint64
 
     if (client_seek_time(topic, seen_ns + 1, &newer, &ignored) != WALRUS_OK || newer.sequence >= sequence)
         return sequence;
-    cli_note(cli, "'%s' has lost entries that it had: going on at entry %" PRIu64 ", not %" PRIu64,
+    cli_note(cli,
+             "topic '%s' no longer has entries that were already read; continuing at sequence %" PRIu64
+             " instead of %" PRIu64,
              client_topic_name(topic), newer.sequence, sequence);
     return newer.sequence;
 }

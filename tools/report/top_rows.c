@@ -11,7 +11,7 @@ const char *const top_column_names[TOP_COLUMNS] = {
 bool top_column_parse(const char *text, enum top_column *column)
 {
     for (unsigned i = 0; i < TOP_COLUMNS; i++) {
-        if (strcmp(text, top_column_names[i]) == 0) {
+        if (strcasecmp(text, top_column_names[i]) == 0) {
             *column = (enum top_column)i;
             return true;
         }

@@ -16,7 +16,7 @@ err_has "topic ls"
 expect 64 "$WALRUS" produce
 expect 64 "$WALRUS" cat --no-such-option t
 expect 64 "$WALRUS" topic create .hidden
-err_has "no topic name"
+err_has "invalid topic name"
 expect 64 env WALRUS_FSYNC=sometimes "$WALRUS" topic ls
 expect 0 "$WALRUS" help
 out_has "produce"
@@ -43,7 +43,7 @@ err_has '--topic=t'
 ! "$WALRUS" check --help | grep -q 'every byte' || fail "padding is not verified"
 
 expect 64 "$WALRUS" completion
-err_has "name a shell: bash"
+err_has "expected a shell: bash"
 expect 69 "$WALRUS" umount "$tmp"
 err_has "nothing is mounted on $tmp"
 expect 66 "$WALRUS" umount "$tmp/nowhere"
@@ -57,7 +57,7 @@ mkdir "$tmp/no-log"
 for command in "topic ls" check "check --repair" dump "consume t"; do
     # shellcheck disable=SC2086
     expect 66 "$WALRUS" -D "$tmp/no-log" $command
-    err_has "-D DIR or WALRUS_DATA_DIR names the log; \`walrus produce TOPIC\` makes one"
+    err_has "-D DIR or WALRUS_DATA_DIR selects the log; \`walrus produce TOPIC\` creates one"
     rmdir "$tmp/no-log" && mkdir "$tmp/no-log" || fail "$command left something where no log is"
 done
 
@@ -268,7 +268,7 @@ expect 66 "$WALRUS" topic rm space
 # ---- trim: what is before the place is gone, also for whoever opens the log next; a dry run touches nothing
 seq 1 100 | expect 0 "$WALRUS" produce trimmed
 expect 0 "$WALRUS" trim --dry-run trimmed 40
-out_has "40 entries would go"
+out_has "would remove 40 entries"
 expect 0 "$WALRUS" cat trimmed
 [ "$(wc -l <"$tmp/out")" = 100 ] || fail "a dry run of trim took $((100 - $(wc -l <"$tmp/out"))) entries"
 expect 0 "$WALRUS" trim trimmed 40

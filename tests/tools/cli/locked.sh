@@ -128,7 +128,7 @@ stopped_while_waiting() { # COMMAND FIRST SECOND: what it left is in $tmp/out
     holder=$!
     until_true 10 test -e "$tmp/held" || fail "no holder"
     printf "$3" >&9
-    until_true 10 grep -q "has the log" "$tmp/waiting-err" || fail "$1 does not wait"
+    until_true 10 grep -q "holds the log" "$tmp/waiting-err" || fail "$1 does not wait"
     printf 'kept\n' >&9
     until_true 10 sh -c "ls '$tmp'/walrus-input-*" || fail "$1 keeps nothing"
     until_true 10 eval '! kill -TERM "$waiting"' || fail "$1 cannot be stopped"
@@ -137,7 +137,7 @@ stopped_while_waiting() { # COMMAND FIRST SECOND: what it left is in $tmp/out
     wait "$holder"
     wait "$waiting"
     [ $? = 143 ] || fail "$1 did not end by SIGTERM"
-    cat "$(sed -n 's/.*were not appended: they are in //p' "$tmp/waiting-err")" >"$tmp/out"
+    cat "$(sed -n 's/.*were not appended; they are in //p' "$tmp/waiting-err")" >"$tmp/out"
     rm -f "$tmp"/walrus-input-*
 }
 stopped_while_waiting "produce stopped" 'produce\nhalf a ' 'line\n'
@@ -179,7 +179,7 @@ for command in metrics stat "topic rm t"; do
     # shellcheck disable=SC2086
     expect 69 "$WALRUS" $command
     err_has "older than this program"
-    err_has "mount the log anew"
+    err_has "mount the log again"
 done
 kill "$holder"
 wait "$holder" 2>/dev/null

@@ -1,6 +1,7 @@
 tool_tests += {
   'cli': [files('cli.sh'), 'tools'],
   'locked': [files('locked.sh'), 'tools'],
+  'typed input': [files('typed_input.sh'), 'tools'],
   'terminal': [files('terminal.sh'), 'long'],
 }
 

@@ -78,7 +78,7 @@ for trial in "1 tail -f" "1 consume --peek --follow" "7 tail -f" "7 consume --pe
     seq -f new%g "${trial%% *}" | tee -a "$tmp/wanted" | expect 0 "$WALRUS" produce t
     kill -CONT "$tail"
     until_true 10 cmp "$tmp/followed" "$tmp/wanted" || fail "$command shows: $(xargs <"$tmp/followed")"
-    grep -q "has lost entries" "$tmp/tail-err" || fail "$command said: $(cat "$tmp/tail-err")"
+    grep -q "no longer has entries" "$tmp/tail-err" || fail "$command said: $(cat "$tmp/tail-err")"
     kill -TERM "$tail"
     wait "$tail"
     rm -r "$tmp/restored"

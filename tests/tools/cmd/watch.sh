@@ -100,7 +100,7 @@ screen_ended 66 || fail "top without a log"
 
 # ---- top: figures, sorting, groups, filter
 screen_run "$WALRUS" top -i 100ms
-screen_shows 'opened when it has changed' || fail "top's head"
+screen_shows 'not mounted' || fail "top's head"
 screen_shows ' 6.0k .* default +busy' || fail "top's lag"
 screen_shows ' - .* - +calm' || fail "a topic without groups"
 until [ -e "$tmp/enough" ] || ! seq 1000 | "$WALRUS" produce busy; do :; done &
@@ -126,6 +126,15 @@ screen_shows ' busy$' || fail "the filter stays"
 screen_keys '?'
 screen_shows 'OUT/s +entries consumed' || fail "no help"
 screen_keys '?'
+
+# ---- 60 columns: one row per topic, each with its name, and a long name is clipped
+expect 0 "$WALRUS" topic create "b$(printf '%0100d' 0)"
+screen_keys n
+screen_tmux resize-window -x 60
+narrow() { screen_text | sed -n '4,9{s/.* //;s/00*$//;p}' | tr '\n' ' '; }
+is_tidy() { [ "$(narrow)" = "*TOPIC b busy calm late  " ] && ! screen_text | grep -q UNSYNCED; }
+until_true 60 is_tidy || fail "at 60 columns: $(screen_text)"
+screen_tmux resize-window -x 110
 
 # ---- somebody has the log for himself: told on the screen, which goes on afterwards
 "$WALRUS" produce busy <"$tmp/held" &

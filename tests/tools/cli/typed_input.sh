@@ -1,0 +1,94 @@
+#!/bin/bash
+# Input as people type it, refusals that name their cause, and users' text on a terminal.
+# shellcheck source=tests/tools/lib.sh
+. "$(dirname "$0")/../lib.sh"
+
+seq 10 | expect 0 "$WALRUS" produce t
+seq 10 >"$tmp/all"
+
+# ---- times
+for format in +%c -R -Ihours -Iseconds -Ins --rfc-3339=seconds '+%F %T %Z' '+%F %T %z' +@%s; do
+    expect 0 "$WALRUS" cat t -o "$(LC_ALL=C TZ=UTC0 date -d '2 hours ago' "$format")"
+    out_is "$tmp/all"
+done
+for offset in -1.5h '-7 days' '2 hours ago' START start:now; do
+    expect 0 "$WALRUS" cat t --offset="$offset"
+    out_is "$tmp/all"
+done
+expect 64 "$WALRUS" cat t -o 01/02/2024
+err_has "ambiguous"
+
+# ---- trim refuses the future, which is what a local time east of Greenwich looks like
+expect 64 "$WALRUS" trim t "$(TZ=UTC-5 date -d '30 minutes ago' '+%F %H:%M')"
+err_has "in the future"
+err_has "without a zone are UTC"
+expect 0 env TZ=UTC-5 "$WALRUS" trim t '2020-01-01 10:00'
+err_has "read as 2020-01-01T10:00:00Z"
+expect 0 "$WALRUS" cat t
+out_is "$tmp/all"
+
+# ---- groups and settings
+expect 0 "$WALRUS" group create billing
+expect 0 "$WALRUS" consume -g @billing -n 8 t
+expect 0 "$WALRUS" cat -g @billing -o stored t
+out_is <(seq 9 10)
+expect 0 "$WALRUS" topic config t retention=age:7days --sync=LOG
+expect 0 "$WALRUS" topic config t
+out_has "retention=age:7d"
+expect 0 env WALRUS_FSYNC=500 "$WALRUS" stat
+out_has "every:500ms"
+expect 0 "$WALRUS" stat --watch='50 MS' -n ' 1'
+
+# ---- refusals name the limit
+expect 64 "$WALRUS" topic create "$(printf 'abcdefghi/%.0s' $(seq 110))t"
+err_has "1023 bytes"
+expect 64 "$WALRUS" topic create "$(printf '%0256d' 0)"
+err_has "255 bytes"
+expect 64 "$WALRUS" cat $'t\r'
+err_has "carriage return"
+seq 2001 | sed 's/^/t\t/' | expect 64 "$WALRUS" batch
+err_has "2000"
+
+# ---- -k says when it starts a second log, and only then
+expect 0 "$WALRUS" -k user42 topic create t
+err_has "not a message key"
+expect 0 "$WALRUS" -k user42 topic create u
+[ ! -s "$tmp/err" ] || fail "a note for a log that exists: $(cat "$tmp/err")"
+expect 0 "$WALRUS" -D "$tmp/keys" -k first topic create t
+[ ! -s "$tmp/err" ] || fail "a note for the only log: $(cat "$tmp/err")"
+expect 0 env WALRUS_QUIET=false WALRUS_INSTANCE_KEY=second "$WALRUS" -D "$tmp/keys" topic create t
+err_has "not a message key"
+
+# ---- Ctrl-C stops the writer in the middle of a line: that half is no entry
+mkfifo "$tmp/fifo"
+"$WALRUS" produce cut <"$tmp/fifo" 2>"$tmp/produce-err" &
+producer=$!
+exec 7>"$tmp/fifo"
+printf 'whole\nhal' >&7
+has_whole() { "$WALRUS" dump --payload --topic cut | grep -q whole; }
+until_true 60 has_whole || fail "the first line was not appended"
+kill -TERM "$producer"
+exec 7>&-
+wait "$producer"
+expect 0 "$WALRUS" cat cut
+out_is <(echo whole)
+
+# ---- control characters reach no terminal; a pipe gets names as they are
+has_controls() { LC_ALL=C grep -q $'\e\\|\xc2\x9b' "$1"; }
+name=$'c1-\xc2\x9b2J'
+expect 0 "$WALRUS" topic create "$name"
+for arguments in $'cat \e[2J' $'\e[2J' $'cat --\e[2J' $'cat -o \e[2J t' $'produce t \e[2J' "cat ${name}x"; do
+    read -ra words <<<"$arguments"
+    "$WALRUS" "${words[@]}" 2>"$tmp/err" && fail "$arguments succeeded"
+    has_controls "$tmp/err" && fail "a control character in: $(cat -v "$tmp/err")"
+    err_has '\x'
+done
+for command in "topic ls" "topic ls -l" "topic ls --json" stat dump; do
+    script -qc "'$WALRUS' $command" /dev/null </dev/null >"$tmp/out"
+    has_controls "$tmp/out" && fail "$command sent a control character to the terminal"
+    out_has 'c1-'"\\"
+done
+expect 0 "$WALRUS" topic ls
+out_has "$name"
+
+finish

@@ -1,0 +1,32 @@
+#include "tools/cli/log_notes.h"
+
+#include <dirent.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+static bool holds_log(DIR *parent, const char *name)
+{
+    char path[PATH_MAX];
+    (void)snprintf(path, sizeof path, "%s/catalog", name);
+    return faccessat(dirfd(parent), path, F_OK, 0) == 0;
+}
+
+bool log_is_new_beside_another(const struct walrus_options *options)
+{
+    DIR *directory = options->instance_key != NULL ? opendir(options->data_dir) : NULL;
+    if (directory == NULL) {
+        return false;
+    }
+    bool found = false;
+    if (!holds_log(directory, options->instance_key)) {
+        /* The entry "." stands for the log without a key. */
+        for (const struct dirent *entry; !found && (entry = readdir(directory)) != NULL;) {
+            found = strcmp(entry->d_name, "..") != 0 && holds_log(directory, entry->d_name);
+        }
+    }
+    closedir(directory);
+    return found;
+}

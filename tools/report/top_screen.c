@@ -1,0 +1,136 @@
+#include "tools/report/top_screen.h"
+
+#include <curses.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+#include <wchar.h>
+
+#include "service/text/escape.h"
+
+#define LINE_BYTES 2048
+#define NAME_COLUMNS_MIN 20
+#define WIDE_COLUMNS 100
+
+/* Draws at most `columns` cells of `text`. A character that the locale cannot show becomes '?'. */
+static void draw_clipped(int y, int x, int columns, const char *text)
+{
+    char shown[LINE_BYTES];
+    const char *at = escape_string(text, shown, sizeof shown);
+    size_t left = strlen(at);
+    move(y, x);
+    while (left > 0) {
+        size_t length = utf8_character_length(at, left);
+        mbstate_t state = {0};
+        wchar_t character;
+        int width = mbrtowc(&character, at, length, &state) == length ? wcwidth(character) : -1;
+        columns -= width < 0 ? 1 : width;
+        if (columns < 0) {
+            return;
+        }
+        addnstr(width < 0 ? "?" : at, width < 0 ? 1 : (int)length);
+        at += length;
+        left -= length;
+    }
+}
+
+void top_line(int y, const char *format, ...)
+{
+    char line[LINE_BYTES];
+    va_list arguments;
+    va_start(arguments, format);
+    (void)vsnprintf(line, sizeof line, format, arguments);
+    va_end(arguments);
+    draw_clipped(y, 0, COLS, line);
+}
+
+/* The width of each column, with the space after it. 0: left out. The slot of TOP_NAME is for the group. */
+static void lay_out(enum top_column sorted, int widths[TOP_COLUMNS])
+{
+    static const enum top_column dropped_first[] = {TOP_UNSYNCED, TOP_BYTES, TOP_DISK, TOP_NAME, TOP_OUT, TOP_IN};
+    int used = 0;
+    for (int i = 0; i < TOP_COLUMNS; i++) {
+        widths[i] = COLS >= WIDE_COLUMNS || i == TOP_UNSYNCED ? 10 : 7;
+        if (i == TOP_NAME) {
+            widths[i] = COLS >= WIDE_COLUMNS ? 15 : 11;
+        }
+        used += widths[i];
+    }
+    for (size_t i = 0; i < sizeof dropped_first / sizeof dropped_first[0] && COLS - used < NAME_COLUMNS_MIN; i++) {
+        enum top_column column = dropped_first[i];
+        if (column != sorted || column == TOP_NAME) {
+            used -= widths[column];
+            widths[column] = 0;
+        }
+    }
+}
+
+/* cells[TOP_NAME] is the group. */
+static void draw_cells(int y, const char *const cells[TOP_COLUMNS], const char *name, enum top_column sorted)
+{
+    int widths[TOP_COLUMNS];
+    int x = 0;
+    lay_out(sorted, widths);
+    for (int i = TOP_IN; i < TOP_COLUMNS; i++) {
+        int start = x + widths[i] - 1 - (int)strlen(cells[i]);
+        x += widths[i];
+        if (widths[i] > 0 && x <= COLS) {
+            mvaddstr(y, start > 0 ? start : 0, cells[i]);
+        }
+    }
+    if (widths[TOP_NAME] > 0) {
+        draw_clipped(y, x, widths[TOP_NAME] - 1, cells[TOP_NAME]);
+    }
+    x += widths[TOP_NAME];
+    draw_clipped(y, x, COLS - x, name);
+}
+
+void top_draw_heading(int y, enum top_column sorted)
+{
+    static const char *const marked[TOP_COLUMNS] = {
+        [TOP_NAME] = "*TOPIC", [TOP_IN] = "*IN/s",           [TOP_BYTES] = "*B/s", [TOP_OUT] = "*OUT/s",
+        [TOP_LAG] = "*LAG",    [TOP_UNSYNCED] = "*UNSYNCED", [TOP_DISK] = "*DISK",
+    };
+    const char *cells[TOP_COLUMNS];
+    for (unsigned i = 0; i < TOP_COLUMNS; i++) {
+        cells[i] = i == sorted ? marked[i] : marked[i] + 1;
+    }
+    const char *name = cells[TOP_NAME];
+    cells[TOP_NAME] = "GROUP";
+    attron(A_REVERSE);
+    mvhline(y, 0, ' ', COLS);
+    draw_cells(y, cells, name, sorted);
+    attroff(A_REVERSE);
+}
+
+void top_draw_row(int y, const struct top_row *row, enum top_column sorted)
+{
+    const struct walrus_topic_info *info = &row->topic->report.info;
+    bool broken = info->damages > 0 || info->refuses_appends || (row->group != NULL && row->group->cursor.damaged);
+    char texts[TOP_COLUMNS][NUMBER_TEXT_MAX];
+    char name[LINE_BYTES];
+    const char *cells[TOP_COLUMNS] = {"", "", "", "", "", "", ""};
+    cells[TOP_NAME] = row->lag_group != NULL ? row->lag_group : "-";
+    cells[TOP_OUT] = number_text(row->rates.consumed, texts[TOP_OUT]);
+    cells[TOP_LAG] = row->lag_group != NULL ? number_text((double)row->lag, texts[TOP_LAG]) : "-";
+    if (row->group != NULL) {
+        int widths[TOP_COLUMNS];
+        lay_out(sorted, widths);
+        (void)snprintf(name, sizeof name, " - %s%s", widths[TOP_NAME] > 0 ? row->topic->name : row->group->name,
+                       row->group->cursor.damaged ? " (damaged cursor)" : "");
+    } else {
+        cells[TOP_IN] = number_text(row->rates.entries, texts[TOP_IN]);
+        cells[TOP_BYTES] = bytes_text(row->rates.bytes, texts[TOP_BYTES]);
+        cells[TOP_UNSYNCED] = number_text((double)row->unsynced, texts[TOP_UNSYNCED]);
+        cells[TOP_DISK] = bytes_text((double)info->block_bytes, texts[TOP_DISK]);
+        (void)snprintf(name, sizeof name, "%s%s%s", row->topic->name, info->damages > 0 ? " (damaged)" : "",
+                       info->refuses_appends ? " (refuses appends)" : "");
+    }
+    if (broken) {
+        attron(A_BOLD | COLOR_PAIR(1));
+    }
+    draw_cells(y, cells, name, sorted);
+    if (broken) {
+        attroff(A_BOLD | COLOR_PAIR(1));
+    }
+}

@@ -1,0 +1,14 @@
+/* top_screen.h - draws the lines of `walrus top` with curses. A line is clipped to the screen and never wraps. */
+#ifndef WALRUS_TOOLS_TOP_SCREEN_H
+#define WALRUS_TOOLS_TOP_SCREEN_H
+
+#include "tools/report/top_rows.h"
+
+/* Draws text from the left edge of row `y`, with control characters escaped. */
+void top_line(int y, const char *format, ...) __attribute__((format(printf, 2, 3)));
+
+/* On a narrow screen these leave out columns to make room for topic names, but never the column `sorted`. */
+void top_draw_heading(int y, enum top_column sorted);
+void top_draw_row(int y, const struct top_row *row, enum top_column sorted);
+
+#endif
