@@ -5,11 +5,11 @@
 
 #include <utlist.h>
 
-#include "fs/state/fs_state.h"
 #include "fs/transport/request.h"
 #include "fs/process/workers.h"
 
 struct waiting {
+    struct waiting_list *list;
     struct fs *fs;
     struct workers *workers;
     bool (*serve)(struct waiting_read *read);
@@ -19,7 +19,7 @@ struct waiting {
     pthread_mutex_t mutex; /* guards all below */
     unsigned reference_count;
     struct waiting_read *reads;
-    struct open_file *polls; /* files whose polls are to be told */
+    struct waiting_poll *polls; /* that are to be told */
     bool scheduled;          /* a worker has it, or will */
     bool again;              /* something came meanwhile */
     int cancel_status;       /* 0: not cancelled */
@@ -90,28 +90,28 @@ static void serve_reads(struct waiting *waiting)
     }
 }
 
-static void arm_poll_locked(struct waiting *waiting, struct open_file *file)
+static void arm_poll_locked(struct waiting *waiting, struct waiting_poll *poll)
 {
-    if (file->poll_handle != NULL && !file->poll_armed) {
-        file->poll_armed = true;
-        DL_APPEND2(waiting->polls, file, poll_prev, poll_next);
+    if (poll->handle != NULL && !poll->armed) {
+        poll->armed = true;
+        DL_APPEND(waiting->polls, poll);
     }
 }
 
-static void disarm_poll_locked(struct waiting *waiting, struct open_file *file)
+static void disarm_poll_locked(struct waiting *waiting, struct waiting_poll *poll)
 {
-    if (file->poll_armed) {
-        file->poll_armed = false;
-        DL_DELETE2(waiting->polls, file, poll_prev, poll_next);
+    if (poll->armed) {
+        poll->armed = false;
+        DL_DELETE(waiting->polls, poll);
     }
 }
 
 static void notify_polls_locked(struct waiting *waiting)
 {
     while (waiting->polls != NULL) {
-        struct open_file *file = waiting->polls;
-        fuse_lowlevel_notify_poll(file->poll_handle);
-        disarm_poll_locked(waiting, file);
+        struct waiting_poll *poll = waiting->polls;
+        fuse_lowlevel_notify_poll(poll->handle);
+        disarm_poll_locked(waiting, poll);
     }
 }
 
@@ -170,26 +170,26 @@ static void on_change(void *context)
 
 /* ---- coming and going ---- */
 
-struct waiting *waiting_create(struct fs *fs, struct walrus_topic *topic, struct workers *workers,
-                               bool (*serve)(struct waiting_read *read))
+struct waiting *waiting_open(struct waiting_list *list, struct fs *fs, struct walrus_topic *topic,
+                             struct workers *workers, bool (*serve)(struct waiting_read *read))
 {
     struct waiting *waiting = calloc(1, sizeof *waiting);
     if (waiting == NULL) {
         return NULL;
     }
-    *waiting =
-        (struct waiting){.fs = fs, .workers = workers, .serve = serve, .reference_count = 1, .work = {.run = run}};
+    *waiting = (struct waiting){
+        .list = list, .fs = fs, .workers = workers, .serve = serve, .reference_count = 1, .work = {.run = run}};
     pthread_mutex_init(&waiting->mutex, NULL);
     if (walrus_watch_create(topic, on_change, waiting, &waiting->watch, NULL) != WALRUS_OK) {
         release(waiting);
         return NULL;
     }
-    pthread_mutex_lock(&fs->waitings.mutex);
-    if (fs->waitings.cancelled) {
+    pthread_mutex_lock(&list->mutex);
+    if (list->cancelled) {
         waiting->cancel_status = ENOTCONN;
     }
-    DL_APPEND(fs->waitings.head, waiting);
-    pthread_mutex_unlock(&fs->waitings.mutex);
+    DL_APPEND(list->head, waiting);
+    pthread_mutex_unlock(&list->mutex);
     return waiting;
 }
 
@@ -199,9 +199,9 @@ void waiting_close(struct waiting *waiting)
         return;
     }
     walrus_watch_destroy(waiting->watch);
-    pthread_mutex_lock(&waiting->fs->waitings.mutex);
-    DL_DELETE(waiting->fs->waitings.head, waiting);
-    pthread_mutex_unlock(&waiting->fs->waitings.mutex);
+    pthread_mutex_lock(&waiting->list->mutex);
+    DL_DELETE(waiting->list->head, waiting);
+    pthread_mutex_unlock(&waiting->list->mutex);
     release(waiting);
 }
 
@@ -229,7 +229,7 @@ static void on_interrupt(fuse_req_t req, void *data)
     }
 }
 
-void waiting_park(struct waiting *waiting, struct request *request)
+void waiting_park_read(struct waiting *waiting, struct request *request, struct open_file *file)
 {
     struct waiting_read *read = calloc(1, sizeof *read);
     if (read == NULL || !request_park()) {
@@ -239,7 +239,7 @@ void waiting_park(struct waiting *waiting, struct request *request)
     }
     *read = (struct waiting_read){.waiting = waiting,
                                   .req = request->req,
-                                  .file = open_file_of(request),
+                                  .file = file,
                                   .offset = (uint64_t)request->offset,
                                   .size = request->size};
     /* Before it waits: afterwards it may be answered and gone at any moment. */
@@ -290,22 +290,31 @@ bool waiting_answer(struct waiting_read *read, int status, const struct iovec *p
     return failed == 0;
 }
 
-void waiting_set_poll(struct waiting *waiting, struct open_file *file, struct fuse_pollhandle *handle)
+void waiting_poll_set(struct waiting *waiting, struct waiting_poll *poll, struct fuse_pollhandle *handle)
 {
     pthread_mutex_lock(&waiting->mutex);
-    disarm_poll_locked(waiting, file);
-    if (file->poll_handle != NULL) {
-        fuse_pollhandle_destroy(file->poll_handle);
+    disarm_poll_locked(waiting, poll);
+    if (poll->handle != NULL) {
+        fuse_pollhandle_destroy(poll->handle);
     }
-    file->poll_handle = handle;
-    arm_poll_locked(waiting, file);
+    poll->handle = handle;
+    arm_poll_locked(waiting, poll);
     pthread_mutex_unlock(&waiting->mutex);
 }
 
-void waiting_arm_poll(struct waiting *waiting, struct open_file *file)
+void waiting_poll_arm(struct waiting *waiting, struct waiting_poll *poll)
 {
     pthread_mutex_lock(&waiting->mutex);
-    arm_poll_locked(waiting, file);
+    arm_poll_locked(waiting, poll);
+    pthread_mutex_unlock(&waiting->mutex);
+}
+
+void waiting_poll_notify(struct waiting *waiting, struct waiting_poll *poll)
+{
+    pthread_mutex_lock(&waiting->mutex);
+    if (poll->handle != NULL) {
+        fuse_lowlevel_notify_poll(poll->handle);
+    }
     pthread_mutex_unlock(&waiting->mutex);
 }
 

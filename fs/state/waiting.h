@@ -75,8 +75,8 @@ bool waiting_is_cancelled(struct waiting *waiting);
  * false. It runs on one of `workers`, one at a time; NULL if only polls wait. What waits for no sync belongs on
  * fs->readers, or it stands in line behind the syncs of other topics. NULL without memory. Ended by waiting_close().
  */
-struct waiting *waiting_create(struct fs *fs, struct walrus_topic *topic, struct workers *workers,
-                               bool (*serve)(struct waiting_read *read));
+struct waiting *waiting_open(struct waiting_list *list, struct fs *fs, struct walrus_topic *topic,
+                             struct workers *workers, bool (*serve)(struct waiting_read *read));
 
 /* No read waits any more. Hold no lock of this module. NULL is allowed. */
 void waiting_close(struct waiting *waiting);
@@ -90,7 +90,7 @@ struct fs *waiting_fs(const struct waiting *waiting);
 bool waiting_is_idle(struct waiting *waiting);
 
 /* The request, a read, will be answered by `serve`, now or later. */
-void waiting_park(struct waiting *waiting, struct request *request);
+void waiting_park_read(struct waiting *waiting, struct request *request, struct open_file *file);
 
 /* True: nobody will see what the read gets, so it must not take anything; let `serve` return false. */
 bool waiting_is_interrupted(const struct waiting_read *read);
@@ -102,13 +102,22 @@ bool waiting_answer(struct waiting_read *read, int status, const struct iovec *p
  * Tells the kernel once to ask again when there is something new for who polls this file. Takes the handle, which
  * replaces the file's last one; NULL: nobody wants to be told any more.
  */
-void waiting_set_poll(struct waiting *waiting, struct open_file *file, struct fuse_pollhandle *handle);
+void waiting_poll_set(struct waiting *waiting, struct waiting_poll *poll, struct fuse_pollhandle *handle);
 
 /*
  * The same once more, with the handle that is there, if any. For edge-triggered epoll: it asks once, reads until
  * nothing is left, and then expects to be woken without asking again. So each read does this, before it looks for
  * entries; and a poll that finds something leaves it as it is, since somebody else may poll the same file.
  */
-void waiting_arm_poll(struct waiting *waiting, struct open_file *file);
+void waiting_poll_arm(struct waiting *waiting, struct waiting_poll *poll);
+
+/* Makes the kernel poll the file again, whether the poll is armed or not. */
+void waiting_poll_notify(struct waiting *waiting, struct waiting_poll *poll);
+
+/* The former names, until their callers have changed. */
+#define waiting_create(fs, topic, workers, serve) waiting_open(&(fs)->waitings, fs, topic, workers, serve)
+#define waiting_park(waiting, request) waiting_park_read(waiting, request, open_file_of(request))
+#define waiting_set_poll(waiting, file, handle) waiting_poll_set(waiting, &(file)->poll, handle)
+#define waiting_arm_poll(waiting, file) waiting_poll_arm(waiting, &(file)->poll)
 
 #endif

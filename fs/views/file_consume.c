@@ -7,6 +7,8 @@
 
 #include "fs/views/file_topic.h"
 #include "fs/state/fs_state.h"
+#include "fs/views/consuming.h"
+#include "service/core/consumer.h"
 #include "fs/transport/request.h"
 
 static void reply_whole(struct request *request, const struct open_file *file)
@@ -14,8 +16,8 @@ static void reply_whole(struct request *request, const struct open_file *file)
     /* The memory that the request came in is free for the answer, and the entries were chosen to fit. */
     char *reply = request->reply;
     size_t used = 0;
-    for (size_t i = 0; i < file->entries.count; i++) {
-        const struct walrus_entry *entry = &file->entries.items[i];
+    for (size_t i = 0; i < file->consuming->entries.count; i++) {
+        const struct walrus_entry *entry = &file->consuming->entries.items[i];
         if (entry->length > 0) {
             memcpy(reply + used, entry->data, entry->length);
             used += entry->length;
@@ -30,8 +32,8 @@ static void reply_whole(struct request *request, const struct open_file *file)
 static size_t shown_length_of_all(const struct open_file *file)
 {
     size_t sum = 0;
-    for (size_t i = 0; i < file->entries.count; i++) {
-        sum += open_file_shown_length(file, &file->entries.items[i]);
+    for (size_t i = 0; i < file->consuming->entries.count; i++) {
+        sum += consuming_shown_length(file, &file->consuming->entries.items[i]);
     }
     return sum;
 }
@@ -40,22 +42,22 @@ static size_t shown_length_of_all(const struct open_file *file)
  * out. */
 static void reply_piece(struct request *request, struct open_file *file)
 {
-    const struct walrus_entry *entry = &file->entries.items[0];
+    const struct walrus_entry *entry = &file->consuming->entries.items[0];
     struct walrus_error error;
-    size_t left = open_file_shown_length(file, entry) - file->piece_done;
+    size_t left = consuming_shown_length(file, entry) - file->consuming->piece_done;
     size_t size = left < request->size ? left : request->size;
     if (size == left && file->kind == &file_kind_nonblock &&
-        consumer_take_claimed(file->consumer, file, &file->delivers, &error) != WALRUS_OK) {
+        consumer_take_claimed(file->consuming->consumer, file, &file->consuming->delivers, &error) != WALRUS_OK) {
         fuse_reply_err(request->req, fs_errno(request->fs, &error));
         return;
     }
     struct iovec parts[2];
-    int count = open_file_entry_part(file, entry, file->piece_done, size, parts);
+    int count = consuming_entry_parts(file, entry, file->consuming->piece_done, size, parts);
     fuse_reply_iov(request->req, parts, count);
-    file->piece_done += size;
-    file->piece_active = size < left;
-    if (!file->piece_active) {
-        walrus_entries_free(&file->entries);
+    file->consuming->piece_done += size;
+    file->consuming->piece_active = size < left;
+    if (!file->consuming->piece_active) {
+        walrus_entries_free(&file->consuming->entries);
     }
 }
 
@@ -63,14 +65,16 @@ static enum walrus_code next_entries(struct request *request, struct open_file *
                                      struct walrus_error *error)
 {
     if (file->kind == &file_kind_nonblock) {
-        open_file_end_delivery(file);
+        consuming_end_delivery(file);
         const struct consumer_reader reader = {file, request->size, file->delimiter_length};
-        return consumer_take_fitting(file->consumer, &reader, &file->entries, &file->delivers, oversized, error);
+        return consumer_take_fitting(file->consuming->consumer, &reader, &file->consuming->entries,
+                                     &file->consuming->delivers, oversized, error);
     }
     const struct walrus_read_limits limits = {.max_bytes = request->size, .count_delimiters = true};
-    enum walrus_code code = file_topic_read_entries(file, &file->peek_position, &limits, &file->entries, error);
-    *oversized = code == WALRUS_OK && file->entries.count == 1 &&
-                 open_file_shown_length(file, &file->entries.items[0]) > request->size;
+    enum walrus_code code =
+        file_topic_read_entries(file, &file->consuming->peek_position, &limits, &file->consuming->entries, error);
+    *oversized = code == WALRUS_OK && file->consuming->entries.count == 1 &&
+                 consuming_shown_length(file, &file->consuming->entries.items[0]) > request->size;
     return code;
 }
 
@@ -79,7 +83,7 @@ static void reply_next(struct request *request, struct open_file *file)
     struct walrus_error error;
     bool oversized = false;
     enum walrus_code code;
-    int status = open_file_check_share(request->fs, file);
+    int status = consuming_check_share(request->fs, file);
     if (status != 0) {
         fuse_reply_err(request->req, status);
         return;
@@ -87,12 +91,12 @@ static void reply_next(struct request *request, struct open_file *file)
     do {
         code = next_entries(request, file, &oversized, &error);
         /* Empty entries without a delimiter show no byte, which a reader would take for the end. */
-    } while (code == WALRUS_OK && file->entries.count > 0 && shown_length_of_all(file) == 0);
+    } while (code == WALRUS_OK && file->consuming->entries.count > 0 && shown_length_of_all(file) == 0);
     if (code != WALRUS_OK) {
         fuse_reply_err(request->req, fs_errno(request->fs, &error));
     } else if (oversized) {
-        file->piece_active = true;
-        file->piece_done = 0;
+        file->consuming->piece_active = true;
+        file->consuming->piece_done = 0;
         reply_piece(request, file);
     } else {
         reply_whole(request, file);
@@ -112,7 +116,7 @@ static bool handle_nonblock_read(struct request *request, bool may_wait)
     }
     open_file_lock(file, true);
     open_file_follow_framing(request->fs, file);
-    if (file->piece_active) {
+    if (file->consuming->piece_active) {
         reply_piece(request, file);
     } else {
         reply_next(request, file);
@@ -125,10 +129,10 @@ static int open_nonblock(struct request *request, struct open_file *file, const 
 {
     struct walrus_error error;
     uint64_t sequence;
-    int status = open_file_open_consuming(request, file, node);
+    int status = consuming_open(request, file, node);
     if (status == 0 && file->kind == &file_kind_nonblock_peek &&
-        (consumer_position(file->consumer, &sequence, &error) != WALRUS_OK ||
-         file_topic_seek(file, sequence, &file->peek_position, &error) != WALRUS_OK)) {
+        (consumer_position(file->consuming->consumer, &sequence, &error) != WALRUS_OK ||
+         file_topic_seek(file, sequence, &file->consuming->peek_position, &error) != WALRUS_OK)) {
         status = fs_errno(request->fs, &error);
     }
     return status;
@@ -139,8 +143,9 @@ const struct file_kind file_kind_nonblock = {
     .open = open_nonblock,
     .read = handle_nonblock_read,
     .sync = file_topic_sync,
+    .unlocking = consuming_unlocking,
     .close_waits = open_file_close_waits,
-    .close = open_file_end_consumer,
+    .close = consuming_close,
 };
 
 const struct file_kind file_kind_nonblock_peek = {
@@ -148,6 +153,7 @@ const struct file_kind file_kind_nonblock_peek = {
     .open = open_nonblock,
     .read = handle_nonblock_read,
     .sync = file_topic_sync,
+    .unlocking = consuming_unlocking,
     .close_waits = open_file_close_waits,
-    .close = open_file_end_consumer,
+    .close = consuming_close,
 };

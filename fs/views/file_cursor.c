@@ -4,26 +4,25 @@
  * durable when it returns, and carries its errno: ERANGE for a place before the first retained entry or behind the end,
  * never a place nearby instead.
  */
-#include <ctype.h>
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
-#include <string.h>
 
 #include "fs/views/file_text.h"
 #include "fs/views/file_topic.h"
 #include "fs/state/fs_state.h"
+#include "fs/views/consuming.h"
+#include "service/core/consumer.h"
 #include "service/text/offset_text.h"
 #include "fs/transport/request.h"
 #include "service/text/text.h"
-
-#define WORD_BYTES_MAX 64
+#include "service/text/words.h"
 
 static int fill_cursor(struct request *request, const struct open_file *file, struct text *text)
 {
     struct walrus_error error;
     uint64_t sequence;
-    if (consumer_position(file->consumer, &sequence, &error) != WALRUS_OK) {
+    if (consumer_position(file->consuming->consumer, &sequence, &error) != WALRUS_OK) {
         return fs_errno(request->fs, &error);
     }
     text_printf(text, "%" PRIu64 "\n", sequence);
@@ -32,36 +31,17 @@ static int fill_cursor(struct request *request, const struct open_file *file, st
 
 static int open_cursor(struct request *request, struct open_file *file, const struct node *node)
 {
-    int status = open_file_open_consuming(request, file, node);
+    int status = consuming_open(request, file, node);
     return status == 0 ? text_file_open(file, fill_cursor) : status;
 }
 
 static void close_cursor(struct fs *fs, struct open_file *file)
 {
     text_file_close(fs, file);
-    open_file_end_consumer(fs, file);
+    consuming_close(fs, file);
 }
 
 /* ---- moving ---- */
-
-/* What is written, without the space around it, is one word, which is kept. 0 or EINVAL. */
-static int parse(const char *data, size_t size, char word[WORD_BYTES_MAX + 1], struct offset *offset)
-{
-    while (size > 0 && isspace((unsigned char)data[size - 1])) {
-        size--;
-    }
-    while (size > 0 && isspace((unsigned char)*data)) {
-        data++;
-        size--;
-    }
-    if (size == 0 || size > WORD_BYTES_MAX || memchr(data, '\0', size) != NULL) {
-        return EINVAL;
-    }
-    memcpy(word, data, size);
-    word[size] = '\0';
-    const char *end = offset_text_parse(word, offset);
-    return end != NULL && *end == '\0' && offset->kind != OFFSET_STORED ? 0 : EINVAL;
-}
 
 /* True: what was appended at that time may be gone, since the first retained entry is younger. */
 static bool is_before_retained(struct walrus_topic *topic, const struct walrus_position *found, uint64_t time_ns)
@@ -100,39 +80,41 @@ static int resolve(struct fs *fs, struct walrus_topic *topic, const struct offse
     if (walrus_topic_info(topic, &info, &error) != WALRUS_OK) {
         return fs_errno(fs, &error);
     }
-    uint64_t ago_ns = offset->kind == OFFSET_AGO ? offset->value : 0;
-    switch (offset->kind) {
-    case OFFSET_START:
-        *sequence = info.first_sequence;
-        return 0;
-    case OFFSET_END:
-        *sequence = info.next_sequence;
-        return 0;
-    case OFFSET_PLUS:
-        *sequence = now + offset->value;
-        return offset->value > UINT64_MAX - now ? ERANGE : 0;
-    case OFFSET_MINUS:
-        *sequence = now - offset->value;
-        return offset->value > now ? ERANGE : 0;
-    case OFFSET_TIME:
-        return find_time(fs, topic, offset->value, sequence);
-    case OFFSET_AGO:
-        return find_time(fs, topic, fs_now_ns() > ago_ns ? fs_now_ns() - ago_ns : 0, sequence);
-    default:
-        *sequence = offset->value;
-        return 0;
+    const struct offset_origin origin = {.first_sequence = info.first_sequence,
+                                         .next_sequence = info.next_sequence,
+                                         .plus = now,
+                                         .minus = now,
+                                         .now_ns = fs_now_ns()};
+    enum offset_result result = offset_resolve(offset, &origin, sequence);
+    if (result == OFFSET_SEEK_TIME) {
+        return find_time(fs, topic, *sequence, sequence);
+    }
+    return result == OFFSET_FOUND ? 0 : ERANGE;
+}
+
+static void note_range(const struct request *request, struct walrus_topic *topic)
+{
+    struct walrus_topic_info info;
+    char text[200 + OFFSET_TEXT_MAX];
+    size_t length = request->size;
+    const char *word = word_trim(request->data, &length);
+    if (walrus_topic_info(topic, &info, NULL) == WALRUS_OK) {
+        snprintf(text, sizeof text, "'%.*s' is out of range: the topic has sequences %" PRIu64 " to %" PRIu64,
+                 (int)length, word, info.first_sequence, info.next_sequence);
+        fs_note_refusal(request, ERANGE, text);
     }
 }
 
-static void note_range(const struct request *request, struct walrus_topic *topic, const char *word)
+static int parse(const struct request *request, struct offset *offset)
 {
-    struct walrus_topic_info info;
-    char text[200 + WORD_BYTES_MAX];
-    if (walrus_topic_info(topic, &info, NULL) == WALRUS_OK) {
-        snprintf(text, sizeof text, "'%s' is outside of what is there: sequences %" PRIu64 " to %" PRIu64, word,
-                 info.first_sequence, info.next_sequence);
-        fs_note_refusal(request, ERANGE, text);
+    char text[ERROR_TEXT_BYTES];
+    const char *why = offset_from_text(request->data, request->size, offset);
+    if (why == NULL && offset->kind != OFFSET_STORED) {
+        return 0;
     }
+    snprintf(text, sizeof text, "invalid position: %s", why != NULL ? why : "'stored' is where the cursor is already");
+    fs_note_refusal(request, EINVAL, text);
+    return EINVAL;
 }
 
 /* The beginning, the end and times are clipped to what is there, even if retention has just moved on. */
@@ -143,8 +125,8 @@ static enum walrus_code move_clipped_locked(struct open_file *file, enum offset_
     for (;;) {
         struct walrus_topic_info info;
         uint64_t now;
-        enum walrus_code code = consumer_move_locked(file->consumer, sequence, error);
-        if (code != WALRUS_E_RANGE || !clips || consumer_position(file->consumer, &now, NULL) != WALRUS_OK ||
+        enum walrus_code code = consumer_move_locked(file->consuming->consumer, sequence, error);
+        if (code != WALRUS_E_RANGE || !clips || consumer_position(file->consuming->consumer, &now, NULL) != WALRUS_OK ||
             walrus_topic_info(file->topic, &info, NULL) != WALRUS_OK) {
             return code;
         }
@@ -164,16 +146,12 @@ static int move(struct request *request, struct open_file *file)
     struct offset offset;
     uint64_t now;
     uint64_t sequence;
-    char word[WORD_BYTES_MAX + 1];
-    int status = parse(request->data, request->size, word, &offset);
+    int status = parse(request, &offset);
     if (status != 0) {
-        fs_note_refusal(request, status,
-                        "takes begin, end, a sequence, +N, -N, an age such as -1h (s, m, h, d), @seconds, or a time "
-                        "such as 2026-01-31T12:00+01:00");
         return status;
     }
-    consumer_lock(file->consumer);
-    if (consumer_position(file->consumer, &now, &error) != WALRUS_OK) {
+    consumer_lock(file->consuming->consumer);
+    if (consumer_position(file->consuming->consumer, &now, &error) != WALRUS_OK) {
         status = fs_errno(fs, &error);
     } else {
         status = resolve(fs, file->topic, &offset, now, &sequence);
@@ -181,9 +159,9 @@ static int move(struct request *request, struct open_file *file)
     if (status == 0 && move_clipped_locked(file, offset.kind, sequence, &error) != WALRUS_OK) {
         status = fs_errno(fs, &error);
     }
-    consumer_unlock(file->consumer);
+    consumer_unlock(file->consuming->consumer);
     if (status == ERANGE) {
-        note_range(request, file->topic, word);
+        note_range(request, file->topic);
     }
     return status;
 }
@@ -193,7 +171,9 @@ static bool write_cursor(struct request *request, bool may_wait)
     if (!may_wait) {
         return false;
     }
-    int status = move(request, open_file_of(request));
+    /* Some programs write the newline apart from the position. A blank write without a position before it is wrong. */
+    bool ends_line = request->offset > 0 && word_is(request->data, request->size, "");
+    int status = ends_line ? 0 : move(request, open_file_of(request));
     if (status == 0) {
         fuse_reply_write(request->req, request->size);
     } else {

@@ -13,6 +13,8 @@
 
 #include "fs/views/file_topic.h"
 #include "fs/state/fs_state.h"
+#include "fs/views/consuming.h"
+#include "service/core/consumer.h"
 #include "fs/views/held_entries.h"
 #include "fs/transport/request.h"
 #include "fs/state/waiting.h"
@@ -49,10 +51,11 @@ static enum walrus_code take_one(struct open_file *file, size_t size, bool may_w
         return held_entries_take(file, entries, error);
     }
     const struct consumer_reader reader = {file, size, file->delimiter_length};
-    open_file_end_delivery(file);
-    open_file_drop_part(file);
-    enum walrus_code code = consumer_take_one(file->consumer, &reader, may_wait, entries, &file->part, error);
-    file->delivers = code == WALRUS_OK && entries->count > 0 && file->part == NULL;
+    consuming_end_delivery(file);
+    consuming_drop_part(file);
+    enum walrus_code code =
+        consumer_take_one(file->consuming->consumer, &reader, may_wait, entries, &file->consuming->part, error);
+    file->consuming->delivers = code == WALRUS_OK && entries->count > 0 && file->consuming->part == NULL;
     return code;
 }
 
@@ -63,9 +66,9 @@ static enum walrus_code take_one(struct open_file *file, size_t size, bool may_w
 static int take_next(struct fs *fs, struct open_file *file, uint64_t offset, size_t size, bool may_wait, bool *taken)
 {
     struct walrus_error error;
-    struct walrus_entries *next = &file->spare_entries;
+    struct walrus_entries *next = &file->consuming->spare_entries;
     *taken = false;
-    int status = open_file_check_share(fs, file);
+    int status = consuming_check_share(fs, file);
     if (status != 0) {
         return status;
     }
@@ -79,22 +82,22 @@ static int take_next(struct fs *fs, struct open_file *file, uint64_t offset, siz
         }
         open_file_follow_framing(fs, file);
         /* An empty entry without a delimiter shows no byte, which a reader would take for the end. */
-    } while (open_file_shown_length(file, &next->items[0]) == 0);
-    struct walrus_entries last = file->entries;
-    file->entries = *next;
+    } while (consuming_shown_length(file, &next->items[0]) == 0);
+    struct walrus_entries last = file->consuming->entries;
+    file->consuming->entries = *next;
     *next = last;
     if (next->buffer_capacity > KEPT_BYTES) {
         walrus_entries_free(next);
     }
-    file->last_start = offset;
-    file->last_end = offset + open_file_shown_length(file, &file->entries.items[0]);
+    file->consuming->last_start = offset;
+    file->consuming->last_end = offset + consuming_shown_length(file, &file->consuming->entries.items[0]);
     *taken = true;
     return 0;
 }
 
 static bool is_within_last(const struct open_file *file, uint64_t offset)
 {
-    return offset >= file->last_start && offset < file->last_end;
+    return offset >= file->consuming->last_start && offset < file->consuming->last_end;
 }
 
 /* Finds what a read gets, taking an entry if it has to. The file stays locked until that is sent. */
@@ -105,15 +108,16 @@ static int find_part(struct fs *fs, struct open_file *file, uint64_t offset, siz
     if (!is_within_last(file, offset)) {
         bool taken;
         /* Elsewhere reads who only wants to seek (fseek(3) does), and would throw the entry away. */
-        bool is_next = offset == file->last_end;
+        bool is_next = offset == file->consuming->last_end;
         int status = is_next ? take_next(fs, file, offset, size, may_wait, &taken) : EINVAL;
         if (status != 0 || !taken) {
             return status;
         }
     }
-    uint64_t left = file->last_end - offset;
-    part->count = open_file_entry_part(file, &file->entries.items[0], (size_t)(offset - file->last_start),
-                                       left < size ? (size_t)left : size, part->parts);
+    uint64_t left = file->consuming->last_end - offset;
+    part->count =
+        consuming_entry_parts(file, &file->consuming->entries.items[0], (size_t)(offset - file->consuming->last_start),
+                              left < size ? (size_t)left : size, part->parts);
     atomic_store(&file->read_end, offset + (left < size ? left : size));
     return 0;
 }
@@ -126,7 +130,7 @@ static bool serve(struct waiting_read *read)
         return false;
     }
     open_file_lock(file, true);
-    int status = find_part(consumer_fs(file->consumer), file, read->offset, read->size, true, &part);
+    int status = find_part(consumer_fs(file->consuming->consumer), file, read->offset, read->size, true, &part);
     if (status != NOTHING_THERE) {
         waiting_answer(read, status, part.parts, part.count);
     }
@@ -176,7 +180,7 @@ static bool handle_read(struct request *request, bool may_wait)
     open_file_unlock(file);
     if (!done && waits_for_entries) {
         /* All those that may have to wait are answered by the consumer's worker, in their order. */
-        waiting_park(file->waiting, request);
+        waiting_park_read(file->waiting, request, file);
         done = true;
     }
     return done;
@@ -184,14 +188,14 @@ static bool handle_read(struct request *request, bool may_wait)
 
 static struct waiting *make_waiting(struct fs *fs, struct walrus_topic *topic)
 {
-    return waiting_create(fs, topic, &fs->changers, serve);
+    return waiting_open(&fs->waitings, fs, topic, &fs->changers, serve);
 }
 
 static int open_waiting(struct request *request, struct open_file *file, const struct node *node)
 {
-    int status = open_file_open_consuming(request, file, node);
+    int status = consuming_open(request, file, node);
     if (status == 0) {
-        file->waiting = consumer_waiting(file->consumer, make_waiting);
+        file->waiting = consumer_waiting(file->consuming->consumer, make_waiting);
         status = file->waiting != NULL ? 0 : ENOMEM;
     }
     return status;
@@ -204,18 +208,19 @@ static bool ready(struct request *request, struct open_file *file)
     uint64_t sequence;
     bool found = false;
     (void)request;
-    return atomic_load(&file->read_end) < file->last_end ||
-           consumer_find_next(file->consumer, file, &sequence, &found, &error) != WALRUS_OK || found ||
+    return atomic_load(&file->read_end) < file->consuming->last_end ||
+           consumer_find_next(file->consuming->consumer, file, &sequence, &found, &error) != WALRUS_OK || found ||
            status_at_end(file) == 0;
 }
 
 const struct file_kind file_kind_drain = {
     .open_waits = true,
-    .open = open_file_open_consuming,
+    .open = consuming_open,
     .read = handle_read,
     .sync = file_topic_sync,
+    .unlocking = consuming_unlocking,
     .close_waits = open_file_close_waits,
-    .close = open_file_end_consumer,
+    .close = consuming_close,
 };
 
 const struct file_kind file_kind_take = {
@@ -225,8 +230,9 @@ const struct file_kind file_kind_take = {
     .ready_waits = true,
     .ready = ready,
     .sync = file_topic_sync,
+    .unlocking = consuming_unlocking,
     .close_waits = open_file_close_waits,
-    .close = open_file_end_consumer,
+    .close = consuming_close,
 };
 
 static int open_hold(struct request *request, struct open_file *file, const struct node *node)
@@ -238,7 +244,7 @@ static int open_hold(struct request *request, struct open_file *file, const stru
 static void close_hold(struct fs *fs, struct open_file *file)
 {
     held_entries_close(file);
-    open_file_end_consumer(fs, file);
+    consuming_close(fs, file);
 }
 
 const struct file_kind file_kind_hold = {
@@ -249,6 +255,7 @@ const struct file_kind file_kind_hold = {
     .ready = ready,
     .write = held_entries_write,
     .sync = file_topic_sync,
+    .unlocking = consuming_unlocking,
     .close_waits = open_file_close_waits,
     .close = close_hold,
 };

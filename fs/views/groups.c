@@ -20,7 +20,7 @@ static int make_group(struct request *request, const struct node *parent, const 
     int status = check_place(parent, name);
     if (view_holds_groups(parent) && name[0] != '@') {
         char text[WALRUS_NAME_MAX + 100];
-        snprintf(text, sizeof text, "mkdir: a group is made as @%.*s", WALRUS_NAME_MAX, name);
+        snprintf(text, sizeof text, "mkdir: a group's directory must start with @; try @%.*s", WALRUS_NAME_MAX, name);
         fs_note_error(request->fs, EPERM, text);
     }
     if (status == 0 && walrus_group_create(request->fs->log, name + 1, NULL, &error) != WALRUS_OK) {

@@ -1,13 +1,15 @@
 #include "fs/views/held_entries.h"
 
-#include <ctype.h>
 #include <errno.h>
+#include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "fs/state/entry_runs.h"
 #include "fs/state/fs_state.h"
+#include "fs/views/consuming.h"
+#include "service/core/consumer.h"
 #include "fs/transport/request.h"
+#include "service/text/words.h"
 
 struct held_entries {
     struct walrus_cursor *cursor;
@@ -39,9 +41,9 @@ void held_entries_close(struct open_file *file)
     struct held_entries *held = file->state;
     if (held != NULL) {
         /* What the cursor could not store is only that entries come again. */
-        consumer_lock(file->consumer);
+        consumer_lock(file->consuming->consumer);
         (void)walrus_cursor_close(held->cursor, NULL);
-        consumer_unlock(file->consumer);
+        consumer_unlock(file->consuming->consumer);
         entry_runs_free(&held->runs, &file->share);
         free(held);
     }
@@ -53,66 +55,115 @@ enum walrus_code held_entries_take(struct open_file *file, struct walrus_entries
     if (!entry_runs_reserve(&held->runs, &file->share)) {
         *error = (struct walrus_error){.code = WALRUS_E_NO_MEMORY,
                                        .system_errno = ENOMEM,
-                                       .message = "what was read and not acknowledged finds " BUDGET_REFUSAL};
+                                       .message = "cannot hold another unacknowledged entry: " BUDGET_REFUSAL};
         return WALRUS_E_NO_MEMORY;
     }
-    enum walrus_code code = consumer_take_held(file->consumer, file, held->cursor, entries, error);
+    enum walrus_code code = consumer_take_held(file->consuming->consumer, file, held->cursor, entries, error);
     if (code == WALRUS_OK && entries->count > 0) {
         entry_runs_add(&held->runs, entries->items[0].sequence);
     }
     return code;
 }
 
-/* Acknowledges all, in runs. After a failure that another try may mend, the rest is still held. */
-static enum walrus_code acknowledge(struct held_entries *held, struct walrus_error *error)
+typedef enum walrus_code settle_call(struct fs *fs, struct open_file *file, uint64_t first, uint64_t count,
+                                     struct walrus_error *error);
+
+static enum walrus_code acknowledge(struct fs *fs, struct open_file *file, uint64_t first, uint64_t count,
+                                    struct walrus_error *error)
 {
+    struct held_entries *held = file->state;
+    (void)fs;
+    return walrus_cursor_acknowledge(held->cursor, first, count, error);
+}
+
+static enum walrus_code reject(struct fs *fs, struct open_file *file, uint64_t first, uint64_t count,
+                               struct walrus_error *error)
+{
+    struct held_entries *held = file->state;
+    (void)fs;
+    return walrus_cursor_give_back(held->cursor, first, count, error);
+}
+
+/* Settles the entries of a run that are still held, and counts the others in *lost. */
+static enum walrus_code settle_run(struct fs *fs, struct open_file *file, struct entry_run *run, settle_call *settle,
+                                   uint64_t *lost, struct walrus_error *error)
+{
+    uint64_t step = run->count;
+    while (run->count > 0) {
+        step = step < run->count ? step : run->count;
+        enum walrus_code code = settle(fs, file, run->first, step, error);
+        if (code == WALRUS_E_RANGE && step > 1) {
+            step /= 2;
+            continue;
+        }
+        if (code != WALRUS_OK && code != WALRUS_E_RANGE) {
+            return code;
+        }
+        run->first += step;
+        run->count -= step;
+        *lost += code == WALRUS_E_RANGE;
+        step *= code == WALRUS_OK ? 2 : 1;
+    }
+    return WALRUS_OK;
+}
+
+/* After a failure, the file still holds the rest, and the write can be repeated. */
+static enum walrus_code settle_all(struct fs *fs, struct open_file *file, settle_call *settle, uint64_t *lost,
+                                   struct walrus_error *error)
+{
+    struct held_entries *held = file->state;
     enum walrus_code code = WALRUS_OK;
     size_t done = 0;
+    consumer_lock(file->consuming->consumer);
     while (done < held->runs.count && code == WALRUS_OK) {
-        const struct entry_run *run = entry_runs_get(&held->runs, done);
-        code = walrus_cursor_acknowledge(held->cursor, run->first, run->count, error);
+        /* The run is shortened in place, so that a repeat does not take settled entries for lost ones. */
+        code = settle_run(fs, file, (struct entry_run *)entry_runs_get(&held->runs, done), settle, lost, error);
         done += code == WALRUS_OK;
     }
-    if (code == WALRUS_E_RANGE || code == WALRUS_E_DELETED) {
-        done = held->runs.count; /* the cursor was moved, or the group is gone: they are the file's no more */
-    }
-    entry_runs_drop(&held->runs, done);
+    consumer_unlock(file->consuming->consumer);
+    entry_runs_drop(&held->runs, code == WALRUS_E_DELETED ? held->runs.count : done);
     return code;
 }
 
-static bool is_acknowledgement(const char *data, size_t size)
+static int refuse(struct request *request, int status, const char *word, const char *why)
 {
-    while (size > 0 && isspace((unsigned char)data[size - 1])) {
-        size--;
-    }
-    return size == 3 && memcmp(data, "ack", 3) == 0;
+    char text[ERROR_TEXT_BYTES];
+    snprintf(text, sizeof text, "%s: %s", word, why);
+    fs_note_refusal(request, status, text);
+    return status;
 }
 
 static int take_word(struct request *request, struct open_file *file)
 {
     struct held_entries *held = file->state;
+    struct consuming *consuming = file->consuming;
     struct walrus_error error;
-    if (!is_acknowledgement(request->data, request->size)) {
-        fs_note_refusal(request, EINVAL, "takes the word ack");
-        return EINVAL;
+    uint64_t lost = 0;
+    if (word_is(request->data, request->size, "")) {
+        /* A blank line, such as a newline written apart from its word, only moves the file position. */
+        consuming->last_start += request->size;
+        consuming->last_end += request->size;
+        atomic_fetch_add(&file->read_end, request->size);
+        return 0;
+    }
+    bool is_ack = word_is(request->data, request->size, "ack");
+    const char *word = is_ack ? "ack" : "nack";
+    if (!is_ack && !word_is(request->data, request->size, "nack")) {
+        return refuse(request, EINVAL, "invalid command", "write ack or nack, one word for each write");
     }
     if (held->runs.count == 0) {
-        fs_note_refusal(request, ENODATA, "ack: no entry was read since the last one");
-        return ENODATA;
+        return refuse(request, ENODATA, word, "no entry was read since the last ack or nack");
     }
-    consumer_lock(file->consumer);
-    enum walrus_code code = acknowledge(held, &error);
-    consumer_unlock(file->consumer);
-    if (code == WALRUS_E_RANGE) {
-        fs_note_refusal(request, error.system_errno,
-                        "ack: the cursor was moved since the entry was read, and says now what comes next");
-    }
-    if (code != WALRUS_OK) {
+    if (settle_all(request->fs, file, is_ack ? acknowledge : reject, &lost, &error) != WALRUS_OK) {
         return fs_errno(request->fs, &error);
     }
+    if (lost > 0) {
+        return refuse(request, ERANGE, word,
+                      "the cursor was moved or the job timeout passed, so this file no longer holds the entry");
+    }
     /* The entry is over, and so is what is left of it. The next one begins where this write leaves the position. */
-    file->last_start = file->last_end = (uint64_t)request->offset + request->size;
-    atomic_store(&file->read_end, file->last_end);
+    consuming->last_start = consuming->last_end = (uint64_t)request->offset + request->size;
+    atomic_store(&file->read_end, consuming->last_end);
     return 0;
 }
 

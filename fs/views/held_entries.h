@@ -23,7 +23,7 @@ enum walrus_code held_entries_take(struct open_file *file, struct walrus_entries
 /* Gives back what the file holds. */
 void held_entries_close(struct open_file *file);
 
-/* The `write` of such a kind: `ack`, with or without a newline, acknowledges all that was read. */
+/* The `write` of such a kind: `ack` acknowledges all that was read, and `nack` gives it back. */
 bool held_entries_write(struct request *request, bool may_wait);
 
 #endif

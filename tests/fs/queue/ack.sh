@@ -75,7 +75,7 @@ assert os.write(f, b'ack\n') == 4   # both that it has read
 fails(errno.ENODATA, os.write, f, b'ack')
 with open('.walrus/errors') as errors:
     assert '.consume/t: ack: no entry was read' in errors.read().splitlines()[-1]
-fails(errno.EINVAL, os.write, f, b'nack')
+fails(errno.ENODATA, os.write, f, b'nack')
 fails(errno.EINVAL, os.write, f, b'acknowledge')
 assert os.read(f, 100) == b'3\n'
 os.close(f)                          # gives 3 back, and only that
@@ -122,6 +122,27 @@ with open('.walrus/errors') as errors:
     assert '.consume/t: ack: the cursor was moved' in errors.read().splitlines()[-1]
 assert os.read(other, 100) == b'0\n'
 os.write(other, b'ack')
+# nack gives back all that the descriptor holds, and a later ack does not cover it.
+fill('n', b'a', b'b', b'c')
+n = os.open('.consume/n', RW)
+assert (os.read(n, 100), os.read(n, 100)) == (b'a\n', b'b\n')
+os.write(n, b'nack\n')
+fails(errno.ENODATA, os.write, n, b'ack')
+assert os.read(n, 100) == b'a\n'
+os.write(n, b'ack')
+assert position('.cursor/n') == 1
+# Words as people type them, and a newline in a write of its own.
+fill('w', *[b'%d' % i for i in range(7)])
+w = os.open('.consume/w', RW)
+for i, writes in enumerate([[b'ACK\r\n'], [b'\xef\xbb\xbfack\n'], [b' Ack \r'], [b'ack\n\n'], [b'ack', b'\n']]):
+    assert os.read(w, 100) == b'%d\n' % i
+    for word in writes:
+        assert os.write(w, word) == len(word)
+assert os.read(w, 1) == b'5'
+os.write(w, b'\n')
+assert os.read(w, 100) == b'\n'
+os.write(w, b'NACK \r\n')
+assert os.read(w, 100) == b'5\n'
 # The group is removed.
 os.mkdir('.consume/@g')
 m = os.open('.consume/@g/t', RW)

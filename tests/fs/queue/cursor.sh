@@ -44,7 +44,7 @@ expect "appended, as it were" 4 "$(at)"
 dd of=.cursor/t if=<(echo 5) status=none conv=notrunc
 expect "without truncation" 5 "$(at)"
 refused_move "Numerical result out of range" 21
-grep -q " ERANGE uid=[0-9]* \.cursor/t: '21' is outside of what is there: sequences 0 to 20" .walrus/errors ||
+grep -q " ERANGE uid=[0-9]* \.cursor/t: '21' is out of range: the topic has sequences 0 to 20" .walrus/errors ||
     fail "no reason: $(cat .walrus/errors)"
 refused_move "Numerical result out of range" +16
 refused_move "Numerical result out of range" -6
@@ -52,8 +52,13 @@ refused_move "Numerical result out of range" +18446744073709551615
 for word in '' ' ' x 1x +x 5,6 stored @ 2026-13-01 '1 2' --; do
     refused_move "Invalid argument" "$word"
 done
-grep -q " EINVAL uid=[0-9]* .*\.cursor/t: takes begin, .*-1h" .walrus/errors || fail "no reason: $(cat .walrus/errors)"
+grep -q " EINVAL uid=[0-9]* .*\.cursor/t: invalid position: .*-1" .walrus/errors || fail "no reason: $(cat .walrus/errors)"
 expect "unmoved by all that" 5 "$(at)"
+for typed in '\xef\xbb\xbfEND\r\n' ' "end" \n\n' 'now' "$(date -d tomorrow)" "$(date -R -d tomorrow)"; do
+    printf '%b' "$typed" >.cursor/t || fail "'$typed' is refused"
+    expect "after '$typed'" 20 "$(at)"
+    { printf 5 && echo; } >.cursor/t || fail "a newline in a write of its own is refused"
+done
 refused "No such file" cat .cursor/nosuch
 refused "No such file" bash -c 'echo 1 >.cursor/nosuch'
 refused "No such file" bash -c 'echo 1 >.cursor/@nosuch/t'
@@ -76,7 +81,7 @@ mkdir .cursor/@billing
 echo 3 >.cursor/@billing/t
 expect "of the group" 3 "$(cat .cursor/@billing/t)"
 refused "Numerical result out of range" bash -c 'echo 99 >.cursor/@billing/t'
-grep -q " \.cursor/@billing/t: '99' is outside" .walrus/errors || fail "no reason for the group: $(cat .walrus/errors)"
+grep -q " \.cursor/@billing/t: '99' is out of range" .walrus/errors || fail "no reason for the group: $(cat .walrus/errors)"
 expect "of the default group" 20 "$(at)"
 expect "read from there" "entry 3" "$(head -n1 .drain/@billing/t)"
 move end

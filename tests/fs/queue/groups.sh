@@ -37,7 +37,7 @@ refused "File exists" mkdir .drain/@billing
 refused "File exists" mkdir .drain/@default
 refused "Operation not permitted" rmdir .drain/@default
 refused "Operation not permitted" mkdir .drain/billing
-grep -q " EPERM .*a group is made as @billing" .walrus/errors || fail "no word of the @: $(cat .walrus/errors)"
+grep -q " EPERM .*must start with @; try @billing" .walrus/errors || fail "no word of the @: $(cat .walrus/errors)"
 refused "Operation not permitted" mkdir .drain/@billing/more
 refused "No such file" mkdir .drain/@billing/@more/x
 refused "Invalid argument" mkdir .drain/@.x

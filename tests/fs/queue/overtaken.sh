@@ -27,7 +27,7 @@ def command(topic, arguments, end):
     first = process.stdout.read(1)
     trim(topic)
     rest, said = process.communicate(timeout=60)
-    note = re.fullmatch(rb'walrus \w+: (\d+) entries were freed before they were shown\n', said)
+    note = re.fullmatch(rb'walrus \w+: (\d+) entries were removed by retention or a trim before they could be printed\n', said)
     if process.returncode != 0 or not note:
         return f'{arguments}: exit code {process.returncode}, {said}'
     if first + rest != b''.join(lines[:min(GONE, end) - int(note[1])] + lines[GONE:end]):
