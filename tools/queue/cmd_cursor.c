@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "tools/cmd/commands.h"
+#include "tools/cli/cli.h"
 #include "tools/cli/output.h"
 #include "tools/cli/shared_options.h"
 
@@ -35,14 +35,15 @@ static error_t parse(int key, char *argument, struct argp_state *state)
         return 0;
     case ARGP_KEY_END:
         if (arguments->damaged && arguments->cli->argument_count > 0)
-            argp_error(state, "--damaged is about cursors of which nobody knows the topic");
+            argp_error(state, "--damaged takes no topic: it removes the cursors whose topic is unknown");
         if (arguments->cli->argument_count == 0 && !arguments->damaged)
-            argp_error(state, "name a topic");
+            argp_error(state, "missing TOPIC");
         break;
     default:
         break;
     }
-    return arguments->moves ? place_parse(key, argument, state, arguments->cli, "say where to", &arguments->to)
+    return arguments->moves ? place_parse(key, argument, state, arguments->cli,
+                                          "missing OFFSET, the new position of the cursor", &arguments->to)
                             : ARGP_ERR_UNKNOWN;
 }
 
@@ -58,7 +59,7 @@ static int forget_damaged(struct client_log *log, void *args)
     if (arguments->cli->json)
         out_json(&std_out, json_pack("{s:o}", "forgotten", json_u64(forgotten)));
     else
-        out_printf(&std_out, "%" PRIu64 " damaged cursors forgotten\n", forgotten);
+        out_printf(&std_out, "removed %" PRIu64 " damaged cursors\n", forgotten);
     return CLI_OK;
 }
 
@@ -116,13 +117,13 @@ static const struct argp_option cursor_get_options[] = {GROUP_OPTION, {0}};
 
 const struct command cmd_cursor_get = {
     .name = "cursor get",
-    .summary = "which entry a group gets next",
+    .summary = "print the position of a group in a topic",
     .parse = parse,
     .arguments = "TOPIC",
     .arguments_min = 1,
     .arguments_max = 1,
     .doc = "Prints the sequence of the entry that the group gets next.\v"
-           "--json: one object: topic, group, cursor. `group describe` tells more.",
+           "--json: one object: topic, group, cursor. `walrus group describe` shows more.",
     .options = cursor_get_options,
     .run = run_cursor_get,
 };
@@ -137,8 +138,8 @@ static void note_what_is_gone(const struct arguments *arguments, struct client_t
 
     if ((kind == OFFSET_TIME || kind == OFFSET_AGO) && client_topic_info(topic, &info, NULL) == WALRUS_OK &&
         info.first_sequence > 0 && to <= info.first_sequence)
-        cli_note(arguments->cli, "what '%s' had before entry %" PRIu64 " is not retained any more",
-                 client_topic_name(topic), info.first_sequence);
+        cli_note(arguments->cli, "'%s' no longer has the entries before sequence %" PRIu64, client_topic_name(topic),
+                 info.first_sequence);
 }
 
 /* A place that was not given by its number is clipped to what is there, even if retention has just moved on. */
@@ -205,20 +206,19 @@ static int run_cursor_set(struct cli *cli, int argc, char **argv)
 static const struct argp_option cursor_set_options[] = {
     GROUP_OPTION,
     PLACE_OPTIONS,
-    DRY_RUN_OPTION("say where it would go, and leave it"),
+    DRY_RUN_OPTION("print the new position without moving the cursor"),
     {0},
 };
 
 const struct command cmd_cursor_set = {
     .name = "cursor set",
-    .summary = "move a group on a topic",
+    .summary = "move the cursor of a group in a topic",
     .parse = parse,
     .arguments = "TOPIC OFFSET",
     .arguments_min = 1,
     .arguments_max = 2,
-    .doc = "Moves a group on a topic, durably. OFFSET: " OFFSETS_HELP
-           ". Counts are from the ends of the topic; what is written to .cursor/TOPIC in a mount (`echo -2 "
-           ">MOUNT/.cursor/TOPIC`) counts from where the group stands.\v"
+    .doc = "Moves a group's cursor durably, to consume entries again or to skip them. OFFSET: " OFFSETS_HELP ".\v"
+           "+N and -N count from the ends of the topic. In MOUNT/.cursor/TOPIC they count from the cursor instead.\n"
            "--json: one object: topic, group, from, to, moved.",
     .options = cursor_set_options,
     .run = run_cursor_set,
@@ -234,8 +234,7 @@ static int rm(struct client_log *log, struct client_topic *topic, void *args)
     (void)log;
     if (client_cursor_delete(topic, arguments->group, &error) != WALRUS_OK)
         return cli_fail(arguments->cli, &error,
-                        error.code == WALRUS_E_NOT_FOUND ? "`walrus group describe` shows which group stands where"
-                                                         : NULL);
+                        error.code == WALRUS_E_NOT_FOUND ? "`walrus group describe` lists the cursors" : NULL);
     if (arguments->cli->json)
         out_json(&std_out, json_pack("{s:o, s:o, s:b}", "topic", json_name(client_topic_name(topic)), "group",
                                      json_name(arguments->group), "removed", 1));
@@ -255,18 +254,18 @@ static int run_cursor_rm(struct cli *cli, int argc, char **argv)
 static const struct argp_option cursor_rm_options[] = {
     GROUP_OPTION,
     {"damaged", KEY_DAMAGED, NULL, 0,
-     "give up the damaged cursors of which `walrus check` cannot tell the topic; what was kept for them may go", 0},
+     "remove the damaged cursors whose topic is unknown; retention can then free the entries kept for them", 0},
     {0},
 };
 
 const struct command cmd_cursor_rm = {
     .name = "cursor rm",
-    .summary = "forget where a group stands on a topic",
+    .summary = "remove the cursor of a group from a topic",
     .parse = parse,
     .arguments = "TOPIC\n--damaged",
     .arguments_max = 1,
-    .doc = "Forgets where a group stands on a topic, which then keeps nothing for it; the group stays. It would begin "
-           "anew at the first entry.\v"
+    .doc = "Removes a group's cursor from a topic, so that the topic no longer keeps entries for it. The group stays. "
+           "If it consumes the topic again, it starts at the first retained entry.\v"
            "--json: one object: topic, group, removed (true); with --damaged: forgotten (their number).",
     .options = cursor_rm_options,
     .run = run_cursor_rm,

@@ -109,7 +109,7 @@ expect 1 "$WALRUS" consume events
 printf '%s\n' a b c d | expect 0 "$WALRUS" produce trimmed
 expect 0 "$WALRUS" trim trimmed 3
 expect 0 "$WALRUS" cursor set trimmed -1h
-err_has "before entry 3 is not retained any more"
+err_has "no longer has the entries before sequence 3"
 
 # what was given back is next
 expect 69 "$WALRUS" consume --exec false trimmed
@@ -180,7 +180,7 @@ damage "$slot" 128
 expect 65 "$WALRUS" check
 out_has "it may be of any topic"
 expect 0 "$WALRUS" stat
-out_has "1 damaged, of topics that nobody knows"
+out_has "1 damaged, topic unknown"
 expect 64 "$WALRUS" cursor rm --damaged events
 expect 0 "$WALRUS" cursor rm --damaged --json
 json 'o == [{"forgotten": 1}]'

@@ -60,7 +60,7 @@ expect 66 "$WALRUS" cat never
 expect 0 "$WALRUS" batch --json -- printf 'b\tone\nb\ttwo'
 json 'o == [{"batch": 1, "topic": "b", "entries": 2, "bytes": 6, "first_sequence": 0, "next_sequence": 2}]'
 expect 69 "$WALRUS" batch -- sh -c 'printf "b\tthree\n"; exit 3'
-err_has "the command ended with code 3; nothing"
+err_has "the command ended with code 3; no entry"
 expect 69 "$WALRUS" batch -- sh -c 'printf "b\tthree\n"; kill -9 $$'
 err_has "was ended by signal 9"
 expect 65 "$WALRUS" batch -- printf 'b\tthree\nCOMMIT\n'
