@@ -2,14 +2,15 @@ walrus-bench(1)
 
 # NAME
 
-walrus-bench - measure a log beside plain files and other logs
+walrus-bench - measure walrus against plain files and other logs
 
 # SYNOPSIS
 
 @usages@
 # DESCRIPTION
 
-What all commands have, exit codes and environment are in *walrus*(1).
+*walrus*(1) describes the common options, the exit codes and the environment. The benchmarks are a separate program,
+_libexec/walrus/walrus-bench_, which *walrus* runs. Each works in a temporary directory and removes it afterwards.
 
 @command bench writes@
 @command bench reads@

@@ -21,6 +21,7 @@ bench_sources = files(
   'compare/peer_nats.c',
   'compare/peer_redis.c',
   'compare/peer_rocksdb.c',
+  'compare/populated.c',
   'compare/wire.c',
   'limits/cmd_bench_limits.c',
   'limits/limits_disk.c',

@@ -20,11 +20,14 @@ drawn() {
 expect 0 "$WALRUS" bench limits --runs 1 --duration 1ms --json --csv "$tmp/csv" ${plots:+--plot "$tmp/limits.svg"}
 json 'all(row["per_second"] > 0 and row["per_second_low"] <= row["per_second"] for row in o)'
 json 'len(o) >= 20'
-missing=$(grep -c 'not to be had here' "$tmp/err")
-[ $(($(wc -l <"$tmp/out") + missing)) = 30 ] || fail "$(wc -l <"$tmp/out") limits, and $missing missing"
+missing=$(grep -c 'not supported on this machine' "$tmp/err")
+[ $(($(wc -l <"$tmp/out") + missing)) = 32 ] || fail "$(wc -l <"$tmp/out") limits, and $missing missing"
 [ "$(wc -l <"$tmp/csv")" = $(($(wc -l <"$tmp/out") + 1)) ] || fail "--csv: $(wc -l <"$tmp/csv") lines"
 [ -z "$plots" ] || drawn "$tmp/limits.svg" "durable write" "memcpy and pwrite" "per second"
 expect 64 "$WALRUS" bench limits --runs 0
+err_has "invalid value '0' for --runs"
+expect 64 "$WALRUS" bench mount cat_in
+err_has "unknown row 'cat_in'"
 expect 74 "$WALRUS" bench limits --dir "$tmp/no/such/place"
 left_over "bench limits"
 
@@ -35,6 +38,20 @@ err_has "no gnuplot"
 [ ! -s "$tmp/out" ] || fail "measured all the same"
 left_over "bench writes --plot"
 
+# ---- a path is only a path, whatever it would mean to gnuplot or to a shell
+if [ -n "$plots" ]; then
+    mkdir "$tmp/odd"
+    cd "$tmp/odd" || exit
+    for name in '|touch RAN' "'; system 'touch RAN" '<touch RAN;' '"$(touch RAN)`touch RAN`'; do
+        expect 0 "$WALRUS" bench topics --topics 1 --rounds 1 --plot "$name.svg"
+        drawn "./$name.svg" "open after a kill"
+        expect 0 "$WALRUS" bench reference scaling --threads 1 --duration 1ms --plots svg --output "$name"
+        drawn "./$name/scaling_results.svg" "threads"
+    done
+    [ -z "$(find . -name 'RAN*')" ] || fail "a path was run as a command"
+    cd "$OLDPWD" || exit
+fi
+
 # ---- writes: peers that show what the machine allows
 few=(-t 3 --topics=2 --entries=600 --runs=1 --json)
 expect 0 "$WALRUS" bench writes "${few[@]}" --fsync=each --peer=shared
@@ -42,7 +59,7 @@ json '[row["side"] for row in o] == ["walrus append", "each its place, one fdata
 json 'all(row["entries_per_second"] > 0 for row in o) and o[1]["ratio"] > 0'
 expect 0 "$WALRUS" bench writes "${few[@]}" --fsync=none --backend=mmap
 json '[row["side"] for row in o][:3] == ["walrus append, mmap", "memcpy, mapped and faulted", "memcpy, mapped, new pages"]'
-json 'all(row["entries_per_second"] > 0 for row in o)'
+json 'all(row["entries_per_second"] > 0 for row in o) and o[-1]["side"] == "populated mapping, with CRC32C"'
 left_over "bench writes"
 
 # ---- open, topics: a bar for each figure
@@ -99,7 +116,7 @@ if [ -n "$plots" ]; then
     drawn "$tmp/out-of-bench/batch_scaling_results.svg" "threads"
 fi
 expect 64 env WALRUS_BATCH_SIZE=2001 "$WALRUS" bench reference
-err_has "WALRUS_BATCH_SIZE has no meaning"
+err_has "invalid value '2001' in the environment variable WALRUS_BATCH_SIZE"
 expect 64 "$WALRUS" bench reference nonsense
 expect 74 "$WALRUS" bench reference --output "$tmp/no/such/place"
 left_over "bench reference"
@@ -119,9 +136,9 @@ err_has "cannot run the benchmark program"
 mkdir "$tmp/elsewhere/bench"
 cp "${WALRUS%/*}/bench/walrus-bench" "$tmp/elsewhere/bench"
 expect 0 "$tmp/elsewhere/walrus" bench all --quick --output "$tmp/all" mount topics
-err_has "does not mount"
-out_has "not to be had here"
-grep -q '^`walrus bench mount .*not to be had here' "$tmp/all/summary.md" || fail "the summary says nothing of the mount"
+err_has "did not mount"
+out_has "not available here"
+grep -q '^`walrus bench mount .*not available here' "$tmp/all/summary.md" || fail "the summary says nothing of the mount"
 grep -qF "| list |" "$tmp/all/summary.md" || fail "what came after a step that could not run"
 expect 74 "$WALRUS" bench all --quick --output "$tmp/all" --dir "$tmp/no/such/place" open topics
 [ "$(grep -c 'failed' "$tmp/all/summary.md")" = 2 ] || fail "the summary of two steps that failed"

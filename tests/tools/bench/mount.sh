@@ -15,5 +15,5 @@ expect "rows of the CSV file" 32 "$(wc -l <"$WORK/csv")"
 expect "left over" "" "$(ls -d "$WORK"/walrus-bench-* 2>/dev/null)"
 "$WALRUS" bench mount --walrusfs=/nosuch/walrusfs --runs=1 --dir="$WORK" write >/dev/null 2>"$WORK/message"
 expect "no daemon" 69 $?
-grep -q "/nosuch/walrusfs does not mount" "$WORK/message" || fail "message: $(cat "$WORK/message")"
+grep -q "/nosuch/walrusfs did not mount" "$WORK/message" || fail "message: $(cat "$WORK/message")"
 finish

@@ -22,6 +22,7 @@ if [ "${1-}" = --real ]; then
         expect 0 "$WALRUS" bench peers "${few[@]}" --peer "$peer" --json
         json 'all(row["entries_per_second"] > 0 and row["max_ns"] > 0 for row in o)'
         json 'len([row for row in o if "ratio" in row]) >= 4'
+        expect 0 env -C "$tmp" "$WALRUS" bench peers "${few[@]}" -t 1 --fsync none --peer "$peer" --dir bench
     done
     left_over
     finish
@@ -54,11 +55,15 @@ left_over
 
 # ---- what goes wrong in a peer is said, and nothing is left behind
 few[1]=1
+long=$tmp/$(printf '%0120d' 0)
+mkdir "$long"
+expect 0 env -C "$long" -u TMPDIR PATH="$path" "$WALRUS" bench peers -t 1 --runs 1 --entries 20 --fsync none
+expect 0 env PATH="$path" "$WALRUS" bench peers "${few[@]}" --fsync none --peer redis --dir "$long"
 for peer in rocksdb redis nats; do
     expect 74 env PATH="$path" FAKE_PEER=refuse "$WALRUS" bench peers "${few[@]}" --peer $peer --fsync none
     err_has "not today"
     expect 65 env PATH="$path" FAKE_PEER=lose "$WALRUS" bench peers "${few[@]}" --peer $peer --fsync none
-    err_has "has acknowledged 300 entries and holds 297"
+    err_has "acknowledged 300 entries but holds 297"
     code=69
     [ $peer != rocksdb ] || code=74
     expect $code env PATH="$path" FAKE_PEER=ends "$WALRUS" bench peers "${few[@]}" --peer $peer --fsync none

@@ -5,7 +5,7 @@
     {                                                                                                                  \
         "scenario=Work", "threads=Threads", "sync=Sync", "side=Through", "entries_per_second=Entries/s",               \
             "megabytes_per_second=MB/s", "p50_ns=p50", "p99_ns=p99", "p999_ns=p99.9", "max_ns=max",                    \
-            "ratio=walrus is x times that", "ratio_low=lowest", "ratio_high=highest"                                   \
+            "ratio=walrus / this", "ratio_low=lowest", "ratio_high=highest"                                            \
     }
 #define FIGURE_COLUMNS                                                                                                 \
     {                                                                                                                  \
@@ -14,7 +14,7 @@
 
 const struct all_step all_steps[] = {
     {.name = "writes",
-     .title = "Appends, beside plain files",
+     .title = "Appends against plain files",
      .command = {"bench", "writes"},
      .arguments = {{"-t", "1", "--runs=1", "--duration=100ms"},
                    {"-t", "1,10", "--runs=3", "--duration=500ms", "--peer=all"},
@@ -30,7 +30,7 @@ const struct all_step all_steps[] = {
      .seconds = {1, 16, 180},
      .columns = SIDE_COLUMNS},
     {.name = "batch",
-     .title = "Batches, beside plain files",
+     .title = "Batches against plain files",
      .command = {"bench", "batch"},
      .arguments = {{"-t", "1", "--runs=1", "--duration=100ms"},
                    {"-t", "1,10", "--runs=3", "--duration=500ms"},
@@ -38,7 +38,7 @@ const struct all_step all_steps[] = {
      .seconds = {1, 14, 90},
      .columns = SIDE_COLUMNS},
     {.name = "reads",
-     .title = "Reads, beside plain files",
+     .title = "Reads against plain files",
      .command = {"bench", "reads"},
      .arguments = {{"-t", "1", "--runs=1", "--duration=100ms", "--entries=20000"},
                    {"-t", "1", "--runs=3", "--duration=500ms"},
@@ -46,7 +46,7 @@ const struct all_step all_steps[] = {
      .seconds = {1, 10, 40},
      .columns = SIDE_COLUMNS},
     {.name = "peers",
-     .title = "Appends, beside other logs",
+     .title = "Appends against other logs",
      .command = {"bench", "peers"},
      .arguments = {{"-t", "1", "--runs=1", "--duration=100ms", "--entries=2000"},
                    {"-t", "1,10", "--runs=3", "--duration=500ms"},
@@ -60,7 +60,7 @@ const struct all_step all_steps[] = {
                    {"--runs=3", "--duration=300ms", "--size=64M"},
                    {"--runs=5", "--duration=2s", "--size=256M"}},
      .seconds = {2, 90, 450},
-     .columns = {"row=Row", "what=Counted", "side=Through", "per_second=Per second", "ratio=walrus is x times that",
+     .columns = {"row=Row", "what=Counted", "side=Through", "per_second=Per second", "ratio=walrus / this",
                  "ratio_low=lowest", "ratio_high=highest"}},
     {.name = "open",
      .title = "Opening a log",

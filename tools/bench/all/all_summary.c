@@ -99,16 +99,15 @@ static void write_machine(FILE *file, const struct all_run *run)
     uname(&system);
     gmtime_r(&run->begun, &when);
     strftime(date, sizeof(date), "%Y-%m-%d %H:%M UTC", &when);
-    fprintf(
-        file,
-        "- walrus %s%s%s, %s\n- %ld processors (%s), %.1f GiB of memory, %s %.*s\n- logs and files on %s\n"
-        "- load (one minute) %.2f before and %.2f after, of which the benchmarks are a part\n"
-        "- command: `walrus bench all%s`\n\n"
-        "Only ratios within one table say something about walrus: machines differ, and what else runs on them does.\n",
-        walrus_version(), commit[0] != '\0' ? ", commit " : "", commit, date, sysconf(_SC_NPROCESSORS_ONLN),
-        processor[0] != '\0' ? processor : system.machine, strtod(memory, NULL) / (1u << 20), system.sysname,
-        (int)strcspn(system.release, "-"), system.release, file_system_of(dir), run->load_before, all_load(),
-        options[run->length]);
+    fprintf(file,
+            "- walrus %s%s%s, %s\n- %ld processors (%s), %.1f GiB of memory, %s %.*s\n- logs and files on %s\n"
+            "- load (one minute) %.2f before and %.2f after, including the benchmarks\n"
+            "- command: `walrus bench all%s`\n\n"
+            "Compare only results within one table: rates depend on the machine and its other load.\n",
+            walrus_version(), commit[0] != '\0' ? ", commit " : "", commit, date, sysconf(_SC_NPROCESSORS_ONLN),
+            processor[0] != '\0' ? processor : system.machine, strtod(memory, NULL) / (1u << 20), system.sysname,
+            (int)strcspn(system.release, "-"), system.release, file_system_of(dir), run->load_before, all_load(),
+            options[run->length]);
 }
 
 /* ---- tables ------------------------------------------------------------------------------------------------------ */
@@ -229,7 +228,7 @@ int all_summary(const struct all_run *run)
     snprintf(path, sizeof(path), "%.4000s/summary.md", run->output);
     file = fopen(path, "we");
     if (file == NULL)
-        return cli_error(run->cli, CLI_IO, "%s: %s", path, strerror(errno));
+        return cli_error(run->cli, CLI_IO, "cannot write %s: %s", path, strerror(errno));
     fputs("# walrus bench all\n\n", file);
     write_machine(file, run);
     for (size_t i = 0; i < all_step_count; i++) {
@@ -240,12 +239,12 @@ int all_summary(const struct all_run *run)
             continue;
         fprintf(file, "\n## %s\n\n`%s`, %.0f s%s\n", step->title, result->command, result->seconds,
                 result->state == ALL_DONE          ? ""
-                : result->state == ALL_UNAVAILABLE ? ": **not to be had here**"
+                : result->state == ALL_UNAVAILABLE ? ": **skipped, not available here**"
                                                    : ": **failed**");
         write_notes(file, run, step);
         write_table(file, run, step);
         if (result->state == ALL_DONE)
             write_pictures(file, run, step);
     }
-    return fclose(file) == 0 ? CLI_OK : cli_error(run->cli, CLI_IO, "%s: %s", path, strerror(errno));
+    return fclose(file) == 0 ? CLI_OK : cli_error(run->cli, CLI_IO, "cannot write %s: %s", path, strerror(errno));
 }

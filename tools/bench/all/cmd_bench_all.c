@@ -169,7 +169,7 @@ static int run_step(struct all_run *run, size_t index, struct progress *progress
     child = start(run, step, words);
     free(words);
     if (child < 0)
-        return cli_error(run->cli, CLI_IO, "%s: %s", run->output, strerror(errno));
+        return cli_error(run->cli, CLI_IO, "cannot write %s: %s", run->output, strerror(errno));
     status = wait_for(child, progress, done_s, step->seconds[run->length]);
     result->seconds = (double)(cli_clock_ns() - begin_ns) / 1e9;
     result->state = status == CLI_OK ? ALL_DONE : status == CLI_UNAVAILABLE ? ALL_UNAVAILABLE : ALL_FAILED;
@@ -183,7 +183,7 @@ static int run_step(struct all_run *run, size_t index, struct progress *progress
     else
         out_printf(&std_out, "%-10s %6.1f s  %s%s\n", step->name, result->seconds, result->command,
                    result->state == ALL_DONE          ? ""
-                   : result->state == ALL_UNAVAILABLE ? ": not to be had here"
+                   : result->state == ALL_UNAVAILABLE ? ": skipped, not available here"
                                                       : ": failed");
     out_flush(&std_out);
     return status == CLI_UNAVAILABLE ? CLI_OK : status;
@@ -231,12 +231,13 @@ static int run(struct all_run *run)
     int summed;
 
     if (mkdir(run->output, 0777) != 0 && errno != EEXIST)
-        return cli_error(run->cli, CLI_IO, "%s: %s", run->output, strerror(errno));
+        return cli_error(run->cli, CLI_IO, "cannot write %s: %s", run->output, strerror(errno));
     if (readlink("/proc/self/exe", run->self, sizeof(run->self) - 1) < 0)
-        return cli_error(run->cli, CLI_UNAVAILABLE, "/proc/self/exe: %s", strerror(errno));
+        return cli_error(run->cli, CLI_UNAVAILABLE, "cannot find this program through /proc/self/exe: %s",
+                         strerror(errno));
     run->draws = gnuplot_is_there();
     if (!run->draws)
-        cli_note(run->cli, "no pictures: no gnuplot (apt-get install gnuplot-nox)");
+        cli_note(run->cli, "drawing no pictures: no gnuplot found (apt-get install gnuplot-nox)");
     run->begun = time(NULL);
     run->load_before = all_load();
     cli_catch_signals();
@@ -260,8 +261,6 @@ static error_t parse(int key, char *argument, struct argp_state *state)
     switch (key) {
     case KEY_OUTPUT:
         run->output = argument;
-        if (!gnuplot_takes_path(argument))
-            argp_error(state, "--output: no quotes and backslashes, please, in '%s'", argument);
         return 0;
     case KEY_QUICK:
         run->length = ALL_QUICK;
@@ -272,7 +271,7 @@ static error_t parse(int key, char *argument, struct argp_state *state)
     case KEY_PLOTS:
         run->format = argument;
         if (strcmp(argument, "svg") != 0 && strcmp(argument, "png") != 0)
-            argp_error(state, "--plots: svg or png");
+            argp_error(state, "invalid value '%s' for --plots (expected svg or png)", argument);
         return 0;
     case BENCH_KEY_DIR:
         run->dir = argument;
@@ -284,7 +283,7 @@ static error_t parse(int key, char *argument, struct argp_state *state)
             for (size_t j = 0; j < all_step_count; j++)
                 known = known || strcmp(run->cli->arguments[i], all_steps[j].name) == 0;
             if (!known)
-                argp_error(state, "there is no step '%s'", run->cli->arguments[i]);
+                argp_error(state, "unknown step '%s'; --help lists the steps", run->cli->arguments[i]);
         }
         return 0;
     default:
@@ -302,10 +301,10 @@ static int run_bench_all(struct cli *cli, int argc, char **argv)
 }
 
 static const struct argp_option bench_all_options[] = {
-    {"output", KEY_OUTPUT, "DIR", 0, "where the results go; made if need be (default bench-results)", 0},
-    {"quick", KEY_QUICK, NULL, 0, "only to see that all works: some twenty seconds", 0},
-    {"full", KEY_FULL, NULL, 0, "longer runs and larger logs: half an hour", 0},
-    {"plots", KEY_PLOTS, "svg|png", 0, "of the pictures (default svg)", 0},
+    {"output", KEY_OUTPUT, "DIR", 0, "directory for the results; created if missing (default bench-results)", 0},
+    {"quick", KEY_QUICK, NULL, 0, "only check that every step works (about 20 seconds)", 0},
+    {"full", KEY_FULL, NULL, 0, "use longer runs and larger logs (about 30 minutes)", 0},
+    {"plots", KEY_PLOTS, "svg|png", 0, "format of the pictures (default svg)", 0},
     BENCH_DIR_OPTION,
     {0},
 };
@@ -317,13 +316,12 @@ const struct command cmd_bench_all = {
     .arguments = "[STEP...]",
     .arguments_max = COMMAND_ARGUMENTS_ANY,
     .doc =
-        "Runs every benchmark in turn, which takes some five minutes, and writes into a directory what each measured "
-        "(STEP.jsonl, STEP.csv), a picture of it (STEP.svg), and summary.md: the machine, the commit, the commands, "
-        "the "
-        "figures. STEP, all by default: writes scaling batch reads peers mount open topics scale limits reference.\v"
-        "A step that needs what is not there (no peer is installed, no mount is possible) is passed over, and the "
-        "summary "
-        "says so. One that fails does not keep the others from running; its exit code is that of the whole.",
+        "Runs every benchmark, in about five minutes. It writes each step's results (STEP.jsonl, STEP.csv), a picture "
+        "(STEP.svg) and summary.md into a directory. The steps, all by default, are writes, scaling, batch, reads, "
+        "peers, "
+        "mount, open, topics, scale, limits and reference.\v"
+        "A step is skipped if something that it needs is missing, such as FUSE or the other logs. If a step fails, the "
+        "others still run, and the command exits with that step's code.",
     .options = bench_all_options,
     .run = run_bench_all,
 };

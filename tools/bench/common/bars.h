@@ -1,6 +1,6 @@
 /*
- * bars.h - figures that a benchmark ends with: a CSV file of them, and a picture, a bar for each, logarithmic, one
- * graph for each unit. Not thread-safe.
+ * bars.h - figures that a benchmark ends with: a CSV file of them, and a picture, a bar for each. Bars of one group
+ * and unit share a linear scale. Not thread-safe.
  */
 #ifndef WALRUS_BENCH_BARS_H
 #define WALRUS_BENCH_BARS_H
@@ -14,6 +14,8 @@ struct bar {
     char group[96]; /* bars with the same one stand together, below it; "walrus": no such line */
     char name[64];  /* a name that begins with "walrus" has a colour of its own */
     char unit[32];
+    const char *heading; /* what the picture shows in place of group and unit, or NULL */
+    const char *label;   /* likewise for name; "" leaves the bar out of the picture */
     double value; /* median */
     double low;
     double high;
@@ -24,9 +26,9 @@ struct bars {
     size_t count;
 };
 
-/* What is above 0; out of memory leaves it out. */
-void bars_add(struct bars *bars, const char *group, const char *name, const char *unit, double value, double low,
-              double high);
+/* What is above 0; out of memory leaves it out. Returns the bar, valid until the next call, or NULL. */
+struct bar *bars_add(struct bars *bars, const char *group, const char *name, const char *unit, double value, double low,
+                     double high);
 void bars_free(struct bars *bars);
 
 /* Where a path is NULL nothing is written. Return an exit code, having printed the reason. */

@@ -7,13 +7,38 @@
 #include <string.h>
 #include <sys/mman.h>
 
+static const struct argp_option *find_option(const struct argp *argp, int key)
+{
+    for (const struct argp_option *option = argp->options; option != NULL && option->name != NULL; option++) {
+        if (option->key == key)
+            return option;
+    }
+    for (const struct argp_child *child = argp->children; child != NULL && child->argp != NULL; child++) {
+        const struct argp_option *found = find_option(child->argp, key);
+
+        if (found != NULL)
+            return found;
+    }
+    return NULL;
+}
+
+void bench_reject(struct argp_state *state, int key, const char *value)
+{
+    const struct argp_option *option = find_option(state->root_argp, key);
+
+    if (option != NULL)
+        argp_error(state, "invalid value '%s' for --%s=%s: %s", value, option->name, option->arg, option->doc);
+    argp_error(state, "invalid value '%s'", value);
+}
+
 int bench_directory_make(const struct cli *cli, const char *parent, char dir[BENCH_PATH_BYTES])
 {
     if (parent == NULL)
         parent = getenv("TMPDIR");
-    snprintf(dir, BENCH_PATH_BYTES, "%s/walrus-bench-XXXXXX", parent != NULL ? parent : ".");
+    snprintf(dir, BENCH_PATH_BYTES, "%s/walrus-bench-XXXXXX", parent != NULL && parent[0] != '\0' ? parent : ".");
     if (mkdtemp(dir) == NULL)
-        return cli_error(cli, CLI_IO, "%s: %s; --dir names another place", dir, strerror(errno));
+        return cli_error(cli, CLI_IO, "cannot create %s: %s; choose another directory with --dir", dir,
+                         strerror(errno));
     return CLI_OK;
 }
 
@@ -24,7 +49,8 @@ int bench_touch_memory(const struct cli *cli, uint64_t bytes)
     void *memory = mmap(NULL, bytes, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS | MAP_POPULATE, -1, 0);
 
     if (memory == MAP_FAILED)
-        return cli_error(cli, CLI_UNAVAILABLE, "--touch: %s", strerror(errno));
+        return cli_error(cli, CLI_UNAVAILABLE, "cannot allocate the memory for --touch: %s; give a smaller size",
+                         strerror(errno));
     munmap(memory, bytes);
     return CLI_OK;
 }

@@ -11,7 +11,7 @@ enum { BENCH_KEY_DIR = CLI_KEY_PRIVATE + 0x80, BENCH_KEY_CSV, BENCH_KEY_PLOT, BE
 
 #define BENCH_DIR_OPTION                                                                                               \
     {                                                                                                                  \
-        "dir", BENCH_KEY_DIR, "DIR", 0, "make the temporary directory in DIR (default: $TMPDIR, else .)", 0            \
+        "dir", BENCH_KEY_DIR, "DIR", 0, "create the temporary directory in DIR (default: $TMPDIR, else .)", 0          \
     }
 #define BENCH_CSV_OPTION(help)                                                                                         \
     {                                                                                                                  \
@@ -19,22 +19,25 @@ enum { BENCH_KEY_DIR = CLI_KEY_PRIVATE + 0x80, BENCH_KEY_CSV, BENCH_KEY_PLOT, BE
     }
 #define BENCH_PLOT_OPTION                                                                                              \
     {                                                                                                                  \
-        "plot", BENCH_KEY_PLOT, "FILE", 0, "draw it with gnuplot, as SVG, or as PNG when FILE ends in .png", 0         \
+        "plot", BENCH_KEY_PLOT, "FILE", 0, "draw the results with gnuplot: as SVG, or as PNG if FILE ends in .png", 0  \
     }
 
 #define BENCH_LIVE_OPTION                                                                                              \
     {                                                                                                                  \
         "live", BENCH_KEY_LIVE, NULL, 0,                                                                               \
-            "draw the rate while it runs: in a window where there is one, else in this terminal", 0                    \
+            "draw the rate during the run, in a window if possible, else in this terminal", 0                          \
     }
 
 #define BENCH_TOUCH_OPTION                                                                                             \
     {                                                                                                                  \
         "touch", BENCH_KEY_TOUCH, "BYTES", 0,                                                                          \
-            "touch so much free memory before each run: where a virtual machine's host gives a page at its first "     \
-            "touch only, and takes free ones back, whoever writes what is new pays for that (default: 0)",             \
+            "touch this much free memory before each run, so that the run does not wait for a virtual machine's "      \
+            "host to supply pages (default: 0)",                                                                       \
             0                                                                                                          \
     }
+
+/* Exits with a usage error that names the option of `key` and says what it takes. */
+void bench_reject(struct argp_state *state, int key, const char *value);
 
 /* Has the system give so much memory, and gives it back. Returns an exit code, having printed the reason. */
 int bench_touch_memory(const struct cli *cli, uint64_t bytes);

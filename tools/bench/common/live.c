@@ -40,11 +40,11 @@ struct live *live_begin(const struct cli *cli)
     struct winsize size = {.ws_col = 80, .ws_row = 24};
 
     if (!has_window() && !has_terminal()) {
-        cli_note(cli, "--live: no window and no terminal to draw in");
+        cli_note(cli, "ignoring --live: there is no window and no terminal to draw in");
         return NULL;
     }
     if (!gnuplot_is_there()) {
-        cli_note(cli, "--live: no gnuplot (apt-get install gnuplot-nox)");
+        cli_note(cli, "ignoring --live: no gnuplot found (apt-get install gnuplot-nox)");
         return NULL;
     }
     live = calloc(1, sizeof(*live));

@@ -20,7 +20,7 @@
 #include "tools/bench/common/histogram.h"
 
 #define BENCH_HEADER_BYTES 32u /* what the peers write before each payload */
-#define BENCH_SIDES_MAX 4u
+#define BENCH_SIDES_MAX 5u
 #define BENCH_THREADS_MAX 256u
 #define BENCH_TICK_NS 500000000u
 #define BENCH_PAYLOAD_MIN 8u /* room for the number of the entry */
@@ -75,6 +75,7 @@ struct bench_load {
     uint8_t *payload;     /* max_bytes of noise; the first 8 bytes are the work's to set */
     uint8_t *mapped;      /* peers that map their file; else NULL */
     size_t mapped_bytes;
+    struct populated *populated; /* the peer whose mapping a thread populates; else NULL */
     struct wire *wire; /* peers that are servers; else NULL */
     _Atomic uint64_t entries;
     _Atomic uint64_t bytes; /* of payload */
@@ -224,6 +225,8 @@ int bench_files_prepare_direct(struct bench *bench);     /* as above, opened wit
 int bench_files_finish(struct bench *bench);
 int bench_files_prepare_mapped(struct bench *bench); /* a file per thread, mapped, all its pages there and written */
 int bench_files_prepare_mapped_cold(struct bench *bench); /* as above, with space but no pages */
+int bench_files_prepare_populated(struct bench *bench);   /* as above, with a thread that populates ahead */
+int bench_peer_populated(struct bench_load *load);
 int bench_files_finish_mapped(struct bench *bench);
 int bench_peer_mapped_cold(struct bench_load *load); /* once, each page the first time */
 int bench_peer_shared(struct bench_load *load);      /* all threads' entries by one, a sync for all of them */

@@ -21,7 +21,7 @@ static void file_path(const struct bench *bench, unsigned index, const char *kin
 
 static int fail(struct bench *bench, const char *path)
 {
-    return cli_error(bench->cli, CLI_IO, "%s: %s", path, strerror(errno));
+    return cli_error(bench->cli, CLI_IO, "cannot write %s: %s", path, strerror(errno));
 }
 
 int bench_files_prepare(struct bench *bench)
@@ -142,7 +142,7 @@ static int write_each(struct bench_load *load, enum durability durability)
         else
             written = pwrite(fd, buffer, total, (off_t)offset);
         if (written != (ssize_t)total || (durability == DURABLE_FDATASYNC && fdatasync(fd) != 0)) {
-            status = bench_system_error(load, "write the peer's file");
+            status = bench_system_error(load, "cannot write the comparison file");
             break;
         }
         offset += total;
@@ -202,12 +202,12 @@ int bench_peer_shared(struct bench_load *load)
             bench_put_header(buffer, entries, length);
             memcpy(buffer + BENCH_HEADER_BYTES, load->payload, length);
             if (pwrite(bench->files[0], buffer, total, (off_t)(topic * share + used[topic])) != (ssize_t)total)
-                status = bench_system_error(load, "write the peer's file");
+                status = bench_system_error(load, "cannot write the comparison file");
             used[topic] += total;
             bytes += length;
         }
         if (status == CLI_OK && fdatasync(bench->files[0]) != 0)
-            status = bench_system_error(load, "sync the peer's file");
+            status = bench_system_error(load, "cannot sync the comparison file");
         entries += bench->threads;
         bench_count(load, entries, bytes);
         histogram_add(&load->latency, cli_clock_ns() - begin_ns);
@@ -238,7 +238,7 @@ int bench_peer_staged(struct bench_load *load)
         if (ends || used + BENCH_HEADER_BYTES + length > capacity) {
             if (pwrite(fd, buffer, used, offset) != (ssize_t)used) {
                 free(buffer);
-                return bench_system_error(load, "write the peer's file");
+                return bench_system_error(load, "cannot write the comparison file");
             }
             offset += (off_t)used;
             used = 0;
@@ -279,7 +279,7 @@ int bench_peer_pread(struct bench_load *load)
             ssize_t got = pread(bench->files[topic], buffer, bench->read_bytes, (off_t)done);
 
             if (got <= 0) {
-                status = bench_system_error(load, "read the peer's file");
+                status = bench_system_error(load, "cannot read the comparison file");
                 break;
             }
             done += (uint64_t)got;
@@ -311,10 +311,11 @@ int bench_peer_pread_one(struct bench_load *load)
             uint64_t number;
 
             if (pread(bench->files[topic], load->payload, length, offset) != (ssize_t)length)
-                return bench_system_error(load, "read the peer's file");
+                return bench_system_error(load, "cannot read the comparison file");
             memcpy(&number, load->payload, sizeof(number));
             if (number != i) {
-                snprintf(load->error.message, sizeof(load->error.message), "the peer's file is not what was written");
+                snprintf(load->error.message, sizeof(load->error.message),
+                         "verification failed: the comparison file differs from what was written");
                 load->error.code = WALRUS_E_DAMAGED;
                 return CLI_DATA;
             }

@@ -79,12 +79,14 @@ static int verify_entries(struct bench *bench, const struct walrus_entries *entr
         uint64_t writer;
 
         if (entries->items[i].length < sizeof(number))
-            return cli_error(bench->cli, CLI_DATA, "an entry came back with %zu bytes", entries->items[i].length);
+            return cli_error(bench->cli, CLI_DATA, "verification failed: an entry has only %zu bytes",
+                             entries->items[i].length);
         memcpy(&number, entries->items[i].data, sizeof(number));
         writer = number >> 48;
         if (writer >= bench->threads || (number & (UINT64_MAX >> 16)) != next[writer])
             return cli_error(bench->cli, CLI_DATA,
-                             "sequence %" PRIu64 " holds number %" PRIu64 " of thread %" PRIu64 ", not %" PRIu64,
+                             "verification failed: sequence %" PRIu64 " holds number %" PRIu64 " of thread %" PRIu64
+                             ", not %" PRIu64,
                              entries->items[i].sequence, number & (UINT64_MAX >> 16), writer,
                              writer < bench->threads ? next[writer] : 0);
         next[writer]++;
@@ -114,8 +116,9 @@ int bench_log_verify(struct bench *bench)
     }
     for (unsigned i = 0; status == CLI_OK && i < bench->threads; i++) {
         if (next[i] != bench->loads[i].entries)
-            status = cli_error(bench->cli, CLI_DATA, "thread %u appended %" PRIu64 " entries, %" PRIu64 " are there", i,
-                               bench->loads[i].entries, next[i]);
+            status = cli_error(bench->cli, CLI_DATA,
+                               "verification failed: thread %u appended %" PRIu64 " entries, but the log has %" PRIu64,
+                               i, bench->loads[i].entries, next[i]);
     }
     walrus_entries_free(&entries);
     free(next);

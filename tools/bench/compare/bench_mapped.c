@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "tools/bench/compare/bench.h"
+#include "tools/bench/compare/populated.h"
 
 #define MAPPED_BYTES_MAX ((size_t)128 << 20) /* of a thread's file; too large for the processor's cache */
 #define MAPPED_BYTES_ALL ((size_t)1 << 30)
@@ -27,7 +28,7 @@ static int map_files(struct bench *bench, size_t size, bool faulted)
         if (fallocate(bench->files[i], 0, 0, (off_t)size) == 0)
             mapped = mmap(NULL, size, PROT_READ | PROT_WRITE, MAP_SHARED, bench->files[i], 0);
         if (mapped == MAP_FAILED)
-            return cli_error(bench->cli, CLI_IO, "mapping the peer's file: %s", strerror(errno));
+            return cli_error(bench->cli, CLI_IO, "cannot map the comparison file: %s", strerror(errno));
         bench->loads[i].mapped = mapped;
         bench->loads[i].mapped_bytes = size;
         if (faulted)
@@ -48,12 +49,48 @@ int bench_files_prepare_mapped_cold(struct bench *bench)
     return map_files(bench, share(bench, COLD_BYTES_ALL), false);
 }
 
+int bench_files_prepare_populated(struct bench *bench)
+{
+    int status = bench_files_prepare(bench);
+
+    for (unsigned i = 0; status == CLI_OK && i < bench->threads; i++) {
+        int error = populated_open(bench->files[i], share(bench, COLD_BYTES_ALL), &bench->loads[i].populated);
+
+        if (error != 0)
+            status = cli_error(bench->cli, CLI_IO, "cannot map the comparison file: %s", strerror(error));
+    }
+    return status;
+}
+
+int bench_peer_populated(struct bench_load *load)
+{
+    uint64_t entries = 0;
+    uint64_t bytes = 0;
+
+    while (entries < load->limit && !bench_stopped(load)) {
+        bool sampled = (entries & load->sample_mask) == 0;
+        uint64_t begin_ns = sampled ? cli_clock_ns() : 0;
+        size_t length = bench_next_size(load);
+
+        memcpy(load->payload, &entries, sizeof(entries));
+        if (!populated_append(load->populated, entries, load->payload, length))
+            break;
+        bytes += length;
+        bench_count(load, ++entries, bytes);
+        if (sampled)
+            histogram_add(&load->latency, cli_clock_ns() - begin_ns);
+    }
+    return CLI_OK;
+}
+
 int bench_files_finish_mapped(struct bench *bench)
 {
     for (unsigned i = 0; i < bench->threads; i++) {
         if (bench->loads[i].mapped != NULL)
             munmap(bench->loads[i].mapped, bench->loads[i].mapped_bytes);
         bench->loads[i].mapped = NULL;
+        populated_close(bench->loads[i].populated);
+        bench->loads[i].populated = NULL;
     }
     return bench_files_finish(bench);
 }

@@ -28,6 +28,7 @@ static void add_line(struct bench *bench, const struct bench_scenario *scenario,
     const struct bench_side *side = &scenario->sides[number];
     struct bench_line *grown = realloc(plot->lines, (plot->line_count + 1) * sizeof(*grown));
     size_t count = plot->sample_counts[number];
+    bool many = bench->options->kind == BENCH_READS; /* scenarios */
     char sync[TIME_TEXT_MAX];
     double low;
     double high;
@@ -46,12 +47,14 @@ static void add_line(struct bench *bench, const struct bench_scenario *scenario,
                                  .p99_ns = histogram_quantile(&side->latency, 0.99),
                                  .p999_ns = histogram_quantile(&side->latency, 0.999),
                                  .max_ns = side->latency.max_ns};
-    snprintf(grown->group, sizeof(grown->group), "%s, %s, sync %s", scenario->name, side->name,
-             walrus_sync_policy_text(&bench->sync, sync));
+    snprintf(grown->group, sizeof(grown->group), "%s%s%s, sync %s", many ? scenario->name : "", many ? ", " : "",
+             side->name, walrus_sync_policy_text(&bench->sync, sync));
     snprintf(grown->title, sizeof(grown->title), "%s, %u thread%s", grown->group, bench->threads,
              bench->threads == 1 ? "" : "s");
-    snprintf(grown->heading, sizeof(grown->heading), "%s, sync %s, %u thread%s", scenario->name,
-             walrus_sync_policy_text(&bench->sync, sync), bench->threads, bench->threads == 1 ? "" : "s");
+    snprintf(grown->heading, sizeof(grown->heading), "%s, %s, %u thread%s",
+             strstr(scenario->name, "one at") != NULL ? "Single appends" : "Batches",
+             bench->sync.mode == WALRUS_SYNC_EACH ? "each synced to disk" : "not waiting for the disk", bench->threads,
+             bench->threads == 1 ? "" : "s");
     grown->samples = calloc(count + 1, sizeof(*grown->samples));
     if (grown->samples != NULL && count > 0) {
         memcpy(grown->samples, plot->samples + number * SAMPLES_MAX, count * sizeof(*grown->samples));
@@ -98,7 +101,7 @@ static void write_time(FILE *script, const struct bench_plot *plot)
             fprintf(script, "0 %.1f\n", plot->lines[i].rate);
         fputs("EOD\n", script);
     }
-    fputs("set title 'throughput over time (first run)'\nset xlabel 'seconds' offset 0,0.5\nset ylabel 'entries per "
+    fputs("set title 'throughput over time'\nset xlabel 'seconds' offset 0,0.5\nset ylabel 'entries per "
           "second'\n"
           "set yrange [0:*]\n",
           script);
@@ -113,10 +116,10 @@ static void write_latency(FILE *script, const struct bench_plot *plot)
         fprintf(script, "$latency%zu << EOD\n1 %.4g\n2 %.4g\n3 %.4g\n4 %.4g\nEOD\n", i, (double)line->p50_ns / 1e9,
                 (double)line->p99_ns / 1e9, (double)line->p999_ns / 1e9, (double)line->max_ns / 1e9);
     }
-    fputs(
-        "set title 'latency'\nset xlabel ''\nset ylabel ''\nset format y '%.0s %cs'\nset yrange [*:*]\nset logscale y\n"
-        "set xrange [0.8:4.2]\nset xtics ('p50' 1, 'p99' 2, 'p99.9' 3, 'max' 4)\n",
-        script);
+    fputs("set title 'latency of one call (logarithmic, lower is better)'\nset xlabel ''\nset ylabel ''\nset format y "
+          "'%.0s %cs'\nset yrange [*:*]\nset logscale y\n"
+          "set xrange [0.8:4.2]\nset xtics ('median' 1, '99 in 100 (p99)' 2, '999 in 1,000 (p99.9)' 3, 'slowest' 4)\n",
+          script);
     plot_blocks(script, "latency", plot, "with linespoints");
     fputs("unset logscale y\nset format y '%.0s%c'\nset xrange [*:*]\nset xtics autofreq\n", script);
 }
@@ -144,7 +147,8 @@ static void write_scaling(FILE *script, const struct bench_plot *plot)
         }
         fputs("EOD\n", script);
     }
-    fputs("set title 'scaling'\nset xlabel 'threads' offset 0,0.5\nset ylabel 'entries per second'\nset yrange "
+    fputs("set title 'scaling with the number of threads (logarithmic)'\nset xlabel 'threads' offset 0,0.5\nset ylabel "
+          "'entries per second'\nset yrange "
           "[*:*]\nset logscale "
           "y\n",
           script);
@@ -168,7 +172,8 @@ static int draw_peers(struct bench *bench, const char *path)
 
         bars_add(&bars, line->heading, line->side, "entries per second", line->rate, line->rate_low, line->rate_high);
     }
-    return bars_end(bench->cli, CLI_OK, NULL, path, "walrus and other logs", &bars);
+    return bars_end(bench->cli, CLI_OK, NULL, path, "Appends per second: walrus and other logs (longer is better)",
+                    &bars);
 }
 
 int bench_plot_draw(struct bench *bench)
@@ -181,11 +186,12 @@ int bench_plot_draw(struct bench *bench)
         return CLI_OK;
     if (bench->options->kind == BENCH_PEERS)
         return draw_peers(bench, path);
-    FILE *script = gnuplot_begin(bench->cli, path, 1100, scales ? 1200 : 800);
+    FILE *script = gnuplot_begin(bench->cli, path, 900, scales ? 1050 : 700);
     if (script == NULL)
         return CLI_UNAVAILABLE;
     fprintf(script,
-            "set multiplot layout %d,1 title 'walrus %s'\nset grid\nset key outside below noenhanced\nset format y "
+            "set multiplot layout %d,1 title 'walrus %s'\nset grid\nset lmargin 12\nset key outside below "
+            "noenhanced\nset format y "
             "'%%.0s%%c'\n",
             scales ? 3 : 2, walrus_version());
     write_time(script, plot);

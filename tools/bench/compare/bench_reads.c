@@ -45,7 +45,7 @@ static int fill_topic(struct bench *bench, unsigned topic, uint64_t entries)
         if (walrus_append_batch(bench->topics[topic], slices, count, 0, NULL, &error) != WALRUS_OK)
             status = cli_fail(bench->cli, &error, NULL);
         else if (pwrite(bench->files[topic], stream, used, (off_t)bench->topic_bytes[topic]) != (ssize_t)used)
-            status = cli_error(bench->cli, CLI_IO, "writing the peer's file: %m");
+            status = cli_error(bench->cli, CLI_IO, "cannot write the comparison file: %m");
         bench->topic_bytes[topic] += used;
     }
     free(payloads);
@@ -64,11 +64,11 @@ static int fill(struct bench *bench)
         snprintf(path, sizeof(path), "%s/stream-%u", bench->dir, i);
         bench->files[i] = open(path, O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
         if (bench->files[i] < 0)
-            return cli_error(bench->cli, CLI_IO, "%s: %m", path);
+            return cli_error(bench->cli, CLI_IO, "cannot use the comparison file %s: %m", path);
         unlink(path);
         status = fill_topic(bench, i, bench->options->entries / bench->topic_count);
         if (status == CLI_OK && fdatasync(bench->files[i]) != 0)
-            status = cli_error(bench->cli, CLI_IO, "%s: %m", path);
+            status = cli_error(bench->cli, CLI_IO, "cannot use the comparison file %s: %m", path);
     }
     if (status == CLI_OK && walrus_sync(bench->log, &error) != WALRUS_OK)
         status = cli_fail(bench->cli, &error, NULL);
@@ -130,13 +130,14 @@ static int verify_stream(struct bench *bench)
             if (walrus_read_stream(bench->topics[i], &position, done, ours, sizeof(ours), &got, &error) != WALRUS_OK)
                 return cli_fail(bench->cli, &error, NULL);
             if (pread(bench->files[i], theirs, got, (off_t)done) != (ssize_t)got || memcmp(ours, theirs, got) != 0)
-                return cli_error(bench->cli, CLI_DATA, "topic %u is not what was appended near offset %" PRIu64, i,
+                return cli_error(bench->cli, CLI_DATA,
+                                 "verification failed: topic %u differs from what was appended near offset %" PRIu64, i,
                                  done);
             done += got;
         }
         if (done != bench->topic_bytes[i])
-            return cli_error(bench->cli, CLI_DATA, "topic %u has %" PRIu64 " bytes, not %" PRIu64, i, done,
-                             bench->topic_bytes[i]);
+            return cli_error(bench->cli, CLI_DATA, "verification failed: topic %u has %" PRIu64 " bytes, not %" PRIu64,
+                             i, done, bench->topic_bytes[i]);
     }
     return CLI_OK;
 }
@@ -172,7 +173,8 @@ static int consume(struct bench_load *load)
                 if (number != batch.items[i].sequence) {
                     load->error.code = WALRUS_E_DAMAGED;
                     snprintf(load->error.message, sizeof(load->error.message),
-                             "sequence %" PRIu64 " holds number %" PRIu64, batch.items[i].sequence, number);
+                             "verification failed: sequence %" PRIu64 " holds number %" PRIu64, batch.items[i].sequence,
+                             number);
                     walrus_entries_free(&batch);
                     return CLI_DATA;
                 }

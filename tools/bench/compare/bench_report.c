@@ -116,7 +116,7 @@ void bench_report(struct bench *bench, struct bench_scenario *scenario)
                    scenario->name, bench->threads, bench->topic_count, walrus_sync_policy_text(&bench->sync, sync),
                    bench->options->min_bytes, bench->options->max_bytes, bench->options->runs);
         out_printf(&std_out, "  %-36s %12s %9s %9s %9s %9s %10s   %s\n", "", "entries/s", "MB/s", "p50 us", "p99 us",
-                   "p99.9 us", "max us", "walrus is x times that");
+                   "p99.9 us", "max us", "walrus / this");
     }
     for (unsigned i = 0; i < scenario->side_count; i++)
         report_side(bench, scenario, &scenario->sides[i]);

@@ -35,8 +35,8 @@ int peer_check_count(struct bench *bench, const char *name, uint64_t held)
 
     if (held == acknowledged)
         return CLI_OK;
-    return cli_error(bench->cli, CLI_DATA, "%s has acknowledged %" PRIu64 " entries and holds %" PRIu64, name,
-                     acknowledged, held);
+    return cli_error(bench->cli, CLI_DATA, "%s acknowledged %" PRIu64 " entries but holds %" PRIu64, name, acknowledged,
+                     held);
 }
 
 int peer_error(struct bench_load *load, const char *name, const char *what)
@@ -93,13 +93,13 @@ int bench_peers_look(struct bench *bench)
             bench->peers_there |= 1u << i;
             there++;
         } else {
-            cli_note(bench->cli, "%s is not installed (apt-get install %s), so it is left out", peer_names[i],
+            cli_note(bench->cli, "%s is not installed (apt-get install %s); skipping it", peer_names[i],
                      peer_packages[i]);
         }
     }
     if (there > 0)
         return CLI_OK;
-    return cli_error(bench->cli, CLI_UNAVAILABLE, "there is nothing to measure against");
+    return cli_error(bench->cli, CLI_UNAVAILABLE, "nothing to measure against; install at least one of the other logs");
 }
 
 static int run_scenario(struct bench *bench, bool many)
@@ -124,7 +124,7 @@ static int run_scenario(struct bench *bench, bool many)
     if (scenario->side_count > 1)
         status = bench_scenario_run(bench, scenario);
     else
-        cli_note(bench->cli, "none of the peers syncs before it acknowledges: sync each is left out");
+        cli_note(bench->cli, "skipping --fsync=each: none of the peers syncs before it acknowledges");
     free(scenario);
     return status;
 }

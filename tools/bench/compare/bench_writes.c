@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "tools/bench/compare/bench.h"
+#include "tools/bench/compare/populated.h"
 
 /* The number of an entry as it stands in its payload: the thread that wrote it, and a count. */
 static inline uint64_t entry_number(const struct bench_load *load, uint64_t count)
@@ -135,6 +136,11 @@ static void add_unsynced_peers(struct bench_scenario *scenario, bool mapped)
                                                                   .prepare = bench_files_prepare,
                                                                   .work = bench_peer_pwrite,
                                                                   .finish = bench_files_finish};
+    if (mapped && populated_works())
+        scenario->sides[scenario->side_count++] = (struct bench_side){.name = "populated mapping, with CRC32C",
+                                                                      .prepare = bench_files_prepare_populated,
+                                                                      .work = bench_peer_populated,
+                                                                      .finish = bench_files_finish_mapped};
 }
 
 static void add_synced_peers(struct bench_scenario *scenario, enum bench_peer peer)

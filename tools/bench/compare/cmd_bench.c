@@ -177,7 +177,7 @@ static error_t parse(int key, char *argument, struct argp_state *state)
         arguments->options.dir = argument;
         return 0;
     case BENCH_KEY_PLOT:
-        gnuplot_require(state, argument);
+        gnuplot_require(state);
         arguments->options.plot_path = argument;
         return 0;
     case BENCH_KEY_CSV:
@@ -201,7 +201,7 @@ static error_t parse(int key, char *argument, struct argp_state *state)
     case KEY_JOURNAL:
     case BENCH_KEY_TOUCH:
         if (!parse_value(key, argument, arguments))
-            argp_error(state, "'%s' is no value for that option; see --help", argument);
+            bench_reject(state, key, argument);
         return 0;
     default:
         return ARGP_ERR_UNKNOWN;
@@ -225,12 +225,15 @@ static int read_environment(const struct cli *cli, struct arguments *arguments)
         const char *text = getenv(variables[i].variable);
 
         if (text != NULL && !parse_value(variables[i].key, text, arguments))
-            return cli_error(cli, CLI_USAGE, "%s has no meaning: '%s'", variables[i].variable, text);
+            return cli_error(cli, CLI_USAGE, "invalid value '%s' in the environment variable %s; see --help", text,
+                             variables[i].variable);
     }
     if (writes != NULL && !cli_parse_duration_ns(writes, &arguments->options.write_duration_ns))
-        return cli_error(cli, CLI_USAGE, "WALRUS_WRITE_DURATION has no meaning: '%s'", writes);
+        return cli_error(cli, CLI_USAGE,
+                         "invalid value '%s' in the environment variable WALRUS_WRITE_DURATION; see --help", writes);
     if (reads != NULL && !cli_parse_duration_ns(reads, &arguments->options.read_duration_ns))
-        return cli_error(cli, CLI_USAGE, "WALRUS_READ_DURATION has no meaning: '%s'", reads);
+        return cli_error(cli, CLI_USAGE,
+                         "invalid value '%s' in the environment variable WALRUS_READ_DURATION; see --help", reads);
     arguments->duration_given = arguments->duration_given || writes != NULL;
     return CLI_OK;
 }
@@ -264,7 +267,7 @@ static int run(struct bench *bench)
     if (options->csv_path != NULL) {
         bench->csv = fopen(options->csv_path, "we");
         if (bench->csv == NULL)
-            status = cli_error(bench->cli, CLI_IO, "%s: %s", options->csv_path, strerror(errno));
+            status = cli_error(bench->cli, CLI_IO, "cannot write %s: %s", options->csv_path, strerror(errno));
         bench_csv_header(bench);
     }
     if (options->live && status == CLI_OK)
@@ -278,7 +281,7 @@ static int run(struct bench *bench)
         status = bench_plot_draw(bench);
     bench_plot_free(bench);
     if (bench->csv != NULL && fclose(bench->csv) != 0)
-        status = cli_error(bench->cli, CLI_IO, "%s: %s", options->csv_path, strerror(errno));
+        status = cli_error(bench->cli, CLI_IO, "cannot write %s: %s", options->csv_path, strerror(errno));
     bench_remove_tree(bench->dir);
     return status;
 }
@@ -314,7 +317,8 @@ static int run_bench(struct cli *cli, enum bench_kind kind, int argc, char **arg
     if (arguments.duration_given && !arguments.entries_given && (kind == BENCH_WRITES || kind == BENCH_BATCH))
         arguments.options.entries = 0;
     if (kind == BENCH_READS && arguments.options.entries == 0)
-        return cli_error(cli, CLI_USAGE, "bench reads needs --entries: what the write phase writes");
+        return cli_error(cli, CLI_USAGE,
+                         "--entries must be above 0: it is the number of entries written before reading");
     if (arguments.options.min_bytes > arguments.options.max_bytes)
         return cli_error(cli, CLI_USAGE, "--min-size is larger than --max-size");
     cli_catch_signals();
@@ -347,47 +351,49 @@ static int run_bench_peers(struct cli *cli, int argc, char **argv)
 }
 
 static const struct argp_option bench_options[] = {
-    {"threads", 't', "N|A-B|N,...", 0, "threads, or one series for each of these numbers (default 10)", 0},
-    {"topics", KEY_TOPICS, "N", 0, "topics; thread i uses topic i modulo N (default: as many as threads)", 0},
-    {"duration", KEY_DURATION, "TIME", 0, "longest time of one phase: 500ms, 30s, 2m, 1h (default 2s)", 0},
+    {"threads", 't', "N|A-B|N,...", 0,
+     "number of threads, 1 to 256; a range or list measures each in turn (default 10)", 0},
+    {"topics", KEY_TOPICS, "N", 0, "number of topics; thread i uses topic i modulo N (default: as many as threads)", 0},
+    {"duration", KEY_DURATION, "TIME", 0, "time limit of one run: 500ms, 30s, 2m, 1h (default 2s)", 0},
     {"entries", KEY_ENTRIES, "N", 0,
-     "entries of one phase, all threads together; 0: until the time is over "
+     "entries in one run, over all threads; 0: until the time limit "
      "(default 500000; 0 for writes and batch when a duration is given)",
      0},
-    {"min-size", KEY_MIN_SIZE, "BYTES", 0, "smallest payload (default 500)", 0},
-    {"max-size", KEY_MAX_SIZE, "BYTES", 0, "largest payload (default 1024)", 0},
-    {"batch", KEY_BATCH, "N", 0, "entries of a batch (default 256)", 0},
+    {"min-size", KEY_MIN_SIZE, "BYTES", 0, "smallest payload, at least 8 (default 500)", 0},
+    {"max-size", KEY_MAX_SIZE, "BYTES", 0, "largest payload, at most 64M (default 1024)", 0},
+    {"batch", KEY_BATCH, "N", 0, "entries in a batch, 1 to 2000 (default 256)", 0},
     {"fsync", KEY_FSYNC, "POLICY,...", 0,
-     "each, none, every:<n>ms; several: one after the other (default: none,each; "
+     "sync policy: each, none or every:<n>ms; a list measures each in turn (default: none,each; "
      "batch and reads: none)",
      0},
     BENCH_DIR_OPTION,
-    BENCH_CSV_OPTION("write the rows described below"),
+    BENCH_CSV_OPTION("write the results as CSV (see below)"),
     BENCH_PLOT_OPTION,
     BENCH_LIVE_OPTION,
     {"peer", KEY_PEER, "auto|none|fdatasync|dsync|direct|all|shared", 0,
-     "what walrus is measured against; synced writes: fdatasync (auto), dsync, direct, all; shared: one thread that "
-     "writes what all would, each topic's in its place, and syncs once",
+     "the plain loop to compare synced writes with (default auto: fdatasync); shared: one thread writes for all "
+     "topics and syncs once; none: measure only walrus",
      0},
-    {"backend", KEY_BACKEND, "fd|mmap", 0, "of the log (default: $WALRUS_BACKEND, else fd)", 0},
+    {"backend", KEY_BACKEND, "fd|mmap", 0, "the log's backend (default: $WALRUS_BACKEND, else fd)", 0},
     {"journal", KEY_JOURNAL, "BYTES", 0,
-     "size of the journal for synced appends to several topics, 0: none (default 4M)", 0},
-    {"mark", KEY_MARK, "BYTES", 0, "the log writes a clean mark after so much, 0: never (default 512M)", 0},
-    {"runs", KEY_RUNS, "N", 0, "pairs of runs (default 5)", 0},
+     "size of the journal for synced appends to several topics; 0: no journal (default 4M)", 0},
+    {"mark", KEY_MARK, "BYTES", 0, "bytes appended between two clean marks; 0: no marks (default 512M)", 0},
+    {"runs", KEY_RUNS, "N", 0, "runs of each side, 1 to 101 (default 5)", 0},
     BENCH_TOUCH_OPTION,
     {0},
 };
 
 static const char bench_doc[] =
-    "Does the same work through walrus and through plain files, in pairs in one run, and prints rates, "
-    "latencies and their ratio. Every entry is verified.\v"
-    "Environment: WALRUS_FSYNC, WALRUS_THREADS, WALRUS_DURATION, WALRUS_WRITE_DURATION, "
-    "WALRUS_READ_DURATION, WALRUS_BATCH_SIZE; options win.\n\n"
-    "CSV: a header; per second of a walrus run: timestamp,elapsed_seconds,writes_per_second,bytes_per_second,"
-    "total_writes,total_bytes,dirty_pages_kb,dirty_ratio_percent (reads: reads for writes); before each run: "
-    "#run,scenario,threads,topics,sync,run; after each scenario a row per side: #summary,scenario,side,threads,"
-    "topics,sync,runs,entries_per_second,megabytes_per_second,p50_ns,p99_ns,p999_ns,max_ns,ratio (walrus "
-    "to that side, median; 0 for walrus).\n\n"
+    "Does the same work with walrus and with plain files, in turn, and prints the rates, the latencies and the ratio "
+    "of "
+    "the rates. Every entry is verified.\v"
+    "Options override these variables: WALRUS_FSYNC, WALRUS_THREADS, WALRUS_DURATION, WALRUS_WRITE_DURATION, "
+    "WALRUS_READ_DURATION, WALRUS_BATCH_SIZE.\n\n"
+    "The CSV file has a row for each second of a walrus run: timestamp,elapsed_seconds,writes_per_second,"
+    "bytes_per_second,total_writes,total_bytes,dirty_pages_kb,dirty_ratio_percent (bench reads says reads for writes). "
+    "Each run starts with #run,scenario,threads,topics,sync,run. Each scenario ends with a row for each side: "
+    "#summary,scenario,side,threads,topics,sync,runs,entries_per_second,megabytes_per_second,p50_ns,p99_ns,p999_ns,"
+    "max_ns,ratio. The ratio is the median of walrus's rate divided by that side's, and 0 for walrus.\n\n"
     "--json: one object per side with the same names, ratio_low and ratio_high.";
 
 const struct command cmd_bench_writes = {
@@ -418,23 +424,24 @@ const struct command cmd_bench_batch = {
 };
 
 static const struct argp_option bench_peers_options[] = {
-    {"threads", 't', "N|A-B|N,...", 0, "threads, or one series for each of these numbers (default 1,10)", 0},
-    {"topics", KEY_TOPICS, "N", 0, "topics; thread i uses topic i modulo N (default: as many as threads)", 0},
-    {"duration", KEY_DURATION, "TIME", 0, "longest time of one phase: 500ms, 30s (default 1s)", 0},
-    {"entries", KEY_ENTRIES, "N", 0,
-     "entries of one phase, all threads together; 0: until the time is over (default 500000)", 0},
-    {"min-size", KEY_MIN_SIZE, "BYTES", 0, "smallest payload (default 500)", 0},
-    {"max-size", KEY_MAX_SIZE, "BYTES", 0, "largest payload (default 1024)", 0},
-    {"batch", KEY_BATCH, "N", 0, "entries of a batch, a pipeline, a window (default 256)", 0},
-    {"fsync", KEY_FSYNC, "POLICY,...", 0, "each, none, every:<n>ms; several: one after the other (default: none,each)",
+    {"threads", 't', "N|A-B|N,...", 0,
+     "number of threads, 1 to 256; a range or list measures each in turn (default 1,10)", 0},
+    {"topics", KEY_TOPICS, "N", 0, "number of topics; thread i uses topic i modulo N (default: as many as threads)", 0},
+    {"duration", KEY_DURATION, "TIME", 0, "time limit of one run: 500ms, 30s (default 1s)", 0},
+    {"entries", KEY_ENTRIES, "N", 0, "entries in one run, over all threads; 0: until the time limit (default 500000)",
      0},
+    {"min-size", KEY_MIN_SIZE, "BYTES", 0, "smallest payload, at least 8 (default 500)", 0},
+    {"max-size", KEY_MAX_SIZE, "BYTES", 0, "largest payload, at most 64M (default 1024)", 0},
+    {"batch", KEY_BATCH, "N", 0, "entries in a batch or pipeline, 1 to 2000 (default 256)", 0},
+    {"fsync", KEY_FSYNC, "POLICY,...", 0,
+     "sync policy: each, none or every:<n>ms; a list measures each in turn (default: none,each)", 0},
     BENCH_DIR_OPTION,
-    BENCH_CSV_OPTION("write rows, as bench writes does"),
+    BENCH_CSV_OPTION("write the results as CSV, as bench writes does"),
     BENCH_PLOT_OPTION,
     BENCH_LIVE_OPTION,
-    {"peer", KEY_PEER, "rocksdb,redis,nats", 0, "these only (default: all that are installed)", 0},
-    {"backend", KEY_BACKEND, "fd|mmap", 0, "of the log (default: $WALRUS_BACKEND, else fd)", 0},
-    {"runs", KEY_RUNS, "N", 0, "runs of each side, in turn (default 3)", 0},
+    {"peer", KEY_PEER, "rocksdb,redis,nats", 0, "the logs to compare with (default: all that are installed)", 0},
+    {"backend", KEY_BACKEND, "fd|mmap", 0, "the log's backend (default: $WALRUS_BACKEND, else fd)", 0},
+    {"runs", KEY_RUNS, "N", 0, "runs of each side, 1 to 101 (default 3)", 0},
     BENCH_TOUCH_OPTION,
     {0},
 };
@@ -443,16 +450,17 @@ const struct command cmd_bench_peers = {
     .name = "bench peers",
     .summary = BENCH_PEERS_SUMMARY,
     .doc =
-        "Appends the same payloads through walrus, RocksDB's write-ahead log, Redis streams and NATS JetStream, in "
-        "turn "
-        "in one run, an entry at a time and many (a batch; a pipeline; a window), and prints rates, latencies and "
-        "their "
-        "ratio. Those that are installed take part: librocksdb7.8, redis-server, nats-server.\v"
-        "Each gets an empty directory of its own; the servers are started for each run, Redis on a socket there and "
-        "NATS at a port of 127.0.0.1, and killed. Afterwards each must hold as many entries as it acknowledged.\n\n"
-        "Policy each: RocksDB with sync, Redis with appendfsync always; NATS, which acknowledges without a sync, "
-        "is left out. Otherwise: without sync, appendfsync everysec, a stream in files. RocksDB's memory table takes "
-        "all entries, so that nothing is flushed.\n\nEnvironment, CSV and --json as for bench writes.",
+        "Appends the same payloads to walrus, RocksDB's write-ahead log, Redis streams and NATS JetStream, singly and "
+        "in "
+        "batches, and prints rates, latencies and ratios. It uses those that are installed: librocksdb7.8, "
+        "redis-server, "
+        "nats-server.\v"
+        "Each run starts its own server in an empty directory: Redis on a Unix socket, NATS on 127.0.0.1. Afterwards "
+        "each log must hold as many entries as it acknowledged.\n\n"
+        "With --fsync=each, RocksDB syncs and Redis uses appendfsync always. NATS is skipped, because it acknowledges "
+        "without a sync. With other policies, RocksDB does not sync, Redis uses appendfsync everysec, and NATS stores "
+        "its stream in files. RocksDB's memory table is large enough that it never flushes.\n\n"
+        "The environment, the CSV file and --json are those of bench writes.",
     .options = bench_peers_options,
     .parse = parse,
     .run = run_bench_peers,

@@ -142,7 +142,8 @@ static int greet(struct bench *bench, struct bench_load *load, uint16_t port)
     if (load->wire == NULL ||
         !wire_putf(load->wire, "CONNECT {\"verbose\":false,\"pedantic\":false}\r\nSUB _INBOX.%u 1\r\n", load->index) ||
         !wire_send(load->wire))
-        return cli_error(bench->cli, CLI_UNAVAILABLE, "nats-server at port %u: %s", port, strerror(errno));
+        return cli_error(bench->cli, CLI_UNAVAILABLE, "cannot talk to nats-server on port %u: %s", port,
+                         strerror(errno));
     return CLI_OK;
 }
 
@@ -159,7 +160,7 @@ static int make_stream(struct bench *bench, unsigned topic)
              topic);
     made = ask(bench->loads[0].wire, 0, subject, body, answer);
     if (made == NULL)
-        return cli_error(bench->cli, CLI_UNAVAILABLE, "nats-server makes no stream: %s", answer);
+        return cli_error(bench->cli, CLI_UNAVAILABLE, "nats-server did not create a stream: %s", answer);
     json_decref(made);
     return CLI_OK;
 }
@@ -174,17 +175,17 @@ static int start(struct bench *bench, const char *dir)
     uint16_t port;
 
     if (!wire_find_program("nats-server", program, sizeof(program)))
-        return cli_error(bench->cli, CLI_UNAVAILABLE, "nats-server is gone");
+        return cli_error(bench->cli, CLI_UNAVAILABLE, "cannot find nats-server any more; was it removed?");
     if (mkdir(dir, 0700) != 0)
-        return cli_error(bench->cli, CLI_IO, "%s: %s", dir, strerror(errno));
+        return cli_error(bench->cli, CLI_IO, "cannot write %s: %s", dir, strerror(errno));
     snprintf(store, sizeof(store), "%s/store", dir);
     snprintf(log_path, sizeof(log_path), "%s/log", dir);
     int error = wire_start(argv, log_path, &server);
     if (error != 0)
-        return cli_error(bench->cli, CLI_UNAVAILABLE, "%s: %s", program, strerror(error));
+        return cli_error(bench->cli, CLI_UNAVAILABLE, "cannot start %s: %s", program, strerror(error));
     port = wait_for_port(dir);
     if (port == 0)
-        return cli_error(bench->cli, CLI_UNAVAILABLE, "%s does not start", program);
+        return cli_error(bench->cli, CLI_UNAVAILABLE, "%s did not start", program);
     for (unsigned i = 0; status == CLI_OK && i < bench->threads; i++)
         status = greet(bench, &bench->loads[i], port);
     for (unsigned i = 0; status == CLI_OK && i < bench->topic_count; i++)
@@ -217,7 +218,7 @@ static int finish(struct bench *bench)
         snprintf(subject, sizeof(subject), "STREAM.INFO.topic-%u", i);
         info = ask(bench->loads[0].wire, 0, subject, "", answer);
         if (info == NULL)
-            status = cli_error(bench->cli, CLI_IO, "nats-server, asked for the length of topic-%u: %s", i, answer);
+            status = cli_error(bench->cli, CLI_IO, "nats-server did not report the length of topic-%u: %s", i, answer);
         held += (uint64_t)json_integer_value(json_object_get(json_object_get(info, "state"), "messages"));
         json_decref(info);
     }

@@ -1,6 +1,7 @@
 /* Redis streams: a server of ours on a socket in the bench's directory, with an append-only file; XADD from each
  * thread. */
 #include <errno.h>
+#include <fcntl.h>
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -90,7 +91,7 @@ static void clean_up(struct bench *bench)
 static int start(struct bench *bench, const char *dir)
 {
     char program[BENCH_PATH_BYTES];
-    char socket[BENCH_PATH_BYTES + 32];
+    char socket[64];
     char log_path[BENCH_PATH_BYTES + 32];
     const char *fsync = bench->sync.mode == WALRUS_SYNC_EACH ? "always" : "everysec";
     /* No copy of the whole in between, neither as a snapshot nor as a shorter append-only file. */
@@ -98,7 +99,7 @@ static int start(struct bench *bench, const char *dir)
                     "--port",
                     "0",
                     "--unixsocket",
-                    socket,
+                    "socket", /* Redis changes to --dir first */
                     "--dir",
                     (char *)dir,
                     "--save",
@@ -114,20 +115,24 @@ static int start(struct bench *bench, const char *dir)
                     NULL};
 
     if (!wire_find_program("redis-server", program, sizeof(program)))
-        return cli_error(bench->cli, CLI_UNAVAILABLE, "redis-server is gone");
+        return cli_error(bench->cli, CLI_UNAVAILABLE, "cannot find redis-server any more; was it removed?");
     if (mkdir(dir, 0700) != 0)
-        return cli_error(bench->cli, CLI_IO, "%s: %s", dir, strerror(errno));
-    snprintf(socket, sizeof(socket), "%s/socket", dir);
+        return cli_error(bench->cli, CLI_IO, "cannot write %s: %s", dir, strerror(errno));
     snprintf(log_path, sizeof(log_path), "%s/log", dir);
     int error = wire_start(argv, log_path, &server);
     if (error != 0)
-        return cli_error(bench->cli, CLI_UNAVAILABLE, "%s: %s", program, strerror(error));
-    for (unsigned i = 0; i < bench->threads; i++) {
+        return cli_error(bench->cli, CLI_UNAVAILABLE, "cannot start %s: %s", program, strerror(error));
+    /* A socket's address has room for 107 bytes, which the path of the directory may exceed. */
+    int dir_fd = open(dir, O_PATH | O_CLOEXEC);
+    bool connected = dir_fd >= 0;
+    snprintf(socket, sizeof(socket), "/proc/self/fd/%d/socket", dir_fd);
+    for (unsigned i = 0; connected && i < bench->threads; i++) {
         bench->loads[i].wire = i == 0 ? connect_when_up(socket) : wire_connect_unix(socket);
-        if (bench->loads[i].wire == NULL)
-            return cli_error(bench->cli, CLI_UNAVAILABLE, "%s does not answer on %s", program, socket);
+        connected = bench->loads[i].wire != NULL;
     }
-    return CLI_OK;
+    if (dir_fd >= 0)
+        close(dir_fd);
+    return connected ? CLI_OK : cli_error(bench->cli, CLI_UNAVAILABLE, "%s does not answer on %s/socket", program, dir);
 }
 
 static int prepare(struct bench *bench)
@@ -157,7 +162,7 @@ static int finish(struct bench *bench)
         if (wire_putf(wire, "*2\r\n$4\r\nXLEN\r\n$%d\r\n%s\r\n", length, name) && wire_send(wire))
             line = wire_line(wire);
         if (line == NULL || line[0] != ':' || !cli_parse_u64(line + 1, &entries))
-            status = cli_error(bench->cli, CLI_IO, "Redis, asked for the length of %s: %s", name,
+            status = cli_error(bench->cli, CLI_IO, "Redis did not report the length of %s: %s", name,
                                line != NULL ? line : strerror(errno));
         else
             held += entries;

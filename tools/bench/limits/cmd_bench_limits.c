@@ -24,6 +24,8 @@ const struct limit all_limits[] = {
     {"entry to page cache", "memcpy, mapped, faulted", 768, limit_mapped_warm},
     {"entry to page cache", "memcpy, mapped, faulted", 64, limit_mapped_warm},
     {"entry to page cache", "memcpy, mapped, cold", 768, limit_mapped_cold},
+    {"entry to page cache", "populated mapping, with CRC32C", 768, limit_populated},
+    {"entry to page cache", "populated mapping, with CRC32C", 64, limit_populated},
     {"entry to page cache", "staged 256 KiB, one pwrite", 768, limit_staged},
     {"entry to page cache", "staged 256 KiB, one pwrite", 64, limit_staged},
     {"entry to page cache", "one pwritev of 64 entries", 768, limit_gathered},
@@ -142,7 +144,7 @@ static int run_limit(struct limits *limits, const struct limit *limit, struct pr
     if (status == CLI_OK && run->count > 0)
         report(limits, limit, rates, taken);
     else if (status == CLI_OK)
-        cli_note(limits->cli, "%s, %s: not to be had here", limit->group, limit->name);
+        cli_note(limits->cli, "%s, %s: skipped, not supported on this machine", limit->group, limit->name);
     free(taken);
     free(run);
     return status;
@@ -176,11 +178,11 @@ static error_t parse(int key, char *argument, struct argp_state *state)
     case KEY_RUNS:
         limits->runs = cli_parse_u64(argument, &number) && number <= BENCH_RUNS_MAX ? (unsigned)number : 0;
         if (limits->runs == 0)
-            argp_error(state, "--runs: from 1 to %u", BENCH_RUNS_MAX);
+            bench_reject(state, key, argument);
         return 0;
     case KEY_DURATION:
         if (!cli_parse_duration_ns(argument, &limits->duration_ns) || limits->duration_ns == 0)
-            argp_error(state, "'%s' is no time", argument);
+            bench_reject(state, key, argument);
         return 0;
     case BENCH_KEY_DIR:
         limits->parent = argument;
@@ -190,7 +192,7 @@ static error_t parse(int key, char *argument, struct argp_state *state)
         return 0;
     case BENCH_KEY_PLOT:
         limits->plot_path = argument;
-        gnuplot_require(state, argument);
+        gnuplot_require(state);
         return 0;
     default:
         return ARGP_ERR_UNKNOWN;
@@ -210,15 +212,16 @@ static int run_bench_limits(struct cli *cli, int argc, char **argv)
     cli_catch_signals();
     status = run_all(&limits);
     bench_remove_tree(limits.dir);
-    return bars_end(cli, status, limits.csv_path, limits.plot_path, "what this machine allows, one thread",
-                    &limits.bars);
+    return bars_end(cli, status, limits.csv_path, limits.plot_path,
+                    "What this machine can do with one thread (longer is better)", &limits.bars);
 }
 
 static const struct argp_option bench_limits_options[] = {
-    {"runs", KEY_RUNS, "N", 0, "runs of each (default 3)", 0},
-    {"duration", KEY_DURATION, "TIME", 0, "of a run (default 300ms); a growing file ends it at 1 GiB", 0},
+    {"runs", KEY_RUNS, "N", 0, "runs of each loop, 1 to 101 (default 3)", 0},
+    {"duration", KEY_DURATION, "TIME", 0, "length of a run (default 300ms); it ends early when its file reaches 1 GiB",
+     0},
     BENCH_DIR_OPTION,
-    BENCH_CSV_OPTION("write group,name,unit,value,low,high"),
+    BENCH_CSV_OPTION("write the results as CSV: group,name,unit,value,low,high"),
     BENCH_PLOT_OPTION,
     {0},
 };
@@ -228,10 +231,10 @@ const struct command cmd_bench_limits = {
     .summary = BENCH_LIMITS_SUMMARY,
     .parse = parse,
     .doc =
-        "Measures the barest loops that a log could consist of, with one thread: entries into the page cache by each "
-        "way "
-        "that there is, durable writes, sequential writes, checksums. What walrus does can be no faster than these.\v"
-        "Per second are entries, writes or checksums. Entries have 32 bytes of header beside the bytes that are told.",
+        "Measures the bare loops that a log is built from, with one thread: ways to get an entry into the page cache, "
+        "durable writes, sequential writes and checksums. walrus cannot be faster than these.\v"
+        "The rates count entries, writes or checksums. Each entry has a 32-byte header in addition to the bytes shown. "
+        "The populated mapping has a second thread that faults its pages in ahead of the writer.",
     .options = bench_limits_options,
     .run = run_bench_limits,
 };

@@ -58,6 +58,7 @@ int limit_pwritev(struct limit_run *run);
 int limit_pwrite(struct limit_run *run);
 int limit_mapped_warm(struct limit_run *run);
 int limit_mapped_cold(struct limit_run *run);
+int limit_populated(struct limit_run *run);
 int limit_staged(struct limit_run *run);
 int limit_gathered(struct limit_run *run);
 int limit_gathered_over(struct limit_run *run);

@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "tools/bench/compare/bench.h"
+#include "tools/bench/compare/populated.h"
 #include "tools/bench/limits/limits.h"
 
 #define STAGE_BYTES ((size_t)256 << 10)
@@ -154,6 +155,30 @@ int limit_mapped_warm(struct limit_run *run)
 int limit_mapped_cold(struct limit_run *run)
 {
     return mapped(run, false);
+}
+
+int limit_populated(struct limit_run *run)
+{
+    uint8_t *payload = payload_of(run->bytes);
+    struct populated *mapping = NULL;
+    int fd = create(run);
+    int error = fd < 0 || payload == NULL ? errno : populated_open(fd, LIMIT_WRITES_BYTES, &mapping);
+    bool room = error == 0;
+
+    limit_begin(run);
+    while (room && limit_goes_on(run, 0)) {
+        uint64_t begin_ns = SAMPLED(run) ? cli_clock_ns() : 0;
+
+        room = populated_append(mapping, run->count, payload, run->bytes);
+        if (begin_ns != 0)
+            note(run, begin_ns);
+        run->count += room;
+    }
+    limit_end(run);
+    populated_close(mapping);
+    close(fd);
+    free(payload);
+    return error == ENOSYS ? LIMIT_MISSING : error;
 }
 
 /* 64 entries a pwritev, header and payload a part each. */

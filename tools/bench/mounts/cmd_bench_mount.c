@@ -45,6 +45,7 @@ struct mount_side {
 
 struct mount_row {
     const char *name;
+    const char *title;  /* in the picture */
     const char *what;   /* that is counted */
     const char *script; /* for bash, see run_script(); NULL: threads write 64 bytes a time */
     const char *before; /* another one, on each side, before the clock starts; or NULL */
@@ -79,9 +80,9 @@ struct mount_bench {
     struct bars bars;
 };
 
-#define WRITES(label, count, single)                                                                                   \
+#define WRITES(label, words, count, single)                                                                            \
     {                                                                                                                  \
-        .name = label, .what = "writes", .side_count = 5,                                                              \
+        .name = label, .title = words, .what = "writes", .side_count = 5,                                              \
         .sides = {{"walrus", SERVER_WALRUS, "sync=none", count, single},                                               \
                   {"a mount that counts, same transport", SERVER_NULL, NULL, count, single},                           \
                   {"the same, libfuse's loop", SERVER_LIBFUSE, NULL, count, single},                                   \
@@ -98,9 +99,10 @@ struct mount_bench {
         .name = "a mount that counts, same transport", .server = SERVER_NULL                                           \
     }
 
-#define SHELL(label, counted, first, text, number)                                                                     \
+#define SHELL(label, words, counted, first, text, number)                                                              \
     {                                                                                                                  \
-        .name = label, .what = counted, .before = first, .script = text, .count = number, .side_count = 4,             \
+        .name = label, .title = words, .what = counted, .before = first, .script = text, .count = number,              \
+        .side_count = 4,                                                                                               \
         .sides = {{.name = "walrus", .server = SERVER_WALRUS, .options = "sync=none"},                                 \
                   {.name = "a plain file", .server = SERVER_NONE},                                                     \
                   COUNTS,                                                                                              \
@@ -108,18 +110,20 @@ struct mount_bench {
     }
 
 static struct mount_row all_rows[] = {
-    WRITES("write", 1, true),
-    WRITES("write10", 10, false),
-    WRITES("write10x1", 10, true),
-    SHELL("cat-in", "lines", NULL, FILL, 0),
-    SHELL("cat-out", "lines", FILL, "cat \"$F\" >/dev/null", 0),
+    WRITES("write", "One program calls write() for each line", 1, true),
+    WRITES("write10", "Ten threads write to ten topics", 10, false),
+    WRITES("write10x1", "Ten threads write to one topic", 10, true),
+    SHELL("cat-in", "Append a large file: cat file >>topic", "lines", NULL, FILL, 0),
+    SHELL("cat-out", "Read a topic: cat topic", "lines", FILL, "cat \"$F\" >/dev/null", 0),
     /* As awk reads; sed and others that use stdio take twice as much. */
-    SHELL("read-4k", "lines", FILL, "dd if=\"$F\" of=/dev/null bs=4K count=$((COUNT * 100 / 4096 + 1)) status=none",
-          200000),
-    SHELL("echo", "lines", NULL, "for ((i = 0; i < 10000; i++)); do echo a line of some length >>\"$F\"; done", 10000),
-    SHELL("descriptor", "lines", NULL, "for ((i = 0; i < 50000; i++)); do echo a line of some length; done >>\"$F\"",
-          50000),
+    SHELL("read-4k", "Read a topic 4 KiB at a time", "lines", FILL,
+          "dd if=\"$F\" of=/dev/null bs=4K count=$((COUNT * 100 / 4096 + 1)) status=none", 200000),
+    SHELL("echo", "Open the topic for each line: echo line >>topic", "lines", NULL,
+          "for ((i = 0; i < 10000; i++)); do echo a line of some length >>\"$F\"; done", 10000),
+    SHELL("descriptor", "A shell loop echoes lines to an open topic", "lines", NULL,
+          "for ((i = 0; i < 50000; i++)); do echo a line of some length; done >>\"$F\"", 50000),
     {.name = "colocation",
+     .title = "One writer, with and without the options that shorten its wait",
      .what = "writes",
      .side_count = 3,
      .sides = {{"walrus, 1 writer", SERVER_WALRUS, "sync=none", 1, true},
@@ -127,6 +131,7 @@ static struct mount_row all_rows[] = {
                {"and with -o no_busy_poll", SERVER_WALRUS, "sync=none,no_colocation,no_busy_poll", 1, true}}},
     /* One entry a read(2), and a cursor that is durable every thousand. */
     {.name = "drain",
+     .title = "Consume one entry per read(): cat .drain/topic",
      .what = "lines",
      .before = "head -n 100000 \"$IN\" >>\"$F\" && if [ -d \"$DATA\" ]; then \"$WALRUS\" -D \"$DATA\" group create "
                "g --consistency at-least-once:1000; fi",
@@ -144,6 +149,7 @@ static struct mount_row all_rows[] = {
                 .script = "cat \"$DIR/lines\" >/dev/null"},
                {.name = BAREST, .server = SERVER_BARE, .script = "cat \"$DIR/lines\" >/dev/null"}}},
     {.name = "consume",
+     .title = "Consume with the walrus command",
      .what = "lines",
      .before = "head -n 1000000 \"$IN\" >>\"$F\"",
      .count = 1000000,
@@ -154,6 +160,7 @@ static struct mount_row all_rows[] = {
                 .script = "\"$WALRUS\" -D \"$DATA\" consume t0 >/dev/null"},
                {.name = "a plain file, cat", .server = SERVER_NONE, .script = "cat \"$F\" >/dev/null"}}},
     {.name = "each10x1",
+     .title = "Every write is synced to disk",
      .what = "writes",
      .side_count = 2,
      .sides = {{"walrus, sync each, 10 writers of a topic", SERVER_WALRUS, "sync=each", 10, true},
@@ -220,7 +227,7 @@ static int start(struct mount_bench *bench, const struct mount_side *side)
     snprintf(bench->target, sizeof(bench->target), "%s/target", bench->dir);
     snprintf(data, sizeof(data), "%s/data", bench->dir);
     if (mkdir(bench->target, 0700) != 0 || stat(bench->target, &before) != 0)
-        return cli_error(bench->cli, CLI_IO, "%s: %s", bench->target, strerror(errno));
+        return cli_error(bench->cli, CLI_IO, "cannot write %s: %s", bench->target, strerror(errno));
     if (side->server == SERVER_NONE)
         return CLI_OK;
     bench->server = fork();
@@ -235,7 +242,9 @@ static int start(struct mount_bench *bench, const struct mount_side *side)
             break;
         usleep(1000);
     }
-    return cli_error(bench->cli, CLI_UNAVAILABLE, "%s does not mount", program_of(bench, side));
+    return cli_error(bench->cli, CLI_UNAVAILABLE,
+                     "%s did not mount; check that it is installed and that you may use /dev/fuse",
+                     program_of(bench, side));
 }
 
 static void stop(struct mount_bench *bench)
@@ -315,7 +324,8 @@ static int run_writers(struct mount_bench *bench, const struct mount_side *side,
     *rate = (double)count / (seconds_now() - begun);
     pthread_barrier_destroy(&barrier);
     free(writers);
-    return status == 0 ? CLI_OK : cli_error(bench->cli, CLI_IO, "write into %s: %s", bench->target, strerror(status));
+    return status == 0 ? CLI_OK
+                       : cli_error(bench->cli, CLI_IO, "cannot write into %s: %s", bench->target, strerror(status));
 }
 
 /* $F: the file, $DIR: the directory that it is in, $DATA: the log, $IN: the input, $WALRUS: the command, $COUNT: what
@@ -343,7 +353,7 @@ static int run_script(struct mount_bench *bench, const char *script, uint64_t co
     }
     while (waitpid(child, &status, 0) < 0 && errno == EINTR) {
     }
-    return status == 0 ? CLI_OK : cli_error(bench->cli, CLI_IO, "'%s' failed", script);
+    return status == 0 ? CLI_OK : cli_error(bench->cli, CLI_IO, "the benchmark's command failed: %s", script);
 }
 
 static int make_input(struct mount_bench *bench)
@@ -357,7 +367,9 @@ static int make_input(struct mount_bench *bench)
         line[LINE_BYTES - 1] = '\n';
         fwrite(line, 1, sizeof(line), file);
     }
-    return file != NULL && fclose(file) == 0 ? CLI_OK : cli_error(bench->cli, CLI_IO, "%s: %s", path, strerror(errno));
+    return file != NULL && fclose(file) == 0
+               ? CLI_OK
+               : cli_error(bench->cli, CLI_IO, "cannot write %s: %s", path, strerror(errno));
 }
 
 static int run_side(struct mount_bench *bench, const struct mount_row *row, struct mount_side *side, unsigned run)
@@ -396,6 +408,14 @@ static void report_limit(const struct mount_bench *bench, const struct mount_row
     out_printf(&std_out, "  %-55s   which is  %.2f (%.2f .. %.2f) times the plain file\n", "", ratio, low, high);
 }
 
+/* The picture leaves out the mounts that only count: they are of interest for work on the transports alone. */
+static const char *picture_label(const struct mount_row *row, const struct mount_side *side)
+{
+    if (side->server == SERVER_WALRUS)
+        return row->sides[1].server == SERVER_WALRUS ? side->name : "walrus";
+    return side->server == SERVER_NONE ? "a plain file" : side->server == SERVER_BARE ? "a minimal FUSE server" : "";
+}
+
 static void report_row(struct mount_bench *bench, const struct mount_row *row)
 {
     if (!bench->cli->json)
@@ -408,7 +428,11 @@ static void report_row(struct mount_bench *bench, const struct mount_row *row)
         double rate = bench_median(side->rates, bench->runs, &low, &high);
         char group[96];
         snprintf(group, sizeof(group), "%s: %s", row->name, row->what);
-        bars_add(&bench->bars, group, side->name, "per second", rate, low, high);
+        struct bar *bar = bars_add(&bench->bars, group, side->name, "per second", rate, low, high);
+        if (bar != NULL) {
+            bar->heading = row->title;
+            bar->label = picture_label(row, side);
+        }
         for (unsigned run = 0; run < bench->runs; run++)
             ratios[run] = row->sides[0].rates[run] / side->rates[run];
         double ratio = bench_median(ratios, bench->runs, &low, &high);
@@ -470,6 +494,15 @@ static int run_rows(struct mount_bench *bench)
 
 enum { KEY_RUNS = CLI_KEY_PRIVATE, KEY_DURATION, KEY_SIZE, KEY_TRANSPORT, KEY_WALRUSFS };
 
+static bool is_row(const char *name)
+{
+    for (size_t i = 0; i < sizeof(all_rows) / sizeof(all_rows[0]); i++) {
+        if (strcmp(all_rows[i].name, name) == 0)
+            return true;
+    }
+    return false;
+}
+
 static error_t parse(int key, char *argument, struct argp_state *state)
 {
     struct mount_bench *bench = state->input;
@@ -478,19 +511,19 @@ static error_t parse(int key, char *argument, struct argp_state *state)
     case KEY_RUNS:
         bench->runs = cli_parse_u64(argument, &number) && number <= BENCH_RUNS_MAX ? (unsigned)number : 0;
         if (bench->runs == 0)
-            argp_error(state, "--runs: from 1 to %u", BENCH_RUNS_MAX);
+            bench_reject(state, key, argument);
         return 0;
     case KEY_DURATION:
         if (!cli_parse_duration_ns(argument, &bench->duration_ns) || bench->duration_ns == 0)
-            argp_error(state, "'%s' is no time", argument);
+            bench_reject(state, key, argument);
         return 0;
     case KEY_SIZE:
         if (!cli_parse_bytes(argument, &bench->input_bytes) || bench->input_bytes < LINE_BYTES)
-            argp_error(state, "'%s' is no size", argument);
+            bench_reject(state, key, argument);
         return 0;
     case BENCH_KEY_TOUCH:
         if (!cli_parse_bytes(argument, &bench->touch_bytes))
-            argp_error(state, "'%s' is no size", argument);
+            bench_reject(state, key, argument);
         return 0;
     case BENCH_KEY_DIR:
         bench->parent = argument;
@@ -500,10 +533,16 @@ static error_t parse(int key, char *argument, struct argp_state *state)
         return 0;
     case BENCH_KEY_PLOT:
         bench->plot_path = argument;
-        gnuplot_require(state, argument);
+        gnuplot_require(state);
         return 0;
     case KEY_TRANSPORT:
         bench->transport = argument;
+        return 0;
+    case ARGP_KEY_END:
+        for (unsigned i = 0; i < bench->cli->argument_count; i++) {
+            if (!is_row(bench->cli->arguments[i]))
+                argp_error(state, "unknown row '%s'; --help lists the rows", bench->cli->arguments[i]);
+        }
         return 0;
     case KEY_WALRUSFS:
         snprintf(bench->walrusfs, sizeof(bench->walrusfs), "%s", argument);
@@ -551,20 +590,20 @@ static int run_bench_mount(struct cli *cli, int argc, char **argv)
     cli_catch_signals();
     status = run_rows(&bench);
     bench_remove_tree(bench.dir);
-    return bars_end(cli, status, bench.csv_path, bench.plot_path, "through the mount, and beside it", &bench.bars);
+    return bars_end(cli, status, bench.csv_path, bench.plot_path,
+                    "Lines per second through the mount (longer is better)", &bench.bars);
 }
 
 static const struct argp_option bench_mount_options[] = {
-    {"runs", KEY_RUNS, "N", 0, "runs of each side, in turn (default 5)", 0},
-    {"duration", KEY_DURATION, "TIME", 0, "of a run of writers (default 2s)", 0},
-    {"size", KEY_SIZE, "BYTES", 0, "of the input, lines of 100 bytes (default 256M)", 0},
+    {"runs", KEY_RUNS, "N", 0, "runs of each side, 1 to 101 (default 5)", 0},
+    {"duration", KEY_DURATION, "TIME", 0, "length of a run in the rows with writer threads (default 2s)", 0},
+    {"size", KEY_SIZE, "BYTES", 0, "size of the input, which has lines of 100 bytes (default 256M)", 0},
     BENCH_TOUCH_OPTION,
     BENCH_DIR_OPTION,
-    BENCH_CSV_OPTION("write group,name,unit,value,low,high"),
+    BENCH_CSV_OPTION("write the results as CSV: group,name,unit,value,low,high"),
     BENCH_PLOT_OPTION,
-    {"transport", KEY_TRANSPORT, "auto|uring|plain", 0, "of walrusfs and walrusfs-null (default auto)", 0},
-    {"walrusfs", KEY_WALRUSFS, "FILE", 0,
-     "the daemon; walrusfs-null and walrusfs-bare lie beside it (default: of this build)", 0},
+    {"transport", KEY_TRANSPORT, "auto|uring|plain", 0, "the FUSE transport (default auto)", 0},
+    {"walrusfs", KEY_WALRUSFS, "FILE", 0, "the daemon to measure (default: the one that belongs to this walrus)", 0},
     {0},
 };
 
@@ -575,10 +614,14 @@ const struct command cmd_bench_mount = {
     .arguments = "[ROW...]",
     .arguments_max = COMMAND_ARGUMENTS_ANY,
     .doc =
-        "Does the same work through a mount, through one that only counts, and through plain files, and prints "
-        "rates and ratios. The work of one caller is also done through the barest server that there can be, on one "
-        "CPU with it.\vRows, all by default: write write10 write10x1 cat-in cat-out read-4k echo descriptor colocation "
-        "drain consume each10x1. Writers write 64 bytes a time.",
+        "Does the same work through a walrus mount, a mount that only counts requests, and plain files. It prints the "
+        "rates and their ratios. Rows with one caller also use a minimal FUSE server on the caller's CPU.\v"
+        "The rows, all by default: write, write10 and write10x1 (64-byte writes by one thread, by ten to ten topics, "
+        "by "
+        "ten to one topic); cat-in and cat-out (cat to and from a topic); read-4k (dd); echo (echo >> in a loop); "
+        "descriptor (echo to an open file); colocation (one writer with other mount options); drain (cat .drain); "
+        "consume "
+        "(walrus consume); each10x1 (ten writers with sync=each).",
     .options = bench_mount_options,
     .run = run_bench_mount,
 };

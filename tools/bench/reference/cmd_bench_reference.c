@@ -257,7 +257,7 @@ static int run_scenario(struct reference *reference, enum reference_scenario whi
     if (live != NULL)
         fclose(live);
     if (fclose(csv) != 0 && status == CLI_OK)
-        status = cli_error(reference->cli, CLI_IO, "%s: %s", reference_files[which], strerror(errno));
+        status = cli_error(reference->cli, CLI_IO, "cannot write %s: %s", reference_files[which], strerror(errno));
     if (status == CLI_OK && reference->format != NULL)
         status = reference_draw(reference->cli, reference->output, which, reference->format);
     return status;
@@ -301,11 +301,11 @@ static int run(struct reference *reference)
     int status;
 
     if (mkdir(reference->output, 0777) != 0 && errno != EEXIST)
-        return cli_error(reference->cli, CLI_IO, "%s: %s", reference->output, strerror(errno));
+        return cli_error(reference->cli, CLI_IO, "cannot write %s: %s", reference->output, strerror(errno));
     snprintf(path, sizeof(path), "%.4000s/latency.csv", reference->output);
     reference->latencies = fopen(path, "we");
     if (reference->latencies == NULL)
-        return cli_error(reference->cli, CLI_IO, "%s: %s", path, strerror(errno));
+        return cli_error(reference->cli, CLI_IO, "cannot write %s: %s", path, strerror(errno));
     fputs("scenario,phase,threads,sync,entries_per_second,megabytes_per_second,p50_ns,p99_ns,p999_ns,max_ns,"
           "dirty_ratio_percent_max\n",
           reference->latencies);
@@ -319,7 +319,7 @@ static int run(struct reference *reference)
         bench_remove_tree(bench->dir);
     }
     if (fclose(reference->latencies) != 0 && status == CLI_OK)
-        status = cli_error(reference->cli, CLI_IO, "%s: %s", path, strerror(errno));
+        status = cli_error(reference->cli, CLI_IO, "cannot write %s: %s", path, strerror(errno));
     return status;
 }
 
@@ -434,22 +434,21 @@ static error_t parse(int key, char *argument, struct argp_state *state)
         return 0;
     case KEY_OUTPUT:
         reference->output = argument;
-        if (!gnuplot_takes_path(argument))
-            argp_error(state, "--output: no quotes and backslashes, please, in '%s'", argument);
         return 0;
     case ARGP_KEY_END:
         if (reference->format != NULL)
-            gnuplot_require(state, reference->output);
+            gnuplot_require(state);
         for (unsigned i = 0; i < reference->cli->argument_count; i++) {
             if (!parse_scenario(reference->cli->arguments[i], reference))
-                argp_error(state, "there is no scenario '%s'", reference->cli->arguments[i]);
+                argp_error(state, "unknown scenario '%s' (expected writes, reads, scaling, batch or batch-scaling)",
+                           reference->cli->arguments[i]);
         }
         return 0;
     default:
         if (argument == NULL || (key != 't' && (key < KEY_DURATION || key > KEY_PLOTS)))
             return ARGP_ERR_UNKNOWN;
         if (!parse_value(key, argument, reference))
-            argp_error(state, "'%s' is no value for that option; see --help", argument);
+            bench_reject(state, key, argument);
         return 0;
     }
 }
@@ -472,7 +471,8 @@ static int read_environment(struct reference *reference)
         const char *text = getenv(variables[i].variable);
 
         if (text != NULL && !parse_value(variables[i].key, text, reference))
-            return cli_error(reference->cli, CLI_USAGE, "%s has no meaning: '%s'", variables[i].variable, text);
+            return cli_error(reference->cli, CLI_USAGE, "invalid value '%s' in the environment variable %s; see --help",
+                             text, variables[i].variable);
     }
     /* The library reads these two as well, and does not know all that the reference does. */
     unsetenv("WALRUS_FSYNC");
@@ -515,16 +515,18 @@ static int run_bench_reference(struct cli *cli, int argc, char **argv)
 }
 
 static const struct argp_option bench_reference_options[] = {
-    {"output", KEY_OUTPUT, "DIR", 0, "where the CSV files go; made if need be (default: .)", 0},
-    {"threads", 't', "N|A-B", 0, "of scaling and batch-scaling: from 1 to N, or from A to B (default 1-10)", 0},
+    {"output", KEY_OUTPUT, "DIR", 0, "directory for the CSV files; created if missing (default: .)", 0},
+    {"threads", 't', "N|A-B", 0, "threads of the two scaling scenarios: from 1 to N, or from A to B (default 1-10)", 0},
     {"duration", KEY_DURATION, "TIME", 0,
-     "of a phase: 30s, 2m, 1h (default: 2m for writes and batch, 1m for reads, 30s for each number of threads)", 0},
-    {"write-duration", KEY_WRITE_DURATION, "TIME", 0, "of the write phase of reads", 0},
+     "length of a phase: 30s, 2m, 1h (default: 2m for writes and batch, 1m for reads, 30s for each number of threads)",
+     0},
+    {"write-duration", KEY_WRITE_DURATION, "TIME", 0, "length of the write phase of reads", 0},
     {"read-duration", KEY_READ_DURATION, "TIME", 0,
-     "longest time of the read phase (default: as long as the write phase)", 0},
-    {"batch", KEY_BATCH, "N", 0, "entries of a batch, at most 2000 (default 2000; 256 for batch-scaling)", 0},
-    {"fsync", KEY_FSYNC, "POLICY", 0, "sync-each, no-fsync, async (1000 ms, the default), <n>ms", 0},
-    {"backend", KEY_BACKEND, "fd|mmap", 0, "of the log (default fd)", 0},
+     "time limit of the read phase (default: as long as the write phase)", 0},
+    {"batch", KEY_BATCH, "N", 0, "entries in a batch, at most 2000 (default 2000; 256 for batch-scaling)", 0},
+    {"fsync", KEY_FSYNC, "POLICY", 0,
+     "sync policy: sync-each, no-fsync, <n>ms, or async (the default; here 1000 ms, as in the crate)", 0},
+    {"backend", KEY_BACKEND, "fd|mmap", 0, "the log's backend (default fd)", 0},
     {"plots", KEY_PLOTS, "svg|png", 0, "draw each CSV file with gnuplot", 0},
     BENCH_LIVE_OPTION,
     BENCH_DIR_OPTION,
@@ -537,20 +539,22 @@ const struct command cmd_bench_reference = {
     .parse = parse,
     .arguments = "[SCENARIO...]",
     .arguments_max = COMMAND_ARGUMENTS_ANY,
-    .doc = "Runs the five benchmarks of nubskr/walrus, with its load, its environment variables and its CSV files, "
-           "field for "
-           "field, and tells latencies besides (latency.csv). SCENARIO, all by default: writes reads scaling batch "
-           "batch-scaling.\vwrites (benchmark_throughput.csv): 10 threads on 10 topics, bursts of 50,000 to 500,000 "
-           "entries of "
-           "500 to 1024 bytes with half a second between them. reads (read_benchmark_throughput.csv): 5 threads write "
-           "batches of 2000 entries of 100 KiB, then each reads its topic, at least once (5000); the phase ends when "
-           "all is "
-           "read. scaling (scaling_results.csv, scaling_results_live.csv): as writes, without bursts; pauses of up to "
-           "50 ms in the first 15 % of the time. batch (batch_benchmark_throughput.csv): 16 threads. batch-scaling "
-           "(batch_scaling_results.csv).\n\n"
-           "At a few GB a second of 768-byte entries the defaults need as much disk as is written in two minutes. "
-           "Environment: WALRUS_FSYNC, WALRUS_THREADS, WALRUS_DURATION, WALRUS_WRITE_DURATION, WALRUS_READ_DURATION, "
-           "WALRUS_BATCH_SIZE, WALRUS_BACKEND; options win.",
+    .doc =
+        "Runs the five benchmarks of the Rust crate walrus-rust on walrus, with the same load, environment variables "
+        "and CSV files. Latencies go to latency.csv. The scenarios, all by default, are writes, reads, scaling, batch "
+        "and batch-scaling.\v"
+        "writes (benchmark_throughput.csv): 10 threads append to 10 topics, in bursts of 50,000 to 500,000 entries of "
+        "500 to 1024 bytes, half a second apart.\n\n"
+        "reads (read_benchmark_throughput.csv): 5 threads write batches of 2000 entries of 100 KiB. Then each reads "
+        "its topic with at-least-once:5000. Unlike in the crate, the phase ends when everything has been read.\n\n"
+        "scaling (scaling_results.csv, scaling_results_live.csv): like writes, without bursts, and with pauses of up "
+        "to 50 ms in the first 15 % of the time.\n\n"
+        "batch (batch_benchmark_throughput.csv): 16 threads append batches. batch-scaling "
+        "(batch_scaling_results.csv) varies the number of threads. Unlike in the crate, WALRUS_DURATION also applies "
+        "to both scaling scenarios.\n\n"
+        "The defaults write for two minutes, possibly several GB each second, so check the free disk space. Options "
+        "override these variables: WALRUS_FSYNC, WALRUS_THREADS, WALRUS_DURATION, WALRUS_WRITE_DURATION, "
+        "WALRUS_READ_DURATION, WALRUS_BATCH_SIZE, WALRUS_BACKEND.",
     .options = bench_reference_options,
     .run = run_bench_reference,
 };

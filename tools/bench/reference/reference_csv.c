@@ -32,7 +32,7 @@ FILE *reference_csv_begin(const struct cli *cli, const char *dir, enum reference
     snprintf(path, sizeof(path), "%s/%s.csv", dir, reference_files[scenario]);
     csv = fopen(path, "we");
     if (csv == NULL) {
-        cli_error(cli, CLI_IO, "%s: %s", path, strerror(errno));
+        cli_error(cli, CLI_IO, "cannot write %s: %s", path, strerror(errno));
         return NULL;
     }
     fprintf(csv, "%s\n", first_lines[scenario]);
@@ -144,37 +144,47 @@ void reference_csv_zero(struct bench *bench, enum reference_scenario scenario)
 static const char *const plots[REFERENCE_SCENARIOS] = {
     [REF_WRITES] =
         "set multiplot layout 3,1 title 'writes'\nset xlabel 'seconds'\nset ylabel 'entries per second'\n"
-        "plot f using 2:3 with lines lw 2 notitle\nset ylabel 'MB per second'\nplot f using 2:($4/1e6) with "
-        "lines lw 2 notitle\nset ylabel 'dirty pages, % of memory'\nplot f using 2:8 with lines lw 2 notitle\n",
+        "plot $rows using 2:3 with lines lw 2 notitle\nset ylabel 'MB per second'\nplot $rows using 2:($4/1e6) with "
+        "lines lw 2 notitle\nset ylabel 'dirty pages, % of memory'\nplot $rows using 2:8 with lines lw 2 notitle\n",
     [REF_READS] =
         "set multiplot layout 2,1 title 'reads after a write phase'\nset xlabel 'seconds of the phase'\n"
-        "set ylabel 'MiB per second'\nplot f using (strcol(3) eq 'write' ? $2 : 1/0):4 with lines lw 2 title "
-        "'written', f using (strcol(3) eq 'read' ? $2 : 1/0):5 with lines lw 2 title 'read'\n"
-        "set ylabel 'dirty pages, % of memory'\nplot f using (strcol(3) eq 'write' ? $2 : 1/0):9 with lines lw "
-        "2 title 'written', f using (strcol(3) eq 'read' ? $2 : 1/0):9 with lines lw 2 title 'read'\n",
+        "set ylabel 'MiB per second'\nplot $rows using (strcol(3) eq 'write' ? $2 : 1/0):4 with lines lw 2 title "
+        "'written', $rows using (strcol(3) eq 'read' ? $2 : 1/0):5 with lines lw 2 title 'read'\n"
+        "set ylabel 'dirty pages, % of memory'\nplot $rows using (strcol(3) eq 'write' ? $2 : 1/0):9 with lines lw "
+        "2 title 'written', $rows using (strcol(3) eq 'read' ? $2 : 1/0):9 with lines lw 2 title 'read'\n",
     [REF_SCALING] = "set multiplot layout 1,1 title 'writes by number of threads'\nset xlabel 'threads'\nset ylabel "
-                    "'entries per second'\nplot f using 1:2 with linespoints lw 2 pt 7 notitle\n",
+                    "'entries per second'\nplot $rows using 1:2 with linespoints lw 2 pt 7 notitle\n",
     [REF_BATCH] =
         "set multiplot layout 3,1 title 'batches'\nset xlabel 'seconds'\nset ylabel 'entries per second'\n"
-        "plot f using 2:4 with lines lw 2 notitle\nset ylabel 'MB per second'\nplot f using 2:($5/1e6) with "
-        "lines lw 2 notitle\nset ylabel 'dirty pages, % of memory'\nplot f using 2:10 with lines lw 2 notitle\n",
+        "plot $rows using 2:4 with lines lw 2 notitle\nset ylabel 'MB per second'\nplot $rows using 2:($5/1e6) with "
+        "lines lw 2 notitle\nset ylabel 'dirty pages, % of memory'\nplot $rows using 2:10 with lines lw 2 notitle\n",
     [REF_BATCH_SCALING] = "set multiplot layout 2,1 title 'batches by number of threads'\nset xlabel 'threads'\n"
-                          "set ylabel 'entries per second'\nplot f using 1:2 with linespoints lw 2 pt 7 notitle\n"
-                          "set ylabel 'MiB per second'\nplot f using 1:3 with linespoints lw 2 pt 7 notitle\n",
+                          "set ylabel 'entries per second'\nplot $rows using 1:2 with linespoints lw 2 pt 7 notitle\n"
+                          "set ylabel 'MiB per second'\nplot $rows using 1:3 with linespoints lw 2 pt 7 notitle\n",
 };
 
 int reference_draw(const struct cli *cli, const char *dir, enum reference_scenario scenario, const char *format)
 {
     char path[BENCH_PATH_BYTES + 64];
-    FILE *script;
+    char line[512];
 
+    snprintf(path, sizeof(path), "%s/%s.csv", dir, reference_files[scenario]);
+    FILE *csv = fopen(path, "re");
+    if (csv == NULL)
+        return cli_error(cli, CLI_IO, "cannot read %s: %s", path, strerror(errno));
     snprintf(path, sizeof(path), "%s/%s.%s", dir, reference_files[scenario], format);
-    script = gnuplot_begin(cli, path, 900, scenario == REF_SCALING ? 400 : 800);
-    if (script == NULL)
+    FILE *script = gnuplot_begin(cli, path, 900, scenario == REF_SCALING ? 400 : 800);
+    if (script == NULL) {
+        fclose(csv);
         return CLI_UNAVAILABLE;
+    }
+    fputs("$rows << EOD\n", script);
+    while (fgets(line, sizeof(line), csv) != NULL)
+        fputs(line, script);
+    fclose(csv);
     fprintf(script,
-            "f = '%s/%s.csv'\nset datafile separator ','\nset key autotitle columnheader\nset grid\nset yrange [0:*]\n"
+            "EOD\nset datafile separator ','\nset key autotitle columnheader\nset grid\nset yrange [0:*]\n"
             "set format y '%%.0s%%c'\n%sunset multiplot\n",
-            dir, reference_files[scenario], plots[scenario]);
+            plots[scenario]);
     return gnuplot_end(cli, path, script);
 }

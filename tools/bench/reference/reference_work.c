@@ -119,7 +119,8 @@ static int read_large(struct bench_load *load)
                 memcmp(batch.items[i].data, load->payload, batch.items[i].length) != 0) {
                 load->error.code = WALRUS_E_DAMAGED;
                 snprintf(load->error.message, sizeof(load->error.message),
-                         "sequence %" PRIu64 " is not what was appended", batch.items[i].sequence);
+                         "verification failed: sequence %" PRIu64 " differs from what was appended",
+                         batch.items[i].sequence);
                 status = CLI_DATA;
             }
             bytes += batch.items[i].length;

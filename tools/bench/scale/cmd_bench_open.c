@@ -367,7 +367,8 @@ static int check_count(const struct bench_open *bench, const struct outcome *out
 {
     if (outcome->topics == bench->topics)
         return CLI_OK;
-    return cli_error(bench->cli, CLI_DATA, "%" PRIu64 " topics are there", outcome->topics);
+    return cli_error(bench->cli, CLI_DATA, "verification failed: the reopened log has %" PRIu64 " topics",
+                     outcome->topics);
 }
 
 static void say_created(struct bench_open *bench, const char *what, const struct outcome *outcome, const char *detail)
@@ -424,7 +425,7 @@ static error_t parse(int key, char *argument, struct argp_state *state)
         return 0;
     case BENCH_KEY_PLOT:
         bench->plot_path = argument;
-        gnuplot_require(state, argument);
+        gnuplot_require(state);
         return 0;
     case BENCH_KEY_TOUCH:
         valid = cli_parse_bytes(argument, &bench->touch_bytes);
@@ -445,7 +446,7 @@ static error_t parse(int key, char *argument, struct argp_state *state)
         return ARGP_ERR_UNKNOWN;
     }
     if (!valid)
-        argp_error(state, "'%s' is no value for that option; see --help", argument);
+        bench_reject(state, key, argument);
     return 0;
 }
 
@@ -466,7 +467,7 @@ static int run(struct bench_open *bench, int argc, char **argv)
     progress_end(&bench->progress);
     bench_remove_tree(top);
     return bars_end(bench->cli, status, bench->csv_path, bench->plot_path,
-                    bench->many_topics ? "many topics" : "opening a log", &bench->bars);
+                    bench->many_topics ? "A log with many topics" : "Opening a log", &bench->bars);
 }
 
 static int run_bench_open(struct cli *cli, int argc, char **argv)
@@ -478,13 +479,13 @@ static int run_bench_open(struct cli *cli, int argc, char **argv)
 }
 
 static const struct argp_option bench_open_options[] = {
-    {"bytes", KEY_BYTES, "BYTES", 0, "write so much (default 1G)", 0},
-    {"topics", KEY_TOPICS, "N", 0, "to so many topics (default 10)", 0},
-    {"since", KEY_SINCE, "BYTES", 0, "and so much before each further kill (default 500M)", 0},
-    {"rounds", KEY_ROUNDS, "N", 0, "kills (default 3)", 0},
+    {"bytes", KEY_BYTES, "BYTES", 0, "size of the log (default 1G)", 0},
+    {"topics", KEY_TOPICS, "N", 0, "number of topics (default 10)", 0},
+    {"since", KEY_SINCE, "BYTES", 0, "bytes to append before each later kill (default 500M)", 0},
+    {"rounds", KEY_ROUNDS, "N", 0, "number of kills (default 3)", 0},
     BENCH_DIR_OPTION,
     BENCH_TOUCH_OPTION,
-    BENCH_CSV_OPTION("write group,name,unit,value,low,high"),
+    BENCH_CSV_OPTION("write the results as CSV: group,name,unit,value,low,high"),
     BENCH_PLOT_OPTION,
     {0},
 };
@@ -493,9 +494,9 @@ const struct command cmd_bench_open = {
     .name = "bench open",
     .summary = BENCH_OPEN_SUMMARY,
     .parse = parse,
-    .doc = "Writes a log and ends without closing it, opens it, closes it, opens it again; then appends, and so on. "
-           "Each opening is a process of its own; the kernel's cache stays as it is.\v"
-           "--json: one object per figure: what, value, unit, detail.",
+    .doc = "Measures how long a log takes to open after a kill and after a clean close. Each open runs in a new "
+           "process. The page cache is not dropped.\v"
+           "--json: one object per result: what, value, unit, detail.",
     .options = bench_open_options,
     .run = run_bench_open,
 };
@@ -509,11 +510,11 @@ static int run_bench_topics(struct cli *cli, int argc, char **argv)
 }
 
 static const struct argp_option bench_topics_options[] = {
-    {"topics", KEY_TOPICS, "N", 0, "so many (default 100000)", 0},
-    {"rounds", KEY_ROUNDS, "N", 0, "times, each from an empty directory (default 3)", 0},
+    {"topics", KEY_TOPICS, "N", 0, "number of topics (default 100000)", 0},
+    {"rounds", KEY_ROUNDS, "N", 0, "number of rounds, each with a new log (default 3)", 0},
     BENCH_DIR_OPTION,
     BENCH_TOUCH_OPTION,
-    BENCH_CSV_OPTION("write group,name,unit,value,low,high"),
+    BENCH_CSV_OPTION("write the results as CSV: group,name,unit,value,low,high"),
     BENCH_PLOT_OPTION,
     {0},
 };
@@ -522,9 +523,9 @@ const struct command cmd_bench_topics = {
     .name = "bench topics",
     .summary = BENCH_TOPICS_SUMMARY,
     .parse = parse,
-    .doc = "Makes many topics with one small entry each, ends without closing the log, opens and lists it, closes it, "
-           "opens and lists it again. Beside it the system calls and the memory that making them takes, alone.\v"
-           "--json: one object per figure: what, value, unit, detail.",
+    .doc = "Creates many topics with one small entry each. Then measures opening and listing the log, after a kill "
+           "and after a clean close. For comparison, it times the bare system calls and allocations of the creation.\v"
+           "--json: one object per result: what, value, unit, detail.",
     .options = bench_topics_options,
     .run = run_bench_topics,
 };

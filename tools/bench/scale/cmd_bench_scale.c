@@ -34,7 +34,7 @@ static error_t parse(int key, char *argument, struct argp_state *state)
         return 0;
     case BENCH_KEY_PLOT:
         options->plot_path = argument;
-        gnuplot_require(state, argument);
+        gnuplot_require(state);
         return 0;
     case KEY_BYTES:
         valid = cli_parse_bytes(argument, &options->most_bytes);
@@ -49,7 +49,7 @@ static error_t parse(int key, char *argument, struct argp_state *state)
         return ARGP_ERR_UNKNOWN;
     }
     if (!valid)
-        argp_error(state, "'%s' is no value for that option; see --help", argument);
+        bench_reject(state, key, argument);
     return 0;
 }
 
@@ -125,11 +125,11 @@ static int run_bench_scale(struct cli *cli, int argc, char **argv)
 }
 
 static const struct argp_option bench_scale_options[] = {
-    {"bytes", KEY_BYTES, "BYTES", 0, "grow a log to this size in steps of ten from 1M (default 1G; 0: not)", 0},
-    {"topics", KEY_TOPICS, "N", 0, "grow the number of topics to N in steps of ten (default 100000; 0: not)", 0},
-    {"groups", KEY_GROUPS, "N", 0, "grow the number of groups to N in steps of ten (default 1000; 0: not)", 0},
+    {"bytes", KEY_BYTES, "BYTES", 0, "grow a log from 1M to this size, tenfold each step (default 1G; 0: skip)", 0},
+    {"topics", KEY_TOPICS, "N", 0, "grow the number of topics to N, tenfold each step (default 100000; 0: skip)", 0},
+    {"groups", KEY_GROUPS, "N", 0, "grow the number of groups to N, tenfold each step (default 1000; 0: skip)", 0},
     BENCH_DIR_OPTION,
-    BENCH_CSV_OPTION("write axis,size,operation,ns"),
+    BENCH_CSV_OPTION("write the results as CSV: axis,size,operation,ns"),
     BENCH_PLOT_OPTION,
     {0},
 };
@@ -138,9 +138,9 @@ const struct command cmd_bench_scale = {
     .name = "bench scale",
     .summary = BENCH_SCALE_SUMMARY,
     .parse = parse,
-    .doc = "Measures what an operation costs as the log, the number of topics, or the number of groups grows, and how "
-           "much more that is than at the smallest size (x 1.00: nothing).\v"
-           "--json: one object per figure: axis, size, operation, ns.",
+    .doc = "Measures what an operation costs as the log, the number of topics, or the number of groups grows. The last "
+           "column compares it with the smallest size; x 1.00 means no change.\v"
+           "--json: one object per result: axis, size, operation, ns.",
     .options = bench_scale_options,
     .run = run_bench_scale,
 };

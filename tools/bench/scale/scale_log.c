@@ -134,7 +134,7 @@ static int fill_and_die(struct scale *scale, uint64_t bytes)
         _exit(code == WALRUS_OK ? CLI_OK : fail(scale, &error));
     }
     if (child < 0 || waitpid(child, &ended, 0) != child || !WIFEXITED(ended))
-        return cli_error(scale->cli, CLI_UNAVAILABLE, "cannot run the filling process");
+        return cli_error(scale->cli, CLI_UNAVAILABLE, "cannot start the process that fills the log");
     return WEXITSTATUS(ended);
 }
 

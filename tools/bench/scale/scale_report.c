@@ -61,13 +61,14 @@ static int write_csv(struct scale *scale)
     FILE *csv = fopen(scale->options->csv_path, "we");
 
     if (csv == NULL)
-        return cli_error(scale->cli, CLI_IO, "%s: %s", scale->options->csv_path, strerror(errno));
+        return cli_error(scale->cli, CLI_IO, "cannot write %s: %s", scale->options->csv_path, strerror(errno));
     fprintf(csv, "axis,size,operation,ns\n");
     for (unsigned i = 0; i < scale->point_count; i++)
         fprintf(csv, "%s,%" PRIu64 ",\"%s\",%.1f\n", scale_axis_name(scale->points[i].axis), scale->points[i].size,
                 scale->points[i].operation, scale->points[i].ns);
-    return fclose(csv) == 0 ? CLI_OK
-                            : cli_error(scale->cli, CLI_IO, "%s: %s", scale->options->csv_path, strerror(errno));
+    return fclose(csv) == 0
+               ? CLI_OK
+               : cli_error(scale->cli, CLI_IO, "cannot write %s: %s", scale->options->csv_path, strerror(errno));
 }
 
 /* One graph for each axis: cost against size, both logarithmic; a flat line is the aim. */
@@ -84,13 +85,16 @@ static void write_script(const struct scale *scale, FILE *script)
         fprintf(script, "EOD\n");
     }
     fprintf(script,
-            "set multiplot layout 3,1 title 'walrus %s: cost of one operation as the log grows'\nset logscale xy\n"
-            "set grid\nset key outside right\nset rmargin 40\nset format x '%%.0s%%c'\nset format y '%%.0s %%cs'\n",
+            "set multiplot layout 3,1 title 'walrus %s: time of one operation as the log grows (flat is best)'\nset "
+            "logscale xy\n"
+            "set grid\nset key outside right top Left reverse\nset lmargin 10\nset rmargin 36\nset format x "
+            "'%%.0s%%c'\nset format y '%%.0s %%cs'\n",
             walrus_version());
     for (unsigned axis = 0; axis < SCALE_AXES; axis++) {
         const char *separator = "plot ";
 
-        fprintf(script, "set xlabel '%s'\n", scale_axis_name(axis));
+        fprintf(script, "set xlabel '%s %s'\n", axis == SCALE_BYTES ? "size of the log in" : "number of",
+                scale_axis_name(axis));
         for (unsigned i = 0; i < scale->point_count; i++) {
             if (scale->points[i].axis != axis || !is_first(scale, i))
                 continue;
