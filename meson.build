@@ -11,6 +11,10 @@ if get_option('fuzz')
   add_project_arguments('-fsanitize=fuzzer-no-link', language: 'c')
 endif
 
+if meson.get_compiler('c').sizeof('void *') < 8
+  warning('walrus supports only 64-bit targets')
+endif
+
 threads = dependency('threads')
 uring = dependency('liburing', version: '>=2.3')
 isal = dependency('libisal', version: '>=2.30')
@@ -33,8 +37,13 @@ endforeach
 # Outside the engine, an include names its header from the top of the tree.
 project_root = include_directories('.')
 
+# A project that embeds the library does not want our tests among its own.
+with_tests = get_option('tests') and not meson.is_subproject()
+
 subdir('engine')
-if get_option('mount') or get_option('tools') or get_option('tests')
+meson.override_dependency('walrus', declare_dependency(include_directories: engine_public, dependencies: [threads, uring, isal],
+  link_with: get_option('default_library') == 'shared' ? walrus_shared : walrus_static))
+if with_programs or with_tests
   subdir('service')
 endif
 
@@ -48,6 +57,6 @@ if get_option('tools')
   subdir('tools')
   subdir('docs/man')
 endif
-if get_option('tests')
+if with_tests
   subdir('tests')
 endif

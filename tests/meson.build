@@ -24,6 +24,9 @@ test('controls fit self test', python, args: [controls_check, meson.project_sour
 test('lint', python, args: [files('lint/run'), '--build', meson.project_build_root()], suite: 'lint', timeout: 300, is_parallel: false)
 test('lint self test', bash, args: files('lint/self_test.sh'), suite: 'lint', timeout: 120)
 
+test('meson wrap', bash, args: files('packaging/wrap.sh'), suite: 'packaging', timeout: 300)
+test('Debian packages', bash, args: files('packaging/debian.sh'), suite: 'packaging', timeout: 600)
+
 # What threads and power cuts can do to the protocols, by SPIN.
 test('models', python, args: [files('model/run.py'), 'spin', meson.get_compiler('c').cmd_array()[-1]], suite: 'model', timeout: 300)
 

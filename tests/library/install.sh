@@ -79,7 +79,7 @@ if [ "$(id -u)" = 0 ] && [[ ${libdir#"$root"} == /usr/* ]]; then
     [ $? = 77 ] && echo "note: no overlay of / here" || same 'the loader knows it' libwalrus.so.0 "$(xargs <<<"$known")"
 fi
 
-# docs/embedding.md, as it stands: its program, its command lines, its subproject. pkg-config finds what was installed here.
+# docs/embedding.md, as it stands: its program, and its command lines. pkg-config finds what was installed here.
 page=$source_dir/../docs/embedding.md
 blocks() { # LANGUAGE NUMBER: that block of the page
     awk -v fence="\`\`\`$1" -v wanted="$2" '$0 == fence { inside = ++count == wanted; next } /^```/ { inside = 0 } inside' "$page"
@@ -99,11 +99,4 @@ for kind in shared static; do
     same "embedding.md, $kind" 'entry 0' "$(cd "$scratch/app" && WALRUS_DATA_DIR=log-$kind LD_LIBRARY_PATH=$libdir ./app-$kind)"
 done
 same 'embedding.md, command lines' 3 "$(printf '%s\n' "$(blocks sh 1)" "$(blocks sh 2)" | grep -c pkg-config)"
-# Builds the whole library once more: not in every run.
-if [ -n "${WALRUS_TEST_SUBPROJECT-}" ]; then
-    mkdir "$scratch/app/subprojects"
-    ln -s "$(cd "$source_dir/.." && pwd)" "$scratch/app/subprojects/walrus"
-    blocks meson 1 >"$scratch/app/meson.build"
-    same 'embedding.md, subproject' 'entry 0' "$(cd "$scratch/app" && bash -eu -o pipefail -c "$(blocks sh 3)" | tail -n 1)"
-fi
 finish

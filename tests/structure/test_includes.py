@@ -17,9 +17,9 @@ import sys
 FOLDERS = {
     "engine": ["include/walrus", "base", "format", "io", "store/files", "store/block", "store/topic", "store/read",
                "store/write", "store/consume", "store/retain", "store/log", "store/check", "store/backup", "api"],
-    "service": ["text", "core", "control", "cluster", "tcp"],
+    "service": ["core", "text", "control", "cluster", "tcp"],
     "fs": ["process", "transport", "state", "views", "ops", ""],
-    "tools": ["cli", "report", "cmd", "queue", "import", "bench/common", "bench/compare", "bench/reference",
+    "tools": ["cli", "report", "queue", "cmd", "import", "bench/common", "bench/compare", "bench/reference",
               "bench/limits", "bench/scale", "bench/mounts", "bench/all", "bench", ""],
 }
 # What a block may include of the others.

@@ -94,7 +94,7 @@ static double write_scale(FILE *script, const struct bars *bars, const struct ba
         fprintf(script, "set label '%s'", first->heading);
     else
         fprintf(script, "set label '%s (%s)'", first->group, first->unit);
-    fprintf(script, " at screen 0.02, first %.1f font 'sans:Bold' noenhanced\n", line++);
+    fprintf(script, " at screen 0.02, first %.1f font 'sans:Bold'\n", line++);
     for (const struct bar *bar = first; bar < end; bar++)
         longest = share_scale(first, bar) && bar->value > longest ? bar->value : longest;
     for (const struct bar *bar = first; bar < end; bar++) {

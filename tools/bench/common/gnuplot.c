@@ -37,7 +37,7 @@ FILE *gnuplot_begin(const struct cli *cli, const char *path, unsigned width, uns
     /* On a dark page black lines need a ground of their own. */
     fprintf(script, "set terminal %s size %u,%u font 'sans,%d' background 'white'\n", png ? "pngcairo" : "svg", width,
             height, png ? 10 : 14);
-    fputs("do for [i=1:5] { set linetype i lw 2 pt 7 lc rgb word('#1b6ca8 #d55e00 #009e73 #cc79a7 #e69f00', i) }\n",
+    fputs("do for [i=1:7] { set linetype i lw 2 pt 7 lc rgb word('#1b6ca8 #d55e00 #009e73 #cc79a7 #e69f00 #56b4e9 #000000', i) }\n",
           script);
     return script;
 }

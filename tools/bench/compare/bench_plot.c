@@ -155,7 +155,7 @@ static void write_scaling(FILE *script, const struct bench_plot *plot)
     for (size_t i = 0; i < plot->line_count; i++) {
         if (!is_first_of_group(plot, i))
             continue;
-        fprintf(script, "%s$threads%zu with linespoints title '%s'", separator, i, plot->lines[i].group);
+        fprintf(script, "%s$threads%zu using 1:2:xtic(1) with linespoints title '%s'", separator, i, plot->lines[i].group);
         separator = ", ";
     }
     fputs("\n", script);

@@ -1,0 +1,63 @@
+#!/bin/bash
+# Builds the Debian packages from a copy of the sources and unpacks them into a scratch root. With only that root, it
+# runs the README's examples, passes the sample logs through a mount, and runs the tests of debian/tests.
+#
+#   debian.sh [DIRECTORY]     also keeps the packages in DIRECTORY
+# shellcheck disable=SC2154,SC2119
+source "$(dirname "$0")/../fs/lib.sh"
+top=$(cd "$(dirname "$0")/../.." && pwd)
+keep=${1:+$(realpath "$1")}
+command -v dpkg-buildpackage >/dev/null || skip "no dpkg-buildpackage"
+WALRUSFS=true setup
+root=$WORK/root
+set -o pipefail
+
+mkdir "$WORK/source"
+tar -C "$top" -c --anchored --exclude='./build*' --exclude='./obj-*' --exclude=./.git . | tar -C "$WORK/source" -x
+# Symbols for a debugger would only cost time here. With the base directory, ccache recognizes the copy.
+(cd "$WORK/source" && CCACHE_BASEDIR=$PWD DEB_BUILD_OPTIONS="noautodbgsym parallel=$(nproc)" DEB_CFLAGS_APPEND=-g0 \
+    dpkg-buildpackage -us -uc -b -Zgzip) >"$WORK/build.log" 2>&1 ||
+    { grep -v " -I" "$WORK/build.log" | tail -n 60; fail dpkg-buildpackage; finish; }
+[ -z "$keep" ] || cp "$WORK"/*.deb "$keep"
+rm -r "$WORK/source"
+for package in walrusfs walrus-tools libwalrus0 libwalrus-dev; do
+    dpkg-deb -x "$WORK/$package"_*.deb "$root" || fail "no package $package"
+done
+
+cd "$WORK" || exit 1
+export PATH=$root/usr/bin:$PATH WALRUS=$root/usr/bin/walrus WALRUSFS=$root/usr/bin/walrusfs
+expect "version" "walrus $(dpkg-deb -f walrus-tools_*.deb Version)" "$(walrus --version)"
+grep -q '^Architecture:.* \(any\|i386\|armhf\)' "$top/debian/control" && fail "a package claims 32-bit architectures"
+
+python3 "$top/tests/docs/pages.py" "$top/README.md" 1 || fail "the README's examples"
+
+samples=("${WALRUS_TEST_DATA:-/nonexistent}"/*.log)
+if [ ! -f "${samples[0]}" ]; then
+    seq -f 'line %g of a made-up log' 2000 >made-up.log
+    samples=(made-up.log)
+fi
+start
+for sample in "${samples[@]}"; do
+    cat "$sample" >>"$MNT/${sample##*/}" || fail "append $sample"
+done
+stop
+start
+for sample in "${samples[@]}"; do
+    sed -e "\$a\\" "$sample" >wanted # a last line gains its newline
+    same "read $sample" wanted "$MNT/${sample##*/}"
+    cat "$MNT/.drain/${sample##*/}" >consumed
+    same "consume $sample" wanted consumed
+    expect "left of $sample" "" "$(cat "$MNT/.drain/${sample##*/}")"
+done
+stop
+walrus -D "$DATA" check >/dev/null || fail "walrus check"
+
+walrus bench mount --runs=1 --size=100k --dir="$WORK" drain >/dev/null || fail "the installed benchmarks"
+
+export AUTOPKGTEST_TMP=$WORK/autopkgtest
+mkdir "$AUTOPKGTEST_TMP"
+libdir=$(dirname "$root"/usr/lib/*/libwalrus.so)
+MANPATH=$root/usr/share/man sh "$top/debian/tests/command-line" >/dev/null || fail "debian/tests/command-line"
+PKG_CONFIG_PATH=$libdir/pkgconfig CPATH=$root/usr/include LIBRARY_PATH=$libdir LD_LIBRARY_PATH=$libdir \
+    sh "$top/debian/tests/library" || fail "debian/tests/library"
+finish
