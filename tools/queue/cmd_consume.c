@@ -18,7 +18,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "tools/cmd/commands.h"
+#include "tools/cli/cli.h"
 #include "tools/report/look.h"
 #include "tools/report/replay.h"
 #include "tools/cli/shared_options.h"

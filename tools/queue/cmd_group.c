@@ -6,7 +6,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "tools/cmd/commands.h"
+#include "tools/cli/cli.h"
 #include "tools/cli/output.h"
 #include "tools/cli/shared_options.h"
 #include "tools/report/topics.h"
