@@ -2,14 +2,14 @@ walrus-check(1)
 
 # NAME
 
-walrus-check - verify a log, and look into its files
+walrus-check - verify, repair and inspect a log
 
 # SYNOPSIS
 
 @usages@
 # DESCRIPTION
 
-What all commands have, exit codes and environment are in *walrus*(1).
+See *walrus*(1) for global options, exit codes and environment variables.
 
 @command check@
 @command dump@

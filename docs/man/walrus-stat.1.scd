@@ -2,14 +2,14 @@ walrus-stat(1)
 
 # NAME
 
-walrus-stat - figures of a log: once, again and again, on a terminal, for Prometheus
+walrus-stat - statistics and metrics of a log
 
 # SYNOPSIS
 
 @usages@
 # DESCRIPTION
 
-What all commands have, exit codes and environment are in *walrus*(1).
+See *walrus*(1) for global options, exit codes and environment variables.
 
 @command stat@
 @command top@

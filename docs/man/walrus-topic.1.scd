@@ -2,14 +2,14 @@ walrus-topic(1)
 
 # NAME
 
-walrus-topic - topics of a log: list, make, look at, change, trim, delete
+walrus-topic - list, create, configure, trim and delete topics
 
 # SYNOPSIS
 
 @usages@
 # DESCRIPTION
 
-What all commands have, exit codes and environment are in *walrus*(1).
+See *walrus*(1) for global options, exit codes and environment variables.
 
 @command topic ls@
 @command topic create@

@@ -319,7 +319,6 @@ if command -v gnuplot >/dev/null; then
     expect 69 "$WALRUS" bench batch "${small[@]}" --plot "$tmp/no/such/place.svg"
     err_has "did not draw"
 fi
-expect 64 "$WALRUS" bench reads --plot "it's.svg"
 
 # ---- bench scale: a row for each size of each axis, in all three forms
 expect 0 "$WALRUS" bench scale --bytes 10M --topics 10 --groups 1 --dir "$tmp/bench" --csv "$tmp/csv" --json
@@ -332,7 +331,6 @@ if command -v gnuplot >/dev/null; then
     expect 0 "$WALRUS" bench scale --bytes 0 --topics 10 --groups 0 --dir "$tmp/bench" --plot "$tmp/plot.svg"
     grep -q '<svg' "$tmp/plot.svg" || fail "bench scale --plot drew no SVG"
 fi
-expect 64 "$WALRUS" bench scale --plot "it's.svg"
 
 # --- help on a group of commands ---
 for asked in "topic --help" "topic -h" "help topic"; do

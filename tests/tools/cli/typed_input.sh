@@ -65,8 +65,7 @@ mkfifo "$tmp/fifo"
 producer=$!
 exec 7>"$tmp/fifo"
 printf 'whole\nhal' >&7
-has_whole() { "$WALRUS" dump --payload --topic cut | grep -q whole; }
-until_true 60 has_whole || fail "the first line was not appended"
+until_true 60 sh -c "'$WALRUS' dump --payload --topic cut | grep -q whole" || fail "the first line was not appended"
 kill -TERM "$producer"
 exec 7>&-
 wait "$producer"

@@ -29,7 +29,8 @@ def read_page(text):
     """Objects by name, and the names of the objects that a command prints."""
     objects, printed = {}, {}
     for name, body in re.findall(r"^### (.+?)\n(.*?)(?=^### |\Z)", text, re.M | re.S):
-        fields = {row[0]: Field(row[1]) for row in re.findall(r"^\| (\w+) \| ([^|]+?) \| [^|]+ \|$", body, re.M)}
+        rows = re.findall(r"^\| ([\w, ]+) \| ([^|]+?) \| [^|]+ \|$", body, re.M)
+        fields = {key: Field(types) for keys, types in rows for key in keys.split(", ")}
         fields.pop("field", None)
         base = re.search(r"^As \*(.+?)\*, and:", body, re.M)
         objects[name] = {**objects[base.group(1)], **fields} if base else fields
@@ -186,13 +187,13 @@ def main():
         run_all(runner)
     found = compare(page, runner)
     if "--self" in sys.argv[3:] and not found:
-        rows = list(re.finditer(r"^\| (\w+) \| ((?:string|integer|number|boolean)[^|]*) \| [^|]+ \|\n", page, re.M))
+        rows = list(re.finditer(r"^\| ([\w, ]+) \| ((?:string|integer|number|boolean)[^|]*) \| [^|]+ \|\n", page, re.M))
         tried = 0
         for row in rows:
             section = page[:row.start()].rsplit("\n### ", 1)[1].split("\n", 1)[0]
             if section in ("mount side", "error"):
                 continue
-            tried += 1
+            tried += len(row.group(1).split(", "))
             without = page[:row.start()] + page[row.end():]
             another = page[:row.start()] + "| no_such_field | integer | x |\n" + page[row.start():]
             other_type = page[:row.start(2)] + "list of version" + page[row.end(2):]
