@@ -2,7 +2,6 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -12,24 +11,6 @@
 #include <unistd.h>
 
 #define PARTS_PER_SEND 64
-
-enum walrus_code connection_fail(struct walrus_error *error, enum walrus_code code, int system_errno,
-                                 const char *format, ...)
-{
-    va_list arguments;
-
-    if (error == NULL)
-        return code;
-    *error = (struct walrus_error){.code = code,
-                                   .system_errno = system_errno,
-                                   .segment = WALRUS_NOWHERE,
-                                   .segment_offset = WALRUS_NOWHERE,
-                                   .sequence = WALRUS_NOWHERE};
-    va_start(arguments, format);
-    vsnprintf(error->message, sizeof(error->message), format, arguments);
-    va_end(arguments);
-    return code;
-}
 
 /* ---- opening ----------------------------------------------------------------------------------------------------- */
 
@@ -81,37 +62,34 @@ static enum walrus_code greet(struct connection *connection, struct walrus_error
 
     control_put_number(connection_begin(connection), CONTROL_VERSION);
     code = connection_call(connection, CONTROL_HELLO, NULL, 0, error);
-    if (code == WALRUS_E_VERSION)
+    if (code == WALRUS_E_VERSION && error != NULL)
         error->system_errno = EPROTO;
     if (code != WALRUS_OK)
         return code;
     if (control_get_number(&connection->reply) != CONTROL_VERSION)
-        return connection_fail(error, WALRUS_E_VERSION, EPROTO, "the daemon that holds the log is of another version");
+        return service_fail(error, WALRUS_E_VERSION, EPROTO, "the daemon that holds the log is of another version");
+    (void)control_get_text(&connection->reply);   /* its version */
+    (void)control_get_number(&connection->reply); /* its process */
+    if (connection->reply.left > 0)
+        connection->call_end = control_get_number(&connection->reply);
     return WALRUS_OK;
 }
 
-enum walrus_code connection_open(const struct walrus_options *options, struct connection **connection,
-                                 struct walrus_error *error)
+/* Takes `directory` over; NULL means that there was no memory for it. */
+static enum walrus_code open_in(char *directory, struct connection **connection, struct walrus_error *error)
 {
-    bool has_key = options->instance_key != NULL && options->instance_key[0] != '\0';
-    struct connection *made;
+    struct connection *made = directory != NULL ? calloc(1, sizeof(*made)) : NULL;
     enum walrus_code code;
-    char *directory;
-    int fd;
 
-    if (asprintf(&directory, "%s%s%s", options->data_dir, has_key ? "/" : "", has_key ? options->instance_key : "") < 0)
-        return connection_fail(error, WALRUS_E_NO_MEMORY, ENOMEM, "out of memory");
-    fd = connect_in(directory);
-    free(directory);
-    if (fd < 0)
-        return connection_fail(error, WALRUS_E_NOT_FOUND, errno, "no daemon serves the log");
-    made = calloc(1, sizeof(*made));
     if (made == NULL) {
-        close(fd);
-        return connection_fail(error, WALRUS_E_NO_MEMORY, ENOMEM, "out of memory");
+        free(directory);
+        return service_fail_memory(error, "connect to the daemon");
     }
-    made->fd = fd;
-    code = greet(made, error);
+    made->directory = directory;
+    made->call_end = CONTROL_FIRST_CALL_END;
+    made->fd = connect_in(directory);
+    code = made->fd >= 0 ? greet(made, error)
+                         : service_fail(error, WALRUS_E_NOT_FOUND, errno, "no daemon serves the log");
     if (code == WALRUS_OK)
         *connection = made;
     else
@@ -119,9 +97,33 @@ enum walrus_code connection_open(const struct walrus_options *options, struct co
     return code;
 }
 
+enum walrus_code connection_open(const struct walrus_options *options, struct connection **connection,
+                                 struct walrus_error *error)
+{
+    bool has_key = options->instance_key != NULL && options->instance_key[0] != '\0';
+    char *directory;
+
+    if (asprintf(&directory, "%s%s%s", options->data_dir, has_key ? "/" : "", has_key ? options->instance_key : "") < 0)
+        directory = NULL;
+    return open_in(directory, connection, error);
+}
+
+enum walrus_code connection_open_another(const struct connection *first, struct connection **connection,
+                                         struct walrus_error *error)
+{
+    return open_in(strdup(first->directory), connection, error);
+}
+
+bool connection_knows(const struct connection *connection, enum control_call call)
+{
+    return call < connection->call_end;
+}
+
 void connection_close(struct connection *connection)
 {
-    close(connection->fd);
+    if (connection->fd >= 0)
+        close(connection->fd);
+    free(connection->directory);
     control_writer_fini(&connection->request);
     free(connection->body);
     free(connection);
@@ -212,7 +214,7 @@ static int receive_part(struct connection *connection, size_t used, const struct
     return header->body_bytes > 0 ? receive(connection->fd, connection->body + used, header->body_bytes) : 0;
 }
 
-static int receive_reply(struct connection *connection, struct control_header *header)
+static int receive_reply(struct connection *connection, struct control_header *header, bool only_one_part)
 {
     size_t used = 0;
 
@@ -229,7 +231,7 @@ static int receive_reply(struct connection *connection, struct control_header *h
         if (failed != 0)
             return failed;
         used += header->body_bytes;
-    } while (header->flags & CONTROL_MORE);
+    } while ((header->flags & CONTROL_MORE) != 0 && !only_one_part);
     connection->reply = (struct control_reader){.data = connection->body, .left = used};
     return 0;
 }
@@ -238,13 +240,13 @@ static enum walrus_code broken(struct connection *connection, struct walrus_erro
 {
     connection->broken = true;
     if (failed == ENOMEM)
-        return connection_fail(error, WALRUS_E_NO_MEMORY, ENOMEM, "no memory for the daemon's reply");
-    return connection_fail(error, WALRUS_E_IO, failed, "the daemon that holds the log ended the connection: %s",
+        return service_fail(error, WALRUS_E_NO_MEMORY, ENOMEM, "no memory for the daemon's reply");
+    return service_fail(error, WALRUS_E_IO, failed, "the daemon that holds the log ended the connection: %s",
                            strerror(failed));
 }
 
-enum walrus_code connection_call(struct connection *connection, enum control_call call, const struct iovec *payload,
-                                 size_t payload_count, struct walrus_error *error)
+static enum walrus_code exchange(struct connection *connection, enum control_call call, const struct iovec *payload,
+                                 size_t payload_count, bool only_one_part, struct walrus_error *error)
 {
     struct control_header header = {.kind = call};
     struct walrus_error reported;
@@ -255,16 +257,18 @@ enum walrus_code connection_call(struct connection *connection, enum control_cal
         length += payload[i].iov_len;
     if (connection->broken) /* what comes next would be the rest of some reply */
         return broken(connection, error, ECONNRESET);
+    if (!connection_knows(connection, call))
+        return service_fail(error, WALRUS_E_VERSION, EPROTO, CONTROL_DAEMON_TOO_OLD);
     if (connection->request.failed)
-        return connection_fail(error, WALRUS_E_NO_MEMORY, ENOMEM, "out of memory");
+        return service_fail_memory(error, "send a request to the daemon");
     if (length > CONTROL_BODY_MAX)
-        return connection_fail(error, WALRUS_E_TOO_LARGE, EFBIG,
+        return service_fail(error, WALRUS_E_TOO_LARGE, EFBIG,
                                "more than 1 GiB at once, the limit while a daemon holds the log");
     header.body_bytes = (uint32_t)length;
     /* A daemon that refuses a request may end the connection before it has all of it, and its reply says why. */
     failed = send_request(connection, &header, payload, payload_count) ? 0 : errno;
     if (failed == 0 || failed == EPIPE || failed == ECONNRESET) {
-        int receive_failed = receive_reply(connection, &header);
+        int receive_failed = receive_reply(connection, &header, only_one_part);
 
         failed = failed == 0 || receive_failed == 0 ? receive_failed : failed;
     }
@@ -276,11 +280,69 @@ enum walrus_code connection_call(struct connection *connection, enum control_cal
     if (connection->reply.failed || reported.code == WALRUS_OK)
         return broken(connection, error, EPROTO);
     if (reported.code == WALRUS_E_INVALID && reported.system_errno == EPROTO) /* no call that the daemon knows */
-        return connection_fail(error, WALRUS_E_VERSION, EPROTO,
-                               "the daemon that holds the log is older than this program, and does not know this call");
+        return service_fail(error, WALRUS_E_VERSION, EPROTO, CONTROL_DAEMON_TOO_OLD);
     if (error != NULL)
         *error = reported;
     return reported.code;
+}
+
+enum walrus_code connection_call(struct connection *connection, enum control_call call, const struct iovec *payload,
+                                 size_t payload_count, struct walrus_error *error)
+{
+    return exchange(connection, call, payload, payload_count, false, error);
+}
+
+enum walrus_code connection_subscribe(struct connection *connection, enum control_call call, struct walrus_error *error)
+{
+    return exchange(connection, call, NULL, 0, true, error);
+}
+
+enum walrus_code connection_next_signal(struct connection *connection, struct walrus_error *error)
+{
+    struct control_header header;
+    int failed = receive_reply(connection, &header, true);
+
+    if (failed == 0 && (header.flags & CONTROL_MORE) == 0)
+        failed = ECONNRESET;
+    return failed == 0 ? WALRUS_OK : broken(connection, error, failed);
+}
+
+enum walrus_code connection_get_number(struct connection *connection, uint64_t *number, struct walrus_error *error)
+{
+    uint64_t received = control_get_number(&connection->reply);
+
+    if (number != NULL && !connection->reply.failed)
+        *number = received;
+    return connection_end(connection, error);
+}
+
+enum walrus_code connection_ask_number(struct connection *connection, enum control_call call, uint64_t *number,
+                                       struct walrus_error *error)
+{
+    enum walrus_code code = connection_call(connection, call, NULL, 0, error);
+
+    return code == WALRUS_OK ? connection_get_number(connection, number, error) : code;
+}
+
+enum walrus_code connection_ask_struct(struct connection *connection, enum control_call call,
+                                       const struct control_table *table, void *answer, struct walrus_error *error)
+{
+    enum walrus_code code = connection_call(connection, call, NULL, 0, error);
+
+    if (code != WALRUS_OK)
+        return code;
+    control_get_struct(&connection->reply, table, answer);
+    return connection_end(connection, error);
+}
+
+uint8_t *connection_take_reply(struct connection *connection, struct control_reader *reply)
+{
+    uint8_t *body = connection->body;
+
+    *reply = connection->reply;
+    connection->body = NULL;
+    connection->body_capacity = 0;
+    return body;
 }
 
 enum walrus_code connection_end(struct connection *connection, struct walrus_error *error)
@@ -288,7 +350,7 @@ enum walrus_code connection_end(struct connection *connection, struct walrus_err
     return connection->reply.failed ? broken(connection, error, EPROTO) : WALRUS_OK;
 }
 
-enum walrus_code connection_take_entries(struct connection *connection, struct client_entries *entries,
+enum walrus_code connection_take_entries(struct connection *connection, struct walrus_entries *entries,
                                          struct walrus_error *error)
 {
     struct control_reader *reply = &connection->reply;
@@ -296,16 +358,16 @@ enum walrus_code connection_take_entries(struct connection *connection, struct c
     uint8_t *body = connection->body;
     size_t body_capacity = connection->body_capacity;
 
-    if (count > entries->remote_capacity) {
-        struct walrus_entry *items = realloc(entries->remote_items, count * sizeof(*items));
+    if (count > entries->items_capacity) {
+        struct walrus_entry *items = realloc(entries->items, count * sizeof(*items));
 
         if (items == NULL)
             return broken(connection, error, ENOMEM); /* so that they do not count as arrived */
-        entries->remote_items = items;
-        entries->remote_capacity = count;
+        entries->items = items;
+        entries->items_capacity = count;
     }
     for (size_t i = 0; i < count; i++) {
-        struct walrus_entry *entry = &entries->remote_items[i];
+        struct walrus_entry *entry = &entries->items[i];
 
         entry->length = (size_t)control_get_bounded(reply, CONTROL_BODY_MAX);
         entry->sequence = control_get_number(reply);
@@ -313,14 +375,13 @@ enum walrus_code connection_take_entries(struct connection *connection, struct c
         entry->time_ns = control_get_number(reply);
     }
     for (size_t i = 0; i < count; i++)
-        entries->remote_items[i].data = control_get_bytes(reply, entries->remote_items[i].length);
+        entries->items[i].data = control_get_bytes(reply, entries->items[i].length);
     if (reply->failed)
         return broken(connection, error, EPROTO);
-    connection->body = entries->body;
-    connection->body_capacity = entries->body_capacity;
-    entries->body = body;
-    entries->body_capacity = body_capacity;
-    entries->items = entries->remote_items;
+    connection->body = entries->buffer;
+    connection->body_capacity = entries->buffer_capacity;
+    entries->buffer = body;
+    entries->buffer_capacity = body_capacity;
     entries->count = (size_t)count;
     return WALRUS_OK;
 }

@@ -13,22 +13,23 @@
 #include "service/control/control_server.h"
 #include "service/control/control_session.h"
 
-static struct walrus_log *log_of(const struct control_session *session)
+static struct service *service_of(const struct control_session *session)
 {
-    return session->server->log;
+    return session->server->service;
 }
 
 static enum walrus_code call_hello(struct control_session *session, const struct control_request *request,
                                    struct walrus_error *error)
 {
     if (request->value != CONTROL_VERSION) {
-        return control_fail(error, WALRUS_E_VERSION, EPROTONOSUPPORT,
+        return service_fail(error, WALRUS_E_VERSION, EPROTONOSUPPORT,
                             "control socket: the daemon and this program are of different versions");
     }
     session->greeted = true;
     control_put_number(&session->reply, CONTROL_VERSION);
     control_put_text(&session->reply, walrus_version());
     control_put_number(&session->reply, (uint64_t)getpid());
+    control_put_number(&session->reply, CONTROL_CALL_END);
     return WALRUS_OK;
 }
 
@@ -37,7 +38,7 @@ static enum walrus_code call_log_info(struct control_session *session, const str
 {
     (void)request;
     struct walrus_log_info info;
-    enum walrus_code code = walrus_log_info(log_of(session), &info, error);
+    enum walrus_code code = service_log_info(service_of(session), &info, error);
     if (code == WALRUS_OK) {
         control_put_struct(&session->reply, &control_log_info_table, &info);
     }
@@ -48,7 +49,7 @@ static enum walrus_code call_sync(struct control_session *session, const struct 
                                   struct walrus_error *error)
 {
     (void)request;
-    return walrus_sync(log_of(session), error);
+    return service_sync(service_of(session), error);
 }
 
 /* ---- topics ------------------------------------------------------------------------------------------------------ */
@@ -56,7 +57,7 @@ static enum walrus_code call_sync(struct control_session *session, const struct 
 static enum walrus_code call_topic_open(struct control_session *session, const struct control_request *request,
                                         struct walrus_error *error)
 {
-    struct walrus_topic *topic = NULL;
+    struct service_topic *topic = NULL;
     uint64_t number;
     unsigned flags = request->flags;
     struct control_handle *handle = control_handle_new(session, &number, error);
@@ -68,7 +69,7 @@ static enum walrus_code call_topic_open(struct control_session *session, const s
         return control_fail_read_only(error);
     }
     flags = may_not_make ? flags & ~(unsigned)WALRUS_CREATE : flags;
-    enum walrus_code code = walrus_topic_open(log_of(session), request->name, flags,
+    enum walrus_code code = service_topic_open(service_of(session), request->name, flags,
                                               request->has_settings ? &request->settings : NULL, &topic, error);
     if (may_not_make && code == WALRUS_E_NOT_FOUND) {
         return control_fail_read_only(error);
@@ -90,13 +91,13 @@ static enum walrus_code call_topic_close(struct control_session *session, const 
 static enum walrus_code call_topic_delete(struct control_session *session, const struct control_request *request,
                                           struct walrus_error *error)
 {
-    return walrus_topic_delete(log_of(session), request->name, error);
+    return service_topic_delete(service_of(session), request->name, error);
 }
 
 static enum walrus_code call_namespace_remove(struct control_session *session, const struct control_request *request,
                                               struct walrus_error *error)
 {
-    return walrus_namespace_remove(log_of(session), request->name, error);
+    return service_namespace_remove(service_of(session), request->name, error);
 }
 
 static enum walrus_code call_topic_info(struct control_session *session, const struct control_request *request,
@@ -104,7 +105,7 @@ static enum walrus_code call_topic_info(struct control_session *session, const s
 {
     struct walrus_topic_info info;
     struct control_handle *topic = control_topic_of(session, request);
-    enum walrus_code code = walrus_topic_info(topic->topic, &info, error);
+    enum walrus_code code = service_topic_info(topic->topic, &info, error);
     if (code == WALRUS_OK) {
         control_put_struct(&session->reply, &control_topic_info_table, &info);
     }
@@ -115,21 +116,21 @@ static enum walrus_code call_topic_sync(struct control_session *session, const s
                                         struct walrus_error *error)
 {
     struct control_handle *topic = control_topic_of(session, request);
-    return walrus_topic_sync(topic->topic, error);
+    return service_topic_sync(topic->topic, error);
 }
 
 static enum walrus_code call_topic_trim(struct control_session *session, const struct control_request *request,
                                         struct walrus_error *error)
 {
     struct control_handle *topic = control_topic_of(session, request);
-    return walrus_topic_trim(topic->topic, request->sequence, error);
+    return service_topic_trim(topic->topic, request->sequence, error);
 }
 
 static enum walrus_code call_topic_configure(struct control_session *session, const struct control_request *request,
                                              struct walrus_error *error)
 {
     struct control_handle *topic = control_topic_of(session, request);
-    return walrus_topic_configure(topic->topic, &request->settings, request->flags, error);
+    return service_topic_configure(topic->topic, &request->settings, request->flags, error);
 }
 
 /* ---- waiting ----------------------------------------------------------------------------------------------------- */
@@ -146,15 +147,15 @@ static uint64_t monotonic_ms(void)
     return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
 }
 
-/* As walrus_topic_wait(), and ends early when the client goes, or asks for something else. */
-static enum walrus_code wait_for(struct control_session *session, struct walrus_topic *topic, int wake_fd,
+/* As service_topic_wait(), and ends early when the client goes, or asks for something else. */
+static enum walrus_code wait_for(struct control_session *session, struct service_topic *topic, int wake_fd,
                                  uint64_t sequence, uint32_t timeout_ms, struct walrus_error *error)
 {
     struct pollfd fds[2] = {{.fd = session->fd, .events = POLLIN | POLLRDHUP}, {.fd = wake_fd, .events = POLLIN}};
     uint64_t end_ms = monotonic_ms() + timeout_ms;
     for (;;) {
         eventfd_t count;
-        enum walrus_code code = walrus_topic_wait(topic, sequence, 0, error);
+        enum walrus_code code = service_topic_wait(topic, sequence, 0, error);
         uint64_t now_ms = monotonic_ms();
         if (code != WALRUS_E_TIMED_OUT || fds[0].revents != 0 || (timeout_ms != UINT32_MAX && now_ms >= end_ms)) {
             return code;
@@ -166,22 +167,47 @@ static enum walrus_code wait_for(struct control_session *session, struct walrus_
     }
 }
 
-static enum walrus_code call_topic_wait(struct control_session *session, const struct control_request *request,
-                                        struct walrus_error *error)
+/* Sends an empty part of the reply at once and after each wake, until the client goes or asks for something else. */
+static enum walrus_code send_wakes(struct control_session *session, int wake_fd)
+{
+    struct pollfd fds[2] = {{.fd = session->fd, .events = POLLIN | POLLRDHUP}, {.fd = wake_fd, .events = POLLIN}};
+    eventfd_t count;
+    while (fds[0].revents == 0 && control_session_send_part(session)) {
+        (void)poll(fds, 2, -1);
+        (void)eventfd_read(wake_fd, &count);
+    }
+    return WALRUS_OK;
+}
+
+static enum walrus_code watch_topic(struct control_session *session, const struct control_request *request,
+                                    bool only_once, struct walrus_error *error)
 {
     struct control_handle *topic = control_topic_of(session, request);
-    struct walrus_watch *watch;
+    struct service_watch *watch;
     int wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
     if (wake_fd < 0) {
-        return control_fail(error, WALRUS_E_NO_MEMORY, errno, "control socket: the daemon is short of descriptors");
+        return service_fail(error, WALRUS_E_NO_MEMORY, errno, "control socket: the daemon is short of descriptors");
     }
-    enum walrus_code code = walrus_watch_create(topic->topic, wake_eventfd, &wake_fd, &watch, error);
+    enum walrus_code code = service_watch_create(topic->topic, wake_eventfd, &wake_fd, &watch, error);
     if (code == WALRUS_OK) {
-        code = wait_for(session, topic->topic, wake_fd, request->sequence, request->milliseconds, error);
-        walrus_watch_destroy(watch);
+        code = only_once ? wait_for(session, topic->topic, wake_fd, request->sequence, request->milliseconds, error)
+                         : send_wakes(session, wake_fd);
+        service_watch_destroy(watch);
     }
     close(wake_fd);
     return code;
+}
+
+static enum walrus_code call_topic_wait(struct control_session *session, const struct control_request *request,
+                                        struct walrus_error *error)
+{
+    return watch_topic(session, request, true, error);
+}
+
+static enum walrus_code call_topic_watch(struct control_session *session, const struct control_request *request,
+                                         struct walrus_error *error)
+{
+    return watch_topic(session, request, false, error);
 }
 
 /* ---- appending --------------------------------------------------------------------------------------------------- */
@@ -192,7 +218,7 @@ static enum walrus_code call_append(struct control_session *session, const struc
     struct walrus_receipt receipt;
     struct control_handle *topic = control_topic_of(session, request);
     enum walrus_code code =
-        walrus_append(topic->topic, request->payload.data, request->payload.length, request->flags, &receipt, error);
+        service_append(topic->topic, request->payload.data, request->payload.length, request->flags, &receipt, error);
     if (code == WALRUS_OK) {
         control_put_struct(&session->reply, &control_receipt_table, &receipt);
     }
@@ -201,13 +227,13 @@ static enum walrus_code call_append(struct control_session *session, const struc
 
 static enum walrus_code no_batch_memory(struct walrus_error *error)
 {
-    return control_fail(error, WALRUS_E_NO_MEMORY, ENOMEM,
+    return service_fail(error, WALRUS_E_NO_MEMORY, ENOMEM,
                         "control socket: the daemon is short of memory for the batch");
 }
 
 static enum walrus_code too_many(struct walrus_error *error)
 {
-    return control_fail(error, WALRUS_E_TOO_MANY, E2BIG, "append batch: more than 2000 entries");
+    return service_fail(error, WALRUS_E_TOO_MANY, E2BIG, "append batch: more than 2000 entries");
 }
 
 static enum walrus_code call_append_batch(struct control_session *session, const struct control_request *request,
@@ -226,7 +252,7 @@ static enum walrus_code call_append_batch(struct control_session *session, const
     for (size_t i = 0; i < batch.count; i++) {
         (void)control_batch_next(&batch, &slices[i]);
     }
-    enum walrus_code code = walrus_append_batch(topic->topic, slices, batch.count, request->flags, &receipt, error);
+    enum walrus_code code = service_append_batch(topic->topic, slices, batch.count, request->flags, &receipt, error);
     if (code == WALRUS_OK) {
         control_put_struct(&session->reply, &control_receipt_table, &receipt);
     }
@@ -241,7 +267,7 @@ static enum walrus_code call_append_topics(struct control_session *session, cons
     if (batch.count > WALRUS_BATCH_ENTRIES_MAX) {
         return too_many(error);
     }
-    struct walrus_batch_entry *entries = calloc(batch.count + 1, sizeof *entries);
+    struct service_batch_entry *entries = calloc(batch.count + 1, sizeof *entries);
     struct walrus_receipt *receipts = calloc(batch.count + 1, sizeof *receipts);
     if (entries == NULL || receipts == NULL) {
         free(entries);
@@ -251,11 +277,11 @@ static enum walrus_code call_append_topics(struct control_session *session, cons
     for (size_t i = 0; i < batch.count; i++) {
         struct walrus_slice payload;
         uint64_t topic = control_batch_next(&batch, &payload);
-        entries[i] = (struct walrus_batch_entry){
+        entries[i] = (struct service_batch_entry){
             .topic = session->handles[topic - 1].topic, .data = payload.data, .length = payload.length};
     }
     enum walrus_code code =
-        walrus_append_batch_topics(log_of(session), entries, batch.count, request->flags, receipts, error);
+        service_append_batch_topics(service_of(session), entries, batch.count, request->flags, receipts, error);
     for (size_t i = 0; code == WALRUS_OK && i < batch.count; i++) {
         control_put_struct(&session->reply, &control_receipt_table, &receipts[i]);
     }
@@ -268,7 +294,7 @@ static enum walrus_code call_append_topics(struct control_session *session, cons
 
 static enum walrus_code seek(struct control_session *session, const struct control_request *request,
                              struct walrus_error *error,
-                             enum walrus_code (*find)(struct walrus_topic *topic, uint64_t value,
+                             enum walrus_code (*find)(struct service_topic *topic, uint64_t value,
                                                       struct walrus_position *position, struct walrus_error *error))
 {
     struct control_handle *topic = control_topic_of(session, request);
@@ -283,54 +309,54 @@ static enum walrus_code seek(struct control_session *session, const struct contr
 static enum walrus_code call_seek_sequence(struct control_session *session, const struct control_request *request,
                                            struct walrus_error *error)
 {
-    return seek(session, request, error, walrus_seek_sequence);
+    return seek(session, request, error, service_seek_sequence);
 }
 
 static enum walrus_code call_seek_offset(struct control_session *session, const struct control_request *request,
                                          struct walrus_error *error)
 {
-    return seek(session, request, error, walrus_seek_offset);
+    return seek(session, request, error, service_seek_offset);
 }
 
 static enum walrus_code call_seek_time(struct control_session *session, const struct control_request *request,
                                        struct walrus_error *error)
 {
-    return seek(session, request, error, walrus_seek_time);
+    return seek(session, request, error, service_seek_time);
 }
 
 /* ---- groups ------------------------------------------------------------------------------------------------------ */
 
 static enum walrus_code
 give_consistency(struct control_session *session, const struct control_request *request, struct walrus_error *error,
-                 enum walrus_code (*give)(struct walrus_log *log, const char *group,
+                 enum walrus_code (*give)(struct service *log, const char *group,
                                           const struct walrus_consistency *consistency, struct walrus_error *error))
 {
-    return give(log_of(session), request->name, request->has_consistency ? &request->consistency : NULL, error);
+    return give(service_of(session), request->name, request->has_consistency ? &request->consistency : NULL, error);
 }
 
 static enum walrus_code call_group_create(struct control_session *session, const struct control_request *request,
                                           struct walrus_error *error)
 {
-    return give_consistency(session, request, error, walrus_group_create);
+    return give_consistency(session, request, error, service_group_create);
 }
 
 static enum walrus_code call_group_configure(struct control_session *session, const struct control_request *request,
                                              struct walrus_error *error)
 {
-    return give_consistency(session, request, error, walrus_group_configure);
+    return give_consistency(session, request, error, service_group_configure);
 }
 
 static enum walrus_code call_group_delete(struct control_session *session, const struct control_request *request,
                                           struct walrus_error *error)
 {
-    return walrus_group_delete(log_of(session), request->name, error);
+    return service_group_delete(service_of(session), request->name, error);
 }
 
 static enum walrus_code call_group_find(struct control_session *session, const struct control_request *request,
                                         struct walrus_error *error)
 {
     struct walrus_group_info info;
-    enum walrus_code code = walrus_group_find(log_of(session), request->name, &info, error);
+    enum walrus_code code = service_group_find(service_of(session), request->name, &info, error);
     if (code == WALRUS_OK) {
         control_put_struct(&session->reply, &control_group_info_table, &info);
     }
@@ -342,7 +368,7 @@ static enum walrus_code call_cursors_forget_damaged(struct control_session *sess
 {
     (void)request;
     uint64_t forgotten;
-    enum walrus_code code = walrus_cursors_forget_damaged(log_of(session), &forgotten, error);
+    enum walrus_code code = service_cursors_forget_damaged(service_of(session), &forgotten, error);
     if (code == WALRUS_OK) {
         control_put_number(&session->reply, forgotten);
     }
@@ -353,7 +379,7 @@ static enum walrus_code call_cursor_delete(struct control_session *session, cons
                                            struct walrus_error *error)
 {
     struct control_handle *topic = control_topic_of(session, request);
-    return walrus_cursor_delete(topic->topic, request->name, error);
+    return service_cursor_delete(topic->topic, request->name, error);
 }
 
 control_function *control_call_function(uint32_t call)
@@ -399,6 +425,10 @@ control_function *control_call_function(uint32_t call)
         [CONTROL_GROUP_FIND] = call_group_find,
         [CONTROL_TOPIC_REPORTS] = control_call_topic_reports,
         [CONTROL_NAMESPACE_REMOVE] = call_namespace_remove,
+        [CONTROL_MUTATE] = control_call_mutate,
+        [CONTROL_QUERY] = control_call_query,
+        [CONTROL_REQUEST] = control_call_request,
+        [CONTROL_TOPIC_WATCH] = call_topic_watch,
     };
     return call < CONTROL_CALL_END ? functions[call] : NULL;
 }
@@ -422,6 +452,7 @@ bool control_call_changes(uint32_t call)
     case CONTROL_CURSOR_DELETE:
     case CONTROL_CURSORS_FORGET_DAMAGED:
     case CONTROL_NAMESPACE_REMOVE:
+    case CONTROL_MUTATE:
         return true;
     default: /* TOPIC_OPEN and CURSOR_READ look for themselves */
         return false;

@@ -38,7 +38,7 @@ static enum walrus_code find_position(struct control_handle *topic, const struct
         return WALRUS_OK;
     }
     topic->position = (struct walrus_position){0};
-    return walrus_seek_sequence(topic->topic, request->sequence, &topic->position, error);
+    return service_seek_sequence(topic->topic, request->sequence, &topic->position, error);
 }
 
 enum walrus_code control_call_read_entries(struct control_session *session, const struct control_request *request,
@@ -47,7 +47,7 @@ enum walrus_code control_call_read_entries(struct control_session *session, cons
     struct control_handle *topic = control_topic_of(session, request);
     enum walrus_code code = find_position(topic, request, error);
     if (code == WALRUS_OK) {
-        code = walrus_read_entries(topic->topic, &topic->position, &request->limits, &session->entries, error);
+        code = service_read_entries(topic->topic, &topic->position, &request->limits, &session->entries, error);
     }
     if (code == WALRUS_OK) {
         control_put_number(&session->reply, topic->position.sequence);
@@ -64,7 +64,7 @@ enum walrus_code control_call_skip_damage(struct control_session *session, const
     struct control_handle *topic = control_topic_of(session, request);
     enum walrus_code code = find_position(topic, request, error);
     if (code == WALRUS_OK) {
-        code = walrus_skip_damage(topic->topic, &topic->position, &skipped, error);
+        code = service_skip_damage(topic->topic, &topic->position, &skipped, error);
     }
     if (code == WALRUS_OK) {
         control_put_number(&session->reply, topic->position.sequence);
@@ -84,7 +84,7 @@ enum walrus_code control_call_read_stream(struct control_session *session, const
         return WALRUS_OK; /* the reply has failed, which is told */
     }
     enum walrus_code code =
-        walrus_read_stream(topic->topic, &topic->stream_position, request->offset, room, request->size, &got, error);
+        service_read_stream(topic->topic, &topic->stream_position, request->offset, room, request->size, &got, error);
     session->reply.used -= request->size - got;
     return code;
 }
@@ -97,7 +97,7 @@ static enum walrus_code acknowledge_taken(struct control_handle *cursor, struct 
     for (size_t i = 0, next; i < cursor->taken_count; i = next) {
         for (next = i + 1; next < cursor->taken_count && cursor->taken[next] == cursor->taken[i] + (next - i); next++) {
         }
-        enum walrus_code code = walrus_cursor_acknowledge(cursor->cursor, cursor->taken[i], next - i, error);
+        enum walrus_code code = service_cursor_acknowledge(cursor->cursor, cursor->taken[i], next - i, error);
         /* Out of range: somebody has moved the cursor, and they are ours no more. */
         if (code != WALRUS_OK && code != WALRUS_E_RANGE) {
             memmove(cursor->taken, cursor->taken + i, (cursor->taken_count - i) * sizeof *cursor->taken);
@@ -111,28 +111,28 @@ static enum walrus_code acknowledge_taken(struct control_handle *cursor, struct 
 
 /* What the mount's readers of the group share. A topic that was deleted has none: where it was read to, nobody keeps.
  */
-static enum walrus_code share_consumer(struct control_session *session, struct walrus_topic *topic, const char *group,
+static enum walrus_code share_consumer(struct control_session *session, struct service_topic *topic, const char *group,
                                        uint64_t group_id, struct consumer **consumer, struct walrus_error *error)
 {
     struct walrus_topic_info info;
-    enum walrus_code code = walrus_topic_info(topic, &info, error);
+    enum walrus_code code = service_topic_info(topic, &info, error);
     if (code != WALRUS_OK || info.deleted || session->server->consumers == NULL) {
         return code;
     }
     const struct consumer_place place = {
-        .topic = walrus_topic_name(topic), .topic_id = info.id, .group = group, .group_id = group_id};
-    return consumer_open(session->server->consumers, session->server->log, &place, consumer, error);
+        .topic = service_topic_name(topic), .topic_id = info.id, .group = group, .group_id = group_id};
+    return consumer_open(session->server->consumers, session->server->service, &place, consumer, error);
 }
 
 /* With an at-least-once consistency, room for what is on its way. On failure the handle is to be closed. */
 static enum walrus_code open_cursor(struct control_session *session, struct control_handle *handle,
-                                    struct walrus_topic *topic, const char *group,
+                                    struct service_topic *topic, const char *group,
                                     const struct walrus_consistency *consistency, struct walrus_error *error)
 {
     struct walrus_group_info info;
-    enum walrus_code code = walrus_cursor_open(topic, group, consistency, &handle->cursor, error);
+    enum walrus_code code = service_cursor_open(topic, group, consistency, &handle->cursor, error);
     if (code == WALRUS_OK) {
-        code = walrus_group_find(session->server->log, group, &info, error);
+        code = service_group_find(session->server->service, group, &info, error);
     }
     if (code == WALRUS_OK) {
         code = share_consumer(session, topic, group, info.id, &handle->consumer, error);
@@ -145,7 +145,7 @@ static enum walrus_code open_cursor(struct control_session *session, struct cont
     if (handle->at_least_once > 0) {
         handle->taken = calloc(WALRUS_BATCH_ENTRIES_MAX, sizeof *handle->taken);
         if (handle->taken == NULL) {
-            code = control_fail(error, WALRUS_E_NO_MEMORY, ENOMEM, "control socket: the daemon is short of memory");
+            code = service_fail(error, WALRUS_E_NO_MEMORY, ENOMEM, "control socket: the daemon is short of memory");
         }
     }
     return code;
@@ -156,7 +156,7 @@ enum walrus_code control_call_cursor_open(struct control_session *session, const
 {
     uint64_t number;
     struct control_handle *handle = control_topic_of(session, request);
-    struct walrus_topic *topic = handle->topic;
+    struct service_topic *topic = handle->topic;
     handle = control_handle_new(session, &number, error);
     if (handle == NULL) {
         return error->code;
@@ -191,7 +191,7 @@ static enum walrus_code read_by_taking(struct control_session *session, struct c
     }
     /* What was taken can be given back, so there is no need to keep it. */
     flags &= ~(unsigned)WALRUS_KEEP;
-    enum walrus_code code = walrus_cursor_take(cursor->cursor, &limits, flags, 0, &session->entries, error);
+    enum walrus_code code = service_cursor_take(cursor->cursor, &limits, flags, 0, &session->entries, error);
     if (code != WALRUS_OK) {
         return code;
     }
@@ -212,7 +212,7 @@ enum walrus_code control_call_cursor_read(struct control_session *session, const
     if (code == WALRUS_OK && cursor->at_least_once > 0 && (request->flags & WALRUS_PEEK) == 0) {
         code = read_by_taking(session, cursor, &request->limits, request->flags, error);
     } else if (code == WALRUS_OK) {
-        code = walrus_cursor_read(cursor->cursor, &request->limits, request->flags, &session->entries, error);
+        code = service_cursor_read(cursor->cursor, &request->limits, request->flags, &session->entries, error);
     }
     if (code == WALRUS_OK) {
         put_entries(session);
@@ -226,7 +226,7 @@ enum walrus_code control_call_cursor_take(struct control_session *session, const
     struct control_handle *cursor = control_cursor_of(session, request);
     enum walrus_code code = acknowledge_taken(cursor, error);
     if (code == WALRUS_OK) {
-        code = walrus_cursor_take(cursor->cursor, &request->limits, request->flags, request->milliseconds,
+        code = service_cursor_take(cursor->cursor, &request->limits, request->flags, request->milliseconds,
                                   &session->entries, error);
     }
     if (code == WALRUS_OK) {
@@ -240,7 +240,7 @@ enum walrus_code control_call_cursor_get(struct control_session *session, const 
 {
     uint64_t sequence;
     struct control_handle *cursor = control_cursor_of(session, request);
-    enum walrus_code code = walrus_cursor_get(cursor->cursor, &sequence, error);
+    enum walrus_code code = service_cursor_get(cursor->cursor, &sequence, error);
     if (code == WALRUS_OK) {
         control_put_number(&session->reply, sequence);
     }
@@ -251,7 +251,7 @@ enum walrus_code control_call_cursor_set(struct control_session *session, const 
                                          struct walrus_error *error)
 {
     struct control_handle *cursor = control_cursor_of(session, request);
-    enum walrus_code code = walrus_cursor_set(cursor->cursor, request->sequence, error);
+    enum walrus_code code = service_cursor_set(cursor->cursor, request->sequence, error);
     if (code == WALRUS_OK) {
         cursor->taken_count = 0; /* theirs no more */
     }
@@ -265,7 +265,7 @@ enum walrus_code control_call_cursor_skip_damage(struct control_session *session
     struct control_handle *cursor = control_cursor_of(session, request);
     enum walrus_code code = acknowledge_taken(cursor, error);
     if (code == WALRUS_OK) {
-        code = walrus_cursor_skip_damage(cursor->cursor, &skipped, error);
+        code = service_cursor_skip_damage(cursor->cursor, &skipped, error);
     }
     if (code == WALRUS_OK) {
         control_put_number(&session->reply, skipped);
@@ -277,14 +277,14 @@ enum walrus_code control_call_cursor_acknowledge(struct control_session *session
                                                  struct walrus_error *error)
 {
     struct control_handle *cursor = control_cursor_of(session, request);
-    return walrus_cursor_acknowledge(cursor->cursor, request->sequence, request->count, error);
+    return service_cursor_acknowledge(cursor->cursor, request->sequence, request->count, error);
 }
 
 enum walrus_code control_call_cursor_give_back(struct control_session *session, const struct control_request *request,
                                                struct walrus_error *error)
 {
     struct control_handle *cursor = control_cursor_of(session, request);
-    enum walrus_code code = walrus_cursor_give_back(cursor->cursor, request->sequence, request->count, error);
+    enum walrus_code code = service_cursor_give_back(cursor->cursor, request->sequence, request->count, error);
     size_t left = 0;
     for (size_t i = 0; i < cursor->taken_count && code == WALRUS_OK; i++) {
         if (cursor->taken[i] - request->sequence >= request->count) {

@@ -3,6 +3,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "service/control/control_fields.h"
+
 static void put_u32(uint8_t *bytes, uint32_t value)
 {
     for (unsigned i = 0; i < 4; i++) {
@@ -139,24 +141,6 @@ bool control_reader_is_done(const struct control_reader *reader)
 }
 
 /* ---- structures -------------------------------------------------------------------------------------------------- */
-
-#define FIELD(type, field, kind)                                                                                       \
-    {                                                                                                                  \
-        offsetof(type, field), sizeof(((type *)NULL)->field), kind                                                     \
-    }
-#define NUMBER(field) FIELD(STRUCT, field, CONTROL_NUMBER)
-#define FLAG(field) FIELD(STRUCT, field, CONTROL_FLAG)
-#define CHARACTERS(field) FIELD(STRUCT, field, CONTROL_CHARACTERS)
-#define POINTER(field) FIELD(STRUCT, field, CONTROL_POINTER)
-
-/*
- * A struct that grew has a field that is not sent yet: append it to its fields, and correct the size here. One that
- * hides in padding is found by tests/structure/test_control_fields.py.
- */
-#define TABLE(name, size)                                                                                              \
-    _Static_assert(sizeof(STRUCT) == (size), "the fields of this struct that are sent");                               \
-    const struct control_table name##_table = {name##_fields, sizeof name##_fields / sizeof name##_fields[0],          \
-                                               sizeof(STRUCT)}
 
 #define STRUCT struct walrus_error
 static const struct control_field control_error_fields[] = {
@@ -352,6 +336,14 @@ void control_put_struct(struct control_writer *writer, const struct control_tabl
     }
     if (!writer->failed) {
         encode_number(writer->data + start, writer->used - start - 8);
+    }
+}
+
+void control_put_optional(struct control_writer *writer, const struct control_table *table, const void *from)
+{
+    control_put_number(writer, from != NULL);
+    if (from != NULL) {
+        control_put_struct(writer, table, from);
     }
 }
 

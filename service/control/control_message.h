@@ -23,6 +23,9 @@
 #define CONTROL_READ_BYTES_MAX ((uint64_t)1 << 20) /* payload that one read returns, unless one entry is larger */
 #define CONTROL_HANDLES_MAX 4096u                  /* topics and cursors that one client holds open */
 
+#define CONTROL_DAEMON_TOO_OLD \
+    "the daemon that holds the log is older than this program and lacks this feature; restart the daemon"
+
 /* Numbers are for ever: a call that goes leaves a gap. */
 enum control_call {
     CONTROL_HELLO = 1,
@@ -65,6 +68,11 @@ enum control_call {
     CONTROL_GROUP_FIND = 38,
     CONTROL_TOPIC_REPORTS = 39,
     CONTROL_NAMESPACE_REMOVE = 40,
+    CONTROL_FIRST_CALL_END, /* a daemon that does not say which calls it knows has those up to here */
+    CONTROL_MUTATE = 41,
+    CONTROL_QUERY = 42,
+    CONTROL_REQUEST = 43,
+    CONTROL_TOPIC_WATCH = 44,
     CONTROL_CALL_END
 };
 
@@ -151,6 +159,9 @@ extern const struct control_table control_receipt_table;
 extern const struct control_table control_limits_table;
 
 void control_put_struct(struct control_writer *writer, const struct control_table *table, const void *from);
+
+/* Puts 1 and the struct, or 0 if `from` is NULL. */
+void control_put_optional(struct control_writer *writer, const struct control_table *table, const void *from);
 
 /*
  * Fills `to` whole. What an older sender does not know is 0; what a newer one knows more is passed over. Text pointers

@@ -74,9 +74,11 @@ enum argument {
     BATCH,
     BATCH_OF_TOPICS,
     NAMES,
+    MAYBE_HANDLES, /* a topic and a cursor, each of which may be 0 */
+    MAYBE_NAME,
 };
 
-#define ARGUMENTS_MAX 4u
+#define ARGUMENTS_MAX 5u
 
 static const uint8_t calls[CONTROL_CALL_END][ARGUMENTS_MAX] = {
     [CONTROL_HELLO] = {VALUE},
@@ -119,6 +121,10 @@ static const uint8_t calls[CONTROL_CALL_END][ARGUMENTS_MAX] = {
     [CONTROL_GROUP_FIND] = {NAME},
     [CONTROL_TOPIC_REPORTS] = {NAMES},
     [CONTROL_NAMESPACE_REMOVE] = {NAME},
+    [CONTROL_MUTATE] = {MAYBE_HANDLES, FLAGS, PAYLOAD},
+    [CONTROL_QUERY] = {VALUE, MAYBE_HANDLES, MAYBE_NAME, OFFSET, COUNT},
+    [CONTROL_REQUEST] = {NAME, PAYLOAD},
+    [CONTROL_TOPIC_WATCH] = {TOPIC},
 };
 
 static void get_argument(struct control_reader *reader, enum argument argument, struct control_request *request)
@@ -132,6 +138,13 @@ static void get_argument(struct control_reader *reader, enum argument argument, 
         break;
     case CURSOR:
         request->cursor = get_handle(reader);
+        break;
+    case MAYBE_HANDLES:
+        request->topic = control_get_bounded(reader, CONTROL_HANDLES_MAX);
+        request->cursor = control_get_bounded(reader, CONTROL_HANDLES_MAX);
+        break;
+    case MAYBE_NAME:
+        request->name = control_get_flag(reader) ? control_get_text(reader) : NULL;
         break;
     case NAME:
         request->name = control_get_text(reader);

@@ -68,7 +68,7 @@ static void give_socket_to_owner(const struct control_server *server)
     struct stat st;
     int fd = openat(server->directory_fd, CONTROL_SOCKET_NAME, O_PATH | O_NOFOLLOW | O_CLOEXEC);
     if (fd >= 0 && server->owner != geteuid() && fstat(fd, &st) == 0 && S_ISSOCK(st.st_mode) && st.st_nlink == 1) {
-        (void)fchownat(fd, "", server->owner, server->owners_group, AT_EMPTY_PATH);
+        (void)!fchownat(fd, "", server->owner, server->owners_group, AT_EMPTY_PATH);
     }
     if (fd >= 0) {
         close(fd);
@@ -141,12 +141,8 @@ static int start_thread(struct control_session *session)
 
 static void refuse(int fd, enum walrus_code code, int system_errno, const char *message)
 {
-    struct walrus_error error = {.code = code,
-                                 .system_errno = system_errno,
-                                 .segment = WALRUS_NOWHERE,
-                                 .segment_offset = WALRUS_NOWHERE,
-                                 .sequence = WALRUS_NOWHERE};
-    snprintf(error.message, sizeof error.message, "%s", message);
+    struct walrus_error error;
+    service_fail(&error, code, system_errno, "%s", message);
     control_send_error(fd, &error);
     close(fd);
 }
@@ -224,10 +220,10 @@ static unsigned most_clients(void)
     return limit.rlim_cur / 4 < CONTROL_CLIENTS_MAX ? (unsigned)(limit.rlim_cur / 4) : CONTROL_CLIENTS_MAX;
 }
 
-int control_server_start(struct control_server *server, struct walrus_log *log, struct consumer_table *consumers,
+int control_server_start(struct control_server *server, struct service *service, struct consumer_table *consumers,
                          const char *directory, bool read_only)
 {
-    *server = (struct control_server){.log = log,
+    *server = (struct control_server){.service = service,
                                       .consumers = consumers,
                                       .read_only = read_only,
                                       .clients_max = most_clients(),

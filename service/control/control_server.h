@@ -15,7 +15,7 @@
 #include <stdint.h>
 #include <sys/types.h>
 
-#include <walrus/walrus.h>
+#include "service/core/service.h"
 
 /* At once; fewer where the process may have few descriptors, of which the log needs its share. */
 #define CONTROL_CLIENTS_MAX 256u
@@ -24,7 +24,7 @@ struct consumer_table;
 struct control_session;
 
 struct control_server {
-    struct walrus_log *log;           /* constant while it runs, as all up to the mutex */
+    struct service *service;          /* constant while it runs, as all up to the mutex */
     struct consumer_table *consumers; /* of the mount that reads for the same groups; NULL: there is none */
     atomic_bool read_only;            /* may change; calls that change something are refused */
     unsigned clients_max;
@@ -43,11 +43,11 @@ struct control_server {
 };
 
 /*
- * Makes the socket in `directory` and serves `log` until control_server_stop(); with `read_only` only what changes
+ * Makes the socket in `directory` and serves `service` until control_server_stop(); with `read_only` only what changes
  * nothing, and WALRUS_E_READ_ONLY for all else. `consumers`: as above. A socket that a process left there is replaced:
  * the caller holds the log, so nobody else serves it. 0, or an errno with nothing left behind.
  */
-int control_server_start(struct control_server *server, struct walrus_log *log, struct consumer_table *consumers,
+int control_server_start(struct control_server *server, struct service *service, struct consumer_table *consumers,
                          const char *directory, bool read_only);
 
 /* Removes the socket, ends all clients, and returns when none of their calls runs any more. Nothing if it did not

@@ -2,7 +2,6 @@
 
 #include <errno.h>
 #include <limits.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
@@ -15,20 +14,9 @@
 #define READ_KEPT_BYTES ((size_t)2 * CONTROL_READ_BYTES_MAX) /* of memory for what a read returns */
 #define FIRST_BODY_BYTES ((size_t)16 << 10)
 
-enum walrus_code control_fail(struct walrus_error *error, enum walrus_code code, int system_errno, const char *message)
-{
-    *error = (struct walrus_error){.code = code,
-                                   .system_errno = system_errno,
-                                   .segment = WALRUS_NOWHERE,
-                                   .segment_offset = WALRUS_NOWHERE,
-                                   .sequence = WALRUS_NOWHERE};
-    snprintf(error->message, sizeof error->message, "%s", message);
-    return code;
-}
-
 enum walrus_code control_fail_read_only(struct walrus_error *error)
 {
-    return control_fail(error, WALRUS_E_READ_ONLY, EROFS, "the log is served read-only (walrusfs -o ro)");
+    return service_fail(error, WALRUS_E_READ_ONLY, EROFS, "the log is served read-only (walrusfs -o ro)");
 }
 
 /* ---- sending ----------------------------------------------------------------------------------------------------- */
@@ -156,7 +144,7 @@ static bool receive_body(struct control_session *session, size_t length, struct 
         if (have == capacity) {
             capacity = capacity * 2 > FIRST_BODY_BYTES ? capacity * 2 : FIRST_BODY_BYTES;
             if (!grow_body(session, capacity < length ? capacity : length)) {
-                control_fail(error, WALRUS_E_NO_MEMORY, ENOMEM, "control socket: no memory for so large a request");
+                service_fail(error, WALRUS_E_NO_MEMORY, ENOMEM, "control socket: no memory for so large a request");
                 return false;
             }
             capacity = session->body_capacity;
@@ -179,7 +167,7 @@ static bool receive_request(struct control_session *session, struct control_head
     }
     control_header_decode(head, header);
     if (!control_request_may_begin(header)) {
-        control_fail(error, WALRUS_E_INVALID, EPROTO, "control socket: not a request");
+        service_fail(error, WALRUS_E_INVALID, EPROTO, "control socket: not a request");
         return false;
     }
     return receive_body(session, header->body_bytes, error);
@@ -249,13 +237,13 @@ struct control_handle *control_handle_new(struct control_session *session, uint6
         }
     }
     if (session->handle_count == CONTROL_HANDLES_MAX) {
-        control_fail(error, WALRUS_E_TOO_MANY, EMFILE, "control socket: too many topics and cursors are open");
+        service_fail(error, WALRUS_E_TOO_MANY, EMFILE, "control socket: too many topics and cursors are open");
         return NULL;
     }
     size_t count = session->handle_count * 2 > 8 ? session->handle_count * 2 : 8;
     struct control_handle *handles = realloc(session->handles, count * sizeof *handles);
     if (handles == NULL) {
-        control_fail(error, WALRUS_E_NO_MEMORY, ENOMEM, "control socket: the daemon is short of memory");
+        service_fail(error, WALRUS_E_NO_MEMORY, ENOMEM, "control socket: the daemon is short of memory");
         return NULL;
     }
     memset(handles + session->handle_count, 0, (count - session->handle_count) * sizeof *handles);
@@ -273,13 +261,13 @@ enum walrus_code control_handle_close(struct control_session *session, struct co
     session->first_free = index < session->first_free ? index : session->first_free;
     if (handle->cursor != NULL) {
         lock_consumer(session, handle->consumer);
-        code = walrus_cursor_close(handle->cursor, error);
+        code = service_cursor_close(handle->cursor, error);
         unlock_consumer(session);
     }
     if (handle->consumer != NULL) {
         (void)consumer_close(session->server->consumers, handle->consumer, NULL, NULL);
     }
-    walrus_topic_close(handle->topic);
+    service_topic_close(handle->topic);
     free(handle->taken);
     *handle = (struct control_handle){0};
     return code;
@@ -310,7 +298,7 @@ static bool answer(struct control_session *session, const struct control_header 
     session->reply.failed = false;
     session->payload = (struct iovec){0};
     if (!session->greeted && header->kind != CONTROL_HELLO) {
-        control_fail(&error, WALRUS_E_INVALID, EPROTO, "control socket: the first request is a greeting");
+        service_fail(&error, WALRUS_E_INVALID, EPROTO, "control socket: the first request is a greeting");
         (void)control_send_error(session->fd, &error);
         return false;
     }
@@ -322,13 +310,13 @@ static bool answer(struct control_session *session, const struct control_header 
         code = control_call_function(header->kind)(session, &request, &error);
         unlock_consumer(session);
     } else {
-        control_fail(&error, WALRUS_E_INVALID, EPROTO, "control socket: a request that makes no sense");
+        service_fail(&error, WALRUS_E_INVALID, EPROTO, "control socket: a request that makes no sense");
         (void)control_send_error(session->fd, &error);
         return false;
     }
     if (code == WALRUS_OK && session->reply.failed) {
         /* The end of the connection, so that nothing counts as delivered that was not. */
-        control_fail(&error, WALRUS_E_NO_MEMORY, ENOMEM, "control socket: the daemon is short of memory for the reply");
+        service_fail(&error, WALRUS_E_NO_MEMORY, ENOMEM, "control socket: the daemon is short of memory for the reply");
         (void)control_send_error(session->fd, &error);
         return false;
     }
@@ -346,6 +334,7 @@ void control_session_serve(struct control_session *session)
     if (error.code != WALRUS_OK) {
         (void)control_send_error(session->fd, &error);
     }
+    service_caller_end(&session->caller);
     close_handles(session);
     control_server_release(session->server, session->body_reserved);
     free(session->body);

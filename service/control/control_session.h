@@ -1,5 +1,5 @@
 /*
- * control_session.h - one client of the control socket: receives a request, calls the library, replies; one at a time.
+ * control_session.h - one client of the control socket: receives a request, calls the service, replies; one at a time.
  *
  * control_session.c receives and sends, control_calls.c and control_calls_read.c have a function for each call. What a
  * client holds open ends with its connection, however that ends.
@@ -10,14 +10,15 @@
 #include <sys/uio.h>
 
 #include "service/control/control_request.h"
+#include "service/core/backend.h"
 
 struct consumer;
 struct control_server;
 
 /* A topic or cursor that the client has open: number i + 1 is handles[i]. Free while both pointers are NULL. */
 struct control_handle {
-    struct walrus_topic *topic;
-    struct walrus_cursor *cursor;
+    struct service_topic *topic;
+    struct service_cursor *cursor;
     struct consumer *consumer;              /* cursors: that the mount's readers of the group share; NULL: no mount */
     struct walrus_position position;        /* topics: where READ_ENTRIES got to, with what makes the next one cheap */
     struct walrus_position stream_position; /* topics: the same of READ_STREAM */
@@ -38,6 +39,7 @@ struct control_session {
     uint8_t *body;
     size_t body_capacity;
     size_t body_reserved; /* of the memory for large messages */
+    struct service_caller caller; /* what named requests hold for this client */
     struct control_writer reply;
     struct walrus_entries entries; /* of the read at hand */
     struct iovec payload;          /* goes behind the reply; points into `entries` */
@@ -66,6 +68,12 @@ bool control_call_changes(uint32_t call);
 /* The failure of what would change a log that is served read-only. */
 enum walrus_code control_fail_read_only(struct walrus_error *error);
 
+/* Adds an item to a reply that may go out in parts. Non-zero: the client is gone, or memory ran out. */
+int control_list_item(struct control_session *session, const struct control_table *table, const void *item);
+
+control_function control_call_mutate;
+control_function control_call_query;
+control_function control_call_request;
 control_function control_call_topic_list;
 control_function control_call_group_list;
 control_function control_call_cursor_list;
@@ -98,7 +106,5 @@ struct control_handle *control_handle_new(struct control_session *session, uint6
 /* Closes what the handle holds. */
 enum walrus_code control_handle_close(struct control_session *session, struct control_handle *handle,
                                       struct walrus_error *error);
-
-enum walrus_code control_fail(struct walrus_error *error, enum walrus_code code, int system_errno, const char *message);
 
 #endif

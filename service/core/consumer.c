@@ -41,10 +41,10 @@ struct consumer_part {
 struct consumer {
     struct consumer_key key;
     struct consumer_table *table;
-    struct walrus_log *log;
+    struct service *log;
     char *group;
-    struct walrus_topic *topic;
-    struct walrus_cursor *cursor;
+    struct service_topic *topic;
+    struct service_cursor *cursor;
     unsigned share_count;                     /* guarded by the table's mutex */
     pthread_mutex_t mutex;                    /* held over each use of the cursor; taken after an open file's mutex */
     bool repeats;                             /* what is being taken is to come again if it does not arrive */
@@ -95,7 +95,7 @@ static void acknowledge_parts(struct consumer *consumer)
         }
         await(&part->last_answer);
         part->last_answer = (struct uring_answer){0};
-        enum walrus_code code = walrus_cursor_acknowledge(consumer->cursor, part->sequence, 1, NULL);
+        enum walrus_code code = service_cursor_acknowledge(consumer->cursor, part->sequence, 1, NULL);
         /* Out of range: the cursor was moved, and the entry is nobody's. */
         if (code == WALRUS_OK || code == WALRUS_E_RANGE || code == WALRUS_E_DELETED) {
             *at = part->next;
@@ -122,7 +122,7 @@ static void prepare_taking_locked(struct consumer *consumer)
 {
     struct walrus_group_info group;
     settle_locked(consumer);
-    consumer->repeats = walrus_group_find(consumer->log, consumer->group, &group, NULL) != WALRUS_OK ||
+    consumer->repeats = service_group_find(consumer->log, consumer->group, &group, NULL) != WALRUS_OK ||
                         group.consistency.mode == WALRUS_AT_LEAST_ONCE;
 }
 
@@ -194,13 +194,13 @@ static enum walrus_code fail(struct walrus_error *error, enum walrus_code code, 
     return code;
 }
 
-static enum walrus_code open_topic(struct consumer *consumer, struct walrus_log *log,
+static enum walrus_code open_topic(struct consumer *consumer, struct service *log,
                                    const struct consumer_place *place, struct walrus_error *error)
 {
     struct walrus_topic_info info;
-    enum walrus_code code = walrus_topic_open(log, place->topic, 0, NULL, &consumer->topic, error);
+    enum walrus_code code = service_topic_open(log, place->topic, 0, NULL, &consumer->topic, error);
     if (code == WALRUS_OK) {
-        code = walrus_topic_info(consumer->topic, &info, error);
+        code = service_topic_info(consumer->topic, &info, error);
     }
     if (code == WALRUS_OK && info.id != place->topic_id) {
         code = fail(error, WALRUS_E_DELETED, ESTALE, "open consumer: the topic was deleted");
@@ -208,14 +208,14 @@ static enum walrus_code open_topic(struct consumer *consumer, struct walrus_log 
     return code;
 }
 
-static enum walrus_code open_cursor(struct consumer *consumer, struct walrus_log *log,
+static enum walrus_code open_cursor(struct consumer *consumer, struct service *log,
                                     const struct consumer_place *place, struct walrus_error *error)
 {
     struct walrus_group_info group = {0};
-    enum walrus_code code = walrus_cursor_open(consumer->topic, place->group, NULL, &consumer->cursor, error);
+    enum walrus_code code = service_cursor_open(consumer->topic, place->group, NULL, &consumer->cursor, error);
     /* Asked afterwards: if the name stands for this group now, the cursor is either its or one of a deleted group. */
     if (code == WALRUS_OK && place->group != NULL) {
-        code = walrus_group_find(log, place->group, &group, error);
+        code = service_group_find(log, place->group, &group, error);
     }
     if (code == WALRUS_OK && group.id != place->group_id) {
         code = fail(error, WALRUS_E_NOT_FOUND, ENOENT, "open consumer: the group was deleted");
@@ -235,15 +235,15 @@ static enum walrus_code end_consumer(struct consumer *consumer, struct walrus_er
         consumer->parts = part->next;
         free(part);
     }
-    enum walrus_code code = walrus_cursor_close(consumer->cursor, error);
-    walrus_topic_close(consumer->topic);
+    enum walrus_code code = service_cursor_close(consumer->cursor, error);
+    service_topic_close(consumer->topic);
     free(consumer->group);
     pthread_mutex_destroy(&consumer->mutex);
     free(consumer);
     return code;
 }
 
-static enum walrus_code consumer_create(struct walrus_log *log, const struct consumer_place *place,
+static enum walrus_code consumer_create(struct service *log, const struct consumer_place *place,
                                         struct consumer **created, struct walrus_error *error)
 {
     struct consumer *consumer = calloc(1, sizeof *consumer);
@@ -268,7 +268,7 @@ static enum walrus_code consumer_create(struct walrus_log *log, const struct con
     return WALRUS_OK;
 }
 
-static enum walrus_code add_locked(struct consumer_table *table, struct walrus_log *log,
+static enum walrus_code add_locked(struct consumer_table *table, struct service *log,
                                    const struct consumer_place *place, struct consumer **added,
                                    struct walrus_error *error)
 {
@@ -288,7 +288,7 @@ static enum walrus_code add_locked(struct consumer_table *table, struct walrus_l
     return WALRUS_OK;
 }
 
-enum walrus_code consumer_open(struct consumer_table *table, struct walrus_log *log, const struct consumer_place *place,
+enum walrus_code consumer_open(struct consumer_table *table, struct service *log, const struct consumer_place *place,
                                struct consumer **consumer, struct walrus_error *error)
 {
     const struct consumer_key key = {.topic_id = place->topic_id, .group_id = place->group_id};
@@ -336,7 +336,7 @@ struct fs *consumer_fs(const struct consumer *consumer)
 }
 
 struct waiting *consumer_waiting(struct consumer *consumer,
-                                 struct waiting *(*make)(struct fs *fs, struct walrus_topic *topic))
+                                 struct waiting *(*make)(struct fs *fs, struct service_topic *topic))
 {
     pthread_mutex_lock(&consumer->mutex);
     if (consumer->waiting == NULL) {
@@ -349,12 +349,12 @@ struct waiting *consumer_waiting(struct consumer *consumer,
 
 enum walrus_code consumer_position(struct consumer *consumer, uint64_t *sequence, struct walrus_error *error)
 {
-    return walrus_cursor_get(consumer->cursor, sequence, error);
+    return service_cursor_get(consumer->cursor, sequence, error);
 }
 
 enum walrus_code consumer_move_locked(struct consumer *consumer, uint64_t sequence, struct walrus_error *error)
 {
-    enum walrus_code code = walrus_cursor_set(consumer->cursor, sequence, error);
+    enum walrus_code code = service_cursor_set(consumer->cursor, sequence, error);
     if (code == WALRUS_OK) {
         end_claim_locked(consumer);
     }
@@ -371,12 +371,12 @@ static enum walrus_code find_next_locked(struct consumer *consumer, uint64_t *se
 {
     const struct walrus_read_limits one = {.max_entries = 1};
     struct walrus_entries entries = {0};
-    enum walrus_code code = walrus_cursor_read(consumer->cursor, &one, WALRUS_PEEK, &entries, error);
+    enum walrus_code code = service_cursor_read(consumer->cursor, &one, WALRUS_PEEK, &entries, error);
     *found = code == WALRUS_OK && entries.count > 0;
     if (*found) {
         *sequence = entries.items[0].sequence;
     } else if (code == WALRUS_OK) {
-        code = walrus_cursor_get(consumer->cursor, sequence, error);
+        code = service_cursor_get(consumer->cursor, sequence, error);
     }
     walrus_entries_free(&entries);
     return code;
@@ -409,7 +409,7 @@ static bool is_next_in_parts(struct consumer *consumer, const struct consumer_re
                              struct walrus_entries *entries)
 {
     const struct walrus_read_limits one = {.max_entries = 1};
-    return consumer->repeats && walrus_cursor_read(consumer->cursor, &one, WALRUS_PEEK, entries, NULL) == WALRUS_OK &&
+    return consumer->repeats && service_cursor_read(consumer->cursor, &one, WALRUS_PEEK, entries, NULL) == WALRUS_OK &&
            entries->count > 0 && is_too_large(reader, &entries->items[0]);
 }
 
@@ -421,7 +421,7 @@ static enum walrus_code take_part(struct consumer *consumer, struct walrus_entri
     if (part == NULL) {
         return fail(error, WALRUS_E_NO_MEMORY, ENOMEM, "take an entry: out of memory");
     }
-    enum walrus_code code = walrus_cursor_take(consumer->cursor, &one, 0, 0, entries, error);
+    enum walrus_code code = service_cursor_take(consumer->cursor, &one, 0, 0, entries, error);
     if (code != WALRUS_OK || entries->count == 0) {
         free(part);
         return code;
@@ -449,7 +449,7 @@ static enum walrus_code take_at_hand_locked(struct consumer *consumer, const str
         return fail(error, WALRUS_E_WOULD_BLOCK, EAGAIN, "another reader is at it");
     }
     consumer->repeats = true; /* else nothing is at hand */
-    return walrus_cursor_read(consumer->cursor, &one, WALRUS_AT_HAND, entries, error);
+    return service_cursor_read(consumer->cursor, &one, WALRUS_AT_HAND, entries, error);
 }
 
 static enum walrus_code take_next_locked(struct consumer *consumer, const struct consumer_reader *reader,
@@ -463,7 +463,7 @@ static enum walrus_code take_next_locked(struct consumer *consumer, const struct
     }
     prepare_taking_locked(consumer);
     return is_next_in_parts(consumer, reader, entries) ? take_part(consumer, entries, part, error)
-                                                       : walrus_cursor_read(consumer->cursor, &one, 0, entries, error);
+                                                       : service_cursor_read(consumer->cursor, &one, 0, entries, error);
 }
 
 enum walrus_code consumer_take_one(struct consumer *consumer, const struct consumer_reader *reader, bool may_wait,
@@ -485,7 +485,7 @@ enum walrus_code consumer_take_one(struct consumer *consumer, const struct consu
 }
 
 enum walrus_code consumer_take_held(struct consumer *consumer, const struct open_file *holder,
-                                    struct walrus_cursor *cursor, struct walrus_entries *entries,
+                                    struct service_cursor *cursor, struct walrus_entries *entries,
                                     struct walrus_error *error)
 {
     const struct walrus_read_limits one = {.max_entries = 1};
@@ -494,7 +494,7 @@ enum walrus_code consumer_take_held(struct consumer *consumer, const struct open
     if (claimed_by_another(consumer, holder)) {
         entries->count = 0;
     } else {
-        code = walrus_cursor_take(cursor, &one, 0, 0, entries, error);
+        code = service_cursor_take(cursor, &one, 0, 0, entries, error);
     }
     consumer_unlock(consumer);
     return code;
@@ -515,13 +515,13 @@ enum walrus_code consumer_take_fitting(struct consumer *consumer, const struct c
     if (claimed_by_another(consumer, reader->file)) {
         entries->count = 0;
     } else {
-        code = walrus_cursor_read(consumer->cursor, &one, WALRUS_PEEK, entries, error);
+        code = service_cursor_read(consumer->cursor, &one, WALRUS_PEEK, entries, error);
         if (code == WALRUS_OK && entries->count > 0) {
             if (is_too_large(reader, &entries->items[0])) {
                 consumer->claimant = reader->file;
                 consumer->claimed_sequence = entries->items[0].sequence;
             } else {
-                code = walrus_cursor_read(consumer->cursor, &fitting, 0, entries, error);
+                code = service_cursor_read(consumer->cursor, &fitting, 0, entries, error);
                 *taken = code == WALRUS_OK && entries->count > 0;
             }
             /* Looked at again: an entry that is larger than what was asked for comes alone. */
@@ -543,9 +543,9 @@ enum walrus_code consumer_take_claimed(struct consumer *consumer, const struct o
     prepare_taking_locked(consumer);
     if (consumer->claimant == holder) {
         /* A client of the control socket knows of no claim, and may have been faster. */
-        code = walrus_cursor_read(consumer->cursor, &one, WALRUS_PEEK, &entries, error);
+        code = service_cursor_read(consumer->cursor, &one, WALRUS_PEEK, &entries, error);
         if (code == WALRUS_OK && entries.count > 0 && entries.items[0].sequence == consumer->claimed_sequence) {
-            code = walrus_cursor_read(consumer->cursor, &one, 0, &entries, error);
+            code = service_cursor_read(consumer->cursor, &one, 0, &entries, error);
             *taken = code == WALRUS_OK;
         }
         if (code == WALRUS_OK) {

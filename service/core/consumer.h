@@ -22,7 +22,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include <walrus/walrus.h>
+#include "service/core/service.h"
 
 struct fs;
 struct open_file;
@@ -55,7 +55,7 @@ struct consumer_place {
  * Shares the consumer of a group on a topic, opening its cursor if it is the first. WALRUS_E_DELETED when the topic's
  * name, and WALRUS_E_NOT_FOUND when the group's, stands for it no more. May wait for the disk.
  */
-enum walrus_code consumer_open(struct consumer_table *table, struct walrus_log *log, const struct consumer_place *place,
+enum walrus_code consumer_open(struct consumer_table *table, struct service *log, const struct consumer_place *place,
                                struct consumer **consumer, struct walrus_error *error);
 
 /* Drops a share and its claim; the last one persists the cursor, which may wait. NULL is allowed. */
@@ -66,7 +66,7 @@ struct fs *consumer_fs(const struct consumer *consumer);
 
 /* Those who wait for an entry (waiting.h); made when first asked for. NULL without memory. */
 struct waiting *consumer_waiting(struct consumer *consumer,
-                                 struct waiting *(*make)(struct fs *fs, struct walrus_topic *topic));
+                                 struct waiting *(*make)(struct fs *fs, struct service_topic *topic));
 
 /* Waits until what was taken before has arrived, too: a moment. */
 void consumer_lock(struct consumer *consumer);
@@ -82,7 +82,7 @@ void consumer_table_settle(struct consumer_table *table);
 enum walrus_code consumer_position(struct consumer *consumer, uint64_t *sequence, struct walrus_error *error);
 
 /*
- * Moves the cursor, durably; WALRUS_E_RANGE as walrus_cursor_set(). Claims end. Under the lock of the consumer, so that
+ * Moves the cursor, durably; WALRUS_E_RANGE as service_cursor_set(). Claims end. Under the lock of the consumer, so that
  * it can be where it was found before.
  */
 enum walrus_code consumer_move_locked(struct consumer *consumer, uint64_t sequence, struct walrus_error *error);
@@ -110,9 +110,9 @@ enum walrus_code consumer_take_one(struct consumer *consumer, const struct consu
 /* The last piece is in the last answer that this thread gave; `answered` false: nobody is to see it. Needs no lock. */
 void consumer_end_part(struct consumer_part *part, bool answered);
 
-/* As above, through a cursor handle of the holder's own, which is to acknowledge it (walrus_cursor_take()). */
+/* As above, through a cursor handle of the holder's own, which is to acknowledge it (service_cursor_take()). */
 enum walrus_code consumer_take_held(struct consumer *consumer, const struct open_file *holder,
-                                    struct walrus_cursor *cursor, struct walrus_entries *entries,
+                                    struct service_cursor *cursor, struct walrus_entries *entries,
                                     struct walrus_error *error);
 
 /*

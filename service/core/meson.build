@@ -1,3 +1,18 @@
 service_sources += files(
+  'apply.c',
   'consumer.c',
+  'gate.c',
+  'handover.c',
+  'holders.c',
+  'last_consumers.c',
+  'local.c',
+  'local_query.c',
+  'mutation.c',
+  'mutation_codec.c',
+  'offers.c',
+  'service.c',
+  'service_change.c',
+  'service_query.c',
+  'service_read.c',
+  'submit.c',
 )

@@ -7,6 +7,7 @@
 
 #include "service/control/control_server.h"
 #include "service/control/control_session.h"
+#include "service/core/local.h"
 #include "fault/corrupt_sample.h"
 #include "fuzz.h"
 #include "store/log/log.h"
@@ -28,20 +29,30 @@ static struct memory_disk *make_disk(void)
     return disk;
 }
 
-static struct walrus_log *open_log(struct memory_disk *disk)
+static enum submit_outcome apply_at_once(struct service *service, struct mutation *mutation)
 {
+    (void)mutation_apply(service, mutation);
+    return SUBMIT_DONE;
+}
+
+static struct service *open_service(struct memory_disk *disk)
+{
+    static const struct service_backend backend = {
+        .reads = &local_reads, .applies_inline = true, .submit = apply_at_once};
     struct walrus_log *log = NULL;
+    struct service *service = NULL;
     struct walrus_error error;
     MUST(sample_open(disk, &log, &error) == WALRUS_OK);
-    return log;
+    MUST(service_create(&backend, NULL, log, 1, &service, &error) == WALRUS_OK);
+    return service;
 }
 
 static void ask(struct control_session *session, uint8_t call, const uint8_t *body, size_t length)
 {
     struct walrus_error error = {0};
     control_function *function = control_call_function(call);
-    if (!function || call == CONTROL_TOPIC_WAIT) {
-        return; /* that one waits */
+    if (!function || call == CONTROL_TOPIC_WAIT || call == CONTROL_TOPIC_WATCH) {
+        return; /* these wait */
     }
     uint8_t *exact = malloc(length > 0 ? length : 1);
     MUST(exact);
@@ -62,10 +73,10 @@ static void open_handles(struct control_session *session)
     struct walrus_error error;
     uint64_t number;
     struct control_handle *handle = control_handle_new(session, &number, &error);
-    MUST(handle && walrus_topic_open(session->server->log, "t", 0, NULL, &handle->topic, &error) == WALRUS_OK);
-    struct walrus_topic *topic = handle->topic;
+    MUST(handle && service_topic_open(session->server->service, "t", 0, NULL, &handle->topic, &error) == WALRUS_OK);
+    struct service_topic *topic = handle->topic;
     handle = control_handle_new(session, &number, &error);
-    MUST(handle && walrus_cursor_open(topic, NULL, NULL, &handle->cursor, &error) == WALRUS_OK);
+    MUST(handle && service_cursor_open(topic, NULL, NULL, &handle->cursor, &error) == WALRUS_OK);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
@@ -73,7 +84,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     static struct memory_disk *base;
     base = base ? base : make_disk();
     struct memory_disk *disk = memory_disk_clone(base);
-    struct control_server server = {.log = open_log(disk), .directory_fd = -1, .listen_fd = -1, .stop_fd = -1};
+    struct control_server server = {.service = open_service(disk), .directory_fd = -1, .listen_fd = -1, .stop_fd = -1};
     struct control_session session = {.server = &server, .fd = -1, .greeted = true};
     struct walrus_error error;
     open_handles(&session);
@@ -92,7 +103,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     free(session.body);
     control_writer_fini(&session.reply);
     walrus_entries_free(&session.entries);
-    (void)walrus_close(server.log, &error);
+    (void)service_close(server.service, &error);
     memory_disk_destroy(disk);
     return 0;
 }

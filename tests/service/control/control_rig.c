@@ -16,7 +16,7 @@
 #include <cmocka.h>
 
 char rig_directory[80];
-struct walrus_log *rig_log;
+struct service *rig_log;
 struct control_server rig_server;
 struct consumer_table rig_consumers;
 
@@ -55,7 +55,7 @@ int rig_start(void **state)
     assert_non_null(mkdtemp(rig_directory));
     struct walrus_options options = rig_log_options();
     struct walrus_error error;
-    assert_int_equal(walrus_open(&options, &rig_log, &error), WALRUS_OK);
+    assert_int_equal(service_open_local(&options, &rig_log, &error), WALRUS_OK);
     consumer_table_init(&rig_consumers, NULL, NULL, NULL);
     assert_int_equal(control_server_start(&rig_server, rig_log, &rig_consumers, rig_directory, false), 0);
     return 0;
@@ -69,7 +69,7 @@ int rig_stop(void **state)
     assert_int_equal(atomic_load(&rig_server.large_bytes), 0);
     assert_null(rig_consumers.index);
     consumer_table_fini(&rig_consumers);
-    assert_int_equal(walrus_close(rig_log, &error), WALRUS_OK);
+    assert_int_equal(service_close(rig_log, &error), WALRUS_OK);
     remove_directory();
     return 0;
 }

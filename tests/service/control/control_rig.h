@@ -11,7 +11,7 @@
 #include "support/random.h"
 
 extern char rig_directory[80];
-extern struct walrus_log *rig_log;
+extern struct service *rig_log;
 extern struct control_server rig_server;
 extern struct consumer_table rig_consumers; /* of a mount that there is not */
 

@@ -165,7 +165,7 @@ static void readers_of_the_mount_are_waited_for(void **state)
     struct consumer *consumer;
     struct walrus_entries entries = {0};
     struct walrus_error error;
-    struct walrus_topic *handle;
+    struct service_topic *handle;
     struct walrus_topic_info info;
     uint64_t first;
     int fd = client_greet();
@@ -174,8 +174,8 @@ static void readers_of_the_mount_are_waited_for(void **state)
         client_append(fd, topic, "entry");
     }
     uint64_t cursor = client_open_cursor(fd, topic, WALRUS_AT_LEAST_ONCE);
-    assert_int_equal(walrus_topic_open(rig_log, "t", 0, NULL, &handle, &error), WALRUS_OK);
-    assert_int_equal(walrus_topic_info(handle, &info, &error), WALRUS_OK);
+    assert_int_equal(service_topic_open(rig_log, "t", 0, NULL, &handle, &error), WALRUS_OK);
+    assert_int_equal(service_topic_info(handle, &info, &error), WALRUS_OK);
     const struct consumer_place place = {.topic = "t", .topic_id = info.id};
     assert_int_equal(consumer_open(&rig_consumers, rig_log, &place, &consumer, &error), WALRUS_OK);
     const struct consumer_reader reader = {.bytes = 100, .delimiter_length = 1};
@@ -210,7 +210,7 @@ static void readers_of_the_mount_are_waited_for(void **state)
 
     walrus_entries_free(&entries);
     assert_int_equal(consumer_close(&rig_consumers, consumer, NULL, &error), WALRUS_OK);
-    walrus_topic_close(handle);
+    service_topic_close(handle);
     close(fd);
 }
 
@@ -580,7 +580,7 @@ static void what_is_served_read_only_stays_as_it_is(void **state)
     close(fd);
     rig_wait_until_alone();
     struct walrus_log_info info;
-    assert_int_equal(walrus_log_info(rig_log, &info, NULL), WALRUS_OK);
+    assert_int_equal(service_log_info(rig_log, &info, NULL), WALRUS_OK);
     assert_int_equal(info.topic_count, 1);
     assert_int_equal(info.appended_entries, 1);
     assert_int_equal(info.checkpoints, 0);
@@ -591,9 +591,9 @@ static void no_log_has_the_sockets_name(void **state)
 {
     (void)state;
     struct walrus_options options = rig_log_options();
-    struct walrus_log *log = NULL;
+    struct service *log = NULL;
     options.instance_key = CONTROL_SOCKET_NAME;
-    assert_int_equal(walrus_open(&options, &log, NULL), WALRUS_E_INVALID);
+    assert_int_equal(service_open_local(&options, &log, NULL), WALRUS_E_INVALID);
 }
 
 #define SERVED(test) cmocka_unit_test_setup_teardown(test, rig_start, rig_stop)

@@ -61,7 +61,7 @@ static void bytes_at_random_are_read_safely(void **state)
 /* ---- fuzzing ----------------------------------------------------------------------------------------------------- */
 
 /* What each call takes: h a topic, k a cursor, n a number, t a text, f a number of flags, s settings, c a consistency
- * behind its flag, l limits, e entries with their lengths, E with their topics too, p payload. */
+ * behind its flag, l limits, e entries with their lengths, E with their topics too, p payload, T a text behind its flag. */
 static const char *const shapes[CONTROL_CALL_END] = {
     [CONTROL_HELLO] = "n",
     [CONTROL_LOG_INFO] = "",
@@ -103,6 +103,10 @@ static const char *const shapes[CONTROL_CALL_END] = {
     [CONTROL_GROUP_FIND] = "t",
     [CONTROL_TOPIC_REPORTS] = "t",
     [CONTROL_NAMESPACE_REMOVE] = "t",
+    [CONTROL_MUTATE] = "hkfp",
+    [CONTROL_QUERY] = "fhkTnn",
+    [CONTROL_REQUEST] = "tp",
+    [CONTROL_TOPIC_WATCH] = "h",
 };
 
 static uint64_t any_number(struct random_source *seed)
@@ -160,6 +164,9 @@ static void put_any(struct control_writer *body, struct random_source *seed, cha
                                              .interval_entries = (uint32_t)any_number(seed)};
     struct walrus_read_limits limits = {.max_bytes = (size_t)any_number(seed), .max_entries = (size_t)any_number(seed)};
     switch (kind) {
+    case 'T':
+        control_put_number(body, 1);
+        /* fall through */
     case 't':
         control_put_text(body, texts[random_below(seed, sizeof texts / sizeof texts[0])]);
         break;
@@ -238,7 +245,7 @@ static bool fuzz_request(int fd, struct random_source *seed, uint64_t *served)
     control_header_encode(&header, head);
     goes_on = client_send_bytes(fd, head, sizeof head) && client_send_bytes(fd, body.data, body.used) && honest;
     /* A wait with a long time-out, and a length that is not true, have no answer that one could wait for. */
-    if (goes_on && call != CONTROL_TOPIC_WAIT) {
+    if (goes_on && call != CONTROL_TOPIC_WAIT && call != CONTROL_TOPIC_WATCH) {
         int code = client_receive(fd, &reply_body, &reply);
         free(reply_body);
         goes_on = code >= 0;
@@ -269,16 +276,16 @@ static void *fuzz_client(void *argument)
 
 static int look_at_topic(const struct walrus_node *node, void *context)
 {
-    struct walrus_topic *topic;
+    struct service_topic *topic;
     struct walrus_topic_info info;
     struct walrus_error error;
-    assert_int_equal(walrus_topic_open(rig_log, node->name, 0, NULL, &topic, &error), WALRUS_OK);
-    assert_int_equal(walrus_topic_info(topic, &info, &error), WALRUS_OK);
+    assert_int_equal(service_topic_open(rig_log, node->name, 0, NULL, &topic, &error), WALRUS_OK);
+    assert_int_equal(service_topic_info(topic, &info, &error), WALRUS_OK);
     assert_true(info.first_sequence <= info.next_sequence);
     assert_true(info.settings.framing <= WALRUS_FRAMING_NUL);
     assert_in_range(info.settings.sync.mode, WALRUS_SYNC_EACH, WALRUS_SYNC_NONE);
     assert_in_range(info.settings.retention.mode, WALRUS_RETAIN_CONSUMED, WALRUS_RETAIN_AGE);
-    walrus_topic_close(topic);
+    service_topic_close(topic);
     ++*(unsigned *)context;
     return 0;
 }
@@ -304,10 +311,10 @@ static void requests_at_random_do_no_harm(void **state)
     assert_int_equal(atomic_load(&rig_server.large_bytes), 0);
 
     /* The log is one that opens again, with nothing odd in it. */
-    assert_int_equal(walrus_close(rig_log, &error), WALRUS_OK);
+    assert_int_equal(service_close(rig_log, &error), WALRUS_OK);
     struct walrus_options options = rig_log_options();
-    assert_int_equal(walrus_open(&options, &rig_log, &error), WALRUS_OK);
-    assert_int_equal(walrus_list_topics(rig_log, look_at_topic, &topics, &error), WALRUS_OK);
+    assert_int_equal(service_open_local(&options, &rig_log, &error), WALRUS_OK);
+    assert_int_equal(service_list_topics(rig_log, look_at_topic, &topics, &error), WALRUS_OK);
     assert_true(topics > 0);
 }
 

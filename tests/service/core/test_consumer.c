@@ -9,7 +9,7 @@
 
 #include "service/control/control_rig.h"
 
-static struct walrus_topic *topic;
+static struct service_topic *topic;
 static bool trims; /* the first entry, right after it was looked at */
 
 enum walrus_code __real_walrus_cursor_read(struct walrus_cursor *cursor, const struct walrus_read_limits *limits,
@@ -23,7 +23,7 @@ enum walrus_code __wrap_walrus_cursor_read(struct walrus_cursor *cursor, const s
     enum walrus_code code = __real_walrus_cursor_read(cursor, limits, flags, entries, error);
     if (trims && (flags & WALRUS_PEEK) != 0) {
         trims = false;
-        assert_int_equal(walrus_topic_trim(topic, 1, NULL), WALRUS_OK);
+        assert_int_equal(service_topic_trim(topic, 1, NULL), WALRUS_OK);
     }
     return code;
 }
@@ -39,10 +39,10 @@ static void test_larger_than_what_was_looked_at(void **state)
     struct walrus_entries entries = {0};
     bool taken;
     bool too_large;
-    assert_int_equal(walrus_topic_open(rig_log, "topic", WALRUS_CREATE, NULL, &topic, &error), WALRUS_OK);
-    assert_int_equal(walrus_append(topic, "small", 5, 0, NULL, &error), WALRUS_OK);
-    assert_int_equal(walrus_append(topic, large, sizeof large, 0, NULL, &error), WALRUS_OK);
-    assert_int_equal(walrus_topic_info(topic, &info, &error), WALRUS_OK);
+    assert_int_equal(service_topic_open(rig_log, "topic", WALRUS_CREATE, NULL, &topic, &error), WALRUS_OK);
+    assert_int_equal(service_append(topic, "small", 5, 0, NULL, &error), WALRUS_OK);
+    assert_int_equal(service_append(topic, large, sizeof large, 0, NULL, &error), WALRUS_OK);
+    assert_int_equal(service_topic_info(topic, &info, &error), WALRUS_OK);
     const struct consumer_place place = {.topic = "topic", .topic_id = info.id};
     assert_int_equal(consumer_open(&rig_consumers, rig_log, &place, &consumer, &error), WALRUS_OK);
 
@@ -58,7 +58,7 @@ static void test_larger_than_what_was_looked_at(void **state)
 
     walrus_entries_free(&entries);
     assert_int_equal(consumer_close(&rig_consumers, consumer, NULL, &error), WALRUS_OK);
-    walrus_topic_close(topic);
+    service_topic_close(topic);
 }
 
 int main(void)

@@ -1,0 +1,107 @@
+/* remote.c - opens and closes a remote service, and chooses between it and a local one. */
+#include "service/control/remote.h"
+
+#include <errno.h>
+#include <time.h>
+
+#include "service/control/remote_calls.h"
+
+#define ATTEMPT_WAIT_MS 50
+#define REMOTE_SESSION 1
+
+static enum walrus_code remote_request(struct service *service, const char *name, const struct walrus_slice *argument,
+                                       struct service_reply *reply, struct walrus_error *error)
+{
+    struct connection *remote = service->own;
+    const struct iovec payload = {.iov_base = (void *)argument->data, .iov_len = argument->length};
+    struct control_reader body;
+    control_put_text(connection_begin(remote), name);
+    enum walrus_code code = connection_call(remote, CONTROL_REQUEST, &payload, 1, error);
+    if (code == WALRUS_OK) {
+        reply->data = connection_take_reply(remote, &body);
+        reply->length = body.left;
+    }
+    return code;
+}
+
+static enum walrus_code remote_close(struct service *service, struct walrus_error *error)
+{
+    (void)error;
+    connection_close(service->own);
+    return WALRUS_OK;
+}
+
+static const struct service_backend remote_backend = {
+    .reads = &remote_reads, .submit = remote_submit, .request = remote_request, .close = remote_close};
+
+enum walrus_code service_open_served(const struct walrus_options *options, struct service **service,
+                                     struct walrus_error *error)
+{
+    struct connection *remote;
+    enum walrus_code code = connection_open(options, &remote, error);
+    if (code != WALRUS_OK)
+        return code;
+    code = service_create(&remote_backend, remote, NULL, REMOTE_SESSION, service, error);
+    if (code != WALRUS_OK)
+        connection_close(remote);
+    return code;
+}
+
+/* *refused: there is a socket that this user may not use. A daemon that was killed may have left it. */
+static enum walrus_code try_to_open(const struct walrus_options *options, struct service **service, bool *refused,
+                                    struct walrus_error *error)
+{
+    struct walrus_options attempt = *options;
+    enum walrus_code code = service_open_served(options, service, error);
+    *refused = code == WALRUS_E_NOT_FOUND && error->system_errno == EACCES;
+    /* A daemon that ends before it greets counts as absent. */
+    bool has_ended = code == WALRUS_E_IO && (error->system_errno == ECONNRESET || error->system_errno == EPIPE);
+    if (code != WALRUS_E_NOT_FOUND && !has_ended)
+        return code;
+    if (attempt.lock_wait_ms > ATTEMPT_WAIT_MS)
+        attempt.lock_wait_ms = ATTEMPT_WAIT_MS;
+    if (!attempt.create) /* a caller that would create the log has something to write */
+        attempt.access = WALRUS_READ_WRITE_IF_POSSIBLE;
+    return service_open_local(&attempt, service, error);
+}
+
+static uint64_t monotonic_ms(void)
+{
+    struct timespec now;
+    clock_gettime(CLOCK_MONOTONIC, &now);
+    return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
+}
+
+enum walrus_code service_open(const struct walrus_options *options, struct service **service,
+                              struct walrus_error *error)
+{
+    uint64_t end_ms = monotonic_ms() + options->lock_wait_ms;
+    enum walrus_code code;
+    bool refused;
+    /* A daemon that is starting or ending holds the log without serving it. */
+    do {
+        code = try_to_open(options, service, &refused, error);
+    } while (code == WALRUS_E_BUSY && monotonic_ms() < end_ms);
+    /* Only after waiting: a daemon that is starting may not have given its socket to the log's owner yet. */
+    if (code == WALRUS_E_BUSY && refused && options->lock_wait_ms > 0) {
+        struct walrus_error busy = *error;
+        code = service_fail(error, WALRUS_E_PERMISSION, EACCES, "%s, and this user is not permitted to talk to it",
+                            busy.message);
+    }
+    return code;
+}
+
+bool service_is_remote(const struct service *service)
+{
+    return service->backend == &remote_backend;
+}
+
+bool service_is_cut_off(const struct service *service)
+{
+    return service_is_remote(service) && ((const struct connection *)service->own)->broken;
+}
+
+bool service_lost_request(const struct service *service, const struct walrus_error *error)
+{
+    return service_is_cut_off(service) && error->code == WALRUS_E_IO && error->system_errno == EPIPE;
+}

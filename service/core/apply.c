@@ -1,0 +1,322 @@
+/* apply.c - executes a mutation on the engine. No other code of the front ends or the service changes a log. */
+#include "service/core/local.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+#include "service/core/gate.h"
+#include "service/core/holders.h"
+#include "service/core/last_consumers.h"
+
+#define STACK_BATCH_ENTRIES 128 /* a larger batch over several topics allocates its list */
+
+static const struct walrus_topic_settings *settings_of(const struct mutation *mutation)
+{
+    return mutation->has_settings ? &mutation->settings : NULL;
+}
+
+static const struct walrus_attributes *attributes_of(const struct mutation *mutation)
+{
+    return mutation->has_settings ? &mutation->settings.attributes : NULL;
+}
+
+static const struct walrus_consistency *consistency_of(const struct mutation *mutation)
+{
+    return mutation->has_consistency ? &mutation->consistency : NULL;
+}
+
+/* ---- topics ------------------------------------------------------------------------------------------------------ */
+
+/* Gives the engine's handle, which release_topic() ends. A name that now stands for another topic does not count. */
+static enum walrus_code find_topic(struct service *service, const struct service_topic *topic,
+                                   struct walrus_topic **engine, struct walrus_error *error)
+{
+    struct walrus_topic_info info;
+    struct walrus_topic *found = NULL;
+    if (topic->engine != NULL) {
+        *engine = topic->engine;
+        return WALRUS_OK;
+    }
+    enum walrus_code code = walrus_topic_open(service->log, topic->name, 0, NULL, &found, error);
+    if (code == WALRUS_OK)
+        code = walrus_topic_info(found, &info, error);
+    if (code == WALRUS_OK && info.id == topic->id) {
+        *engine = found;
+        return WALRUS_OK;
+    }
+    walrus_topic_close(found);
+    if (mutation_failed_locally(code))
+        return code;
+    (void)service_fail(error, WALRUS_E_DELETED, ESTALE, "topic '%s' was deleted", topic->name);
+    return WALRUS_E_DELETED;
+}
+
+static void release_topic(const struct service_topic *topic, struct walrus_topic *engine)
+{
+    if (topic->engine == NULL)
+        walrus_topic_close(engine);
+}
+
+static enum walrus_code open_cursor(struct service *service, struct mutation *mutation, struct walrus_topic *topic)
+{
+    struct walrus_cursor *cursor;
+    enum walrus_code code = holders_open(service->holders, mutation, topic, &cursor, mutation->result.error);
+    if (code == WALRUS_OK && mutation->cursor != NULL && service->backend->applies_inline)
+        mutation->cursor->engine = cursor;
+    return code;
+}
+
+static enum walrus_code change_topic(struct service *service, struct mutation *mutation, struct walrus_topic *topic)
+{
+    struct walrus_error *error = mutation->result.error;
+    switch (mutation->kind) {
+    case MUTATION_APPEND:
+        if (mutation->pending != NULL)
+            return walrus_append_start(topic, mutation->slices, mutation->count, mutation->flags, mutation->pending,
+                                       mutation->result.receipts, error);
+        return walrus_append_batch(topic, mutation->slices, mutation->count, mutation->flags, mutation->result.receipts,
+                                   error);
+    case MUTATION_TOPIC_CONFIGURE:
+        return walrus_topic_configure(topic, settings_of(mutation), mutation->flags, error);
+    case MUTATION_TOPIC_SYNC:
+        return walrus_topic_sync(topic, error);
+    case MUTATION_TOPIC_TRIM:
+        return walrus_topic_trim(topic, mutation->sequence, error);
+    case MUTATION_CURSOR_OPEN:
+        return open_cursor(service, mutation, topic);
+    case MUTATION_CURSOR_DELETE:
+        return walrus_cursor_delete(topic, mutation->name, error);
+    default:
+        abort(); /* mutation_has_topic() and this switch disagree */
+    }
+}
+
+static enum walrus_code apply_to_topic(struct service *service, struct mutation *mutation)
+{
+    struct walrus_topic *topic;
+    enum walrus_code code = find_topic(service, mutation->topic, &topic, mutation->result.error);
+    if (code != WALRUS_OK)
+        return code;
+    code = change_topic(service, mutation, topic);
+    release_topic(mutation->topic, topic);
+    return code;
+}
+
+static bool starts_run(const struct service_batch_entry *batch, size_t i)
+{
+    return i == 0 || batch[i].topic != batch[i - 1].topic;
+}
+
+static enum walrus_code append_to_topics(struct service *service, const struct mutation *mutation)
+{
+    const struct service_batch_entry *batch = mutation->batch;
+    struct walrus_error *error = mutation->result.error;
+    struct walrus_batch_entry few[STACK_BATCH_ENTRIES];
+    struct walrus_topic *topic = NULL;
+    size_t count = mutation->count;
+    size_t found = 0;
+    if (batch == NULL || count == 0)
+        return walrus_append_batch_topics(service->log, NULL, count, mutation->flags, NULL, error);
+    struct walrus_batch_entry *entries =
+        count <= STACK_BATCH_ENTRIES ? few : reallocarray(NULL, count, sizeof *entries);
+    if (entries == NULL)
+        return service_fail_memory(error, "append a batch");
+    enum walrus_code code = WALRUS_OK;
+    for (; found < count; found++) {
+        if (starts_run(batch, found))
+            code = find_topic(service, batch[found].topic, &topic, error);
+        if (code != WALRUS_OK)
+            break;
+        entries[found] =
+            (struct walrus_batch_entry){.topic = topic, .data = batch[found].data, .length = batch[found].length};
+    }
+    if (code == WALRUS_OK)
+        code =
+            walrus_append_batch_topics(service->log, entries, count, mutation->flags, mutation->result.receipts, error);
+    for (size_t i = 0; i < found; i++) {
+        if (starts_run(batch, i))
+            release_topic(batch[i].topic, entries[i].topic);
+    }
+    if (entries != few)
+        free(entries);
+    return code;
+}
+
+static enum walrus_code create_topic(struct service *service, const struct mutation *mutation)
+{
+    struct walrus_error *error = mutation->result.error;
+    struct walrus_topic *topic;
+    enum walrus_code code =
+        walrus_topic_open(service->log, mutation->name, mutation->flags, settings_of(mutation), &topic, error);
+    if (code != WALRUS_OK)
+        return code;
+    if (mutation->result.topic != NULL)
+        return local_wrap_topic(service, topic, mutation->result.topic, error);
+    walrus_topic_close(topic);
+    return WALRUS_OK;
+}
+
+/* ---- cursors ----------------------------------------------------------------------------------------------------- */
+
+static enum walrus_code change_cursor(const struct mutation *mutation, struct walrus_cursor *cursor,
+                                      struct walrus_entries *entries)
+{
+    struct walrus_error *error = mutation->result.error;
+    switch (mutation->kind) {
+    case MUTATION_CURSOR_READ:
+        return walrus_cursor_read(cursor, &mutation->limits, mutation->flags, entries, error);
+    case MUTATION_CURSOR_TAKE:
+        return walrus_cursor_take(cursor, &mutation->limits, mutation->flags, mutation->lease_ms, entries, error);
+    case MUTATION_ACKNOWLEDGE:
+        return walrus_cursor_acknowledge(cursor, mutation->sequence, mutation->count, error);
+    case MUTATION_GIVE_BACK:
+        return walrus_cursor_give_back(cursor, mutation->sequence, mutation->count, error);
+    case MUTATION_CURSOR_SET:
+        return walrus_cursor_set(cursor, mutation->sequence, error);
+    case MUTATION_CURSOR_SKIP:
+        return walrus_cursor_skip_damage(cursor, mutation->result.number, error);
+    default:
+        abort(); /* mutation_has_holder() and this switch disagree */
+    }
+}
+
+static enum walrus_code apply_to_cursor(struct service *service, const struct mutation *mutation)
+{
+    struct walrus_entries *entries = mutation->result.entries;
+    struct walrus_entries unwanted = {0};
+    struct walrus_cursor *cursor;
+    if (mutation->cursor != NULL && mutation->cursor->engine != NULL)
+        return change_cursor(mutation, mutation->cursor->engine, entries);
+    enum walrus_code code = holders_enter(service->holders, mutation->holder, &cursor, mutation->result.error);
+    if (code != WALRUS_OK)
+        return code;
+    code = change_cursor(mutation, cursor, entries != NULL ? entries : &unwanted);
+    holders_leave(service->holders);
+    walrus_entries_free(&unwanted);
+    return code;
+}
+
+/* ---- the log ----------------------------------------------------------------------------------------------------- */
+
+static enum walrus_code configure_log(struct walrus_log *log, const struct mutation *mutation)
+{
+    const struct walrus_topic_settings *settings = &mutation->settings;
+    return walrus_log_configure(log, (mutation->flags & WALRUS_SET_SYNC) != 0 ? &settings->sync : NULL,
+                                (mutation->flags & WALRUS_SET_RETENTION) != 0 ? &settings->retention : NULL,
+                                mutation->result.error);
+}
+
+static enum walrus_code change_attributes(struct walrus_log *log, const struct mutation *mutation)
+{
+    struct walrus_error *error = mutation->result.error;
+    struct walrus_node node;
+    if (mutation->id != 0) {
+        enum walrus_code code = walrus_lookup(log, mutation->name, &node, error);
+        if (code != WALRUS_OK)
+            return code;
+        if (node.id != mutation->id)
+            return service_fail(error, WALRUS_E_DELETED, ESTALE, "cannot set attributes: '%s' was deleted",
+                                mutation->name);
+    }
+    return walrus_change_attributes(log, mutation->name, attributes_of(mutation), mutation->flags, error);
+}
+
+static enum walrus_code execute(struct service *service, struct mutation *mutation)
+{
+    struct walrus_error *error = mutation->result.error;
+    struct walrus_log *log = service->log;
+    switch (mutation->kind) {
+    case MUTATION_APPEND:
+    case MUTATION_TOPIC_CONFIGURE:
+    case MUTATION_TOPIC_SYNC:
+    case MUTATION_TOPIC_TRIM:
+    case MUTATION_CURSOR_OPEN:
+    case MUTATION_CURSOR_DELETE:
+        return apply_to_topic(service, mutation);
+    case MUTATION_CURSOR_READ:
+    case MUTATION_CURSOR_TAKE:
+    case MUTATION_ACKNOWLEDGE:
+    case MUTATION_GIVE_BACK:
+    case MUTATION_CURSOR_SET:
+    case MUTATION_CURSOR_SKIP:
+        return apply_to_cursor(service, mutation);
+    case MUTATION_APPEND_TOPICS:
+        return append_to_topics(service, mutation);
+    case MUTATION_SYNC:
+        return walrus_sync(log, error);
+    case MUTATION_LOG_CONFIGURE:
+        return configure_log(log, mutation);
+    case MUTATION_NAMESPACE_CREATE:
+        return walrus_namespace_create(log, mutation->name, attributes_of(mutation), error);
+    case MUTATION_NAMESPACE_REMOVE:
+        return walrus_namespace_remove(log, mutation->name, error);
+    case MUTATION_SET_ATTRIBUTES:
+        return change_attributes(log, mutation);
+    case MUTATION_TOPIC_CREATE:
+        return create_topic(service, mutation);
+    case MUTATION_TOPIC_DELETE:
+        return walrus_topic_delete(log, mutation->name, error);
+    case MUTATION_GROUP_CREATE:
+        return walrus_group_create(log, mutation->name, consistency_of(mutation), error);
+    case MUTATION_GROUP_CONFIGURE:
+        return walrus_group_configure(log, mutation->name, consistency_of(mutation), error);
+    case MUTATION_GROUP_DELETE:
+        return walrus_group_delete(log, mutation->name, error);
+    case MUTATION_CURSOR_CLOSE:
+        return holders_close(service->holders, mutation->holder, error);
+    case MUTATION_FORGET_DAMAGED:
+        return walrus_cursors_forget_damaged(log, mutation->result.number, error);
+    case MUTATION_END_SESSION:
+        return holders_end_session(service->holders, mutation->holder.session, mutation->result.number, error);
+    case MUTATION_RELOADED:
+        return WALRUS_OK;
+    case MUTATION_KIND_END:
+        break;
+    }
+    return mutation_check(mutation, error);
+}
+
+static void forget_last_consumers(struct service *service, const struct mutation *mutation)
+{
+    if (mutation->kind == MUTATION_TOPIC_DELETE)
+        last_consumers_forget(service->last_consumers, mutation->name, NULL);
+    else if (mutation->kind == MUTATION_GROUP_DELETE)
+        last_consumers_forget(service->last_consumers, NULL, mutation->name);
+    else if (mutation->kind == MUTATION_CURSOR_DELETE)
+        last_consumers_forget(service->last_consumers, mutation->topic->name, mutation->name);
+}
+
+static enum walrus_code execute_stamped(struct service *service, struct mutation *mutation)
+{
+    if (mutation->stamp.time_ns == 0)
+        return execute(service, mutation);
+    const struct walrus_stamp *before = walrus_stamp_use(&mutation->stamp);
+    enum walrus_code code = execute(service, mutation);
+    (void)walrus_stamp_use(before);
+    return code;
+}
+
+static enum walrus_code execute_unless_paused(struct service *service, struct mutation *mutation)
+{
+    if (!gate_enter(service->gate, false) && !gate_enter(service->gate, mutation_haste_flags(mutation) == 0)) {
+        if (mutation->result.entries != NULL)
+            mutation->result.entries->count = 0;
+        return service_fail(mutation->result.error, WALRUS_E_WOULD_BLOCK, EAGAIN,
+                            "cannot %s without waiting: changes are paused", mutation_name(mutation->kind));
+    }
+    enum walrus_code code = execute_stamped(service, mutation);
+    gate_leave(service->gate);
+    return code;
+}
+
+enum walrus_code mutation_apply(struct service *service, struct mutation *mutation)
+{
+    enum walrus_code code = execute_unless_paused(service, mutation);
+    mutation->result.code = code;
+    /* service_append_complete() tells of an append that is still pending. */
+    if (code == WALRUS_OK && (mutation->pending == NULL || !mutation->pending->waits)) {
+        forget_last_consumers(service, mutation);
+        service_tell_applied(service, mutation);
+    }
+    return code;
+}

@@ -1,0 +1,122 @@
+#include "service/core/gate.h"
+
+#include <pthread.h>
+#include <stdatomic.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+
+#define LANES 16
+#define LOOK_PAUSE_NS 100000L
+#define FIRST_LOOKS 50      /* about 5 ms */
+#define REOPEN_NS 20000000L /* for those who queued up behind a slow mutation */
+
+/* Threads count themselves on different cache lines. */
+struct lane {
+    _Alignas(64) atomic_uint inside;
+};
+
+struct gate {
+    struct lane lanes[LANES];
+    atomic_bool closed;
+    pthread_mutex_t mutex;
+    pthread_cond_t changed;
+    bool has_closer; /* guarded by mutex */
+};
+
+static atomic_uint *own_count(struct gate *gate)
+{
+    static atomic_uint threads;
+    static _Thread_local unsigned number;
+    if (number == 0)
+        number = ++threads % LANES + LANES;
+    return &gate->lanes[number % LANES].inside;
+}
+
+struct gate *gate_create(void)
+{
+    struct gate *gate = aligned_alloc(_Alignof(struct gate), sizeof *gate);
+    if (gate != NULL) {
+        memset(gate, 0, sizeof *gate);
+        pthread_mutex_init(&gate->mutex, NULL);
+        pthread_cond_init(&gate->changed, NULL);
+    }
+    return gate;
+}
+
+void gate_destroy(struct gate *gate)
+{
+    if (gate == NULL)
+        return;
+    pthread_cond_destroy(&gate->changed);
+    pthread_mutex_destroy(&gate->mutex);
+    free(gate);
+}
+
+bool gate_enter(struct gate *gate, bool may_wait)
+{
+    atomic_uint *inside = own_count(gate);
+    for (;;) {
+        /* Both sequentially consistent: either this thread sees the gate closed, or the closer sees this thread. */
+        ++*inside;
+        if (!gate->closed)
+            return true;
+        --*inside;
+        if (!may_wait)
+            return false;
+        pthread_mutex_lock(&gate->mutex);
+        while (gate->closed)
+            pthread_cond_wait(&gate->changed, &gate->mutex);
+        pthread_mutex_unlock(&gate->mutex);
+    }
+}
+
+void gate_leave(struct gate *gate)
+{
+    atomic_fetch_sub_explicit(own_count(gate), 1, memory_order_release);
+}
+
+static bool becomes_empty(struct gate *gate, unsigned long looks)
+{
+    size_t lane = 0;
+    while (lane < LANES) {
+        if (gate->lanes[lane].inside == 0)
+            lane++;
+        else if (looks-- > 0)
+            nanosleep(&(struct timespec){.tv_nsec = LOOK_PAUSE_NS}, NULL);
+        else
+            return false;
+    }
+    return true;
+}
+
+static void let_through(struct gate *gate, bool keeps_closer)
+{
+    pthread_mutex_lock(&gate->mutex);
+    gate->closed = false;
+    gate->has_closer = keeps_closer;
+    pthread_cond_broadcast(&gate->changed);
+    pthread_mutex_unlock(&gate->mutex);
+}
+
+void gate_close(struct gate *gate)
+{
+    pthread_mutex_lock(&gate->mutex);
+    while (gate->has_closer)
+        pthread_cond_wait(&gate->changed, &gate->mutex);
+    gate->has_closer = true;
+    pthread_mutex_unlock(&gate->mutex);
+    /* Each attempt is a little longer, so that the gate closes even if every mutation is slow. */
+    for (unsigned long looks = FIRST_LOOKS;; looks += looks / 8) {
+        gate->closed = true;
+        if (becomes_empty(gate, looks))
+            return;
+        let_through(gate, true);
+        nanosleep(&(struct timespec){.tv_nsec = REOPEN_NS}, NULL);
+    }
+}
+
+void gate_open(struct gate *gate)
+{
+    let_through(gate, false);
+}

@@ -1,0 +1,175 @@
+#include "service/core/holders.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define HASH_NONFATAL_OOM 1
+#include <uthash.h>
+
+struct holder {
+    struct holder_id id;
+    struct walrus_cursor *cursor;
+    struct walrus_topic *topic; /* kept open by `cursor` */
+    uint64_t topic_id;
+    bool has_consistency;
+    struct walrus_consistency consistency;
+    struct holder *next_ended;
+    UT_hash_handle hh;
+    char group[];
+};
+
+struct holder_table {
+    pthread_rwlock_t lock; /* never held for writing while a handle is opened or closed: that waits for the disk */
+    struct holder *index;
+};
+
+struct holder_table *holders_create(void)
+{
+    struct holder_table *table = calloc(1, sizeof *table);
+    if (table != NULL)
+        pthread_rwlock_init(&table->lock, NULL);
+    return table;
+}
+
+void holders_destroy(struct holder_table *table)
+{
+    if (table == NULL)
+        return;
+    (void)holders_end_session(table, 0, NULL, NULL);
+    pthread_rwlock_destroy(&table->lock);
+    free(table);
+}
+
+static struct holder *find_locked(struct holder_table *table, struct holder_id id)
+{
+    struct holder *holder;
+    HASH_FIND(hh, table->index, &id, sizeof id, holder);
+    return holder;
+}
+
+static enum walrus_code close_holder(struct holder *holder, struct walrus_error *error)
+{
+    enum walrus_code code = walrus_cursor_close(holder->cursor, error);
+    free(holder);
+    return code;
+}
+
+static enum walrus_code add(struct holder_table *table, struct holder *holder, struct walrus_error *error)
+{
+    enum walrus_code code = WALRUS_OK;
+    pthread_rwlock_wrlock(&table->lock);
+    if (find_locked(table, holder->id) != NULL) {
+        code = service_fail(error, WALRUS_E_EXISTS, EEXIST, "cannot open a cursor: its holder id is in use");
+    } else {
+        HASH_ADD(hh, table->index, id, sizeof holder->id, holder);
+        if (holder->hh.tbl == NULL)
+            code = service_fail_memory(error, "open a cursor");
+    }
+    pthread_rwlock_unlock(&table->lock);
+    return code;
+}
+
+enum walrus_code holders_open(struct holder_table *table, const struct mutation *open, struct walrus_topic *topic,
+                              struct walrus_cursor **cursor, struct walrus_error *error)
+{
+    size_t group_bytes = strlen(open->name) + 1;
+    struct holder *holder = calloc(1, sizeof *holder + group_bytes);
+    struct walrus_cursor *opened = NULL;
+    if (holder == NULL)
+        return service_fail_memory(error, "open a cursor");
+    holder->id = open->holder;
+    holder->topic = topic;
+    holder->topic_id = open->topic->id;
+    holder->has_consistency = open->has_consistency;
+    holder->consistency = open->consistency;
+    memcpy(holder->group, open->name, group_bytes);
+    enum walrus_code code =
+        walrus_cursor_open(topic, open->name, open->has_consistency ? &open->consistency : NULL, &opened, error);
+    holder->cursor = opened;
+    if (code == WALRUS_OK)
+        code = add(table, holder, error);
+    if (code == WALRUS_OK)
+        *cursor = opened;
+    else
+        (void)close_holder(holder, NULL);
+    return code;
+}
+
+enum walrus_code holders_close(struct holder_table *table, struct holder_id id, struct walrus_error *error)
+{
+    pthread_rwlock_wrlock(&table->lock);
+    struct holder *holder = find_locked(table, id);
+    if (holder != NULL)
+        HASH_DEL(table->index, holder);
+    pthread_rwlock_unlock(&table->lock);
+    return holder != NULL ? close_holder(holder, error) : WALRUS_OK;
+}
+
+enum walrus_code holders_end_session(struct holder_table *table, uint64_t session, uint64_t *closed,
+                                     struct walrus_error *error)
+{
+    struct holder *ended = NULL;
+    struct holder **last = &ended;
+    struct holder *holder;
+    struct holder *next;
+    enum walrus_code first_failure = WALRUS_OK;
+    uint64_t count = 0;
+    pthread_rwlock_wrlock(&table->lock);
+    HASH_ITER(hh, table->index, holder, next)
+    {
+        if (session == 0 || holder->id.session == session) {
+            HASH_DEL(table->index, holder);
+            *last = holder;
+            last = &holder->next_ended;
+        }
+    }
+    pthread_rwlock_unlock(&table->lock);
+    for (holder = ended; holder != NULL; holder = next, count++) {
+        next = holder->next_ended;
+        enum walrus_code code = close_holder(holder, first_failure == WALRUS_OK ? error : NULL);
+        if (first_failure == WALRUS_OK)
+            first_failure = code;
+    }
+    if (closed != NULL)
+        *closed = count;
+    return first_failure;
+}
+
+enum walrus_code holders_enter(struct holder_table *table, struct holder_id id, struct walrus_cursor **cursor,
+                               struct walrus_error *error)
+{
+    pthread_rwlock_rdlock(&table->lock);
+    struct holder *holder = find_locked(table, id);
+    if (holder == NULL) {
+        pthread_rwlock_unlock(&table->lock);
+        return service_fail(error, WALRUS_E_DELETED, ESTALE,
+                            "the cursor was closed because its session ended; open it again");
+    }
+    *cursor = holder->cursor;
+    return WALRUS_OK;
+}
+
+void holders_leave(struct holder_table *table)
+{
+    pthread_rwlock_unlock(&table->lock);
+}
+
+int holders_list(struct holder_table *table,
+                 int (*visit)(const struct mutation *open, struct walrus_cursor *cursor, void *context), void *context)
+{
+    int result = 0;
+    pthread_rwlock_rdlock(&table->lock);
+    for (struct holder *holder = table->index; holder != NULL && result == 0; holder = holder->hh.next) {
+        struct service_topic topic = {.id = holder->topic_id, .name = walrus_topic_name(holder->topic)};
+        const struct mutation open = {.kind = MUTATION_CURSOR_OPEN,
+                                      .holder = holder->id,
+                                      .topic = &topic,
+                                      .name = holder->group,
+                                      .has_consistency = holder->has_consistency,
+                                      .consistency = holder->consistency};
+        result = visit(&open, holder->cursor, context);
+    }
+    pthread_rwlock_unlock(&table->lock);
+    return result;
+}

@@ -1,0 +1,40 @@
+/* holders.h - the open cursor handles of a log, by holder id. Thread-safe. */
+#ifndef WALRUS_SERVICE_HOLDERS_H
+#define WALRUS_SERVICE_HOLDERS_H
+
+#include "service/core/backend.h"
+
+/* NULL without memory. */
+struct holder_table *holders_create(void);
+
+/* Closes the handles that are still open. NULL is allowed. */
+void holders_destroy(struct holder_table *table);
+
+/* Executes MUTATION_CURSOR_OPEN on `topic`, and gives the engine's handle. WALRUS_E_EXISTS if the id is in use. */
+enum walrus_code holders_open(struct holder_table *table, const struct mutation *open, struct walrus_topic *topic,
+                              struct walrus_cursor **cursor, struct walrus_error *error);
+
+/* Closes a handle. An unknown id is no failure: its session has ended, which closed it. */
+enum walrus_code holders_close(struct holder_table *table, struct holder_id id, struct walrus_error *error);
+
+/* Closes all handles of a session (0: of every session), oldest first, and counts them. Returns the first failure. */
+enum walrus_code holders_end_session(struct holder_table *table, uint64_t session, uint64_t *closed,
+                                     struct walrus_error *error);
+
+/*
+ * Finds a handle, and keeps all handles from being opened or closed until holders_leave(). WALRUS_E_DELETED, with
+ * nothing to leave, if there is none.
+ */
+enum walrus_code holders_enter(struct holder_table *table, struct holder_id id, struct walrus_cursor **cursor,
+                               struct walrus_error *error);
+void holders_leave(struct holder_table *table);
+
+/*
+ * For snapshots. Calls `visit` for each open handle, oldest first, with the MUTATION_CURSOR_OPEN that opens it again
+ * and with the engine's handle. `visit` must not open or close one. Returns the first non-zero result, which ends the
+ * walk.
+ */
+int holders_list(struct holder_table *table,
+                 int (*visit)(const struct mutation *open, struct walrus_cursor *cursor, void *context), void *context);
+
+#endif

@@ -1,0 +1,23 @@
+/* last_consumers.h - the last O_NONBLOCK consumer of each topic and group, in memory. Thread-safe. */
+#ifndef WALRUS_SERVICE_LAST_CONSUMERS_H
+#define WALRUS_SERVICE_LAST_CONSUMERS_H
+
+#include "service/core/service.h"
+
+/* NULL without memory. */
+struct last_consumers *last_consumers_create(void);
+
+/* NULL is allowed. */
+void last_consumers_destroy(struct last_consumers *table);
+
+/* Does nothing without memory. */
+void last_consumers_set(struct last_consumers *table, const char *topic, const char *group,
+                        const struct service_last_consumer *consumer);
+
+/* All zero if none is known. */
+struct service_last_consumer last_consumers_get(struct last_consumers *table, const char *topic, const char *group);
+
+/* `topic` NULL: on every topic. `group` NULL: of every group. */
+void last_consumers_forget(struct last_consumers *table, const char *topic, const char *group);
+
+#endif

@@ -1,0 +1,28 @@
+/* local.h - the parts of the local back end that any back end with a log in this process can use. */
+#ifndef WALRUS_SERVICE_LOCAL_H
+#define WALRUS_SERVICE_LOCAL_H
+
+#include "service/core/backend.h"
+
+/* Reads from service->log. */
+extern const struct service_reads local_reads;
+
+/*
+ * Executes a mutation on service->log, fills mutation->result, tells the listeners on success, and returns the code.
+ *
+ * A decoded mutation is enough: topics are found by name and id (WALRUS_E_DELETED if gone), and cursor handles by
+ * holder id (likewise). Where the submitter is in this process, copy its `result` into the decoded mutation first. See
+ * also mutation_failed_locally().
+ */
+enum walrus_code mutation_apply(struct service *service, struct mutation *mutation);
+
+/* Wraps an engine handle, which the result then owns. Closes it on failure. */
+enum walrus_code local_wrap_topic(struct service *service, struct walrus_topic *engine, struct service_topic **topic,
+                                  struct walrus_error *error);
+
+/* Two entries of local_reads, from local_query.c. */
+enum walrus_code local_query(struct service *service, struct query *query, struct walrus_error *error);
+enum walrus_code local_topic_reports(struct service *service, char *const *names, size_t count,
+                                     const struct service_report_reader *reader, struct walrus_error *error);
+
+#endif

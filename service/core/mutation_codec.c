@@ -1,0 +1,344 @@
+#include "service/core/mutation_codec.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+/* ---- the fields -------------------------------------------------------------------------------------------------- */
+
+struct number_field {
+    uint16_t offset;
+    uint8_t bytes; /* 1 is a bool */
+};
+
+#define NUMBER(field)                                                                                                  \
+    {                                                                                                                  \
+        offsetof(struct mutation, field), sizeof(((struct mutation *)NULL)->field)                                     \
+    }
+
+/* The position in this table is part of the encoding: add new fields at the end. */
+static const struct number_field numbers[] = {
+    NUMBER(session),
+    NUMBER(serial),
+    NUMBER(stamp.time_ns),
+    NUMBER(count),
+    NUMBER(flags),
+    NUMBER(holder.session),
+    NUMBER(holder.number),
+    NUMBER(sequence),
+    NUMBER(lease_ms),
+    NUMBER(limits.max_bytes),
+    NUMBER(limits.max_entries),
+    NUMBER(limits.count_delimiters),
+    NUMBER(has_consistency),
+    NUMBER(consistency.mode),
+    NUMBER(consistency.interval_entries),
+    NUMBER(has_settings),
+    NUMBER(settings.attributes.mode),
+    NUMBER(settings.attributes.uid),
+    NUMBER(settings.attributes.gid),
+    NUMBER(settings.sync.mode),
+    NUMBER(settings.sync.interval_ms),
+    NUMBER(settings.framing),
+    NUMBER(settings.retention.mode),
+    NUMBER(settings.retention.limit),
+    NUMBER(id),
+    NUMBER(stamp.first_id),
+    NUMBER(stamp.uid),
+    NUMBER(stamp.gid),
+};
+
+#define NUMBER_COUNT (sizeof numbers / sizeof numbers[0])
+
+/* The set of fields that are present: these bits, then one for each number that is not 0. */
+enum { HAS_TOPIC = 1 << 0, HAS_NAME = 1 << 1, HAS_OTHER_NAME = 1 << 2, FIRST_NUMBER_BIT = 3 };
+
+_Static_assert(FIRST_NUMBER_BIT + NUMBER_COUNT < 64, "the set of fields is one word");
+
+static uint64_t load_number(const struct mutation *mutation, const struct number_field *field)
+{
+    const uint8_t *place = (const uint8_t *)mutation + field->offset;
+    uint64_t wide;
+    uint32_t narrow;
+    if (field->offset == offsetof(struct mutation, flags))
+        return mutation->flags & ~mutation_haste_flags(mutation);
+    if (field->bytes == sizeof wide) {
+        memcpy(&wide, place, sizeof wide);
+        return wide;
+    }
+    if (field->bytes == sizeof narrow) {
+        memcpy(&narrow, place, sizeof narrow);
+        return narrow;
+    }
+    return *place;
+}
+
+/* False if the number does not fit the field. */
+static bool store_number(struct mutation *mutation, const struct number_field *field, uint64_t number)
+{
+    uint8_t *place = (uint8_t *)mutation + field->offset;
+    uint32_t narrow = (uint32_t)number;
+    if (field->bytes == sizeof number) {
+        memcpy(place, &number, sizeof number);
+        return true;
+    }
+    if (field->bytes == sizeof narrow) {
+        memcpy(place, &narrow, sizeof narrow);
+        return narrow == number;
+    }
+    *place = number != 0;
+    return number <= 1;
+}
+
+/* ---- encoding ---------------------------------------------------------------------------------------------------- */
+
+struct output {
+    uint8_t *bytes; /* NULL: only count */
+    size_t used;
+};
+
+static void put_bytes(struct output *output, const void *data, size_t length)
+{
+    if (output->bytes != NULL && length > 0)
+        memcpy(output->bytes + output->used, data, length);
+    output->used += length;
+}
+
+static void put_number(struct output *output, uint64_t number)
+{
+    do {
+        uint8_t byte = (uint8_t)((number & 0x7f) | (number > 0x7f ? 0x80 : 0));
+        put_bytes(output, &byte, 1);
+        number >>= 7;
+    } while (number != 0);
+}
+
+static void put_text(struct output *output, const char *text)
+{
+    put_bytes(output, text, strlen(text) + 1);
+}
+
+static void put_topic(struct output *output, const struct service_topic *topic)
+{
+    put_number(output, topic->id);
+    put_text(output, topic->name);
+}
+
+static void put_payload(struct output *output, const void *data, size_t length)
+{
+    put_number(output, length);
+    put_bytes(output, data, length);
+}
+
+static void put_batch(struct output *output, const struct service_batch_entry *batch, uint64_t count)
+{
+    for (uint64_t i = 0; i < count; i++) {
+        bool names_topic = i == 0 || batch[i].topic != batch[i - 1].topic;
+        put_number(output, names_topic);
+        if (names_topic)
+            put_topic(output, batch[i].topic);
+        put_payload(output, batch[i].data, batch[i].length);
+    }
+}
+
+static size_t put_mutation(const struct mutation *mutation, void *bytes)
+{
+    struct output output = {.bytes = bytes};
+    uint64_t values[NUMBER_COUNT];
+    uint64_t present = (mutation->topic != NULL ? HAS_TOPIC : 0) | (mutation->name != NULL ? HAS_NAME : 0) |
+                       (mutation->other_name != NULL ? HAS_OTHER_NAME : 0);
+    for (size_t i = 0; i < NUMBER_COUNT; i++) {
+        values[i] = load_number(mutation, &numbers[i]);
+        present |= (uint64_t)(values[i] != 0) << (FIRST_NUMBER_BIT + i);
+    }
+    put_number(&output, MUTATION_VERSION);
+    put_number(&output, mutation->kind);
+    put_number(&output, present);
+    if (mutation->topic != NULL)
+        put_topic(&output, mutation->topic);
+    if (mutation->name != NULL)
+        put_text(&output, mutation->name);
+    if (mutation->other_name != NULL)
+        put_text(&output, mutation->other_name);
+    for (size_t i = 0; i < NUMBER_COUNT; i++) {
+        if (values[i] != 0)
+            put_number(&output, values[i]);
+    }
+    if (mutation->kind == MUTATION_APPEND) {
+        for (uint64_t i = 0; i < mutation->count; i++)
+            put_payload(&output, mutation->slices[i].data, mutation->slices[i].length);
+    } else if (mutation->kind == MUTATION_APPEND_TOPICS) {
+        put_batch(&output, mutation->batch, mutation->count);
+    }
+    return output.used;
+}
+
+size_t mutation_encoded_size(const struct mutation *mutation)
+{
+    return put_mutation(mutation, NULL);
+}
+
+size_t mutation_encode(const struct mutation *mutation, void *bytes)
+{
+    return put_mutation(mutation, bytes);
+}
+
+/* ---- decoding ---------------------------------------------------------------------------------------------------- */
+
+/* Once `failed` is set it stays, and what is read is 0, "" or empty. */
+struct input {
+    const uint8_t *bytes;
+    size_t left;
+    bool failed;
+};
+
+static const void *get_bytes(struct input *input, uint64_t length)
+{
+    const uint8_t *bytes = input->bytes;
+    if (input->failed || length > input->left) {
+        input->failed = true;
+        return NULL;
+    }
+    input->bytes += length;
+    input->left -= (size_t)length;
+    return bytes;
+}
+
+static uint64_t get_number(struct input *input)
+{
+    uint64_t number = 0;
+    for (unsigned shift = 0; shift < 64; shift += 7) {
+        const uint8_t *byte = get_bytes(input, 1);
+        if (byte == NULL || (shift == 63 && *byte > 1))
+            break;
+        number |= (uint64_t)(*byte & 0x7f) << shift;
+        if ((*byte & 0x80) == 0)
+            return number;
+    }
+    input->failed = true;
+    return 0;
+}
+
+static const char *get_text(struct input *input)
+{
+    const uint8_t *end = input->left > 0 ? memchr(input->bytes, '\0', input->left) : NULL;
+    const char *text = get_bytes(input, end != NULL ? (uint64_t)(end - input->bytes) + 1 : UINT64_MAX);
+    return text != NULL ? text : "";
+}
+
+static void get_topic(struct input *input, struct service_topic *topic)
+{
+    uint64_t id = get_number(input);
+    *topic = (struct service_topic){.id = id, .name = get_text(input)};
+}
+
+static struct walrus_slice get_payload(struct input *input)
+{
+    uint64_t length = get_number(input);
+    const void *data = get_bytes(input, length);
+    return (struct walrus_slice){.data = data, .length = data != NULL ? (size_t)length : 0};
+}
+
+/* False without memory, as the next. */
+static bool get_slices(struct input *input, struct decoded_mutation *decoded, size_t count)
+{
+    struct walrus_slice *slices = &decoded->only_slice;
+    if (count > 1) {
+        slices = decoded->storage = calloc(count, sizeof *slices);
+        if (slices == NULL)
+            return false;
+    }
+    for (size_t i = 0; i < count; i++)
+        slices[i] = get_payload(input);
+    decoded->mutation.slices = slices;
+    return true;
+}
+
+static bool get_batch(struct input *input, struct decoded_mutation *decoded, size_t count)
+{
+    struct service_batch_entry *batch = calloc(count, sizeof *batch + sizeof(struct service_topic));
+    if (batch == NULL)
+        return false;
+    struct service_topic *free_topic = (struct service_topic *)(batch + count);
+    struct service_topic *topic = NULL;
+    for (size_t i = 0; i < count; i++) {
+        uint64_t names_topic = get_number(input);
+        if (names_topic == 1) {
+            topic = free_topic++;
+            get_topic(input, topic);
+        } else if (names_topic != 0) {
+            input->failed = true;
+        }
+        struct walrus_slice payload = get_payload(input);
+        batch[i] = (struct service_batch_entry){.topic = topic, .data = payload.data, .length = payload.length};
+    }
+    decoded->storage = batch;
+    decoded->mutation.batch = batch;
+    return true;
+}
+
+static bool get_entries(struct input *input, struct decoded_mutation *decoded)
+{
+    enum mutation_kind kind = decoded->mutation.kind;
+    uint64_t count = decoded->mutation.count;
+    if ((kind != MUTATION_APPEND && kind != MUTATION_APPEND_TOPICS) || count == 0)
+        return true;
+    if (input->failed || count > input->left) { /* each entry takes at least one byte */
+        input->failed = true;
+        return true;
+    }
+    return kind == MUTATION_APPEND ? get_slices(input, decoded, (size_t)count)
+                                   : get_batch(input, decoded, (size_t)count);
+}
+
+static void get_fields(struct input *input, uint64_t present, struct decoded_mutation *decoded)
+{
+    struct mutation *mutation = &decoded->mutation;
+    if ((present & HAS_TOPIC) != 0) {
+        get_topic(input, &decoded->topic);
+        mutation->topic = &decoded->topic;
+    }
+    if ((present & HAS_NAME) != 0)
+        mutation->name = get_text(input);
+    if ((present & HAS_OTHER_NAME) != 0)
+        mutation->other_name = get_text(input);
+    for (size_t i = 0; i < NUMBER_COUNT; i++) {
+        if (((present >> (FIRST_NUMBER_BIT + i)) & 1) != 0 && !store_number(mutation, &numbers[i], get_number(input)))
+            input->failed = true;
+    }
+    /* Whether a call would wait differs between replicas. */
+    if (mutation_haste_flags(mutation) != 0)
+        input->failed = true;
+}
+
+enum walrus_code mutation_decode(const void *bytes, size_t length, struct decoded_mutation *decoded,
+                                 struct walrus_error *error)
+{
+    struct input input = {.bytes = bytes, .left = length};
+    uint64_t version = get_number(&input);
+    uint64_t kind = get_number(&input);
+    uint64_t present = get_number(&input);
+    enum walrus_code code;
+    *decoded = (struct decoded_mutation){0};
+    if (!input.failed &&
+        (version != MUTATION_VERSION || kind >= MUTATION_KIND_END || present >> (FIRST_NUMBER_BIT + NUMBER_COUNT) != 0))
+        return service_fail(error, WALRUS_E_VERSION, EPROTONOSUPPORT,
+                            "cannot decode a change: a newer version of walrus made it; upgrade this one");
+    decoded->mutation.kind = input.failed ? 0 : (enum mutation_kind)kind;
+    get_fields(&input, present, decoded);
+    if (!get_entries(&input, decoded))
+        code = service_fail_memory(error, "decode a change");
+    else if (input.failed || input.left != 0)
+        code = service_fail(error, WALRUS_E_INVALID, EINVAL, "cannot decode a change: its bytes are malformed");
+    else
+        code = mutation_check(&decoded->mutation, error);
+    if (code != WALRUS_OK)
+        decoded_mutation_free(decoded);
+    return code;
+}
+
+void decoded_mutation_free(struct decoded_mutation *decoded)
+{
+    free(decoded->storage);
+    decoded->storage = NULL;
+}

@@ -1,0 +1,149 @@
+/* service.c - the life of a service and its listeners. */
+#include "service/core/backend.h"
+
+#include <errno.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "service/core/gate.h"
+#include "service/core/holders.h"
+#include "service/core/last_consumers.h"
+
+enum walrus_code service_fail(struct walrus_error *error, enum walrus_code code, int system_errno, const char *format,
+                              ...)
+{
+    va_list arguments;
+    if (error == NULL)
+        return code;
+    *error = (struct walrus_error){.code = code,
+                                   .system_errno = system_errno,
+                                   .segment = WALRUS_NOWHERE,
+                                   .segment_offset = WALRUS_NOWHERE,
+                                   .sequence = WALRUS_NOWHERE};
+    va_start(arguments, format);
+    (void)vsnprintf(error->message, sizeof error->message, format, arguments);
+    va_end(arguments);
+    return code;
+}
+
+enum walrus_code service_fail_memory(struct walrus_error *error, const char *action)
+{
+    return service_fail(error, WALRUS_E_NO_MEMORY, ENOMEM, "cannot %s: out of memory", action);
+}
+
+static void free_service(struct service *service)
+{
+    struct offer_node *next;
+    for (struct offer_node *node = service->offers; node != NULL; node = next) {
+        next = node->next;
+        free(node);
+    }
+    holders_destroy(service->holders);
+    last_consumers_destroy(service->last_consumers);
+    gate_destroy(service->gate);
+    pthread_mutex_destroy(&service->listen_mutex);
+    free(service);
+}
+
+enum walrus_code service_create(const struct service_backend *backend, void *own, struct walrus_log *log,
+                                uint64_t session, struct service **service, struct walrus_error *error)
+{
+    struct service *made = calloc(1, sizeof *made);
+    if (made == NULL)
+        return service_fail_memory(error, "open the log");
+    made->backend = backend;
+    made->own = own;
+    made->log = log;
+    atomic_init(&made->session, session);
+    pthread_mutex_init(&made->listen_mutex, NULL);
+    made->holders = holders_create();
+    made->last_consumers = last_consumers_create();
+    made->gate = gate_create();
+    if (made->gate == NULL || made->holders == NULL || made->last_consumers == NULL) {
+        free_service(made);
+        return service_fail_memory(error, "open the log");
+    }
+    *service = made;
+    return WALRUS_OK;
+}
+
+enum walrus_code service_close(struct service *service, struct walrus_error *error)
+{
+    if (service == NULL)
+        return WALRUS_OK;
+    service_caller_end(&service->caller);
+    enum walrus_code code = service->backend->close != NULL ? service->backend->close(service, error) : WALRUS_OK;
+    struct walrus_log *log = service->log;
+    free_service(service);
+    enum walrus_code log_code = walrus_close(log, code == WALRUS_OK ? error : NULL);
+    return code != WALRUS_OK ? code : log_code;
+}
+
+void service_pause(struct service *service)
+{
+    gate_close(service->gate);
+}
+
+void service_resume(struct service *service)
+{
+    gate_open(service->gate);
+}
+
+void service_note_consumer(struct service_topic *topic, const char *group, const struct service_last_consumer *consumer)
+{
+    last_consumers_set(topic->service->last_consumers, topic->name, group != NULL ? group : "default", consumer);
+}
+
+/* ---- listeners --------------------------------------------------------------------------------------------------- */
+
+enum walrus_code service_listen(struct service *service, uint64_t kinds, service_applied *applied, void *context,
+                                struct walrus_error *error)
+{
+    size_t slot = 0;
+    pthread_mutex_lock(&service->listen_mutex);
+    while (slot < SERVICE_LISTENERS_MAX && service->listeners[slot].kinds != 0)
+        slot++;
+    if (slot < SERVICE_LISTENERS_MAX) {
+        service->listeners[slot].applied = applied;
+        service->listeners[slot].context = context;
+        service->listeners[slot].kinds = kinds;
+        service->heard_kinds |= kinds;
+    }
+    pthread_mutex_unlock(&service->listen_mutex);
+    if (slot < SERVICE_LISTENERS_MAX)
+        return WALRUS_OK;
+    return service_fail(error, WALRUS_E_TOO_MANY, E2BIG, "cannot listen for changes: the log has %d listeners already",
+                        SERVICE_LISTENERS_MAX);
+}
+
+void service_unlisten(struct service *service, service_applied *applied, void *context)
+{
+    uint64_t heard = 0;
+    pthread_mutex_lock(&service->listen_mutex);
+    for (size_t i = 0; i < SERVICE_LISTENERS_MAX; i++) {
+        struct service_listener *listener = &service->listeners[i];
+        if (listener->applied == applied && listener->context == context)
+            listener->kinds = 0;
+        heard |= listener->kinds;
+    }
+    service->heard_kinds = heard;
+    pthread_mutex_unlock(&service->listen_mutex);
+}
+
+void service_tell_applied(struct service *service, const struct mutation *mutation)
+{
+    uint64_t bit = MUTATION_BIT(mutation->kind);
+    if ((service->heard_kinds & bit) == 0)
+        return;
+    /* A back end's own thread goes on applying while a front end stops listening. */
+    bool locks = !service->backend->applies_inline;
+    if (locks)
+        pthread_mutex_lock(&service->listen_mutex);
+    for (size_t i = 0; i < SERVICE_LISTENERS_MAX; i++) {
+        if ((service->listeners[i].kinds & bit) != 0)
+            service->listeners[i].applied(mutation, service->listeners[i].context);
+    }
+    if (locks)
+        pthread_mutex_unlock(&service->listen_mutex);
+}

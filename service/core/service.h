@@ -1,0 +1,325 @@
+/*
+ * service.h - everything that a front end does with a log, whichever back end holds it.
+ *
+ * service_X() has the contract of walrus_X() in <walrus/walrus.h>, with the same value structs and errors. Comments
+ * here state only what differs. Every call that changes the log builds one mutation (mutation.h) and submits it.
+ *
+ * Back ends: local (service_open_local) and remote (service/control/remote.h). The local one is thread-safe. The remote
+ * one serves one thread at a time. See docs/internals/service.md.
+ */
+#ifndef WALRUS_SERVICE_H
+#define WALRUS_SERVICE_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <walrus/walrus.h>
+
+struct mutation;
+struct service;
+struct service_cursor;
+struct service_topic;
+struct service_watch;
+
+/* Fills `error`, which may be NULL, and returns `code`. */
+__attribute__((format(printf, 4, 5))) enum walrus_code service_fail(struct walrus_error *error, enum walrus_code code,
+                                                                    int system_errno, const char *format, ...);
+
+/* service_fail() for a failed allocation. `action` completes "cannot ...". */
+enum walrus_code service_fail_memory(struct walrus_error *error, const char *action);
+
+/* ---- log --------------------------------------------------------------------------------------------------------- */
+
+/* Opens the log in this process, as walrus_open() does. */
+enum walrus_code service_open_local(const struct walrus_options *options, struct service **service,
+                                    struct walrus_error *error);
+enum walrus_code service_close(struct service *service, struct walrus_error *error);
+enum walrus_code service_sync(struct service *service, struct walrus_error *error);
+enum walrus_code service_log_info(struct service *service, struct walrus_log_info *info, struct walrus_error *error);
+enum walrus_code service_log_configure(struct service *service, const struct walrus_sync_policy *sync,
+                                       const struct walrus_retention *retention, struct walrus_error *error);
+void service_log_release_memory(struct service *service);
+
+/*
+ * True if opens, lookups, listings and info calls may wait for other nodes, so that they see every acknowledged change.
+ * A front end then makes these calls on threads that may wait.
+ */
+bool service_lookups_wait(const struct service *service);
+
+/*
+ * Says whether such calls may wait on the calling thread (at first they may), and returns the previous setting. Where
+ * they may not, they answer from this node's copy.
+ */
+bool service_thread_may_wait(bool may_wait);
+
+/*
+ * Stops changes to the log of this process. When the call returns, no mutation is being applied, and none starts until
+ * service_resume(); those that must not wait fail with WALRUS_E_WOULD_BLOCK. The engine's own threads and
+ * service_append_complete() go on. While the call waits for a slow mutation, it lets the others through.
+ */
+void service_pause(struct service *service);
+void service_resume(struct service *service);
+
+/* ---- hearing of changes ------------------------------------------------------------------------------------------ */
+
+/*
+ * Called after a mutation has succeeded, whoever submitted it, on the thread that applied it and before the submitter
+ * gets its result. Several threads may call it at once. It may read through the service. It must not block or submit.
+ * It must not use payloads or results: a deferred append is reported when it completes, without its entries.
+ */
+typedef void service_applied(const struct mutation *mutation, void *context);
+
+/*
+ * Registers `applied` for the kinds in `kinds`, a set of MUTATION_BIT(kind). WALRUS_E_TOO_MANY after eight listeners. A
+ * remote service reports only its own mutations.
+ */
+enum walrus_code service_listen(struct service *service, uint64_t kinds, service_applied *applied, void *context,
+                                struct walrus_error *error);
+
+/* No call of `applied` runs or follows once this returns. The threads of the front ends must have stopped submitting.
+ */
+void service_unlisten(struct service *service, service_applied *applied, void *context);
+
+/* ---- names ------------------------------------------------------------------------------------------------------- */
+
+typedef int service_node_visitor(const struct walrus_node *node, void *context);
+
+enum walrus_code service_lookup(struct service *service, const char *name, struct walrus_node *node,
+                                struct walrus_error *error);
+enum walrus_code service_list(struct service *service, const char *name_space, service_node_visitor *visit,
+                              void *context, struct walrus_error *error);
+enum walrus_code service_list_topics(struct service *service, service_node_visitor *visit, void *context,
+                                     struct walrus_error *error);
+enum walrus_code service_namespace_create(struct service *service, const char *name,
+                                          const struct walrus_attributes *attributes, struct walrus_error *error);
+enum walrus_code service_namespace_remove(struct service *service, const char *name, struct walrus_error *error);
+enum walrus_code service_set_attributes(struct service *service, const char *name,
+                                        const struct walrus_attributes *attributes, struct walrus_error *error);
+
+/* As walrus_change_attributes(). If `id` is not 0 and the name stands for another node, WALRUS_E_DELETED. */
+enum walrus_code service_change_attributes(struct service *service, const char *name, uint64_t id,
+                                           const struct walrus_attributes *attributes, unsigned which,
+                                           struct walrus_error *error);
+
+/* ---- topics ------------------------------------------------------------------------------------------------------ */
+
+/* Each open returns a handle of its own: compare topics by id, not by pointer. */
+enum walrus_code service_topic_open(struct service *service, const char *name, unsigned flags,
+                                    const struct walrus_topic_settings *settings, struct service_topic **topic,
+                                    struct walrus_error *error);
+void service_topic_close(struct service_topic *topic);
+enum walrus_code service_topic_delete(struct service *service, const char *name, struct walrus_error *error);
+enum walrus_code service_topic_info(struct service_topic *topic, struct walrus_topic_info *info,
+                                    struct walrus_error *error);
+const char *service_topic_name(const struct service_topic *topic);
+
+/* The id that service_topic_info() gives, at no cost. 0 for a handle of a remote service. */
+uint64_t service_topic_id(const struct service_topic *topic);
+
+enum walrus_code service_topic_configure(struct service_topic *topic, const struct walrus_topic_settings *settings,
+                                         unsigned which, struct walrus_error *error);
+enum walrus_code service_topic_sync(struct service_topic *topic, struct walrus_error *error);
+enum walrus_code service_topic_trim(struct service_topic *topic, uint64_t sequence, struct walrus_error *error);
+
+/* ---- waiting ----------------------------------------------------------------------------------------------------- */
+
+/* A remote service calls `wake` on a thread of its own, where `wake` must not use the service. */
+enum walrus_code service_watch_create(struct service_topic *topic, void (*wake)(void *context), void *context,
+                                      struct service_watch **watch, struct walrus_error *error);
+void service_watch_destroy(struct service_watch *watch);
+enum walrus_code service_topic_wait(struct service_topic *topic, uint64_t sequence, uint32_t timeout_ms,
+                                    struct walrus_error *error);
+
+/* ---- appending --------------------------------------------------------------------------------------------------- */
+
+struct service_batch_entry {
+    struct service_topic *topic;
+    const void *data;
+    size_t length;
+};
+
+/* A remote service takes at most 1 GiB in one call. */
+enum walrus_code service_append(struct service_topic *topic, const void *data, size_t length, unsigned flags,
+                                struct walrus_receipt *receipt, struct walrus_error *error);
+enum walrus_code service_append_batch(struct service_topic *topic, const struct walrus_slice *entries,
+                                      size_t entry_count, unsigned flags, struct walrus_receipt *receipt,
+                                      struct walrus_error *error);
+enum walrus_code service_append_batch_topics(struct service *service, const struct service_batch_entry *entries,
+                                             size_t entry_count, unsigned flags, struct walrus_receipt *receipts,
+                                             struct walrus_error *error);
+
+/*
+ * With a back end that is not local, service_append_complete() may report any failure of the append, and a caller that
+ * asks for a receipt waits for the whole append in service_append_start().
+ */
+enum walrus_code service_append_start(struct service_topic *topic, const struct walrus_slice *entries,
+                                      size_t entry_count, unsigned flags, struct walrus_pending *pending,
+                                      struct walrus_receipt *receipt, struct walrus_error *error);
+enum walrus_code service_append_complete(struct service_topic *topic, const struct walrus_pending *pending,
+                                         struct walrus_error *error);
+
+/* ---- reading by position ----------------------------------------------------------------------------------------- */
+
+enum walrus_code service_seek_sequence(struct service_topic *topic, uint64_t sequence, struct walrus_position *position,
+                                       struct walrus_error *error);
+enum walrus_code service_seek_offset(struct service_topic *topic, uint64_t offset, struct walrus_position *position,
+                                     struct walrus_error *error);
+enum walrus_code service_seek_time(struct service_topic *topic, uint64_t time_ns, struct walrus_position *position,
+                                   struct walrus_error *error);
+
+/* Free `entries` with walrus_entries_free(), whatever the back end. */
+enum walrus_code service_read_entries(struct service_topic *topic, struct walrus_position *position,
+                                      const struct walrus_read_limits *limits, struct walrus_entries *entries,
+                                      struct walrus_error *error);
+enum walrus_code service_skip_damage(struct service_topic *topic, struct walrus_position *position,
+                                     uint64_t *skipped_entries, struct walrus_error *error);
+
+/* A remote service returns at most 1 MiB a call, so `*got` may be short before the end, and leaves `position` alone. */
+enum walrus_code service_read_stream(struct service_topic *topic, struct walrus_position *position, uint64_t offset,
+                                     void *buffer, size_t size, size_t *got, struct walrus_error *error);
+
+/* Always WALRUS_E_WOULD_BLOCK with a remote service. */
+enum walrus_code service_read_stream_cached(struct service_topic *topic, struct walrus_position *position,
+                                            uint64_t offset, void *buffer, size_t size, size_t *got,
+                                            struct walrus_error *error);
+uint64_t service_stream_after(const struct service_topic *topic, uint64_t offset, uint64_t bytes);
+uint64_t service_stream_gone(const struct service_topic *topic, uint64_t from, uint64_t to);
+
+/* ---- groups ------------------------------------------------------------------------------------------------------ */
+
+typedef int service_group_visitor(const struct walrus_group_info *group, void *context);
+
+enum walrus_code service_group_create(struct service *service, const char *group,
+                                      const struct walrus_consistency *consistency, struct walrus_error *error);
+enum walrus_code service_group_configure(struct service *service, const char *group,
+                                         const struct walrus_consistency *consistency, struct walrus_error *error);
+enum walrus_code service_group_delete(struct service *service, const char *group, struct walrus_error *error);
+enum walrus_code service_group_find(struct service *service, const char *group, struct walrus_group_info *info,
+                                    struct walrus_error *error);
+enum walrus_code service_group_list(struct service *service, service_group_visitor *visit, void *context,
+                                    struct walrus_error *error);
+
+/* ---- cursors ----------------------------------------------------------------------------------------------------- */
+
+typedef int service_cursor_visitor(const struct walrus_cursor_info *cursor, void *context);
+
+enum walrus_code service_cursor_open(struct service_topic *topic, const char *group,
+                                     const struct walrus_consistency *consistency, struct service_cursor **cursor,
+                                     struct walrus_error *error);
+enum walrus_code service_cursor_close(struct service_cursor *cursor, struct walrus_error *error);
+enum walrus_code service_cursor_read(struct service_cursor *cursor, const struct walrus_read_limits *limits,
+                                     unsigned flags, struct walrus_entries *entries, struct walrus_error *error);
+enum walrus_code service_cursor_take(struct service_cursor *cursor, const struct walrus_read_limits *limits,
+                                     unsigned flags, uint32_t lease_ms, struct walrus_entries *entries,
+                                     struct walrus_error *error);
+enum walrus_code service_cursor_acknowledge(struct service_cursor *cursor, uint64_t sequence, uint64_t count,
+                                            struct walrus_error *error);
+enum walrus_code service_cursor_give_back(struct service_cursor *cursor, uint64_t sequence, uint64_t count,
+                                          struct walrus_error *error);
+enum walrus_code service_cursor_skip_damage(struct service_cursor *cursor, uint64_t *skipped_entries,
+                                            struct walrus_error *error);
+enum walrus_code service_cursor_get(struct service_cursor *cursor, uint64_t *sequence, struct walrus_error *error);
+enum walrus_code service_cursor_set(struct service_cursor *cursor, uint64_t sequence, struct walrus_error *error);
+enum walrus_code service_cursor_list(struct service_topic *topic, service_cursor_visitor *visit, void *context,
+                                     struct walrus_error *error);
+enum walrus_code service_cursor_delete(struct service_topic *topic, const char *group, struct walrus_error *error);
+enum walrus_code service_cursors_forget_damaged(struct service *service, uint64_t *forgotten,
+                                                struct walrus_error *error);
+
+/* ---- reports on many topics -------------------------------------------------------------------------------------- */
+
+struct service_report_reader {
+    void (*topic)(const char *name, const struct walrus_topic_info *info, void *context);
+    service_cursor_visitor *cursor;
+    void *context;
+};
+
+/*
+ * For each name in turn, calls reader->topic() and then reader->cursor() for each cursor of that topic. Skips names
+ * that are not topics. A remote service sends one request for all names.
+ */
+enum walrus_code service_topic_reports(struct service *service, char *const *names, size_t count,
+                                       const struct service_report_reader *reader, struct walrus_error *error);
+
+#define SERVICE_PROGRAM_MAX 64 /* bytes of a program's name, with its NUL */
+
+/* The last process that consumed by reading a topic file with O_NONBLOCK. All zero: none since the log was opened. */
+struct service_last_consumer {
+    char program[SERVICE_PROGRAM_MAX]; /* empty if unknown; not escaped */
+    uint32_t pid;
+    uint64_t time_ns;
+    uint64_t first_sequence; /* of the first entry that it consumed */
+};
+
+/*
+ * Remembers `consumer` for the topic and group (NULL: "default"), in this process's memory. Takes one short mutex and
+ * never waits for I/O. Without memory the note is dropped. A remote service does not pass it on.
+ */
+void service_note_consumer(struct service_topic *topic, const char *group,
+                           const struct service_last_consumer *consumer);
+
+/* Everything known about one cursor. Pointers are valid during the call that hands the report out. */
+struct service_cursor_report {
+    const char *topic;
+    uint64_t next_sequence; /* of the topic, a moment before `cursor` was read */
+    struct walrus_cursor_info cursor;
+    struct walrus_queue_info queue; /* an older daemon reports only in_flight */
+    struct service_last_consumer last_consumer;
+};
+
+typedef int service_report_visitor(const struct service_cursor_report *report, void *context);
+
+/*
+ * Calls `visit` for each cursor of `group` (NULL: of every group) on every topic, in no order. Takes time linear in the
+ * number of topics and cursors, and one request on a remote service. A non-zero return ends the walk.
+ */
+enum walrus_code service_cursor_reports(struct service *service, const char *group, service_report_visitor *visit,
+                                        void *context, struct walrus_error *error);
+
+/* As service_cursor_reports(), for all cursors of one topic. */
+enum walrus_code service_topic_cursor_reports(struct service_topic *topic, service_report_visitor *visit, void *context,
+                                              struct walrus_error *error);
+
+/* ---- named requests ---------------------------------------------------------------------------------------------- */
+
+/* Bytes from malloc(), which the receiver frees. */
+struct service_reply {
+    void *data;
+    size_t length;
+    void *held; /* for handlers only: see service_offer.release */
+};
+
+/*
+ * Answers a named request, on the thread of whoever asked; it may wait. `argument` is followed by no NUL. `reply`
+ * starts empty and is used only on success. `error` is never NULL.
+ */
+typedef enum walrus_code service_handler(const struct walrus_slice *argument, struct service_reply *reply,
+                                         void *context, struct walrus_error *error);
+
+struct service_offer {
+    const char *name; /* for example "cluster.status"; must outlive the service */
+    bool changes;     /* a log that is served read-only refuses it */
+    service_handler *handle;
+    void *context;
+    /*
+     * If set, reply->held keeps its value from one request of a caller to the next, and offers with the same `release`
+     * share it. When the caller's connection or service ends, release() gets the value unless it is NULL.
+     */
+    void (*release)(void *held);
+};
+
+/*
+ * Lets the process that holds the log answer a further request, such as a backup or a restart. The offer is copied, and
+ * stands until the service is closed. WALRUS_E_EXISTS if the name is taken.
+ */
+enum walrus_code service_offer(struct service *service, const struct service_offer *offer, struct walrus_error *error);
+
+/*
+ * Sends a named request to the process that holds the log. `argument` may be NULL. On success reply->data is followed
+ * by a NUL that `length` does not count. WALRUS_E_VERSION (ENOSYS) if nobody offers the request.
+ */
+enum walrus_code service_request(struct service *service, const char *name, const struct walrus_slice *argument,
+                                 struct service_reply *reply, struct walrus_error *error);
+
+#endif

@@ -1,0 +1,314 @@
+/* service_change.c - the calls of service.h that change the log: each builds one mutation and submits it. */
+#include "service/core/backend.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+static enum walrus_code submit_named(struct service *service, enum mutation_kind kind, const char *name,
+                                     struct walrus_error *error)
+{
+    return service_submit(service, &(struct mutation){.kind = kind, .name = name}, error);
+}
+
+static void set_consistency(struct mutation *mutation, const struct walrus_consistency *consistency)
+{
+    mutation->has_consistency = consistency != NULL;
+    if (consistency != NULL)
+        mutation->consistency = *consistency;
+}
+
+static void set_settings(struct mutation *mutation, const struct walrus_topic_settings *settings)
+{
+    mutation->has_settings = settings != NULL;
+    if (settings != NULL)
+        mutation->settings = *settings;
+}
+
+static void set_attributes(struct mutation *mutation, const struct walrus_attributes *attributes)
+{
+    mutation->has_settings = attributes != NULL;
+    if (attributes != NULL)
+        mutation->settings.attributes = *attributes;
+}
+
+/* ---- log and names ----------------------------------------------------------------------------------------------- */
+
+enum walrus_code service_sync(struct service *service, struct walrus_error *error)
+{
+    return service_submit(service, &(struct mutation){.kind = MUTATION_SYNC}, error);
+}
+
+enum walrus_code service_log_configure(struct service *service, const struct walrus_sync_policy *sync,
+                                       const struct walrus_retention *retention, struct walrus_error *error)
+{
+    struct mutation configure = {.kind = MUTATION_LOG_CONFIGURE};
+    if (sync != NULL) {
+        configure.flags |= WALRUS_SET_SYNC;
+        configure.settings.sync = *sync;
+    }
+    if (retention != NULL) {
+        configure.flags |= WALRUS_SET_RETENTION;
+        configure.settings.retention = *retention;
+    }
+    return service_submit(service, &configure, error);
+}
+
+enum walrus_code service_namespace_create(struct service *service, const char *name,
+                                          const struct walrus_attributes *attributes, struct walrus_error *error)
+{
+    struct mutation create = {.kind = MUTATION_NAMESPACE_CREATE, .name = name};
+    set_attributes(&create, attributes);
+    return service_submit(service, &create, error);
+}
+
+enum walrus_code service_namespace_remove(struct service *service, const char *name, struct walrus_error *error)
+{
+    return submit_named(service, MUTATION_NAMESPACE_REMOVE, name, error);
+}
+
+enum walrus_code service_set_attributes(struct service *service, const char *name,
+                                        const struct walrus_attributes *attributes, struct walrus_error *error)
+{
+    return service_change_attributes(service, name, 0, attributes, WALRUS_SET_MODE | WALRUS_SET_UID | WALRUS_SET_GID,
+                                     error);
+}
+
+enum walrus_code service_change_attributes(struct service *service, const char *name, uint64_t id,
+                                           const struct walrus_attributes *attributes, unsigned which,
+                                           struct walrus_error *error)
+{
+    struct mutation set = {.kind = MUTATION_SET_ATTRIBUTES, .name = name, .id = id, .flags = which};
+    set_attributes(&set, attributes);
+    return service_submit(service, &set, error);
+}
+
+/* ---- topics ------------------------------------------------------------------------------------------------------ */
+
+enum walrus_code service_topic_open(struct service *service, const char *name, unsigned flags,
+                                    const struct walrus_topic_settings *settings, struct service_topic **topic,
+                                    struct walrus_error *error)
+{
+    bool creates = (flags & WALRUS_CREATE) != 0;
+    if (name == NULL || topic == NULL)
+        return service_fail(error, WALRUS_E_INVALID, EINVAL, "cannot open a topic: no name or no result given");
+    /* Opening a topic that exists is a read, even with WALRUS_CREATE. */
+    if (!creates || (flags & WALRUS_EXCLUSIVE) == 0) {
+        struct walrus_error own;
+        unsigned read_flags = creates ? flags & ~(unsigned)(WALRUS_CREATE | WALRUS_CREATE_PARENTS) : flags;
+        enum walrus_code code = service_barrier(service, BARRIER_NAMES, &own);
+        if (code == WALRUS_OK)
+            code = service->backend->reads->topic_open(service, name, read_flags, settings, topic, &own);
+        if (!creates || code != WALRUS_E_NOT_FOUND) {
+            if (code != WALRUS_OK && error != NULL)
+                *error = own;
+            return code;
+        }
+    }
+    struct mutation create = {.kind = MUTATION_TOPIC_CREATE, .name = name, .flags = flags, .result.topic = topic};
+    set_settings(&create, settings);
+    return service_submit(service, &create, error);
+}
+
+enum walrus_code service_topic_delete(struct service *service, const char *name, struct walrus_error *error)
+{
+    return submit_named(service, MUTATION_TOPIC_DELETE, name, error);
+}
+
+enum walrus_code service_topic_configure(struct service_topic *topic, const struct walrus_topic_settings *settings,
+                                         unsigned which, struct walrus_error *error)
+{
+    struct mutation configure = {.kind = MUTATION_TOPIC_CONFIGURE, .topic = topic, .flags = which};
+    set_settings(&configure, settings);
+    return service_submit(topic->service, &configure, error);
+}
+
+enum walrus_code service_topic_sync(struct service_topic *topic, struct walrus_error *error)
+{
+    return service_submit(topic->service, &(struct mutation){.kind = MUTATION_TOPIC_SYNC, .topic = topic}, error);
+}
+
+enum walrus_code service_topic_trim(struct service_topic *topic, uint64_t sequence, struct walrus_error *error)
+{
+    struct mutation trim = {.kind = MUTATION_TOPIC_TRIM, .topic = topic, .sequence = sequence};
+    return service_submit(topic->service, &trim, error);
+}
+
+/* ---- appending --------------------------------------------------------------------------------------------------- */
+
+enum walrus_code service_append(struct service_topic *topic, const void *data, size_t length, unsigned flags,
+                                struct walrus_receipt *receipt, struct walrus_error *error)
+{
+    return service_append_batch(topic, &(struct walrus_slice){.data = data, .length = length}, 1, flags, receipt,
+                                error);
+}
+
+enum walrus_code service_append_batch(struct service_topic *topic, const struct walrus_slice *entries,
+                                      size_t entry_count, unsigned flags, struct walrus_receipt *receipt,
+                                      struct walrus_error *error)
+{
+    struct mutation append = {.kind = MUTATION_APPEND,
+                              .topic = topic,
+                              .slices = entries,
+                              .count = entry_count,
+                              .flags = flags,
+                              .result.receipts = receipt};
+    return service_submit(topic->service, &append, error);
+}
+
+enum walrus_code service_append_batch_topics(struct service *service, const struct service_batch_entry *entries,
+                                             size_t entry_count, unsigned flags, struct walrus_receipt *receipts,
+                                             struct walrus_error *error)
+{
+    struct mutation append = {.kind = MUTATION_APPEND_TOPICS,
+                              .batch = entries,
+                              .count = entry_count,
+                              .flags = flags,
+                              .result.receipts = receipts};
+    /* Another service's id or handle number could name a topic here by accident. */
+    for (size_t i = 0; entries != NULL && i < entry_count; i++) {
+        if (entries[i].topic == NULL || entries[i].topic->service != service)
+            return service_fail(error, WALRUS_E_INVALID, EINVAL,
+                                "cannot append a batch: entry %zu has no topic of this log", i);
+    }
+    return service_submit(service, &append, error);
+}
+
+/* ---- groups ------------------------------------------------------------------------------------------------------ */
+
+enum walrus_code service_group_create(struct service *service, const char *group,
+                                      const struct walrus_consistency *consistency, struct walrus_error *error)
+{
+    struct mutation create = {.kind = MUTATION_GROUP_CREATE, .name = group};
+    set_consistency(&create, consistency);
+    return service_submit(service, &create, error);
+}
+
+enum walrus_code service_group_configure(struct service *service, const char *group,
+                                         const struct walrus_consistency *consistency, struct walrus_error *error)
+{
+    struct mutation configure = {.kind = MUTATION_GROUP_CONFIGURE, .name = group};
+    set_consistency(&configure, consistency);
+    return service_submit(service, &configure, error);
+}
+
+enum walrus_code service_group_delete(struct service *service, const char *group, struct walrus_error *error)
+{
+    return submit_named(service, MUTATION_GROUP_DELETE, group, error);
+}
+
+/* ---- cursors ----------------------------------------------------------------------------------------------------- */
+
+static const char *name_or_default(const char *group)
+{
+    return group != NULL ? group : "default";
+}
+
+static enum walrus_code submit_held(struct service_cursor *cursor, struct mutation *mutation,
+                                    struct walrus_error *error)
+{
+    mutation->holder = cursor->holder;
+    mutation->cursor = cursor;
+    return service_submit(cursor->service, mutation, error);
+}
+
+enum walrus_code service_cursor_open(struct service_topic *topic, const char *group,
+                                     const struct walrus_consistency *consistency, struct service_cursor **cursor,
+                                     struct walrus_error *error)
+{
+    struct service *service = topic->service;
+    struct mutation open = {.kind = MUTATION_CURSOR_OPEN, .topic = topic, .name = name_or_default(group)};
+    struct service_cursor *made = malloc(sizeof *made);
+    if (made == NULL)
+        return service_fail_memory(error, "open a cursor");
+    *made = (struct service_cursor){.service = service,
+                                    .holder = {.session = service->session, .number = ++service->last_holder_number}};
+    set_consistency(&open, consistency);
+    enum walrus_code code = submit_held(made, &open, error);
+    if (code == WALRUS_OK)
+        *cursor = made;
+    else
+        free(made);
+    return code;
+}
+
+enum walrus_code service_cursor_close(struct service_cursor *cursor, struct walrus_error *error)
+{
+    if (cursor == NULL)
+        return WALRUS_OK;
+    enum walrus_code code = submit_held(cursor, &(struct mutation){.kind = MUTATION_CURSOR_CLOSE}, error);
+    free(cursor);
+    return code;
+}
+
+static enum walrus_code refuse_read(struct walrus_entries *entries, struct walrus_error *error)
+{
+    if (entries != NULL)
+        entries->count = 0;
+    return service_fail(error, WALRUS_E_INVALID, EINVAL, "cannot consume: no limits or entries given");
+}
+
+enum walrus_code service_cursor_read(struct service_cursor *cursor, const struct walrus_read_limits *limits,
+                                     unsigned flags, struct walrus_entries *entries, struct walrus_error *error)
+{
+    if (limits == NULL || entries == NULL)
+        return refuse_read(entries, error);
+    if ((flags & WALRUS_PEEK) != 0)
+        return cursor->service->backend->reads->cursor_peek(cursor, limits, flags, entries, error);
+    struct mutation read = {.kind = MUTATION_CURSOR_READ, .limits = *limits, .flags = flags, .result.entries = entries};
+    return submit_held(cursor, &read, error);
+}
+
+enum walrus_code service_cursor_take(struct service_cursor *cursor, const struct walrus_read_limits *limits,
+                                     unsigned flags, uint32_t lease_ms, struct walrus_entries *entries,
+                                     struct walrus_error *error)
+{
+    if (limits == NULL || entries == NULL)
+        return refuse_read(entries, error);
+    struct mutation take = {.kind = MUTATION_CURSOR_TAKE,
+                            .limits = *limits,
+                            .flags = flags,
+                            .lease_ms = lease_ms,
+                            .result.entries = entries};
+    return submit_held(cursor, &take, error);
+}
+
+enum walrus_code service_cursor_acknowledge(struct service_cursor *cursor, uint64_t sequence, uint64_t count,
+                                            struct walrus_error *error)
+{
+    struct mutation acknowledge = {.kind = MUTATION_ACKNOWLEDGE, .sequence = sequence, .count = count};
+    return submit_held(cursor, &acknowledge, error);
+}
+
+enum walrus_code service_cursor_give_back(struct service_cursor *cursor, uint64_t sequence, uint64_t count,
+                                          struct walrus_error *error)
+{
+    struct mutation give_back = {.kind = MUTATION_GIVE_BACK, .sequence = sequence, .count = count};
+    return submit_held(cursor, &give_back, error);
+}
+
+enum walrus_code service_cursor_set(struct service_cursor *cursor, uint64_t sequence, struct walrus_error *error)
+{
+    return submit_held(cursor, &(struct mutation){.kind = MUTATION_CURSOR_SET, .sequence = sequence}, error);
+}
+
+enum walrus_code service_cursor_skip_damage(struct service_cursor *cursor, uint64_t *skipped_entries,
+                                            struct walrus_error *error)
+{
+    struct mutation skip = {.kind = MUTATION_CURSOR_SKIP};
+    skip.result.number = skipped_entries;
+    return submit_held(cursor, &skip, error);
+}
+
+enum walrus_code service_cursor_delete(struct service_topic *topic, const char *group, struct walrus_error *error)
+{
+    struct mutation remove = {.kind = MUTATION_CURSOR_DELETE, .topic = topic, .name = name_or_default(group)};
+    return service_submit(topic->service, &remove, error);
+}
+
+enum walrus_code service_cursors_forget_damaged(struct service *service, uint64_t *forgotten,
+                                                struct walrus_error *error)
+{
+    struct mutation forget = {.kind = MUTATION_FORGET_DAMAGED};
+    forget.result.number = forgotten;
+    return service_submit(service, &forget, error);
+}
