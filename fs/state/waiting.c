@@ -13,7 +13,7 @@ struct waiting {
     struct fs *fs;
     struct workers *workers;
     bool (*serve)(struct waiting_read *read);
-    struct walrus_watch *watch;
+    struct service_watch *watch;
     struct waiting *prev; /* in the list of all, guarded by its mutex */
     struct waiting *next;
     pthread_mutex_t mutex; /* guards all below */
@@ -170,7 +170,7 @@ static void on_change(void *context)
 
 /* ---- coming and going ---- */
 
-struct waiting *waiting_open(struct waiting_list *list, struct fs *fs, struct walrus_topic *topic,
+struct waiting *waiting_open(struct waiting_list *list, struct fs *fs, struct service_topic *topic,
                              struct workers *workers, bool (*serve)(struct waiting_read *read))
 {
     struct waiting *waiting = calloc(1, sizeof *waiting);
@@ -180,7 +180,7 @@ struct waiting *waiting_open(struct waiting_list *list, struct fs *fs, struct wa
     *waiting = (struct waiting){
         .list = list, .fs = fs, .workers = workers, .serve = serve, .reference_count = 1, .work = {.run = run}};
     pthread_mutex_init(&waiting->mutex, NULL);
-    if (walrus_watch_create(topic, on_change, waiting, &waiting->watch, NULL) != WALRUS_OK) {
+    if (service_watch_create(topic, on_change, waiting, &waiting->watch, NULL) != WALRUS_OK) {
         release(waiting);
         return NULL;
     }
@@ -198,7 +198,7 @@ void waiting_close(struct waiting *waiting)
     if (waiting == NULL) {
         return;
     }
-    walrus_watch_destroy(waiting->watch);
+    service_watch_destroy(waiting->watch);
     pthread_mutex_lock(&waiting->list->mutex);
     DL_DELETE(waiting->list->head, waiting);
     pthread_mutex_unlock(&waiting->list->mutex);

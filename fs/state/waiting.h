@@ -25,7 +25,7 @@
 
 #include <fuse_lowlevel.h>
 
-#include <walrus/walrus.h>
+#include "service/core/service.h"
 
 struct fs;
 struct open_file;
@@ -75,7 +75,7 @@ bool waiting_is_cancelled(struct waiting *waiting);
  * false. It runs on one of `workers`, one at a time; NULL if only polls wait. What waits for no sync belongs on
  * fs->readers, or it stands in line behind the syncs of other topics. NULL without memory. Ended by waiting_close().
  */
-struct waiting *waiting_open(struct waiting_list *list, struct fs *fs, struct walrus_topic *topic,
+struct waiting *waiting_open(struct waiting_list *list, struct fs *fs, struct service_topic *topic,
                              struct workers *workers, bool (*serve)(struct waiting_read *read));
 
 /* No read waits any more. Hold no lock of this module. NULL is allowed. */

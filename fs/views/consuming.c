@@ -11,7 +11,7 @@
 int consuming_attach(struct fs *fs, struct open_file *file, const struct node *node)
 {
     struct walrus_error error;
-    struct consumer_place place = {.topic = walrus_topic_name(file->topic), .topic_id = file->topic_id};
+    struct consumer_place place = {.topic = service_topic_name(file->topic), .topic_id = file->topic_id};
     file->consuming = calloc(1, sizeof *file->consuming);
     if (file->consuming == NULL) {
         return ENOMEM;
@@ -39,7 +39,7 @@ void consuming_close(struct fs *fs, struct open_file *file)
     consuming_drop_part(file);
     enum walrus_code code = consumer_close(&fs->consumers, consuming->consumer, file, &error);
     if (code != WALRUS_OK && code != WALRUS_E_DELETED) {
-        report("%s: cannot store the cursor, so entries may be delivered again: %s", walrus_topic_name(file->topic),
+        report("%s: cannot store the cursor, so entries may be delivered again: %s", service_topic_name(file->topic),
                error.message);
     }
     walrus_entries_free(&consuming->entries);

@@ -44,27 +44,27 @@ static void close_cursor(struct fs *fs, struct open_file *file)
 /* ---- moving ---- */
 
 /* True: what was appended at that time may be gone, since the first retained entry is younger. */
-static bool is_before_retained(struct walrus_topic *topic, const struct walrus_position *found, uint64_t time_ns)
+static bool is_before_retained(struct service_topic *topic, const struct walrus_position *found, uint64_t time_ns)
 {
     struct walrus_topic_info info;
     struct walrus_entries entries = {0};
     struct walrus_position position = *found;
     const struct walrus_read_limits one = {.max_entries = 1};
-    if (walrus_topic_info(topic, &info, NULL) != WALRUS_OK || info.first_sequence == 0 ||
+    if (service_topic_info(topic, &info, NULL) != WALRUS_OK || info.first_sequence == 0 ||
         found->sequence > info.first_sequence) {
         return false;
     }
-    bool before = walrus_read_entries(topic, &position, &one, &entries, NULL) == WALRUS_OK && entries.count > 0 &&
+    bool before = service_read_entries(topic, &position, &one, &entries, NULL) == WALRUS_OK && entries.count > 0 &&
                   entries.items[0].time_ns > time_ns;
     walrus_entries_free(&entries);
     return before;
 }
 
-static int find_time(struct fs *fs, struct walrus_topic *topic, uint64_t time_ns, uint64_t *sequence)
+static int find_time(struct fs *fs, struct service_topic *topic, uint64_t time_ns, uint64_t *sequence)
 {
     struct walrus_error error;
     struct walrus_position position;
-    if (walrus_seek_time(topic, time_ns, &position, &error) != WALRUS_OK) {
+    if (service_seek_time(topic, time_ns, &position, &error) != WALRUS_OK) {
         return fs_errno(fs, &error);
     }
     *sequence = position.sequence;
@@ -72,12 +72,12 @@ static int find_time(struct fs *fs, struct walrus_topic *topic, uint64_t time_ns
 }
 
 /* The sequence that the place stands for, counted from `now` where it is relative. 0 or an errno. */
-static int resolve(struct fs *fs, struct walrus_topic *topic, const struct offset *offset, uint64_t now,
+static int resolve(struct fs *fs, struct service_topic *topic, const struct offset *offset, uint64_t now,
                    uint64_t *sequence)
 {
     struct walrus_topic_info info;
     struct walrus_error error;
-    if (walrus_topic_info(topic, &info, &error) != WALRUS_OK) {
+    if (service_topic_info(topic, &info, &error) != WALRUS_OK) {
         return fs_errno(fs, &error);
     }
     const struct offset_origin origin = {.first_sequence = info.first_sequence,
@@ -92,13 +92,13 @@ static int resolve(struct fs *fs, struct walrus_topic *topic, const struct offse
     return result == OFFSET_FOUND ? 0 : ERANGE;
 }
 
-static void note_range(const struct request *request, struct walrus_topic *topic)
+static void note_range(const struct request *request, struct service_topic *topic)
 {
     struct walrus_topic_info info;
     char text[200 + OFFSET_TEXT_MAX];
     size_t length = request->size;
     const char *word = word_trim(request->data, &length);
-    if (walrus_topic_info(topic, &info, NULL) == WALRUS_OK) {
+    if (service_topic_info(topic, &info, NULL) == WALRUS_OK) {
         snprintf(text, sizeof text, "'%.*s' is out of range: the topic has sequences %" PRIu64 " to %" PRIu64,
                  (int)length, word, info.first_sequence, info.next_sequence);
         fs_note_refusal(request, ERANGE, text);
@@ -127,7 +127,7 @@ static enum walrus_code move_clipped_locked(struct open_file *file, enum offset_
         uint64_t now;
         enum walrus_code code = consumer_move_locked(file->consuming->consumer, sequence, error);
         if (code != WALRUS_E_RANGE || !clips || consumer_position(file->consuming->consumer, &now, NULL) != WALRUS_OK ||
-            walrus_topic_info(file->topic, &info, NULL) != WALRUS_OK) {
+            service_topic_info(file->topic, &info, NULL) != WALRUS_OK) {
             return code;
         }
         /* While entries are being freed, a new cursor is behind them already. */

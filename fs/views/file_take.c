@@ -35,7 +35,7 @@ struct part {
 static int status_at_end(const struct open_file *file)
 {
     struct walrus_topic_info info;
-    bool deleted = walrus_topic_info(file->topic, &info, NULL) == WALRUS_OK && info.deleted;
+    bool deleted = service_topic_info(file->topic, &info, NULL) == WALRUS_OK && info.deleted;
     return deleted ? 0 : NOTHING_THERE;
 }
 
@@ -186,7 +186,7 @@ static bool handle_read(struct request *request, bool may_wait)
     return done;
 }
 
-static struct waiting *make_waiting(struct fs *fs, struct walrus_topic *topic)
+static struct waiting *make_waiting(struct fs *fs, struct service_topic *topic)
 {
     return waiting_open(&fs->waitings, fs, topic, &fs->changers, serve);
 }

@@ -23,7 +23,7 @@ static int make_group(struct request *request, const struct node *parent, const 
         snprintf(text, sizeof text, "mkdir: a group's directory must start with @; try @%.*s", WALRUS_NAME_MAX, name);
         fs_note_error(request->fs, EPERM, text);
     }
-    if (status == 0 && walrus_group_create(request->fs->log, name + 1, NULL, &error) != WALRUS_OK) {
+    if (status == 0 && service_group_create(request->fs->log, name + 1, NULL, &error) != WALRUS_OK) {
         status = fs_errno(request->fs, &error);
     }
     return status;
@@ -34,14 +34,14 @@ static int remove_group(struct request *request, const struct node *parent, cons
     struct walrus_group_info group;
     struct walrus_error error;
     int status = check_place(parent, name);
-    if (status == 0 && walrus_group_find(request->fs->log, name + 1, &group, &error) != WALRUS_OK) {
+    if (status == 0 && service_group_find(request->fs->log, name + 1, &group, &error) != WALRUS_OK) {
         status = fs_errno(request->fs, &error);
         return status == EINVAL ? ENOENT : status;
     }
     if (status == 0 && group.id == 0) {
         status = EPERM; /* "default" is always there */
     }
-    if (status == 0 && walrus_group_delete(request->fs->log, name + 1, &error) != WALRUS_OK) {
+    if (status == 0 && service_group_delete(request->fs->log, name + 1, &error) != WALRUS_OK) {
         status = fs_errno(request->fs, &error);
     }
     return status;

@@ -12,7 +12,7 @@
 #include "service/text/words.h"
 
 struct held_entries {
-    struct walrus_cursor *cursor;
+    struct service_cursor *cursor;
     struct entry_runs runs; /* in the order of taking, which is theirs but for what was given back by others */
 };
 
@@ -25,10 +25,10 @@ int held_entries_open(struct request *request, struct open_file *file, const str
         return ENOMEM;
     }
     file->state = held;
-    enum walrus_code code = walrus_cursor_open(file->topic, node->group, NULL, &held->cursor, &error);
+    enum walrus_code code = service_cursor_open(file->topic, node->group, NULL, &held->cursor, &error);
     /* As in consumer.c: the name must still stand for the group. */
     if (code == WALRUS_OK && node->group != NULL) {
-        code = walrus_group_find(request->fs->log, node->group, &group, &error);
+        code = service_group_find(request->fs->log, node->group, &group, &error);
     }
     if (code != WALRUS_OK) {
         return fs_errno(request->fs, &error);
@@ -42,7 +42,7 @@ void held_entries_close(struct open_file *file)
     if (held != NULL) {
         /* What the cursor could not store is only that entries come again. */
         consumer_lock(file->consuming->consumer);
-        (void)walrus_cursor_close(held->cursor, NULL);
+        (void)service_cursor_close(held->cursor, NULL);
         consumer_unlock(file->consuming->consumer);
         entry_runs_free(&held->runs, &file->share);
         free(held);
@@ -73,7 +73,7 @@ static enum walrus_code acknowledge(struct fs *fs, struct open_file *file, uint6
 {
     struct held_entries *held = file->state;
     (void)fs;
-    return walrus_cursor_acknowledge(held->cursor, first, count, error);
+    return service_cursor_acknowledge(held->cursor, first, count, error);
 }
 
 static enum walrus_code reject(struct fs *fs, struct open_file *file, uint64_t first, uint64_t count,
@@ -81,7 +81,7 @@ static enum walrus_code reject(struct fs *fs, struct open_file *file, uint64_t f
 {
     struct held_entries *held = file->state;
     (void)fs;
-    return walrus_cursor_give_back(held->cursor, first, count, error);
+    return service_cursor_give_back(held->cursor, first, count, error);
 }
 
 /* Settles the entries of a run that are still held, and counts the others in *lost. */
