@@ -352,7 +352,7 @@ int cli_options(const struct cli *cli, struct walrus_options *options)
 }
 
 /* holder: as cli_try_log(); NULL: waits a while if another process has it, and says so. */
-static int open_log(const struct cli *cli, bool create, pid_t *holder, struct client_log **log)
+static int open_log(const struct cli *cli, bool create, pid_t *holder, struct service **log)
 {
     struct walrus_options options;
     struct walrus_error error = {0};
@@ -364,14 +364,14 @@ static int open_log(const struct cli *cli, bool create, pid_t *holder, struct cl
     if (holder != NULL)
         options.lock_wait_ms = 0;
     bool is_second = create && !options.quiet && log_is_new_beside_another(&options);
-    if (client_open(&options, log, &error) == WALRUS_OK) {
+    if (service_open(&options, log, &error) == WALRUS_OK) {
         struct walrus_log_info info;
         if (is_second)
             cli_note(cli,
                      "created a new log in '%s/%s' beside an existing one; -k (WALRUS_INSTANCE_KEY) selects a separate "
                      "log and is not a message key",
                      options.data_dir, options.instance_key);
-        if (!options.quiet && !client_is_remote(*log) && client_log_info(*log, &info, &error) == WALRUS_OK &&
+        if (!options.quiet && !service_is_remote(*log) && service_log_info(*log, &info, &error) == WALRUS_OK &&
             info.recovered_damages > 0)
             cli_note(cli, "%s (run `walrus check` for details)", info.recovery_note);
         return CLI_OK;
@@ -393,21 +393,21 @@ static int open_log(const struct cli *cli, bool create, pid_t *holder, struct cl
     return cli_fail_log(cli, &error, NULL);
 }
 
-int cli_open_log(const struct cli *cli, bool create, struct client_log **log)
+int cli_open_log(const struct cli *cli, bool create, struct service **log)
 {
     return open_log(cli, create, NULL, log);
 }
 
-int cli_try_log(const struct cli *cli, bool create, struct client_log **log, pid_t *holder)
+int cli_try_log(const struct cli *cli, bool create, struct service **log, pid_t *holder)
 {
     return open_log(cli, create, holder, log);
 }
 
-int cli_close_log(const struct cli *cli, struct client_log *log, int status)
+int cli_close_log(const struct cli *cli, struct service *log, int status)
 {
     struct walrus_error error = {0};
 
-    if (client_close(log, &error) == WALRUS_OK)
+    if (service_close(log, &error) == WALRUS_OK)
         return status;
     cli_fail(cli, &error, NULL);
     return status == CLI_OK ? cli_exit_code(error.code) : status;
@@ -432,21 +432,21 @@ struct walrus_attributes cli_new_attributes(void)
     return (struct walrus_attributes){.mode = 0666 & ~mask, .uid = geteuid(), .gid = getegid()};
 }
 
-int cli_open_topic(const struct cli *cli, struct client_log *log, const char *name, unsigned flags,
-                   const struct walrus_topic_settings *settings, struct client_topic **topic)
+int cli_open_topic(const struct cli *cli, struct service *log, const char *name, unsigned flags,
+                   const struct walrus_topic_settings *settings, struct service_topic **topic)
 {
     struct walrus_error error = {0};
 
     if (cli_check_topic_name(cli, name) != CLI_OK)
         return CLI_USAGE;
-    if (client_topic_open(log, name, flags, settings, topic, &error) != WALRUS_OK)
+    if (service_topic_open(log, name, flags, settings, topic, &error) != WALRUS_OK)
         return cli_fail(cli, &error, NULL);
     return CLI_OK;
 }
 
-int cli_on_log(const struct cli *cli, bool create, int (*work)(struct client_log *log, void *args), void *args)
+int cli_on_log(const struct cli *cli, bool create, int (*work)(struct service *log, void *args), void *args)
 {
-    struct client_log *log = NULL;
+    struct service *log = NULL;
     int status = cli_open_log(cli, create, &log);
 
     if (status == CLI_OK)
@@ -455,17 +455,17 @@ int cli_on_log(const struct cli *cli, bool create, int (*work)(struct client_log
 }
 
 int cli_on_topic(const struct cli *cli, const char *name,
-                 int (*work)(struct client_log *log, struct client_topic *topic, void *args), void *args)
+                 int (*work)(struct service *log, struct service_topic *topic, void *args), void *args)
 {
-    struct client_log *log = NULL;
-    struct client_topic *topic = NULL;
+    struct service *log = NULL;
+    struct service_topic *topic = NULL;
     int status = cli_open_log(cli, false, &log);
 
     if (status == CLI_OK)
         status = cli_open_topic(cli, log, name, 0, NULL, &topic);
     if (status == CLI_OK)
         status = work(log, topic, args);
-    client_topic_close(topic);
+    service_topic_close(topic);
     return cli_close_log(cli, log, status);
 }
 

@@ -74,13 +74,13 @@ int cli_options(const struct cli *cli, struct walrus_options *options);
 
 /* Opens the log, or reaches it through the daemon that serves it; makes it when `create`. Returns an exit code, having
  * printed the reason. */
-int cli_open_log(const struct cli *cli, bool create, struct client_log **log);
+int cli_open_log(const struct cli *cli, bool create, struct service **log);
 
 /* The same, but CLI_LOCKED at once and without a word while another process has it: *holder, 0 if it is not known. */
-int cli_try_log(const struct cli *cli, bool create, struct client_log **log, pid_t *holder);
+int cli_try_log(const struct cli *cli, bool create, struct service **log, pid_t *holder);
 
 /* Closes the log; returns `status`, or the exit code of a failed close when status is CLI_OK. NULL is allowed. */
-int cli_close_log(const struct cli *cli, struct client_log *log, int status);
+int cli_close_log(const struct cli *cli, struct service *log, int status);
 
 /* For what makes a log: before opening it. Returns an exit code, having printed the reason. */
 int cli_check_topic_name(const struct cli *cli, const char *name);
@@ -89,18 +89,18 @@ int cli_check_topic_name(const struct cli *cli, const char *name);
 struct walrus_attributes cli_new_attributes(void);
 
 /* Opens a topic. Returns an exit code, having printed the reason. */
-int cli_open_topic(const struct cli *cli, struct client_log *log, const char *name, unsigned flags,
-                   const struct walrus_topic_settings *settings, struct client_topic **topic);
+int cli_open_topic(const struct cli *cli, struct service *log, const char *name, unsigned flags,
+                   const struct walrus_topic_settings *settings, struct service_topic **topic);
 
 /*
  * Opens the log (makes it when `create`), runs work() on it, and closes it. Returns an exit code, having printed the
  * reason.
  */
-int cli_on_log(const struct cli *cli, bool create, int (*work)(struct client_log *log, void *args), void *args);
+int cli_on_log(const struct cli *cli, bool create, int (*work)(struct service *log, void *args), void *args);
 
 /* The same for a topic that is there. */
 int cli_on_topic(const struct cli *cli, const char *name,
-                 int (*work)(struct client_log *log, struct client_topic *topic, void *args), void *args);
+                 int (*work)(struct service *log, struct service_topic *topic, void *args), void *args);
 
 /* walrus_count_parse(). */
 bool cli_parse_u64(const char *text, uint64_t *value);

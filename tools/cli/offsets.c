@@ -12,34 +12,34 @@ uint64_t offset_now_ns(void)
 }
 
 /* The first entry not older than time_ns. */
-static enum walrus_code find_time(struct client_topic *topic, uint64_t time_ns, uint64_t *sequence,
+static enum walrus_code find_time(struct service_topic *topic, uint64_t time_ns, uint64_t *sequence,
                                   struct walrus_error *error)
 {
     struct walrus_position position = {0};
-    enum walrus_code code = client_seek_time(topic, time_ns, &position, error);
+    enum walrus_code code = service_seek_time(topic, time_ns, &position, error);
 
     if (code == WALRUS_OK)
         *sequence = position.sequence;
     return code;
 }
 
-static enum walrus_code find_stored(struct client_topic *topic, const char *group, uint64_t *sequence,
+static enum walrus_code find_stored(struct service_topic *topic, const char *group, uint64_t *sequence,
                                     struct walrus_error *error)
 {
-    struct client_cursor *cursor;
-    enum walrus_code code = client_cursor_open(topic, group, NULL, &cursor, error);
+    struct service_cursor *cursor;
+    enum walrus_code code = service_cursor_open(topic, group, NULL, &cursor, error);
 
     if (code != WALRUS_OK)
         return code;
-    code = client_cursor_get(cursor, sequence, error);
+    code = service_cursor_get(cursor, sequence, error);
     if (code != WALRUS_OK) {
-        client_cursor_close(cursor, NULL);
+        service_cursor_close(cursor, NULL);
         return code;
     }
-    return client_cursor_close(cursor, error);
+    return service_cursor_close(cursor, error);
 }
 
-static enum walrus_code resolve(struct client_topic *topic, const struct walrus_topic_info *info,
+static enum walrus_code resolve(struct service_topic *topic, const struct walrus_topic_info *info,
                                 const struct offset *offset, const char *group, uint64_t base, uint64_t *sequence,
                                 struct walrus_error *error)
 {
@@ -58,19 +58,19 @@ static enum walrus_code resolve(struct client_topic *topic, const struct walrus_
     return WALRUS_OK;
 }
 
-int offset_range_resolve(const struct cli *cli, struct client_topic *topic, const struct offset_range *range,
+int offset_range_resolve(const struct cli *cli, struct service_topic *topic, const struct offset_range *range,
                          uint64_t *from, uint64_t *to)
 {
     struct walrus_topic_info info;
     struct walrus_error error = {0};
 
-    if (client_topic_info(topic, &info, &error) != WALRUS_OK ||
+    if (service_topic_info(topic, &info, &error) != WALRUS_OK ||
         resolve(topic, &info, &range->from, range->group, info.first_sequence, from, &error) != WALRUS_OK)
         return cli_fail(cli, &error, NULL);
     if (*from < info.first_sequence || *from > info.next_sequence)
         return cli_error(cli, CLI_USAGE,
                          "sequence %" PRIu64 " is outside topic '%s'; use %" PRIu64 " to %" PRIu64 ", or start or end",
-                         *from, client_topic_name(topic), info.first_sequence, info.next_sequence);
+                         *from, service_topic_name(topic), info.first_sequence, info.next_sequence);
     if (resolve(topic, &info, &range->to, range->group, *from, to, &error) != WALRUS_OK)
         return cli_fail(cli, &error, NULL);
     if (*to > info.next_sequence)

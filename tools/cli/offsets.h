@@ -30,7 +30,7 @@ uint64_t offset_now_ns(void);
  * is an error; counts (+N, -N), times and `to` are clipped to what is there. Returns an exit code, having printed the
  * reason.
  */
-int offset_range_resolve(const struct cli *cli, struct client_topic *topic, const struct offset_range *range,
+int offset_range_resolve(const struct cli *cli, struct service_topic *topic, const struct offset_range *range,
                          uint64_t *from, uint64_t *to);
 
 #endif

@@ -227,7 +227,7 @@ static void leave_rest(struct pipe_input *input, const struct cli *cli)
 }
 
 /* Nobody let go of the log. */
-static int give_up(struct pipe_input *input, const struct cli *cli, struct client_log **log)
+static int give_up(struct pipe_input *input, const struct cli *cli, struct service **log)
 {
     int status = cli_open_log(cli, true, log); /* which says who has it, if somebody still does */
 
@@ -278,7 +278,7 @@ static bool is_long_ago(uint64_t then_ns, uint64_t now_ns)
     return then_ns != 0 && now_ns > then_ns + AFTER_END_NS;
 }
 
-static int wait_for_log(struct pipe_input *input, const struct cli *cli, struct client_log **log)
+static int wait_for_log(struct pipe_input *input, const struct cli *cli, struct service **log)
 {
     uint64_t begun_ns = cli_clock_ns();
     uint64_t ended_ns = 0;
@@ -322,7 +322,7 @@ static int wait_for_log(struct pipe_input *input, const struct cli *cli, struct 
 
 /* ---- for commands ------------------------------------------------------------------------------------------------ */
 
-int pipe_input_open_log(struct pipe_input *input, const struct cli *cli, struct client_log **log)
+int pipe_input_open_log(struct pipe_input *input, const struct cli *cli, struct service **log)
 {
     int status = is_pipe() || input->began ? wait_for_log(input, cli, log) : cli_open_log(cli, true, log);
 

@@ -34,7 +34,7 @@ struct pipe_input {
 };
 
 /* As cli_open_log(cli, true, log) for a command that reads standard input, be it a pipe or not. */
-int pipe_input_open_log(struct pipe_input *input, const struct cli *cli, struct client_log **log);
+int pipe_input_open_log(struct pipe_input *input, const struct cli *cli, struct service **log);
 
 /*
  * Whether nothing comes for so long, so that the log had better be closed until pipe_input_wait() returns: others may

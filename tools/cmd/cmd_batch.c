@@ -26,7 +26,7 @@ struct batch {
     bool durable;
     bool reads_standard_input;
     struct pipe_input standard_input;
-    struct client_log *log;
+    struct service *log;
     struct batch_parser parser;
     struct walrus_slice unparsed; /* of what was read last */
     uint64_t committed_batches;
@@ -55,7 +55,7 @@ static error_t parse(int key, char *argument, struct argp_state *state)
 /* LOST: nothing was done, since the daemon ended before that. */
 static int fail(const struct batch *batch, const struct walrus_error *error)
 {
-    return client_lost_request(batch->log, error) ? LOST : cli_fail(batch->cli, error, NULL);
+    return service_lost_request(batch->log, error) ? LOST : cli_fail(batch->cli, error, NULL);
 }
 
 /* One object for each topic of the batch. */
@@ -80,22 +80,22 @@ static void report(const struct batch *batch, const struct walrus_receipt *recei
     }
 }
 
-static int append_staged(struct batch *batch, struct client_topic **topics)
+static int append_staged(struct batch *batch, struct service_topic **topics)
 {
     const struct batch_parser *parser = &batch->parser;
-    struct client_batch_entry *entries = calloc(parser->entry_count, sizeof(*entries));
+    struct service_batch_entry *entries = calloc(parser->entry_count, sizeof(*entries));
     struct walrus_receipt *receipts = calloc(parser->entry_count, sizeof(*receipts));
     struct walrus_error error = {0};
     int status = CLI_OK;
 
     for (size_t i = 0; entries != NULL && i < parser->entry_count; i++)
-        entries[i] = (struct client_batch_entry){.topic = topics[parser->entries[i].topic],
-                                                 .data = parser->data + parser->entries[i].offset,
-                                                 .length = parser->entries[i].length};
+        entries[i] = (struct service_batch_entry){.topic = topics[parser->entries[i].topic],
+                                                  .data = parser->data + parser->entries[i].offset,
+                                                  .length = parser->entries[i].length};
     if (entries == NULL || receipts == NULL)
         status = cli_error(batch->cli, CLI_UNAVAILABLE, "out of memory");
-    else if (client_append_batch_topics(batch->log, entries, parser->entry_count, batch->durable ? WALRUS_DURABLE : 0,
-                                        receipts, &error) != WALRUS_OK)
+    else if (service_append_batch_topics(batch->log, entries, parser->entry_count, batch->durable ? WALRUS_DURABLE : 0,
+                                         receipts, &error) != WALRUS_OK)
         status = fail(batch, &error);
     else if (batch->cli->json)
         report(batch, receipts);
@@ -105,7 +105,7 @@ static int append_staged(struct batch *batch, struct client_topic **topics)
 }
 
 /* None of the topics is made before all those that are there are known to be topics. */
-static int open_topics(struct batch *batch, struct client_topic **topics)
+static int open_topics(struct batch *batch, struct service_topic **topics)
 {
     const struct walrus_topic_settings settings = {.attributes = cli_new_attributes()};
     int status = CLI_OK;
@@ -117,8 +117,8 @@ static int open_topics(struct batch *batch, struct client_topic **topics)
 
             if (topics[i] != NULL)
                 continue;
-            if (client_topic_open(batch->log, name, create ? WALRUS_CREATE | WALRUS_CREATE_PARENTS : 0,
-                                  create ? &settings : NULL, &topics[i], &error) != WALRUS_OK &&
+            if (service_topic_open(batch->log, name, create ? WALRUS_CREATE | WALRUS_CREATE_PARENTS : 0,
+                                   create ? &settings : NULL, &topics[i], &error) != WALRUS_OK &&
                 (create || error.code != WALRUS_E_NOT_FOUND))
                 status = fail(batch, &error);
         }
@@ -137,10 +137,10 @@ static int close_log(struct batch *batch, int status)
 static int try_to_commit(struct batch *batch)
 {
     size_t topic_count = batch->parser.topic_count;
-    struct client_topic **topics;
+    struct service_topic **topics;
     int status = CLI_OK;
 
-    topics = calloc(topic_count, sizeof(struct client_topic *));
+    topics = calloc(topic_count, sizeof(struct service_topic *));
     if (topics == NULL)
         return cli_error(batch->cli, CLI_UNAVAILABLE, "out of memory");
     if (batch->log == NULL)
@@ -151,7 +151,7 @@ static int try_to_commit(struct batch *batch)
     if (status == CLI_OK)
         status = append_staged(batch, topics);
     for (size_t i = 0; i < topic_count; i++)
-        client_topic_close(topics[i]);
+        service_topic_close(topics[i]);
     free(topics);
     return status == LOST ? close_log(batch, LOST) : status;
 }

@@ -38,14 +38,14 @@ static error_t parse(int key, char *argument, struct argp_state *state)
     }
 }
 
-/* Writes the stream from *offset up to `end`, and moves *offset. `hints`: as walrus_read_stream() wants them. */
-static enum walrus_code write_stream(struct client_topic *topic, struct walrus_position *hints, uint64_t *offset,
+/* Writes the stream from *offset up to `end`, and moves *offset. `hints`: as service_read_stream() wants them. */
+static enum walrus_code write_stream(struct service_topic *topic, struct walrus_position *hints, uint64_t *offset,
                                      uint64_t end, char *buffer, struct walrus_error *error)
 {
     while (*offset < end) {
         size_t size = end - *offset < STREAM_BYTES ? (size_t)(end - *offset) : STREAM_BYTES;
         size_t got = 0;
-        enum walrus_code code = client_read_stream(topic, hints, *offset, buffer, size, &got, error);
+        enum walrus_code code = service_read_stream(topic, hints, *offset, buffer, size, &got, error);
 
         if (code != WALRUS_OK || got < size || !out_write(&std_out, buffer, got))
             return code;
@@ -55,16 +55,16 @@ static enum walrus_code write_stream(struct client_topic *topic, struct walrus_p
 }
 
 /* Where the run ends that begins at `from`: whole entries that the buffer holds, or one that it does not. */
-static enum walrus_code find_end_of_run(struct client_topic *topic, const struct walrus_topic_info *info,
+static enum walrus_code find_end_of_run(struct service_topic *topic, const struct walrus_topic_info *info,
                                         const struct walrus_position *from, struct walrus_position *end,
                                         struct walrus_error *error)
 {
     *end = (struct walrus_position){.sequence = info->next_sequence, .offset = info->next_offset};
     if (end->offset - from->offset <= STREAM_BYTES)
         return WALRUS_OK;
-    enum walrus_code code = client_seek_offset(topic, from->offset + STREAM_BYTES, end, error);
+    enum walrus_code code = service_seek_offset(topic, from->offset + STREAM_BYTES, end, error);
     if (code == WALRUS_OK && end->offset == from->offset)
-        code = client_seek_sequence(topic, end->sequence + 1, end, error);
+        code = service_seek_sequence(topic, end->sequence + 1, end, error);
     return code;
 }
 
@@ -73,7 +73,7 @@ static enum walrus_code find_end_of_run(struct client_topic *topic, const struct
  * came to. It ends before whatever is out of the ordinary (damage, a gap, entries that were freed meanwhile), which
  * replay_print() deals with. Only an entry that goes out in pieces can be cut short, and that is a failure.
  */
-static int stream_plain_part(const struct cli *cli, struct client_topic *topic, const struct walrus_topic_info *info,
+static int stream_plain_part(const struct cli *cli, struct service_topic *topic, const struct walrus_topic_info *info,
                              uint64_t *sequence)
 {
     struct walrus_position done = {.sequence = info->first_sequence, .offset = info->first_offset};
@@ -108,7 +108,7 @@ static int stream_plain_part(const struct cli *cli, struct client_topic *topic, 
     return cli_error(cli, CLI_IO, "entry %" PRIu64 " could not be read to its end", done.sequence);
 }
 
-static int cat_topic(struct client_log *log, struct client_topic *topic, void *args)
+static int cat_topic(struct service *log, struct service_topic *topic, void *args)
 {
     const struct cat *cat = args;
     const struct printing *printing = &cat->printing;
@@ -117,11 +117,11 @@ static int cat_topic(struct client_log *log, struct client_topic *topic, void *a
     int status = CLI_OK;
 
     (void)log;
-    if (client_topic_info(topic, &info, &error) != WALRUS_OK)
+    if (service_topic_info(topic, &info, &error) != WALRUS_OK)
         return cli_fail(cat->cli, &error, NULL);
     struct replay replay = {.cli = cat->cli,
                             .topic = topic,
-                            .printer = {.topic = client_topic_name(topic),
+                            .printer = {.topic = service_topic_name(topic),
                                         .json = cat->cli->json,
                                         .format = printing->format,
                                         .framing = info.settings.framing},

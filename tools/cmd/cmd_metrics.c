@@ -85,7 +85,7 @@ static void print_log(const struct walrus_log_info *info)
     }
 }
 
-static int collect(const struct cli *cli, struct client_log *log, struct metrics *metrics)
+static int collect(const struct cli *cli, struct service *log, struct metrics *metrics)
 {
     int status = CLI_OK;
 
@@ -110,14 +110,14 @@ static int collect(const struct cli *cli, struct client_log *log, struct metrics
     return status;
 }
 
-static int print_metrics(struct client_log *log, void *args)
+static int print_metrics(struct service *log, void *args)
 {
     static struct metrics metrics;
     const struct cli *cli = args;
     struct walrus_log_info info;
     struct walrus_error error = {0};
 
-    if (client_log_info(log, &info, &error) != WALRUS_OK)
+    if (service_log_info(log, &info, &error) != WALRUS_OK)
         return cli_fail(cli, &error, NULL);
     print_log(&info);
     return collect(cli, log, &metrics);

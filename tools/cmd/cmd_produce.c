@@ -36,8 +36,8 @@ struct produce {
     bool one_by_one;
     enum produce_sync sync;
 
-    struct client_log *log; /* NULL, as is the topic: let go of while nothing comes */
-    struct client_topic *topic;
+    struct service *log; /* NULL, as is the topic: let go of while nothing comes */
+    struct service_topic *topic;
     int patience_ms; /* before that */
     uint64_t opened_ns;
     bool was_served; /* by a daemon, which may be started anew */
@@ -146,7 +146,7 @@ static int open_topic(struct produce *produce)
     if (status == CLI_OK)
         status = cli_open_topic(cli, produce->log, produce->topic_name, WALRUS_CREATE | WALRUS_CREATE_PARENTS,
                                 &settings, &produce->topic);
-    produce->was_served = produce->was_served || (status == CLI_OK && client_is_remote(produce->log));
+    produce->was_served = produce->was_served || (status == CLI_OK && service_is_remote(produce->log));
     produce->opened_ns = cli_clock_ns();
     if (produce->standard_input.asked_ns > begun_ns)
         begun_ns = produce->standard_input.asked_ns;
@@ -157,7 +157,7 @@ static int open_topic(struct produce *produce)
 
 static int close_topic(struct produce *produce, int status)
 {
-    client_topic_close(produce->topic);
+    service_topic_close(produce->topic);
     status = cli_close_log(produce->cli, produce->log, status);
     produce->topic = NULL;
     produce->log = NULL;
@@ -167,7 +167,7 @@ static int close_topic(struct produce *produce, int status)
 /* After a failed call: the log anew, if its daemon ended before the call. CLI_OK: try again. */
 static int outlive_daemon(struct produce *produce, const struct walrus_error *error)
 {
-    if (!client_lost_request(produce->log, error))
+    if (!service_lost_request(produce->log, error))
         return fail(produce, error);
     close_topic(produce, CLI_OK);
     return open_topic(produce);
@@ -185,10 +185,10 @@ static int append(struct produce *produce)
 
     for (size_t i = 0; status == CLI_OK && i < produce->slice_count;) {
         if (step == 1)
-            code = client_append(produce->topic, produce->slices[i].data, produce->slices[i].length, flags, &receipt,
-                                 &error);
+            code = service_append(produce->topic, produce->slices[i].data, produce->slices[i].length, flags, &receipt,
+                                  &error);
         else
-            code = client_append_batch(produce->topic, produce->slices, produce->slice_count, flags, &receipt, &error);
+            code = service_append_batch(produce->topic, produce->slices, produce->slice_count, flags, &receipt, &error);
         if (code != WALRUS_OK) {
             status = outlive_daemon(produce, &error);
             continue;
@@ -269,7 +269,7 @@ static int make_durable(struct produce *produce)
 
     if (produce->sync == PRODUCE_SYNC_POLICY || produce->topic == NULL)
         return CLI_OK;
-    while (status == CLI_OK && client_topic_sync(produce->topic, &error) != WALRUS_OK)
+    while (status == CLI_OK && service_topic_sync(produce->topic, &error) != WALRUS_OK)
         status = outlive_daemon(produce, &error);
     return status;
 }
@@ -279,7 +279,7 @@ static int make_way(struct produce *produce)
 {
     int status;
 
-    if (!produce->was_served || produce->log == NULL || client_is_remote(produce->log) ||
+    if (!produce->was_served || produce->log == NULL || service_is_remote(produce->log) ||
         cli_clock_ns() - produce->opened_ns < OWN_NS)
         return CLI_OK;
     status = close_topic(produce, make_durable(produce));
@@ -413,7 +413,7 @@ static int produce_all(struct produce *produce)
     struct walrus_topic_info info;
     int status = CLI_OK;
 
-    if (client_topic_info(produce->topic, &info, &error) != WALRUS_OK)
+    if (service_topic_info(produce->topic, &info, &error) != WALRUS_OK)
         return cli_fail(produce->cli, &error, NULL);
     produce->first_sequence = info.next_sequence;
     produce->next_sequence = info.next_sequence;

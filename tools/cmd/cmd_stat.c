@@ -263,7 +263,7 @@ static void print_all(const struct stat_command *stat)
 /* ---- once, and again and again ------------------------------------------------------------------------------------
  */
 
-static int stat_once(struct client_log *log, void *args)
+static int stat_once(struct service *log, void *args)
 {
     struct stat_command *stat = args;
     struct walrus_error error = {0};
@@ -329,7 +329,7 @@ static int watch(struct stat_command *stat)
             break;
         code = look_at(stat, &look, round == 0, &error);
         if (code == WALRUS_E_IO && round > 0 &&
-            client_is_cut_off(look.log)) { /* the next round looks for another one */
+            service_is_cut_off(look.log)) { /* the next round looks for another one */
             code = look_end(&look, &error);
             continue;
         }

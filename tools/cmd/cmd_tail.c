@@ -20,7 +20,7 @@ struct tail {
     bool follow;
 
     struct look look;
-    struct client_topic *topic;
+    struct service_topic *topic;
     uint64_t topic_id;
     uint64_t seen_ns;     /* the topic's appended_ns at the last look */
     bool begun;           /* what is next is known: the topic's id, and the position */
@@ -40,7 +40,7 @@ static error_t parse(int key, char *argument, struct argp_state *state)
 /* A daemon that ends is what the next look misses. */
 static int fail(const struct tail *tail, const struct walrus_error *error)
 {
-    if (tail->follow && error->code == WALRUS_E_IO && client_is_cut_off(tail->look.log))
+    if (tail->follow && error->code == WALRUS_E_IO && service_is_cut_off(tail->look.log))
         return CLI_OK;
     return cli_fail(tail->cli, error, NULL);
 }
@@ -66,7 +66,7 @@ static int look(struct tail *tail, bool reopened)
     struct walrus_topic_info info;
     struct walrus_error error = {0};
 
-    if (client_topic_info(tail->topic, &info, &error) != WALRUS_OK)
+    if (service_topic_info(tail->topic, &info, &error) != WALRUS_OK)
         return fail(tail, &error);
     if (!tail->begun)
         sequence = info.next_sequence - info.first_sequence > tail->printing.count
@@ -93,7 +93,7 @@ static int let_go(struct tail *tail, int status)
 {
     struct walrus_error error = {0};
 
-    client_topic_close(tail->topic);
+    service_topic_close(tail->topic);
     tail->topic = NULL;
     if (look_end(&tail->look, &error) != WALRUS_OK && status == CLI_OK)
         status = cli_fail(tail->cli, &error, NULL);
@@ -110,7 +110,7 @@ static int open_again(struct tail *tail)
         return CLI_OK;
     if (look_begin(&tail->look, false, &error) != WALRUS_OK)
         return error.code == WALRUS_E_BUSY ? CLI_OK : cli_fail(tail->cli, &error, NULL);
-    return client_topic_open(tail->look.log, tail->topic_name, 0, NULL, &tail->topic, &error) == WALRUS_OK
+    return service_topic_open(tail->look.log, tail->topic_name, 0, NULL, &tail->topic, &error) == WALRUS_OK
                ? CLI_OK
                : fail(tail, &error);
 }

@@ -52,7 +52,7 @@ static int ls_topic(const char *name, struct topic_report *report, void *context
     return std_out.error;
 }
 
-static int ls_names(const struct ls *ls, struct client_log *log)
+static int ls_names(const struct ls *ls, struct service *log)
 {
     struct topic_names names;
     struct walrus_error error = {0};
@@ -67,18 +67,18 @@ static int ls_names(const struct ls *ls, struct client_log *log)
 }
 
 /* An empty name space lists nothing, and one that is not there is an error. */
-static int check_name_space(const struct ls *ls, struct client_log *log)
+static int check_name_space(const struct ls *ls, struct service *log)
 {
-    struct client_topic *topic;
+    struct service_topic *topic;
     struct walrus_error error = {0};
-    enum walrus_code code = client_topic_open(log, ls->name_space, 0, NULL, &topic, &error);
+    enum walrus_code code = service_topic_open(log, ls->name_space, 0, NULL, &topic, &error);
 
     if (code == WALRUS_OK)
-        client_topic_close(topic);
+        service_topic_close(topic);
     return code == WALRUS_OK || code == WALRUS_E_NOT_TOPIC ? CLI_OK : cli_fail(ls->cli, &error, NULL);
 }
 
-static int list(struct client_log *log, void *args)
+static int list(struct service *log, void *args)
 {
     struct ls *ls = args;
     int status = ls->name_space != NULL ? check_name_space(ls, log) : CLI_OK;
@@ -154,16 +154,16 @@ static error_t parse_create(int key, char *argument, struct argp_state *state)
     }
 }
 
-static int create_topic(const struct create *create, struct client_log *log, const char *name)
+static int create_topic(const struct create *create, struct service *log, const char *name)
 {
-    struct client_topic *topic;
+    struct service_topic *topic;
     struct topic_report report;
     int status = cli_open_topic(create->cli, log, name, WALRUS_CREATE | WALRUS_EXCLUSIVE | WALRUS_CREATE_PARENTS,
                                 &create->settings, &topic);
 
     if (status != CLI_OK)
         return status;
-    client_topic_close(topic);
+    service_topic_close(topic);
     if (!create->cli->json)
         return CLI_OK;
     status = topic_report_by_name(create->cli, log, name, &report);
@@ -173,7 +173,7 @@ static int create_topic(const struct create *create, struct client_log *log, con
     return status;
 }
 
-static int create_topics(struct client_log *log, void *args)
+static int create_topics(struct service *log, void *args)
 {
     const struct create *create = args;
     int status = CLI_OK;
@@ -265,7 +265,7 @@ static void print_info(const char *name, const struct topic_report *report)
     print_groups(report);
 }
 
-static int print_topics(struct client_log *log, void *args)
+static int print_topics(struct service *log, void *args)
 {
     const struct cli *cli = args;
     int status = CLI_OK;
@@ -306,14 +306,14 @@ const struct command cmd_topic_info = {
 /* ---- rm ---------------------------------------------------------------------------------------------------------- */
 
 /* Behind `name/`, as a shell completes it, is no topic. */
-static enum walrus_code remove_name(struct client_log *log, const char *name, struct walrus_error *error)
+static enum walrus_code remove_name(struct service *log, const char *name, struct walrus_error *error)
 {
     size_t length = strlen(name);
     enum walrus_code code = WALRUS_E_NOT_TOPIC;
     char *name_space;
 
     if (length < 2 || name[length - 1] != '/')
-        code = client_topic_delete(log, name, error);
+        code = service_topic_delete(log, name, error);
     if (code != WALRUS_E_NOT_TOPIC)
         return code;
     while (length > 1 && name[length - 1] == '/')
@@ -321,12 +321,12 @@ static enum walrus_code remove_name(struct client_log *log, const char *name, st
     name_space = strndup(name, length);
     if (name_space == NULL)
         return topics_no_memory(error);
-    code = client_namespace_remove(log, name_space, error);
+    code = service_namespace_remove(log, name_space, error);
     free(name_space);
     return code;
 }
 
-static int remove_names(struct client_log *log, void *args)
+static int remove_names(struct service *log, void *args)
 {
     const struct cli *cli = args;
     int failed = CLI_OK;

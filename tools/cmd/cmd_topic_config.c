@@ -59,22 +59,22 @@ static error_t parse(int key, char *argument, struct argp_state *state)
     }
 }
 
-static int show(const struct config *config, struct client_topic *topic)
+static int show(const struct config *config, struct service_topic *topic)
 {
     struct walrus_topic_info info;
     struct walrus_error error = {0};
     char sync[TIME_TEXT_MAX];
     char retention[TIME_TEXT_MAX];
 
-    if (client_topic_info(topic, &info, &error) != WALRUS_OK)
+    if (service_topic_info(topic, &info, &error) != WALRUS_OK)
         return cli_fail(config->cli, &error, NULL);
     walrus_sync_policy_text(&info.settings.sync, sync);
     walrus_retention_text(&info.settings.retention, retention);
     if (config->cli->json) {
-        out_json(&std_out,
-                 json_pack("{s:o, s:s, s:b, s:s, s:b, s:s}", "topic", json_name(client_topic_name(topic)), "sync", sync,
-                           "sync_inherited", (int)info.sync_inherited, "retention", retention, "retention_inherited",
-                           (int)info.retention_inherited, "framing", walrus_framing_text(info.settings.framing)));
+        out_json(&std_out, json_pack("{s:o, s:s, s:b, s:s, s:b, s:s}", "topic", json_name(service_topic_name(topic)),
+                                     "sync", sync, "sync_inherited", (int)info.sync_inherited, "retention", retention,
+                                     "retention_inherited", (int)info.retention_inherited, "framing",
+                                     walrus_framing_text(info.settings.framing)));
         return CLI_OK;
     }
     out_printf(&std_out, "sync=%s%s\n", sync, info.sync_inherited ? " (log)" : "");
@@ -83,7 +83,7 @@ static int show(const struct config *config, struct client_topic *topic)
     return CLI_OK;
 }
 
-static int configure(struct client_log *log, struct client_topic *topic, void *args)
+static int configure(struct service *log, struct service_topic *topic, void *args)
 {
     const struct config *config = args;
     struct walrus_error error = {0};
@@ -91,8 +91,8 @@ static int configure(struct client_log *log, struct client_topic *topic, void *a
     (void)log;
     if (config->which == 0)
         return show(config, topic);
-    if (client_topic_configure(topic, &config->settings, config->which, &error) != WALRUS_OK ||
-        client_topic_sync(topic, &error) != WALRUS_OK)
+    if (service_topic_configure(topic, &config->settings, config->which, &error) != WALRUS_OK ||
+        service_topic_sync(topic, &error) != WALRUS_OK)
         return cli_fail(config->cli, &error, NULL);
     return CLI_OK;
 }

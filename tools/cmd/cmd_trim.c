@@ -24,7 +24,7 @@ static error_t parse(int key, char *argument, struct argp_state *state)
     return 0;
 }
 
-static int trim(struct client_log *log, struct client_topic *topic, void *args)
+static int trim(struct service *log, struct service_topic *topic, void *args)
 {
     const struct arguments *arguments = args;
     struct walrus_topic_info before = {0};
@@ -36,17 +36,17 @@ static int trim(struct client_log *log, struct client_topic *topic, void *args)
     (void)log;
     if (status != CLI_OK)
         return status;
-    if (client_topic_info(topic, &before, &error) != WALRUS_OK ||
-        (!arguments->dry_run && client_topic_trim(topic, to, &error) != WALRUS_OK))
+    if (service_topic_info(topic, &before, &error) != WALRUS_OK ||
+        (!arguments->dry_run && service_topic_trim(topic, to, &error) != WALRUS_OK))
         return cli_fail(arguments->cli, &error, NULL);
     uint64_t entries = to > before.first_sequence ? to - before.first_sequence : 0;
     if (arguments->cli->json)
-        out_json(&std_out, json_pack("{s:o, s:o, s:o, s:o, s:b}", "topic", json_name(client_topic_name(topic)), "from",
+        out_json(&std_out, json_pack("{s:o, s:o, s:o, s:o, s:b}", "topic", json_name(service_topic_name(topic)), "from",
                                      json_u64(before.first_sequence), "to", json_u64(before.first_sequence + entries),
                                      "entries", json_u64(entries), "trimmed", (int)!arguments->dry_run));
     else
         out_printf(&std_out, "%s: %s %" PRIu64 " entries; the first remaining sequence %s %" PRIu64 "\n",
-                   client_topic_name(topic), arguments->dry_run ? "would remove" : "removed", entries,
+                   service_topic_name(topic), arguments->dry_run ? "would remove" : "removed", entries,
                    arguments->dry_run ? "would be" : "is", before.first_sequence + entries);
     return CLI_OK;
 }

@@ -87,12 +87,12 @@ enum walrus_code look_begin(struct look *look, bool first, struct walrus_error *
     options.create = false;
     if (!first)
         options.lock_wait_ms = 0;
-    return client_open(&options, &look->log, error);
+    return service_open(&options, &look->log, error);
 }
 
 bool look_is_served(const struct look *look)
 {
-    return look->log != NULL && client_is_remote(look->log) && !client_is_cut_off(look->log);
+    return look->log != NULL && service_is_remote(look->log) && !service_is_cut_off(look->log);
 }
 
 enum walrus_code look_rest(struct look *look, struct walrus_error *error)
@@ -106,8 +106,8 @@ enum walrus_code look_end(struct look *look, struct walrus_error *error)
 
     if (look->log == NULL)
         return WALRUS_OK;
-    look->sum = client_is_remote(look->log) ? 0 : sum_of_log(look); /* before anybody else can write */
-    code = client_close(look->log, error);
+    look->sum = service_is_remote(look->log) ? 0 : sum_of_log(look); /* before anybody else can write */
+    code = service_close(look->log, error);
     look->log = NULL;
     return code;
 }

@@ -14,7 +14,7 @@
 /* Zero-initialise but for cli; ended by look_end(). */
 struct look {
     const struct cli *cli;
-    struct client_log *log; /* during a look; between two of them only where a daemon serves it */
+    struct service *log;    /* during a look; between two of them only where a daemon serves it */
     uint64_t sum;           /* of the log's files when the last look ended; 0: not known */
 };
 

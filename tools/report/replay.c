@@ -8,21 +8,21 @@ static enum walrus_code skip(struct replay *replay, struct walrus_error *error)
 {
     struct walrus_error damage = *error;
     uint64_t skipped = 0;
-    enum walrus_code code = client_skip_damage(replay->topic, &replay->position, &skipped, error);
+    enum walrus_code code = service_skip_damage(replay->topic, &replay->position, &skipped, error);
 
     if (code == WALRUS_OK)
         cli_note(replay->cli, "skipped %" PRIu64 " entries: %s", skipped, damage.message);
     return code;
 }
 
-enum walrus_code replay_pass_freed(const struct cli *cli, struct client_topic *topic, struct walrus_position *position,
+enum walrus_code replay_pass_freed(const struct cli *cli, struct service_topic *topic, struct walrus_position *position,
                                    uint64_t to, struct walrus_error *error)
 {
     const uint64_t from = position->sequence;
     struct walrus_topic_info info;
     struct walrus_error own = {0};
 
-    if (client_topic_info(topic, &info, &own) != WALRUS_OK) {
+    if (service_topic_info(topic, &info, &own) != WALRUS_OK) {
         *error = own;
         return own.code;
     }
@@ -34,17 +34,17 @@ enum walrus_code replay_pass_freed(const struct cli *cli, struct client_topic *t
     return WALRUS_OK;
 }
 
-uint64_t replay_resume(const struct cli *cli, struct client_topic *topic, uint64_t sequence, uint64_t seen_ns)
+uint64_t replay_resume(const struct cli *cli, struct service_topic *topic, uint64_t sequence, uint64_t seen_ns)
 {
     struct walrus_position newer;
     struct walrus_error ignored = {0}; /* the read that follows meets it, if it matters */
 
-    if (client_seek_time(topic, seen_ns + 1, &newer, &ignored) != WALRUS_OK || newer.sequence >= sequence)
+    if (service_seek_time(topic, seen_ns + 1, &newer, &ignored) != WALRUS_OK || newer.sequence >= sequence)
         return sequence;
     cli_note(cli,
              "topic '%s' no longer has entries that were already read; continuing at sequence %" PRIu64
              " instead of %" PRIu64,
-             client_topic_name(topic), newer.sequence, sequence);
+             service_topic_name(topic), newer.sequence, sequence);
     return newer.sequence;
 }
 
@@ -58,7 +58,7 @@ int replay_print(struct replay *replay, uint64_t to, uint64_t count)
         enum walrus_code code;
 
         limits.max_entries = wanted < WALRUS_BATCH_ENTRIES_MAX ? (size_t)wanted : WALRUS_BATCH_ENTRIES_MAX;
-        code = client_read_entries(replay->topic, &replay->position, &limits, &replay->entries, &error);
+        code = service_read_entries(replay->topic, &replay->position, &limits, &replay->entries, &error);
         if (code == WALRUS_E_DAMAGED && replay->skip_damage) {
             code = skip(replay, &error);
         } else if (code == WALRUS_E_RANGE) {
@@ -72,7 +72,7 @@ int replay_print(struct replay *replay, uint64_t to, uint64_t count)
         }
         if (code != WALRUS_OK) {
             out_flush(&std_out);
-            if (code == WALRUS_E_IO && replay->follows != NULL && client_is_cut_off(replay->follows))
+            if (code == WALRUS_E_IO && replay->follows != NULL && service_is_cut_off(replay->follows))
                 return CLI_OK;
             return cli_fail(replay->cli, &error, NULL);
         }
@@ -82,5 +82,5 @@ int replay_print(struct replay *replay, uint64_t to, uint64_t count)
 
 void replay_free(struct replay *replay)
 {
-    client_entries_free(&replay->entries);
+    walrus_entries_free(&replay->entries);
 }

@@ -7,13 +7,13 @@
 /* Zero-initialise, set the first part; ended by replay_free(). */
 struct replay {
     const struct cli *cli;
-    struct client_topic *topic;
+    struct service_topic *topic;
     struct entry_printer printer;
     bool skip_damage;
     struct walrus_position position;  /* of what is printed next; the sequence will do */
-    const struct client_log *follows; /* set: that its daemon ends is no failure */
+    const struct service *follows;    /* set: that its daemon ends is no failure */
 
-    struct client_entries entries;
+    struct walrus_entries entries;
 };
 
 /*
@@ -28,7 +28,7 @@ void replay_free(struct replay *replay);
  * the sequence `to` at most, and tells the user how many are missing. Else it is WALRUS_E_RANGE still, and `error`
  * stands.
  */
-enum walrus_code replay_pass_freed(const struct cli *cli, struct client_topic *topic, struct walrus_position *position,
+enum walrus_code replay_pass_freed(const struct cli *cli, struct service_topic *topic, struct walrus_position *position,
                                    uint64_t to, struct walrus_error *error);
 
 /*
@@ -36,6 +36,6 @@ enum walrus_code replay_pass_freed(const struct cli *cli, struct client_topic *t
  * before `sequence` was newer than `seen_ns`; if one is now, or the topic ends before it, that is told. Returns where
  * to go on.
  */
-uint64_t replay_resume(const struct cli *cli, struct client_topic *topic, uint64_t sequence, uint64_t seen_ns);
+uint64_t replay_resume(const struct cli *cli, struct service_topic *topic, uint64_t sequence, uint64_t seen_ns);
 
 #endif

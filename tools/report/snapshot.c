@@ -14,12 +14,12 @@ static int keep(const char *name, struct topic_report *report, void *context)
     return 0;
 }
 
-enum walrus_code snapshot_take(struct client_log *log, struct snapshot *snapshot, struct walrus_error *error)
+enum walrus_code snapshot_take(struct service *log, struct snapshot *snapshot, struct walrus_error *error)
 {
     enum walrus_code code;
 
     memset(snapshot, 0, sizeof(*snapshot));
-    code = client_log_info(log, &snapshot->log, error);
+    code = service_log_info(log, &snapshot->log, error);
     if (code == WALRUS_OK)
         code = topic_names_list(log, NULL, &snapshot->names, error);
     if (code == WALRUS_OK) {

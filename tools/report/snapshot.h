@@ -21,7 +21,7 @@ struct snapshot {
 
 /* Of a log that is open. Topics that go meanwhile are left out. Given back with snapshot_free(), also after a failure.
  */
-enum walrus_code snapshot_take(struct client_log *log, struct snapshot *snapshot, struct walrus_error *error);
+enum walrus_code snapshot_take(struct service *log, struct snapshot *snapshot, struct walrus_error *error);
 void snapshot_free(struct snapshot *snapshot);
 
 /* Nobody has written to the log since: all figures hold, and all rates are 0. */

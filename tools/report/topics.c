@@ -77,11 +77,11 @@ static enum walrus_code finish_names(struct topic_names *names, enum walrus_code
     return code;
 }
 
-enum walrus_code topic_names_list(struct client_log *log, const char *name_space, struct topic_names *names,
+enum walrus_code topic_names_list(struct service *log, const char *name_space, struct topic_names *names,
                                   struct walrus_error *error)
 {
     *names = (struct topic_names){.name_space = name_space};
-    return finish_names(names, client_list_topics(log, collect_node, names, error), error);
+    return finish_names(names, service_list_topics(log, collect_node, names, error), error);
 }
 
 enum walrus_code topic_names_read(const struct walrus_options *options, const char *beginning,
@@ -154,11 +154,11 @@ static int take_cursor(const struct walrus_cursor_info *cursor, void *context)
     return take_group(cursor, &portion->items[portion->count - 1].report);
 }
 
-enum walrus_code topic_reports_visit(struct client_log *log, const struct topic_names *names, topic_visitor *visit,
+enum walrus_code topic_reports_visit(struct service *log, const struct topic_names *names, topic_visitor *visit,
                                      void *context, struct walrus_error *error)
 {
     struct portion *portion = malloc(sizeof(*portion));
-    const struct client_report_reader reader = {take_topic, take_cursor, portion};
+    const struct service_report_reader reader = {take_topic, take_cursor, portion};
     enum walrus_code code = portion != NULL ? WALRUS_OK : topics_no_memory(error);
     bool ended = false;
 
@@ -166,7 +166,7 @@ enum walrus_code topic_reports_visit(struct client_log *log, const struct topic_
         size_t count = names->count - i < REPORTS_AT_ONCE ? names->count - i : REPORTS_AT_ONCE;
 
         portion->count = 0;
-        code = client_topic_reports(log, names->names + i, count, &reader, error);
+        code = service_topic_reports(log, names->names + i, count, &reader, error);
         for (size_t j = 0; j < portion->count; j++) {
             struct topic_report *report = &portion->items[j].report;
 
@@ -181,7 +181,7 @@ enum walrus_code topic_reports_visit(struct client_log *log, const struct topic_
     return code;
 }
 
-int topics_for_each(const struct cli *cli, struct client_log *log, const char *name_space, topic_visitor *visit,
+int topics_for_each(const struct cli *cli, struct service *log, const char *name_space, topic_visitor *visit,
                     void *context)
 {
     struct topic_names names;
@@ -196,26 +196,26 @@ int topics_for_each(const struct cli *cli, struct client_log *log, const char *n
 
 /* ---- of one ------------------------------------------------------------------------------------------------------ */
 
-enum walrus_code topic_report_read(struct client_log *log, const char *name, struct topic_report *report,
+enum walrus_code topic_report_read(struct service *log, const char *name, struct topic_report *report,
                                    struct walrus_error *error)
 {
-    struct client_topic *topic;
+    struct service_topic *topic;
     enum walrus_code code;
 
     memset(report, 0, sizeof(*report));
-    code = client_topic_open(log, name, 0, NULL, &topic, error);
+    code = service_topic_open(log, name, 0, NULL, &topic, error);
     if (code != WALRUS_OK)
         return code;
-    code = client_topic_info(topic, &report->info, error);
+    code = service_topic_info(topic, &report->info, error);
     if (code == WALRUS_OK)
-        code = client_cursor_list(topic, take_group, report, error);
+        code = service_cursor_list(topic, take_group, report, error);
     if (code == WALRUS_OK)
         code = finish_report(report, error);
-    client_topic_close(topic);
+    service_topic_close(topic);
     return code;
 }
 
-int topic_report_by_name(const struct cli *cli, struct client_log *log, const char *name, struct topic_report *report)
+int topic_report_by_name(const struct cli *cli, struct service *log, const char *name, struct topic_report *report)
 {
     struct walrus_error error = {0};
 

@@ -14,7 +14,7 @@ struct topic_names {
     bool out_of_memory;
 };
 
-enum walrus_code topic_names_list(struct client_log *log, const char *name_space, struct topic_names *names,
+enum walrus_code topic_names_list(struct service *log, const char *name_space, struct topic_names *names,
                                   struct walrus_error *error);
 /* Those that begin so, from the catalogue alone: at once, and whoever has the log open. See walrus_inspect_names(). */
 enum walrus_code topic_names_read(const struct walrus_options *options, const char *beginning,
@@ -38,17 +38,17 @@ typedef int topic_visitor(const char *name, struct topic_report *report, void *c
 
 /* Calls visit for each topic of the names that is still there, in their order. Memory does not grow with their number.
  */
-enum walrus_code topic_reports_visit(struct client_log *log, const struct topic_names *names, topic_visitor *visit,
+enum walrus_code topic_reports_visit(struct service *log, const struct topic_names *names, topic_visitor *visit,
                                      void *context, struct walrus_error *error);
 /* The same for all topics, or those of a name space; returns an exit code, having printed the reason. */
-int topics_for_each(const struct cli *cli, struct client_log *log, const char *name_space, topic_visitor *visit,
+int topics_for_each(const struct cli *cli, struct service *log, const char *name_space, topic_visitor *visit,
                     void *context);
 
 /* Of one topic. Given back with topic_report_free(), also after a failure. */
-enum walrus_code topic_report_read(struct client_log *log, const char *name, struct topic_report *report,
+enum walrus_code topic_report_read(struct service *log, const char *name, struct topic_report *report,
                                    struct walrus_error *error);
 /* The same; returns an exit code, having printed the reason. */
-int topic_report_by_name(const struct cli *cli, struct client_log *log, const char *name, struct topic_report *report);
+int topic_report_by_name(const struct cli *cli, struct service *log, const char *name, struct topic_report *report);
 void topic_report_free(struct topic_report *report);
 
 /* The group that is furthest behind; NULL: no group has a cursor here. */

@@ -20,7 +20,7 @@ static int writer;
 static unsigned refusals; /* of the next attempts to open the log; each takes ten seconds */
 static uint64_t now_ns;
 
-int cli_try_log(const struct cli *cli, bool create, struct client_log **log, pid_t *holder)
+int cli_try_log(const struct cli *cli, bool create, struct service **log, pid_t *holder)
 {
     (void)cli, (void)create, (void)log;
     if (refusals == 0)
@@ -31,7 +31,7 @@ int cli_try_log(const struct cli *cli, bool create, struct client_log **log, pid
     return CLI_LOCKED;
 }
 
-int cli_open_log(const struct cli *cli, bool create, struct client_log **log)
+int cli_open_log(const struct cli *cli, bool create, struct service **log)
 {
     return cli_try_log(cli, create, log, &(pid_t){0});
 }
@@ -59,7 +59,7 @@ int cli_stop_signal(void)
 
 static void open_log(unsigned refused)
 {
-    struct client_log *log;
+    struct service *log;
     refusals = refused;
     assert_int_equal(pipe_input_open_log(&input, NULL, &log), CLI_OK);
 }
