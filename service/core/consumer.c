@@ -2,7 +2,7 @@
 
 #include <errno.h>
 #include <sched.h>
-#include <stdio.h>
+#include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
@@ -33,8 +33,9 @@ struct consumer_key {
 
 struct consumer_part {
     struct consumer_part *next; /* guarded by the consumer's mutex */
+    const struct consumer_table *table;
     uint64_t sequence;
-    struct uring_answer last_answer; /* once it has ended */
+    struct consumer_answer last_answer; /* once it has ended */
     atomic_bool ended;
 };
 
@@ -45,10 +46,11 @@ struct consumer {
     char *group;
     struct service_topic *topic;
     struct service_cursor *cursor;
-    unsigned share_count;                     /* guarded by the table's mutex */
+    unsigned share_count;                     /* guarded by the table's mutex, as the next */
+    bool in_transit;                          /* it is being opened or closed, and cannot be shared */
     pthread_mutex_t mutex;                    /* held over each use of the cursor; taken after an open file's mutex */
     bool repeats;                             /* what is being taken is to come again if it does not arrive */
-    struct uring_answer answers[ANSWERS_MAX]; /* with such entries; guarded by mutex, as all around */
+    struct consumer_answer answers[ANSWERS_MAX]; /* with such entries; guarded by mutex, as all around */
     unsigned answer_count;
     struct consumer_part *parts; /* held by `cursor` */
     const struct open_file *claimant;
@@ -58,23 +60,49 @@ struct consumer {
     UT_hash_handle hh;
 };
 
+static struct consumer_answer default_last_answer(void)
+{
+    struct uring_answer answer = uring_last_answer();
+    return (struct consumer_answer){answer.entry, answer.number};
+}
+
+static bool default_has_arrived(struct consumer_answer answer)
+{
+    return uring_answer_has_arrived(&(struct uring_answer){answer.entry, answer.number});
+}
+
+static const struct consumer_transport default_transport = {default_last_answer, default_has_arrived};
+
 void consumer_table_init(struct consumer_table *table, struct fs *fs, void (*close_waiting)(struct waiting *waiting),
                          void (*wake_waiting)(struct waiting *waiting))
 {
     *table = (struct consumer_table){.fs = fs, .close_waiting = close_waiting, .wake_waiting = wake_waiting};
+    table->transport = &default_transport;
     pthread_mutex_init(&table->mutex, NULL);
+    pthread_cond_init(&table->settled, NULL);
 }
 
 void consumer_table_fini(struct consumer_table *table)
 {
+    pthread_cond_destroy(&table->settled);
     pthread_mutex_destroy(&table->mutex);
 }
 
 /* ---- locking ----------------------------------------------------------------------------------------------------- */
 
-static void await(const struct uring_answer *answer)
+static struct consumer_answer last_answer(const struct consumer_table *table)
 {
-    for (unsigned looks = 0; !uring_answer_has_arrived(answer); looks++) {
+    return table->transport != NULL ? table->transport->last_answer() : (struct consumer_answer){0};
+}
+
+static bool has_arrived(const struct consumer *consumer, struct consumer_answer answer)
+{
+    return answer.entry == NULL || consumer->table->transport->has_arrived(answer);
+}
+
+static void await(const struct consumer *consumer, struct consumer_answer answer)
+{
+    for (unsigned looks = 0; !has_arrived(consumer, answer); looks++) {
         if (looks < ARRIVAL_YIELDS) {
             sched_yield();
         } else {
@@ -93,8 +121,8 @@ static void acknowledge_parts(struct consumer *consumer)
             at = &part->next;
             continue;
         }
-        await(&part->last_answer);
-        part->last_answer = (struct uring_answer){0};
+        await(consumer, part->last_answer);
+        part->last_answer = (struct consumer_answer){0};
         enum walrus_code code = service_cursor_acknowledge(consumer->cursor, part->sequence, 1, NULL);
         /* Out of range: the cursor was moved, and the entry is nobody's. */
         if (code == WALRUS_OK || code == WALRUS_E_RANGE || code == WALRUS_E_DELETED) {
@@ -110,7 +138,7 @@ static void acknowledge_parts(struct consumer *consumer)
 static void settle_locked(struct consumer *consumer)
 {
     for (unsigned i = 0; i < consumer->answer_count; i++) {
-        await(&consumer->answers[i]);
+        await(consumer, consumer->answers[i]);
     }
     consumer->answer_count = 0;
     acknowledge_parts(consumer);
@@ -122,8 +150,10 @@ static void prepare_taking_locked(struct consumer *consumer)
 {
     struct walrus_group_info group;
     settle_locked(consumer);
+    bool may_wait = service_thread_may_wait(false); /* this node's copy of the group will do */
     consumer->repeats = service_group_find(consumer->log, consumer->group, &group, NULL) != WALRUS_OK ||
                         group.consistency.mode == WALRUS_AT_LEAST_ONCE;
+    (void)service_thread_may_wait(may_wait);
 }
 
 /* False: so much is on its way that one more answer finds no room. */
@@ -131,7 +161,7 @@ static bool forget_arrived_locked(struct consumer *consumer)
 {
     unsigned left = 0;
     for (unsigned i = 0; i < consumer->answer_count; i++) {
-        if (!uring_answer_has_arrived(&consumer->answers[i])) {
+        if (!has_arrived(consumer, consumer->answers[i])) {
             consumer->answers[left++] = consumer->answers[i];
         }
     }
@@ -152,20 +182,29 @@ void consumer_unlock(struct consumer *consumer)
 
 void consumer_unlock_answered(struct consumer *consumer)
 {
-    struct uring_answer answer = uring_last_answer();
+    struct consumer_answer answer = last_answer(consumer->table);
     if (consumer->repeats && answer.entry != NULL) {
         consumer->answers[consumer->answer_count++] = answer;
     }
     pthread_mutex_unlock(&consumer->mutex);
 }
 
+static bool any_in_transit_locked(const struct consumer_table *table)
+{
+    const struct consumer *consumer = table->index;
+    while (consumer != NULL && !consumer->in_transit) {
+        consumer = consumer->hh.next;
+    }
+    return consumer != NULL;
+}
+
 void consumer_table_settle(struct consumer_table *table)
 {
     pthread_mutex_lock(&table->mutex);
-    struct consumer *consumer;
-    struct consumer *next;
-    HASH_ITER(hh, table->index, consumer, next)
-    {
+    while (any_in_transit_locked(table)) {
+        pthread_cond_wait(&table->settled, &table->mutex);
+    }
+    for (struct consumer *consumer = table->index; consumer != NULL; consumer = consumer->hh.next) {
         consumer_lock(consumer);
         consumer_unlock(consumer);
     }
@@ -183,27 +222,12 @@ static void end_claim_locked(struct consumer *consumer)
 
 /* ---- coming and going -------------------------------------------------------------------------------------------- */
 
-static enum walrus_code fail(struct walrus_error *error, enum walrus_code code, int system_errno, const char *message)
-{
-    *error = (struct walrus_error){.code = code,
-                                   .system_errno = system_errno,
-                                   .segment = WALRUS_NOWHERE,
-                                   .segment_offset = WALRUS_NOWHERE,
-                                   .sequence = WALRUS_NOWHERE};
-    snprintf(error->message, sizeof error->message, "%s", message);
-    return code;
-}
-
 static enum walrus_code open_topic(struct consumer *consumer, struct service *log,
                                    const struct consumer_place *place, struct walrus_error *error)
 {
-    struct walrus_topic_info info;
     enum walrus_code code = service_topic_open(log, place->topic, 0, NULL, &consumer->topic, error);
-    if (code == WALRUS_OK) {
-        code = service_topic_info(consumer->topic, &info, error);
-    }
-    if (code == WALRUS_OK && info.id != place->topic_id) {
-        code = fail(error, WALRUS_E_DELETED, ESTALE, "open consumer: the topic was deleted");
+    if (code == WALRUS_OK && service_topic_id(consumer->topic) != place->topic_id) {
+        code = service_fail(error, WALRUS_E_DELETED, ESTALE, "cannot consume: topic '%s' was deleted", place->topic);
     }
     return code;
 }
@@ -218,16 +242,27 @@ static enum walrus_code open_cursor(struct consumer *consumer, struct service *l
         code = service_group_find(log, place->group, &group, error);
     }
     if (code == WALRUS_OK && group.id != place->group_id) {
-        code = fail(error, WALRUS_E_NOT_FOUND, ENOENT, "open consumer: the group was deleted");
+        code = service_fail(error, WALRUS_E_NOT_FOUND, ENOENT, "cannot consume: group '%s' was deleted", consumer->group);
     }
     return code;
 }
 
-/* Frees the consumer, too. `error` may be NULL. */
+static void free_consumer(struct consumer *consumer)
+{
+    free(consumer->group);
+    pthread_mutex_destroy(&consumer->mutex);
+    free(consumer);
+}
+
+/*
+ * Closes a consumer that is in transit, and frees it. It stays in the table meanwhile: closing makes the cursor durable,
+ * so no successor may hand out entries yet. `error` may be NULL.
+ */
 static enum walrus_code end_consumer(struct consumer *consumer, struct walrus_error *error)
 {
+    struct consumer_table *table = consumer->table;
     if (consumer->waiting != NULL) {
-        consumer->table->close_waiting(consumer->waiting);
+        table->close_waiting(consumer->waiting);
     }
     acknowledge_parts(consumer);
     while (consumer->parts != NULL) {
@@ -237,54 +272,55 @@ static enum walrus_code end_consumer(struct consumer *consumer, struct walrus_er
     }
     enum walrus_code code = service_cursor_close(consumer->cursor, error);
     service_topic_close(consumer->topic);
-    free(consumer->group);
-    pthread_mutex_destroy(&consumer->mutex);
-    free(consumer);
+    pthread_mutex_lock(&table->mutex);
+    HASH_DEL(table->index, consumer);
+    pthread_cond_broadcast(&table->settled);
+    pthread_mutex_unlock(&table->mutex);
+    free_consumer(consumer);
     return code;
 }
 
-static enum walrus_code consumer_create(struct service *log, const struct consumer_place *place,
-                                        struct consumer **created, struct walrus_error *error)
+/* Adds a consumer that is in transit and has no cursor yet. NULL without memory. */
+static struct consumer *add_locked(struct consumer_table *table, struct service *log, struct consumer_key key,
+                                   const char *group)
 {
     struct consumer *consumer = calloc(1, sizeof *consumer);
     if (consumer == NULL) {
-        return fail(error, WALRUS_E_NO_MEMORY, ENOMEM, "open consumer: out of memory");
+        return NULL;
     }
-    consumer->key = (struct consumer_key){.topic_id = place->topic_id, .group_id = place->group_id};
-    pthread_mutex_init(&consumer->mutex, NULL);
+    consumer->key = key;
+    consumer->table = table;
     consumer->log = log;
-    consumer->group = strdup(place->group != NULL ? place->group : "default");
-    enum walrus_code code = consumer->group != NULL
-                                ? open_topic(consumer, log, place, error)
-                                : fail(error, WALRUS_E_NO_MEMORY, ENOMEM, "open consumer: out of memory");
-    if (code == WALRUS_OK) {
-        code = open_cursor(consumer, log, place, error);
+    consumer->in_transit = true;
+    pthread_mutex_init(&consumer->mutex, NULL);
+    consumer->group = strdup(group != NULL ? group : "default");
+    consumer->stored = consumer->group != NULL;
+    if (consumer->stored) {
+        HASH_ADD(hh, table->index, key, sizeof consumer->key, consumer);
     }
-    if (code != WALRUS_OK) {
-        (void)end_consumer(consumer, NULL);
-        return code;
+    if (!consumer->stored) {
+        free_consumer(consumer);
+        return NULL;
     }
-    *created = consumer;
-    return WALRUS_OK;
+    return consumer;
 }
 
-static enum walrus_code add_locked(struct consumer_table *table, struct service *log,
-                                   const struct consumer_place *place, struct consumer **added,
-                                   struct walrus_error *error)
+static enum walrus_code begin_consumer(struct consumer *consumer, const struct consumer_place *place,
+                                       struct walrus_error *error)
 {
-    struct consumer *consumer = NULL;
-    enum walrus_code code = consumer_create(log, place, &consumer, error);
+    struct consumer_table *table = consumer->table;
+    enum walrus_code code = open_topic(consumer, consumer->log, place, error);
+    if (code == WALRUS_OK) {
+        code = open_cursor(consumer, consumer->log, place, error);
+    }
     if (code != WALRUS_OK) {
+        (void)end_consumer(consumer, NULL);
         return code;
     }
-    consumer->table = table;
-    consumer->stored = true;
-    HASH_ADD(hh, table->index, key, sizeof consumer->key, consumer);
-    if (!consumer->stored) {
-        (void)end_consumer(consumer, NULL);
-        return fail(error, WALRUS_E_NO_MEMORY, ENOMEM, "open consumer: out of memory");
-    }
-    *added = consumer;
+    pthread_mutex_lock(&table->mutex);
+    consumer->in_transit = false;
+    pthread_cond_broadcast(&table->settled);
+    pthread_mutex_unlock(&table->mutex);
     return WALRUS_OK;
 }
 
@@ -293,17 +329,29 @@ enum walrus_code consumer_open(struct consumer_table *table, struct service *log
 {
     const struct consumer_key key = {.topic_id = place->topic_id, .group_id = place->group_id};
     struct consumer *found;
-    enum walrus_code code = WALRUS_OK;
     pthread_mutex_lock(&table->mutex);
-    HASH_FIND(hh, table->index, &key, sizeof key, found);
-    if (found == NULL) {
-        code = add_locked(table, log, place, &found, error);
+    for (;;) {
+        HASH_FIND(hh, table->index, &key, sizeof key, found);
+        if (found == NULL || !found->in_transit) {
+            break;
+        }
+        pthread_cond_wait(&table->settled, &table->mutex);
     }
-    if (code == WALRUS_OK) {
+    bool is_first = found == NULL;
+    if (is_first) {
+        found = add_locked(table, log, key, place->group);
+    }
+    if (found != NULL) {
         found->share_count++;
-        *consumer = found;
     }
     pthread_mutex_unlock(&table->mutex);
+    if (found == NULL) {
+        return service_fail_memory(error, "consume");
+    }
+    enum walrus_code code = is_first ? begin_consumer(found, place, error) : WALRUS_OK;
+    if (code == WALRUS_OK) {
+        *consumer = found;
+    }
     return code;
 }
 
@@ -313,19 +361,16 @@ enum walrus_code consumer_close(struct consumer_table *table, struct consumer *c
     if (consumer == NULL) {
         return WALRUS_OK;
     }
-    enum walrus_code code = WALRUS_OK;
     pthread_mutex_lock(&consumer->mutex);
     if (consumer->claimant == holder) {
         end_claim_locked(consumer);
     }
     pthread_mutex_unlock(&consumer->mutex);
     pthread_mutex_lock(&table->mutex);
-    if (--consumer->share_count == 0) {
-        HASH_DEL(table->index, consumer);
-        code = end_consumer(consumer, error);
-    }
+    bool is_last = --consumer->share_count == 0;
+    consumer->in_transit = is_last;
     pthread_mutex_unlock(&table->mutex);
-    return code;
+    return is_last ? end_consumer(consumer, error) : WALRUS_OK;
 }
 
 /* ---- using ------------------------------------------------------------------------------------------------------- */
@@ -333,6 +378,11 @@ enum walrus_code consumer_close(struct consumer_table *table, struct consumer *c
 struct fs *consumer_fs(const struct consumer *consumer)
 {
     return consumer->table->fs;
+}
+
+struct service_cursor *consumer_cursor(const struct consumer *consumer)
+{
+    return consumer->cursor;
 }
 
 struct waiting *consumer_waiting(struct consumer *consumer,
@@ -364,6 +414,29 @@ enum walrus_code consumer_move_locked(struct consumer *consumer, uint64_t sequen
 static bool claimed_by_another(const struct consumer *consumer, const struct open_file *holder)
 {
     return consumer->claimant != NULL && consumer->claimant != holder;
+}
+
+bool consumer_lock_for(struct consumer *consumer, const struct open_file *holder)
+{
+    consumer_lock(consumer);
+    return !claimed_by_another(consumer, holder);
+}
+
+bool consumer_claim_of(struct consumer *consumer, const struct open_file *holder, uint64_t *sequence)
+{
+    pthread_mutex_lock(&consumer->mutex);
+    bool has_claim = consumer->claimant == holder;
+    *sequence = consumer->claimed_sequence;
+    pthread_mutex_unlock(&consumer->mutex);
+    return has_claim;
+}
+
+void consumer_restore_claim(struct consumer *consumer, const struct open_file *holder, uint64_t sequence)
+{
+    pthread_mutex_lock(&consumer->mutex);
+    consumer->claimant = holder;
+    consumer->claimed_sequence = sequence;
+    pthread_mutex_unlock(&consumer->mutex);
 }
 
 static enum walrus_code find_next_locked(struct consumer *consumer, uint64_t *sequence, bool *found,
@@ -419,13 +492,14 @@ static enum walrus_code take_part(struct consumer *consumer, struct walrus_entri
     const struct walrus_read_limits one = {.max_entries = 1};
     struct consumer_part *part = calloc(1, sizeof *part);
     if (part == NULL) {
-        return fail(error, WALRUS_E_NO_MEMORY, ENOMEM, "take an entry: out of memory");
+        return service_fail_memory(error, "take an entry");
     }
     enum walrus_code code = service_cursor_take(consumer->cursor, &one, 0, 0, entries, error);
     if (code != WALRUS_OK || entries->count == 0) {
         free(part);
         return code;
     }
+    part->table = consumer->table;
     part->sequence = entries->items[0].sequence;
     LL_PREPEND(consumer->parts, part);
     *taken = part;
@@ -435,7 +509,7 @@ static enum walrus_code take_part(struct consumer *consumer, struct walrus_entri
 void consumer_end_part(struct consumer_part *part, bool answered)
 {
     if (answered) {
-        part->last_answer = uring_last_answer();
+        part->last_answer = last_answer(part->table);
     }
     atomic_store(&part->ended, true);
 }
@@ -446,7 +520,7 @@ static enum walrus_code take_at_hand_locked(struct consumer *consumer, const str
 {
     const struct walrus_read_limits one = {.max_bytes = reader->bytes, .max_entries = 1, .count_delimiters = true};
     if (claimed_by_another(consumer, reader->file) || !forget_arrived_locked(consumer)) {
-        return fail(error, WALRUS_E_WOULD_BLOCK, EAGAIN, "another reader is at it");
+        return service_fail(error, WALRUS_E_WOULD_BLOCK, EAGAIN, "another reader is using the cursor");
     }
     consumer->repeats = true; /* else nothing is at hand */
     return service_cursor_read(consumer->cursor, &one, WALRUS_AT_HAND, entries, error);
@@ -474,7 +548,7 @@ enum walrus_code consumer_take_one(struct consumer *consumer, const struct consu
     if (may_wait) {
         pthread_mutex_lock(&consumer->mutex);
     } else if (pthread_mutex_trylock(&consumer->mutex) != 0) {
-        return fail(error, WALRUS_E_WOULD_BLOCK, EAGAIN, "another reader is at it");
+        return service_fail(error, WALRUS_E_WOULD_BLOCK, EAGAIN, "another reader is using the cursor");
     }
     enum walrus_code code = take_at_hand_locked(consumer, reader, entries, error);
     if (code == WALRUS_E_WOULD_BLOCK && may_wait) {

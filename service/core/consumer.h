@@ -30,11 +30,25 @@ struct waiting;
 struct consumer;      /* entry of the table; see consumer.c */
 struct consumer_part; /* an entry that leaves in pieces; likewise */
 
+/* An answer to a reader that may still be on its way. With `entry` NULL it has arrived. */
+struct consumer_answer {
+    const void *entry;
+    uint32_t number;
+};
+
+/* How a transport that delivers answers asynchronously reports on them. */
+struct consumer_transport {
+    struct consumer_answer (*last_answer)(void); /* that this thread gave */
+    bool (*has_arrived)(struct consumer_answer answer);
+};
+
 struct consumer_table {
     struct fs *fs; /* constant, as the next two */
     void (*close_waiting)(struct waiting *waiting);
     void (*wake_waiting)(struct waiting *waiting);
-    pthread_mutex_t mutex;
+    const struct consumer_transport *transport; /* NULL: answers arrive at once. Set it before the first reader */
+    pthread_mutex_t mutex;                      /* never held while a cursor is opened or closed */
+    pthread_cond_t settled;                     /* a consumer has finished opening or closing */
     struct consumer *index; /* by topic and group */
 };
 
@@ -64,6 +78,9 @@ enum walrus_code consumer_close(struct consumer_table *table, struct consumer *c
 
 struct fs *consumer_fs(const struct consumer *consumer);
 
+/* The handle that the sharers read through. */
+struct service_cursor *consumer_cursor(const struct consumer *consumer);
+
 /* Those who wait for an entry (waiting.h); made when first asked for. NULL without memory. */
 struct waiting *consumer_waiting(struct consumer *consumer,
                                  struct waiting *(*make)(struct fs *fs, struct service_topic *topic));
@@ -71,6 +88,13 @@ struct waiting *consumer_waiting(struct consumer *consumer,
 /* Waits until what was taken before has arrived, too: a moment. */
 void consumer_lock(struct consumer *consumer);
 void consumer_unlock(struct consumer *consumer);
+
+/* As consumer_lock(). Returns false, still locked, if another holder has a claim on the next entry. */
+bool consumer_lock_for(struct consumer *consumer, const struct open_file *holder);
+
+/* For a restart: whether the holder has the claim, and on which entry; and giving it back to the holder afterwards. */
+bool consumer_claim_of(struct consumer *consumer, const struct open_file *holder, uint64_t *sequence);
+void consumer_restore_claim(struct consumer *consumer, const struct open_file *holder, uint64_t sequence);
 
 /* Unlocks for who took entries: they are in the last answer that this thread gave. */
 void consumer_unlock_answered(struct consumer *consumer);

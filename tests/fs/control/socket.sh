@@ -213,7 +213,7 @@ mkdir "$MNT/space"
 for where in "$MNT" "$MNT/space" "$MNT/new"; do
     out=$(echo lost | "$WALRUS" -D "$where" produce t 2>&1)
     expect "exit code of a log in a mount" 64 $?
-    [[ $out == *"is in a mount, not a log"*"-D $DATA" ]] || fail "no word of $where: $out"
+    [[ $out == *"is inside a walrus mount"*"-D $DATA"* ]] || fail "no word of $where: $out"
 done
 (cd "$MNT/space" && echo lost | env -u WALRUS_DATA_DIR "$WALRUS" produce t 2>/dev/null)
 expect "exit code in a mount" 64 $?

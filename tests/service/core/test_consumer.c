@@ -3,6 +3,9 @@
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <pthread.h>
+#include <semaphore.h>
+#include <time.h>
 #include <string.h>
 
 #include <cmocka.h>
@@ -61,10 +64,65 @@ static void test_larger_than_what_was_looked_at(void **state)
     service_topic_close(topic);
 }
 
+static bool close_is_slow;
+static sem_t close_began;
+static sem_t close_may_end;
+static bool close_was_let_go;
+
+enum walrus_code __real_walrus_cursor_close(struct walrus_cursor *cursor, struct walrus_error *error);
+enum walrus_code __wrap_walrus_cursor_close(struct walrus_cursor *cursor, struct walrus_error *error);
+
+enum walrus_code __wrap_walrus_cursor_close(struct walrus_cursor *cursor, struct walrus_error *error)
+{
+    if (close_is_slow) {
+        struct timespec limit = {.tv_sec = time(NULL) + 60};
+        close_is_slow = false;
+        sem_post(&close_began);
+        close_was_let_go = sem_timedwait(&close_may_end, &limit) == 0;
+    }
+    return __real_walrus_cursor_close(cursor, error);
+}
+
+static struct consumer *open_consumer(const char *name)
+{
+    struct service_topic *handle;
+    struct consumer *consumer = NULL;
+    struct walrus_error error;
+    assert_int_equal(service_topic_open(rig_log, name, WALRUS_CREATE, NULL, &handle, &error), WALRUS_OK);
+    const struct consumer_place place = {.topic = name, .topic_id = service_topic_id(handle)};
+    assert_int_equal(consumer_open(&rig_consumers, rig_log, &place, &consumer, &error), WALRUS_OK);
+    service_topic_close(handle);
+    return consumer;
+}
+
+static void *close_consumer(void *consumer)
+{
+    (void)consumer_close(&rig_consumers, consumer, NULL, NULL);
+    return NULL;
+}
+
+static void test_slow_close_does_not_block_other_topics(void **state)
+{
+    (void)state;
+    pthread_t thread;
+    struct consumer *slow = open_consumer("slow");
+    sem_init(&close_began, 0, 0);
+    sem_init(&close_may_end, 0, 0);
+    close_is_slow = true;
+    assert_int_equal(pthread_create(&thread, NULL, close_consumer, slow), 0);
+    sem_wait(&close_began);
+    close_consumer(open_consumer("other"));
+    sem_post(&close_may_end);
+    close_consumer(open_consumer("slow"));
+    pthread_join(thread, NULL);
+    assert_true(close_was_let_go);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_larger_than_what_was_looked_at, rig_start, rig_stop),
+        cmocka_unit_test_setup_teardown(test_slow_close_does_not_block_other_topics, rig_start, rig_stop),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
