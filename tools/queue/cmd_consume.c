@@ -18,6 +18,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "service/control/remote.h"
 #include "tools/cli/cli.h"
 #include "tools/report/look.h"
 #include "tools/report/replay.h"
@@ -52,13 +53,13 @@ struct consume {
     bool has_consistency;
     struct walrus_consistency consistency;
 
-    struct client_topic *topic;
-    struct client_cursor *cursor;
+    struct service_topic *topic;
+    struct service_cursor *cursor;
     struct walrus_position position; /* --peek: where we are; its sequence outlives the handles */
     bool has_position;
     uint64_t topic_id; /* of the topic that it is in */
     uint64_t seen_ns;  /* no entry before the position is newer */
-    struct client_entries entries;
+    struct walrus_entries entries;
     struct entry_printer printer;
     struct verdict_input input;
     uint64_t taken;
@@ -147,12 +148,12 @@ static enum walrus_code read_batch(struct consume *consume, struct walrus_error 
     if (consume->printing.count < limits.max_entries)
         limits.max_entries = (size_t)consume->printing.count;
     if (consume->peek)
-        return client_read_entries(consume->topic, &consume->position, &limits, &consume->entries, error);
+        return service_read_entries(consume->topic, &consume->position, &limits, &consume->entries, error);
     if (consume->takes) {
         limits.max_entries = 1;
-        return client_cursor_take(consume->cursor, &limits, 0, 0, &consume->entries, error);
+        return service_cursor_take(consume->cursor, &limits, 0, 0, &consume->entries, error);
     }
-    return client_cursor_read(consume->cursor, &limits, WALRUS_KEEP, &consume->entries, error);
+    return service_cursor_read(consume->cursor, &limits, WALRUS_KEEP, &consume->entries, error);
 }
 
 static enum walrus_code skip_damage(struct consume *consume, struct walrus_error *error)
@@ -162,9 +163,9 @@ static enum walrus_code skip_damage(struct consume *consume, struct walrus_error
     enum walrus_code code;
 
     if (consume->peek)
-        code = client_skip_damage(consume->topic, &consume->position, &skipped, error);
+        code = service_skip_damage(consume->topic, &consume->position, &skipped, error);
     else
-        code = client_cursor_skip_damage(consume->cursor, &skipped, error);
+        code = service_cursor_skip_damage(consume->cursor, &skipped, error);
     if (code == WALRUS_OK)
         cli_note(consume->cli, "skipped %" PRIu64 " entries: %s", skipped, damage.message);
     return code;
@@ -183,16 +184,16 @@ static enum walrus_code unless_moved(const struct consume *consume, uint64_t seq
 /* Entries from items[from] on. Other workers of the group keep what they have. */
 static enum walrus_code give_back(struct consume *consume, size_t from, struct walrus_error *error)
 {
-    const struct client_entries *entries = &consume->entries;
+    const struct walrus_entries *entries = &consume->entries;
     uint64_t first = entries->items[from].sequence, last = entries->items[entries->count - 1].sequence;
 
-    return unless_moved(consume, first, client_cursor_give_back(consume->cursor, first, last + 1 - first, error));
+    return unless_moved(consume, first, service_cursor_give_back(consume->cursor, first, last + 1 - first, error));
 }
 
 /* Writes the batch out; when that fails, gives back what has not left the process. */
 static enum walrus_code deliver(struct consume *consume, struct walrus_error *error)
 {
-    const struct client_entries *entries = &consume->entries;
+    const struct walrus_entries *entries = &consume->entries;
     uint64_t start = std_out.queued;
     size_t complete = 0;
     size_t begun = 0;
@@ -239,8 +240,8 @@ static enum walrus_code settle(struct consume *consume, int *status, struct walr
     if (verdict == VERDICT_GIVE_BACK_AND_END)
         consume->printing.count = 0;
     enum walrus_code code = verdict == VERDICT_ACKNOWLEDGE
-                                ? client_cursor_acknowledge(consume->cursor, entry->sequence, 1, error)
-                                : client_cursor_give_back(consume->cursor, entry->sequence, 1, error);
+                                ? service_cursor_acknowledge(consume->cursor, entry->sequence, 1, error)
+                                : service_cursor_give_back(consume->cursor, entry->sequence, 1, error);
     return unless_moved(consume, entry->sequence, code);
 }
 
@@ -252,10 +253,10 @@ static int wait_for_more(struct consume *consume)
 
     if (consume->has_timeout && cli_clock_ns() - consume->last_ns >= consume->timeout_ns)
         return CLI_TIMEOUT;
-    if (client_topic_info(consume->topic, &info, &error) != WALRUS_OK)
+    if (service_topic_info(consume->topic, &info, &error) != WALRUS_OK)
         return cli_fail(consume->cli, &error, NULL);
     if (info.deleted)
-        return cli_error(consume->cli, CLI_NO_INPUT, "'%s' was deleted", client_topic_name(consume->topic));
+        return cli_error(consume->cli, CLI_NO_INPUT, "'%s' was deleted", service_topic_name(consume->topic));
     consume->seen_ns = info.appended_ns;
     if (!look_is_served(&consume->look))
         return ALONE;
@@ -308,20 +309,20 @@ static int take_consistency(const struct walrus_group_info *group, void *context
     return 0;
 }
 
-static int open_cursor(struct consume *consume, struct client_log *log)
+static int open_cursor(struct consume *consume, struct service *log)
 {
     struct walrus_error error = {0};
     struct walrus_topic_info info;
     uint64_t sequence;
 
-    if ((!consume->has_consistency && client_group_list(log, take_consistency, consume, &error) != WALRUS_OK) ||
-        client_topic_info(consume->topic, &info, &error) != WALRUS_OK)
+    if ((!consume->has_consistency && service_group_list(log, take_consistency, consume, &error) != WALRUS_OK) ||
+        service_topic_info(consume->topic, &info, &error) != WALRUS_OK)
         return cli_fail(consume->cli, &error, NULL);
-    consume->printer = (struct entry_printer){.topic = client_topic_name(consume->topic),
+    consume->printer = (struct entry_printer){.topic = service_topic_name(consume->topic),
                                               .json = consume->cli->json,
                                               .format = consume->printing.format,
                                               .framing = info.settings.framing};
-    if (client_cursor_open(consume->topic, consume->group, &consume->consistency, &consume->cursor, &error) !=
+    if (service_cursor_open(consume->topic, consume->group, &consume->consistency, &consume->cursor, &error) !=
         WALRUS_OK)
         return cli_fail_group(consume->cli, &error);
     if (!consume->peek)
@@ -329,8 +330,8 @@ static int open_cursor(struct consume *consume, struct client_log *log)
     sequence = consume->position.sequence;
     if (!consume->has_position || consume->topic_id != info.id) {
         /* In this order, so that nothing before the cursor is newer. */
-        if (client_cursor_get(consume->cursor, &sequence, &error) != WALRUS_OK ||
-            client_topic_info(consume->topic, &info, &error) != WALRUS_OK)
+        if (service_cursor_get(consume->cursor, &sequence, &error) != WALRUS_OK ||
+            service_topic_info(consume->topic, &info, &error) != WALRUS_OK)
             return cli_fail(consume->cli, &error, NULL);
         consume->seen_ns = info.appended_ns;
     } else {
@@ -355,7 +356,7 @@ static int note_overtaken(const struct walrus_cursor_info *cursor, void *context
 
 static int consume_topic(struct consume *consume)
 {
-    struct client_log *log = consume->look.log;
+    struct service *log = consume->look.log;
     struct walrus_error error = {0};
     int status = cli_open_topic(consume->cli, log, consume->cli->arguments[0], 0, NULL, &consume->topic);
 
@@ -364,15 +365,15 @@ static int consume_topic(struct consume *consume)
     consume->worker.cli = consume->cli;
     consume->worker.log = log;
     status = open_cursor(consume, log);
-    if (status == CLI_OK && !client_is_remote(log))
-        client_cursor_list(consume->topic, note_overtaken, consume, NULL);
+    if (status == CLI_OK && !service_is_remote(log))
+        service_cursor_list(consume->topic, note_overtaken, consume, NULL);
     if (status == CLI_OK)
         status = consume_all(consume);
-    if (client_cursor_close(consume->cursor, &error) != WALRUS_OK && (status == CLI_OK || !client_is_cut_off(log)))
+    if (service_cursor_close(consume->cursor, &error) != WALRUS_OK && (status == CLI_OK || !service_is_cut_off(log)))
         status = cli_fail(consume->cli, &error, NULL);
     consume->cursor = NULL;
     worker_end(&consume->worker);
-    client_topic_close(consume->topic);
+    service_topic_close(consume->topic);
     consume->topic = NULL;
     return status;
 }
@@ -382,7 +383,7 @@ static enum walrus_code open_served(struct consume *consume, struct walrus_error
     struct walrus_options options;
     enum walrus_code code = cli_read_options(consume->cli, &options, error);
 
-    return code == WALRUS_OK ? client_open_served(&options, &consume->look.log, error) : code;
+    return code == WALRUS_OK ? service_open_served(&options, &consume->look.log, error) : code;
 }
 
 /* A daemon that is away, about to end, or has more clients than it takes. */
@@ -426,14 +427,14 @@ static int consume_log(struct consume *consume)
 
     while (status == CLI_OK && consume->look.log != NULL) {
         status = consume_topic(consume);
-        if (client_is_cut_off(consume->look.log) && consume->served && consume->follow && consume->printing.count > 0)
+        if (service_is_cut_off(consume->look.log) && consume->served && consume->follow && consume->printing.count > 0)
             status = ALONE;
         if (look_end(&consume->look, &error) != WALRUS_OK && (status == CLI_OK || status == ALONE))
             status = cli_fail(consume->cli, &error, NULL);
         if (status == ALONE)
             status = out_idle(&std_out, ALONE_POLL_MS) ? look_again(consume) : ended(consume);
     }
-    client_entries_free(&consume->entries);
+    walrus_entries_free(&consume->entries);
     return status;
 }
 

@@ -48,13 +48,13 @@ static error_t parse(int key, char *argument, struct argp_state *state)
 }
 
 /* rm --damaged */
-static int forget_damaged(struct client_log *log, void *args)
+static int forget_damaged(struct service *log, void *args)
 {
     const struct arguments *arguments = args;
     struct walrus_error error = {0};
     uint64_t forgotten = 0;
 
-    if (client_cursors_forget_damaged(log, &forgotten, &error) != WALRUS_OK)
+    if (service_cursors_forget_damaged(log, &forgotten, &error) != WALRUS_OK)
         return cli_fail(arguments->cli, &error, NULL);
     if (arguments->cli->json)
         out_json(&std_out, json_pack("{s:o}", "forgotten", json_u64(forgotten)));
@@ -63,34 +63,34 @@ static int forget_damaged(struct client_log *log, void *args)
     return CLI_OK;
 }
 
-static int read_cursor(struct arguments *arguments, struct client_topic *topic, struct client_cursor **cursor,
+static int read_cursor(struct arguments *arguments, struct service_topic *topic, struct service_cursor **cursor,
                        uint64_t *sequence)
 {
     struct walrus_error error = {0};
 
-    if (client_cursor_open(topic, arguments->group, NULL, cursor, &error) != WALRUS_OK)
+    if (service_cursor_open(topic, arguments->group, NULL, cursor, &error) != WALRUS_OK)
         return cli_fail_group(arguments->cli, &error);
-    if (client_cursor_get(*cursor, sequence, &error) == WALRUS_OK)
+    if (service_cursor_get(*cursor, sequence, &error) == WALRUS_OK)
         return CLI_OK;
-    client_cursor_close(*cursor, NULL);
+    service_cursor_close(*cursor, NULL);
     return cli_fail(arguments->cli, &error, NULL);
 }
 
-static int close_cursor(const struct arguments *arguments, struct client_cursor *cursor, int status)
+static int close_cursor(const struct arguments *arguments, struct service_cursor *cursor, int status)
 {
     struct walrus_error error = {0};
 
-    if (client_cursor_close(cursor, &error) != WALRUS_OK && status == CLI_OK)
+    if (service_cursor_close(cursor, &error) != WALRUS_OK && status == CLI_OK)
         return cli_fail(arguments->cli, &error, NULL);
     return status;
 }
 
 /* ---- get --------------------------------------------------------------------------------------------------------- */
 
-static int get(struct client_log *log, struct client_topic *topic, void *args)
+static int get(struct service *log, struct service_topic *topic, void *args)
 {
     struct arguments *arguments = args;
-    struct client_cursor *cursor;
+    struct service_cursor *cursor;
     uint64_t sequence;
     int status = read_cursor(arguments, topic, &cursor, &sequence);
 
@@ -98,7 +98,7 @@ static int get(struct client_log *log, struct client_topic *topic, void *args)
     if (status != CLI_OK)
         return status;
     if (arguments->cli->json)
-        out_json(&std_out, json_pack("{s:o, s:o, s:o}", "topic", json_name(client_topic_name(topic)), "group",
+        out_json(&std_out, json_pack("{s:o, s:o, s:o}", "topic", json_name(service_topic_name(topic)), "group",
                                      json_name(arguments->group), "cursor", json_u64(sequence)));
     else
         out_printf(&std_out, "%" PRIu64 "\n", sequence);
@@ -131,30 +131,30 @@ const struct command cmd_cursor_get = {
 /* ---- set --------------------------------------------------------------------------------------------------------- */
 
 /* Times are clipped to what is there. */
-static void note_what_is_gone(const struct arguments *arguments, struct client_topic *topic, uint64_t to)
+static void note_what_is_gone(const struct arguments *arguments, struct service_topic *topic, uint64_t to)
 {
     enum offset_kind kind = arguments->to.at.from.kind;
     struct walrus_topic_info info;
 
-    if ((kind == OFFSET_TIME || kind == OFFSET_AGO) && client_topic_info(topic, &info, NULL) == WALRUS_OK &&
+    if ((kind == OFFSET_TIME || kind == OFFSET_AGO) && service_topic_info(topic, &info, NULL) == WALRUS_OK &&
         info.first_sequence > 0 && to <= info.first_sequence)
-        cli_note(arguments->cli, "'%s' no longer has the entries before sequence %" PRIu64, client_topic_name(topic),
+        cli_note(arguments->cli, "'%s' no longer has the entries before sequence %" PRIu64, service_topic_name(topic),
                  info.first_sequence);
 }
 
 /* A place that was not given by its number is clipped to what is there, even if retention has just moved on. */
-static enum walrus_code set_clipped(struct client_topic *topic, struct client_cursor *cursor, enum offset_kind kind,
+static enum walrus_code set_clipped(struct service_topic *topic, struct service_cursor *cursor, enum offset_kind kind,
                                     uint64_t *to, struct walrus_error *error)
 {
     for (;;) {
         struct walrus_topic_info info;
         struct walrus_error ignored = {0};
         uint64_t now;
-        enum walrus_code code = client_cursor_set(cursor, *to, error);
+        enum walrus_code code = service_cursor_set(cursor, *to, error);
 
         if (code != WALRUS_E_RANGE || kind == OFFSET_SEQUENCE ||
-            client_cursor_get(cursor, &now, &ignored) != WALRUS_OK ||
-            client_topic_info(topic, &info, &ignored) != WALRUS_OK)
+            service_cursor_get(cursor, &now, &ignored) != WALRUS_OK ||
+            service_topic_info(topic, &info, &ignored) != WALRUS_OK)
             return code;
         /* While entries are being freed, a new cursor is behind them already. */
         uint64_t first = info.first_sequence > *to ? info.first_sequence : now;
@@ -164,11 +164,11 @@ static enum walrus_code set_clipped(struct client_topic *topic, struct client_cu
     }
 }
 
-static int set(struct client_log *log, struct client_topic *topic, void *args)
+static int set(struct service *log, struct service_topic *topic, void *args)
 {
     struct arguments *arguments = args;
     struct walrus_error error = {0};
-    struct client_cursor *cursor;
+    struct service_cursor *cursor;
     uint64_t before;
     uint64_t to;
     uint64_t end;
@@ -185,13 +185,13 @@ static int set(struct client_log *log, struct client_topic *topic, void *args)
     if (!arguments->dry_run && set_clipped(topic, cursor, arguments->to.at.from.kind, &to, &error) != WALRUS_OK)
         status = cli_fail(arguments->cli, &error, NULL);
     if (status == CLI_OK && arguments->cli->json)
-        out_json(&std_out, json_pack("{s:o, s:o, s:o, s:o, s:b}", "topic", json_name(client_topic_name(topic)), "group",
-                                     json_name(arguments->group), "from", json_u64(before), "to", json_u64(to), "moved",
-                                     (int)!arguments->dry_run));
+        out_json(&std_out, json_pack("{s:o, s:o, s:o, s:o, s:b}", "topic", json_name(service_topic_name(topic)),
+                                     "group", json_name(arguments->group), "from", json_u64(before), "to", json_u64(to),
+                                     "moved", (int)!arguments->dry_run));
     else if (status == CLI_OK && arguments->dry_run)
-        out_printf(&std_out, "%s: %" PRIu64 " -> %" PRIu64 " (not moved)\n", client_topic_name(topic), before, to);
+        out_printf(&std_out, "%s: %" PRIu64 " -> %" PRIu64 " (not moved)\n", service_topic_name(topic), before, to);
     else if (status == CLI_OK)
-        out_printf(&std_out, "%s: %" PRIu64 " -> %" PRIu64 "\n", client_topic_name(topic), before, to);
+        out_printf(&std_out, "%s: %" PRIu64 " -> %" PRIu64 "\n", service_topic_name(topic), before, to);
     return close_cursor(arguments, cursor, status);
 }
 
@@ -226,17 +226,17 @@ const struct command cmd_cursor_set = {
 
 /* ---- rm ---------------------------------------------------------------------------------------------------------- */
 
-static int rm(struct client_log *log, struct client_topic *topic, void *args)
+static int rm(struct service *log, struct service_topic *topic, void *args)
 {
     struct arguments *arguments = args;
     struct walrus_error error = {0};
 
     (void)log;
-    if (client_cursor_delete(topic, arguments->group, &error) != WALRUS_OK)
+    if (service_cursor_delete(topic, arguments->group, &error) != WALRUS_OK)
         return cli_fail(arguments->cli, &error,
                         error.code == WALRUS_E_NOT_FOUND ? "`walrus group describe` lists the cursors" : NULL);
     if (arguments->cli->json)
-        out_json(&std_out, json_pack("{s:o, s:o, s:b}", "topic", json_name(client_topic_name(topic)), "group",
+        out_json(&std_out, json_pack("{s:o, s:o, s:b}", "topic", json_name(service_topic_name(topic)), "group",
                                      json_name(arguments->group), "removed", 1));
     return CLI_OK;
 }

@@ -83,7 +83,7 @@ static enum verdict bury(struct worker *worker, const struct entry_printer *prin
         if (*status != CLI_OK)
             return VERDICT_GIVE_BACK_AND_END;
     }
-    if (client_append(worker->dead_topic, entry->data, entry->length, WALRUS_DURABLE, &receipt, &error) != WALRUS_OK) {
+    if (service_append(worker->dead_topic, entry->data, entry->length, WALRUS_DURABLE, &receipt, &error) != WALRUS_OK) {
         *status = cli_fail(worker->cli, &error, NULL);
         return VERDICT_GIVE_BACK_AND_END;
     }
@@ -125,6 +125,6 @@ enum verdict worker_run(struct worker *worker, const struct entry_printer *print
 
 void worker_end(struct worker *worker)
 {
-    client_topic_close(worker->dead_topic);
+    service_topic_close(worker->dead_topic);
     worker->dead_topic = NULL;
 }

@@ -13,8 +13,8 @@ struct worker {
     uint64_t retries;        /* after the first attempt */
     uint64_t backoff_ns;     /* before the first of them; twice as long before each further one, up to a minute */
     const char *dead_letter; /* topic, or NULL */
-    struct client_log *log;
-    struct client_topic *dead_topic; /* opened when it is needed; ended by worker_end() */
+    struct service *log;
+    struct service_topic *dead_topic; /* opened when it is needed; ended by worker_end() */
 };
 
 /*

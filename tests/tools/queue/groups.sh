@@ -171,7 +171,7 @@ damage $((slot + 96)) 8
 expect 65 "$WALRUS" check
 out_has "of group default: keeps its topic's entries"
 expect 0 "$WALRUS" group describe default
-grep -qE '^events .* damaged: where it stood is lost' "$tmp/out" || fail "the damage is not told"
+grep -qE '^events .* damaged: the position is lost' "$tmp/out" || fail "the damage is not told"
 expect 0 "$WALRUS" cursor set events 2
 expect 0 "$WALRUS" group describe default --json
 json '[c["damaged"] for c in o if c["topic"] == "events"] == [False]'
@@ -209,6 +209,19 @@ expect 0 "$WALRUS" topic config new --framing nul
 expect 0 "$WALRUS" topic info new --json
 json 'o[0]["framing"] == "nul" and o[0]["retention"] == "all"'
 expect 66 "$WALRUS" topic config nothing
+
+# ---- many groups: each is described, and @ may precede a name
+many=("$WALRUS" -D "$tmp/many")
+echo x | expect 0 "${many[@]}" produce t
+mapfile -t names < <(seq -f @g%g 300)
+expect 0 "${many[@]}" group create "${names[@]}"
+for name in @g1 @g150 @g300; do expect 0 "${many[@]}" cursor set -g $name t end; done
+expect 0 "${many[@]}" group describe
+[ "$(grep -c '^TOPIC' "$tmp/out") $(grep -c '^t ' "$tmp/out")" = "301 3" ] || fail "not all groups are described"
+expect 66 "${many[@]}" group describe --json @g300 nobody g1
+json '[c["group"] for c in o] == ["g300", "g1"]'
+expect 0 "${many[@]}" group config @g1 --consistency strict
+expect 0 "${many[@]}" group rm @g1
 
 # ---- the log's own: what one opener has named, the next goes by
 expect 0 "$WALRUS" stat

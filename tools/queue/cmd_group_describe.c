@@ -1,0 +1,213 @@
+/* walrus group describe - the cursors of groups, from one report on the whole log. */
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "service/core/service.h"
+#include "service/text/time_text.h"
+#include "service/text/words.h"
+#include "tools/cli/output.h"
+#include "tools/cli/cli.h"
+
+struct row {
+    struct service_cursor_report report; /* its names point into `names` */
+    char names[];
+};
+
+struct describe {
+    const struct cli *cli;
+    struct row **rows; /* sorted by group, then by topic */
+    size_t count;
+    size_t capacity;
+    bool out_of_memory;
+    bool printed; /* a group was printed already */
+};
+
+static int add_row(const struct service_cursor_report *report, void *context)
+{
+    struct describe *describe = context;
+    size_t topic_size = strlen(report->topic) + 1;
+    size_t group_size = strlen(report->cursor.group) + 1;
+
+    if (describe->count == describe->capacity) {
+        size_t capacity = describe->capacity * 2 + 64;
+        struct row **grown = reallocarray(describe->rows, capacity, sizeof(struct row *));
+
+        if (grown != NULL) {
+            describe->rows = grown;
+            describe->capacity = capacity;
+        }
+    }
+    struct row *row = describe->count < describe->capacity ? malloc(sizeof(*row) + topic_size + group_size) : NULL;
+    if (row == NULL) {
+        describe->out_of_memory = true;
+        return 1;
+    }
+    row->report = *report;
+    row->report.topic = memcpy(row->names, report->topic, topic_size);
+    row->report.cursor.group = memcpy(row->names + topic_size, report->cursor.group, group_size);
+    describe->rows[describe->count++] = row;
+    return 0;
+}
+
+static int compare_rows(const void *a, const void *b)
+{
+    const struct service_cursor_report *left = &(*(struct row *const *)a)->report;
+    const struct service_cursor_report *right = &(*(struct row *const *)b)->report;
+    int order = strcmp(left->cursor.group, right->cursor.group);
+
+    return order != 0 ? order : strcmp(left->topic, right->topic);
+}
+
+static size_t first_row_of(const struct describe *describe, const char *group)
+{
+    size_t low = 0;
+    size_t high = describe->count;
+
+    while (low < high) {
+        size_t middle = low + (high - low) / 2;
+
+        if (strcmp(describe->rows[middle]->report.cursor.group, group) < 0)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low;
+}
+
+static json_t *last_consumer_json(const struct service_last_consumer *last)
+{
+    if (last->time_ns == 0)
+        return json_null();
+    return json_pack("{s:o, s:o, s:o, s:o}", "program", json_name(last->program), "pid", json_u64(last->pid), "time_ns",
+                     json_u64(last->time_ns), "first_sequence", json_u64(last->first_sequence));
+}
+
+static void print_json(const struct service_cursor_report *report)
+{
+    const struct walrus_cursor_info *cursor = &report->cursor;
+    const struct walrus_queue_info *queue = &report->queue;
+    char consistency[TIME_TEXT_MAX];
+
+    out_json(&std_out,
+             json_pack("{s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:s, s:b, s:o, s:o, s:o, s:o, s:o}", "group",
+                       json_name(cursor->group), "topic", json_name(report->topic), "cursor",
+                       json_u64(cursor->sequence), "durable", json_u64(cursor->durable_sequence), "end",
+                       json_u64(report->next_sequence), "lag", json_u64(cursor->lag_entries), "lag_bytes",
+                       json_u64(cursor->lag_bytes), "taken", json_u64(cursor->taken_entries), "overtaken",
+                       json_u64(cursor->overtaken_entries), "checkpointed_ns", json_u64(cursor->checkpointed_ns),
+                       "consistency", walrus_consistency_text(&cursor->consistency, consistency), "damaged",
+                       (int)cursor->damaged, "in_flight", json_u64(queue->in_flight), "oldest_age_ns",
+                       json_u64(queue->oldest_age_ns), "redeliveries", json_u64(queue->redeliveries), "dead_letters",
+                       json_u64(queue->dead_letters), "last_consumer", last_consumer_json(&report->last_consumer)));
+}
+
+static void print_text(const struct service_cursor_report *report)
+{
+    const struct walrus_cursor_info *cursor = &report->cursor;
+    const struct walrus_queue_info *queue = &report->queue;
+    const struct service_last_consumer *last = &report->last_consumer;
+    char text[TIME_TEXT_MAX];
+
+    out_printf(&std_out, "%-24s %12" PRIu64 " %12" PRIu64 " %12" PRIu64 " %14" PRIu64 "%s\n", report->topic,
+               cursor->sequence, report->next_sequence, cursor->lag_entries, cursor->lag_bytes,
+               cursor->damaged ? "  damaged: the position is lost; `walrus cursor set` lets retention go on" : "");
+    if (queue->in_flight > 0 || queue->redeliveries > 0 || queue->dead_letters > 0)
+        out_printf(
+            &std_out, "  in flight: %" PRIu64 ", oldest: %s, redeliveries: %" PRIu64 ", dead letters: %" PRIu64 "\n",
+            queue->in_flight, duration_text(queue->oldest_age_ns, text), queue->redeliveries, queue->dead_letters);
+    if (last->time_ns != 0)
+        out_printf(&std_out, "  last O_NONBLOCK consumer: %s, pid %" PRIu32 ", at %s, from sequence %" PRIu64 "\n",
+                   last->program[0] != '\0' ? last->program : "unknown program", last->pid,
+                   time_text(last->time_ns, text), last->first_sequence);
+}
+
+static void print_group(struct describe *describe, const char *group)
+{
+    bool json = describe->cli->json;
+
+    if (!json && describe->cli->argument_count != 1)
+        out_printf(&std_out, "%s%s:\n", describe->printed ? "\n" : "", group);
+    if (!json)
+        out_printf(&std_out, "%-24s %12s %12s %12s %14s\n", "TOPIC", "CURSOR", "END", "LAG", "BYTES");
+    describe->printed = true;
+    for (size_t i = first_row_of(describe, group);
+         i < describe->count && strcmp(describe->rows[i]->report.cursor.group, group) == 0; i++)
+        (json ? print_json : print_text)(&describe->rows[i]->report);
+}
+
+static int print_listed(const struct walrus_group_info *group, void *context)
+{
+    print_group(context, group->name);
+    return std_out.error;
+}
+
+static int print_groups(struct describe *describe, struct service *service)
+{
+    const struct cli *cli = describe->cli;
+    struct walrus_error error = {0};
+    struct walrus_group_info info;
+    int status = CLI_OK;
+
+    if (cli->argument_count == 0 && service_group_list(service, print_listed, describe, &error) != WALRUS_OK)
+        return cli_fail(cli, &error, NULL);
+    for (unsigned i = 0; i < cli->argument_count; i++) {
+        const char *group = word_group(cli->arguments[i]);
+        enum walrus_code code = service_group_find(service, group, &info, &error);
+
+        if (code == WALRUS_E_INVALID)
+            error.code = WALRUS_E_NOT_FOUND;
+        if (code == WALRUS_OK)
+            print_group(describe, group);
+        else
+            status = cli_fail_group(cli, &error);
+    }
+    return status;
+}
+
+static int describe_log(struct service *service, void *context)
+{
+    struct describe *describe = context;
+    const struct cli *cli = describe->cli;
+    const char *only = cli->argument_count == 1 ? word_group(cli->arguments[0]) : NULL;
+    struct walrus_error error = {0};
+    enum walrus_code code = service_cursor_reports(service, only, add_row, describe, &error);
+
+    if (code == WALRUS_OK && describe->out_of_memory)
+        code = service_fail_memory(&error, "list the cursors");
+    /* print_groups() reports a group that does not exist. */
+    if (code != WALRUS_OK && (only == NULL || (code != WALRUS_E_NOT_FOUND && code != WALRUS_E_INVALID)))
+        return cli_fail(cli, &error, NULL);
+    if (describe->count > 0)
+        qsort(describe->rows, describe->count, sizeof(struct row *), compare_rows);
+    return print_groups(describe, service);
+}
+
+static int run_group_describe(struct cli *cli, int argc, char **argv)
+{
+    struct describe describe = {.cli = cli};
+
+    cli_parse(cli, argc, argv, NULL);
+    int status = cli_on_log(cli, false, describe_log, &describe);
+    while (describe.count > 0)
+        free(describe.rows[--describe.count]);
+    free(describe.rows);
+    return status;
+}
+
+const struct command cmd_group_describe = {
+    .name = "group describe",
+    .summary = "show the position and lag of groups in each topic",
+    .arguments = "[GROUP...]",
+    .arguments_max = COMMAND_ARGUMENTS_ANY,
+    .doc =
+        "Shows, for each topic that a group uses, the group's next entry, the end of the topic, and the entries and "
+        "bytes that are not consumed yet. Without GROUP, it shows all groups.\v"
+        "Indented lines add the entries in flight (held but not acknowledged), the age of the oldest one, the totals "
+        "of redeliveries and dead letters, and the last program that consumed by opening the topic with "
+        "O_NONBLOCK.\n"
+        "--json: one object per cursor: group, topic, cursor, durable, end, lag, lag_bytes, taken, overtaken, "
+        "checkpointed_ns, consistency, damaged, in_flight, oldest_age_ns, redeliveries, dead_letters, "
+        "last_consumer.",
+    .run = run_group_describe,
+};
