@@ -34,6 +34,7 @@ api_sources = files(
   'api/api_cursor.c',
   'api/api_groups.c',
   'api/api_error.c',
+  'api/api_locks.c',
   'api/api_log.c',
   'api/api_names.c',
   'api/api_options.c',

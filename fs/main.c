@@ -24,15 +24,17 @@
 #include "fs/process/mounter.h"
 #include "fs/process/mountpoint.h"
 #include "fs/process/notify.h"
+#include "fs/ops/fs_life.h"
+#include "fs/reclaim.h"
 #include "fs/reload.h"
 #include "fs/process/report.h"
 
 /* How long to wait for the lock of a predecessor that is still closing the log after its mount is gone. */
 #define LOCK_WAIT_MS 3000
 
-#define CHANGERS_MAX 32
-#define READERS_MAX 8
-#define APPENDERS_MAX 32
+static struct fs_options *changeable_options;
+static struct mounter mounter;
+static struct reclaim reclaim;
 
 static int exit_code_of(const struct walrus_error *error)
 {
@@ -162,7 +164,7 @@ static int open_log(struct fs *fs)
     const struct walrus_options *options = &fs->options->log;
     bool read_only = fs->options->read_only;
     /* Where it can be written, the mount may become writable later, and retention goes on. */
-    fs->changeable_options->log.access = read_only ? WALRUS_READ_WRITE_IF_POSSIBLE : WALRUS_READ_WRITE;
+    changeable_options->log.access = read_only ? WALRUS_READ_WRITE_IF_POSSIBLE : WALRUS_READ_WRITE;
     if (walrus_open(options, &fs->log, &error) != WALRUS_OK) {
         bool readable = !read_only && (error.code == WALRUS_E_READ_ONLY || error.code == WALRUS_E_NO_SPACE);
         report("%s%s", error.message, readable ? " (-o ro reads what is there)" : "");
@@ -234,7 +236,7 @@ static void on_hangup(void *context)
     char text[512];
     char errors[ERROR_TEXT_BYTES];
     notify_reloading();
-    reload_options(fs->log, fs->changeable_options, errors, sizeof errors);
+    reload_options(fs->log, changeable_options, errors, sizeof errors);
     if (errors[0] != '\0') {
         fs_note_error(fs, EINVAL, errors);
     }
@@ -246,8 +248,20 @@ static void on_read_only(void *context, bool read_only)
 {
     struct fs *fs = context;
     read_only = read_only || fs->log_read_only;
-    atomic_store(&fs->changeable_options->read_only, read_only);
+    atomic_store(&changeable_options->read_only, read_only);
     atomic_store(&fs->control.read_only, read_only);
+}
+
+static void on_stop(void *context)
+{
+    struct fs *fs = context;
+    transport_interrupt(&fs->transport);
+}
+
+static void on_activity(void *context)
+{
+    (void)context;
+    reclaim_note(&reclaim);
 }
 
 /* Mounted: serves until unmounted or told to end. 0 or an errno. */
@@ -257,16 +271,22 @@ static int serve_with_workers(struct fs *fs)
     struct mount_watch mount_watch;
     /* Where a terminal is the daemon's only master, its end is that of the mount. */
     bool has_terminal = fs->options->foreground && isatty(STDERR_FILENO);
-    int status = signals_watch(&watch, fs->session, has_terminal ? NULL : on_hangup, fs);
+    int status = signals_watch(&watch, on_stop, has_terminal ? NULL : on_hangup, fs);
     if (status == 0) {
         mount_watch_start(&mount_watch, fs->options->mountpoint, &fs->waitings, on_read_only, fs);
         if (!fs->options->no_colocation) {
-            colocation_start(&fs->colocation, mounter_restore_threads, &fs->mounter);
+            colocation_start(&fs->transport.colocation, mounter_restore_threads, &mounter);
         }
-        reclaim_start(fs);
-        status = loop_run(fs, on_ready);
-        reclaim_stop(&fs->reclaim);
-        colocation_stop(&fs->colocation);
+        reclaim_start(&reclaim, fs);
+        status = transport_start(&fs->transport);
+        if (status == 0) {
+            on_ready(fs);
+            status = transport_run(&fs->transport);
+        }
+        status = status == ESHUTDOWN || status == EINTR ? 0 : status;
+        fuse_session_exit(fs->session);
+        reclaim_stop(&reclaim);
+        colocation_stop(&fs->transport.colocation);
         mount_watch_stop(&mount_watch);
         transport_drain(&fs->transport);
         waiting_cancel_all(&fs->waitings, ENOTCONN);
@@ -279,27 +299,15 @@ static int serve_with_workers(struct fs *fs)
 /* Starts the workers, serves, and ends with nothing mounted and no thread of ours left. */
 static int serve(struct fs *fs)
 {
-    /* Those who hand work on to others come later, and so end sooner. */
-    const struct {
-        struct workers *workers;
-        unsigned thread_limit;
-    } pools[] = {{&fs->changers, CHANGERS_MAX}, {&fs->readers, READERS_MAX}, {&fs->appenders, APPENDERS_MAX}};
-    size_t started = 0;
-    int status = 0;
-    while (status == 0 && started < sizeof pools / sizeof pools[0]) {
-        status = workers_start(pools[started].workers, pools[started].thread_limit);
-        started += status == 0;
-    }
+    int status = fs_start(fs);
     if (status == 0) {
         status = serve_with_workers(fs);
-    }
-    while (started > 0) {
-        workers_stop(pools[--started].workers);
+        fs_stop(fs);
     }
     file_lock_cancel_all(&fs->locks, ENOTCONN);
     consumer_table_settle(&fs->consumers);
     transport_stop(&fs->transport);
-    mounter_unmount(&fs->mounter, fs->session);
+    mounter_unmount(&mounter, fs->session);
     if (status != 0) {
         report("serving %s ended: %s", fs->options->mountpoint, strerror(status));
         return EX_OSERR;
@@ -309,11 +317,11 @@ static int serve(struct fs *fs)
 
 static int mount_and_serve(struct fs *fs)
 {
-    if (transport_prepare(&fs->transport, fs) != 0) {
+    if (transport_prepare(&fs->transport) != 0) {
         report("-o transport=uring: %s", fs->transport.reason);
         return EX_UNAVAILABLE;
     }
-    int code = mounter_mount(&fs->mounter, fs->session);
+    int code = mounter_mount(&mounter, fs->session);
     if (code != 0) {
         transport_stop(&fs->transport);
         return code;
@@ -324,7 +332,7 @@ static int mount_and_serve(struct fs *fs)
     if (transport_attach(&fs->transport) != 0) {
         report("cannot take over the transport");
         transport_stop(&fs->transport);
-        mounter_unmount(&fs->mounter, fs->session);
+        mounter_unmount(&mounter, fs->session);
         return EX_OSERR;
     }
     return serve(fs);
@@ -333,17 +341,10 @@ static int mount_and_serve(struct fs *fs)
 static int run(struct fs *fs)
 {
     int code = EX_OSERR;
-    loop_init(&fs->loop);
-    open_file_list_init(&fs->files);
-    budget_init(&fs->budget, &fs->options->batch_bytes_max);
-    budget_init(&fs->opens, &fs->options->batch_bytes_max);
-    topic_uses_init(&fs->uses);
+    struct request_host host = {fs->session, fs, &fs->changers, on_activity, on_stop, fs};
+    transport_init(&fs->transport, &host, fs->options);
     consumer_table_init(&fs->consumers, fs, waiting_close, waiting_wake);
-    waiting_list_init(&fs->waitings);
-    durable_writes_init(&fs->durable_writes, &fs->changers);
-    file_lock_table_init(&fs->locks);
-    error_list_init(fs->errors);
-    if (node_table_init(&fs->nodes) != 0) {
+    if (fs_init(fs) != 0) {
         report("out of memory");
     } else {
         code = open_log(fs);
@@ -353,40 +354,31 @@ static int run(struct fs *fs)
             control_server_stop(&fs->control);
         }
     }
-    /* What is still open here was cut off by a forced unmount or a signal; partial lines are appended now. */
-    open_file_destroy_all(fs);
+    fs_fini(fs);
     int close_code = close_log(fs);
-    node_table_fini(&fs->nodes);
     consumer_table_fini(&fs->consumers);
-    waiting_list_fini(&fs->waitings);
-    durable_writes_fini(&fs->durable_writes);
-    file_lock_table_fini(&fs->locks);
-    open_file_list_fini(&fs->files);
-    budget_fini(&fs->budget);
-    budget_fini(&fs->opens);
-    topic_uses_fini(&fs->uses);
-    error_list_fini(fs->errors);
-    loop_fini(&fs->loop);
+    transport_fini(&fs->transport);
     return code != 0 ? code : close_code;
 }
 
 /* In the process that serves, while it has one thread. */
 static int run_sandboxed(struct fs *fs)
 {
-    struct fs_options *options = fs->changeable_options;
-    int status = mounter_begin(&fs->mounter, options, fs->session);
+    struct fs_options *options = changeable_options;
+    int status = mounter_begin(&mounter, options, fs->session, colocation_restore);
     if (status != 0) {
         report("cannot make the process that mounts: %s", strerror(status));
         return EX_OSERR;
     }
     int code = EX_UNAVAILABLE;
+    fs_prepare(fs);
     if (sandbox_enter(&fs->sandbox, options->sandbox, options->data_dir, is_somebody_elses(&options->log)) != 0) {
         report("-o sandbox=on: %s", fs->sandbox.description);
     } else {
         signals_block();
         code = run(fs);
     }
-    mounter_end(&fs->mounter);
+    mounter_end(&mounter);
     return code;
 }
 
@@ -439,8 +431,8 @@ static int start(struct fs_options *options)
         guard_clear(options->mountpoint);
     }
     struct error_list errors;
+    changeable_options = options;
     struct fs fs = {.options = options,
-                    .changeable_options = options,
                     .data_dir_fd = -1,
                     .started_ns = fs_now_ns(),
                     .errors = &errors};

@@ -31,9 +31,3 @@ mount_helper = configure_file(input: 'mount.walrusfs.in', output: 'mount.walrusf
   install: true, install_dir: helper_dir, install_mode: 'rwxr-xr-x')
 systemd_unit = configure_file(input: 'walrusfs@.service.in', output: 'walrusfs@.service', configuration: installed_paths,
   install: true, install_dir: prefix / 'lib/systemd/system')
-
-# What the transports cost by themselves: `walrus bench mount`.
-walrusfs_null = executable('walrusfs-null', '../tools/bench/mounts/null_mount.c', dependencies: fs_dep)
-
-# The least that a FUSE server with direct I/O takes: `walrus bench mount`.
-walrusfs_bare = executable('walrusfs-bare', '../tools/bench/mounts/bare_mount.c', dependencies: fuse)

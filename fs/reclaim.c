@@ -28,13 +28,14 @@ void reclaim_tune_malloc(void)
 #endif
 }
 
-static void give_back(struct fs *fs)
+static void give_back(struct reclaim *reclaim)
 {
+    struct fs *fs = reclaim->fs;
     workers_shrink(&fs->changers);
     workers_shrink(&fs->readers);
     workers_shrink(&fs->appenders);
-    loop_free_spares(&fs->loop);
-    stale_nodes_prune(&fs->reclaim.stale_nodes, fs);
+    loop_free_spares(&fs->transport.loop);
+    stale_nodes_prune(&reclaim->stale_nodes, fs);
     topic_uses_forget_ended(&fs->uses);
     walrus_log_release_memory(fs->log);
 #ifdef __GLIBC__
@@ -55,8 +56,7 @@ static bool wait_a_round(struct reclaim *reclaim)
 
 static void *reclaim_main(void *argument)
 {
-    struct fs *fs = argument;
-    struct reclaim *reclaim = &fs->reclaim;
+    struct reclaim *reclaim = argument;
     pthread_setname_np(pthread_self(), "walrus-reclaim");
     for (;;) {
         while (sem_wait(&reclaim->wake) != 0) {
@@ -65,16 +65,16 @@ static void *reclaim_main(void *argument)
             return NULL;
         }
         atomic_store(&reclaim->listens, true);
-        give_back(fs);
+        give_back(reclaim);
     }
 }
 
-void reclaim_start(struct fs *fs)
+void reclaim_start(struct reclaim *reclaim, struct fs *fs)
 {
-    struct reclaim *reclaim = &fs->reclaim;
+    reclaim->fs = fs;
     /* One round in any case, for what opening the log has used. */
     sem_init(&reclaim->wake, 0, 1);
-    reclaim->has_thread = pthread_create(&reclaim->thread, NULL, reclaim_main, fs) == 0;
+    reclaim->has_thread = pthread_create(&reclaim->thread, NULL, reclaim_main, reclaim) == 0;
 }
 
 void reclaim_stop(struct reclaim *reclaim)

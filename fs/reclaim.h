@@ -24,6 +24,7 @@ struct reclaim {
     atomic_bool listens; /* nothing was noted since the last round began: who takes this away posts `wake` */
     atomic_bool stopping;
     sem_t wake;
+    struct fs *fs;
     bool has_thread;
     pthread_t thread;
     struct stale_nodes stale_nodes;
@@ -33,7 +34,7 @@ struct reclaim {
 void reclaim_tune_malloc(void);
 
 /* When the workers run, before the first request. Without a thread the memory stays. */
-void reclaim_start(struct fs *fs);
+void reclaim_start(struct reclaim *reclaim, struct fs *fs);
 
 /* Before the workers stop. reclaim_note() may still be called. */
 void reclaim_stop(struct reclaim *reclaim);

@@ -1,10 +1,12 @@
 #include "io/lock_file.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <pthread.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/file.h>
+#include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -60,11 +62,54 @@ void lock_file_read_holder(int fd, char *holder, size_t holder_size)
         snprintf(holder, holder_size, "another process");
 }
 
+static const int *imported; /* guarded by locks_lock */
+static size_t imported_count;
+
+int lock_file_export(int *fds, size_t capacity)
+{
+    int rc = 0;
+    size_t count = 0;
+    pthread_mutex_lock(&locks_lock);
+    for (struct lock_file *lock = locks; lock && rc == 0; lock = lock->next) {
+        int fd = count < capacity ? fcntl(lock->fd, F_DUPFD_CLOEXEC, 0) : -1;
+        if (fd < 0) {
+            rc = count < capacity ? -errno : -ERANGE;
+        } else {
+            fds[count++] = fd;
+            lock->shared = true;
+        }
+    }
+    pthread_mutex_unlock(&locks_lock);
+    while (rc < 0 && count > 0)
+        close(fds[--count]);
+    return rc < 0 ? rc : (int)count;
+}
+
+void lock_file_import(const int *fds, size_t count)
+{
+    pthread_mutex_lock(&locks_lock);
+    imported = fds;
+    imported_count = count;
+    pthread_mutex_unlock(&locks_lock);
+}
+
+/* Makes `fd` a copy of the imported descriptor of the same file, if there is one. */
+static bool adopt_locked(int fd)
+{
+    struct stat own, other;
+    for (size_t i = 0; i < imported_count; i++)
+        if (fstat(fd, &own) == 0 && fstat(imported[i], &other) == 0 && own.st_dev == other.st_dev &&
+            own.st_ino == other.st_ino)
+            return dup3(imported[i], fd, O_CLOEXEC) == fd;
+    return false;
+}
+
 static void add(struct lock_file *lock, int fd)
 {
     pthread_once(&handlers_once, add_handlers);
     pthread_mutex_lock(&locks_lock);
     lock->fd = fd;
+    lock->shared = adopt_locked(fd);
     DL_APPEND(locks, lock);
     pthread_mutex_unlock(&locks_lock);
 }
@@ -107,6 +152,7 @@ void lock_file_release(struct lock_file *lock)
     if (lock->fd < 0)
         return;
     /* Not left to close(2): a child that was born by other means than fork(3) may have the descriptor, too. */
-    (void)flock(lock->fd, LOCK_UN);
+    if (!lock->shared)
+        (void)flock(lock->fd, LOCK_UN);
     take_out(lock);
 }

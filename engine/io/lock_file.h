@@ -8,6 +8,7 @@
 #ifndef WALRUS_IO_LOCK_FILE_H
 #define WALRUS_IO_LOCK_FILE_H
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -17,6 +18,7 @@ extern unsigned lock_file_births;
 
 struct lock_file {
     int fd; /* -1: none; else locked, or waited for */
+    bool shared; /* another descriptor is to keep the lock after the release */
     struct lock_file *prev, *next;
 };
 
@@ -31,5 +33,9 @@ void lock_file_read_holder(int fd, char *holder, size_t holder_size);
 
 /* Does nothing if nothing is locked. */
 void lock_file_release(struct lock_file *lock);
+
+/* See walrus_locks_export() and walrus_locks_import(). */
+int lock_file_export(int *fds, size_t capacity);
+void lock_file_import(const int *fds, size_t count);
 
 #endif

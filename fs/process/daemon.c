@@ -7,15 +7,11 @@
 #include <string.h>
 #include <sys/wait.h>
 #include <sysexits.h>
-#include <time.h>
 #include <unistd.h>
-
-#include <fuse_lowlevel.h>
 
 #include "fs/process/report.h"
 
-#define NUDGE_SIGNAL SIGUSR1
-#define NUDGE_PAUSE_NS (20 * 1000 * 1000)
+#define UNWATCH_SIGNAL SIGRTMIN
 
 /* The write end of the pipe to the waiting parent, or -1. */
 static int ready_fd = -1;
@@ -95,17 +91,13 @@ void daemon_ready(void)
     ready_fd = -1;
 }
 
-static void ignore_nudge(int signal_number)
-{
-    (void)signal_number;
-}
-
 static void watched_signals(sigset_t *set)
 {
     sigemptyset(set);
     sigaddset(set, SIGHUP);
     sigaddset(set, SIGINT);
     sigaddset(set, SIGTERM);
+    sigaddset(set, UNWATCH_SIGNAL);
 }
 
 void signals_block(void)
@@ -116,13 +108,6 @@ void signals_block(void)
     signal(SIGPIPE, SIG_IGN);
     /* A file size limit is an error of a write, not the end of the daemon. */
     signal(SIGXFSZ, SIG_IGN);
-    /* Without SA_RESTART: the nudge is there to interrupt the loop's read. */
-    struct sigaction nudge = {.sa_handler = ignore_nudge};
-    sigaction(NUDGE_SIGNAL, &nudge, NULL);
-    /* Our caller may have blocked it. */
-    sigemptyset(&set);
-    sigaddset(&set, NUDGE_SIGNAL);
-    pthread_sigmask(SIG_UNBLOCK, &set, NULL);
 }
 
 static void *watch_main(void *argument)
@@ -131,29 +116,23 @@ static void *watch_main(void *argument)
     sigset_t set;
     int signal_number;
     watched_signals(&set);
-    do {
-        sigwait(&set, &signal_number);
-        if (signal_number == SIGHUP && watch->on_hangup != NULL && !atomic_load(&watch->ended)) {
-            watch->on_hangup(watch->context);
-        }
-    } while (signal_number == SIGHUP && watch->on_hangup != NULL);
-    fuse_session_exit(watch->session);
-    /* Again and again: a nudge just before the loop's read would be lost. */
     while (!atomic_load(&watch->ended)) {
-        struct timespec pause = {.tv_nsec = NUDGE_PAUSE_NS};
-        pthread_kill(watch->loop_thread, NUDGE_SIGNAL);
-        nanosleep(&pause, NULL);
+        sigwait(&set, &signal_number);
+        if (signal_number == SIGHUP && watch->on_hangup != NULL) {
+            watch->on_hangup(watch->context);
+        } else if (signal_number != UNWATCH_SIGNAL) {
+            watch->on_stop(watch->context);
+        }
     }
     return NULL;
 }
 
-int signals_watch(struct signal_watch *watch, struct fuse_session *session, void (*on_hangup)(void *context),
+int signals_watch(struct signal_watch *watch, void (*on_stop)(void *context), void (*on_hangup)(void *context),
                   void *context)
 {
+    watch->on_stop = on_stop;
     watch->on_hangup = on_hangup;
     watch->context = context;
-    watch->session = session;
-    watch->loop_thread = pthread_self();
     atomic_store(&watch->ended, false);
     return pthread_create(&watch->thread, NULL, watch_main, watch);
 }
@@ -161,6 +140,6 @@ int signals_watch(struct signal_watch *watch, struct fuse_session *session, void
 void signals_unwatch(struct signal_watch *watch)
 {
     atomic_store(&watch->ended, true);
-    pthread_kill(watch->thread, SIGTERM);
+    pthread_kill(watch->thread, UNWATCH_SIGNAL);
     pthread_join(watch->thread, NULL);
 }

@@ -8,8 +8,6 @@
 #include <stdatomic.h>
 #include <stdbool.h>
 
-struct fuse_session;
-
 /*
  * Goes on in a child, unless `foreground`. The parent waits: it ends with 0 when the child calls daemon_ready(), or
  * with the child's exit code when that ends before. Messages of the child reach the same stderr until then. To be
@@ -21,9 +19,8 @@ int daemon_start(bool foreground);
 void daemon_ready(void);
 
 struct signal_watch {
-    struct fuse_session *session;
-    pthread_t loop_thread;
     pthread_t thread;
+    void (*on_stop)(void *context);
     void (*on_hangup)(void *context);
     void *context;
     atomic_bool ended;
@@ -36,10 +33,10 @@ struct signal_watch {
 void signals_block(void);
 
 /*
- * Starts a thread that ends the session at SIGINT or SIGTERM, and at SIGHUP calls on_hangup or, where that is NULL,
- * ends the session too. The caller is the loop's thread. 0 or an errno.
+ * Starts a thread that calls on_stop at SIGINT and SIGTERM. At SIGHUP it calls on_hangup, or on_stop if that is NULL.
+ * 0 or an errno.
  */
-int signals_watch(struct signal_watch *watch, struct fuse_session *session, void (*on_hangup)(void *context),
+int signals_watch(struct signal_watch *watch, void (*on_stop)(void *context), void (*on_hangup)(void *context),
                   void *context);
 
 /* Ends the thread. */

@@ -15,7 +15,6 @@
 #include <sysexits.h>
 #include <unistd.h>
 
-#include "fs/transport/colocation.h"
 #include "fs/process/guard.h"
 #include "fs/process/mountpoint.h"
 #include "fs/process/report.h"
@@ -130,21 +129,22 @@ static void see_it_die(const char *mountpoint)
 }
 
 /* Restores the daemon's threads as often as it asks, until another order comes. False: it has died. */
-static bool await_last_order(int fd, pid_t daemon, char *order)
+static bool await_last_order(int fd, pid_t daemon, void (*restore_threads)(pid_t daemon), char *order)
 {
     while (read(fd, order, 1) == 1) {
         if (*order != ORDER_RESTORE) {
             return true;
         }
         if (getppid() == daemon) { /* else the number may be somebody else's by now */
-            colocation_restore(daemon);
+            restore_threads(daemon);
         }
         (void)send_answer(fd, ANSWER_RESTORED, -1);
     }
     return false;
 }
 
-static void stand_by(const struct fs_options *options, struct fuse_session *session, int fd, pid_t daemon)
+static void stand_by(const struct fs_options *options, struct fuse_session *session, int fd, pid_t daemon,
+                     void (*restore_threads)(pid_t daemon))
 {
     char order;
     if (read(fd, &order, 1) != 1 || order != ORDER_MOUNT) {
@@ -159,7 +159,7 @@ static void stand_by(const struct fs_options *options, struct fuse_session *sess
     let_go(options, device_fd, fd);
     if (!answered) {
         fuse_session_unmount(session);
-    } else if (!await_last_order(fd, daemon, &order)) {
+    } else if (!await_last_order(fd, daemon, restore_threads, &order)) {
         see_it_die(options->mountpoint);
     } else if (order == ORDER_UNMOUNT) {
         fuse_session_unmount(session);
@@ -167,7 +167,8 @@ static void stand_by(const struct fs_options *options, struct fuse_session *sess
     }
 }
 
-int mounter_begin(struct mounter *mounter, struct fs_options *options, struct fuse_session *session)
+int mounter_begin(struct mounter *mounter, struct fs_options *options, struct fuse_session *session,
+                  void (*restore_threads)(pid_t daemon))
 {
     int ends[2];
     if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends) != 0) {
@@ -182,14 +183,14 @@ int mounter_begin(struct mounter *mounter, struct fs_options *options, struct fu
         signal(SIGTERM, SIG_IGN);
         prctl(PR_SET_NAME, "walrus-mounter");
         close(ends[0]);
-        stand_by(options, session, ends[1], daemon);
+        stand_by(options, session, ends[1], daemon, restore_threads);
         _exit(0);
     }
     int status = child < 0 ? errno : 0;
     close(ends[1]);
     guard_end(options->guard);
     options->guard = -1;
-    *mounter = (struct mounter){.fd = ends[0], .process = child};
+    *mounter = (struct mounter){.fd = ends[0], .process = child, .restore_threads = restore_threads};
     if (status != 0) {
         close(ends[0]);
     }
@@ -228,7 +229,7 @@ bool mounter_restore_threads(void *context)
     struct pollfd answer = {.fd = mounter->fd, .events = POLLIN};
     int no_fd;
     int ready = -1;
-    colocation_restore(getpid()); /* by RLIMIT_NICE the daemon may itself */
+    mounter->restore_threads(getpid()); /* by RLIMIT_NICE the daemon may itself */
     if (give_order(mounter, ORDER_RESTORE)) {
         do {
             ready = poll(&answer, 1, RESTORE_MS); /* one that was stopped must not keep the log from being closed */

@@ -19,13 +19,15 @@
 struct mounter {
     int fd;
     pid_t process;
+    void (*restore_threads)(pid_t daemon); /* gives a process's threads their normal priority back */
 };
 
 /*
  * Makes the process, which may do all that the caller may now, and ends with it at the latest. options->guard is the
  * mounter's from now on. 0 or an errno.
  */
-int mounter_begin(struct mounter *mounter, struct fs_options *options, struct fuse_session *session);
+int mounter_begin(struct mounter *mounter, struct fs_options *options, struct fuse_session *session,
+                  void (*restore_threads)(pid_t daemon));
 
 void mounter_end(const struct mounter *mounter);
 

@@ -435,7 +435,7 @@ static bool asks_for_help(struct parse_state *state)
 static enum options_result parse_with(struct fs_options *options, int argc, char **argv, const char *config)
 {
     struct parse_state state = {
-        .options = {.batch_bytes_max = (uint64_t)1 << 30, .argument_count = argc, .arguments = argv}};
+        .options = {.batch_bytes_max = (uint64_t)1 << 30, .batch_uring = true, .argument_count = argc, .arguments = argv}};
     struct walrus_error error;
     enum options_result result = OPTIONS_BAD;
     enum walrus_code code = walrus_options_init(&state.options.log, &error);

@@ -13,7 +13,6 @@
 #include <walrus/walrus.h>
 
 #include "fs/process/sandbox.h"
-#include "fs/transport/transport.h"
 
 #define CONFIG_DEFAULT_PATH "/etc/walrus/walrusfs.conf"
 
@@ -23,6 +22,8 @@ enum nonblock_mode {
     NONBLOCK_PEEK,    /* reads from that cursor on, and leaves it where it is */
     NONBLOCK_OFF,     /* nothing special: replay */
 };
+
+enum transport_choice { TRANSPORT_AUTO, TRANSPORT_URING, TRANSPORT_PLAIN };
 
 struct fs_options {
     struct walrus_options log;           /* data_dir is absolute and points into this struct's own strings */
@@ -35,6 +36,9 @@ struct fs_options {
     bool remount; /* change a mount that is there, and nothing else */
     enum transport_choice transport;
     enum sandbox_choice sandbox;
+    bool batch_uring;      /* every .batch commit is an io_uring submission, also where that is slower */
+    bool guard_mountpoint; /* the bare mount point stays unwritable between mounts */
+    char *metrics_address; /* HOST:PORT, or NULL */
     bool no_colocation;
     bool no_busy_poll;
     bool foreground;

@@ -13,18 +13,14 @@
 #include <walrus/walrus.h>
 
 #include "service/text/budget.h"
-#include "fs/transport/colocation.h"
 #include "service/core/consumer.h"
 #include "service/control/control_server.h"
 #include "fs/state/durable_writes.h"
 #include "fs/state/error_list.h"
 #include "fs/state/file_lock.h"
-#include "fs/transport/loop.h"
-#include "fs/process/mounter.h"
 #include "fs/state/node_table.h"
 #include "fs/state/open_file.h"
 #include "fs/process/options.h"
-#include "fs/reclaim.h"
 #include "fs/state/topic_uses.h"
 #include "fs/transport/transport.h"
 #include "fs/state/waiting.h"
@@ -35,22 +31,16 @@
 
 struct fs {
     const struct fs_options *options;      /* constant from start to end, as are log and session */
-    struct fs_options *changeable_options; /* the same, for reload_options() only */
     struct walrus_log *log;
     bool log_read_only; /* it could not be opened for writing: no remount changes that */
     struct fuse_session *session;
     int data_dir_fd;
     uint64_t started_ns;
     uint64_t log_created_ns;  /* of its data directory */
-    bool initialised;         /* the kernel and we agree; the loop's thread only */
     size_t read_bytes_max;    /* what the memory of a request can hold of a reply; set before the first read */
     size_t whole_write_bytes; /* the kernel never splits a write(2) of so much, wherever its buffer begins; likewise */
-    struct loop loop;
     struct transport transport;
-    struct colocation colocation;
-    struct reclaim reclaim;
     struct sandbox sandbox;  /* constant from start to end */
-    struct mounter mounter;  /* likewise */
     struct workers changers; /* run what may wait for a sync */
     struct durable_writes durable_writes;
     struct workers readers;   /* run what reads, which a disk busy with syncs must not hold up */

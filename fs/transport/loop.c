@@ -1,18 +1,39 @@
 #include "fs/transport/loop.h"
 
 #include <errno.h>
+#include <signal.h>
 #include <stdlib.h>
+#include <string.h>
 #include <time.h>
-
-#include "fs/state/fs_state.h"
-#include "fs/transport/request.h"
 
 /* Each spare holds the memory of the largest request, about 1 MiB. */
 #define SPARE_MAX 16
 
-void loop_init(struct loop *loop)
+#define NUDGE_SIGNAL SIGUSR1
+#define NUDGE_PAUSE_NS (2 * 1000 * 1000)
+
+struct device_request {
+    struct request request; /* first */
+    /* A handler may build its reply over what was received. */
+    unsigned char head[PARKED_BYTES_MAX];
+};
+
+static struct loop *loop_of(const struct request *request)
 {
-    *loop = (struct loop){.server = {.follows = true}};
+    return (struct loop *)request->source;
+}
+
+static bool park(struct request *request)
+{
+    return parked_add(&loop_of(request)->parked, ((struct device_request *)request)->head);
+}
+
+static void take_back(struct request *request);
+
+void loop_init(struct loop *loop, const struct request_host *host, struct colocation *colocation)
+{
+    *loop = (struct loop){.source = {host, park, take_back}, .colocation = colocation, .server = {.follows = true}};
+    parked_init(&loop->parked);
     pthread_mutex_init(&loop->mutex, NULL);
     pthread_cond_init(&loop->returned, NULL);
 }
@@ -43,19 +64,20 @@ void loop_fini(struct loop *loop)
 {
     request_free(loop->current);
     loop_free_spares(loop);
+    parked_fini(&loop->parked);
     pthread_cond_destroy(&loop->returned);
     pthread_mutex_destroy(&loop->mutex);
 }
 
-static struct request *request_get(struct fs *fs)
+static struct request *request_get(struct loop *loop)
 {
-    struct loop *loop = &fs->loop;
     pthread_mutex_lock(&loop->mutex);
     struct request *request = loop->spare;
     while (request == NULL) {
-        request = calloc(1, sizeof *request);
+        request = calloc(1, sizeof(struct device_request));
         if (request != NULL) {
-            request->fs = fs;
+            request->fs = loop->source.host->fs;
+            request->source = &loop->source;
             break;
         }
         /* Out of memory: go on with what a worker gives back. */
@@ -69,81 +91,125 @@ static struct request *request_get(struct fs *fs)
         loop->spare = request->next;
         loop->spare_count--;
     }
+    loop->taken_count++;
     pthread_mutex_unlock(&loop->mutex);
     return request;
 }
 
-void loop_take_back(struct loop *loop, struct request *request)
+static void take_back(struct request *request)
 {
+    struct loop *loop = loop_of(request);
     pthread_mutex_lock(&loop->mutex);
     bool keep = loop->spare_count < SPARE_MAX;
     if (keep) {
         request->next = loop->spare;
         loop->spare = request;
         loop->spare_count++;
-        pthread_cond_signal(&loop->returned);
     }
+    loop->taken_count--;
+    pthread_cond_signal(&loop->returned);
     pthread_mutex_unlock(&loop->mutex);
     if (!keep) {
         request_free(request);
     }
 }
 
-static void process(struct fs *fs, struct request *request)
+static void process(struct loop *loop, struct request *request)
 {
-    colocation_note(&fs->colocation, &fs->loop.server, request->buffer.mem);
-    reclaim_note(&fs->reclaim);
+    colocation_note(loop->colocation, &loop->server, request->buffer.mem);
+    request_note_activity(loop->source.host);
+    memcpy(((struct device_request *)request)->head, request->buffer.mem, PARKED_BYTES_MAX);
     request->reply = request->buffer.mem;
     request_set_current(request);
-    fs->loop.received_count++;
-    fuse_session_process_buf(fs->session, &request->buffer);
-    fs->loop.current = request_current();
+    loop->received_count++;
+    fuse_session_process_buf(loop->source.host->session, &request->buffer);
+    loop->current = request_current();
     request_set_current(NULL);
 }
 
-/* Not with io_uring, where nobody waits for what comes here; nor on one CPU with the caller, who is there at once. */
-static void look_before_sleeping(struct fs *fs)
+int loop_step(struct loop *loop)
 {
-    if (!fs->options->no_busy_poll && !fs->transport.active && !colocation_has_lease(&fs->loop.server)) {
-        busy_poll(&fs->loop.busy_poll, fuse_session_fd(fs->session));
-    }
-}
-
-int loop_run(struct fs *fs, void (*on_ready)(struct fs *fs))
-{
-    struct loop *loop = &fs->loop;
-    bool ready = false;
-    while (!fuse_session_exited(fs->session)) {
+    struct fuse_session *session = loop->source.host->session;
+    /* Not fuse_session_exit(): libfuse would drop a request that it has just read. */
+    while (!atomic_load_explicit(&loop->interrupted, memory_order_relaxed)) {
         if (loop->current == NULL) {
-            loop->current = request_get(fs);
+            loop->current = request_get(loop);
         }
-        struct fuse_buf *buffer = &loop->current->buffer;
-        look_before_sleeping(fs);
-        int received = fuse_session_receive_buf(fs->session, buffer);
-        if (received == -EINTR || received == -EAGAIN) {
-            continue;
+        /* Not on one CPU with the caller, who is there at once. */
+        if (loop->polls && !colocation_has_lease(&loop->server)) {
+            busy_poll(&loop->busy_poll, fuse_session_fd(session));
+        }
+        int received = fuse_session_receive_buf(session, &loop->current->buffer);
+        if (received > 0) {
+            process(loop, loop->current);
+            return 0;
+        }
+        if (received == 0 || received == -ECONNABORTED) {
+            return ESHUTDOWN; /* ECONNABORTED: by force, or lazily while it was in use */
         }
         if (received == -ENOMEM) {
             /* The kernel keeps the request; memory of a request that a worker has may come back. */
             struct timespec pause = {.tv_nsec = 10 * 1000 * 1000};
             nanosleep(&pause, NULL);
-            continue;
-        }
-        if (received == -ECONNABORTED) {
-            return 0; /* unmounted by force, or lazily while it was in use: an end like another */
-        }
-        if (received <= 0) {
+        } else if (received != -EINTR && received != -EAGAIN) {
             return -received;
         }
-        process(fs, loop->current);
-        if (!ready && fs->initialised) {
-            ready = true;
-            int status = transport_start(&fs->transport);
-            if (status != 0) {
-                return status;
-            }
-            on_ready(fs);
-        }
     }
-    return 0;
+    return EINTR;
+}
+
+static void ignore_nudge(int signal_number)
+{
+    (void)signal_number;
+}
+
+static void set_running(struct loop *loop, bool running)
+{
+    pthread_mutex_lock(&loop->mutex);
+    loop->thread = pthread_self();
+    loop->running = running;
+    pthread_mutex_unlock(&loop->mutex);
+}
+
+int loop_run(struct loop *loop)
+{
+    /* Without SA_RESTART, so that the signal interrupts the read. Our parent may have blocked it. */
+    struct sigaction nudge = {.sa_handler = ignore_nudge};
+    sigset_t set;
+    sigaction(NUDGE_SIGNAL, &nudge, NULL);
+    sigemptyset(&set);
+    sigaddset(&set, NUDGE_SIGNAL);
+    pthread_sigmask(SIG_UNBLOCK, &set, NULL);
+
+    int status = 0;
+    set_running(loop, true);
+    while (status == 0) {
+        status = loop_step(loop);
+    }
+    set_running(loop, false);
+    return status;
+}
+
+void loop_interrupt(struct loop *loop)
+{
+    atomic_store(&loop->interrupted, true);
+    pthread_mutex_lock(&loop->mutex);
+    /* Repeatedly: a signal just before the loop's read has no effect. */
+    while (loop->running) {
+        struct timespec pause = {.tv_nsec = NUDGE_PAUSE_NS};
+        pthread_kill(loop->thread, NUDGE_SIGNAL);
+        pthread_mutex_unlock(&loop->mutex);
+        nanosleep(&pause, NULL);
+        pthread_mutex_lock(&loop->mutex);
+    }
+    pthread_mutex_unlock(&loop->mutex);
+}
+
+void loop_settle(struct loop *loop)
+{
+    pthread_mutex_lock(&loop->mutex);
+    while (loop->taken_count > (loop->current != NULL ? 1U : 0U)) {
+        pthread_cond_wait(&loop->returned, &loop->mutex);
+    }
+    pthread_mutex_unlock(&loop->mutex);
 }

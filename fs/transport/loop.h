@@ -11,11 +11,15 @@
 
 #include "fs/transport/busy_poll.h"
 #include "fs/transport/colocation.h"
-
-struct fs;
-struct request;
+#include "fs/transport/parked.h"
+#include "fs/transport/request.h"
 
 struct loop {
+    struct request_source source; /* first */
+    struct colocation *colocation;
+    bool polls; /* looks for the next request for a moment before it sleeps */
+    atomic_bool interrupted;
+    struct parked parked;
     struct request *current; /* received or being received; loop thread only, as the next two */
     uint64_t received_count;
     struct busy_poll busy_poll;
@@ -24,21 +28,27 @@ struct loop {
     pthread_cond_t returned;
     struct request *spare; /* guarded by mutex, as all below */
     unsigned spare_count;
+    unsigned taken_count; /* requests that are not spare, `current` included */
+    bool running;         /* in loop_run(), on this thread: */
+    pthread_t thread;
 };
 
-void loop_init(struct loop *loop);
+void loop_init(struct loop *loop, const struct request_host *host, struct colocation *colocation);
 void loop_fini(struct loop *loop);
-
-/* Takes a request that was received by the loop back, with its memory. Any thread. */
-void loop_take_back(struct loop *loop, struct request *request);
 
 /* Frees the requests that were taken back and are not in use again. Any thread. */
 void loop_free_spares(struct loop *loop);
 
-/*
- * Serves until the file system is unmounted or a signal ends the session. Calls on_ready once, when the first request
- * after which the mount answers is done. 0, or the errno that ended it.
- */
-int loop_run(struct fs *fs, void (*on_ready)(struct fs *fs));
+/* Receives and handles one request. 0, ESHUTDOWN if the file system was unmounted, EINTR, or another errno. */
+int loop_step(struct loop *loop);
+
+/* Repeats loop_step() until it fails, and returns the errno: EINTR after loop_interrupt(). */
+int loop_run(struct loop *loop);
+
+/* Ends loop_run() between two requests, now and in the future, and waits for that. Any other thread. */
+void loop_interrupt(struct loop *loop);
+
+/* After loop_run(): waits until every request is answered or parked. */
+void loop_settle(struct loop *loop);
 
 #endif

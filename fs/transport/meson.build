@@ -2,6 +2,7 @@ fs_sources += files(
   'busy_poll.c',
   'colocation.c',
   'loop.c',
+  'parked.c',
   'request.c',
   'transport.c',
   'uring_entry.c',

@@ -1,8 +1,5 @@
 #include "fs/transport/request.h"
 
-#include "fs/state/fs_state.h"
-#include "fs/transport/uring_queue.h"
-
 static _Thread_local struct request *current;
 
 void request_set_current(struct request *request)
@@ -19,11 +16,12 @@ struct request *request_begin(fuse_req_t req)
 {
     struct request *request = current;
     *request = (struct request){.fs = request->fs,
+                                .source = request->source,
                                 .buffer = request->buffer,
                                 .reply = request->reply,
                                 .ring_entry = request->ring_entry,
                                 .req = req,
-                                .workers = &request->fs->changers};
+                                .workers = request->source->host->workers};
     return request;
 }
 
@@ -60,15 +58,11 @@ void request_leave(void)
 
 bool request_park(void)
 {
-    return current == NULL || current->ring_entry == NULL || ring_entry_park(current->ring_entry);
+    return current == NULL || current->source->park(current);
 }
 
 void request_release(struct request *request)
 {
-    reclaim_note(&request->fs->reclaim);
-    if (request->ring_entry != NULL) {
-        ring_entry_handled(request->ring_entry);
-    } else {
-        loop_take_back(&request->fs->loop, request);
-    }
+    request_note_activity(request->source->host);
+    request->source->release(request);
 }

@@ -19,13 +19,41 @@
 
 #include "fs/process/workers.h"
 
-struct fs;
+struct fs; /* the file system's state, which the transport only passes on */
+struct open_file;
+struct request;
 struct ring_entry;
+
+/* What the transport needs from the file system that it serves. Constant. */
+struct request_host {
+    struct fuse_session *session;
+    struct fs *fs;
+    struct workers *workers; /* run a handler that has to wait, unless it names others */
+    /* Both may be NULL. Any thread calls them, and they must not wait for a request. */
+    void (*on_activity)(void *context); /* memory may have been used */
+    void (*on_failure)(void *context);  /* the session cannot go on: call transport_interrupt() */
+    void *context;
+};
+
+/* Where a request came from: the loop or a ring. */
+struct request_source {
+    const struct request_host *host;
+    bool (*park)(struct request *request);
+    void (*release)(struct request *request);
+};
+
+static inline void request_note_activity(const struct request_host *host)
+{
+    if (host->on_activity != NULL) {
+        host->on_activity(host->context);
+    }
+}
 
 struct request {
     struct request *next; /* among the spare ones, or those in a queue of durable writes */
     struct work work;     /* in a queue of workers */
     struct fs *fs;
+    struct request_source *source;
 
     /* memory; stays as it is when the next request comes */
     struct fuse_buf buffer;        /* what was received; names and data below point into it */
@@ -34,10 +62,11 @@ struct request {
 
     fuse_req_t req;
     bool (*handler)(struct request *request, bool may_wait);
-    struct workers *workers; /* who runs it if it has to wait; fs->changers unless set */
+    struct workers *workers; /* who runs it if it has to wait; the host's unless set */
 
     fuse_ino_t node_id;
     struct fuse_file_info file_info;
+    struct open_file *file; /* that file_info.fh names, or NULL */
     const char *name;
     const void *data;
     size_t size;

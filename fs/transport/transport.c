@@ -8,10 +8,10 @@
 #include <fuse_lowlevel.h>
 #include <linux/fuse.h>
 
-#include "fs/state/fs_state.h"
 #include "fs/transport/fuse_uring_abi.h"
 #include "fs/process/report.h"
 #include "fs/transport/uring_nudge.h"
+#include "service/core/handover.h"
 
 #define SWITCH_FILE "/sys/module/fuse/parameters/enable_uring"
 
@@ -29,7 +29,7 @@ static bool switched_on(struct transport *transport)
     char letter = 'N';
     FILE *file = fopen(SWITCH_FILE, "re");
     if (file == NULL) {
-        give_reason(transport, "the kernel has no FUSE-over-io_uring, which needs Linux 6.14", 0);
+        give_reason(transport, "FUSE-over-io_uring needs Linux 6.14 or later", 0);
         return false;
     }
     if (fread(&letter, 1, 1, file) != 1 || letter != 'Y') {
@@ -40,17 +40,31 @@ static bool switched_on(struct transport *transport)
     return letter == 'Y';
 }
 
-int transport_prepare(struct transport *transport, struct fs *fs)
+/* libfuse gives its I/O hooks only the file system's own context. */
+static struct transport *the_transport;
+
+void transport_init(struct transport *transport, const struct request_host *host, const struct fs_options *options)
 {
-    *transport = (struct transport){.fs = fs};
-    enum transport_choice choice = fs->options->transport;
+    *transport = (struct transport){.host = *host, .options = options};
+    loop_init(&transport->loop, &transport->host, &transport->colocation);
+    the_transport = transport;
+}
+
+void transport_fini(struct transport *transport)
+{
+    loop_fini(&transport->loop);
+}
+
+int transport_prepare(struct transport *transport)
+{
+    enum transport_choice choice = transport->options->transport;
     if (choice == TRANSPORT_PLAIN) {
-        give_reason(transport, "as the option transport says", 0);
+        give_reason(transport, "-o transport=plain", 0);
         return 0;
     }
     int status = EOPNOTSUPP;
     if (switched_on(transport)) {
-        status = uring_group_start(&transport->group, fs);
+        status = uring_group_start(&transport->group, &transport->host, &transport->colocation);
         if (status != 0) {
             give_reason(transport, "io_uring", status);
         }
@@ -59,23 +73,42 @@ int transport_prepare(struct transport *transport, struct fs *fs)
     return choice == TRANSPORT_URING ? status : 0;
 }
 
-static struct transport *transport_of(void *userdata)
+/* libfuse 3.18 would accept the offer of io_uring for a transport of its own, so it never sees the offer. */
+static void note_init(struct transport *transport, struct fuse_in_header *in, size_t size)
 {
-    struct fs *fs = userdata;
-    return &fs->transport;
+    struct fuse_init_in *init = (struct fuse_init_in *)(in + 1);
+    if (size >= sizeof *in + sizeof *init && (init->flags & FUSE_INIT_EXT) != 0) {
+        transport->offered = (init->flags2 & FUSE_URING_INIT_FLAG2) != 0;
+        init->flags2 &= ~FUSE_URING_INIT_FLAG2;
+    }
+    transport->init_unique = in->unique;
+    transport->init_bytes = size < sizeof transport->init ? size : sizeof transport->init;
+    memcpy(transport->init, in, transport->init_bytes);
 }
 
-/* libfuse does not know the flag, so it is read, and set, on its way. */
+static ssize_t read_saved(struct transport *transport, void *buffer, size_t size)
+{
+    size_t length;
+    const void *bytes = handover_bytes(transport->replayed, "bytes", &length);
+    transport->replayed = handover_next(transport->replayed);
+    if (length < sizeof(struct fuse_in_header) || length > size) {
+        errno = EBADMSG;
+        return -1;
+    }
+    memcpy(buffer, bytes, length);
+    return (ssize_t)length;
+}
+
 static ssize_t read_device(int fd, void *buffer, size_t size, void *userdata)
 {
-    ssize_t got = read(fd, buffer, size);
-    const struct fuse_in_header *in = buffer;
-    if (got >= (ssize_t)(sizeof *in + sizeof(struct fuse_init_in)) && in->opcode == FUSE_INIT) {
-        struct fuse_init_in init;
-        memcpy(&init, in + 1, sizeof init);
-        if ((init.flags & FUSE_INIT_EXT) != 0 && (init.flags2 & FUSE_URING_INIT_FLAG2) != 0) {
-            transport_of(userdata)->init_unique = in->unique;
-        }
+    (void)userdata;
+    struct transport *transport = the_transport;
+    struct fuse_in_header *in = buffer;
+    ssize_t got = transport->replayed != NULL ? read_saved(transport, buffer, size) : read(fd, buffer, size);
+    if (got >= (ssize_t)sizeof *in && in->opcode == FUSE_INIT) {
+        note_init(transport, in, (size_t)got);
+    } else if (got >= (ssize_t)(sizeof *in + sizeof(struct fuse_interrupt_in)) && in->opcode == FUSE_INTERRUPT) {
+        parked_interrupt(&transport->loop.parked, ((const struct fuse_interrupt_in *)(in + 1))->unique);
     }
     return got;
 }
@@ -97,29 +130,51 @@ static ssize_t accept_offer(struct transport *transport, int fd, const struct io
     return written;
 }
 
-static ssize_t write_device(int fd, struct iovec *parts, int part_count, void *userdata)
+static ssize_t answer_init(struct transport *transport, int fd, const struct iovec *parts, int part_count)
 {
-    struct transport *transport = transport_of(userdata);
     const struct fuse_out_header *out = parts[0].iov_base;
-    struct ring_entry *entry = transport->active ? uring_find_entry(&transport->group, out->unique) : NULL;
-    if (entry != NULL) {
-        return ring_entry_answer(entry, parts, part_count);
+    transport->init_unique = 0;
+    transport->initialised = out->error == 0;
+    if (transport->resumed) {
+        return (ssize_t)out->len; /* the kernel has the first daemon's answer */
     }
-    if (transport->init_unique != 0 && out->unique == transport->init_unique && out->error == 0 && part_count == 2 &&
+    if (transport->prepared && transport->offered && out->error == 0 && part_count == 2 &&
         parts[1].iov_len >= offsetof(struct fuse_init_out, flags2) + sizeof(uint32_t)) {
         return accept_offer(transport, fd, parts);
     }
     return writev(fd, parts, part_count);
 }
 
-int transport_attach(struct transport *transport)
+static ssize_t write_device(int fd, struct iovec *parts, int part_count, void *userdata)
+{
+    (void)userdata;
+    struct transport *transport = the_transport;
+    struct fuse_out_header *out = parts[0].iov_base;
+    if (out->unique == 0) {
+        return writev(fd, parts, part_count); /* a notification */
+    }
+    struct ring_entry *entry = transport->active ? uring_find_entry(&transport->group, out->unique) : NULL;
+    if (entry != NULL) {
+        return ring_entry_answer(entry, parts, part_count);
+    }
+    if (out->unique == transport->init_unique) {
+        return answer_init(transport, fd, parts, part_count);
+    }
+    if (parked_intercept(&transport->loop.parked, out->unique, &out->error)) {
+        return (ssize_t)out->len;
+    }
+    return writev(fd, parts, part_count);
+}
+
+static int attach_to(struct transport *transport, int device_fd)
 {
     static const struct fuse_custom_io io = {.read = read_device, .writev = write_device};
-    if (!transport->prepared) {
-        return 0;
-    }
-    struct fuse_session *session = transport->fs->session;
-    return -fuse_session_custom_io(session, &io, fuse_session_fd(session));
+    return -fuse_session_custom_io(transport->host.session, &io, device_fd);
+}
+
+int transport_attach(struct transport *transport)
+{
+    return attach_to(transport, fuse_session_fd(transport->host.session));
 }
 
 static void drop_group(struct transport *transport)
@@ -128,21 +183,21 @@ static void drop_group(struct transport *transport)
     uring_group_stop(&transport->group);
 }
 
-int transport_start(struct transport *transport)
+static int start_rings(struct transport *transport)
 {
     if (!transport->prepared) {
         return 0;
     }
-    bool wanted = transport->fs->options->transport == TRANSPORT_URING;
+    bool wanted = transport->options->transport == TRANSPORT_URING;
     if (!transport->accepted) {
         give_reason(transport, "the kernel did not offer FUSE-over-io_uring", 0);
         drop_group(transport);
         return wanted ? EOPNOTSUPP : 0;
     }
-    int device_fd = fuse_session_fd(transport->fs->session);
+    int device_fd = fuse_session_fd(transport->host.session);
     /* Before the first request may come: it is answered through here. */
     transport->active = true;
-    int status = uring_group_serve(&transport->group, device_fd, transport->payload_bytes);
+    int status = uring_group_serve(&transport->group, transport->options->mountpoint, device_fd, transport->payload_bytes);
     if (status == 0) {
         return 0;
     }
@@ -152,10 +207,79 @@ int transport_start(struct transport *transport)
     bool gave_up = status != ETIMEDOUT && uring_make_kernel_give_up(device_fd);
     drop_group(transport);
     if (!gave_up) {
-        report("%s, and the kernel waits for it", transport->reason);
+        report("FUSE-over-io_uring: %s; mount with -o transport=plain", transport->reason);
         return status;
     }
     return wanted ? status : 0;
+}
+
+int transport_start(struct transport *transport)
+{
+    int status = 0;
+    while (status == 0 && !transport->initialised) {
+        status = loop_step(&transport->loop);
+    }
+    if (status == 0) {
+        status = start_rings(transport);
+    }
+    /* With io_uring, nobody waits for what comes from the device. */
+    transport->loop.polls = !transport->options->no_busy_poll && !transport->active;
+    return status;
+}
+
+int transport_run(struct transport *transport)
+{
+    int status = loop_run(&transport->loop);
+    int failure = atomic_load(&transport->group.failure);
+    if (failure != 0) {
+        report("FUSE-over-io_uring: the kernel refused a ring entry: %s; mount again, if necessary with -o "
+               "transport=plain",
+               strerror(failure));
+        return failure;
+    }
+    return status;
+}
+
+void transport_interrupt(struct transport *transport)
+{
+    loop_interrupt(&transport->loop);
+}
+
+void transport_save(struct transport *transport, struct handover *state)
+{
+    handover_begin(state, "transport");
+    handover_put_fd(state, "device", fuse_session_fd(transport->host.session));
+    handover_put_bytes(state, "bytes", transport->init, transport->init_bytes);
+    handover_put_text(state, "reason", transport->reason);
+    parked_save(&transport->loop.parked, state);
+}
+
+int transport_resume(struct transport *transport, const struct handover *state)
+{
+    const struct handover_record *saved = handover_first(state, "transport");
+    const char *reason = handover_text(saved, "reason");
+    int device_fd = handover_fd(saved, "device");
+    if (device_fd < 0) {
+        return EBADF;
+    }
+    give_reason(transport, reason != NULL ? reason : "", 0);
+    transport->resumed = true;
+    transport->replayed = saved;
+    int status = attach_to(transport, device_fd);
+    if (status != 0) {
+        close(device_fd);
+    }
+    return status;
+}
+
+int transport_replay(struct transport *transport, const struct handover *state)
+{
+    int status = 0;
+    transport->replayed = handover_first(state, "request");
+    while (status == 0 && transport->replayed != NULL) {
+        status = loop_step(&transport->loop);
+    }
+    return status;
 }
 
 bool transport_asks_itself(const struct transport *transport, pid_t thread_id)

@@ -19,29 +19,72 @@
 #include <stdint.h>
 #include <sys/types.h>
 
-#include "fs/transport/uring_queue.h"
+#include "fs/process/options.h"
+#include "fs/transport/colocation.h"
+#include "fs/transport/loop.h"
+#include "fs/transport/request.h"
+#include "fs/transport/uring.h"
 
-enum transport_choice { TRANSPORT_AUTO, TRANSPORT_URING, TRANSPORT_PLAIN };
+struct handover;
+struct handover_record;
 
+/* A process has one transport at a time. */
 struct transport {
-    struct fs *fs;
-    bool prepared;        /* rings are there */
-    bool active;          /* requests come by io_uring */
-    char reason[160];     /* why they do not */
-    uint64_t init_unique; /* of the INIT request that offers it; 0: none */
-    bool accepted;        /* we have said yes */
+    struct request_host host;
+    const struct fs_options *options;
+    struct loop loop;
+    struct colocation colocation;
+    bool prepared;    /* rings are there */
+    bool active;      /* requests come by io_uring */
+    char reason[160]; /* why they do not */
+    bool offered;     /* by the kernel's INIT request */
+    bool accepted;    /* we have said yes */
     size_t payload_bytes;
     struct uring_group group;
+
+    uint64_t init_unique; /* of the INIT request until it is answered; else 0 */
+    bool initialised;     /* the kernel and we agree */
+    size_t init_bytes;
+    unsigned char init[256]; /* the INIT request, for a successor */
+
+    /* after a restart: what is received before anything is read from the device */
+    bool resumed;
+    const struct handover_record *replayed;
 };
 
+/* Uses transport, mountpoint and no_busy_poll of the options. */
+void transport_init(struct transport *transport, const struct request_host *host, const struct fs_options *options);
+void transport_fini(struct transport *transport);
+
 /* Before mounting. 0, or an errno if TRANSPORT_URING cannot be had; `reason` says why it is not. */
-int transport_prepare(struct transport *transport, struct fs *fs);
+int transport_prepare(struct transport *transport);
 
 /* After mounting: puts itself between libfuse and the device. 0 or an errno. */
 int transport_attach(struct transport *transport);
 
-/* After INIT: requests may come. 0, or an errno: the session must end. */
+/*
+ * In place of the two calls above: continues the connection that transport_save() saved. `state` must stay until
+ * transport_replay() returns. 0 or an errno.
+ */
+int transport_resume(struct transport *transport, const struct handover *state);
+
+/* Handles INIT; requests may come afterwards. 0, ESHUTDOWN if it was unmounted meanwhile, or another errno. */
 int transport_start(struct transport *transport);
+
+/* Handles the requests that were parked when the state was saved. Returns as transport_start(). */
+int transport_replay(struct transport *transport, const struct handover *state);
+
+/* Serves. Returns ESHUTDOWN after an unmount, EINTR after transport_interrupt(), or the errno of a failure. */
+int transport_run(struct transport *transport);
+
+/* Ends transport_run() between two requests, and waits for that. Any other thread. */
+void transport_interrupt(struct transport *transport);
+
+/*
+ * Saves the connection, which must not use io_uring. Call loop_settle() first, and then answer each parked request with
+ * ERESTART: that answer does not reach the kernel.
+ */
+void transport_save(struct transport *transport, struct handover *state);
 
 /* Was this request made by a thread of the transport itself (uring_nudge.h), which wants any answer, and at once? */
 bool transport_asks_itself(const struct transport *transport, pid_t thread_id);

@@ -11,8 +11,6 @@
 #include <linux/fuse.h>
 #include <utlist.h>
 
-#include "fs/state/fs_state.h"
-
 /* Room in front of the payload: the entry's header, then what libfuse wants to see in front of the payload. */
 static size_t lay_out(struct ring_entry *entry)
 {
@@ -20,7 +18,7 @@ static size_t lay_out(struct ring_entry *entry)
     memcpy(&in, entry->header->in_out, sizeof in);
     size_t payload_bytes = entry->header->payload_bytes;
     size_t operation_bytes = in.len - sizeof in - payload_bytes;
-    colocation_note(&entry->queue->group->fs->colocation, &entry->queue->server, &in);
+    colocation_note(entry->queue->group->colocation, &entry->queue->server, &in);
     entry->unique = in.unique;
     entry->commit_id = entry->header->commit_id;
     if (in.len < sizeof in + payload_bytes || operation_bytes > sizeof entry->header->operation ||
@@ -37,23 +35,22 @@ static size_t lay_out(struct ring_entry *entry)
 
 void ring_entry_process(struct ring_entry *entry)
 {
-    struct fs *fs = entry->queue->group->fs;
+    const struct request_host *host = entry->request.source->host;
     atomic_store_explicit(&entry->state, 0, memory_order_relaxed);
     if (lay_out(entry) == 0) {
         struct fuse_out_header refusal = {.len = sizeof refusal, .error = -EIO, .unique = entry->unique};
         struct iovec part = {.iov_base = &refusal, .iov_len = sizeof refusal};
         ring_entry_answer(entry, &part, 1);
-        ring_entry_handled(entry);
+        ring_entry_handled(&entry->request);
         return;
     }
-    reclaim_note(&fs->reclaim);
-    entry->request.fs = fs;
+    request_note_activity(host);
     request_set_current(&entry->request);
-    fuse_session_process_buf(fs->session, &entry->request.buffer);
+    fuse_session_process_buf(host->session, &entry->request.buffer);
     struct request *left = request_current();
     request_set_current(NULL);
     if (left != NULL) {
-        ring_entry_handled(entry);
+        ring_entry_handled(&entry->request);
     }
 }
 
@@ -85,9 +82,9 @@ static void note(struct ring_entry *entry, unsigned what)
     }
 }
 
-void ring_entry_handled(struct ring_entry *entry)
+void ring_entry_handled(struct request *request)
 {
-    note(entry, ENTRY_HANDLED);
+    note(request->ring_entry, ENTRY_HANDLED);
 }
 
 static struct ring_entry **parking_place(struct uring_group *group, uint64_t unique)
@@ -167,8 +164,9 @@ static bool was_interrupted(const struct ring_entry *entry)
     return state == 'D' || ((own | shared) & ~blocked) != 0;
 }
 
-bool ring_entry_park(struct ring_entry *entry)
+bool ring_entry_park(struct request *request)
 {
+    struct ring_entry *entry = request->ring_entry;
     if (was_interrupted(entry)) {
         return false;
     }

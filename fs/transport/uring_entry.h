@@ -9,7 +9,7 @@
 #include "fs/transport/colocation.h"
 #include "fs/transport/fuse_uring_abi.h"
 #include "fs/transport/request.h"
-#include "fs/transport/uring_queue.h"
+#include "fs/transport/uring.h"
 
 /* Entries of one CPU. */
 struct ring_cpu {

@@ -11,8 +11,6 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "fs/state/fs_state.h"
-#include "fs/process/options.h"
 #include "fs/transport/uring_nudge.h"
 
 #define STAGE_SECONDS 5
@@ -164,11 +162,13 @@ static void end_threads(struct uring_group *group, unsigned started_count)
     pthread_mutex_destroy(&group->mutex);
 }
 
-int uring_group_start(struct uring_group *group, struct fs *fs)
+int uring_group_start(struct uring_group *group, const struct request_host *host, struct colocation *colocation)
 {
     cpu_set_t mine;
     unsigned started_count = 0;
-    *group = (struct uring_group){.fs = fs, .possible_cpus = possible_cpu_count()};
+    *group = (struct uring_group){.source = {host, ring_entry_park, ring_entry_handled},
+                                  .colocation = colocation,
+                                  .possible_cpus = possible_cpu_count()};
     pthread_mutex_init(&group->mutex, NULL);
     pthread_cond_init(&group->changed, NULL);
     int status = sched_getaffinity(0, sizeof mine, &mine) != 0 ? errno : make_queues(group, &mine);
@@ -189,12 +189,12 @@ int uring_group_start(struct uring_group *group, struct fs *fs)
     return status;
 }
 
-int uring_group_serve(struct uring_group *group, int device_fd, size_t payload_bytes)
+int uring_group_serve(struct uring_group *group, const char *mountpoint, int device_fd, size_t payload_bytes)
 {
     size_t page_bytes = (size_t)sysconf(_SC_PAGESIZE);
     group->device_fd = device_fd;
     group->payload_bytes = (payload_bytes + page_bytes - 1) / page_bytes * page_bytes;
-    group->nudge = uring_nudge_start(group->fs->options->mountpoint, group->possible_cpus);
+    group->nudge = uring_nudge_start(mountpoint, group->possible_cpus);
     set_stage(group, URING_REGISTER);
     int status = wait_for_queues(group);
     if (status == 0) {

@@ -11,8 +11,6 @@
 
 #include <utlist.h>
 
-#include "fs/state/fs_state.h"
-#include "fs/process/report.h"
 #include "fs/transport/uring_nudge.h"
 
 #define SQ_ENTRIES 64
@@ -121,6 +119,8 @@ static void init_entry(struct uring_queue *queue, struct ring_cpu *cpu, struct r
     entry->payload = memory + FRONT_BYTES;
     entry->parts[0] = (struct iovec){.iov_base = entry->header, .iov_len = sizeof *entry->header};
     entry->parts[1] = (struct iovec){.iov_base = entry->payload, .iov_len = payload_bytes};
+    entry->request.fs = queue->group->source.host->fs;
+    entry->request.source = &queue->group->source;
     entry->request.ring_entry = entry;
     entry->request.reply = entry->payload;
     LL_PREPEND2(queue->entries, entry, sibling);
@@ -349,6 +349,21 @@ static void commit_answered(struct uring_queue *queue)
     }
 }
 
+/*
+ * After one failed registration the kernel switches io_uring off for the connection. Requests that are in our entries
+ * or in its queues can then never be answered, and only the end of the session releases their callers.
+ */
+static void fail_if_refused(struct uring_group *group, const struct ring_entry *entry, int status)
+{
+    const struct request_host *host = group->source.host;
+    bool disconnected = status == ENOTCONN || status == ECONNABORTED || status == ECANCELED || status == ENODEV;
+    bool refused = status == EOPNOTSUPP || (entry->commit_id == 0 && !disconnected);
+    int none = 0;
+    if (refused && atomic_compare_exchange_strong(&group->failure, &none, status) && host->on_failure != NULL) {
+        host->on_failure(host->context);
+    }
+}
+
 static void complete(struct uring_queue *queue, const struct io_uring_cqe *cqe)
 {
     if (cqe->user_data == EVENT_DATA) {
@@ -367,6 +382,7 @@ static void complete(struct uring_queue *queue, const struct io_uring_cqe *cqe)
     if (cqe->res < 0) {
         entry->cpu->entry_count--;
         queue->disconnected = true;
+        fail_if_refused(queue->group, entry, -cqe->res);
     } else if (atomic_load(&queue->group->stage) == URING_SERVE) {
         ring_entry_process(entry);
     }

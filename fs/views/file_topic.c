@@ -178,7 +178,7 @@ static size_t cached_read_max(const struct request *request, struct open_file *f
     if (request->ring_entry != NULL) {
         return CACHED_READ_BYTES_MAX;
     }
-    uint64_t number = request->fs->loop.received_count;
+    uint64_t number = request->fs->transport.loop.received_count;
     bool alone = number == file->device_read + 1;
     file->device_read = number;
     return alone ? CACHED_READ_BYTES_MAX : CACHED_READ_BYTES_MAX_AMONG_OTHERS;

@@ -79,7 +79,7 @@ static int fill_options(struct request *request, const struct open_file *file, s
     text_printf(text, "nonblock=%s\n", nonblock[options->nonblock]);
     text_printf(text, "transport=%s\n", transports[options->transport]);
     text_printf(text, "transport_in_use=%s\n", transport);
-    const char *not_colocated = options->no_colocation ? "switched off" : fs->colocation.reason;
+    const char *not_colocated = options->no_colocation ? "switched off" : fs->transport.colocation.reason;
     text_printf(text, "colocation=%s\n", yes_or_no(not_colocated == NULL));
     text_printf(text, "colocation_reason=%s\n", not_colocated != NULL ? not_colocated : "");
     text_printf(text, "busy_poll=%s\n", yes_or_no(!options->no_busy_poll && !fs->transport.active));

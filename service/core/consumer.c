@@ -9,7 +9,7 @@
 
 #include <utlist.h>
 
-#include "fs/transport/uring_queue.h"
+#include "fs/transport/uring_answer.h"
 
 #define HASH_NONFATAL_OOM 1
 #define uthash_nonfatal_oom(element) ((element)->stored = false)

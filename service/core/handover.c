@@ -309,7 +309,7 @@ int handover_send(const struct handover *state, int socket_fd)
 static int receive_fds(struct handover *state, int socket_fd)
 {
     unsigned char more = 1;
-    while (more != 0) {
+    while (more != 0 || state->fd_count == 0) {
         union fd_message control = {.bytes = {0}};
         struct iovec part = {&more, 1};
         struct msghdr message = {

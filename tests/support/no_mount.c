@@ -1,7 +1,7 @@
 /*
  * no_mount.c - for what is linked with fs/consumer.c and has no mount: no answer is ever on its way.
  */
-#include "fs/transport/uring_queue.h"
+#include "fs/transport/uring_answer.h"
 
 struct uring_answer uring_last_answer(void)
 {

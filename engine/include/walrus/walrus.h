@@ -231,6 +231,19 @@ enum walrus_code walrus_open(const struct walrus_options *options, struct walrus
  */
 enum walrus_code walrus_close(struct walrus_log *log, struct walrus_error *error);
 
+/*
+ * Passes a log to another process without ever unlocking it. Stores duplicates of the descriptors that lock this
+ * process's open logs (up to two per log) in `fds`, and returns their number or a negated errno. A log then stays locked
+ * after walrus_close(), until every copy of these descriptors is closed.
+ */
+int walrus_locks_export(int *fds, size_t capacity);
+
+/*
+ * Lets walrus_open() in this process share the locks that walrus_locks_export() returned. The exporter must have closed
+ * the log. The array and the descriptors stay the caller's, and must be valid until a call with a count of 0.
+ */
+void walrus_locks_import(const int *fds, size_t count);
+
 /* Makes durable everything appended to any topic before the call, whatever the sync policies. */
 enum walrus_code walrus_sync(struct walrus_log *log, struct walrus_error *error);
 

@@ -46,13 +46,12 @@ static struct stat attributes_of(struct fs *fs, fuse_ino_t node_id)
 
 static void null_init(void *userdata, struct fuse_conn_info *connection)
 {
-    struct fs *fs = userdata;
+    (void)userdata;
     if (connection->max_write > FS_MAX_WRITE_BYTES) {
         connection->max_write = FS_MAX_WRITE_BYTES;
     }
     connection->want &= ~(unsigned)(FUSE_CAP_WRITEBACK_CACHE | FUSE_CAP_SPLICE_READ | FUSE_CAP_SPLICE_WRITE |
                                     FUSE_CAP_SPLICE_MOVE | FUSE_CAP_ASYNC_DIO | FUSE_CAP_HANDLE_KILLPRIV);
-    fs->initialised = true;
 }
 
 static void null_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
@@ -163,14 +162,24 @@ static bool restore_threads(void *context)
     return true;
 }
 
+static void stop(void *transport)
+{
+    transport_interrupt(transport);
+}
+
 static int serve_own(struct fs *fs)
 {
     struct signal_watch watch;
-    int status = signals_watch(&watch, fs->session, NULL, NULL);
+    int status = signals_watch(&watch, stop, NULL, &fs->transport);
     if (status == 0) {
-        colocation_start(&fs->colocation, restore_threads, NULL);
-        status = loop_run(fs, on_ready);
-        colocation_stop(&fs->colocation);
+        colocation_start(&fs->transport.colocation, restore_threads, NULL);
+        status = transport_start(&fs->transport);
+        if (status == 0) {
+            on_ready(fs);
+            status = transport_run(&fs->transport);
+        }
+        status = status == ESHUTDOWN || status == EINTR ? 0 : status;
+        colocation_stop(&fs->transport.colocation);
         transport_drain(&fs->transport);
         signals_unwatch(&watch);
     }
@@ -196,7 +205,7 @@ static int serve_with_libfuse(struct fs *fs, bool threads)
 static int mount_and_serve(struct fs *fs, const char *loop)
 {
     bool own = strncmp(loop, "libfuse", 7) != 0;
-    int status = own ? transport_prepare(&fs->transport, fs) : 0;
+    int status = own ? transport_prepare(&fs->transport) : 0;
     if (status != 0) {
         report("%s", fs->transport.reason);
         return EX_UNAVAILABLE;
@@ -241,7 +250,6 @@ int main(int argc, char **argv)
     options.transport = loops[which].transport;
     options.mountpoint = argv[2];
     fs.options = &options;
-    loop_init(&fs.loop);
     if (node_table_init(&fs.nodes) != 0) {
         return EX_OSERR;
     }
@@ -249,6 +257,8 @@ int main(int argc, char **argv)
     if (fs.session == NULL) {
         return EX_OSERR;
     }
+    struct request_host host = {.session = fs.session, .fs = &fs, .on_failure = stop, .context = &fs.transport};
+    transport_init(&fs.transport, &host, &options);
     if (strncmp(argv[1], "libfuse", 7) != 0) {
         signals_block();
     }
@@ -256,6 +266,6 @@ int main(int argc, char **argv)
     fuse_session_destroy(fs.session);
     fuse_opt_free_args(&args);
     node_table_fini(&fs.nodes);
-    loop_fini(&fs.loop);
+    transport_fini(&fs.transport);
     return code;
 }

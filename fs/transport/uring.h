@@ -1,5 +1,5 @@
 /*
- * uring_queue.h - FUSE-over-io_uring: rings, the threads that serve them, and the memory that requests come in.
+ * uring.h - FUSE-over-io_uring: rings, the threads that serve them, and the memory that requests come in.
  *
  * The kernel puts the requests of each CPU into entries that we registered for that CPU, and an entry comes back with
  * the answer. One thread per CPU that we may run on, pinned to it, serves that CPU's entries; so a request is answered
@@ -16,9 +16,10 @@
  *
  * Failures: no ring, no thread, no memory at the start, or an entry that the kernel refuses: the caller goes on with
  * the device (transport.c). Without memory for more entries, what there is is used, and requests wait in the kernel.
+ * If the kernel refuses an entry later, it takes no more answers by io_uring, and the session ends with an error.
  */
-#ifndef WALRUSFS_URING_QUEUE_H
-#define WALRUSFS_URING_QUEUE_H
+#ifndef WALRUSFS_URING_H
+#define WALRUSFS_URING_H
 
 #include <pthread.h>
 #include <stdatomic.h>
@@ -28,7 +29,10 @@
 #include <sys/types.h>
 #include <sys/uio.h>
 
-struct fs;
+#include "fs/transport/request.h"
+#include "fs/transport/uring_answer.h"
+
+struct colocation;
 struct ring_entry;
 struct uring_nudge;
 struct uring_queue;
@@ -44,7 +48,9 @@ enum uring_stage {
 #define URING_PARKING_PLACES 1024
 
 struct uring_group {
-    struct fs *fs;
+    struct request_source source;
+    struct colocation *colocation;
+    atomic_int failure; /* errno with which the kernel refused an entry after the start; else 0 */
     struct uring_queue *queues;
     unsigned queue_count;
     unsigned possible_cpus;
@@ -62,13 +68,13 @@ struct uring_group {
 };
 
 /* Makes rings and threads, and tries them. 0, or an errno with nothing left behind. */
-int uring_group_start(struct uring_group *group, struct fs *fs);
+int uring_group_start(struct uring_group *group, const struct request_host *host, struct colocation *colocation);
 
 /*
  * Gives the kernel its first entries, and serves. To be called when INIT has been answered. An errno: no request will
  * come this way; uring_group_stop() is still to be called.
  */
-int uring_group_serve(struct uring_group *group, int device_fd, size_t payload_bytes);
+int uring_group_serve(struct uring_group *group, const char *mountpoint, int device_fd, size_t payload_bytes);
 
 /* No handler of a request that comes this way is started any more when this returns. Answers still go through. */
 void uring_group_drain(struct uring_group *group);
@@ -85,20 +91,8 @@ struct ring_entry *uring_find_entry(struct uring_group *group, uint64_t unique);
 /* Answers, with a struct fuse_out_header first. Bytes as writev(2). */
 ssize_t ring_entry_answer(struct ring_entry *entry, const struct iovec *parts, int part_count);
 
-/* An answer that may still be on its way to the kernel. Zero-initialised it has arrived. */
-struct uring_answer {
-    const struct ring_entry *entry;
-    uint32_t number; /* of the entry's answers */
-};
-
-/* The last one that this thread gave. */
-struct uring_answer uring_last_answer(void);
-
-/* Whether it is the kernel's, so that it reaches who asked, whatever becomes of us. Ask before uring_group_stop(). */
-bool uring_answer_has_arrived(const struct uring_answer *answer);
-
 /* request_park() and request_release() for requests that came this way. */
-bool ring_entry_park(struct ring_entry *entry);
-void ring_entry_handled(struct ring_entry *entry);
+bool ring_entry_park(struct request *request);
+void ring_entry_handled(struct request *request);
 
 #endif

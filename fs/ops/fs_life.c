@@ -1,0 +1,65 @@
+#include "fs/ops/fs_life.h"
+
+#include "fs/state/fs_state.h"
+
+#define CHANGERS_MAX 32
+#define READERS_MAX 8
+#define APPENDERS_MAX 32
+
+void fs_prepare(struct fs *fs)
+{
+    (void)fs;
+}
+
+int fs_init(struct fs *fs)
+{
+    open_file_list_init(&fs->files);
+    budget_init(&fs->budget, &fs->options->batch_bytes_max);
+    budget_init(&fs->opens, &fs->options->batch_bytes_max);
+    topic_uses_init(&fs->uses);
+    waiting_list_init(&fs->waitings);
+    durable_writes_init(&fs->durable_writes, &fs->changers);
+    file_lock_table_init(&fs->locks);
+    error_list_init(fs->errors);
+    return node_table_init(&fs->nodes);
+}
+
+/* A pool that passes work to another one starts after it and ends before it. */
+int fs_start(struct fs *fs)
+{
+    int status = workers_start(&fs->changers, CHANGERS_MAX);
+    if (status != 0) {
+        return status;
+    }
+    status = workers_start(&fs->readers, READERS_MAX);
+    if (status == 0) {
+        status = workers_start(&fs->appenders, APPENDERS_MAX);
+        if (status == 0) {
+            return 0;
+        }
+        workers_stop(&fs->readers);
+    }
+    workers_stop(&fs->changers);
+    return status;
+}
+
+void fs_stop(struct fs *fs)
+{
+    workers_stop(&fs->appenders);
+    workers_stop(&fs->readers);
+    workers_stop(&fs->changers);
+}
+
+void fs_fini(struct fs *fs)
+{
+    open_file_destroy_all(fs);
+    node_table_fini(&fs->nodes);
+    waiting_list_fini(&fs->waitings);
+    durable_writes_fini(&fs->durable_writes);
+    file_lock_table_fini(&fs->locks);
+    open_file_list_fini(&fs->files);
+    budget_fini(&fs->budget);
+    budget_fini(&fs->opens);
+    topic_uses_fini(&fs->uses);
+    error_list_fini(fs->errors);
+}
