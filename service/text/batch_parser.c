@@ -6,6 +6,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
+
+#include "service/text/words.h"
 
 /* Memory above this is given back with the batch that needed it. */
 #define DATA_KEEP_BYTES ((size_t)1 << 20)
@@ -73,7 +76,13 @@ static bool fail(struct batch_parser *parser, int failed_errno, const char *form
 
 static bool fail_for_memory(struct batch_parser *parser)
 {
-    return fail(parser, ENOMEM, BUDGET_REFUSAL);
+    return fail(parser, ENOMEM, "cannot stage the entry: " BUDGET_REFUSAL);
+}
+
+static bool fail_for_entry_size(struct batch_parser *parser)
+{
+    return fail(parser, EMSGSIZE, "the entry exceeds the limit of %llu bytes; split it",
+                (unsigned long long)parser->limits.entry_bytes);
 }
 
 /* Adds bytes to the entry that is being staged, the last one. */
@@ -81,11 +90,12 @@ static bool stage_bytes(struct batch_parser *parser, const uint8_t *bytes, size_
 {
     struct batch_staged_entry *entry = &parser->entries[parser->entry_count - 1];
     if (length > parser->limits.entry_bytes - entry->length) {
-        return fail(parser, EMSGSIZE, "an entry of more than %llu bytes",
-                    (unsigned long long)parser->limits.entry_bytes);
+        return fail_for_entry_size(parser);
     }
     if (length > parser->limits.total_bytes - parser->data_length) {
-        return fail(parser, EFBIG, "a batch of more than %llu bytes", (unsigned long long)parser->limits.total_bytes);
+        return fail(parser, EFBIG, "the batch exceeds the limit of %llu bytes; %s",
+                    (unsigned long long)parser->limits.total_bytes,
+                    parser->limits.total_advice != NULL ? parser->limits.total_advice : "split it");
     }
     size_t needed = parser->data_length + length;
     if (!budget_grow(parser->share, &parser->data, &parser->data_capacity, needed, false)) {
@@ -139,13 +149,16 @@ static bool stage_entry(struct batch_parser *parser, size_t length)
     memcpy(topic, parser->head, length);
     topic[length] = '\0';
     if (length > WALRUS_NAME_MAX) {
-        return fail(parser, ENAMETOOLONG, "a topic name of more than %u bytes", WALRUS_NAME_MAX);
+        return fail(parser, ENAMETOOLONG, "the topic name exceeds the limit of %u bytes", WALRUS_NAME_MAX);
     }
     if (strlen(topic) != length || !walrus_name_is_valid(topic)) {
-        return fail(parser, EINVAL, "'%.60s' is not a topic name", topic);
+        return fail(parser, EINVAL,
+                    "invalid topic name '%.60s' (each part needs 1 to %u bytes, no control characters, and no leading "
+                    "'.' or '@')",
+                    topic, WALRUS_NAME_COMPONENT_MAX);
     }
     if (parser->entry_count == parser->limits.entry_count) {
-        return fail(parser, E2BIG, "a batch of more than %zu entries", parser->limits.entry_count);
+        return fail(parser, E2BIG, "the batch exceeds the limit of %zu entries; split it", parser->limits.entry_count);
     }
     if (parser->entry_count == parser->entry_capacity) {
         size_t capacity = parser->entry_capacity > 0 ? parser->entry_capacity * 2 : 64;
@@ -168,34 +181,44 @@ static bool stage_entry(struct batch_parser *parser, size_t length)
     return true;
 }
 
-static bool head_is(const struct batch_parser *parser, const char *word)
+/* The command in the head, which a comment may follow. BATCH_MORE if there is none. */
+static enum batch_event command_in_head(const struct batch_parser *parser)
 {
-    return parser->head_length == strlen(word) && memcmp(parser->head, word, parser->head_length) == 0;
+    const char *comment = memchr(parser->head, '#', parser->head_length);
+    size_t length = comment != NULL ? (size_t)(comment - parser->head) : parser->head_length;
+    if (word_is(parser->head, length, "COMMIT")) {
+        return BATCH_COMMIT;
+    }
+    return word_is(parser->head, length, "ABORT") ? BATCH_ABORT : BATCH_MORE;
 }
 
-/* A line without a TAB that is no command: <topic> SPACE = <length>. */
-static bool start_binary(struct batch_parser *parser)
+/* Whether the head is <topic> SPACE = <length>. If so, the digits are the bytes from *start up to *end. */
+static bool is_binary_head(const struct batch_parser *parser, size_t *start, size_t *end)
 {
-    size_t digits = 0;
     size_t at = parser->head_length;
+    while (at > 0 && (parser->head[at - 1] == ' ' || parser->head[at - 1] == '\r')) {
+        at--;
+    }
+    *end = at;
     while (at > 0 && parser->head[at - 1] >= '0' && parser->head[at - 1] <= '9') {
         at--;
-        digits++;
     }
-    if (digits == 0 || at < 3 || parser->head[at - 1] != '=' || parser->head[at - 2] != ' ') {
-        return fail(parser, EINVAL, "neither '<topic> TAB <payload>', '<topic> =<length>', COMMIT nor ABORT");
-    }
+    *start = at;
+    return at < *end && at >= 3 && parser->head[at - 1] == '=' && parser->head[at - 2] == ' ';
+}
+
+static bool start_binary(struct batch_parser *parser, size_t at, size_t end)
+{
+    size_t digits = end - at;
     if (digits > LENGTH_DIGITS_MAX) {
-        return fail(parser, EMSGSIZE, "an entry of more than %llu bytes",
-                    (unsigned long long)parser->limits.entry_bytes);
+        return fail_for_entry_size(parser);
     }
     uint64_t length = 0;
-    for (size_t i = at; i < parser->head_length; i++) {
+    for (size_t i = at; i < end; i++) {
         length = length * 10 + (uint64_t)(parser->head[i] - '0');
     }
     if (length > parser->limits.entry_bytes) {
-        return fail(parser, EMSGSIZE, "an entry of more than %llu bytes",
-                    (unsigned long long)parser->limits.entry_bytes);
+        return fail_for_entry_size(parser);
     }
     if (!stage_entry(parser, at - 2)) {
         return false;
@@ -203,6 +226,25 @@ static bool start_binary(struct batch_parser *parser)
     parser->line++;
     parser->bytes_left = length;
     parser->state = length > 0 ? BATCH_IN_BYTES : BATCH_AFTER_BYTES;
+    return true;
+}
+
+/* A whole line without a TAB. A binary entry comes first, since its topic may be called "COMMIT" or "#1". */
+static bool end_head(struct batch_parser *parser, enum batch_event *event)
+{
+    size_t start;
+    size_t end;
+    if (is_binary_head(parser, &start, &end)) {
+        return start_binary(parser, start, end);
+    }
+    size_t length = parser->head_length;
+    const char *text = word_trim(parser->head, &length);
+    *event = command_in_head(parser);
+    if (*event == BATCH_MORE && length > 0 && text[0] != '#') {
+        return fail(parser, EINVAL, "expected '<topic> TAB <payload>', '<topic> =<length>', COMMIT or ABORT");
+    }
+    parser->line++;
+    parser->head_length = 0;
     return true;
 }
 
@@ -217,21 +259,17 @@ static bool take_head(struct batch_parser *parser, const uint8_t **at, const uin
             return stage_entry(parser, parser->head_length);
         }
         if (byte == '\n') {
-            if (head_is(parser, "COMMIT")) {
-                *event = BATCH_COMMIT;
-            } else if (head_is(parser, "ABORT")) {
-                *event = BATCH_ABORT;
-            } else {
-                return start_binary(parser);
-            }
-            parser->line++;
-            parser->head_length = 0;
-            return true;
+            return end_head(parser, event);
         }
         if (parser->head_length == sizeof parser->head - 1) {
-            return fail(parser, EINVAL, "no TAB or '=<length>' within %zu bytes", parser->head_length);
+            return fail(parser, EINVAL, "no TAB or '=<length>' within %zu bytes; a line must start with a topic name",
+                        parser->head_length);
         }
         parser->head[parser->head_length++] = (char)byte;
+        /* Each of several files that are concatenated may start with a byte order mark. */
+        if (parser->entry_count == 0 && word_bom_length(parser->head, parser->head_length) > 0) {
+            parser->head_length = 0;
+        }
     }
     return true;
 }
@@ -274,8 +312,13 @@ static bool take_bytes(struct batch_parser *parser, const uint8_t **at, const ui
 
 static bool take_end_of_bytes(struct batch_parser *parser, const uint8_t **at)
 {
-    if (*(*at)++ != '\n') {
-        return fail(parser, EINVAL, "no newline after the bytes of an entry");
+    uint8_t byte = *(*at)++;
+    if (byte == '\r' && parser->state == BATCH_AFTER_BYTES) {
+        parser->state = BATCH_AFTER_CR;
+        return true;
+    }
+    if (byte != '\n') {
+        return fail(parser, EINVAL, "no newline after the bytes of an entry; check its length");
     }
     parser->line++;
     parser->state = BATCH_IN_HEAD;
@@ -284,9 +327,8 @@ static bool take_end_of_bytes(struct batch_parser *parser, const uint8_t **at)
 
 static enum batch_event take_after_failure(struct batch_parser *parser, const uint8_t **at, const uint8_t *end)
 {
-    static const char abort_line[] = "ABORT\n";
     size_t length = (size_t)(end - *at);
-    bool is_abort = length == sizeof abort_line - 1 && memcmp(*at, abort_line, length) == 0;
+    bool is_abort = length > 0 && end[-1] == '\n' && word_is(*at, length, "ABORT");
     for (const uint8_t *byte = *at; byte < end; byte++) {
         parser->line += *byte == '\n';
     }
@@ -297,6 +339,13 @@ static enum batch_event take_after_failure(struct batch_parser *parser, const ui
     batch_parser_reset(parser);
     parser->aborted_count = 0;
     return BATCH_ABORT;
+}
+
+static void abort_batch(struct batch_parser *parser)
+{
+    size_t count = parser->entry_count;
+    batch_parser_reset(parser);
+    parser->aborted_count = count;
 }
 
 enum batch_event batch_parser_feed(struct batch_parser *parser, const void **data, size_t *length)
@@ -321,6 +370,7 @@ enum batch_event batch_parser_feed(struct batch_parser *parser, const void **dat
             taken = take_bytes(parser, &at, end);
             break;
         case BATCH_AFTER_BYTES:
+        case BATCH_AFTER_CR:
             taken = take_end_of_bytes(parser, &at);
             break;
         case BATCH_IN_FAILURE:
@@ -335,11 +385,63 @@ enum batch_event batch_parser_feed(struct batch_parser *parser, const void **dat
         }
     }
     if (event == BATCH_ABORT) {
-        size_t count = parser->entry_count;
-        batch_parser_reset(parser);
-        parser->aborted_count = count;
+        abort_batch(parser);
     }
     *data = at;
     *length = (size_t)(end - at);
     return event;
+}
+
+/* A writer that was killed after "commit" of the line "commits TAB ..." must not commit half of its batch. */
+static bool head_starts_a_topic(const struct batch_parser *parser)
+{
+    for (size_t i = 0; i < parser->topic_count; i++) {
+        if (strncmp(parser->topics[i], parser->head, parser->head_length) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+enum batch_event batch_parser_last_command(const struct batch_parser *parser)
+{
+    return parser->state == BATCH_IN_HEAD && !head_starts_a_topic(parser) ? command_in_head(parser) : BATCH_MORE;
+}
+
+enum batch_event batch_parser_finish(struct batch_parser *parser)
+{
+    enum batch_event event = batch_parser_last_command(parser);
+    if (event == BATCH_ABORT) {
+        abort_batch(parser);
+    }
+    return event;
+}
+
+const char *batch_parser_missed_commit(const struct batch_parser *parser)
+{
+    static const char word[] = "COMMIT";
+    const size_t word_length = sizeof word - 1;
+    if (parser->entry_count == 0 || parser->entries[parser->entry_count - 1].length <= word_length) {
+        return NULL;
+    }
+    const struct batch_staged_entry *last = &parser->entries[parser->entry_count - 1];
+    const char *payload = (const char *)parser->data + last->offset;
+    size_t length = last->length;
+    const char *text = word_trim(payload, &length);
+    if (length < word_length) {
+        return NULL;
+    }
+    const char *found = text + length - word_length;
+    if (found == payload || strncasecmp(found, word, word_length) != 0) {
+        return NULL;
+    }
+    return found[-1] == '\r' ? "the lines end in CR alone, which is part of a payload; save the text with LF"
+                             : "the last entry ends in COMMIT; add a newline to the line before COMMIT";
+}
+
+bool batch_parser_restage(struct batch_parser *parser, const char *topic, const void *payload, size_t length)
+{
+    size_t name_length = strnlen(topic, sizeof parser->head - 1);
+    memcpy(parser->head, topic, name_length);
+    return stage_entry(parser, name_length) && stage_bytes(parser, payload, length);
 }

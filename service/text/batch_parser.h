@@ -6,6 +6,10 @@
  *   COMMIT NL                              the staged entries are to be appended as one batch
  *   ABORT NL                               drops them
  *
+ * Commands may have any letter case, and white space or a # comment around them. Blank lines, comment lines without a
+ * TAB, and a byte order mark at the start of a batch are skipped. A CR before NL belongs to the payload of a text
+ * entry, and is ignored elsewhere.
+ *
  * The entries of a batch may be for any number of topics. After an error nothing more is staged and every further input
  * is the same error, so that a COMMIT which follows cannot append half of what was meant; an input that is exactly
  * "ABORT\n" ends that. (Only such a one: after an error it is unknown whether a line is a line or the inside of a
@@ -34,6 +38,8 @@ struct batch_limits {
     size_t entry_count;   /* over it: E2BIG */
     uint64_t total_bytes; /* of payload, over it: EFBIG */
     uint64_t entry_bytes; /* over it: EMSGSIZE */
+    /* For the message about total_bytes: how to raise it. A constant, or NULL. */
+    const char *total_advice;
 };
 
 struct batch_staged_entry {
@@ -42,7 +48,15 @@ struct batch_staged_entry {
     size_t length;
 };
 
-enum batch_parser_state { BATCH_IN_HEAD, BATCH_IN_TEXT, BATCH_IN_BYTES, BATCH_AFTER_BYTES, BATCH_IN_FAILURE };
+/* A restart saves these numbers: add new ones at the end. */
+enum batch_parser_state {
+    BATCH_IN_HEAD,
+    BATCH_IN_TEXT,
+    BATCH_IN_BYTES,
+    BATCH_AFTER_BYTES,
+    BATCH_IN_FAILURE,
+    BATCH_AFTER_CR
+};
 
 struct batch_parser {
     struct batch_limits limits;
@@ -55,11 +69,11 @@ struct batch_parser {
     size_t entry_count;
     /* after BATCH_FAILED */
     int failed_errno;
-    char reason[160]; /* with the number of the line */
+    char reason[240]; /* with the number of the line */
     /* after BATCH_ABORT */
     size_t aborted_count;
 
-    /* private */
+    /* private, except to a restart, which saves and sets state, line, head and bytes_left */
     enum batch_parser_state state;
     uint64_t line; /* number of the line that is being read, from 1 */
     char head[WALRUS_NAME_MAX + 32];
@@ -77,6 +91,18 @@ void batch_parser_fini(struct batch_parser *parser);
 
 /* Takes input up to the next event; *data and *length move past what was taken. Call again while *length > 0. */
 enum batch_event batch_parser_feed(struct batch_parser *parser, const void **data, size_t *length);
+
+/* The command on a last line that has no newline yet, or BATCH_MORE. Changes nothing. */
+enum batch_event batch_parser_last_command(const struct batch_parser *parser);
+
+/* The input has ended: returns that command as an event, as batch_parser_feed() would. */
+enum batch_event batch_parser_finish(struct batch_parser *parser);
+
+/* For a batch that was never committed: says why, if its COMMIT became part of a payload. Else NULL. */
+const char *batch_parser_missed_commit(const struct batch_parser *parser);
+
+/* For a restart: stages an entry again. Returns false after an error, as BATCH_FAILED. */
+bool batch_parser_restage(struct batch_parser *parser, const char *topic, const void *payload, size_t length);
 
 /* Drops what is staged and starts the next batch. Line numbers go on. */
 void batch_parser_reset(struct batch_parser *parser);

@@ -70,6 +70,9 @@ void budget_leave(struct budget_share *share)
 
 static uint64_t most_of_locked(const struct budget *budget, const struct budget_user *user)
 {
+    if (budget->restoring) {
+        return UINT64_MAX;
+    }
     uint64_t all = 2 * (SMALL_BYTES + atomic_load(budget->batch_bytes_max));
     uint64_t others = budget->used_bytes - user->used_bytes;
     return others < all && (all - others) / 2 > SMALL_BYTES ? (all - others) / 2 : SMALL_BYTES;

@@ -17,7 +17,9 @@
 #include <sys/types.h>
 
 /* In words, for who is refused. */
-#define BUDGET_REFUSAL "no memory, or as much is open and unfinished as one user may have"
+#define BUDGET_REFUSAL                                                                                                 \
+    "out of memory, or over the user's buffer limit (at most 32 MiB plus batch_bytes); close files or raise "          \
+    "-o batch_bytes"
 
 struct budget_user;
 
@@ -26,6 +28,7 @@ struct budget {
     pthread_mutex_t mutex;                   /* guards the rest */
     struct budget_user *users;
     uint64_t used_bytes;
+    bool restoring; /* a restart brings back what was granted before, so nothing is refused */
 };
 
 /* What one open file has of it. */

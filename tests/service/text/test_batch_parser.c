@@ -114,6 +114,7 @@ static void check(const char *text, size_t length, const char *wanted)
     assert_string_equal(whole.text, wanted);
 }
 
+#define NAME_RULE "(each part needs 1 to 255 bytes, no control characters, and no leading '.' or '@')\n"
 #define CHECK(text, wanted) check(text, sizeof(text) - 1, wanted)
 
 static void test_language(void **state)
@@ -130,22 +131,62 @@ static void test_language(void **state)
     CHECK("COMMIT\tx\nABORT\n", "abort 1\n");
     CHECK("a =3\n\n\0\n\na\tx\nCOMMIT\na =0\n\nCOMMIT\n", "commit a: [0a000a] [78]\ncommit a: []\n");
     CHECK("a b =2\nxy\nCOMMIT\n", "commit a b: [7879]\n");
-    CHECK("a =2\nxyz\n", "error 22 line 2: no newline after the bytes of an entry\n");
-    CHECK("a\tb\n\n", "error 22 line 2: neither '<topic> TAB <payload>', '<topic> =<length>', COMMIT nor ABORT\n");
-    CHECK("a =\n", "error 22 line 1: neither '<topic> TAB <payload>', '<topic> =<length>', COMMIT nor ABORT\n");
-    CHECK(" =1\n", "error 22 line 1: neither '<topic> TAB <payload>', '<topic> =<length>', COMMIT nor ABORT\n");
-    CHECK("a=1\n", "error 22 line 1: neither '<topic> TAB <payload>', '<topic> =<length>', COMMIT nor ABORT\n");
-    CHECK(".a\tb\n", "error 22 line 1: '.a' is not a topic name\n");
-    CHECK("a\0b\tc\n", "error 22 line 1: 'a' is not a topic name\n");
-    CHECK("\tb\n", "error 22 line 1: '' is not a topic name\n");
-    CHECK("a =49\n", "error 90 line 1: an entry of more than 48 bytes\n");
-    CHECK("a =18446744073709551617\n", "error 90 line 1: an entry of more than 48 bytes\n");
+    CHECK("a =2\nxyz\n", "error 22 line 2: no newline after the bytes of an entry; check its length\n");
+    CHECK("a\tb\nx\n", "error 22 line 2: expected '<topic> TAB <payload>', '<topic> =<length>', COMMIT or ABORT\n");
+    CHECK("a =\n", "error 22 line 1: expected '<topic> TAB <payload>', '<topic> =<length>', COMMIT or ABORT\n");
+    CHECK(" =1\n", "error 22 line 1: expected '<topic> TAB <payload>', '<topic> =<length>', COMMIT or ABORT\n");
+    CHECK("a=1\n", "error 22 line 1: expected '<topic> TAB <payload>', '<topic> =<length>', COMMIT or ABORT\n");
+    CHECK(".a\tb\n", "error 22 line 1: invalid topic name '.a' " NAME_RULE);
+    CHECK("a\0b\tc\n", "error 22 line 1: invalid topic name 'a' " NAME_RULE);
+    CHECK("\tb\n", "error 22 line 1: invalid topic name '' " NAME_RULE);
+    CHECK("a =49\n", "error 90 line 1: the entry exceeds the limit of 48 bytes; split it\n");
+    CHECK("a =18446744073709551617\n", "error 90 line 1: the entry exceeds the limit of 48 bytes; split it\n");
     CHECK("a\t0123456789012345678901234567890123456789012345678\n",
-          "error 90 line 1: an entry of more than 48 bytes\n");
+          "error 90 line 1: the entry exceeds the limit of 48 bytes; split it\n");
     CHECK("a\t0123456789012345678901234567890123456789\na\t0123456789012345678901234\n",
-          "error 27 line 2: a batch of more than 64 bytes\n");
+          "error 27 line 2: the batch exceeds the limit of 64 bytes; split it\n");
     CHECK("a\t\na\t\na\t\na\t\na\t\na\t\na\t\na\t\nCOMMIT\n", "commit a: [] [] [] [] [] [] [] []\n");
-    CHECK("a\t\na\t\na\t\na\t\na\t\na\t\na\t\na\t\na\t\n", "error 7 line 9: a batch of more than 8 entries\n");
+    CHECK("a\t\na\t\na\t\na\t\na\t\na\t\na\t\na\t\na\t\n",
+          "error 7 line 9: the batch exceeds the limit of 8 entries; split it\n");
+}
+
+static void test_text_as_editors_save_it(void **state)
+{
+    (void)state;
+    CHECK("a\tb\nCOMMIT\n\n", "commit a: [62]\n");
+    CHECK("\n  \r\na\tb\n\n# comment\n commit \r\n", "commit a: [62]\n");
+    CHECK("a\tb\nCOMMIT # done\nAbort\n", "commit a: [62]\nabort 0\n");
+    CHECK("\xef\xbb\xbfx\tb\nCOMMIT\n\xef\xbb\xbfx\tc\nCOMMIT\n", "commit x: [62]\ncommit x: [63]\n");
+    CHECK("a =1 \r\nb\r\nCOMMIT\r\n", "commit a: [62]\n");
+    /* Payloads and names stay as they are. */
+    CHECK("a\t\xef\xbb\xbf # \r\nCOMMIT\r\n", "commit a: [efbbbf2023200d]\n");
+    CHECK("#a\tb\n#a =1\nc\ncommit =1\nd\nCOMMIT\n", "commit #a: [62] [63] commit: [64]\n");
+}
+
+static void check_end(const char *text, enum batch_event wanted, const char *cause)
+{
+    struct batch_parser parser;
+    struct transcript seen = {0};
+    batch_parser_init(&parser, &limits);
+    assert_true(feed(&parser, &seen, text, strlen(text)));
+    assert_int_equal(batch_parser_finish(&parser), wanted);
+    const char *found = batch_parser_missed_commit(&parser);
+    assert_true(cause == NULL ? found == NULL : found != NULL && strstr(found, cause) != NULL);
+    batch_parser_fini(&parser);
+}
+
+static void test_end_of_input(void **state)
+{
+    (void)state;
+    check_end("a\tb\nCOMMIT", BATCH_COMMIT, NULL);
+    check_end("a\tb\r\ncommit\r", BATCH_COMMIT, NULL);
+    check_end("a\tb\nABORT", BATCH_ABORT, NULL);
+    check_end("a\tb\n", BATCH_MORE, NULL);
+    check_end("a\tb\nCOMMI", BATCH_MORE, NULL);
+    check_end("commits\tb\ncommit", BATCH_MORE, NULL);
+    check_end("a =9\nCOMMIT", BATCH_MORE, NULL);
+    check_end("a\tbCOMMIT\n", BATCH_MORE, "add a newline");
+    check_end("a\tb\rCOMMIT\r", BATCH_MORE, "CR alone");
 }
 
 static void test_long_heads(void **state)
@@ -176,7 +217,7 @@ static void test_after_an_error(void **state)
     assert_null(strstr(seen.text, "[78]"));
     assert_null(strstr(seen.text, "[79]"));
     assert_non_null(strstr(seen.text, "abort 0\ncommit a: [7a]\n"));
-    assert_false(feed(&parser, &seen, "\n", 1));
+    assert_false(feed(&parser, &seen, "x\n", 2));
     /* Lines go on being counted through all that. */
     assert_non_null(strstr(seen.text, "line 11: "));
     batch_parser_fini(&parser);
@@ -228,10 +269,9 @@ static void test_pieces(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_language),
-        cmocka_unit_test(test_long_heads),
-        cmocka_unit_test(test_after_an_error),
-        cmocka_unit_test(test_pieces),
+        cmocka_unit_test(test_language),       cmocka_unit_test(test_text_as_editors_save_it),
+        cmocka_unit_test(test_end_of_input),   cmocka_unit_test(test_long_heads),
+        cmocka_unit_test(test_after_an_error), cmocka_unit_test(test_pieces),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
