@@ -1,22 +1,10 @@
 #include "fs/stale_nodes.h"
 
 #include <stdlib.h>
-#include <sys/uio.h>
-
-#include <linux/fuse.h>
 
 #include "fs/state/fs_state.h"
 
 #define NODES_MIN 1024u /* so many are not worth looking */
-
-/* Protocol 7.45, which the headers that we build with lack: FUSE_NOTIFY_PRUNE, struct fuse_notify_prune_out. */
-#define NOTIFY_PRUNE 9
-struct prune_notice {
-    struct fuse_out_header header;
-    uint32_t count; /* of the node ids that follow */
-    uint32_t padding;
-    uint64_t spare;
-};
 
 static bool is_stale(struct fs *fs, uint64_t node_id)
 {
@@ -27,27 +15,17 @@ static bool is_stale(struct fs *fs, uint64_t node_id)
         return false;
     }
     if (names.name[0] != '\0' &&
-        (walrus_lookup(fs->log, names.name, &node, NULL) != WALRUS_OK || node.id != names.id)) {
+        (service_lookup(fs->log, names.name, &node, NULL) != WALRUS_OK || node.id != names.id)) {
         return true;
     }
     return names.group[0] != '\0' &&
-           (walrus_group_find(fs->log, names.group, &group, NULL) != WALRUS_OK || group.id != names.group_id);
-}
-
-/* The kernel answers with FORGET for those that nobody uses. One that does not know the notice refuses it. */
-static void prune(struct fs *fs, uint64_t *node_ids, uint32_t count)
-{
-    size_t bytes = count * sizeof *node_ids;
-    struct prune_notice notice = {.header = {.len = (uint32_t)(sizeof notice + bytes), .error = NOTIFY_PRUNE},
-                                  .count = count};
-    const struct iovec parts[] = {{&notice, sizeof notice}, {node_ids, bytes}};
-    (void)!writev(fuse_session_fd(fs->session), parts, 2);
+           (service_group_find(fs->log, names.group, &group, NULL) != WALRUS_OK || group.id != names.group_id);
 }
 
 void stale_nodes_prune(struct stale_nodes *stale, struct fs *fs)
 {
     struct walrus_log_info info = {0};
-    (void)walrus_log_info(fs->log, &info, NULL);
+    (void)service_log_info(fs->log, &info, NULL);
     size_t count = node_table_count(&fs->nodes);
     stale->fewest_nodes = count < stale->fewest_nodes ? count : stale->fewest_nodes;
     stale->most_topics = info.topic_count > stale->most_topics ? info.topic_count : stale->most_topics;
@@ -63,7 +41,7 @@ void stale_nodes_prune(struct stale_nodes *stale, struct fs *fs)
         }
     }
     if (stale_count > 0) {
-        prune(fs, node_ids, stale_count);
+        fs_prune_nodes(fs, node_ids, stale_count);
     }
     free(node_ids);
     *stale = (struct stale_nodes){.fewest_nodes = count, .most_topics = info.topic_count};

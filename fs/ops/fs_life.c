@@ -1,6 +1,9 @@
 #include "fs/ops/fs_life.h"
 
-#include "fs/state/fs_state.h"
+#include "fs/state/notify_process.h"
+#include "fs/state/open_files.h"
+#include "fs/views/notifier.h"
+#include "fs/views/view.h"
 
 #define CHANGERS_MAX 32
 #define READERS_MAX 8
@@ -8,12 +11,14 @@
 
 void fs_prepare(struct fs *fs)
 {
-    (void)fs;
+    notify_process_start(fs->options->mountpoint);
 }
 
 int fs_init(struct fs *fs)
 {
-    open_file_list_init(&fs->files);
+    fs->view_name = view_name;
+    fs->abandoning = false;
+    file_table_init(&fs->files);
     budget_init(&fs->budget, &fs->options->batch_bytes_max);
     budget_init(&fs->opens, &fs->options->batch_bytes_max);
     topic_uses_init(&fs->uses);
@@ -25,7 +30,7 @@ int fs_init(struct fs *fs)
 }
 
 /* A pool that passes work to another one starts after it and ends before it. */
-int fs_start(struct fs *fs)
+static int start_workers(struct fs *fs)
 {
     int status = workers_start(&fs->changers, CHANGERS_MAX);
     if (status != 0) {
@@ -43,21 +48,47 @@ int fs_start(struct fs *fs)
     return status;
 }
 
-void fs_stop(struct fs *fs)
+static void stop_workers(struct fs *fs)
 {
     workers_stop(&fs->appenders);
     workers_stop(&fs->readers);
     workers_stop(&fs->changers);
 }
 
+int fs_start(struct fs *fs)
+{
+    int status = start_workers(fs);
+    if (status == 0) {
+        status = notifier_start(fs, &fs->notifier);
+        if (status != 0) {
+            stop_workers(fs);
+        }
+    }
+    return status;
+}
+
+void fs_stop(struct fs *fs)
+{
+    notifier_stop(fs->notifier);
+    stop_workers(fs);
+}
+
+void fs_abandon(struct fs *fs)
+{
+    fs->abandoning = true;
+    fs_fini(fs);
+}
+
 void fs_fini(struct fs *fs)
 {
-    open_file_destroy_all(fs);
+    open_files_close_all(fs);
+    notifier_free(fs->notifier);
+    fs->notifier = NULL;
     node_table_fini(&fs->nodes);
     waiting_list_fini(&fs->waitings);
     durable_writes_fini(&fs->durable_writes);
     file_lock_table_fini(&fs->locks);
-    open_file_list_fini(&fs->files);
+    file_table_fini(&fs->files);
     budget_fini(&fs->budget);
     budget_fini(&fs->opens);
     topic_uses_fini(&fs->uses);

@@ -21,4 +21,7 @@ void fs_stop(struct fs *fs);
 /* Closes the files that are still open, which appends unfinished lines, and frees the tables. The log is still open. */
 void fs_fini(struct fs *fs);
 
+/* Replaces fs_fini() in a restart, and after a failed fs_restore(). Frees everything without changing the log. */
+void fs_abandon(struct fs *fs);
+
 #endif

@@ -1,4 +1,5 @@
 fs_sources += files(
+  'fs_handover.c',
   'fs_life.c',
   'op_attributes.c',
   'op_directory.c',

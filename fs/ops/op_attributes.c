@@ -15,6 +15,7 @@
 #include "fs/state/fs_state.h"
 #include "fs/ops/operations.h"
 #include "fs/transport/request.h"
+#include "fs/views/file_append.h"
 #include "fs/views/view.h"
 
 #define TOPIC_BYTES_MIN 4096 /* disk space of a topic with one small entry */
@@ -65,40 +66,77 @@ static bool handle_getattr(struct request *request, bool may_wait)
 
 void op_getattr(fuse_req_t req, fuse_ino_t node_id, struct fuse_file_info *file_info)
 {
-    struct request *request = request_begin(req);
-    request->node_id = node_id;
-    if (file_info != NULL) {
-        request->file_info = *file_info;
+    struct request *request = operation_begin_on_file(req, node_id, file_info);
+    if (request == NULL) {
+        return;
     }
-    request_run(request, handle_getattr);
+    operation_look(request, handle_getattr);
+}
+
+/* Only .absolute has a hole: the freed head of the topic. 0 or an errno. */
+static int find_data_or_hole(struct request *request, const struct node *node, off_t *found)
+{
+    struct walrus_topic_info info = {0};
+    struct walrus_error error;
+    struct stat st;
+    const struct open_file *file = open_file_of(request);
+    if (view_of(node)->is_absolute && file->topic != NULL &&
+        service_topic_info(file->topic, &info, &error) != WALRUS_OK) {
+        return fs_errno(request->fs, &error);
+    }
+    int status = attributes_of_request(request, node, &st);
+    if (status != 0) {
+        return status;
+    }
+    bool in_hole = request->offset < (off_t)info.first_offset;
+    if (request->to_set == SEEK_DATA) {
+        *found = in_hole ? (off_t)info.first_offset : request->offset;
+        return request->offset < 0 || *found >= st.st_size ? ENXIO : 0;
+    }
+    *found = in_hole ? request->offset : st.st_size;
+    return request->offset < 0 || request->offset >= st.st_size ? ENXIO : 0;
+}
+
+static bool handle_lseek(struct request *request, bool may_wait)
+{
+    (void)may_wait;
+    struct node *node = node_table_find(&request->fs->nodes, request->node_id);
+    off_t found = 0;
+    int status = node != NULL ? find_data_or_hole(request, node, &found) : ESTALE;
+    if (status == 0) {
+        fuse_reply_lseek(request->req, found);
+    } else {
+        fuse_reply_err(request->req, status);
+    }
+    return true;
+}
+
+/* The kernel sends only SEEK_DATA and SEEK_HOLE. */
+void op_lseek(fuse_req_t req, fuse_ino_t node_id, off_t offset, int whence, struct fuse_file_info *file_info)
+{
+    struct request *request = operation_begin_on_file(req, node_id, file_info);
+    if (request == NULL) {
+        return;
+    }
+    request->offset = offset;
+    request->to_set = whence;
+    operation_look(request, handle_lseek);
 }
 
 static int set_owner_and_mode(struct request *request, const struct node *node)
 {
-    struct fs *fs = request->fs;
+    const struct stat *wanted = &request->attributes;
+    const struct walrus_attributes attributes = {
+        .mode = wanted->st_mode & 07777, .uid = wanted->st_uid, .gid = wanted->st_gid};
+    unsigned which = ((request->to_set & FUSE_SET_ATTR_MODE) != 0 ? WALRUS_SET_MODE : 0U) |
+                     ((request->to_set & FUSE_SET_ATTR_UID) != 0 ? WALRUS_SET_UID : 0U) |
+                     ((request->to_set & FUSE_SET_ATTR_GID) != 0 ? WALRUS_SET_GID : 0U);
     struct walrus_error error;
-    struct walrus_node found;
     if (node->view != VIEW_TOPICS) {
         return EPERM;
     }
-    if (walrus_lookup(fs->log, node->name, &found, &error) != WALRUS_OK) {
-        return error.code == WALRUS_E_NOT_FOUND ? ESTALE : fs_errno(fs, &error);
-    }
-    if (found.id != node->id) {
-        return ESTALE;
-    }
-    struct walrus_attributes attributes = found.attributes;
-    if ((request->to_set & FUSE_SET_ATTR_MODE) != 0) {
-        attributes.mode = request->attributes.st_mode & 07777;
-    }
-    if ((request->to_set & FUSE_SET_ATTR_UID) != 0) {
-        attributes.uid = request->attributes.st_uid;
-    }
-    if ((request->to_set & FUSE_SET_ATTR_GID) != 0) {
-        attributes.gid = request->attributes.st_gid;
-    }
-    if (walrus_set_attributes(fs->log, node->name, &attributes, &error) != WALRUS_OK) {
-        return fs_errno(fs, &error);
+    if (service_change_attributes(request->fs->log, node->name, node->id, &attributes, which, &error) != WALRUS_OK) {
+        return error.code == WALRUS_E_NOT_FOUND ? ESTALE : fs_errno(request->fs, &error);
     }
     return 0;
 }
@@ -107,7 +145,7 @@ static int set_owner_and_mode(struct request *request, const struct node *node)
 static bool is_as_long(const struct request *request)
 {
     const struct open_file *file = open_file_of(request);
-    return file != NULL && file->positioned && (uint64_t)request->attributes.st_size == atomic_load(&file->write_end);
+    return file != NULL && file_append_ends_at(file, (uint64_t)request->attributes.st_size);
 }
 
 static bool handle_setattr(struct request *request, bool may_wait)
@@ -136,14 +174,13 @@ static bool handle_setattr(struct request *request, bool may_wait)
 void op_setattr(fuse_req_t req, fuse_ino_t node_id, struct stat *attributes, int to_set,
                 struct fuse_file_info *file_info)
 {
-    struct request *request = request_begin(req);
-    request->node_id = node_id;
+    struct request *request = operation_begin_on_file(req, node_id, file_info);
+    if (request == NULL) {
+        return;
+    }
     request->attributes = *attributes;
     request->to_set = to_set;
-    if (file_info != NULL) {
-        request->file_info = *file_info;
-    }
-    request_run(request, handle_setattr);
+    operation_look(request, handle_setattr);
 }
 
 /* Disk space of the log's files, as du counts it. The directory has no others, and no sub-directory that counts. */
@@ -186,7 +223,7 @@ static bool handle_statfs(struct request *request, bool may_wait)
         fuse_reply_err(request->req, errno);
         return true;
     }
-    if (walrus_log_info(fs->log, &info, &error) != WALRUS_OK) {
+    if (service_log_info(fs->log, &info, &error) != WALRUS_OK) {
         fuse_reply_err(request->req, fs_errno(fs, &error));
         return true;
     }
@@ -201,8 +238,7 @@ static bool handle_statfs(struct request *request, bool may_wait)
 
 void op_statfs(fuse_req_t req, fuse_ino_t node_id)
 {
-    struct request *request = request_begin(req);
-    request->node_id = node_id;
+    struct request *request = operation_begin(req, node_id);
     request->workers = &request->fs->readers;
     if (transport_asks_itself(&request->fs->transport, fuse_req_ctx(req)->pid)) {
         fuse_reply_statfs(req, &(struct statvfs){0});

@@ -3,16 +3,16 @@
  * is made or removed meanwhile neither repeats nor hides other names.
  */
 #include <errno.h>
-#include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "fs/views/attributes.h"
-#include "fs/state/fs_state.h"
+#include "fs/state/open_files.h"
 #include "fs/ops/operations.h"
 #include "fs/transport/request.h"
 #include "fs/views/view.h"
+#include "service/core/handover.h"
 
 struct directory_item {
     size_t name_offset;
@@ -20,10 +20,8 @@ struct directory_item {
     mode_t type;
 };
 
+/* Guarded by the open file's mutex. */
 struct open_directory {
-    pthread_mutex_t mutex; /* guards the rest */
-    struct budget_share opened;
-    struct budget_share share;
     size_t counted_bytes; /* of the listing, in the share */
     struct directory_item *items;
     size_t item_count;
@@ -130,10 +128,10 @@ static int take_snapshot(struct fs *fs, const struct node *node, struct open_dir
     if (view_of(node)->shape != VIEW_TREE) {
         return 0;
     }
-    if (view_holds_groups(node) && walrus_group_list(fs->log, visit_group, &listing, &error) != WALRUS_OK) {
+    if (view_holds_groups(node) && service_group_list(fs->log, visit_group, &listing, &error) != WALRUS_OK) {
         return fs_errno(fs, &error);
     }
-    if (walrus_list(fs->log, node->name, visit_node, &listing, &error) != WALRUS_OK) {
+    if (service_list(fs->log, node->name, visit_node, &listing, &error) != WALRUS_OK) {
         /* A directory that was removed while open is empty. */
         return error.code == WALRUS_E_NOT_FOUND ? 0 : fs_errno(fs, &error);
     }
@@ -141,49 +139,90 @@ static int take_snapshot(struct fs *fs, const struct node *node, struct open_dir
 }
 
 /* Counts the listing as its reader's: that of a million names is large, and may be open any number of times. */
-static int count_snapshot(struct fs *fs, struct open_directory *directory)
+static int count_snapshot(struct fs *fs, struct open_file *file)
 {
+    struct open_directory *directory = file->state;
     size_t size = directory->item_capacity * sizeof *directory->items + directory->names_capacity;
-    if (budget_count(&directory->share, &directory->counted_bytes, size)) {
+    if (budget_count(&file->share, &directory->counted_bytes, size)) {
         return 0;
     }
-    fs_note_error(fs, ENOMEM, "a listing finds " BUDGET_REFUSAL);
+    fs_note_error(fs, ENOMEM, "cannot list a directory: " BUDGET_REFUSAL);
     free_snapshot(directory);
-    (void)budget_count(&directory->share, &directory->counted_bytes, 0);
+    (void)budget_count(&file->share, &directory->counted_bytes, 0);
     return ENOMEM;
 }
 
-static void close_directory(struct open_directory *directory)
+static int open_directory(struct request *request, struct open_file *file, const struct node *node)
 {
-    free_snapshot(directory);
-    budget_leave(&directory->share);
-    budget_leave(&directory->opened);
-    pthread_mutex_destroy(&directory->mutex);
-    free(directory);
+    (void)request;
+    (void)node;
+    file->state = calloc(1, sizeof(struct open_directory));
+    return file->state != NULL ? 0 : ENOMEM;
 }
+
+static void close_directory(struct fs *fs, struct open_file *file)
+{
+    (void)fs;
+    if (file->state != NULL) {
+        free_snapshot(file->state);
+        free(file->state);
+    }
+}
+
+static void save_directory(struct open_file *file, struct handover *state)
+{
+    const struct open_directory *directory = file->state;
+    for (size_t i = 0; i < directory->item_count; i++) {
+        handover_begin(state, "directory_item");
+        handover_put_text(state, "name", directory->names + directory->items[i].name_offset);
+        handover_put_number(state, "inode", directory->items[i].inode_number);
+        handover_put_number(state, "type", directory->items[i].type);
+    }
+}
+
+static int restore_directory(struct fs *fs, struct open_file *file, const struct node *node,
+                             const struct handover_record *record)
+{
+    if (open_directory(NULL, file, node) != 0) {
+        return ENOMEM;
+    }
+    while ((record = handover_following(record, "directory_item")) != NULL) {
+        const char *name = handover_text(record, "name");
+        if (name == NULL) {
+            return EPROTO;
+        }
+        if (!add_item(file->state, name, handover_number(record, "inode"), (mode_t)handover_number(record, "type"))) {
+            return ENOMEM;
+        }
+    }
+    return count_snapshot(fs, file);
+}
+
+const struct file_kind file_kind_directory = {
+    .is_directory = true,
+    .open = open_directory,
+    .close = close_directory,
+    .save = save_directory,
+    .restore = restore_directory,
+};
 
 void op_opendir(fuse_req_t req, fuse_ino_t node_id, struct fuse_file_info *file_info)
 {
     (void)node_id;
     struct fs *fs = fuse_req_userdata(req);
-    struct open_directory *directory = calloc(1, sizeof *directory);
-    if (directory == NULL) {
-        fuse_reply_err(req, ENOMEM);
-        return;
-    }
-    pthread_mutex_init(&directory->mutex, NULL);
-    int status = open_file_count_open(fs, req, &directory->opened);
-    if (status == 0 && !budget_join(&fs->budget, fuse_req_ctx(req)->uid, &directory->share)) {
-        status = ENOMEM;
+    struct open_file *file = NULL;
+    int status = open_files_add(fs, &file_kind_directory, fuse_req_ctx(req)->uid, 0, &file);
+    if (status == 0) {
+        status = open_directory(NULL, file, NULL);
     }
     if (status != 0) {
         fuse_reply_err(req, status);
-        close_directory(directory);
+        open_files_close(fs, file);
         return;
     }
-    file_info->fh = (uintptr_t)directory;
+    file_info->fh = file->handle;
     if (fuse_reply_open(req, file_info) != 0) {
-        close_directory(directory);
+        open_files_close(fs, file);
     }
 }
 
@@ -208,48 +247,36 @@ static void reply_items(struct request *request, const struct open_directory *di
 
 static bool handle_readdir(struct request *request, bool may_wait)
 {
-    struct open_directory *directory = (struct open_directory *)(uintptr_t)request->file_info.fh;
-    if (!may_wait && (request->offset == 0 || pthread_mutex_trylock(&directory->mutex) != 0)) {
+    struct open_file *file = open_file_of(request);
+    struct open_directory *directory = file->state;
+    if ((!may_wait && request->offset == 0) || !open_file_lock(file, may_wait)) {
         return false;
     }
     int status = 0;
-    if (may_wait) {
-        pthread_mutex_lock(&directory->mutex);
-    }
     if (request->offset == 0) {
         struct node *node = node_table_find(&request->fs->nodes, request->node_id);
         status = node != NULL ? take_snapshot(request->fs, node, directory) : ESTALE;
-        status = status == 0 ? count_snapshot(request->fs, directory) : status;
+        status = status == 0 ? count_snapshot(request->fs, file) : status;
     }
     if (status == 0) {
         reply_items(request, directory);
     } else {
         fuse_reply_err(request->req, status);
     }
-    pthread_mutex_unlock(&directory->mutex);
+    open_file_unlock(file);
     return true;
 }
 
 void op_readdir(fuse_req_t req, fuse_ino_t node_id, size_t size, off_t offset, struct fuse_file_info *file_info)
 {
-    struct request *request = request_begin(req);
-    request->node_id = node_id;
+    struct request *request = operation_begin_on_file(req, node_id, file_info);
+    if (request == NULL) {
+        return;
+    }
     request->size = size;
     request->offset = offset;
-    request->file_info = *file_info;
     request->workers = &request->fs->readers;
     request_run(request, handle_readdir);
-}
-
-void op_releasedir(fuse_req_t req, fuse_ino_t node_id, struct fuse_file_info *file_info)
-{
-    (void)node_id;
-    struct open_directory *directory = (struct open_directory *)(uintptr_t)file_info->fh;
-    /* A worker may have answered the last read and not yet unlocked it. */
-    pthread_mutex_lock(&directory->mutex);
-    pthread_mutex_unlock(&directory->mutex);
-    close_directory(directory);
-    fuse_reply_err(req, 0);
 }
 
 /* Names are durable when they are made. */

@@ -4,17 +4,9 @@
 #include <errno.h>
 #include <fcntl.h>
 
-#include "fs/state/fs_state.h"
+#include "fs/state/open_files.h"
 #include "fs/ops/operations.h"
 #include "fs/transport/request.h"
-
-static struct request *begin(fuse_req_t req, fuse_ino_t node_id, const struct fuse_file_info *file_info)
-{
-    struct request *request = request_begin(req);
-    request->node_id = node_id;
-    request->file_info = *file_info;
-    return request;
-}
 
 static void run_or(struct request *request, bool (*handler)(struct request *request, bool may_wait), int status_without)
 {
@@ -37,7 +29,10 @@ static void remember_reader(struct fs *fs, struct open_file *file)
 
 void op_read(fuse_req_t req, fuse_ino_t node_id, size_t size, off_t offset, struct fuse_file_info *file_info)
 {
-    struct request *request = begin(req, node_id, file_info);
+    struct request *request = operation_begin_on_file(req, node_id, file_info);
+    if (request == NULL) {
+        return;
+    }
     request->size = size < request->fs->read_bytes_max ? size : request->fs->read_bytes_max;
     request->offset = offset;
     struct open_file *file = open_file_of(request);
@@ -46,7 +41,7 @@ void op_read(fuse_req_t req, fuse_ino_t node_id, size_t size, off_t offset, stru
         request->workers = &request->fs->readers;
     }
     if (atomic_load(&file->polled)) {
-        waiting_arm_poll(file->waiting, file);
+        waiting_poll_arm(file->waiting, &file->poll);
     }
     run_or(request, file->kind->read, EPERM);
 }
@@ -61,7 +56,10 @@ static void use_appenders_if_it_appends(struct request *request)
 void op_write(fuse_req_t req, fuse_ino_t node_id, const char *data, size_t size, off_t offset,
               struct fuse_file_info *file_info)
 {
-    struct request *request = begin(req, node_id, file_info);
+    struct request *request = operation_begin_on_file(req, node_id, file_info);
+    if (request == NULL) {
+        return;
+    }
     request->data = data;
     request->size = size;
     request->offset = offset;
@@ -71,7 +69,10 @@ void op_write(fuse_req_t req, fuse_ino_t node_id, const char *data, size_t size,
 
 void op_flush(fuse_req_t req, fuse_ino_t node_id, struct fuse_file_info *file_info)
 {
-    struct request *request = begin(req, node_id, file_info);
+    struct request *request = operation_begin_on_file(req, node_id, file_info);
+    if (request == NULL) {
+        return;
+    }
     struct fs *fs = request->fs;
     /* As with any file, a close by a process ends all locks that it has on it. */
     if (file_lock_any(&fs->locks)) {
@@ -87,7 +88,10 @@ void op_flush(fuse_req_t req, fuse_ino_t node_id, struct fuse_file_info *file_in
 void op_fsync(fuse_req_t req, fuse_ino_t node_id, int data_only, struct fuse_file_info *file_info)
 {
     (void)data_only;
-    struct request *request = begin(req, node_id, file_info);
+    struct request *request = operation_begin_on_file(req, node_id, file_info);
+    if (request == NULL) {
+        return;
+    }
     run_or(request, open_file_of(request)->kind->sync, 0);
 }
 
@@ -97,14 +101,18 @@ static bool handle_release(struct request *request, bool may_wait)
     if (!may_wait && file->kind->close_waits != NULL && file->kind->close_waits(file)) {
         return false;
     }
-    open_file_destroy(request->fs, file);
+    open_files_close(request->fs, file);
     fuse_reply_err(request->req, 0);
     return true;
 }
 
 void op_release(fuse_req_t req, fuse_ino_t node_id, struct fuse_file_info *file_info)
 {
-    request_run(begin(req, node_id, file_info), handle_release);
+    struct request *request = operation_begin_on_file(req, node_id, file_info);
+    if (request == NULL) {
+        return;
+    }
+    request_run(request, handle_release);
 }
 
 /*
@@ -114,7 +122,10 @@ void op_release(fuse_req_t req, fuse_ino_t node_id, struct fuse_file_info *file_
 void op_fallocate(fuse_req_t req, fuse_ino_t node_id, int mode, off_t offset, off_t length,
                   struct fuse_file_info *file_info)
 {
-    struct request *request = begin(req, node_id, file_info);
+    struct request *request = operation_begin_on_file(req, node_id, file_info);
+    if (request == NULL) {
+        return;
+    }
     request->offset = offset;
     request->size = (size_t)length;
     if (mode == (FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE)) {

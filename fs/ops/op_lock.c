@@ -37,7 +37,7 @@ static int lock_of(struct fs *fs, fuse_ino_t node_id, const struct fuse_file_inf
     }
     *lock = (struct file_lock){.inode_number = node->inode_number,
                                .owner = file_info->lock_owner,
-                               .open_file = (const void *)(uintptr_t)file_info->fh,
+                               .open_file = file_info->fh,
                                .last = FILE_LOCK_LAST};
     return 0;
 }

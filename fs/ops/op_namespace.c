@@ -5,10 +5,10 @@
  * (their timeouts are 0): an append from elsewhere may make a topic at any time.
  */
 #include <errno.h>
-#include <stdio.h>
+#include <stdlib.h>
 
 #include "fs/views/attributes.h"
-#include "fs/state/caller_kind.h"
+#include "fs/state/notify_process.h"
 #include "fs/state/fs_state.h"
 #include "fs/ops/operations.h"
 #include "fs/transport/request.h"
@@ -44,11 +44,30 @@ static void reply_name(struct request *request, const struct node *parent)
     reply_node(request, node_table_look_up(&fs->nodes, &place, fuse_req_ctx(request->req)->pid), &st);
 }
 
+/* .walrus/<node id> is a second name of that node, for the process that raises inotify events. */
+static void reply_node_by_id(struct request *request)
+{
+    struct fs *fs = request->fs;
+    struct node *node = node_table_look_up_again(&fs->nodes, strtoull(request->name, NULL, 10));
+    struct stat st;
+    if (node != NULL && node->kind == WALRUS_NODE_TOPIC && attributes_of_node(fs, node, &st) == 0) {
+        reply_node(request, node, &st);
+        return;
+    }
+    if (node != NULL) {
+        node_table_forget(&fs->nodes, node->node_id, 1);
+    }
+    fuse_reply_err(request->req, ENOENT);
+}
+
 static bool handle_lookup(struct request *request, bool may_wait)
 {
     (void)may_wait;
     struct node *parent = node_table_find(&request->fs->nodes, request->node_id);
-    if (parent != NULL) {
+    if (parent != NULL && view_of(parent)->shape == VIEW_DIRECTORY &&
+        notify_process_is(fuse_req_ctx(request->req)->pid)) {
+        reply_node_by_id(request);
+    } else if (parent != NULL) {
         reply_name(request, parent);
     } else {
         fuse_reply_err(request->req, ESTALE);
@@ -58,10 +77,9 @@ static bool handle_lookup(struct request *request, bool may_wait)
 
 void op_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
-    struct request *request = request_begin(req);
-    request->node_id = parent;
+    struct request *request = operation_begin(req, parent);
     request->name = name;
-    request_run(request, handle_lookup);
+    operation_look(request, handle_lookup);
 }
 
 void op_forget(fuse_req_t req, fuse_ino_t node_id, uint64_t lookup_count)
@@ -137,8 +155,7 @@ static bool handle_rmdir(struct request *request, bool may_wait)
 
 void op_mkdir(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode)
 {
-    struct request *request = request_begin(req);
-    request->node_id = parent;
+    struct request *request = operation_begin(req, parent);
     request->name = name;
     request->mode = mode;
     request_defer(request, handle_mkdir);
@@ -147,8 +164,7 @@ void op_mkdir(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode)
 void op_mknod(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode, dev_t device)
 {
     (void)device;
-    struct request *request = request_begin(req);
-    request->node_id = parent;
+    struct request *request = operation_begin(req, parent);
     request->name = name;
     request->mode = mode;
     request_defer(request, handle_mknod);
@@ -156,130 +172,17 @@ void op_mknod(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode, 
 
 void op_unlink(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
-    struct request *request = request_begin(req);
-    request->node_id = parent;
+    struct request *request = operation_begin(req, parent);
     request->name = name;
     request_defer(request, handle_unlink);
 }
 
 void op_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
-    struct request *request = request_begin(req);
-    request->node_id = parent;
+    struct request *request = operation_begin(req, parent);
     request->name = name;
     request_defer(request, handle_rmdir);
 }
-
-/* ---- topics and namespaces ---- */
-
-static int make_namespace(struct request *request, const struct node *parent, const char *name)
-{
-    char joined[WALRUS_NAME_MAX + 1];
-    struct walrus_attributes attributes;
-    struct walrus_error error;
-    int status = name_join(parent, name, joined);
-    if (status == 0) {
-        status = attributes_for_new(request, parent, true, &attributes);
-    }
-    if (status == 0 && walrus_namespace_create(request->fs->log, joined, &attributes, &error) != WALRUS_OK) {
-        status = fs_errno(request->fs, &error);
-    }
-    return status;
-}
-
-static int make_topic(struct request *request, const struct node *parent, const char *name)
-{
-    char joined[WALRUS_NAME_MAX + 1];
-    struct walrus_topic_settings settings = {0};
-    struct walrus_topic *topic = NULL;
-    struct walrus_error error;
-    int status = name_join(parent, name, joined);
-    if (status == 0) {
-        status = attributes_for_new(request, parent, false, &settings.attributes);
-    }
-    if (status == 0 && walrus_topic_open(request->fs->log, joined, WALRUS_CREATE | WALRUS_EXCLUSIVE, &settings, &topic,
-                                         &error) != WALRUS_OK) {
-        status = fs_errno(request->fs, &error);
-    }
-    walrus_topic_close(topic);
-    return status;
-}
-
-static int remove_name(struct request *request, const struct node *parent, const char *name,
-                       enum walrus_code (*remove)(struct walrus_log *log, const char *name, struct walrus_error *error))
-{
-    char joined[WALRUS_NAME_MAX + 1];
-    struct walrus_error error;
-    int status = name_join(parent, name, joined);
-    if (status == 0 && remove(request->fs->log, joined, &error) != WALRUS_OK) {
-        status = fs_errno(request->fs, &error);
-    }
-    return status == EINVAL ? ENOENT : status;
-}
-
-static int remove_namespace(struct request *request, const struct node *parent, const char *name)
-{
-    return remove_name(request, parent, name, walrus_namespace_remove);
-}
-
-/* tar does not open an empty file, to read nothing, before it removes it. */
-static bool never_had_entries(struct fs *fs, const char *name)
-{
-    struct walrus_topic *topic;
-    struct walrus_topic_info info;
-    if (walrus_topic_open(fs->log, name, 0, NULL, &topic, NULL) != WALRUS_OK) {
-        return false;
-    }
-    bool never = walrus_topic_info(topic, &info, NULL) == WALRUS_OK && info.next_sequence == 0;
-    walrus_topic_close(topic);
-    return never;
-}
-
-/*
- * Some programs delete a file that they may not overwrite and make another in its place, unasked: the history would be
- * gone without a word. An append-only file does not let them, and so we don't; but who moves a topic away has read it,
- * and an editor clears up what it made itself. 0 or EPERM.
- */
-static int check_not_replaced(struct request *request, const char *topic, uint64_t topic_id)
-{
-    struct fs *fs = request->fs;
-    pid_t caller = fuse_req_ctx(request->req)->pid;
-    unsigned kinds = caller_kinds_of(request->req);
-    if ((kinds & CALLER_REPLACES) == 0) {
-        return 0;
-    }
-    if (topic_uses_has(&fs->uses, topic_id, caller, TOPIC_MADE) ||
-        ((kinds & CALLER_MOVES) != 0 &&
-         (topic_uses_has(&fs->uses, topic_id, caller, TOPIC_READ) || never_had_entries(fs, topic)))) {
-        return 0;
-    }
-    char text[WALRUS_NAME_MAX + 100];
-    snprintf(text, sizeof text, "%s: not deleted to put another file in its place; rm deletes a topic", topic);
-    fs_note_error(fs, EPERM, text);
-    return EPERM;
-}
-
-static int remove_topic(struct request *request, const struct node *parent, const char *name)
-{
-    char joined[WALRUS_NAME_MAX + 1];
-    struct walrus_node node = {0};
-    if (name_join(parent, name, joined) == 0 && walrus_lookup(request->fs->log, joined, &node, NULL) == WALRUS_OK &&
-        check_not_replaced(request, joined, node.id) != 0) {
-        return EPERM;
-    }
-    int status = remove_name(request, parent, name, walrus_topic_delete);
-    if (status == 0) {
-        topic_uses_forget_topic(&request->fs->uses, node.id, fuse_req_ctx(request->req)->pid);
-    }
-    return status;
-}
-
-const struct view_names view_names_topics = {
-    .make_directory = make_namespace,
-    .remove_directory = remove_namespace,
-    .make_file = make_topic,
-    .remove_file = remove_topic,
-};
 
 /* As an append-only file: its name is fixed and its only one. */
 

@@ -3,94 +3,27 @@
  *
  * An existing topic behaves as an append-only file (chattr +a on ext4): opening it for writing without O_APPEND, or
  * with O_TRUNC, is EPERM. Whoever creates it by `>` holds a descriptor without O_APPEND, which writes one piece behind
- * the other (file_topic.c: check_position).
+ * the other (file_append.c: check_position).
  */
 #include <errno.h>
 #include <fcntl.h>
 
 #include "fs/state/access.h"
 #include "fs/views/attributes.h"
-#include "fs/state/caller_kind.h"
-#include "fs/state/fs_state.h"
+#include "fs/state/open_files.h"
 #include "fs/ops/operations.h"
 #include "fs/transport/request.h"
+#include "fs/views/kinds.h"
 #include "fs/views/view.h"
-
-static bool wants_write(int flags)
-{
-    return (flags & O_ACCMODE) != O_RDONLY;
-}
-
-static int check_append_only(int flags)
-{
-    bool allowed = (flags & O_TRUNC) == 0 && (!wants_write(flags) || (flags & O_APPEND) != 0);
-    return allowed ? 0 : EPERM;
-}
-
-/*
- * Reading with O_NONBLOCK consumes, but not for tools that only want never to hang: those set O_NOFOLLOW with it
- * (grep -r, tar without -h), or set O_NONBLOCK later (tail -f), which the kernel does not tell us, or are known by
- * name. Nor on a read-only mount.
- */
-static const struct file_kind *kind_of_topic(const struct request *request, const struct walrus_topic_info *info)
-{
-    int flags = request->file_info.flags;
-    const struct fs_options *options = request->fs->options;
-    enum nonblock_mode mode = options->nonblock;
-    if (mode == NONBLOCK_OFF || (mode == NONBLOCK_CONSUME && options->read_only) || wants_write(flags) ||
-        (flags & O_NONBLOCK) == 0 || (flags & O_NOFOLLOW) != 0 ||
-        !access_allowed_request(request->req, &info->settings.attributes, ACCESS_WRITE) ||
-        (caller_kinds_of(request->req) & CALLER_NEVER_HANGS) != 0) {
-        return &file_kind_topic;
-    }
-    return mode == NONBLOCK_PEEK ? &file_kind_nonblock_peek : &file_kind_nonblock;
-}
-
-int view_choose_topic(const struct request *request, const struct walrus_topic_info *info,
-                      const struct file_kind **kind)
-{
-    *kind = kind_of_topic(request, info);
-    return check_append_only(request->file_info.flags);
-}
-
-/* The kernel refuses what writes on a read-only mount; that these reads change something, it does not know. */
-static int check_consumer(const struct request *request, const struct walrus_topic_info *info)
-{
-    if (request->fs->options->read_only) {
-        fs_note_error(request->fs, EROFS, "consuming moves a cursor, and the mount is read-only (-o ro)");
-        return EROFS;
-    }
-    return access_allowed_request(request->req, &info->settings.attributes, ACCESS_WRITE) ? 0 : EACCES;
-}
-
-int view_choose_drain(const struct request *request, const struct walrus_topic_info *info,
-                      const struct file_kind **kind)
-{
-    (void)kind;
-    int status = view_check_flags(request->file_info.flags, false);
-    return status == 0 ? check_consumer(request, info) : status;
-}
-
-int view_choose_consume(const struct request *request, const struct walrus_topic_info *info,
-                        const struct file_kind **kind)
-{
-    int flags = request->file_info.flags;
-    if ((flags & O_ACCMODE) == O_WRONLY || (flags & O_TRUNC) != 0) {
-        return EPERM;
-    }
-    if ((flags & O_ACCMODE) == O_RDWR) {
-        *kind = &file_kind_hold;
-    }
-    return check_consumer(request, info);
-}
 
 static int choose_kind(const struct request *request, const struct node *node, const struct walrus_topic_info *info,
                        const struct file_kind **kind)
 {
     const struct view *view = view_of(node);
     *kind = view->kind;
-    if (request->fs->log_read_only && wants_write(request->file_info.flags)) {
-        fs_note_error(request->fs, EROFS, "the log could not be written when it was mounted: mount it anew");
+    if (request->fs->log_read_only && view_wants_write(request->file_info.flags)) {
+        fs_note_error(request->fs, EROFS,
+                      "cannot write: the log was full or read-only when it was mounted; fix that and mount it again");
         return EROFS;
     }
     if (view->choose != NULL) {
@@ -99,33 +32,17 @@ static int choose_kind(const struct request *request, const struct node *node, c
     return view_check_flags(request->file_info.flags, view->writable);
 }
 
-/* Makes the open file. Takes over `topic` (with `info`, or both NULL) and `opened`, also on failure. `node`: see struct
- * file_kind. */
-static int make_open_file(struct request *request, const struct file_kind *kind, const struct node *node,
-                          struct walrus_topic *topic, const struct walrus_topic_info *info, struct budget_share *opened,
-                          struct open_file **made)
+/* Lets the kind add its part, and closes the file on failure. `node`: see struct file_kind. */
+static int open_kind(struct request *request, struct open_file *file, const struct node *node)
 {
-    struct open_file *file = open_file_create(&request->fs->files, kind, topic, info);
-    if (file == NULL) {
-        budget_leave(opened);
-        return ENOMEM;
-    }
-    file->opened = *opened;
     if (node != NULL && view_of(node)->size != NULL) {
         file->base_offset = node->base_offset;
     }
-    file->framing.share = &file->share;
-    file->cut.share = &file->share;
-    int status = budget_join(&request->fs->budget, fuse_req_ctx(request->req)->uid, &file->share) ? 0 : ENOMEM;
-    if (status == 0 && kind->open != NULL) {
-        status = kind->open(request, file, node);
-    }
+    int status = file->kind->open != NULL ? file->kind->open(request, file, node) : 0;
     if (status != 0) {
-        open_file_destroy(request->fs, file);
-        return status;
+        open_files_close(request->fs, file);
     }
-    *made = file;
-    return 0;
+    return status;
 }
 
 /* What the kernel is told of an open file, and its node of one more: before the answer, so that whoever looks the name
@@ -133,13 +50,10 @@ static int make_open_file(struct request *request, const struct file_kind *kind,
 static void describe_to_kernel(struct request *request, struct open_file *file, uint64_t node_id)
 {
     struct fuse_file_info *file_info = &request->file_info;
-    file_info->fh = (uintptr_t)file;
+    file_info->fh = file->handle;
     file_info->direct_io = 1;
     file_info->nonseekable = file->kind->nonseekable;
-    file->node_id = node_id;
-    file->writes = wants_write(file_info->flags);
-    file->positioned = file->writes && (file_info->flags & O_APPEND) == 0;
-    node_table_add_opener(&request->fs->nodes, node_id, file->writes);
+    open_files_set_node(request->fs, file, node_id, view_wants_write(file_info->flags));
 }
 
 static void reply_open(struct request *request, struct open_file *file)
@@ -150,26 +64,26 @@ static void reply_open(struct request *request, struct open_file *file)
     }
     attributes_withdraw(request->fs, request->node_id);
     if (fuse_reply_open(request->req, &request->file_info) != 0) {
-        open_file_destroy(request->fs, file);
+        open_files_close(request->fs, file);
     }
 }
 
 /* Opens the topic of a node. 0 or an errno. */
-static int open_topic(struct fs *fs, const struct node *node, struct walrus_topic **topic,
+static int open_topic(struct fs *fs, const struct node *node, struct service_topic **topic,
                       struct walrus_topic_info *info)
 {
     struct walrus_error error;
-    if (walrus_topic_open(fs->log, node->name, 0, NULL, topic, &error) != WALRUS_OK) {
+    if (service_topic_open(fs->log, node->name, 0, NULL, topic, &error) != WALRUS_OK) {
         return error.code == WALRUS_E_NOT_FOUND ? ESTALE : fs_errno(fs, &error);
     }
     int status = 0;
-    if (walrus_topic_info(*topic, info, &error) != WALRUS_OK) {
+    if (service_topic_info(*topic, info, &error) != WALRUS_OK) {
         status = fs_errno(fs, &error);
     } else if (info->id != node->id) {
         status = ESTALE; /* deleted and made anew: the kernel looks the name up again */
     }
     if (status != 0) {
-        walrus_topic_close(*topic);
+        service_topic_close(*topic);
         *topic = NULL;
     }
     return status;
@@ -179,7 +93,7 @@ static int open_topic(struct fs *fs, const struct node *node, struct walrus_topi
 static int open_node(struct request *request, const struct node *node, bool may_wait, struct open_file **file)
 {
     bool has_topic = view_of(node)->shape == VIEW_TREE;
-    struct walrus_topic *topic = NULL;
+    struct service_topic *topic = NULL;
     struct walrus_topic_info info;
     const struct file_kind *kind = NULL;
     int status = has_topic ? open_topic(request->fs, node, &topic, &info) : 0;
@@ -189,16 +103,17 @@ static int open_node(struct request *request, const struct node *node, bool may_
     if (status == 0 && kind->open_waits && !may_wait) {
         status = EINPROGRESS;
     }
-    struct budget_share opened = {0};
     if (status == 0) {
-        status = open_file_count_open(request->fs, request->req, &opened);
+        status = open_files_add(request->fs, kind, fuse_req_ctx(request->req)->uid, 0, file);
     }
     if (status != 0) {
-        budget_leave(&opened);
-        walrus_topic_close(topic);
+        service_topic_close(topic);
         return status;
     }
-    return make_open_file(request, kind, node, topic, has_topic ? &info : NULL, &opened, file);
+    if (has_topic) {
+        open_files_set_topic(request->fs, *file, topic, &info);
+    }
+    return open_kind(request, *file, node);
 }
 
 static bool handle_open(struct request *request, bool may_wait)
@@ -219,10 +134,9 @@ static bool handle_open(struct request *request, bool may_wait)
 
 void op_open(fuse_req_t req, fuse_ino_t node_id, struct fuse_file_info *file_info)
 {
-    struct request *request = request_begin(req);
-    request->node_id = node_id;
+    struct request *request = operation_begin(req, node_id);
     request->file_info = *file_info;
-    request_run(request, handle_open);
+    operation_look(request, handle_open);
 }
 
 static unsigned rights_of_flags(int flags)
@@ -240,30 +154,33 @@ static unsigned rights_of_flags(int flags)
 /* Creates the topic, or opens the one that somebody else made since the kernel looked, which the kernel did not check.
  */
 static int create_or_open(struct request *request, const char *name, const struct walrus_topic_settings *settings,
-                          struct walrus_topic **topic, struct walrus_topic_info *info)
+                          struct service_topic **topic, struct walrus_topic_info *info, const struct file_kind **kind)
 {
     struct fs *fs = request->fs;
     int flags = request->file_info.flags;
     struct walrus_error error;
-    enum walrus_code code = walrus_topic_open(fs->log, name, WALRUS_CREATE | WALRUS_EXCLUSIVE, settings, topic, &error);
+    enum walrus_code code =
+        service_topic_open(fs->log, name, WALRUS_CREATE | WALRUS_EXCLUSIVE, settings, topic, &error);
     bool existed = code == WALRUS_E_EXISTS && (flags & O_EXCL) == 0;
     if (existed) {
-        code = walrus_topic_open(fs->log, name, 0, NULL, topic, &error);
+        code = service_topic_open(fs->log, name, 0, NULL, topic, &error);
     }
     if (code != WALRUS_OK) {
         return fs_errno(fs, &error);
     }
     int status = 0;
-    if (walrus_topic_info(*topic, info, &error) != WALRUS_OK) {
+    if (service_topic_info(*topic, info, &error) != WALRUS_OK) {
         status = fs_errno(fs, &error);
-    } else if (existed) {
-        status = check_append_only(flags);
+    } else if (!existed) {
+        (void)view_choose_topic(request, info, kind); /* the creator may open it without O_APPEND */
+    } else {
+        status = view_choose_topic(request, info, kind);
         if (status == 0 && !access_allowed_request(request->req, &info->settings.attributes, rights_of_flags(flags))) {
             status = EACCES;
         }
     }
     if (status != 0) {
-        walrus_topic_close(*topic);
+        service_topic_close(*topic);
     }
     return status;
 }
@@ -286,7 +203,7 @@ static void reply_create(struct request *request, const char *name, struct open_
     } else {
         fuse_reply_err(request->req, status);
     }
-    open_file_destroy(fs, file);
+    open_files_close(fs, file);
     if (node != NULL) {
         node_table_forget(&fs->nodes, node->node_id, 1);
     }
@@ -296,7 +213,7 @@ static int create_in(struct request *request, const struct node *parent, char na
                      struct open_file **file)
 {
     struct walrus_topic_settings settings = {0};
-    struct walrus_topic *topic = NULL;
+    struct service_topic *topic = NULL;
     struct walrus_topic_info info;
     /* As in other trees that mirror something (/proc): the name is not there, and cannot be made. */
     if (parent->view != VIEW_TOPICS) {
@@ -310,18 +227,21 @@ static int create_in(struct request *request, const struct node *parent, char na
         status = attributes_for_new(request, parent, false, &settings.attributes);
     }
     /* Before there is a topic: a create that is refused leaves none. */
-    struct budget_share opened = {0};
     if (status == 0) {
-        status = open_file_count_open(request->fs, request->req, &opened);
-    }
-    if (status == 0) {
-        status = create_or_open(request, name, &settings, &topic, &info);
+        status = open_files_add(request->fs, &file_kind_topic, fuse_req_ctx(request->req)->uid, 0, file);
     }
     if (status != 0) {
-        budget_leave(&opened);
         return status;
     }
-    return make_open_file(request, kind_of_topic(request, &info), NULL, topic, &info, &opened, file);
+    const struct file_kind *kind = NULL;
+    status = create_or_open(request, name, &settings, &topic, &info, &kind);
+    if (status != 0) {
+        open_files_close(request->fs, *file);
+        return status;
+    }
+    open_files_set_kind(request->fs, *file, kind);
+    open_files_set_topic(request->fs, *file, topic, &info);
+    return open_kind(request, *file, NULL);
 }
 
 static bool handle_create(struct request *request, bool may_wait)
@@ -341,8 +261,7 @@ static bool handle_create(struct request *request, bool may_wait)
 
 void op_create(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode, struct fuse_file_info *file_info)
 {
-    struct request *request = request_begin(req);
-    request->node_id = parent;
+    struct request *request = operation_begin(req, parent);
     request->name = name;
     request->mode = mode;
     request->file_info = *file_info;

@@ -13,17 +13,17 @@
 #define READABLE (POLLIN | POLLRDNORM)
 #define WRITABLE (POLLOUT | POLLWRNORM)
 
-/* Somebody wants to be told: from now on. Before looking, so that nothing is missed. */
+/* Somebody wants to be told: from now on. Before looking, so that nothing is missed. Takes over the handle. */
 static int arrange(struct request *request, struct open_file *file)
 {
     if (file->waiting == NULL) {
-        file->waiting = waiting_create(request->fs, file->topic, &request->fs->readers, NULL);
+        file->waiting = waiting_open(&request->fs->waitings, request->fs, file->topic, &request->fs->readers, NULL);
     }
     if (file->waiting == NULL) {
+        fuse_pollhandle_destroy(request->poll_handle);
         return ENOMEM;
     }
-    waiting_set_poll(file->waiting, file, request->poll_handle);
-    request->poll_handle = NULL;
+    waiting_poll_set(file->waiting, &file->poll, request->poll_handle);
     atomic_store(&file->polled, true);
     return 0;
 }
@@ -48,9 +48,6 @@ static bool handle_poll(struct request *request, bool may_wait)
     }
     int status = check(request, file, &events);
     open_file_unlock(file);
-    if (request->poll_handle != NULL) {
-        fuse_pollhandle_destroy(request->poll_handle);
-    }
     if (status == 0) {
         fuse_reply_poll(request->req, events);
     } else {
@@ -61,16 +58,16 @@ static bool handle_poll(struct request *request, bool may_wait)
 
 void op_poll(fuse_req_t req, fuse_ino_t node_id, struct fuse_file_info *file_info, struct fuse_pollhandle *handle)
 {
-    struct request *request = request_begin(req);
-    request->node_id = node_id;
-    request->file_info = *file_info;
-    request->poll_handle = handle;
-    if (open_file_of(request)->kind->ready != NULL && (file_info->poll_events & READABLE) != 0) {
+    struct request *request = operation_begin_on_file(req, node_id, file_info);
+    if (request != NULL && open_file_of(request)->kind->ready != NULL && (file_info->poll_events & READABLE) != 0) {
+        request->poll_handle = handle;
         request_run(request, handle_poll);
         return;
     }
     if (handle != NULL) {
         fuse_pollhandle_destroy(handle);
     }
-    fuse_reply_poll(req, READABLE | WRITABLE);
+    if (request != NULL) {
+        fuse_reply_poll(req, READABLE | WRITABLE);
+    }
 }

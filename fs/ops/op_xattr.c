@@ -29,16 +29,16 @@ static int figures_of_request(struct request *request, struct text *figures)
     if (node->view != VIEW_TOPICS || node->kind != WALRUS_NODE_TOPIC) {
         return 0;
     }
-    struct walrus_topic *topic = NULL;
+    struct service_topic *topic = NULL;
     struct walrus_topic_info info;
     struct walrus_error error;
-    if (walrus_topic_open(fs->log, node->name, 0, NULL, &topic, &error) != WALRUS_OK) {
+    if (service_topic_open(fs->log, node->name, 0, NULL, &topic, &error) != WALRUS_OK) {
         return error.code == WALRUS_E_NOT_FOUND ? ESTALE : fs_errno(fs, &error);
     }
     /* The kernel has checked the mode of the topic that was looked up, not of one that has its name since. */
-    bool is_another = walrus_topic_info(topic, &info, &error) != WALRUS_OK || info.id != node->id;
+    bool is_another = service_topic_info(topic, &info, &error) != WALRUS_OK || info.id != node->id;
     int status = is_another ? ESTALE : figures_of_topic(topic, figures, &error);
-    walrus_topic_close(topic);
+    service_topic_close(topic);
     return status;
 }
 
@@ -87,8 +87,7 @@ static bool handle_getxattr(struct request *request, bool may_wait)
 
 void op_getxattr(fuse_req_t req, fuse_ino_t node_id, const char *name, size_t size)
 {
-    struct request *request = request_begin(req);
-    request->node_id = node_id;
+    struct request *request = operation_begin(req, node_id);
     request->name = name;
     request->size = size;
     request->workers = &request->fs->readers;
@@ -131,8 +130,7 @@ static bool handle_listxattr(struct request *request, bool may_wait)
 
 void op_listxattr(fuse_req_t req, fuse_ino_t node_id, size_t size)
 {
-    struct request *request = request_begin(req);
-    request->node_id = node_id;
+    struct request *request = operation_begin(req, node_id);
     request->size = size;
     request->workers = &request->fs->readers;
     request_run(request, handle_listxattr);

@@ -1,14 +1,10 @@
 #include "fs/ops/operations.h"
 
-#include <stdio.h>
-#include <time.h>
-
+#include <errno.h>
 #include <unistd.h>
 
 #include "fs/state/fs_state.h"
-#include "fs/process/report.h"
 #include "fs/transport/request.h"
-#include "fs/views/view.h"
 
 static void op_init(void *userdata, struct fuse_conn_info *connection)
 {
@@ -45,7 +41,7 @@ const struct fuse_lowlevel_ops fs_operations = {
     .symlink = op_symlink,
     .opendir = op_opendir,
     .readdir = op_readdir,
-    .releasedir = op_releasedir,
+    .releasedir = op_release,
     .fsyncdir = op_fsyncdir,
     .open = op_open,
     .create = op_create,
@@ -59,72 +55,41 @@ const struct fuse_lowlevel_ops fs_operations = {
     .listxattr = op_listxattr,
     .setxattr = op_setxattr,
     .removexattr = op_removexattr,
+    .lseek = op_lseek,
     .poll = op_poll,
     .getlk = op_getlk,
     .setlk = op_setlk,
     .flock = op_flock,
 };
 
-void fs_note_error(const struct fs *fs, int error_number, const char *text)
+struct request *operation_begin(fuse_req_t req, fuse_ino_t node_id)
 {
-    struct request *request = request_current();
-    uint64_t topic_id = 0;
-    uid_t uid = getuid();
-    if (request != NULL && request->req != NULL) {
-        struct node *node = node_table_find(&request->fs->nodes, request->node_id);
-        if (node != NULL && node->kind == WALRUS_NODE_TOPIC && view_of(node)->shape == VIEW_TREE) {
-            topic_id = node->id;
-        }
-        uid = fuse_req_ctx(request->req)->uid;
-    }
-    error_list_add(fs->errors, fs_now_ns(), topic_id, uid, error_number, text);
+    (void)service_thread_may_wait(false); /* this is a thread of the transport */
+    struct request *request = request_begin(req);
+    request->node_id = node_id;
+    return request;
 }
 
-void fs_note_refusal(const struct request *request, int error_number, const char *text)
+struct request *operation_begin_on_file(fuse_req_t req, fuse_ino_t node_id, const struct fuse_file_info *file_info)
 {
-    const struct node *node = node_table_find(&request->fs->nodes, request->node_id);
-    char line[ERROR_TEXT_BYTES];
-    if (node != NULL) {
-        bool grouped = node->group != NULL;
-        /* The start of a long name says enough, and leaves room for the reason. */
-        snprintf(line, sizeof line, "%s%s%.64s/%.128s: %s", view_of(node)->name, grouped ? "/@" : "",
-                 grouped ? node->group : "", node->name, text);
+    struct request *request = operation_begin(req, node_id);
+    if (file_info == NULL) {
+        return request;
     }
-    fs_note_error(request->fs, error_number, node != NULL ? line : text);
+    request->file_info = *file_info;
+    request->file = file_table_find(&request->fs->files, file_info->fh);
+    if (request->file == NULL) {
+        fuse_reply_err(req, EBADF);
+        return NULL;
+    }
+    return request;
 }
 
-/* Whether somebody may want to know of it later; what a caller did wrong, its errno says. */
-static bool is_worth_noting(enum walrus_code code)
+void operation_look(struct request *request, bool (*handler)(struct request *request, bool may_wait))
 {
-    switch (code) {
-    case WALRUS_E_NO_MEMORY:
-    case WALRUS_E_NO_SPACE:
-    case WALRUS_E_IO:
-    case WALRUS_E_DAMAGED:
-    case WALRUS_E_VERSION:
-    case WALRUS_E_REFUSED:
-    case WALRUS_E_READ_ONLY:
-    case WALRUS_E_PERMISSION:
-        return true;
-    default:
-        return false;
+    if (service_lookups_wait(request->fs->log)) {
+        request_defer(request, handler);
+    } else {
+        request_run(request, handler);
     }
-}
-
-int fs_errno(const struct fs *fs, const struct walrus_error *error)
-{
-    if (fs->options->debug) {
-        report("%s: %s", walrus_code_name(error->code), error->message);
-    }
-    if (is_worth_noting(error->code)) {
-        fs_note_error(fs, error->system_errno, error->message);
-    }
-    return error->system_errno;
-}
-
-uint64_t fs_now_ns(void)
-{
-    struct timespec now;
-    clock_gettime(CLOCK_REALTIME, &now);
-    return (uint64_t)now.tv_sec * 1000000000u + (uint64_t)now.tv_nsec;
 }

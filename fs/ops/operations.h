@@ -5,7 +5,21 @@
 #ifndef WALRUSFS_OPERATIONS_H
 #define WALRUSFS_OPERATIONS_H
 
+#include <stdbool.h>
+
 #include <fuse_lowlevel.h>
+
+struct file_kind;
+struct request;
+
+/* request_begin() for a request on a node. */
+struct request *operation_begin(fuse_req_t req, fuse_ino_t node_id);
+
+/* The same with its open file, unless `file_info` is NULL. Answers EBADF and returns NULL for an unknown handle. */
+struct request *operation_begin_on_file(fuse_req_t req, fuse_ino_t node_id, const struct fuse_file_info *file_info);
+
+/* request_run() for a handler that must see every acknowledged change. In a cluster it runs on a worker. */
+void operation_look(struct request *request, bool (*handler)(struct request *request, bool may_wait));
 
 /* op_namespace.c */
 void op_lookup(fuse_req_t req, fuse_ino_t parent, const char *name);
@@ -23,12 +37,13 @@ void op_symlink(fuse_req_t req, const char *target, fuse_ino_t parent, const cha
 void op_getattr(fuse_req_t req, fuse_ino_t node_id, struct fuse_file_info *file_info);
 void op_setattr(fuse_req_t req, fuse_ino_t node_id, struct stat *attributes, int to_set,
                 struct fuse_file_info *file_info);
+void op_lseek(fuse_req_t req, fuse_ino_t node_id, off_t offset, int whence, struct fuse_file_info *file_info);
 void op_statfs(fuse_req_t req, fuse_ino_t node_id);
 
 /* op_directory.c */
+extern const struct file_kind file_kind_directory;
 void op_opendir(fuse_req_t req, fuse_ino_t node_id, struct fuse_file_info *file_info);
 void op_readdir(fuse_req_t req, fuse_ino_t node_id, size_t size, off_t offset, struct fuse_file_info *file_info);
-void op_releasedir(fuse_req_t req, fuse_ino_t node_id, struct fuse_file_info *file_info);
 void op_fsyncdir(fuse_req_t req, fuse_ino_t node_id, int data_only, struct fuse_file_info *file_info);
 
 /* op_open.c */

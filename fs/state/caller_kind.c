@@ -1,8 +1,12 @@
 #include "fs/state/caller_kind.h"
 
+#include <errno.h>
 #include <stddef.h>
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
+
+#include "fs/state/fs_state.h"
 
 #define NAMES_MAX 24
 
@@ -13,7 +17,8 @@ static const struct {
     const char *names[NAMES_MAX];
 } known[] = {
     {CALLER_NEVER_HANGS,
-     {"tail", "grep", "egrep", "fgrep", "file", "blkid", "nginx", "lighttpd", "vsftpd", "syslog-ng", "mc", "mcview"}},
+     {"tail", "grep", "egrep", "fgrep", "file", "blkid", "nginx", "lighttpd", "vsftpd", "syslog-ng", "mc", "mcview",
+      "scp"}},
     {CALLER_REPLACES,
      {"vi", "vim", "vim.basic", "vim.tiny", "vim.nox", "vim.gtk3", "gvim", "nvim", "view", "vimdiff", "ex", "editor",
       "cp", "install", "unzip", "cpio", "bsdtar", "git"}},
@@ -28,13 +33,24 @@ static const struct {
     {CALLER_READS_BACKWARDS, {"tac"}},
 };
 
-static void read_name(fuse_req_t req, char *name, size_t size)
+static void note_unknown_names(struct fs *fs)
+{
+    if (!atomic_exchange(&fs->names_are_unknown, true)) {
+        error_list_add(fs->errors, fs_now_ns(), 0, getuid(), ESRCH,
+                       "cannot read callers' names in /proc (hidepid, or another PID namespace), so tar, tail -F and "
+                       "similar programs consume when they open a topic with O_NONBLOCK, and cp -f or mv can replace "
+                       "a topic; mount with -o nonblock=off to prevent the first");
+    }
+}
+
+void caller_name_of(fuse_req_t req, char *name, size_t size)
 {
     char path[64];
     snprintf(path, sizeof path, "/proc/%ld/comm", (long)fuse_req_ctx(req)->pid);
     FILE *file = fopen(path, "re");
     if (file == NULL || fgets(name, (int)size, file) == NULL) {
         name[0] = '\0';
+        note_unknown_names(fuse_req_userdata(req));
     }
     name[strcspn(name, "\n")] = '\0';
     if (file != NULL) {
@@ -45,7 +61,7 @@ static void read_name(fuse_req_t req, char *name, size_t size)
 unsigned caller_kinds_of(fuse_req_t req)
 {
     char name[32];
-    read_name(req, name, sizeof name);
+    caller_name_of(req, name, sizeof name);
     for (size_t i = 0; i < sizeof known / sizeof known[0]; i++) {
         for (size_t j = 0; j < NAMES_MAX && known[i].names[j] != NULL; j++) {
             if (strcmp(name, known[i].names[j]) == 0) {

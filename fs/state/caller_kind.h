@@ -18,4 +18,7 @@ enum caller_kind {
  */
 unsigned caller_kinds_of(fuse_req_t req);
 
+/* The caller's name as `ps` shows it. Empty if it cannot be read, which .walrus/errors says once. */
+void caller_name_of(fuse_req_t req, char *name, size_t size);
+
 #endif

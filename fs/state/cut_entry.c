@@ -14,7 +14,7 @@ static bool reserve(struct cut_entry *cut, size_t size)
 }
 
 /* Replaces what is kept by [end, position->entry_end), unless that cannot be read. */
-static enum walrus_code keep_rest(struct cut_entry *cut, struct walrus_topic *topic,
+static enum walrus_code keep_rest(struct cut_entry *cut, struct service_topic *topic,
                                   const struct walrus_position *position, uint64_t end, bool cached)
 {
     struct walrus_position from = *position;
@@ -24,8 +24,8 @@ static enum walrus_code keep_rest(struct cut_entry *cut, struct walrus_topic *to
         return WALRUS_OK;
     }
     uint8_t *room = cut->bytes + cut->length;
-    enum walrus_code code = cached ? walrus_read_stream_cached(topic, &from, end, room, rest, &got, NULL)
-                                   : walrus_read_stream(topic, &from, end, room, rest, &got, NULL);
+    enum walrus_code code = cached ? service_read_stream_cached(topic, &from, end, room, rest, &got, NULL)
+                                   : service_read_stream(topic, &from, end, room, rest, &got, NULL);
     if (code == WALRUS_OK && got == rest) {
         memmove(cut->bytes, room, rest);
         cut->start = end;
@@ -34,7 +34,7 @@ static enum walrus_code keep_rest(struct cut_entry *cut, struct walrus_topic *to
     return code;
 }
 
-enum walrus_code cut_entry_note(struct cut_entry *cut, struct walrus_topic *topic,
+enum walrus_code cut_entry_note(struct cut_entry *cut, struct service_topic *topic,
                                 const struct walrus_position *position, uint64_t end, uint8_t delimiter,
                                 size_t delimiter_length, bool cached)
 {

@@ -7,7 +7,7 @@
  * The rest may be freed before it is read, too. Then cut_entry_note() says so, and what was read of that entry is not
  * to be handed out, but where the read began in it already.
  *
- * Not thread-safe: the caller holds the open file's replay_mutex.
+ * Not thread-safe: the caller holds the mutex of the open file's replay.
  */
 #ifndef WALRUSFS_CUT_ENTRY_H
 #define WALRUSFS_CUT_ENTRY_H
@@ -18,6 +18,7 @@
 
 #include <walrus/walrus.h>
 
+#include "service/core/service.h"
 #include "service/text/budget.h"
 
 #define CUT_ENTRY_BYTES_MAX ((size_t)64 << 10)
@@ -34,11 +35,11 @@ struct cut_entry {
 void cut_entry_fini(struct cut_entry *cut);
 
 /*
- * A read has ended at the stream offset `end`, and left `position` as walrus_read_stream() does. WALRUS_E_RANGE: the
+ * A read has ended at the stream offset `end`, and left `position` as service_read_stream() does. WALRUS_E_RANGE: the
  * entry that it ended in has been freed meanwhile; of its rest, the delimiter is kept. WALRUS_E_WOULD_BLOCK, only with
  * `cached`: the rest is on the disk, and what was kept still is. Else WALRUS_OK.
  */
-enum walrus_code cut_entry_note(struct cut_entry *cut, struct walrus_topic *topic,
+enum walrus_code cut_entry_note(struct cut_entry *cut, struct service_topic *topic,
                                 const struct walrus_position *position, uint64_t end, uint8_t delimiter,
                                 size_t delimiter_length, bool cached);
 

@@ -4,6 +4,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "service/core/handover.h"
+#include "service/text/escape.h"
 #include "service/text/text.h"
 
 void error_list_init(struct error_list *list)
@@ -33,13 +35,7 @@ void error_list_add(struct error_list *list, uint64_t time_ns, uint64_t topic_id
 {
     struct error_item item = {
         .time_ns = time_ns, .count = 1, .topic_id = topic_id, .uid = uid, .error_number = error_number};
-    snprintf(item.text, sizeof item.text, "%s", text);
-    /* One line each, whatever a name holds. */
-    for (char *at = item.text; *at != '\0'; at++) {
-        if ((unsigned char)*at < ' ') {
-            *at = '?';
-        }
-    }
+    escape_string(text, item.text, sizeof item.text);
     pthread_mutex_lock(&list->mutex);
     struct error_item *last = list->added > 0 ? item_locked(list, list->added - 1) : NULL;
     if (last != NULL && is_same(last, &item)) {
@@ -93,4 +89,44 @@ bool error_list_of_topic(struct error_list *list, uint64_t topic_id, struct erro
     }
     pthread_mutex_unlock(&list->mutex);
     return found;
+}
+
+void error_list_save(struct error_list *list, struct handover *state)
+{
+    for (uint64_t i = list->added > ERROR_LIST_LENGTH ? list->added - ERROR_LIST_LENGTH : 0; i < list->added; i++) {
+        const struct error_item *item = item_locked(list, i);
+        handover_begin(state, "error");
+        handover_put_number(state, "time_ns", item->time_ns);
+        handover_put_number(state, "count", item->count);
+        handover_put_number(state, "topic_id", item->topic_id);
+        handover_put_number(state, "uid", item->uid);
+        handover_put_number(state, "errno", (uint64_t)item->error_number);
+        handover_put_text(state, "text", item->text);
+    }
+}
+
+void error_list_restore(struct error_list *list, const struct handover *state)
+{
+    struct error_item newer[ERROR_LIST_LENGTH];
+    size_t newer_count = 0;
+    pthread_mutex_lock(&list->mutex);
+    for (uint64_t i = list->added > ERROR_LIST_LENGTH ? list->added - ERROR_LIST_LENGTH : 0; i < list->added; i++) {
+        newer[newer_count++] = *item_locked(list, i);
+    }
+    list->added = 0;
+    for (const struct handover_record *saved = handover_first(state, "error"); saved != NULL;
+         saved = handover_next(saved)) {
+        const char *text = handover_text(saved, "text");
+        struct error_item *item = item_locked(list, list->added++);
+        *item = (struct error_item){.time_ns = handover_number(saved, "time_ns"),
+                                    .count = handover_number(saved, "count"),
+                                    .topic_id = handover_number(saved, "topic_id"),
+                                    .uid = (uid_t)handover_number(saved, "uid"),
+                                    .error_number = (int)handover_number(saved, "errno")};
+        snprintf(item->text, sizeof item->text, "%s", text != NULL ? text : "");
+    }
+    for (size_t i = 0; i < newer_count; i++) {
+        *item_locked(list, list->added++) = newer[i];
+    }
+    pthread_mutex_unlock(&list->mutex);
 }

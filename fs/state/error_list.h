@@ -13,6 +13,7 @@
 #define ERROR_LIST_LENGTH 100
 #define ERROR_TEXT_BYTES 400
 
+struct handover;
 struct text;
 
 struct error_item {
@@ -48,5 +49,11 @@ const char *error_number_name(int error_number);
 
 /* The last one of a topic. False: none that is remembered. */
 bool error_list_of_topic(struct error_list *list, uint64_t topic_id, struct error_item *item);
+
+/* For a restart, while no other thread runs. */
+void error_list_save(struct error_list *list, struct handover *state);
+
+/* Puts the saved errors before those that the list has. */
+void error_list_restore(struct error_list *list, const struct handover *state);
 
 #endif

@@ -5,6 +5,8 @@
 
 #include <utlist.h>
 
+#include "service/core/handover.h"
+
 struct file_lock_entry {
     struct file_lock lock;
     struct file_lock_entry *prev;
@@ -322,10 +324,52 @@ void file_lock_drop_owner(struct file_lock_table *table, uint64_t inode_number, 
 
 static bool is_of_open_file(const struct file_lock *lock, const void *context)
 {
-    return lock->open_file == context;
+    return lock->open_file == *(const uint64_t *)context;
 }
 
-void file_lock_close(struct file_lock_table *table, const void *open_file)
+void file_lock_close(struct file_lock_table *table, uint64_t open_file)
 {
-    drop(table, is_of_open_file, open_file);
+    drop(table, is_of_open_file, &open_file);
+}
+
+void file_lock_save(const struct file_lock_table *table, struct handover *state)
+{
+    for (const struct file_lock_entry *entry = table->entries; entry != NULL; entry = entry->next) {
+        const struct file_lock *lock = &entry->lock;
+        handover_begin(state, "lock");
+        handover_put_number(state, "inode", lock->inode_number);
+        handover_put_number(state, "flock", lock->is_flock);
+        handover_put_number(state, "exclusive", lock->type == FILE_LOCK_EXCLUSIVE);
+        handover_put_number(state, "owner", lock->owner);
+        handover_put_number(state, "file", lock->open_file);
+        handover_put_number(state, "first", lock->first);
+        handover_put_number(state, "last", lock->last);
+        handover_put_number(state, "pid", (uint64_t)lock->pid);
+    }
+}
+
+int file_lock_restore(struct file_lock_table *table, const struct handover *state)
+{
+    for (const struct handover_record *saved = handover_first(state, "lock"); saved != NULL;
+         saved = handover_next(saved)) {
+        const struct file_lock lock = {.inode_number = handover_number(saved, "inode"),
+                                       .is_flock = handover_number(saved, "flock") != 0,
+                                       .type = handover_number(saved, "exclusive") != 0 ? FILE_LOCK_EXCLUSIVE
+                                                                                        : FILE_LOCK_SHARED,
+                                       .owner = handover_number(saved, "owner"),
+                                       .open_file = handover_number(saved, "file"),
+                                       .first = handover_number(saved, "first"),
+                                       .last = handover_number(saved, "last"),
+                                       .pid = (pid_t)handover_number(saved, "pid")};
+        struct change change;
+        bool prepared = change_prepare(&change);
+        if (prepared) {
+            add_locked(table, &change, &lock);
+        }
+        change_end(&change);
+        if (!prepared) {
+            return ENOMEM;
+        }
+    }
+    return 0;
 }

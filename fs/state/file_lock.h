@@ -16,6 +16,8 @@
 #include <stdint.h>
 #include <sys/types.h>
 
+struct handover;
+
 enum file_lock_type { FILE_LOCK_NONE, FILE_LOCK_SHARED, FILE_LOCK_EXCLUSIVE };
 
 struct file_lock {
@@ -23,7 +25,7 @@ struct file_lock {
     bool is_flock; /* the two kinds do not see each other; a flock covers everything */
     enum file_lock_type type;
     uint64_t owner;
-    const void *open_file; /* that it was taken through */
+    uint64_t open_file;    /* the handle that it was taken through */
     uint64_t first;        /* bytes, both included */
     uint64_t last;
     pid_t pid;
@@ -85,6 +87,10 @@ void file_lock_cancel_all(struct file_lock_table *table, int status);
 void file_lock_drop_owner(struct file_lock_table *table, uint64_t inode_number, uint64_t owner);
 
 /* The last close of an open file: what was taken through it goes. */
-void file_lock_close(struct file_lock_table *table, const void *open_file);
+void file_lock_close(struct file_lock_table *table, uint64_t open_file);
+
+/* For a restart, while no other thread runs. Waiters are not saved: their requests are sent again. 0 or an errno. */
+void file_lock_save(const struct file_lock_table *table, struct handover *state);
+int file_lock_restore(struct file_lock_table *table, const struct handover *state);
 
 #endif

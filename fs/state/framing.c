@@ -5,6 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "service/core/handover.h"
+
 /* Memory above these is given back after use, so that one big write does not stay with an idle open file. */
 #define HELD_KEEP_BYTES ((size_t)64 << 10)
 #define SLICES_KEEP_COUNT ((size_t)256)
@@ -42,12 +44,44 @@ static bool add_slice(struct framing *framing, const void *data, size_t length)
     return true;
 }
 
+static int delimiter_of(const struct framing *framing)
+{
+    return framing->mode == WALRUS_FRAMING_NUL ? '\0' : '\n';
+}
+
+/* FNV-1a. */
+static uint64_t hash_of(const uint8_t *data, size_t length)
+{
+    uint64_t hash = UINT64_C(0xcbf29ce484222325);
+    for (size_t i = 0; i < length; i++) {
+        hash = (hash ^ data[i]) * UINT64_C(0x100000001b3);
+    }
+    return hash;
+}
+
+static void drop_line_unless_repeated(struct framing *framing, const uint8_t *data, size_t length)
+{
+    const struct framing_refusal *refusal = &framing->refusal;
+    if (length < refusal->length || hash_of(data, refusal->length) != refusal->hash) {
+        framing->dropped_bytes += framing->held_length;
+        framing->held_length = 0;
+        framing->skips = !refusal->ends_line;
+        framing->refusal = (struct framing_refusal){0};
+    }
+}
+
 static int prepare_lines(struct framing *framing, const uint8_t *data, size_t length)
 {
-    int delimiter = framing->mode == WALRUS_FRAMING_NUL ? '\0' : '\n';
+    int delimiter = delimiter_of(framing);
     const uint8_t *at = data;
     const uint8_t *end = data + length;
     const uint8_t *stop;
+    if (framing->skips) {
+        stop = memchr(at, delimiter, length);
+        at = stop != NULL ? stop + 1 : end;
+        framing->still_skips = stop == NULL;
+        framing->skipped_length = (size_t)(at - data);
+    }
     while (at < end && (stop = memchr(at, delimiter, (size_t)(end - at))) != NULL) {
         if (!add_slice(framing, at, (size_t)(stop - at))) {
             return ENOMEM;
@@ -85,6 +119,9 @@ int framing_prepare(struct framing *framing, const void *data, size_t length)
     framing->slice_count = 0;
     framing->tail_length = 0;
     int status;
+    if (framing->refusal.status != 0) {
+        drop_line_unless_repeated(framing, data, length);
+    }
     if (framing->mode == WALRUS_FRAMING_WRITE) {
         /* A line that was begun before the framing was changed is an entry of its own. */
         status = framing_prepare_held(framing);
@@ -129,20 +166,100 @@ void framing_commit(struct framing *framing)
         memcpy(framing->held + framing->held_length, framing->tail, framing->tail_length);
         framing->held_length += framing->tail_length;
     }
-    framing->slice_count = 0;
-    framing->tail_length = 0;
-    trim(framing);
+    framing->refusal.status = 0;
+    framing->skips = framing->still_skips;
+    framing->dropped_bytes += framing->skipped_length;
+    framing_abandon(framing);
 }
 
 void framing_abandon(struct framing *framing)
 {
     framing->slice_count = 0;
     framing->tail_length = 0;
+    framing->still_skips = false;
+    framing->skipped_length = 0;
     trim(framing);
+}
+
+void framing_refuse(struct framing *framing, const void *data, size_t length, int status)
+{
+    const uint8_t *bytes = data;
+    if (framing->mode == WALRUS_FRAMING_WRITE || length == 0) {
+        return;
+    }
+    /* A write that was refused before its prepare may be the second refused one in a row. */
+    if (framing->refusal.status != 0) {
+        drop_line_unless_repeated(framing, bytes, length);
+    }
+    const uint8_t *stop = memchr(bytes, delimiter_of(framing), length);
+    size_t first_length = stop != NULL ? (size_t)(stop - bytes) + 1 : length;
+    framing->refusal = (struct framing_refusal){.status = status,
+                                                .ends_line = bytes[length - 1] == delimiter_of(framing),
+                                                .length = first_length,
+                                                .hash = hash_of(bytes, first_length)};
+}
+
+int framing_end_refused(struct framing *framing)
+{
+    struct framing_refusal *refusal = &framing->refusal;
+    bool tells = refusal->status != 0 && !refusal->reported && framing->held_length > 0;
+    refusal->reported = true;
+    refusal->ends_line = true;
+    if (refusal->status == 0) {
+        framing->skips = false;
+    } else if (framing->held_length > HELD_KEEP_BYTES) {
+        /* A repeat is unlikely by now, and the last close reaches the daemon too late to free this for the writer. */
+        framing->dropped_bytes += framing->held_length;
+        framing->skips = true;
+        framing_drop_held(framing);
+    }
+    return tells ? refusal->status : 0;
+}
+
+bool framing_holds_entry(const struct framing *framing)
+{
+    return framing->held_length > 0 && framing->refusal.status == 0;
+}
+
+void framing_fail_committed(struct framing *framing, bool continued_a_line)
+{
+    framing->skips = framing->skips || continued_a_line || framing->held_length > 0;
+    framing_drop_held(framing);
 }
 
 void framing_drop_held(struct framing *framing)
 {
     framing->held_length = 0;
     framing_abandon(framing);
+}
+
+void framing_save(const struct framing *framing, struct handover *state)
+{
+    handover_put_bytes(state, "line", framing->held, framing->held_length);
+    handover_put_number(state, "line_skips", framing->skips);
+    handover_put_number(state, "refusal_errno", (uint64_t)framing->refusal.status);
+    handover_put_number(state, "refusal_reported", framing->refusal.reported);
+    handover_put_number(state, "refusal_ends_line", framing->refusal.ends_line);
+    handover_put_number(state, "refusal_length", framing->refusal.length);
+    handover_put_number(state, "refusal_fnv1a", framing->refusal.hash);
+}
+
+int framing_restore(struct framing *framing, const struct handover_record *record)
+{
+    size_t length = 0;
+    const void *held = handover_bytes(record, "line", &length);
+    if (!reserve_held(framing, length, true)) {
+        return ENOMEM;
+    }
+    if (length > 0) {
+        memcpy(framing->held, held, length);
+    }
+    framing->held_length = length;
+    framing->skips = handover_number(record, "line_skips") != 0;
+    framing->refusal = (struct framing_refusal){.status = (int)handover_number(record, "refusal_errno"),
+                                                .reported = handover_number(record, "refusal_reported") != 0,
+                                                .ends_line = handover_number(record, "refusal_ends_line") != 0,
+                                                .length = handover_number(record, "refusal_length"),
+                                                .hash = handover_number(record, "refusal_fnv1a")};
+    return 0;
 }

@@ -3,16 +3,32 @@
  *
  * A write is prepared (which lists the entries it completes), appended by the caller, then committed or abandoned:
  * an abandoned write leaves no trace. Not thread-safe: the owner's mutex guards it.
+ *
+ * A line of which a part was refused never becomes an entry. If the next write repeats the refused bytes, the line goes
+ * on as if nothing had happened. Otherwise the line is dropped: its held start, and its rest up to the next delimiter.
  */
 #ifndef WALRUSFS_FRAMING_H
 #define WALRUSFS_FRAMING_H
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
 #include <walrus/walrus.h>
 
 #include "service/text/budget.h"
+
+struct handover;
+struct handover_record;
+
+/* The last write, if it was refused. */
+struct framing_refusal {
+    int status;    /* its errno; 0: the last write was not refused */
+    bool reported; /* by framing_end_refused() */
+    bool ends_line;
+    size_t length; /* of its bytes up to the first delimiter, by which a repeat is recognized */
+    uint64_t hash;
+};
 
 struct framing {
     enum walrus_framing mode;
@@ -29,6 +45,12 @@ struct framing {
     /* private: what of the prepared write is to be held after it */
     const uint8_t *tail;
     size_t tail_length;
+    bool still_skips; /* `skips` after the prepared write */
+    size_t skipped_length;
+
+    struct framing_refusal refusal;
+    bool skips;           /* the bytes up to the next delimiter are the rest of a dropped line */
+    size_t dropped_bytes; /* that were accepted, of such lines; the owner reports and resets this */
 };
 
 void framing_init(struct framing *framing, enum walrus_framing mode);
@@ -49,7 +71,27 @@ void framing_commit(struct framing *framing);
 /* The prepared entries were not appended: everything is as before the prepare. */
 void framing_abandon(struct framing *framing);
 
+/* After an abandoned or failed prepare: the caller of write(2) is told `status` for these bytes. */
+void framing_refuse(struct framing *framing, const void *data, size_t length, int status);
+
+/*
+ * The writer ends its line by close(2) or fsync(2). Returns 0 if the held bytes may become an entry, or none are held.
+ * Else they are the start of a refused line, and the first call returns the errno of the refusal. Use
+ * framing_holds_entry() to tell whether to append.
+ */
+int framing_end_refused(struct framing *framing);
+
+/* Whether bytes are held that may become an entry. */
+bool framing_holds_entry(const struct framing *framing);
+
+/* A committed write has failed after all: drops the lines that it had a part in. */
+void framing_fail_committed(struct framing *framing, bool continued_a_line);
+
 /* Forgets the held partial entry. */
 void framing_drop_held(struct framing *framing);
+
+/* For a restart: fields of the open file's record. Restoring returns 0 or ENOMEM. */
+void framing_save(const struct framing *framing, struct handover *state);
+int framing_restore(struct framing *framing, const struct handover_record *record);
 
 #endif

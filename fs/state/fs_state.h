@@ -12,12 +12,14 @@
 
 #include <walrus/walrus.h>
 
+#include "service/core/service.h"
 #include "service/text/budget.h"
 #include "service/core/consumer.h"
 #include "service/control/control_server.h"
 #include "fs/state/durable_writes.h"
 #include "fs/state/error_list.h"
 #include "fs/state/file_lock.h"
+#include "fs/state/file_table.h"
 #include "fs/state/node_table.h"
 #include "fs/state/open_file.h"
 #include "fs/process/options.h"
@@ -29,9 +31,12 @@
 #define FS_MAX_WRITE_BYTES (1u << 20)        /* largest WRITE request */
 #define FS_TOPIC_PREFERRED_BYTES (512 << 10) /* st_blksize: what cat, cp and python read and write at a time */
 
+struct notifier;
+struct text;
+
 struct fs {
     const struct fs_options *options;      /* constant from start to end, as are log and session */
-    struct walrus_log *log;
+    struct service *log;
     bool log_read_only; /* it could not be opened for writing: no remount changes that */
     struct fuse_session *session;
     int data_dir_fd;
@@ -48,7 +53,7 @@ struct fs {
                                  nor in their way */
     struct node_table nodes;
     struct file_lock_table locks;
-    struct open_file_list files;
+    struct file_table files;
     struct budget budget; /* what clients have begun and not finished */
     struct budget opens;  /* open files and directories: apart, so that whoever has much in hand can still open more */
     struct topic_uses uses;
@@ -58,7 +63,12 @@ struct fs {
     struct error_list *errors;   /* constant; what it points to has a lock of its own */
     bool abandoning;             /* files are closed for a restart: closing must not change the log */
     atomic_uint records_held;    /* open .records files with memory for text */
-    atomic_uint framing_changes; /* how often a topic's framing was changed: see open_file_follow_framing() */
+    atomic_bool names_are_unknown; /* a caller's name could not be read, and that was reported */
+    struct notifier *notifier;
+    const char *(*view_name)(unsigned view); /* for messages */
+    /* Adds further lines in the text format of Prometheus. NULL: none. Set before fs_start(); any thread calls it. */
+    void (*add_metrics)(struct text *text, void *context);
+    void *add_metrics_context;
 };
 
 /* The table that libfuse calls. */
@@ -72,6 +82,9 @@ void fs_note_error(const struct fs *fs, int error_number, const char *text);
 
 /* As fs_note_error(), of the topic's file that the request names: its path in the mount goes in front. */
 void fs_note_refusal(const struct request *request, int error_number, const char *text);
+
+/* Asks the kernel to forget those of the nodes that are only cached. Never waits. Does nothing before Linux 6.18. */
+void fs_prune_nodes(const struct fs *fs, const uint64_t *node_ids, size_t count);
 
 /* Nanoseconds since the epoch. */
 uint64_t fs_now_ns(void);

@@ -11,6 +11,8 @@
 #include <uthash.h>
 #include <utlist.h>
 
+#include "service/core/handover.h"
+
 /* Of an inode number: the view, the group, the id. */
 #define VIEW_SHIFT 56
 #define GROUP_SHIFT 36
@@ -23,6 +25,7 @@ struct node_entry {
     struct node node;
     uint64_t lookup_count;
     uint64_t writer_count; /* open files that write */
+    uint64_t write_opens;  /* ever */
     uint64_t last_lookup_ns;
     pid_t last_caller;
     bool stored;
@@ -44,7 +47,7 @@ struct node_file {
     struct node_entry
         *entries; /* those without writers first, and the oldest of those foremost if it can be had cheaply */
     char *group;  /* NULL, or behind the name */
-    bool stored;
+    bool stored;  /* in the table; not once the topic is known by another name */
     UT_hash_handle hh;
     char name[];
 };
@@ -80,8 +83,12 @@ static struct node_file *get_file_locked(struct node_table *table, const struct 
     struct node_file *file;
     struct file_key key = key_of(place);
     HASH_FIND(hh, table->files, &key, sizeof key, file);
-    if (file != NULL) {
+    if (file != NULL && strcmp(file->name, place->name) == 0) {
         return file;
+    }
+    if (file != NULL) {
+        HASH_DEL(table->files, file);
+        file->stored = false;
     }
     size_t name_size = strlen(place->name) + 1;
     size_t group_size = place->group != NULL ? strlen(place->group) + 1 : 0;
@@ -107,7 +114,9 @@ static struct node_file *get_file_locked(struct node_table *table, const struct 
 static void drop_file_if_unused_locked(struct node_table *table, struct node_file *file)
 {
     if (file->entries == NULL) {
-        HASH_DEL(table->files, file);
+        if (file->stored) {
+            HASH_DEL(table->files, file);
+        }
         free(file);
     }
 }
@@ -216,6 +225,17 @@ struct node *node_table_look_up(struct node_table *table, const struct node_plac
     return entry != NULL ? &entry->node : NULL;
 }
 
+struct node *node_table_look_up_again(struct node_table *table, uint64_t node_id)
+{
+    pthread_mutex_lock(&table->mutex);
+    struct node_entry *entry = find_locked(table, node_id);
+    if (entry != NULL) {
+        entry->lookup_count++;
+    }
+    pthread_mutex_unlock(&table->mutex);
+    return entry != NULL ? &entry->node : NULL;
+}
+
 void node_table_forget(struct node_table *table, uint64_t node_id, uint64_t lookup_count)
 {
     if (node_id == NODE_ROOT_ID) {
@@ -269,6 +289,7 @@ bool node_table_copy_names(struct node_table *table, uint64_t node_id, struct no
 
 static void add_writer_locked(struct node_entry *entry)
 {
+    entry->write_opens++;
     if (entry->writer_count++ == 0) {
         DL_DELETE(entry->node.file->entries, entry);
         DL_APPEND(entry->node.file->entries, entry);
@@ -314,4 +335,124 @@ void node_table_remove_opener(struct node_table *table, uint64_t node_id, bool w
         }
     }
     pthread_mutex_unlock(&table->mutex);
+}
+
+bool node_ids_reserve(struct node_ids *ids, size_t capacity)
+{
+    if (capacity > ids->capacity) {
+        uint64_t *items = realloc(ids->items, capacity * sizeof *items);
+        if (items == NULL) {
+            return false;
+        }
+        ids->items = items;
+        ids->capacity = capacity;
+    }
+    return true;
+}
+
+bool node_ids_add(struct node_ids *ids, uint64_t id)
+{
+    if (ids->count == ids->capacity && !node_ids_reserve(ids, 2 * ids->capacity + 16)) {
+        return false;
+    }
+    ids->items[ids->count++] = id;
+    return true;
+}
+
+static struct node_file *find_file_locked(struct node_table *table, unsigned view, uint64_t id)
+{
+    const struct file_key key = {.view = view, .id = id};
+    struct node_file *file;
+    HASH_FIND(hh, table->files, &key, sizeof key, file);
+    return file;
+}
+
+void node_table_find_watchable(struct node_table *table, unsigned view, uint64_t topic_id, struct node_ids *ids)
+{
+    pthread_mutex_lock(&table->mutex);
+    const struct node_file *file = find_file_locked(table, view, topic_id);
+    for (const struct node_entry *entry = file != NULL ? file->entries : NULL; entry != NULL; entry = entry->next) {
+        if (entry->lookup_count > entry->write_opens) {
+            (void)node_ids_add(ids, entry->node.node_id);
+        }
+    }
+    pthread_mutex_unlock(&table->mutex);
+}
+
+void node_table_find_namespace(struct node_table *table, uint64_t id, const char *name, struct node_ids *ids)
+{
+    pthread_mutex_lock(&table->mutex);
+    const struct node_file *file = id != 0 ? find_file_locked(table, VIEW_TOPICS, id) : table->files;
+    for (; file != NULL; file = id != 0 ? NULL : file->hh.next) {
+        const struct node *node = &file->entries->node;
+        if (node->view == VIEW_TOPICS && node->kind == WALRUS_NODE_NAMESPACE && strcmp(node->name, name) == 0) {
+            (void)node_ids_add(ids, node->node_id);
+        }
+    }
+    pthread_mutex_unlock(&table->mutex);
+}
+
+void node_table_save(const struct node_table *table, struct handover *state)
+{
+    handover_begin(state, "nodes");
+    handover_put_number(state, "next_node_id", table->next_node_id);
+    for (const struct node_entry *entry = table->nodes; entry != NULL; entry = entry->hh.next) {
+        const struct node *node = &entry->node;
+        if (node->node_id == NODE_ROOT_ID) {
+            continue;
+        }
+        handover_begin(state, "node");
+        handover_put_number(state, "node_id", node->node_id);
+        handover_put_number(state, "lookups", entry->lookup_count);
+        handover_put_number(state, "write_opens", entry->write_opens - entry->writer_count);
+        handover_put_number(state, "view", node->view);
+        handover_put_number(state, "topic", node->kind == WALRUS_NODE_TOPIC);
+        handover_put_number(state, "id", node->id);
+        handover_put_text(state, "name", node->name);
+        handover_put_text(state, "group", node->group);
+        handover_put_number(state, "group_id", node->group_id);
+        handover_put_number(state, "base_offset", node->base_offset);
+    }
+}
+
+static int restore_node_locked(struct node_table *table, const struct handover_record *saved, unsigned view_count)
+{
+    uint64_t node_id = handover_number(saved, "node_id");
+    const struct node_place place = {.view = (unsigned)handover_number(saved, "view"),
+                                     .kind = handover_number(saved, "topic") != 0 ? WALRUS_NODE_TOPIC
+                                                                                  : WALRUS_NODE_NAMESPACE,
+                                     .id = handover_number(saved, "id"),
+                                     .name = handover_text(saved, "name"),
+                                     .group = handover_text(saved, "group"),
+                                     .group_id = handover_number(saved, "group_id"),
+                                     .base_offset = handover_number(saved, "base_offset")};
+    if (place.name == NULL || place.view >= view_count || node_id >= table->next_node_id ||
+        find_locked(table, node_id) != NULL) {
+        return EPROTO;
+    }
+    struct node_file *file = get_file_locked(table, &place);
+    if (file == NULL) {
+        return ENOMEM;
+    }
+    struct node_entry *entry = add_locked(table, file, &place, node_id);
+    if (entry == NULL) {
+        drop_file_if_unused_locked(table, file);
+        return ENOMEM;
+    }
+    entry->lookup_count = handover_number(saved, "lookups");
+    entry->write_opens = handover_number(saved, "write_opens");
+    return 0;
+}
+
+int node_table_restore(struct node_table *table, const struct handover *state, unsigned view_count)
+{
+    pthread_mutex_lock(&table->mutex);
+    table->next_node_id = handover_number(handover_first(state, "nodes"), "next_node_id");
+    int status = table->next_node_id > NODE_ROOT_ID ? 0 : EPROTO;
+    for (const struct handover_record *saved = handover_first(state, "node"); saved != NULL && status == 0;
+         saved = handover_next(saved)) {
+        status = restore_node_locked(table, saved, view_count);
+    }
+    pthread_mutex_unlock(&table->mutex);
+    return status;
 }

@@ -12,11 +12,11 @@
  * know).
  *
  * What belongs to the topic and not to a node must not be left to the kernel, which goes by node: locks (file_lock.h).
- * inotify does: a watch on a topic's file sees the writes that go through its own node, hence each writer that is
- * alone, but not all of several; a watch on the directory sees all.
+ * inotify goes by node too: see fs/views/notifier.h.
  *
- * A name never moves to another topic (there is no rename), and neither the engine's ids nor node ids are reused, so a
- * node only ever comes and goes. Thread-safe. A node stays as long as the kernel holds a lookup on it, which it does
+ * A name never moves to another topic (there is no rename), and node ids are not reused, so a node only ever comes and
+ * goes. A topic that is restored under another name gets new nodes. Thread-safe.
+ * A node stays as long as the kernel holds a lookup on it, which it does
  * during every request that names the node, but RELEASE: pointers that a request got need no lock.
  */
 #ifndef WALRUSFS_NODE_TABLE_H
@@ -34,6 +34,7 @@
 
 #define VIEW_TOPICS 0u /* the view (view.h) that shows topics as they are */
 
+struct handover;
 struct node_file;
 
 /* Fields without a comment are constant. */
@@ -70,6 +71,17 @@ struct node_names {
     char group[WALRUS_NAME_MAX + 1]; /* "": none */
 };
 
+/* A list of ids. Zero-initialize; free `items`. */
+struct node_ids {
+    uint64_t *items;
+    size_t count;
+    size_t capacity;
+};
+
+/* Both return false without memory. */
+bool node_ids_reserve(struct node_ids *ids, size_t capacity);
+bool node_ids_add(struct node_ids *ids, uint64_t id);
+
 struct node_table {
     pthread_mutex_t mutex;
     struct node_entry *nodes; /* by node_id */
@@ -91,12 +103,30 @@ struct node *node_table_find(struct node_table *table, uint64_t node_id);
  */
 struct node *node_table_look_up(struct node_table *table, const struct node_place *place, pid_t caller);
 
+/* Counts one more lookup of a node by its id. NULL if the kernel has forgotten it. Undone as above. */
+struct node *node_table_look_up_again(struct node_table *table, uint64_t node_id);
+
 void node_table_forget(struct node_table *table, uint64_t node_id, uint64_t lookup_count);
 
 size_t node_table_count(struct node_table *table);
 
 /* The ids of all nodes, to be freed by the caller. NULL without memory. */
 uint64_t *node_table_list(struct node_table *table, size_t *count);
+
+/*
+ * Adds the nodes of a topic in a view on which somebody may have an inotify watch. Adding a watch takes a lookup, so a
+ * node is left out if each of its lookups led to an open for writing.
+ */
+void node_table_find_watchable(struct node_table *table, unsigned view, uint64_t topic_id, struct node_ids *ids);
+
+/* Adds the nodes of a namespace in VIEW_TOPICS. With id 0 it searches all nodes for the name. */
+void node_table_find_namespace(struct node_table *table, uint64_t id, const char *name, struct node_ids *ids);
+
+/* For a restart, while no other thread runs. Openers are not saved: restored files add themselves again. */
+void node_table_save(const struct node_table *table, struct handover *state);
+
+/* Into a new table. Returns 0, ENOMEM, or EPROTO for a node that is invalid or has a view from `view_count` on. */
+int node_table_restore(struct node_table *table, const struct handover *state, unsigned view_count);
 
 /* False: the kernel has forgotten it. */
 bool node_table_copy_names(struct node_table *table, uint64_t node_id, struct node_names *names);

@@ -12,6 +12,8 @@
 #define uthash_nonfatal_oom(element) ((element)->stored = false)
 #include <uthash.h>
 
+#include "service/core/handover.h"
+
 #define USES_MAX (1u << 16) /* then the oldest go */
 #define NS_PER_SECOND UINT64_C(1000000000)
 
@@ -66,7 +68,7 @@ static struct topic_use *find_locked(struct topic_uses *uses, const struct use_k
     return use;
 }
 
-void topic_uses_add(struct topic_uses *uses, uint64_t topic_id, pid_t caller, enum topic_use_kind kind)
+static void add_at(struct topic_uses *uses, uint64_t topic_id, pid_t caller, enum topic_use_kind kind, uint64_t time_ns)
 {
     const struct use_key key = {.topic_id = topic_id, .caller = caller, .kind = kind};
     if (topic_id == 0 || caller == 0) { /* no topic's file; of another PID namespace, where nobody is known by name */
@@ -82,13 +84,38 @@ void topic_uses_add(struct topic_uses *uses, uint64_t topic_id, pid_t caller, en
     }
     use = malloc(sizeof *use);
     if (use != NULL) {
-        *use = (struct topic_use){.key = key, .time_ns = now_ns(), .stored = true};
+        *use = (struct topic_use){.key = key, .time_ns = time_ns, .stored = true};
         HASH_ADD(hh, uses->uses, key, sizeof key, use);
         if (!use->stored) {
             free(use);
         }
     }
     pthread_mutex_unlock(&uses->mutex);
+}
+
+void topic_uses_add(struct topic_uses *uses, uint64_t topic_id, pid_t caller, enum topic_use_kind kind)
+{
+    add_at(uses, topic_id, caller, kind, now_ns());
+}
+
+void topic_uses_save(const struct topic_uses *uses, struct handover *state)
+{
+    for (const struct topic_use *use = uses->uses; use != NULL; use = use->hh.next) {
+        handover_begin(state, "topic_use");
+        handover_put_number(state, "topic_id", use->key.topic_id);
+        handover_put_number(state, "pid", (uint64_t)use->key.caller);
+        handover_put_number(state, "made", use->key.kind == TOPIC_MADE);
+        handover_put_number(state, "boot_ns", use->time_ns);
+    }
+}
+
+void topic_uses_restore(struct topic_uses *uses, const struct handover *state)
+{
+    for (const struct handover_record *saved = handover_first(state, "topic_use"); saved != NULL;
+         saved = handover_next(saved)) {
+        add_at(uses, handover_number(saved, "topic_id"), (pid_t)handover_number(saved, "pid"),
+               handover_number(saved, "made") != 0 ? TOPIC_MADE : TOPIC_READ, handover_number(saved, "boot_ns"));
+    }
 }
 
 void topic_uses_forget_topic(struct topic_uses *uses, uint64_t topic_id, pid_t caller)

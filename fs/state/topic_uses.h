@@ -15,6 +15,7 @@
 
 enum topic_use_kind { TOPIC_MADE = 1, TOPIC_READ };
 
+struct handover;
 struct topic_use;
 
 struct topic_uses {
@@ -40,5 +41,9 @@ size_t topic_uses_count(struct topic_uses *uses);
 
 /* Whether this process did so, and not one that had its number before. Reads /proc. */
 bool topic_uses_has(struct topic_uses *uses, uint64_t topic_id, pid_t caller, enum topic_use_kind kind);
+
+/* For a restart, while no other thread runs. */
+void topic_uses_save(const struct topic_uses *uses, struct handover *state);
+void topic_uses_restore(struct topic_uses *uses, const struct handover *state);
 
 #endif

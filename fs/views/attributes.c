@@ -5,7 +5,7 @@
 #include <unistd.h>
 
 #include "fs/state/fs_state.h"
-#include "fs/state/open_file.h"
+#include "fs/state/open_files.h"
 #include "fs/transport/request.h"
 #include "fs/views/view.h"
 
@@ -54,7 +54,7 @@ static void fill_topic(const struct node_place *place, const struct walrus_topic
     if (view->size != NULL) {
         st->st_size = (off_t)view->size(info, place->base_offset);
     }
-    if (place->view == VIEW_TOPICS) {
+    if (view->size != NULL) {
         st->st_blocks = (blkcnt_t)(info->block_bytes / 512);
         st->st_blksize = FS_TOPIC_PREFERRED_BYTES;
     }
@@ -85,19 +85,20 @@ static void fill_fixed(const struct fs *fs, const struct node_place *place, stru
 static int find_topic(struct fs *fs, struct node_place *place, struct stat *st, enum walrus_code *code)
 {
     struct walrus_error error;
-    struct walrus_topic *topic = NULL;
+    struct service_topic *topic = NULL;
     struct walrus_topic_info info;
-    *code = walrus_topic_open(fs->log, place->name, 0, NULL, &topic, &error);
+    *code = service_topic_open(fs->log, place->name, 0, NULL, &topic, &error);
     if (*code == WALRUS_OK) {
-        *code = walrus_topic_info(topic, &info, &error);
-        walrus_topic_close(topic);
+        *code = service_topic_info(topic, &info, &error);
+        service_topic_close(topic);
     }
     if (*code != WALRUS_OK) {
         return fs_errno(fs, &error);
     }
     place->id = info.id;
     if (place->base_offset == WALRUS_NOWHERE) {
-        place->base_offset = view_by_number(place->view)->size != NULL ? info.first_offset : 0;
+        const struct view *view = view_by_number(place->view);
+        place->base_offset = view->size != NULL && !view->is_absolute ? info.first_offset : 0;
     }
     fill_topic(place, &info, st);
     return 0;
@@ -117,7 +118,7 @@ static int find_in_tree(struct fs *fs, struct node_place *place, struct stat *st
     }
     struct walrus_error error;
     struct walrus_node node;
-    if (walrus_lookup(fs->log, place->name, &node, &error) != WALRUS_OK) {
+    if (service_lookup(fs->log, place->name, &node, &error) != WALRUS_OK) {
         return fs_errno(fs, &error);
     }
     if (node.kind != WALRUS_NODE_NAMESPACE) {
@@ -135,7 +136,7 @@ static int find_group(struct fs *fs, struct node_place *place, struct stat *st)
 {
     struct walrus_group_info group;
     struct walrus_error error;
-    if (walrus_group_find(fs->log, place->group, &group, &error) != WALRUS_OK) {
+    if (service_group_find(fs->log, place->group, &group, &error) != WALRUS_OK) {
         return fs_errno(fs, &error);
     }
     place->group_id = group.id;
@@ -224,7 +225,7 @@ int attributes_of_node(struct fs *fs, const struct node *node, struct stat *st)
     }
     /* fstat(2) of a deleted topic comes without the open file. */
     struct walrus_topic_info info;
-    if (node->kind != WALRUS_NODE_TOPIC || !open_file_topic_info(&fs->files, node->id, &info)) {
+    if (node->kind != WALRUS_NODE_TOPIC || !open_files_topic_info(fs, node->id, &info)) {
         return ESTALE;
     }
     place.id = node->id;
@@ -239,7 +240,7 @@ int attributes_of_open_file(struct fs *fs, const struct node *node, const struct
     }
     struct walrus_error error;
     struct walrus_topic_info info;
-    if (walrus_topic_info(file->topic, &info, &error) != WALRUS_OK) {
+    if (service_topic_info(file->topic, &info, &error) != WALRUS_OK) {
         return fs_errno(fs, &error);
     }
     struct node_place place = place_of(node);
@@ -253,7 +254,7 @@ int attributes_for_new(struct request *request, const struct node *parent, bool 
 {
     struct walrus_error error;
     struct walrus_node namespace_node;
-    if (walrus_lookup(request->fs->log, parent->name, &namespace_node, &error) != WALRUS_OK) {
+    if (service_lookup(request->fs->log, parent->name, &namespace_node, &error) != WALRUS_OK) {
         return fs_errno(request->fs, &error);
     }
     const struct fuse_ctx *context = fuse_req_ctx(request->req);

@@ -14,6 +14,9 @@
 #include "service/text/batch_parser.h"
 #include "fs/state/fs_state.h"
 #include "fs/transport/request.h"
+#include "fs/views/kinds.h"
+#include "service/core/handover.h"
+#include "service/text/escape.h"
 
 /* Replies that nobody reads: the oldest go first. */
 #define REPLY_BYTES_MAX ((size_t)64 << 10)
@@ -26,39 +29,40 @@ struct batch_session {
     uint8_t *replies;
     size_t reply_length;
     size_t reply_capacity;
+    uint64_t last_writer; /* lock owner of the last write */
 };
+
+static struct batch_session *attach(struct open_file *file, uint64_t total_bytes)
+{
+    const struct batch_limits limits = {.entry_count = WALRUS_BATCH_ENTRIES_MAX,
+                                        .total_bytes = total_bytes,
+                                        .entry_bytes = WALRUS_ENTRY_MAX,
+                                        .total_advice = "split it or raise -o batch_bytes"};
+    struct batch_session *session = calloc(1, sizeof *session);
+    if (session != NULL) {
+        batch_parser_init(&session->parser, &limits);
+        session->parser.share = &file->share;
+    }
+    file->state = session;
+    return session;
+}
+
+static int count_groups(struct open_file *file, const struct caller *caller)
+{
+    size_t group_bytes = (size_t)caller->group_count * sizeof(gid_t);
+    return group_bytes <= SMALL_GROUP_BYTES || budget_take(&file->share, group_bytes) ? 0 : ENOMEM;
+}
 
 /* Later writes count as the opener's, whoever makes them. */
 static int batch_open(struct request *request, struct open_file *file, const struct node *node)
 {
     (void)node;
-    struct batch_limits limits = {.entry_count = WALRUS_BATCH_ENTRIES_MAX,
-                                  .total_bytes = request->fs->options->batch_bytes_max,
-                                  .entry_bytes = WALRUS_ENTRY_MAX};
-    struct batch_session *session = calloc(1, sizeof *session);
+    struct batch_session *session = attach(file, request->fs->options->batch_bytes_max);
     if (session == NULL || caller_init(&session->caller, request->req) != 0) {
-        free(session);
-        return ENOMEM;
-    }
-    size_t group_bytes = (size_t)session->caller.group_count * sizeof(gid_t);
-    if (group_bytes > SMALL_GROUP_BYTES && !budget_take(&file->share, group_bytes)) {
-        caller_fini(&session->caller);
-        free(session);
         return ENOMEM;
     }
     caller_read_umask(&session->caller, request->req);
-    batch_parser_init(&session->parser, &limits);
-    session->parser.share = &file->share;
-    file->state = session;
-    return 0;
-}
-
-static bool ends_in_commit(const struct batch_parser *parser)
-{
-    static const char word[] = "COMMIT";
-    const struct batch_staged_entry *last = &parser->entries[parser->entry_count - 1];
-    return last->length > strlen(word) &&
-           memcmp(parser->data + last->offset + last->length - strlen(word), word, strlen(word)) == 0;
+    return count_groups(file, &session->caller);
 }
 
 /* Closing without COMMIT drops a batch, as it has to when the writer was killed. One who forgot it finds out here. */
@@ -66,9 +70,10 @@ static void note_dropped(struct fs *fs, const struct batch_session *session)
 {
     const struct batch_parser *parser = &session->parser;
     char text[ERROR_TEXT_BYTES];
-    if (parser->entry_count > 0) {
-        snprintf(text, sizeof text, ".batch: closed without COMMIT, %zu entries dropped%s", parser->entry_count,
-                 ends_in_commit(parser) ? "; the last one ends in COMMIT: the line before that has no newline" : "");
+    if (parser->entry_count > 0 && !fs->abandoning) {
+        const char *cause = batch_parser_missed_commit(parser);
+        snprintf(text, sizeof text, ".batch: closed without COMMIT, %zu entries dropped%s%s", parser->entry_count,
+                 cause != NULL ? "; " : "", cause != NULL ? cause : "");
         error_list_add(fs->errors, fs_now_ns(), 0, session->caller.uid, ECANCELED, text);
     }
 }
@@ -114,7 +119,7 @@ static void add_reply(struct batch_session *session, const char *format, ...)
 static void add_refusal(struct fs *fs, struct batch_session *session, int status, const char *reason)
 {
     char line[REPLY_LINE_MAX];
-    add_reply(session, "ERR %d %s", status, reason);
+    add_reply(session, "ERR %d %s", status, escape_string(reason, line, sizeof line));
     snprintf(line, sizeof line, ".batch: %s", reason);
     fs_note_error(fs, status, line);
 }
@@ -130,7 +135,7 @@ static int check_path(struct fs *fs, const struct caller *caller, const char *na
         struct walrus_node node;
         memcpy(path, name, length);
         path[length] = '\0';
-        if (walrus_lookup(fs->log, path, &node, &error) != WALRUS_OK) {
+        if (service_lookup(fs->log, path, &node, &error) != WALRUS_OK) {
             return fs_errno(fs, &error);
         }
         if (node.kind != WALRUS_NODE_NAMESPACE) {
@@ -149,25 +154,25 @@ static int check_path(struct fs *fs, const struct caller *caller, const char *na
 }
 
 static int create_topic(struct fs *fs, const struct caller *caller, const char *name,
-                        const struct walrus_attributes *parent, struct walrus_topic **topic)
+                        const struct walrus_attributes *parent, struct service_topic **topic)
 {
     struct walrus_error error;
     struct walrus_topic_settings settings = {
         .attributes = {.mode = 0666 & ~caller->umask,
                        .uid = caller->uid,
                        .gid = (parent->mode & S_ISGID) != 0 ? parent->gid : caller->gid}};
-    if (walrus_topic_open(fs->log, name, WALRUS_CREATE, &settings, topic, &error) != WALRUS_OK) {
+    if (service_topic_open(fs->log, name, WALRUS_CREATE, &settings, topic, &error) != WALRUS_OK) {
         return fs_errno(fs, &error);
     }
     return 0;
 }
 
 /* Whether the opener of .batch may write the topic: an existing one, or one that somebody else made in between. */
-static int check_topic(struct fs *fs, const struct caller *caller, struct walrus_topic *topic)
+static int check_topic(struct fs *fs, const struct caller *caller, struct service_topic *topic)
 {
     struct walrus_topic_info info;
     struct walrus_error error;
-    if (walrus_topic_info(topic, &info, &error) != WALRUS_OK) {
+    if (service_topic_info(topic, &info, &error) != WALRUS_OK) {
         return fs_errno(fs, &error);
     }
     return access_allowed(caller, &info.settings.attributes, ACCESS_WRITE) ? 0 : EACCES;
@@ -178,7 +183,7 @@ static int check_topic(struct fs *fs, const struct caller *caller, struct walrus
  * *topic is NULL then, once it is clear that he may make it. 0 or an errno.
  */
 static int open_target(struct fs *fs, const struct caller *caller, const char *name, bool create,
-                       struct walrus_topic **topic)
+                       struct service_topic **topic)
 {
     struct walrus_attributes parent;
     struct walrus_error error;
@@ -187,7 +192,7 @@ static int open_target(struct fs *fs, const struct caller *caller, const char *n
     if (status != 0) {
         return status;
     }
-    enum walrus_code code = walrus_topic_open(fs->log, name, 0, NULL, topic, &error);
+    enum walrus_code code = service_topic_open(fs->log, name, 0, NULL, topic, &error);
     if (code == WALRUS_E_NOT_FOUND) {
         if (!access_allowed(caller, &parent, ACCESS_WRITE | ACCESS_EXECUTE)) {
             return EACCES;
@@ -203,22 +208,22 @@ static int open_target(struct fs *fs, const struct caller *caller, const char *n
         status = check_topic(fs, caller, *topic);
     }
     if (status != 0) {
-        walrus_topic_close(*topic);
+        service_topic_close(*topic);
         *topic = NULL;
     }
     return status;
 }
 
-static void close_targets(struct walrus_topic **topics, size_t count)
+static void close_targets(struct service_topic **topics, size_t count)
 {
     for (size_t i = 0; i < count; i++) {
-        walrus_topic_close(topics[i]);
+        service_topic_close(topics[i]);
     }
     free(topics);
 }
 
 /* Opens all topics of the batch. None is made before all could be: a batch that is refused leaves nothing behind. */
-static int open_targets(struct fs *fs, struct batch_session *session, struct walrus_topic **topics)
+static int open_targets(struct fs *fs, struct batch_session *session, struct service_topic **topics)
 {
     const struct batch_parser *parser = &session->parser;
     for (int create = 0; create < 2; create++) {
@@ -238,11 +243,11 @@ static int open_targets(struct fs *fs, struct batch_session *session, struct wal
     return 0;
 }
 
-static int append_staged(struct fs *fs, struct batch_session *session, struct walrus_topic **topics)
+static int append_staged(struct fs *fs, struct batch_session *session, struct service_topic **topics)
 {
     const struct batch_parser *parser = &session->parser;
     struct walrus_error error;
-    struct walrus_batch_entry *entries = malloc(parser->entry_count * sizeof *entries);
+    struct service_batch_entry *entries = malloc(parser->entry_count * sizeof *entries);
     struct walrus_receipt *receipts = malloc(parser->entry_count * sizeof *receipts);
     int status = 0;
     if (entries == NULL || receipts == NULL) {
@@ -253,11 +258,12 @@ static int append_staged(struct fs *fs, struct batch_session *session, struct wa
     }
     for (size_t i = 0; i < parser->entry_count; i++) {
         const struct batch_staged_entry *entry = &parser->entries[i];
-        entries[i] = (struct walrus_batch_entry){.topic = topics[entry->topic],
-                                                 .data = entry->length > 0 ? parser->data + entry->offset : NULL,
-                                                 .length = entry->length};
+        entries[i] = (struct service_batch_entry){.topic = topics[entry->topic],
+                                                  .data = entry->length > 0 ? parser->data + entry->offset : NULL,
+                                                  .length = entry->length};
     }
-    if (walrus_append_batch_topics(fs->log, entries, parser->entry_count, 0, receipts, &error) != WALRUS_OK) {
+    unsigned flags = fs->options->batch_uring ? WALRUS_USE_RING : 0;
+    if (service_append_batch_topics(fs->log, entries, parser->entry_count, flags, receipts, &error) != WALRUS_OK) {
         status = error.system_errno;
         add_refusal(fs, session, status, error.message);
     } else if (parser->topic_count > 1) {
@@ -279,7 +285,7 @@ static int commit(struct fs *fs, struct batch_session *session)
     if (session->parser.entry_count == 0) {
         add_reply(session, "OK entries=0");
     } else {
-        struct walrus_topic **topics = calloc(topic_count, sizeof(struct walrus_topic *));
+        struct service_topic **topics = calloc(topic_count, sizeof(struct service_topic *));
         if (topics == NULL) {
             status = ENOMEM;
             add_refusal(fs, session, ENOMEM, "out of memory");
@@ -332,13 +338,38 @@ static bool batch_write(struct request *request, bool may_wait)
         return false;
     }
     open_file_lock(file, true);
-    int status = take_input(request->fs, file->state, request->data, request->size);
+    struct batch_session *session = file->state;
+    session->last_writer = request->file_info.lock_owner;
+    int status = take_input(request->fs, session, request->data, request->size);
     open_file_unlock(file);
     if (status == 0) {
         fuse_reply_write(request->req, request->size);
     } else {
         fuse_reply_err(request->req, status);
     }
+    return true;
+}
+
+/* The writer closes the file or asks for the reply, so a last command counts without its newline. */
+static bool ends_input(const struct request *request, const struct batch_session *session)
+{
+    return session->last_writer == request->file_info.lock_owner &&
+           batch_parser_last_command(&session->parser) != BATCH_MORE;
+}
+
+static bool batch_flush(struct request *request, bool may_wait)
+{
+    struct open_file *file = open_file_of(request);
+    if (!open_file_lock(file, may_wait)) {
+        return false;
+    }
+    bool ends = ends_input(request, file->state);
+    int status = ends && may_wait ? take_input(request->fs, file->state, "\n", 1) : 0;
+    open_file_unlock(file);
+    if (ends && !may_wait) {
+        return false;
+    }
+    fuse_reply_err(request->req, status);
     return true;
 }
 
@@ -349,6 +380,13 @@ static bool batch_read(struct request *request, bool may_wait)
         return false;
     }
     struct batch_session *session = file->state;
+    if (ends_input(request, session)) {
+        if (!may_wait) {
+            open_file_unlock(file);
+            return false;
+        }
+        (void)take_input(request->fs, session, "\n", 1); /* the reply carries the outcome */
+    }
     size_t size = session->reply_length < request->size ? session->reply_length : request->size;
     fuse_reply_buf(request->req, (const char *)session->replies, size);
     session->reply_length -= size;
@@ -359,6 +397,93 @@ static bool batch_read(struct request *request, bool may_wait)
     return true;
 }
 
+static void batch_save(struct open_file *file, struct handover *state)
+{
+    const struct batch_session *session = file->state;
+    const struct batch_parser *parser = &session->parser;
+    handover_put_number(state, "gid", session->caller.gid);
+    handover_put_number(state, "umask", session->caller.umask);
+    handover_put_bytes(state, "groups", session->caller.groups, (size_t)session->caller.group_count * sizeof(gid_t));
+    handover_put_number(state, "last_writer", session->last_writer);
+    handover_put_bytes(state, "replies", session->replies, session->reply_length);
+    handover_put_number(state, "total_bytes", parser->limits.total_bytes);
+    handover_put_number(state, "parser_state", parser->state);
+    handover_put_number(state, "line", parser->line);
+    handover_put_bytes(state, "head", parser->head, parser->head_length);
+    handover_put_number(state, "bytes_left", parser->bytes_left);
+    handover_put_number(state, "errno", (uint64_t)parser->failed_errno);
+    handover_put_text(state, "reason", parser->reason);
+    for (size_t i = 0; i < parser->entry_count; i++) {
+        const struct batch_staged_entry *entry = &parser->entries[i];
+        handover_begin(state, "batch_entry");
+        handover_put_text(state, "topic", parser->topics[entry->topic]);
+        handover_put_bytes(state, "payload", entry->length > 0 ? parser->data + entry->offset : NULL, entry->length);
+    }
+}
+
+static int restore_parser(struct batch_parser *parser, const struct handover_record *record)
+{
+    size_t length = 0;
+    for (const struct handover_record *entry = handover_following(record, "batch_entry"); entry != NULL;
+         entry = handover_following(entry, "batch_entry")) {
+        const char *topic = handover_text(entry, "topic");
+        const void *payload = handover_bytes(entry, "payload", &length);
+        if (!batch_parser_restage(parser, topic != NULL ? topic : "", payload, length)) {
+            return parser->failed_errno;
+        }
+    }
+    const void *head = handover_bytes(record, "head", &length);
+    const char *reason = handover_text(record, "reason");
+    uint64_t parser_state = handover_number(record, "parser_state");
+    bool in_entry = parser_state == BATCH_IN_TEXT || parser_state == BATCH_IN_BYTES;
+    if (length >= sizeof parser->head || parser_state > BATCH_AFTER_CR || (in_entry && parser->entry_count == 0)) {
+        return EPROTO;
+    }
+    if (length > 0) {
+        memcpy(parser->head, head, length);
+    }
+    parser->head_length = length;
+    parser->state = (enum batch_parser_state)parser_state;
+    parser->line = handover_number(record, "line");
+    parser->bytes_left = handover_number(record, "bytes_left");
+    parser->failed_errno = (int)handover_number(record, "errno");
+    snprintf(parser->reason, sizeof parser->reason, "%s", reason != NULL ? reason : "");
+    return 0;
+}
+
+static int batch_restore(struct fs *fs, struct open_file *file, const struct node *node,
+                         const struct handover_record *record)
+{
+    (void)fs;
+    (void)node;
+    size_t group_bytes = 0;
+    size_t reply_length = 0;
+    const void *groups = handover_bytes(record, "groups", &group_bytes);
+    const void *replies = handover_bytes(record, "replies", &reply_length);
+    struct batch_session *session = attach(file, handover_number(record, "total_bytes"));
+    if (session == NULL) {
+        return ENOMEM;
+    }
+    session->last_writer = handover_number(record, "last_writer");
+    session->caller = (struct caller){.uid = file->uid,
+                                      .gid = (gid_t)handover_number(record, "gid"),
+                                      .umask = (mode_t)handover_number(record, "umask"),
+                                      .groups = malloc(group_bytes + sizeof(gid_t)),
+                                      .group_count = (int)(group_bytes / sizeof(gid_t))};
+    if (session->caller.groups == NULL || count_groups(file, &session->caller) != 0 ||
+        !budget_grow(&file->share, &session->replies, &session->reply_capacity, reply_length, true)) {
+        return ENOMEM;
+    }
+    if (group_bytes > 0) {
+        memcpy(session->caller.groups, groups, group_bytes);
+    }
+    if (reply_length > 0) {
+        memcpy(session->replies, replies, reply_length);
+    }
+    session->reply_length = reply_length;
+    return restore_parser(&session->parser, record);
+}
+
 /* A shell that reads replies from a file without positions reads them byte by byte, and loses none. */
 const struct file_kind file_kind_batch = {
     .nonseekable = true,
@@ -366,5 +491,8 @@ const struct file_kind file_kind_batch = {
     .open = batch_open,
     .read = batch_read,
     .write = batch_write,
+    .flush = batch_flush,
     .close = batch_close,
+    .save = batch_save,
+    .restore = batch_restore,
 };

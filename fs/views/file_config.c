@@ -4,12 +4,12 @@
  * .walrus/errors.
  */
 #include <errno.h>
-#include <stdatomic.h>
 
 #include "fs/views/file_text.h"
 #include "fs/views/file_topic.h"
 #include "fs/state/fs_state.h"
 #include "fs/transport/request.h"
+#include "fs/views/kinds.h"
 #include "service/text/text.h"
 #include "service/text/topic_config.h"
 
@@ -17,19 +17,14 @@ static int fill_config(struct request *request, const struct open_file *file, st
 {
     struct walrus_topic_info info;
     struct walrus_error error;
-    if (walrus_topic_info(file->topic, &info, &error) != WALRUS_OK) {
+    if (service_topic_info(file->topic, &info, &error) != WALRUS_OK) {
         return fs_errno(request->fs, &error);
     }
     topic_config_write(&info, text);
     return 0;
 }
 
-static int open_config(struct request *request, struct open_file *file, const struct node *node)
-{
-    (void)request;
-    (void)node;
-    return text_file_open(file, fill_config);
-}
+TEXT_FILE_HOOKS(config)
 
 static int change(struct request *request, const struct open_file *file)
 {
@@ -46,15 +41,11 @@ static int change(struct request *request, const struct open_file *file)
     if (which == 0) {
         return 0;
     }
-    if (walrus_topic_configure(file->topic, &settings, which, &error) != WALRUS_OK) {
+    if (service_topic_configure(file->topic, &settings, which, &error) != WALRUS_OK) {
         fs_note_error(fs, error.system_errno, error.message);
         return error.system_errno;
     }
-    if ((which & WALRUS_SET_FRAMING) != 0) {
-        /* Files that are open already learn of it: see open_file_follow_framing(). */
-        atomic_fetch_add(&fs->framing_changes, 1);
-    }
-    return walrus_topic_sync(file->topic, &error) == WALRUS_OK ? 0 : fs_errno(fs, &error);
+    return service_topic_sync(file->topic, &error) == WALRUS_OK ? 0 : fs_errno(fs, &error);
 }
 
 static bool write_config(struct request *request, bool may_wait)
@@ -78,4 +69,6 @@ const struct file_kind file_kind_config = {
     .write = write_config,
     .punch = file_topic_punch,
     .close = text_file_close,
+    .save = text_file_save,
+    .restore = restore_config,
 };

@@ -9,7 +9,8 @@
 #include "fs/views/file_topic.h"
 #include "fs/state/fs_state.h"
 #include "fs/transport/request.h"
-#include "fs/views/view.h"
+#include "fs/views/kinds.h"
+#include "fs/state/replay.h"
 #include "fs/state/waiting.h"
 
 /* Reads for somebody who waited: his request's memory is gone. 0 or an errno. */
@@ -20,9 +21,9 @@ static int read_into_memory(struct fs *fs, struct waiting_read *read, size_t siz
     if (part->iov_base == NULL) {
         return ENOMEM;
     }
-    pthread_mutex_lock(&file->replay_mutex);
+    pthread_mutex_lock(&file->replay->mutex);
     int status = file_topic_read_locked(fs, file, read->offset, part->iov_base, size, false, &part->iov_len);
-    pthread_mutex_unlock(&file->replay_mutex);
+    pthread_mutex_unlock(&file->replay->mutex);
     return status;
 }
 
@@ -59,7 +60,7 @@ static void end_or_wait(struct request *request)
     } else if ((request->file_info.flags & O_NONBLOCK) != 0) {
         fuse_reply_err(request->req, EAGAIN);
     } else {
-        waiting_park(file->waiting, request);
+        waiting_park_read(file->waiting, request, file);
     }
 }
 
@@ -68,16 +69,24 @@ static bool follow_read(struct request *request, bool may_wait)
     return file_topic_read_or(request, may_wait, end_or_wait);
 }
 
+static int follow_restore(struct fs *fs, struct open_file *file, const struct node *node,
+                          const struct handover_record *record)
+{
+    (void)node;
+    (void)record;
+    file->waiting = waiting_open(&fs->waitings, fs, file->topic, &fs->readers, serve);
+    return file->waiting != NULL ? 0 : ENOMEM;
+}
+
 static int follow_open(struct request *request, struct open_file *file, const struct node *node)
 {
     (void)node;
     struct walrus_topic_info info;
     struct walrus_error error;
-    file->waiting = waiting_create(request->fs, file->topic, &request->fs->readers, serve);
-    if (file->waiting == NULL) {
+    if (follow_restore(request->fs, file, NULL, NULL) != 0) {
         return ENOMEM;
     }
-    if (walrus_topic_info(file->topic, &info, &error) != WALRUS_OK) {
+    if (service_topic_info(file->topic, &info, &error) != WALRUS_OK) {
         return fs_errno(request->fs, &error);
     }
     file->base_offset = info.next_offset;
@@ -98,4 +107,5 @@ const struct file_kind file_kind_follow = {
     .ready = follow_ready,
     .sync = file_topic_sync,
     .close_waits = open_file_close_waits,
+    .restore = follow_restore,
 };

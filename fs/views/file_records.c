@@ -13,6 +13,8 @@
 
 #include "fs/views/file_topic.h"
 #include "fs/state/fs_state.h"
+#include "fs/views/kinds.h"
+#include "service/core/handover.h"
 #include "service/text/json.h"
 #include "fs/transport/request.h"
 #include "service/text/text.h"
@@ -49,24 +51,29 @@ struct records {
     size_t counted_bytes; /* of both, in the file's share: one entry may be large */
 };
 
+static struct records *attach(struct open_file *file)
+{
+    struct records *records = calloc(1, sizeof *records);
+    file->state = records;
+    if (records == NULL || (records->places = calloc(16, sizeof *records->places)) == NULL) {
+        return NULL;
+    }
+    records->place_capacity = 16;
+    records->place_count = 1;
+    return records;
+}
+
 static int open_records(struct request *request, struct open_file *file, const struct node *node)
 {
     (void)node;
     struct walrus_topic_info info;
     struct walrus_error error;
-    struct records *records = calloc(1, sizeof *records);
+    struct records *records = attach(file);
     if (records == NULL) {
         return ENOMEM;
     }
-    file->state = records;
-    records->places = calloc(16, sizeof *records->places);
-    if (records->places == NULL) {
-        return ENOMEM;
-    }
-    records->place_capacity = 16;
-    records->place_count = 1;
     /* Offsets are no use before the first read: what is retained then is found by the first seek. */
-    if (walrus_topic_info(file->topic, &info, &error) != WALRUS_OK) {
+    if (service_topic_info(file->topic, &info, &error) != WALRUS_OK) {
         return fs_errno(request->fs, &error);
     }
     records->places[0].position.sequence = info.first_sequence;
@@ -201,7 +208,13 @@ static int make_next(struct fs *fs, struct open_file *file, struct records *reco
         if (status != 0) {
             return status;
         }
-        note_place(records, begun, &before);
+        /* Only a restart leaves a line begun without its entry, which may have been freed since. */
+        if (!records->is_inside) {
+            note_place(records, begun, &before);
+        } else if (records->entries.count == 0 || records->entries.items[0].sequence != before.sequence) {
+            add_literal(&records->text, "\"}\n");
+            records->is_inside = false;
+        }
     }
     while (records->entry_index < records->entries.count && records->text.length < PART_BYTES) {
         add_part(records, &records->entries.items[records->entry_index]);
@@ -274,9 +287,73 @@ static bool read_records(struct request *request, bool may_wait)
     return true;
 }
 
+static void save_position(struct handover *state, uint64_t sequence, uint64_t offset)
+{
+    handover_put_number(state, "sequence", sequence);
+    handover_put_number(state, "stream_offset", offset);
+}
+
+static struct walrus_position saved_position(const struct handover_record *record)
+{
+    return (struct walrus_position){.sequence = handover_number(record, "sequence"),
+                                    .offset = handover_number(record, "stream_offset")};
+}
+
+static void save_records(struct open_file *file, struct handover *state)
+{
+    const struct records *records = file->state;
+    if (records->entry_index < records->entries.count) {
+        const struct walrus_entry *next = &records->entries.items[records->entry_index];
+        save_position(state, next->sequence, next->offset);
+    } else {
+        save_position(state, records->position.sequence, records->position.offset);
+    }
+    handover_put_bytes(state, "text", records->text.bytes, records->text.length);
+    handover_put_number(state, "text_offset", records->text_offset);
+    handover_put_number(state, "inside_line", records->is_inside);
+    handover_put_number(state, "payload_is_text", records->is_text);
+    handover_put_number(state, "payload_done", records->payload_done);
+    for (size_t i = 0; i < records->place_count; i++) {
+        handover_begin(state, "records_place");
+        handover_put_number(state, "file_offset", records->places[i].offset);
+        save_position(state, records->places[i].position.sequence, records->places[i].position.offset);
+    }
+}
+
+static int restore_records(struct fs *fs, struct open_file *file, const struct node *node,
+                           const struct handover_record *record)
+{
+    (void)fs;
+    (void)node;
+    struct records *records = attach(file);
+    if (records == NULL) {
+        return ENOMEM;
+    }
+    const struct handover_record *place = handover_following(record, "records_place");
+    records->places[0].position = saved_position(place);
+    for (; place != NULL; place = handover_following(place, "records_place")) {
+        const struct walrus_position position = saved_position(place);
+        note_place(records, handover_number(place, "file_offset"), &position);
+    }
+    size_t length = 0;
+    const void *text = handover_bytes(record, "text", &length);
+    if (length > 0) {
+        text_append(&records->text, text, length);
+    }
+    (void)budget_count(&file->share, &records->counted_bytes, records->text.capacity);
+    records->position = saved_position(record);
+    records->text_offset = handover_number(record, "text_offset");
+    records->is_inside = handover_number(record, "inside_line") != 0;
+    records->is_text = handover_number(record, "payload_is_text") != 0;
+    records->payload_done = handover_number(record, "payload_done");
+    return records->text.failed ? ENOMEM : 0;
+}
+
 const struct file_kind file_kind_records = {
     .reads_on_readers = true,
     .open = open_records,
     .read = read_records,
     .close = close_records,
+    .save = save_records,
+    .restore = restore_records,
 };

@@ -8,6 +8,7 @@
 #include "fs/views/file_text.h"
 #include "fs/state/fs_state.h"
 #include "fs/transport/request.h"
+#include "fs/views/kinds.h"
 #include "service/text/text.h"
 
 static void add_last_error(struct fs *fs, uint64_t topic_id, struct text *text)
@@ -29,16 +30,13 @@ static int fill_stat(struct request *request, const struct open_file *file, stru
     return 0;
 }
 
-static int open_stat(struct request *request, struct open_file *file, const struct node *node)
-{
-    (void)request;
-    (void)node;
-    return text_file_open(file, fill_stat);
-}
+TEXT_FILE_HOOKS(stat)
 
 const struct file_kind file_kind_stat = {
     .reads_on_readers = true,
     .open = open_stat,
     .read = text_file_read,
     .close = text_file_close,
+    .save = text_file_save,
+    .restore = restore_stat,
 };

@@ -5,6 +5,7 @@
 
 #include "fs/state/fs_state.h"
 #include "fs/transport/request.h"
+#include "service/core/handover.h"
 #include "service/text/text.h"
 
 struct text_file {
@@ -33,7 +34,7 @@ static int fill(struct request *request, struct open_file *file, struct text_fil
         status = ENOMEM;
     }
     if (status == 0 && !budget_count(&file->share, &state->counted_bytes, state->text.capacity)) {
-        fs_note_error(request->fs, ENOMEM, "the text of a control file finds " BUDGET_REFUSAL);
+        fs_note_error(request->fs, ENOMEM, "cannot read a control file: " BUDGET_REFUSAL);
         text_free(&state->text);
         (void)budget_count(&file->share, &state->counted_bytes, 0);
         status = ENOMEM;
@@ -77,4 +78,27 @@ void text_file_close(struct fs *fs, struct open_file *file)
         text_free(&state->text);
         free(state);
     }
+}
+
+void text_file_save(struct open_file *file, struct handover *state)
+{
+    const struct text_file *text_file = file->state;
+    handover_put_number(state, "text_filled", text_file->filled);
+    handover_put_bytes(state, "text", text_file->text.bytes, text_file->text.length);
+}
+
+int text_file_restore(struct open_file *file, text_file_fill *fill_text, const struct handover_record *record)
+{
+    size_t length = 0;
+    const void *bytes = handover_bytes(record, "text", &length);
+    if (text_file_open(file, fill_text) != 0) {
+        return ENOMEM;
+    }
+    struct text_file *state = file->state;
+    state->filled = handover_number(record, "text_filled") != 0;
+    if (length > 0) {
+        text_append(&state->text, bytes, length);
+    }
+    (void)budget_count(&file->share, &state->counted_bytes, state->text.capacity);
+    return state->text.failed ? ENOMEM : 0;
 }

@@ -9,6 +9,8 @@
 #include <stdbool.h>
 
 struct fs;
+struct handover;
+struct handover_record;
 struct open_file;
 struct request;
 struct text;
@@ -22,5 +24,25 @@ int text_file_open(struct open_file *file, text_file_fill *fill);
 /* `read` and `close` of such a kind. */
 bool text_file_read(struct request *request, bool may_wait);
 void text_file_close(struct fs *fs, struct open_file *file);
+
+/* For a restart. A reader in the middle of the text gets the rest of the same text. Restoring returns 0 or ENOMEM. */
+void text_file_save(struct open_file *file, struct handover *state);
+int text_file_restore(struct open_file *file, text_file_fill *fill, const struct handover_record *record);
+
+/* Defines open_NAME() and restore_NAME() for a kind whose text comes from fill_NAME(). */
+#define TEXT_FILE_HOOKS(name)                                                                                          \
+    static int open_##name(struct request *request, struct open_file *file, const struct node *node)                   \
+    {                                                                                                                  \
+        (void)request;                                                                                                 \
+        (void)node;                                                                                                    \
+        return text_file_open(file, fill_##name);                                                                      \
+    }                                                                                                                  \
+    static int restore_##name(struct fs *fs, struct open_file *file, const struct node *node,                          \
+                              const struct handover_record *record)                                                    \
+    {                                                                                                                  \
+        (void)fs;                                                                                                      \
+        (void)node;                                                                                                    \
+        return text_file_restore(file, fill_##name, record);                                                           \
+    }
 
 #endif

@@ -9,9 +9,12 @@
 #include <stdint.h>
 #include <walrus/walrus.h>
 
+#include "fs/views/kinds.h"
+
 struct fs;
 struct open_file;
 struct request;
+struct service_topic;
 
 /* What is left of a topic behind a place in an open file. */
 struct file_rest {
@@ -25,12 +28,12 @@ int file_topic_rest(const struct fs *fs, const struct open_file *file, uint64_t 
 
 /*
  * Reads from `offset` of the open file. 0 or an errno. May wait for the disk, but with `cached`: then it is EAGAIN, and
- * nothing has changed. The caller holds file->replay_mutex.
+ * nothing has changed. The caller holds the mutex of file->replay.
  */
 int file_topic_read_locked(const struct fs *fs, struct open_file *file, uint64_t offset, void *buffer, size_t size,
                            bool cached, size_t *got);
 
-/* As walrus_seek_sequence() and walrus_read_entries(), but what has been freed is passed over. May wait for the disk.
+/* As service_seek_sequence() and service_read_entries(), but what has been freed is passed over. May wait for the disk.
  */
 enum walrus_code file_topic_seek(const struct open_file *file, uint64_t sequence, struct walrus_position *position,
                                  struct walrus_error *error);
@@ -50,7 +53,13 @@ bool file_topic_read_or(struct request *request, bool may_wait, void (*at_end)(s
  */
 bool file_topic_punch(struct request *request, bool may_wait);
 
-/* The sync handler: what the topic holds is durable. A held partial entry becomes an entry first. */
+/* The sync handler: what the topic holds is durable. */
 bool file_topic_sync(struct request *request, bool may_wait);
+
+/* The `ready` handler. */
+bool file_topic_ready(struct request *request, struct open_file *file);
+
+/* The `close_waits` handler: the last handle of a deleted topic frees its disk space. */
+bool file_topic_close_waits(struct open_file *file);
 
 #endif

@@ -9,6 +9,7 @@
 #include "fs/state/error_list.h"
 #include "fs/views/file_text.h"
 #include "fs/state/fs_state.h"
+#include "fs/views/kinds.h"
 #include "fs/views/log_report.h"
 #include "fs/transport/request.h"
 #include "service/text/text.h"
@@ -33,7 +34,7 @@ static int add_log_options(struct fs *fs, struct text *text)
     struct walrus_log_info info;
     struct walrus_error error;
     const struct walrus_options *options = &fs->options->log;
-    if (walrus_log_info(fs->log, &info, &error) != WALRUS_OK) {
+    if (service_log_info(fs->log, &info, &error) != WALRUS_OK) {
         return fs_errno(fs, &error);
     }
     text_printf(text, "sync=%s\n", walrus_sync_policy_text(&info.sync, words));
@@ -86,6 +87,9 @@ static int fill_options(struct request *request, const struct open_file *file, s
     text_printf(text, "sandbox=%s\n", sandboxes[options->sandbox]);
     text_printf(text, "sandbox_in_force=%s\n", fs->sandbox.description);
     text_printf(text, "batch_bytes=%llu\n", (unsigned long long)options->batch_bytes_max);
+    text_printf(text, "batch_io=%s\n", options->batch_uring ? "uring" : "auto");
+    text_printf(text, "guard=%s\n", yes_or_no(options->guard_mountpoint));
+    text_printf(text, "metrics=%s\n", options->metrics_address != NULL ? options->metrics_address : "");
     text_printf(text, "write_bytes_max=%zu\n", fs->whole_write_bytes);
     text_printf(text, "ro=%s\n", yes_or_no(options->read_only));
     text_printf(text, "showctl=%s\n", yes_or_no(options->show_control_files));
@@ -122,17 +126,14 @@ static int fill_metrics(struct request *request, const struct open_file *file, s
 }
 
 #define INFO_FILE(name)                                                                                                \
-    static int open_##name(struct request *request, struct open_file *file, const struct node *node)                   \
-    {                                                                                                                  \
-        (void)request;                                                                                                 \
-        (void)node;                                                                                                    \
-        return text_file_open(file, fill_##name);                                                                      \
-    }                                                                                                                  \
+    TEXT_FILE_HOOKS(name)                                                                                              \
     const struct file_kind file_kind_##name = {                                                                        \
         .reads_on_readers = true,                                                                                      \
         .open = open_##name,                                                                                           \
         .read = text_file_read,                                                                                        \
         .close = text_file_close,                                                                                      \
+        .save = text_file_save,                                                                                        \
+        .restore = restore_##name,                                                                                     \
     }
 
 INFO_FILE(version);

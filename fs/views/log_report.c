@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "fs/state/access.h"
-#include "fs/state/fs_state.h"
+#include "fs/state/open_files.h"
 #include "service/text/json.h"
 #include "service/text/metrics.h"
 #include "service/text/text.h"
@@ -37,7 +37,7 @@ int log_report_json(struct fs *fs, struct text *text)
     struct log_metric figures[LOG_METRICS_MAX];
     char words[WALRUS_POLICY_TEXT_MAX];
     char transport[256];
-    if (walrus_log_info(fs->log, &info, &error) != WALRUS_OK) {
+    if (service_log_info(fs->log, &info, &error) != WALRUS_OK) {
         return fs_errno(fs, &error);
     }
     transport_describe(&fs->transport, transport, sizeof transport);
@@ -58,7 +58,7 @@ int log_report_json(struct fs *fs, struct text *text)
     add_text_member(text, "recovery_note", info.recovery_note);
     add_text_member(text, "version", walrus_version());
     add_text_member(text, "transport", transport);
-    text_printf(text, ",\"started_ns\":%" PRIu64 ",\"open_files\":%zu}\n", fs->started_ns, open_file_count(&fs->files));
+    text_printf(text, ",\"started_ns\":%" PRIu64 ",\"open_files\":%zu}\n", fs->started_ns, open_files_count(fs));
     return 0;
 }
 
@@ -99,21 +99,21 @@ static int collect_cursor(const struct walrus_cursor_info *cursor, void *context
 /* A topic that was deleted meanwhile is left out. */
 static void collect_topic(struct collector *collector)
 {
-    struct walrus_topic *topic;
+    struct service_topic *topic;
     struct walrus_topic_info info;
     struct walrus_error error;
-    if (walrus_topic_open(collector->fs->log, collector->name, 0, NULL, &topic, &error) != WALRUS_OK) {
+    if (service_topic_open(collector->fs->log, collector->name, 0, NULL, &topic, &error) != WALRUS_OK) {
         return;
     }
-    if (walrus_topic_info(topic, &info, &error) == WALRUS_OK) {
+    if (service_topic_info(topic, &info, &error) == WALRUS_OK) {
         uint64_t values[METRIC_COUNT];
         metrics_of_topic(&info, values);
         for (int i = 0; i < METRIC_FIRST_OF_GROUPS; i++) {
             add_line(collector, (enum topic_metric)i, NULL, values[i]);
         }
-        (void)walrus_cursor_list(topic, collect_cursor, collector, &error);
+        (void)service_cursor_list(topic, collect_cursor, collector, &error);
     }
-    walrus_topic_close(topic);
+    service_topic_close(topic);
 }
 
 static int collect_node(const struct walrus_node *node, void *context);
@@ -121,7 +121,7 @@ static int collect_node(const struct walrus_node *node, void *context);
 static void collect_namespace(struct collector *collector)
 {
     struct walrus_error error;
-    enum walrus_code code = walrus_list(collector->fs->log, collector->name, collect_node, collector, &error);
+    enum walrus_code code = service_list(collector->fs->log, collector->name, collect_node, collector, &error);
     if (code != WALRUS_OK && code != WALRUS_E_NOT_FOUND && collector->status == 0) {
         collector->status = fs_errno(collector->fs, &error);
     }
@@ -156,7 +156,7 @@ static int add_log_metrics(struct fs *fs, struct text *text)
     struct walrus_log_info info;
     struct walrus_error error;
     struct log_metric figures[LOG_METRICS_MAX];
-    if (walrus_log_info(fs->log, &info, &error) != WALRUS_OK) {
+    if (service_log_info(fs->log, &info, &error) != WALRUS_OK) {
         return fs_errno(fs, &error);
     }
     add_head(text, "walrus_info", "gauge", "What runs.");
@@ -171,7 +171,10 @@ static int add_log_metrics(struct fs *fs, struct text *text)
     add_head(text, "walrus_start_time_seconds", "gauge", "When the mount began to serve, since the epoch.");
     text_printf(text, "walrus_start_time_seconds %.3f\n", (double)fs->started_ns / 1e9);
     add_head(text, "walrus_open_files", "gauge", "Open files of the mount.");
-    text_printf(text, "walrus_open_files %zu\n", open_file_count(&fs->files));
+    text_printf(text, "walrus_open_files %zu\n", open_files_count(fs));
+    if (fs->add_metrics != NULL) {
+        fs->add_metrics(text, fs->add_metrics_context);
+    }
     return 0;
 }
 
@@ -186,7 +189,7 @@ int log_report_metrics(struct fs *fs, const struct caller *caller, struct text *
     collector->fs = fs;
     collector->caller = caller;
     collector->status = add_log_metrics(fs, text);
-    if (collector->status == 0 && walrus_lookup(fs->log, "", &root, &error) != WALRUS_OK) {
+    if (collector->status == 0 && service_lookup(fs->log, "", &root, &error) != WALRUS_OK) {
         collector->status = fs_errno(fs, &error);
     }
     if (collector->status == 0 && access_allowed(caller, &root.attributes, ACCESS_READ | ACCESS_EXECUTE)) {

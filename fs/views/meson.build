@@ -1,6 +1,8 @@
 fs_sources += files(
   'attributes.c',
   'consuming.c',
+  'file_absolute.c',
+  'file_append.c',
   'file_batch.c',
   'file_config.c',
   'file_consume.c',
@@ -16,5 +18,7 @@ fs_sources += files(
   'groups.c',
   'held_entries.c',
   'log_report.c',
+  'notifier.c',
+  'topic_names.c',
   'view.c',
 )

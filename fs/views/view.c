@@ -4,11 +4,17 @@
 #include <fcntl.h>
 #include <string.h>
 
-#include "fs/state/open_file.h"
+#include "fs/views/kinds.h"
 
 static uint64_t size_of_topic(const struct walrus_topic_info *info, uint64_t base_offset)
 {
     return info->next_offset - base_offset - info->gone_bytes;
+}
+
+static uint64_t size_of_stream(const struct walrus_topic_info *info, uint64_t base_offset)
+{
+    (void)base_offset;
+    return info->next_offset;
 }
 
 /* A row's place is part of the inode numbers of its files: new ones go to the end. */
@@ -68,6 +74,13 @@ static const struct view views[] = {
      .kind = &file_kind_cursor,
      .names = &view_names_groups},
     {.name = ".follow", .shape = VIEW_TREE, .file_mode = 0444, .directory_mode = 01555, .kind = &file_kind_follow},
+    {.name = ".absolute",
+     .shape = VIEW_TREE,
+     .file_mode = 0444,
+     .directory_mode = 0555,
+     .is_absolute = true,
+     .size = size_of_stream,
+     .kind = &file_kind_absolute},
 };
 
 #define VIEW_COUNT (sizeof views / sizeof views[0])
@@ -75,6 +88,16 @@ static const struct view views[] = {
 const struct view *view_by_number(unsigned number)
 {
     return number < VIEW_COUNT ? &views[number] : NULL;
+}
+
+const char *view_name(unsigned number)
+{
+    return views[number].name;
+}
+
+unsigned view_count(void)
+{
+    return VIEW_COUNT;
 }
 
 const struct view *view_of(const struct node *node)
@@ -121,8 +144,13 @@ bool view_list(const struct node *directory, bool (*visit)(unsigned number, cons
     return true;
 }
 
+bool view_wants_write(int flags)
+{
+    return (flags & O_ACCMODE) != O_RDONLY;
+}
+
 int view_check_flags(int flags, bool writable)
 {
-    bool wants_to_change = (flags & O_ACCMODE) != O_RDONLY || (flags & O_TRUNC) != 0;
+    bool wants_to_change = view_wants_write(flags) || (flags & O_TRUNC) != 0;
     return wants_to_change && !writable ? EPERM : 0;
 }

@@ -4,7 +4,7 @@
  *
  * To add one:
  *  1. write file_NAME.c: a struct file_kind (open_file.h) that says what opening, reading, writing and closing mean;
- *  2. declare the kind at the end of open_file.h, and name the file in fs/meson.build;
+ *  2. declare the kind in kinds.h, and name the file in meson.build;
  *  3. add a row at the end of the table in view.c.
  * Looking up, listing (-o showctl), attributes, and the checks of an open follow from the row.
  */
@@ -47,6 +47,7 @@ struct view {
     bool has_groups; /* beside the topics, "@billing" shows them to the group "billing" (VIEW_TREE) */
     /* May be opened for writing, and with O_TRUNC, which has no effect by itself. Else that is EPERM. */
     bool writable;
+    bool is_absolute; /* byte 0 is stream offset 0, not the first retained entry */
     /* st_size of a topic's file, whose byte 0 is at `base_offset`. NULL: 0, as for files that are made up when read. */
     uint64_t (*size)(const struct walrus_topic_info *info, uint64_t base_offset);
     const struct file_kind *kind; /* of its files */
@@ -61,6 +62,9 @@ const struct view *view_of(const struct node *node);
 
 /* By number (struct node has it); NULL past the last one. */
 const struct view *view_by_number(unsigned number);
+
+const char *view_name(unsigned number);
+unsigned view_count(void);
 
 #define VIEW_NONE UINT32_MAX
 
@@ -77,13 +81,16 @@ bool view_holds_groups(const struct node *directory);
 /* True for the node of the mount's own root directory. */
 bool view_is_root(const struct node *node);
 
+/* Whether these flags of open(2) ask for writing. */
+bool view_wants_write(int flags);
+
 /* The errno of an open with these flags of a file that is `writable` or not. 0: allowed. */
 int view_check_flags(int flags, bool writable);
 
-extern const struct view_names view_names_topics; /* op_namespace.c */
+extern const struct view_names view_names_topics; /* topic_names.c */
 extern const struct view_names view_names_groups; /* groups.c */
 
-/* op_open.c: topics as they are; consuming. */
+/* topic_names.c: topics as they are; consuming. */
 int view_choose_topic(const struct request *request, const struct walrus_topic_info *info,
                       const struct file_kind **kind);
 int view_choose_drain(const struct request *request, const struct walrus_topic_info *info,

@@ -136,7 +136,7 @@ for action, name in (argument.split(':') for argument in sys.argv[2:]):
 PY
 expect "an editor" "read ok delete EPERM make ok delete ok" "$(python3 "$WORK/named.py" vim read:topic delete:topic make:4913 delete:4913 | xargs)"
 expect "mv into the mount" "delete EPERM" "$(python3 "$WORK/named.py" mv delete:topic)"
-grep -q "EPERM.*topic: not deleted to put another file in its place" .walrus/errors || fail "no word of why"
+grep -q "EPERM.*topic: refused to delete the topic" .walrus/errors || fail "no word of why"
 mkdir space && cp topic space/topic
 expect "a directory is moved away" "read ok read ok delete ok delete ok" \
     "$(python3 "$WORK/named.py" mv read:made read:space/topic delete:made delete:space/topic | xargs)"

@@ -41,12 +41,12 @@ total = sum(held for f, held in files)
 assert 40 * MIB <= total <= 48 * MIB, total
 assert memory() - before < 80, (before, memory())
 
-# Whole lines need none of it, and what is held can be ended.
+# Whole lines need none of it. A held line can be ended, unless a part of it was refused.
 with open('whole', 'ab', 0) as whole:
     assert whole.write(b'line\n' * 1000) == 5000
 for f, held in files:
     assert os.write(f, b'end\n') == 4
-assert sorted(map(len, open('t', 'rb'))) == sorted(held + 4 for f, held in files)
+assert sorted(map(len, open('t', 'rb'))) == [held + 4 for f, held in files if held == 20 * MIB]
 
 # Then there is room again; and with one user's part taken there is some for another.
 for f, held in files:
@@ -101,8 +101,8 @@ for piece in (b'batch =%d\n' % (12 * MIB), *[b'x' * MIB] * 12, b'\nCOMMIT\n'):
 assert refused and set(refused) == {errno.ENOMEM}, refused
 assert not os.path.exists('batch')
 PYTHON
-noted ENOMEM "an unfinished line finds no memory, or as much is open"
-noted ENOMEM ".batch: .*no memory, or as much is open"
+noted ENOMEM "cannot buffer an unfinished line: .*raise -o batch_bytes"
+noted ENOMEM ".batch: .*raise -o batch_bytes"
 stop
 
 # ---- open files count, too, and what was made up to be read: 4 KiB each of 32 MiB
@@ -136,8 +136,8 @@ count, error = open_until_refused('.', os.O_RDONLY | os.O_DIRECTORY, os.listdir)
 assert error == errno.ENOMEM and 20 < count < 80, (count, error)
 assert len(os.listdir('.')) > 1900
 PYTHON
-noted ENFILE "as many files are open as one user may have"
-noted ENOMEM "a listing finds no memory, or as much is open"
+noted ENFILE "limit of open files .*raise -o batch_bytes"
+noted ENOMEM "cannot list a directory: .*raise -o batch_bytes"
 stop
 
 # ---- topics and directories, however they are made
@@ -150,7 +150,7 @@ refused "Disk quota exceeded" mkdir three
 refused "Disk quota exceeded" touch three
 refused "Disk quota exceeded" sh -c 'printf "three\tx\nCOMMIT\n" | dd of=.batch status=none'
 message=$("$WALRUS" -D "$DATA" topic create three 2>&1) && fail "a topic through the control socket"
-[[ $message == *"that is a limit, not the disk"* ]] || fail "the hint at the limit: $message"
+[[ $message == *"raise the limit"*topics_max* ]] || fail "the hint at the limit: $message"
 [ ! -e three ] || fail "made in spite of it"
 noted EDQUOT "as many as it may"
 echo y >>one/two || fail "an append at the limit"

@@ -47,8 +47,8 @@ static void each_has_a_line(void **state)
     error_list_add(&list, 2000000003, 8, 1000, EINVAL, "two\nlines");
     expect(0, true,
            "1970-01-01T00:00:00.000000001Z ENOSPC uid=0 no space\n"
-           "1970-01-01T00:00:02.000000003Z EINVAL uid=1000 times=2 two?lines\n");
-    expect(1000, false, "1970-01-01T00:00:02.000000003Z EINVAL uid=1000 times=2 two?lines\n");
+           "1970-01-01T00:00:02.000000003Z EINVAL uid=1000 times=2 two\\x0alines\n");
+    expect(1000, false, "1970-01-01T00:00:02.000000003Z EINVAL uid=1000 times=2 two\\x0alines\n");
     expect(1001, false, "");
 }
 

@@ -16,14 +16,12 @@
 #define BYTES 24
 #define OWNERS 4
 
-static int open_files[OWNERS];
-
 static struct file_lock lock_of(unsigned owner, enum file_lock_type type, uint64_t first, uint64_t last)
 {
     return (struct file_lock){.inode_number = 9,
                               .type = type,
                               .owner = owner,
-                              .open_file = &open_files[owner],
+                              .open_file = 1 + owner,
                               .first = first,
                               .last = last,
                               .pid = (pid_t)owner};
@@ -78,7 +76,7 @@ static void test_model(void **state)
             file_lock_drop_owner(&table, 9, owner);
             memset(model[owner], FILE_LOCK_NONE, BYTES);
         } else if (choice == 1) {
-            file_lock_close(&table, &open_files[owner]);
+            file_lock_close(&table, 1 + owner);
             memset(model[owner], FILE_LOCK_NONE, BYTES);
         } else {
             struct file_lock wanted = lock_of(owner, (enum file_lock_type)(choice % 3), first, last);
@@ -147,7 +145,7 @@ static void test_waiting(void **state)
     assert_int_equal(shared1.answers, 1);
     assert_int_equal(shared2.answers, 1);
     assert_int_equal(shared1.status, 0);
-    file_lock_close(&table, &open_files[0]);
+    file_lock_close(&table, 1);
     file_lock_drop_owner(&table, 9, 1);
     assert_int_equal(exclusive.answers, 0);
     file_lock_drop_owner(&table, 9, 2);
@@ -174,7 +172,7 @@ static void test_cancelling(void **state)
     assert_int_equal(file_lock_wait(&table, &last.waiter), EINPROGRESS);
     file_lock_cancel_all(&table, ENOTCONN);
     assert_int_equal(last.status, ENOTCONN);
-    file_lock_close(&table, &open_files[0]);
+    file_lock_close(&table, 1);
     assert_int_equal(waiting.answers + early.answers, 0);
     assert_int_equal(last.answers, 1);
     assert_false(file_lock_any(&table));
@@ -200,7 +198,7 @@ static void test_flock(void **state)
     assert_int_equal(file_lock_set(&table, &exclusive2), 0);
     file_lock_drop_owner(&table, 9, 2);
     assert_int_equal(file_lock_set(&table, &shared1), EAGAIN);
-    file_lock_close(&table, &open_files[2]);
+    file_lock_close(&table, 3);
     assert_int_equal(file_lock_set(&table, &shared1), 0);
     file_lock_table_fini(&table);
 }

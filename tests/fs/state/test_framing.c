@@ -191,11 +191,57 @@ static void test_entry_limit(void **state)
     free(piece);
 }
 
+/* Each step is a write, a write that is refused (after "!"), or fsync ("="). A close follows them. */
+static void check_refusals(const char *const *steps, const char *wanted)
+{
+    struct framing framing;
+    struct output output = {0};
+    framing_init(&framing, WALRUS_FRAMING_LINE);
+    for (;; steps++) {
+        const char *step = *steps;
+        if (step == NULL || step[0] == '=') {
+            (void)framing_end_refused(&framing);
+            if (framing_holds_entry(&framing)) {
+                assert_int_equal(framing_prepare_held(&framing), 0);
+                take(&output, &framing);
+                framing_commit(&framing);
+            }
+        } else if (step[0] == '!') {
+            write_piece(&framing, &output, step + 1, strlen(step + 1), 1);
+            framing_refuse(&framing, step + 1, strlen(step + 1), ENOSPC);
+        } else {
+            write_piece(&framing, &output, step, strlen(step), 0);
+        }
+        if (step == NULL) {
+            break;
+        }
+    }
+    assert_string_equal(output.text, wanted);
+    framing_fini(&framing);
+}
+
+#define REFUSALS(wanted, ...) check_refusals((const char *const[]){__VA_ARGS__, NULL}, wanted)
+
+static void test_refused_lines(void **state)
+{
+    (void)state;
+    REFUSALS("one|", "one\ntw", "!o\nthr");
+    REFUSALS("one|two|three|", "one\ntw", "!o\nthr", "!o\nthr", "o\nthr", "ee\n");
+    REFUSALS("one|two|three|", "one\ntw", "!o\nthr", "=", "o\nthree");
+    REFUSALS("one|four|", "one\ntw", "!o\nthr", "e", "e\nfour\n");
+    REFUSALS("one|four|", "one\ntw", "!o\nthr", "!ee\nfo", "ee\nfo", "ur\n");
+    REFUSALS("one|next|", "one\ntw", "!o\n", "next\n");
+    REFUSALS("one|next|", "one\ntw", "!o\nthr", "=", "next\n");
+    REFUSALS("next|", "!star", "t and", "=", "next");
+    REFUSALS("next|", "long", "!er", "!er", "\nnext\n");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_lines),      cmocka_unit_test(test_other_modes), cmocka_unit_test(test_abandon),
-        cmocka_unit_test(test_any_pieces), cmocka_unit_test(test_entry_limit), cmocka_unit_test(test_changed_mode),
+        cmocka_unit_test(test_lines),         cmocka_unit_test(test_other_modes), cmocka_unit_test(test_abandon),
+        cmocka_unit_test(test_any_pieces),    cmocka_unit_test(test_entry_limit), cmocka_unit_test(test_changed_mode),
+        cmocka_unit_test(test_refused_lines),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

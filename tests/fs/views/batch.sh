@@ -20,10 +20,10 @@ expect "two batches" 2000 "$(wc -l <orders)"
 # after it).
 { printf 'nothing\tone\nnothing\ttwo'; echo COMMIT; } >.batch || fail "no newline"
 for ((i = 0; i < 500; i++)); do
-    grep -q 'ECANCELED.*2 entries dropped; the last one ends in COMMIT' .walrus/errors && break
+    grep -q 'ECANCELED.*2 entries dropped; the last entry ends in COMMIT' .walrus/errors && break
     sleep 0.01
 done
-grep -q 'ECANCELED.*2 entries dropped; the last one ends in COMMIT' .walrus/errors || fail "no word of a COMMIT that was none: $(cat .walrus/errors)"
+grep -q 'ECANCELED.*2 entries dropped; the last entry ends in COMMIT' .walrus/errors || fail "no word of a COMMIT that was none: $(cat .walrus/errors)"
 [ -e nothing ] && fail "written without a line COMMIT"
 
 { { seq 2001 | sed 's/^/nothing\t/'; echo COMMIT; } >.batch; } 2>/dev/null && fail "2,001 entries"
@@ -114,9 +114,9 @@ os.close(f)
 for data, number, line in (
         (b'no tab\n', 'EINVAL', 1),
         (b'never\tb\nnever =x\n', 'EINVAL', 2),
-        (b'never =2\n\n\n\n\n', 'EINVAL', 5),
-        (b'\n', 'EINVAL', 1),
-        (b'commit\n', 'EINVAL', 1),
+        (b'never =2\n\n\n\nx\n', 'EINVAL', 5),
+        (b'\n\nx\n', 'EINVAL', 3),
+        (b'commit it\n', 'EINVAL', 1),
         (b'.hidden\tx\n', 'EINVAL', 1),
         (b'@group\tx\n', 'EINVAL', 1),
         (b'a//b\tx\n', 'EINVAL', 1),

@@ -48,19 +48,17 @@ while refusals < 3:
         assert content() == wanted, 'what was refused shows, or what was accepted does not'
     assert number < 100000
 assert number > 10
+# The held start of the refused line does not become an entry, but waits for a repeat of the write.
 try:
     os.fsync(f)
-    wanted += held + b'\n'
+    raise SystemExit('fsync hid that a line is incomplete')
 except OSError as e:
     assert e.errno == errno.ENOSPC, e
-    assert content() == wanted
-    os.unlink(filler)
-    os.fsync(f)
-    wanted += held + b'\n'
-    filler = None
-if filler:
-    os.unlink(filler)
+os.unlink(filler)
+os.fsync(f)
 assert content() == wanted
+assert os.write(f, lines) == len(lines)
+wanted += held + lines
 assert os.write(f, b'resumed\n') == 8
 wanted += b'resumed\n'
 os.close(f)
@@ -75,10 +73,10 @@ grep -q "No space left" "$WORK/message" || fail "cat: $(cat "$WORK/message")"
 # And what the mount remembers of it, while the disk is still full.
 sed -n 's/^last_error //p' .stat/second | grep -q "^ENOSPC .*'second'" || fail "last error: $(cat .stat/second)"
 grep -q "ENOSPC uid=0 .*'second'" .walrus/errors || fail "errors: $(cat .walrus/errors)"
-# What was accepted before: a prefix. Its last line, of which the rest was refused, ends where it was cut.
-size=$(($(stat -c %s second) - 1))
+# What was accepted before: a prefix, of whole lines.
+size=$(stat -c %s second)
 [ "$size" -gt 100000 ] || fail "only $size bytes"
-cmp -s <(head -c $size "$WORK/much"; echo) second || fail "not a prefix of what was written"
+cmp -s <(head -c "$size" "$WORK/much") second || fail "not a prefix of what was written"
 cmp -s topic "$DATA.wanted" || fail "the other topic changed"
 # A write is all or nothing, and cat's are large: small ones find what is left.
 dd if="$WORK/much" bs=4k status=none >>second 2>"$WORK/message" && fail "dd onto a full disk succeeded"

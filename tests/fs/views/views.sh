@@ -160,7 +160,7 @@ refused "Invalid argument" 'colour=red\n'
 refused "Invalid argument" 'sync=sometimes\n'
 refused "Invalid argument" 'sync\n'
 refused "Invalid argument" 'sync=none\nretention=for ever\n'
-grep -q " EINVAL .*\.config/settings: retention 'for ever'" .walrus/errors || fail "no reason: $(cat .walrus/errors)"
+grep -q " EINVAL .*\.config/settings: .*retention 'for ever'" .walrus/errors || fail "no reason: $(cat .walrus/errors)"
 expect "all or nothing" "sync=each retention=bytes:10485760 framing=nul" "$(xargs <.config/settings)"
 /usr/bin/printf '  # as in the configuration file\n sync = none \n \n' >.config/settings || fail "spaces"
 expect "with spaces" sync=none "$(head -n1 .config/settings)"

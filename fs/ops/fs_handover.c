@@ -1,0 +1,222 @@
+#include "fs/ops/fs_handover.h"
+
+#include <errno.h>
+#include <string.h>
+
+#include "fs/ops/operations.h"
+#include "fs/state/open_files.h"
+#include "fs/state/replay.h"
+#include "fs/transport/request.h"
+#include "fs/views/kinds.h"
+#include "fs/views/notifier.h"
+#include "fs/views/view.h"
+#include "service/core/handover.h"
+
+static bool reply_stale(struct request *request, bool may_wait)
+{
+    (void)may_wait;
+    fuse_reply_err(request->req, ESTALE);
+    return true;
+}
+
+/* A deleted topic lives only as long as the process that has it open. */
+static const struct file_kind file_kind_stale = {
+    .read = reply_stale, .write = reply_stale, .sync = reply_stale, .punch = reply_stale};
+
+/* Other versions read these names: never change one. */
+static const struct {
+    const char *name;
+    const struct file_kind *kind;
+} kinds[] = {
+    {"absolute", &file_kind_absolute},
+    {"append", &file_kind_append},
+    {"batch", &file_kind_batch},
+    {"config", &file_kind_config},
+    {"cursor", &file_kind_cursor},
+    {"directory", &file_kind_directory},
+    {"drain", &file_kind_drain},
+    {"errors", &file_kind_errors},
+    {"follow", &file_kind_follow},
+    {"hold", &file_kind_hold},
+    {"metrics", &file_kind_metrics},
+    {"nonblock", &file_kind_nonblock},
+    {"nonblock_peek", &file_kind_nonblock_peek},
+    {"options", &file_kind_options},
+    {"peek", &file_kind_peek},
+    {"records", &file_kind_records},
+    {"stale", &file_kind_stale},
+    {"stat", &file_kind_stat},
+    {"stats", &file_kind_stats},
+    {"take", &file_kind_take},
+    {"topic", &file_kind_topic},
+    {"version", &file_kind_version},
+};
+
+#define KIND_COUNT (sizeof kinds / sizeof kinds[0])
+
+/* NULL for a kind that cannot be restored. */
+static const char *name_of_kind(const struct file_kind *kind)
+{
+    for (size_t i = 0; i < KIND_COUNT; i++) {
+        if (kinds[i].kind == kind && (kind->open == NULL || kind->restore != NULL)) {
+            return kinds[i].name;
+        }
+    }
+    return NULL;
+}
+
+static const struct file_kind *kind_by_name(const char *name)
+{
+    for (size_t i = 0; i < KIND_COUNT && name != NULL; i++) {
+        if (strcmp(kinds[i].name, name) == 0) {
+            return kinds[i].kind;
+        }
+    }
+    return NULL;
+}
+
+static void save_file(struct open_file *file, struct handover *state)
+{
+    const char *kind = name_of_kind(file->kind);
+    if (kind == NULL) {
+        handover_fail(state, ENOTSUP);
+        return;
+    }
+    handover_begin(state, "file");
+    handover_put_text(state, "kind", kind);
+    handover_put_number(state, "handle", file->handle);
+    handover_put_number(state, "node_id", file->node_id);
+    handover_put_number(state, "uid", file->uid);
+    handover_put_number(state, "writes", file->writes);
+    handover_put_text(state, "topic", file->topic != NULL ? service_topic_name(file->topic) : NULL);
+    handover_put_number(state, "topic_id", file->topic_id);
+    handover_put_number(state, "base_offset", file->base_offset);
+    handover_put_number(state, "read_end", atomic_load(&file->read_end));
+    handover_put_number(state, "reader", (uint64_t)atomic_load(&file->reader));
+    handover_put_number(state, "uses_cursor", file->consuming != NULL);
+    handover_put_number(state, "consumer_is_noted", file->consumer_is_noted);
+    replay_save(atomic_load(&file->replay), state);
+    if (file->kind->save != NULL) {
+        file->kind->save(file, state);
+    }
+    /* libfuse cannot export a poll handle. The kernel sends the successor a new one when it polls again. */
+    if (file->waiting != NULL) {
+        waiting_poll_notify(file->waiting, &file->poll);
+    }
+}
+
+void fs_save(struct fs *fs, struct handover *state)
+{
+    handover_begin(state, "mount");
+    handover_put_number(state, "names_are_unknown", atomic_load(&fs->names_are_unknown));
+    node_table_save(&fs->nodes, state);
+    for (uint64_t handle = 1; handle <= fs->files.last_handle; handle++) {
+        struct open_file *file = file_table_find(&fs->files, handle);
+        if (file != NULL) {
+            save_file(file, state);
+        }
+    }
+    file_lock_save(&fs->locks, state);
+    topic_uses_save(&fs->uses, state);
+    error_list_save(fs->errors, state);
+}
+
+/* ESTALE if the topic was deleted. */
+static int reopen_topic(struct fs *fs, struct open_file *file, const struct handover_record *record)
+{
+    const char *name = handover_text(record, "topic");
+    struct service_topic *topic = NULL;
+    struct walrus_topic_info info;
+    struct walrus_error error;
+    if (name == NULL) {
+        return 0;
+    }
+    if (service_topic_open(fs->log, name, 0, NULL, &topic, &error) != WALRUS_OK ||
+        service_topic_info(topic, &info, &error) != WALRUS_OK) {
+        bool gone = error.code == WALRUS_E_NOT_FOUND || error.code == WALRUS_E_NOT_TOPIC ||
+                    error.code == WALRUS_E_NOT_NAMESPACE;
+        service_topic_close(topic);
+        return gone ? ESTALE : error.system_errno;
+    }
+    open_files_set_topic(fs, file, topic, &info);
+    return info.id == handover_number(record, "topic_id") ? 0 : ESTALE;
+}
+
+static int restore_contents(struct fs *fs, struct open_file *file, const struct handover_record *record)
+{
+    const struct node *node = node_table_find(&fs->nodes, handover_number(record, "node_id"));
+    struct replay *replay = NULL;
+    /* The kernel may forget a node just before it releases the file, and only the node names the group. */
+    if (node == NULL && handover_number(record, "uses_cursor") != 0) {
+        return ESTALE;
+    }
+    int status = reopen_topic(fs, file, record);
+    if (status == 0) {
+        status = replay_restore(record, &file->share, &replay);
+        atomic_store(&file->replay, replay);
+    }
+    file->base_offset = handover_number(record, "base_offset");
+    file->consumer_is_noted = handover_number(record, "consumer_is_noted") != 0;
+    atomic_store(&file->read_end, handover_number(record, "read_end"));
+    atomic_store(&file->reader, (pid_t)handover_number(record, "reader"));
+    if (status == 0 && file->kind->restore != NULL) {
+        status = file->kind->restore(fs, file, node, record);
+    }
+    return status;
+}
+
+static int restore_file(struct fs *fs, const struct handover_record *record)
+{
+    const struct file_kind *kind = kind_by_name(handover_text(record, "kind"));
+    uint64_t handle = handover_number(record, "handle");
+    uid_t uid = (uid_t)handover_number(record, "uid");
+    struct open_file *file = NULL;
+    if (kind == NULL || handle == 0) {
+        return EPROTO;
+    }
+    int status = open_files_add(fs, kind, uid, handle, &file);
+    if (status != 0) {
+        return status;
+    }
+    status = restore_contents(fs, file, record);
+    if (status == ESTALE || status == ENOENT) {
+        open_files_close(fs, file);
+        status = open_files_add(fs, &file_kind_stale, uid, handle, &file);
+    }
+    if (status == 0 && handover_number(record, "node_id") != 0) {
+        open_files_set_node(fs, file, handover_number(record, "node_id"), handover_number(record, "writes") != 0);
+    }
+    return status;
+}
+
+static int restore_files(struct fs *fs, const struct handover *state)
+{
+    int status = 0;
+    fs->budget.restoring = fs->opens.restoring = true;
+    for (const struct handover_record *record = handover_first(state, "file"); record != NULL && status == 0;
+         record = handover_next(record)) {
+        status = restore_file(fs, record);
+    }
+    fs->budget.restoring = fs->opens.restoring = false;
+    return status;
+}
+
+int fs_restore(struct fs *fs, const struct handover *state)
+{
+    atomic_store(&fs->names_are_unknown, handover_number(handover_first(state, "mount"), "names_are_unknown") != 0);
+    error_list_restore(fs->errors, state);
+    topic_uses_restore(&fs->uses, state);
+    int status = node_table_restore(&fs->nodes, state, view_count());
+    if (status == 0) {
+        status = restore_files(fs, state);
+    }
+    if (status == 0) {
+        status = file_lock_restore(&fs->locks, state);
+    }
+    /* The predecessor may have stopped before it told watchers of the last appends. */
+    for (const struct handover_record *node = handover_first(state, "node"); node != NULL && status == 0;
+         node = handover_next(node)) {
+        notifier_note(fs->notifier, handover_number(node, "id"));
+    }
+    return status;
+}

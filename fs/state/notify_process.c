@@ -1,0 +1,108 @@
+#include "fs/state/notify_process.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <limits.h>
+#include <poll.h>
+#include <signal.h>
+#include <stdio.h>
+#include <sys/prctl.h>
+#include <sys/socket.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+/* The child belongs to the process. It outlives the mount's state when a failed restart rebuilds that. */
+static struct {
+    int fd;
+    pid_t pid;
+    int start_errno;
+} child = {.fd = -1, .start_errno = ESRCH};
+
+/* Follows no symbolic link below the mount point, because the daemon that answers has fewer rights than this process.
+ */
+static int touch(const char *directory, uint64_t node_id)
+{
+    const struct timespec only_mtime[2] = {{.tv_nsec = UTIME_OMIT}, {.tv_nsec = UTIME_NOW}};
+    char name[24];
+    int fd = open(directory, O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+    if (fd < 0) {
+        return errno;
+    }
+    (void)snprintf(name, sizeof name, "%" PRIu64, node_id);
+    int status = utimensat(fd, name, only_mtime, AT_SYMLINK_NOFOLLOW) == 0 ? 0 : errno;
+    close(fd);
+    return status;
+}
+
+static _Noreturn void serve(const char *mountpoint, int socket_fd)
+{
+    char directory[PATH_MAX + sizeof "/.walrus"];
+    uint64_t node_id;
+    (void)snprintf(directory, sizeof directory, "%s/.walrus", mountpoint);
+    (void)setsid();
+    (void)signal(SIGHUP, SIG_IGN);
+    (void)signal(SIGINT, SIG_IGN);
+    (void)signal(SIGTERM, SIG_IGN);
+    (void)prctl(PR_SET_NAME, "walrus-notify");
+    /* Keeps nothing open that somebody may wait for: a pipe, the FUSE device, the log's lock, a directory. */
+    if (dup2(socket_fd, STDIN_FILENO) < 0 || chdir("/") != 0) {
+        _exit(1);
+    }
+    closefrom(STDIN_FILENO + 1);
+    while (recv(STDIN_FILENO, &node_id, sizeof node_id, 0) == sizeof node_id) {
+        int status = touch(directory, node_id);
+        (void)send(STDIN_FILENO, &status, sizeof status, MSG_NOSIGNAL);
+    }
+    _exit(0);
+}
+
+void notify_process_start(const char *mountpoint)
+{
+    int ends[2];
+    if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, ends) != 0) {
+        child.start_errno = errno;
+        return;
+    }
+    pid_t pid = fork();
+    if (pid == 0) {
+        serve(mountpoint, ends[1]);
+    }
+    if (pid < 0) {
+        child.start_errno = errno;
+        close(ends[0]);
+    } else {
+        child.fd = ends[0];
+        child.pid = pid;
+    }
+    close(ends[1]);
+}
+
+bool notify_process_is(pid_t pid)
+{
+    return pid != 0 && pid == child.pid;
+}
+
+int notify_process_touch(uint64_t node_id, int stop_fd)
+{
+    struct pollfd events[] = {{.fd = child.fd, .events = POLLIN}, {.fd = stop_fd, .events = POLLIN}};
+    int status;
+    if (child.fd < 0) {
+        return child.start_errno;
+    }
+    /* Discards the answer to a call that was cancelled. */
+    while (recv(child.fd, &status, sizeof status, MSG_DONTWAIT) > 0) {
+    }
+    if (send(child.fd, &node_id, sizeof node_id, MSG_NOSIGNAL) != sizeof node_id) {
+        return ESRCH;
+    }
+    while (poll(events, 2, -1) < 0) {
+        if (errno != EINTR) {
+            return errno;
+        }
+    }
+    if (events[1].revents != 0) {
+        return ECANCELED;
+    }
+    return recv(child.fd, &status, sizeof status, 0) == sizeof status ? status : ESRCH;
+}

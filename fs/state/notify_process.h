@@ -1,0 +1,25 @@
+/*
+ * notify_process.h - a child process that makes the kernel raise IN_MODIFY on a node.
+ *
+ * FUSE has no message for inotify events, but setting the mtime of a file raises one. The child does that through the
+ * hidden name .walrus/<node id>, which only the child can look up. It cannot be a thread of the daemon, for two
+ * reasons. The sandbox drops the right to set the times of other users' files. And a thread that waits for its own
+ * mount would keep a killed daemon alive.
+ */
+#ifndef WALRUSFS_NOTIFY_PROCESS_H
+#define WALRUSFS_NOTIFY_PROCESS_H
+
+#include <stdbool.h>
+#include <stdint.h>
+#include <sys/types.h>
+
+/* Once per process, while it has one thread and before the sandbox. The child exits when this process does. */
+void notify_process_start(const char *mountpoint);
+
+/* Whether a request with this pid comes from the child. */
+bool notify_process_is(pid_t pid);
+
+/* Raises the event and waits for the outcome. Returns 0 or an errno: ECANCELED once `stop_fd` is readable. */
+int notify_process_touch(uint64_t node_id, int stop_fd);
+
+#endif

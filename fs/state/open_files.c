@@ -1,0 +1,150 @@
+#include "fs/state/open_files.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+#include "fs/state/replay.h"
+
+/* An upper bound on the memory of an open file in which nothing is unfinished. */
+#define OPEN_FILE_BYTES ((size_t)4096)
+
+static void free_file(struct open_file *file)
+{
+    budget_leave(&file->share);
+    budget_leave(&file->opened);
+    service_topic_close(file->topic);
+    pthread_mutex_destroy(&file->mutex);
+    free(file);
+}
+
+static int count_against_user(struct fs *fs, struct open_file *file)
+{
+    if (!budget_join(&fs->opens, file->uid, &file->opened) || !budget_join(&fs->budget, file->uid, &file->share)) {
+        return ENOMEM;
+    }
+    if (!budget_take(&file->opened, OPEN_FILE_BYTES)) {
+        error_list_add(fs->errors, fs_now_ns(), 0, file->uid, ENFILE,
+                       "cannot open a file: the user has reached the limit of open files (at most 8192, plus one for "
+                       "each 4 KiB of batch_bytes); close files or raise -o batch_bytes");
+        return ENFILE;
+    }
+    return 0;
+}
+
+int open_files_add(struct fs *fs, const struct file_kind *kind, uid_t uid, uint64_t handle, struct open_file **made)
+{
+    struct open_file *file = calloc(1, sizeof *file);
+    if (file == NULL) {
+        return ENOMEM;
+    }
+    file->kind = kind;
+    file->uid = uid;
+    pthread_mutex_init(&file->mutex, NULL);
+    int status = count_against_user(fs, file);
+    if (status == 0 && handle == 0) {
+        file->handle = file_table_add(&fs->files, file);
+    } else if (status == 0 && file_table_add_at(&fs->files, file, handle)) {
+        file->handle = handle;
+    }
+    if (file->handle == 0) {
+        free_file(file);
+        return status != 0 ? status : ENOMEM;
+    }
+    *made = file;
+    return 0;
+}
+
+void open_files_set_kind(struct fs *fs, struct open_file *file, const struct file_kind *kind)
+{
+    /* open_files_count() may be looking at the file. */
+    pthread_mutex_lock(&fs->files.mutex);
+    file->kind = kind;
+    pthread_mutex_unlock(&fs->files.mutex);
+}
+
+void open_files_set_topic(struct fs *fs, struct open_file *file, struct service_topic *topic,
+                          const struct walrus_topic_info *info)
+{
+    /* open_files_topic_info() may be looking at the file. */
+    pthread_mutex_lock(&fs->files.mutex);
+    file->topic = topic;
+    file->topic_id = info->id;
+    pthread_mutex_unlock(&fs->files.mutex);
+    file->base_offset = info->first_offset;
+    open_file_set_framing(file, info);
+}
+
+void open_files_set_node(struct fs *fs, struct open_file *file, uint64_t node_id, bool writes)
+{
+    file->node_id = node_id;
+    file->writes = writes;
+    node_table_add_opener(&fs->nodes, node_id, writes);
+}
+
+void open_files_close(struct fs *fs, struct open_file *file)
+{
+    if (file == NULL) {
+        return;
+    }
+    /* The locks go first, because the next open may get the same handle. */
+    file_lock_close(&fs->locks, file->handle);
+    file_table_remove(&fs->files, file->handle);
+    if (file->node_id != 0) {
+        node_table_remove_opener(&fs->nodes, file->node_id, file->writes);
+    }
+    /* A worker may have answered the file's last request and not yet unlocked it. */
+    open_file_lock(file, true);
+    open_file_unlock(file);
+    replay_destroy(atomic_load(&file->replay));
+    if (file->waiting != NULL) {
+        waiting_poll_set(file->waiting, &file->poll, NULL);
+    }
+    if (file->consuming == NULL) {
+        waiting_close(file->waiting);
+    }
+    if (file->kind->close != NULL) {
+        file->kind->close(fs, file);
+    }
+    free_file(file);
+}
+
+void open_files_close_all(struct fs *fs)
+{
+    for (uint64_t handle = 1; handle <= fs->files.last_handle; handle++) {
+        open_files_close(fs, file_table_find(&fs->files, handle));
+    }
+}
+
+static bool count_file(struct open_file *file, void *context)
+{
+    *(size_t *)context += file->kind->is_directory ? 0 : 1;
+    return false;
+}
+
+size_t open_files_count(struct fs *fs)
+{
+    size_t count = 0;
+    (void)file_table_any(&fs->files, count_file, &count);
+    return count;
+}
+
+struct topic_search {
+    uint64_t topic_id;
+    struct walrus_topic_info *info;
+};
+
+static bool describe_topic(struct open_file *file, void *context)
+{
+    const struct topic_search *search = context;
+    return file->topic != NULL && file->topic_id == search->topic_id &&
+           service_topic_info(file->topic, search->info, NULL) == WALRUS_OK;
+}
+
+bool open_files_topic_info(struct fs *fs, uint64_t topic_id, struct walrus_topic_info *info)
+{
+    /* The table is locked during the search, so it must not wait for other nodes. */
+    bool could_wait = service_thread_may_wait(false);
+    bool found = file_table_any(&fs->files, describe_topic, &(struct topic_search){topic_id, info});
+    (void)service_thread_may_wait(could_wait);
+    return found;
+}

@@ -1,0 +1,66 @@
+#include "fs/state/replay.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "service/core/handover.h"
+
+struct replay *replay_create(struct budget_share *share)
+{
+    struct replay *replay = calloc(1, sizeof *replay);
+    if (replay != NULL) {
+        pthread_mutex_init(&replay->mutex, NULL);
+        replay->cut.share = share;
+    }
+    return replay;
+}
+
+void replay_destroy(struct replay *replay)
+{
+    if (replay != NULL) {
+        pthread_mutex_lock(&replay->mutex);
+        pthread_mutex_unlock(&replay->mutex);
+        pthread_mutex_destroy(&replay->mutex);
+        cut_entry_fini(&replay->cut);
+        free(replay);
+    }
+}
+
+/* The position is only a hint, so it is left out. */
+void replay_save(const struct replay *replay, struct handover *state)
+{
+    if (replay != NULL) {
+        handover_put_number(state, "replays", true);
+        handover_put_number(state, "replay_skipped", atomic_load(&replay->skipped_bytes));
+        handover_put_number(state, "replay_end_reads", atomic_load(&replay->end_reads));
+        handover_put_number(state, "replay_cut_start", replay->cut.start);
+        handover_put_bytes(state, "replay_cut", replay->cut.bytes, replay->cut.length);
+    }
+}
+
+int replay_restore(const struct handover_record *record, struct budget_share *share, struct replay **replay)
+{
+    *replay = NULL;
+    if (handover_number(record, "replays") == 0) {
+        return 0;
+    }
+    *replay = replay_create(share);
+    if (*replay == NULL) {
+        return ENOMEM;
+    }
+    struct cut_entry *cut = &(*replay)->cut;
+    size_t length = 0;
+    const void *bytes = handover_bytes(record, "replay_cut", &length);
+    atomic_store(&(*replay)->skipped_bytes, handover_number(record, "replay_skipped"));
+    atomic_store(&(*replay)->end_reads, (unsigned)handover_number(record, "replay_end_reads"));
+    cut->start = handover_number(record, "replay_cut_start");
+    if (length > 0) {
+        if (!budget_grow(share, &cut->bytes, &cut->capacity, length, true)) {
+            return ENOMEM;
+        }
+        memcpy(cut->bytes, bytes, length);
+        cut->length = length;
+    }
+    return 0;
+}

@@ -1,0 +1,78 @@
+/*
+ * file_absolute.c - .absolute: byte N of the file is stream offset N of the topic, for ever. What retention, a trim or
+ * a repair has freed reads as zeros, like a hole that was punched into an ordinary file.
+ */
+#include <errno.h>
+#include <string.h>
+
+#include "fs/state/fs_state.h"
+#include "fs/state/replay.h"
+#include "fs/transport/request.h"
+#include "fs/views/file_topic.h"
+#include "fs/views/kinds.h"
+
+/* Reads one run of zeros or of data. *got is 0 at the end of the topic. */
+static enum walrus_code read_run(struct service_topic *topic, struct walrus_position *position, uint64_t offset,
+                                 char *buffer, size_t size, size_t *got, struct walrus_error *error)
+{
+    struct walrus_topic_info info;
+    enum walrus_code code = WALRUS_OK;
+    *got = 0;
+    /* A second round follows if the entries are freed during the first. */
+    for (int round = 0; round < 2; round++) {
+        code = service_topic_info(topic, &info, error);
+        if (code != WALRUS_OK || offset >= info.next_offset) {
+            return code;
+        }
+        uint64_t data = service_stream_after(topic, offset > info.first_offset ? offset : info.first_offset, 0);
+        if (data > offset) {
+            *got = data - offset < size ? (size_t)(data - offset) : size;
+            *position = (struct walrus_position){0};
+            memset(buffer, 0, *got);
+            return WALRUS_OK;
+        }
+        code = service_read_stream(topic, position, offset, buffer, size, got, error);
+        if (code != WALRUS_E_RANGE) {
+            break;
+        }
+    }
+    return code;
+}
+
+/* Fills the reply across the end of a hole, because the page cache takes a short read for the end of the file. */
+static bool read_absolute(struct request *request, bool may_wait)
+{
+    if (!may_wait) {
+        return false;
+    }
+    struct open_file *file = open_file_of(request);
+    struct replay *replay = open_file_replay(file);
+    if (replay == NULL) {
+        fuse_reply_err(request->req, ENOMEM);
+        return true;
+    }
+    struct walrus_error error;
+    enum walrus_code code = WALRUS_OK;
+    size_t length = 0;
+    size_t got = 1;
+    pthread_mutex_lock(&replay->mutex);
+    while (code == WALRUS_OK && got > 0 && length < request->size) {
+        code = read_run(file->topic, &replay->position, (uint64_t)request->offset + length,
+                        (char *)request->reply + length, request->size - length, &got, &error);
+        length += code == WALRUS_OK ? got : 0;
+    }
+    pthread_mutex_unlock(&replay->mutex);
+    if (code != WALRUS_OK && length == 0) {
+        fuse_reply_err(request->req, fs_errno(request->fs, &error));
+    } else {
+        fuse_reply_buf(request->req, request->reply, length);
+    }
+    return true;
+}
+
+const struct file_kind file_kind_absolute = {
+    .reads_on_readers = true,
+    .read = read_absolute,
+    .sync = file_topic_sync,
+    .close_waits = file_topic_close_waits,
+};

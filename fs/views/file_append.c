@@ -1,0 +1,350 @@
+/*
+ * file_append.c - a topic that is open for writing.
+ *
+ * The path of a write: handle_write, framing_prepare (the entries point into the request), service_append_start,
+ * framing_commit. A write that must be durable first then waits in durable_writes.c, which calls complete_write.
+ */
+#include "fs/views/file_append.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "fs/process/report.h"
+#include "fs/state/framing.h"
+#include "fs/state/fs_state.h"
+#include "fs/transport/request.h"
+#include "fs/views/file_topic.h"
+#include "fs/views/kinds.h"
+#include "service/core/handover.h"
+
+/* The file's mutex guards it. */
+struct appending {
+    struct framing framing;
+    uint64_t last_writer;       /* the lock owner of the last write */
+    bool continued_a_line;      /* the last write ended a line that earlier ones had begun */
+    bool positioned;            /* constant: the creator opened it without O_APPEND, so the kernel sends a position */
+    _Atomic uint64_t write_end; /* that position, unless somebody has moved it */
+};
+
+static struct appending *attach(struct open_file *file)
+{
+    struct appending *appending = calloc(1, sizeof *appending);
+    if (appending != NULL) {
+        framing_init(&appending->framing, file->framing);
+        appending->framing.share = &file->share;
+    }
+    file->state = appending;
+    return appending;
+}
+
+static int open_append(struct request *request, struct open_file *file, const struct node *node)
+{
+    (void)node;
+    struct appending *appending = attach(file);
+    if (appending == NULL) {
+        return ENOMEM;
+    }
+    appending->positioned = (request->file_info.flags & O_APPEND) == 0;
+    return 0;
+}
+
+bool file_append_ends_at(const struct open_file *file, uint64_t size)
+{
+    const struct appending *appending = file->kind == &file_kind_append ? file->state : NULL;
+    return appending != NULL && appending->positioned && size == atomic_load(&appending->write_end);
+}
+
+/*
+ * Appends what is prepared and settles the framing. With `pending`, the caller waits for durability later, in
+ * service_append_complete().
+ */
+static enum walrus_code append_prepared(struct open_file *file, unsigned flags, struct walrus_pending *pending,
+                                        struct walrus_error *error)
+{
+    struct framing *framing = &((struct appending *)file->state)->framing;
+    enum walrus_code code = WALRUS_OK;
+    if (pending != NULL && framing->slice_count > 0) {
+        code = service_append_start(file->topic, framing->slices, framing->slice_count, flags, pending, NULL, error);
+    } else if (framing->slice_count > 0) {
+        code = service_append(file->topic, framing->slices[0].data, framing->slices[0].length, flags, NULL, error);
+    }
+    if (code == WALRUS_OK) {
+        framing_commit(framing);
+    } else {
+        framing_abandon(framing);
+    }
+    return code;
+}
+
+/* Turns the unfinished line into an entry. */
+static enum walrus_code append_held(struct open_file *file, unsigned flags, struct walrus_error *error)
+{
+    struct appending *appending = file->state;
+    if (!framing_holds_entry(&appending->framing)) {
+        return WALRUS_OK;
+    }
+    if (framing_prepare_held(&appending->framing) != 0) {
+        return service_fail_memory(error, "append an unfinished line");
+    }
+    return append_prepared(file, flags, NULL, error);
+}
+
+/*
+ * The creator of a topic has no O_APPEND. Its position may ask for a hole (cp of a sparse file) or for overwriting (a
+ * database). Appending those bytes would silently store something else.
+ */
+static int check_position(const struct request *request, const struct open_file *file)
+{
+    const struct appending *appending = file->state;
+    uint64_t offset = (uint64_t)request->offset;
+    struct file_rest rest = {0};
+    if (!appending->positioned || (request->file_info.flags & O_APPEND) != 0 ||
+        offset == atomic_load(&appending->write_end)) {
+        return 0;
+    }
+    /* The end that lseek(2) finds is allowed too. An unfinished line is not part of the file yet. */
+    bool is_behind = file_topic_rest(request->fs, file, offset, &rest) == 0 && rest.bytes == 0;
+    if (is_behind && (offset == 0 || (file_topic_rest(request->fs, file, offset - 1, &rest) == 0 && rest.bytes == 1))) {
+        return 0;
+    }
+    fs_note_refusal(request, EPERM,
+                    "cannot write at an offset: a topic is append-only and has no holes; copy sparse files with "
+                    "cp --sparse=never");
+    return EPERM;
+}
+
+/*
+ * With framing=write, an entry must be a whole write(2). The first part of a write that the kernel has split looks like
+ * a whole one, so every size that may be such a part is refused. The kernel then sends no further part.
+ */
+static int check_whole(const struct request *request, const struct open_file *file)
+{
+    char text[160];
+    if (file->framing != WALRUS_FRAMING_WRITE || request->size <= request->fs->whole_write_bytes) {
+        return 0;
+    }
+    (void)snprintf(text, sizeof text, "framing=write takes up to %zu bytes per write(2); use .batch for larger entries",
+                   request->fs->whole_write_bytes);
+    fs_note_refusal(request, EMSGSIZE, text);
+    return EMSGSIZE;
+}
+
+static int prepare(const struct request *request, struct open_file *file)
+{
+    struct appending *appending = file->state;
+    open_file_update_framing(file);
+    appending->framing.mode = file->framing;
+    int status = check_position(request, file);
+    if (status == 0) {
+        status = check_whole(request, file);
+    }
+    if (status != 0) {
+        return status;
+    }
+    status = framing_prepare(&appending->framing, request->data, request->size);
+    if (status == ENOMEM) {
+        fs_note_refusal(request, status, "cannot buffer an unfinished line: " BUDGET_REFUSAL);
+    } else if (status == EMSGSIZE) {
+        fs_note_refusal(request, status, "the line exceeds the limit of 1 GiB per entry; split it");
+    }
+    appending->continued_a_line = appending->framing.held_length > 0;
+    return status;
+}
+
+static void note_dropped(struct fs *fs, const struct open_file *file, size_t bytes)
+{
+    char text[ERROR_TEXT_BYTES];
+    if (bytes > 0) {
+        (void)snprintf(text, sizeof text, "%.200s: dropped %zu bytes of a line because another part of it was refused",
+                       service_topic_name(file->topic), bytes);
+        error_list_add(fs->errors, fs_now_ns(), 0, file->uid, ECANCELED, text);
+    }
+}
+
+static void reply_write(struct request *request, int status)
+{
+    if (status == 0) {
+        fuse_reply_write(request->req, request->size);
+    } else {
+        fuse_reply_err(request->req, status);
+    }
+}
+
+static void complete_write(struct request *request)
+{
+    struct open_file *file = open_file_of(request);
+    struct appending *appending = file->state;
+    struct walrus_error error;
+    int status = 0;
+    if (service_append_complete(file->topic, &request->pending, &error) != WALRUS_OK) {
+        status = fs_errno(request->fs, &error);
+        open_file_lock(file, true);
+        framing_fail_committed(&appending->framing, appending->continued_a_line);
+        atomic_store(&appending->write_end, (uint64_t)request->offset); /* the kernel's position stays, too */
+        open_file_unlock(file);
+    }
+    reply_write(request, status);
+}
+
+static bool handle_write(struct request *request, bool may_wait)
+{
+    struct open_file *file = open_file_of(request);
+    struct appending *appending = file->state;
+    struct walrus_error error;
+    if (!open_file_lock(file, may_wait)) {
+        return false;
+    }
+    int status = prepare(request, file);
+    if (status == 0) {
+        /* O_SYNC, O_DSYNC and RWF_DSYNC all arrive as O_DSYNC. */
+        unsigned flags =
+            ((request->file_info.flags & O_DSYNC) != 0 ? WALRUS_DURABLE : 0U) | (may_wait ? 0U : WALRUS_NONBLOCK);
+        enum walrus_code code = append_prepared(file, flags, &request->pending, &error);
+        if (code == WALRUS_E_WOULD_BLOCK && !may_wait) {
+            open_file_unlock(file);
+            return false;
+        }
+        status = code == WALRUS_OK ? 0 : fs_errno(request->fs, &error);
+    }
+    if (status == 0) {
+        atomic_store(&appending->write_end, (uint64_t)request->offset + request->size);
+    } else {
+        framing_refuse(&appending->framing, request->data, request->size, status);
+    }
+    appending->last_writer = request->file_info.lock_owner;
+    if (appending->framing.dropped_bytes > 0 && !appending->framing.skips) {
+        note_dropped(request->fs, file, appending->framing.dropped_bytes);
+        appending->framing.dropped_bytes = 0;
+    }
+    open_file_unlock(file);
+    if (status == 0 && request->pending.waits) {
+        request->complete = complete_write;
+        durable_writes_add(&request->fs->durable_writes, file->topic_id, request);
+    } else {
+        reply_write(request, status);
+    }
+    return true;
+}
+
+/* A close by the last writer ends its line. Other processes close too, such as every child of a shell. */
+static bool handle_flush(struct request *request, bool may_wait)
+{
+    struct open_file *file = open_file_of(request);
+    struct appending *appending = file->state;
+    struct walrus_error error;
+    int status = 0;
+    if (!open_file_lock(file, may_wait)) {
+        return false;
+    }
+    if (appending->last_writer == request->file_info.lock_owner) {
+        status = framing_end_refused(&appending->framing);
+        enum walrus_code code = append_held(file, may_wait ? 0 : WALRUS_NONBLOCK, &error);
+        if (code == WALRUS_E_WOULD_BLOCK && !may_wait) {
+            open_file_unlock(file);
+            return false;
+        }
+        if (code != WALRUS_OK) {
+            /* close(2) reports these bytes as failed, so they must not appear later. */
+            framing_drop_held(&appending->framing);
+            status = fs_errno(request->fs, &error);
+        }
+    }
+    open_file_unlock(file);
+    fuse_reply_err(request->req, status);
+    return true;
+}
+
+static bool handle_sync(struct request *request, bool may_wait)
+{
+    struct open_file *file = open_file_of(request);
+    struct appending *appending = file->state;
+    struct walrus_error error;
+    if (!may_wait) {
+        return false;
+    }
+    open_file_lock(file, true);
+    int status = framing_end_refused(&appending->framing);
+    enum walrus_code code = append_held(file, 0, &error);
+    open_file_unlock(file);
+    if (code == WALRUS_OK) {
+        code = service_topic_sync(file->topic, &error);
+    }
+    fuse_reply_err(request->req, code == WALRUS_OK ? status : fs_errno(request->fs, &error));
+    return true;
+}
+
+static bool close_waits(struct open_file *file)
+{
+    const struct appending *appending = file->state;
+    return framing_holds_entry(&appending->framing) || file_topic_close_waits(file);
+}
+
+/* No caller is left to hear of a failure. */
+static void end_last_line(struct fs *fs, struct open_file *file)
+{
+    const struct framing *framing = &((struct appending *)file->state)->framing;
+    size_t held_length = framing->held_length;
+    struct walrus_error error;
+    note_dropped(fs, file, framing->dropped_bytes + (framing_holds_entry(framing) ? 0 : held_length));
+    if (append_held(file, 0, &error) != WALRUS_OK) {
+        char text[ERROR_TEXT_BYTES];
+        (void)snprintf(text, sizeof text, "lost %zu bytes of an unfinished line: %.330s", held_length, error.message);
+        error_list_add(fs->errors, fs_now_ns(), file->topic_id, file->uid, error.system_errno, text);
+        report("%s: %s", service_topic_name(file->topic), text);
+    }
+}
+
+static void close_append(struct fs *fs, struct open_file *file)
+{
+    struct appending *appending = file->state;
+    if (appending == NULL) {
+        return;
+    }
+    if (!fs->abandoning) {
+        end_last_line(fs, file);
+    }
+    framing_fini(&appending->framing);
+    free(appending);
+}
+
+static void save_append(struct open_file *file, struct handover *state)
+{
+    const struct appending *appending = file->state;
+    handover_put_number(state, "last_writer", appending->last_writer);
+    handover_put_number(state, "positioned", appending->positioned);
+    handover_put_number(state, "write_end", atomic_load(&appending->write_end));
+    framing_save(&appending->framing, state);
+}
+
+static int restore_append(struct fs *fs, struct open_file *file, const struct node *node,
+                          const struct handover_record *record)
+{
+    (void)fs;
+    (void)node;
+    struct appending *appending = attach(file);
+    if (appending == NULL) {
+        return ENOMEM;
+    }
+    appending->last_writer = handover_number(record, "last_writer");
+    appending->positioned = handover_number(record, "positioned") != 0;
+    atomic_store(&appending->write_end, handover_number(record, "write_end"));
+    return framing_restore(&appending->framing, record);
+}
+
+const struct file_kind file_kind_append = {
+    .reads_on_readers = true,
+    .appends = true,
+    .open = open_append,
+    .read = file_topic_read,
+    .ready = file_topic_ready,
+    .write = handle_write,
+    .flush = handle_flush,
+    .sync = handle_sync,
+    .punch = file_topic_punch,
+    .close_waits = close_waits,
+    .close = close_append,
+    .save = save_append,
+    .restore = restore_append,
+};

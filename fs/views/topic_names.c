@@ -1,0 +1,194 @@
+/*
+ * topic_names.c - what opening, creating and removing a name means for topics and namespaces.
+ *
+ * An existing topic behaves as an append-only file (chattr +a on ext4): opening it for writing without O_APPEND, or
+ * with O_TRUNC, is EPERM.
+ */
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+
+#include "fs/state/access.h"
+#include "fs/state/caller_kind.h"
+#include "fs/state/fs_state.h"
+#include "fs/transport/request.h"
+#include "fs/views/attributes.h"
+#include "fs/views/kinds.h"
+#include "fs/views/view.h"
+
+static int check_append_only(int flags)
+{
+    bool allowed = (flags & O_TRUNC) == 0 && (!view_wants_write(flags) || (flags & O_APPEND) != 0);
+    return allowed ? 0 : EPERM;
+}
+
+/*
+ * Reading with O_NONBLOCK consumes, but not for tools that only want never to hang: those set O_NOFOLLOW with it
+ * (grep -r, tar without -h), or set O_NONBLOCK later (tail -f), which the kernel does not tell us, or are known by
+ * name. Nor on a read-only mount.
+ */
+static const struct file_kind *kind_of_topic(const struct request *request, const struct walrus_topic_info *info)
+{
+    int flags = request->file_info.flags;
+    const struct fs_options *options = request->fs->options;
+    enum nonblock_mode mode = options->nonblock;
+    if (view_wants_write(flags)) {
+        return &file_kind_append;
+    }
+    if (mode == NONBLOCK_OFF || (mode == NONBLOCK_CONSUME && options->read_only) || (flags & O_NONBLOCK) == 0 ||
+        (flags & O_NOFOLLOW) != 0 || !access_allowed_request(request->req, &info->settings.attributes, ACCESS_WRITE) ||
+        (caller_kinds_of(request->req) & CALLER_NEVER_HANGS) != 0) {
+        return &file_kind_topic;
+    }
+    return mode == NONBLOCK_PEEK ? &file_kind_nonblock_peek : &file_kind_nonblock;
+}
+
+int view_choose_topic(const struct request *request, const struct walrus_topic_info *info,
+                      const struct file_kind **kind)
+{
+    *kind = kind_of_topic(request, info);
+    return check_append_only(request->file_info.flags);
+}
+
+/* The kernel refuses what writes on a read-only mount; that these reads change something, it does not know. */
+static int check_consumer(const struct request *request, const struct walrus_topic_info *info)
+{
+    if (request->fs->options->read_only) {
+        fs_note_error(
+            request->fs, EROFS,
+            "cannot consume: that moves a cursor, and the mount is read-only (-o ro); read the topic or .peek instead");
+        return EROFS;
+    }
+    return access_allowed_request(request->req, &info->settings.attributes, ACCESS_WRITE) ? 0 : EACCES;
+}
+
+int view_choose_drain(const struct request *request, const struct walrus_topic_info *info,
+                      const struct file_kind **kind)
+{
+    (void)kind;
+    int status = view_check_flags(request->file_info.flags, false);
+    return status == 0 ? check_consumer(request, info) : status;
+}
+
+int view_choose_consume(const struct request *request, const struct walrus_topic_info *info,
+                        const struct file_kind **kind)
+{
+    int flags = request->file_info.flags;
+    if ((flags & O_ACCMODE) == O_WRONLY || (flags & O_TRUNC) != 0) {
+        return EPERM;
+    }
+    if ((flags & O_ACCMODE) == O_RDWR) {
+        *kind = &file_kind_hold;
+    }
+    return check_consumer(request, info);
+}
+
+static int make_namespace(struct request *request, const struct node *parent, const char *name)
+{
+    char joined[WALRUS_NAME_MAX + 1];
+    struct walrus_attributes attributes;
+    struct walrus_error error;
+    int status = name_join(parent, name, joined);
+    if (status == 0) {
+        status = attributes_for_new(request, parent, true, &attributes);
+    }
+    if (status == 0 && service_namespace_create(request->fs->log, joined, &attributes, &error) != WALRUS_OK) {
+        status = fs_errno(request->fs, &error);
+    }
+    return status;
+}
+
+static int make_topic(struct request *request, const struct node *parent, const char *name)
+{
+    char joined[WALRUS_NAME_MAX + 1];
+    struct walrus_topic_settings settings = {0};
+    struct service_topic *topic = NULL;
+    struct walrus_error error;
+    int status = name_join(parent, name, joined);
+    if (status == 0) {
+        status = attributes_for_new(request, parent, false, &settings.attributes);
+    }
+    if (status == 0 && service_topic_open(request->fs->log, joined, WALRUS_CREATE | WALRUS_EXCLUSIVE, &settings, &topic,
+                                          &error) != WALRUS_OK) {
+        status = fs_errno(request->fs, &error);
+    }
+    service_topic_close(topic);
+    return status;
+}
+
+static int remove_name(struct request *request, const struct node *parent, const char *name,
+                       enum walrus_code (*remove)(struct service *log, const char *name, struct walrus_error *error))
+{
+    char joined[WALRUS_NAME_MAX + 1];
+    struct walrus_error error;
+    int status = name_join(parent, name, joined);
+    if (status == 0 && remove(request->fs->log, joined, &error) != WALRUS_OK) {
+        status = fs_errno(request->fs, &error);
+    }
+    return status == EINVAL ? ENOENT : status;
+}
+
+static int remove_namespace(struct request *request, const struct node *parent, const char *name)
+{
+    return remove_name(request, parent, name, service_namespace_remove);
+}
+
+/* tar does not open an empty file, to read nothing, before it removes it. */
+static bool never_had_entries(struct fs *fs, const char *name)
+{
+    struct service_topic *topic;
+    struct walrus_topic_info info;
+    if (service_topic_open(fs->log, name, 0, NULL, &topic, NULL) != WALRUS_OK) {
+        return false;
+    }
+    bool never = service_topic_info(topic, &info, NULL) == WALRUS_OK && info.next_sequence == 0;
+    service_topic_close(topic);
+    return never;
+}
+
+/*
+ * Some programs delete a file that they may not overwrite and make another in its place, unasked: the history would be
+ * gone without a word. An append-only file does not let them, and so we don't; but who moves a topic away has read it,
+ * and an editor clears up what it made itself. 0 or EPERM.
+ */
+static int check_not_replaced(struct request *request, const char *topic, uint64_t topic_id)
+{
+    struct fs *fs = request->fs;
+    pid_t caller = fuse_req_ctx(request->req)->pid;
+    unsigned kinds = caller_kinds_of(request->req);
+    if ((kinds & CALLER_REPLACES) == 0) {
+        return 0;
+    }
+    if (topic_uses_has(&fs->uses, topic_id, caller, TOPIC_MADE) ||
+        ((kinds & CALLER_MOVES) != 0 &&
+         (topic_uses_has(&fs->uses, topic_id, caller, TOPIC_READ) || never_had_entries(fs, topic)))) {
+        return 0;
+    }
+    char text[WALRUS_NAME_MAX + 100];
+    (void)snprintf(text, sizeof text,
+                   "%s: refused to delete the topic so that another file can replace it; use rm first", topic);
+    fs_note_error(fs, EPERM, text);
+    return EPERM;
+}
+
+static int remove_topic(struct request *request, const struct node *parent, const char *name)
+{
+    char joined[WALRUS_NAME_MAX + 1];
+    struct walrus_node node = {0};
+    if (name_join(parent, name, joined) == 0 && service_lookup(request->fs->log, joined, &node, NULL) == WALRUS_OK &&
+        check_not_replaced(request, joined, node.id) != 0) {
+        return EPERM;
+    }
+    int status = remove_name(request, parent, name, service_topic_delete);
+    if (status == 0) {
+        topic_uses_forget_topic(&request->fs->uses, node.id, fuse_req_ctx(request->req)->pid);
+    }
+    return status;
+}
+
+const struct view_names view_names_topics = {
+    .make_directory = make_namespace,
+    .remove_directory = remove_namespace,
+    .make_file = make_topic,
+    .remove_file = remove_topic,
+};

@@ -1,0 +1,83 @@
+#!/bin/bash
+# Ordinary use loses nothing: refused writes, typed batches, changed framing, and programs that consume by accident.
+# shellcheck source=tests/fs/lib.sh
+. "$(dirname "$0")/../lib.sh"
+: "${WALRUS:=walrus}"
+setup
+start -o topic_bytes_max=256K,batch_bytes=1K
+cd "$MNT" || exit 99
+walrus() { "$WALRUS" -D "$DATA" "$@"; }
+noted() { grep -q -- "$1" .walrus/errors || fail "'$1' is not in the errors: $(cat .walrus/errors)"; }
+
+# A refused write leaves no shortened entry, whether the writer stops or goes on.
+yes "$(printf '%01000d' 0)" | head -n 1000 >"$WORK/lines"
+refused "Disk quota exceeded" dd if="$WORK/lines" of=stops bs=32768 oflag=append conv=notrunc status=none
+expect "lengths after a refusal" 1000 "$(awk '{ print length }' stops | sort -u | xargs)"
+python3 - <<'PY' || fail "a writer that goes on"
+import errno, os
+
+def refused(call, *arguments):
+    try:
+        call(*arguments)
+    except OSError as error:
+        return error.errno == errno.EDQUOT
+    return False
+
+fd = os.open('goes-on', os.O_WRONLY | os.O_CREAT | os.O_APPEND)
+os.write(fd, b'whole\nsta')
+assert refused(os.write, fd, b'rt\n' + b'x' * 500000 + b'\nmid')
+os.write(fd, b'dle\nnext\nla')
+assert refused(os.write, fd, b'st\n' + b'x' * 500000 + b'\n')
+assert refused(os.close, fd)
+assert open('goes-on').read() == 'whole\nnext\n'
+PY
+noted "goes-on: dropped 7 bytes of a line"
+
+# A framing that the command line sets reaches a writer that is open already.
+exec 7>>framed
+walrus topic config framed --framing write >/dev/null
+printf 'a\nb\n' >"$WORK/two"
+cat "$WORK/two" >&7
+exec 7>&-
+expect "one entry without a delimiter" "4 entries 1" "$(wc -c <framed) $(grep '^entries' .stat/framed)"
+
+# Batches as editors save them.
+n=0
+for text in 'T\ta\nCOMMIT\n\n' 'T\ta\n\n commit # done\n' 'T\ta\nCOMMIT' '\xef\xbb\xbfT\ta\nCOMMIT\r\n'; do
+    n=$((n + 1))
+    printf '%b' "${text/T\\t/batch$n\\t}" >"$WORK/text"
+    cat "$WORK/text" >.batch || fail "batch $text"
+    expect "batch $text" a "$(cat "batch$n")"
+done
+printf 'crlf\ta\r\nCOMMIT\r\n' >.batch
+expect "CR stays in the payload" $'a\r' "$(cat crlf)"
+python3 - <<'PY' || fail "a last COMMIT without its newline"
+import os
+fd = os.open('.batch', os.O_RDWR)
+os.write(fd, b'asked\ta\nCOMMIT')
+assert os.read(fd, 100).startswith(b'OK entries=1 ')
+os.write(fd, b'missing/topic\ta\nCOMMIT')
+try:
+    os.close(fd)
+    raise SystemExit('close(2) hid a failed commit')
+except FileNotFoundError:
+    pass
+PY
+printf 'large\t%02000d\nCOMMIT\n' 0 >"$WORK/text"
+refused "File too large" dd if="$WORK/text" of=.batch bs=4k status=none
+noted "limit of 1024 bytes; .*-o batch_bytes"
+printf 'a\033[2J\302\233\tx\n' >"$WORK/text"
+refused "Invalid argument" dd if="$WORK/text" of=.batch status=none
+noted 'a\\x1[bB]\[2J\\x[cC]2\\x9[bB]'
+
+# scp is known to open with O_NONBLOCK out of habit. Other programs consume.
+seq 5 >>work
+cp "$(command -v dd)" "$WORK/scp"
+cp "$(command -v dd)" "$WORK/somereader"
+"$WORK/scp" if=work iflag=nonblock of=/dev/null status=none
+expect "scp consumes nothing" 0 "$(cat .cursor/work)"
+head -n 1 .drain/work >/dev/null
+"$WORK/somereader" if=work iflag=nonblock of=/dev/null status=none
+expect "another program consumes" 5 "$(cat .cursor/work)"
+cd / || exit 99
+finish
