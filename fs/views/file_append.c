@@ -239,7 +239,7 @@ static bool handle_flush(struct request *request, bool may_wait)
         return false;
     }
     if (appending->last_writer == request->file_info.lock_owner) {
-        status = framing_end_refused(&appending->framing);
+        (void)framing_end_refused(&appending->framing); /* the write has told of the failure */
         enum walrus_code code = append_held(file, may_wait ? 0 : WALRUS_NONBLOCK, &error);
         if (code == WALRUS_E_WOULD_BLOCK && !may_wait) {
             open_file_unlock(file);

@@ -28,7 +28,8 @@ os.write(fd, b'whole\nsta')
 assert refused(os.write, fd, b'rt\n' + b'x' * 500000 + b'\nmid')
 os.write(fd, b'dle\nnext\nla')
 assert refused(os.write, fd, b'st\n' + b'x' * 500000 + b'\n')
-assert refused(os.close, fd)
+assert refused(os.fsync, fd)
+os.close(fd)
 assert open('goes-on').read() == 'whole\nnext\n'
 PY
 noted "goes-on: dropped 7 bytes of a line"
