@@ -114,10 +114,4 @@ void waiting_poll_arm(struct waiting *waiting, struct waiting_poll *poll);
 /* Makes the kernel poll the file again, whether the poll is armed or not. */
 void waiting_poll_notify(struct waiting *waiting, struct waiting_poll *poll);
 
-/* The former names, until their callers have changed. */
-#define waiting_create(fs, topic, workers, serve) waiting_open(&(fs)->waitings, fs, topic, workers, serve)
-#define waiting_park(waiting, request) waiting_park_read(waiting, request, open_file_of(request))
-#define waiting_set_poll(waiting, file, handle) waiting_poll_set(waiting, &(file)->poll, handle)
-#define waiting_arm_poll(waiting, file) waiting_poll_arm(waiting, &(file)->poll)
-
 #endif

@@ -6,7 +6,9 @@
 #include <string.h>
 
 #include "fs/views/file_topic.h"
+#include "fs/views/kinds.h"
 #include "fs/state/fs_state.h"
+#include "fs/state/nonblock_consumer.h"
 #include "fs/views/consuming.h"
 #include "service/core/consumer.h"
 #include "fs/transport/request.h"
@@ -51,6 +53,9 @@ static void reply_piece(struct request *request, struct open_file *file)
         fuse_reply_err(request->req, fs_errno(request->fs, &error));
         return;
     }
+    if (file->consuming->delivers) {
+        nonblock_consumer_note(request, file, entry->sequence);
+    }
     struct iovec parts[2];
     int count = consuming_entry_parts(file, entry, file->consuming->piece_done, size, parts);
     fuse_reply_iov(request->req, parts, count);
@@ -67,8 +72,13 @@ static enum walrus_code next_entries(struct request *request, struct open_file *
     if (file->kind == &file_kind_nonblock) {
         consuming_end_delivery(file);
         const struct consumer_reader reader = {file, request->size, file->delimiter_length};
-        return consumer_take_fitting(file->consuming->consumer, &reader, &file->consuming->entries,
-                                     &file->consuming->delivers, oversized, error);
+        struct consuming *consuming = file->consuming;
+        enum walrus_code code = consumer_take_fitting(consuming->consumer, &reader, &consuming->entries,
+                                                      &consuming->delivers, oversized, error);
+        if (code == WALRUS_OK && consuming->delivers) {
+            nonblock_consumer_note(request, file, consuming->entries.items[0].sequence);
+        }
+        return code;
     }
     const struct walrus_read_limits limits = {.max_bytes = request->size, .count_delimiters = true};
     enum walrus_code code =
@@ -115,7 +125,7 @@ static bool handle_nonblock_read(struct request *request, bool may_wait)
         return false;
     }
     open_file_lock(file, true);
-    open_file_follow_framing(request->fs, file);
+    open_file_update_framing(file);
     if (file->consuming->piece_active) {
         reply_piece(request, file);
     } else {

@@ -10,6 +10,7 @@
 
 #include "fs/views/file_text.h"
 #include "fs/views/file_topic.h"
+#include "fs/views/kinds.h"
 #include "fs/state/fs_state.h"
 #include "fs/views/consuming.h"
 #include "service/core/consumer.h"

@@ -12,6 +12,7 @@
 #include <fcntl.h>
 
 #include "fs/views/file_topic.h"
+#include "fs/views/kinds.h"
 #include "fs/state/fs_state.h"
 #include "fs/views/consuming.h"
 #include "service/core/consumer.h"
@@ -80,7 +81,7 @@ static int take_next(struct fs *fs, struct open_file *file, uint64_t offset, siz
         if (next->count == 0) {
             return status_at_end(file);
         }
-        open_file_follow_framing(fs, file);
+        open_file_update_framing(file);
         /* An empty entry without a delimiter shows no byte, which a reader would take for the end. */
     } while (consuming_shown_length(file, &next->items[0]) == 0);
     struct walrus_entries last = file->consuming->entries;
