@@ -20,6 +20,7 @@ io = static_library('walrus-io', 'io/io.c', 'io/io_fd.c', 'io/io_mmap.c', 'io/io
 store_sources = []
 subdir('store/files')
 subdir('store/block')
+subdir('store/state')
 subdir('store/topic')
 subdir('store/read')
 subdir('store/write')

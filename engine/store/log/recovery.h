@@ -2,7 +2,7 @@
  * recovery.h - from files to topics, when a log is opened.
  *
  * 0. journal: what it holds comes into the segment files, and it is gone before anything else is changed
- * 1. catalogue: which topics and namespaces there are (recovery.c)
+ * 1. catalogue: which topics and namespaces there are (recovery_run.c)
  * 2. segments: which blocks there are: those that the clean mark names (recovery_mark.c), and by walking the block
  *    headers in the space between them and behind (recovery_blocks.c)
  * 3. cursors: what the slots of the cursor file say, kept with the topics they are of (recovery_cursors.c)
@@ -25,7 +25,7 @@
 #include "store/block/block_scan.h"
 #include "store/log/journal_contents.h"
 #include "store/log/log.h"
-#include "store/log/recovery_mark.h"
+#include "store/log/found_mark.h"
 
 /* A block found on disk. */
 struct found_block {

@@ -1,4 +1,4 @@
-#include "store/log/recovery_mark.h"
+#include "store/log/found_mark.h"
 
 #include <errno.h>
 #include <inttypes.h>

@@ -1,6 +1,4 @@
 store_sources += files(
-  'batch_order.c',
-  'flusher.c',
   'log_settings.c',
   'sync.c',
   'topic.c',

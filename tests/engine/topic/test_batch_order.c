@@ -4,7 +4,7 @@
 #include <pthread.h>
 #include <stdatomic.h>
 
-#include "store/topic/batch_order.h"
+#include "store/state/batch_order.h"
 
 #define TICKETS 4u
 

@@ -1,13 +1,13 @@
 /*
- * recovery_mark.h - the clean mark as recovery reads it: what needs no look at the segment files.
+ * found_mark.h - the clean mark as recovery reads it: what needs no look at the segment files.
  *
  * Nothing of a mark is believed that does not hold: a checksum, a bound, blocks that overlap; then everything is walked
  * as if there were none. A mark that holds is believed as far as nothing may have happened since: blocks may have been
  * freed with their topic or by retention, which the catalogue and the cursor file tell, and topics may have gone on.
  * Only a mark that says so, with the catalogue and all files as long as it knows them, saves the look at the ends too.
  */
-#ifndef WALRUS_STORE_RECOVERY_MARK_H
-#define WALRUS_STORE_RECOVERY_MARK_H
+#ifndef WALRUS_STORE_FOUND_MARK_H
+#define WALRUS_STORE_FOUND_MARK_H
 
 #include <stdbool.h>
 #include <stddef.h>

@@ -1,4 +1,4 @@
-#include "store/log/marker.h"
+#include "store/state/marker.h"
 
 #include "io/lock_file.h"
 #include "store/log/log.h"

@@ -1,4 +1,4 @@
-#include "store/topic/batch_order.h"
+#include "store/state/batch_order.h"
 
 #include <utlist.h>
 

@@ -1,4 +1,4 @@
-#include "store/topic/flusher.h"
+#include "store/state/flusher.h"
 
 #include "base/clock.h"
 #include "store/log/log.h"

@@ -1,0 +1,5 @@
+store_sources += files(
+  'batch_order.c',
+  'flusher.c',
+  'marker.c',
+)
