@@ -9,8 +9,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "base/checksum.h"
-#include "base/checksum_fold.h"
+#include "base/bytes.h"
+#include "base/checksum_short.h"
 
 #if defined(__x86_64__)
 #define CHECKSUM_HAS_FOLD_STEPS 1
@@ -178,14 +178,6 @@ static inline bool works_by_64(void)
     return __builtin_cpu_supports("vpclmulqdq") && __builtin_cpu_supports("avx512f");
 }
 
-/* crc32c_copy(), where works_by_64(), in a function that is marked BY_64. */
-BY_64 __attribute__((nonnull(2))) static inline uint32_t crc32c_copy_by_64(uint32_t crc, void *to, const void *data,
-                                                                           size_t size)
-{
-    if (size < BY_64_MIN_BYTES)
-        return ~checksum_short(~crc, to, data, size);
-    return size < CHECKSUM_FOLD_BYTES_MAX ? ~all_by_64(~crc, to, data, size) : crc32c_copy_long(crc, to, data, size);
-}
 #endif
 
 #endif

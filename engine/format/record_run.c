@@ -2,7 +2,7 @@
 
 #include "base/bytes.h"
 #include "base/checksum.h"
-#include "base/checksum_fold_steps.h"
+#include "base/checksum_wide.h"
 #include "format/record_header.h"
 
 /* So that each build of a loop has its own checksum inside it. */

@@ -12,7 +12,7 @@
 #include "format/record_header.h"
 #include "io/io.h"
 #include "store/block/scan_window.h"
-#include "store/topic/topic.h"
+#include "store/block/block.h"
 
 /* Reads a block through a window. Places count from the start of the block. Not thread-safe. */
 struct block_scan {

@@ -12,7 +12,9 @@
 #ifndef WALRUS_STORE_PREWRITE_H
 #define WALRUS_STORE_PREWRITE_H
 
-#include "store/topic/topic.h"
+#include <walrus/walrus.h>
+
+#include "store/block/block.h"
 
 struct prewrite {
     size_t piece_bytes; /* of one write; 0: nothing is to be written ahead */

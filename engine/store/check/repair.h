@@ -17,13 +17,11 @@
 #include <walrus/walrus_repair.h>
 
 #include "store/check/inspection.h"
+#include "store/files/file_names.h"
 
 #define REPAIR_NAME_BYTES 64u
 /* Names of what a repair makes (file_names.h): of its report, of files that are kept and not used, and of those that
  * are on their way to a name of their own. */
-#define REPAIR_REPORT_PREFIX "repair-"
-#define REPAIR_ASIDE_PREFIX "aside-"
-#define REPAIR_BETWEEN_PREFIX "moved-"
 
 struct repair_step {
     struct walrus_repair_step shown;

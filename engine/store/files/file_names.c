@@ -3,12 +3,9 @@
 #include <string.h>
 
 #include "io/io.h"
-#include "store/consume/acknowledged_file.h"
 #include "store/files/catalog.h"
-#include "store/log/clean_mark.h"
 #include "store/files/cursor_file.h"
 #include "store/files/journal.h"
-#include "store/check/repair.h"
 #include "store/files/segment_set.h"
 
 static const char *const fixed[] = {

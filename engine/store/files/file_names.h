@@ -10,6 +10,13 @@
 
 #include <stdbool.h>
 
+#define MARK_NAME "mark"
+#define MARK_NEW_NAME "mark.new"
+#define ACKNOWLEDGED_NAME "acknowledged"
+#define REPAIR_REPORT_PREFIX "repair-"
+#define REPAIR_ASIDE_PREFIX "aside-"
+#define REPAIR_BETWEEN_PREFIX "moved-"
+
 /* Whether a file of a log has this name, now or some day: a repair's report, and what an open or a repair put aside. */
 bool file_name_is_of_log(const char *name);
 

@@ -10,7 +10,6 @@
 #include "base/random.h"
 #include "format/file_header.h"
 #include "store/files/sabotage.h"
-#include "store/files/sync_point.h"
 
 #define PAGE_BYTES 4096u
 /* Of more the file itself is synced: twice written, it costs more than pages that lie apart. A multiple of a page. */
@@ -209,7 +208,7 @@ static int settle_others_locked(struct journal *journal, const struct journal_ho
     int rc = 0;
     for (size_t i = 0; rc == 0 && i < journal->home_count; i++) {
         if (journal->homes[i] != own)
-            rc = sync_point_settle(journal->homes[i]->sync);
+            rc = journal->homes[i]->settle(journal->homes[i]->sync);
     }
     return rc;
 }
@@ -219,7 +218,7 @@ static int settle_others_locked(struct journal *journal, const struct journal_ho
 static int start_anew_locked(struct journal *journal, struct journal_home *own)
 {
     int others = settle_others_locked(journal, own);
-    int rc = sync_point_sync_file(own->sync);
+    int rc = own->sync_file(own->sync);
     if (others < 0 || rc < 0) {
         journal->given_up = true;
         return rc;

@@ -51,6 +51,8 @@ struct journal_pending {
 struct journal_home {
     struct journal *journal;
     struct sync_point *sync;
+    int (*settle)(struct sync_point *sync);    /* sync_point_settle() */
+    int (*sync_file)(struct sync_point *sync); /* sync_point_sync_file() */
     uint64_t segment_id;
     bool behind; /* some of it is durable in the journal only; changed by who syncs the file */
     pthread_mutex_t lock;

@@ -94,8 +94,12 @@ struct segment *segment_set_adopt(struct segment_set *set, uint64_t id, struct i
 
 void segment_set_use_journal(struct segment_set *set, struct segment *segment)
 {
-    if (set->journal)
-        segment->sync.home = journal_home_create(set->journal, &segment->sync, segment->id);
+    struct journal_home *home = set->journal ? journal_home_create(set->journal, &segment->sync, segment->id) : NULL;
+    if (!home)
+        return;
+    home->settle = sync_point_settle;
+    home->sync_file = sync_point_sync_file;
+    segment->sync.home = home;
 }
 
 /* -ENOSPC where `bytes` more would leave less than `spare_bytes` of the file system free. */

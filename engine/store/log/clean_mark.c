@@ -11,7 +11,8 @@
 #include "base/random.h"
 #include "format/file_header.h"
 #include "format/mark_record.h"
-#include "store/log/log.h"
+#include "store/state/log_state.h"
+#include "store/topic/topic_table.h"
 #include "store/files/sabotage.h"
 
 #define FLUSH_BYTES ((size_t)256 << 10)

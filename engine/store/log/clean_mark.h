@@ -16,16 +16,9 @@
 
 #include "format/mark_record.h"
 #include "io/io.h"
-
-#define MARK_NAME "mark"
-#define MARK_NEW_NAME "mark.new"
+#include "store/files/file_names.h"
 
 struct walrus_log;
-
-struct clean_mark {
-    struct mark_state state; /* of the mark that this open began with; mark_id is 0 where something was written since */
-    _Atomic uint64_t written; /* marks, since the open */
-};
 
 /*
  * Makes everything durable and writes a mark of it. With `clean`, nobody uses the log any more. One caller at a time.

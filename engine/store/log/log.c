@@ -16,130 +16,7 @@
 #include "store/consume/group_cursor.h"
 #include "store/log/recovery.h"
 #include "store/topic/sync.h"
-
-#define SPARE_BUFFER_MAX ((size_t)4 << 20)
-#define SPARE_BUFFER_MIN ((size_t)256 << 10)
-#define BUFFER_PREFIX 64u /* the capacity, and what follows stays aligned to a cache line */
-
-/* ---- buffers ---- */
-
-void *log_take_buffer(struct walrus_log *log, size_t size, size_t *capacity)
-{
-    for (size_t i = 0; i < LOG_SPARE_BUFFERS; i++) {
-        uint8_t *spare = atomic_exchange(&log->spare_buffers[i], NULL);
-        if (!spare)
-            continue;
-        size_t have;
-        memcpy(&have, spare, sizeof(have));
-        if (have >= size) {
-            *capacity = have;
-            return spare + BUFFER_PREFIX;
-        }
-        free(spare);
-    }
-    size = size < SPARE_BUFFER_MIN ? SPARE_BUFFER_MIN : size;
-    uint8_t *made = malloc(BUFFER_PREFIX + size);
-    if (!made)
-        return NULL;
-    memcpy(made, &size, sizeof(size));
-    *capacity = size;
-    return made + BUFFER_PREFIX;
-}
-
-void log_give_buffer(struct walrus_log *log, void *buffer)
-{
-    uint8_t *spare = (uint8_t *)buffer - BUFFER_PREFIX;
-    size_t have;
-    memcpy(&have, spare, sizeof(have));
-    for (size_t i = 0; i < LOG_SPARE_BUFFERS && have <= SPARE_BUFFER_MAX; i++) {
-        void *none = NULL;
-        if (atomic_compare_exchange_strong(&log->spare_buffers[i], &none, spare))
-            return;
-    }
-    free(spare);
-}
-
-void log_free_spare_buffers(struct walrus_log *log)
-{
-    for (size_t i = 0; i < LOG_SPARE_BUFFERS; i++)
-        free(atomic_exchange(&log->spare_buffers[i], NULL));
-}
-
-/* ---- files on record ---- */
-
-static enum walrus_code record_file(struct walrus_log *log, enum catalog_record_type type, uint64_t id, bool durable,
-                                    struct walrus_error *error)
-{
-    struct catalog_record record = {.type = type, .node_id = id, .time_ns = clock_realtime_ns()};
-    uint64_t ticket;
-    enum walrus_code code = catalog_append(&log->catalog, &record, &ticket, error);
-    return code == WALRUS_OK && durable ? catalog_wait(&log->catalog, ticket, error) : code;
-}
-
-static enum walrus_code segment_created(void *log, uint64_t id, struct walrus_error *error)
-{
-    return record_file(log, CATALOG_SEGMENT_CREATED, id, false, error);
-}
-
-static enum walrus_code segment_removed(void *log, uint64_t id, struct walrus_error *error)
-{
-    return record_file(log, CATALOG_SEGMENT_REMOVED, id, true, error);
-}
-
-static void segment_emptied(void *log)
-{
-    janitor_note_files(&((struct walrus_log *)log)->janitor);
-}
-
-static void segment_grown(void *log, uint64_t bytes)
-{
-    marker_note_growth(&((struct walrus_log *)log)->marker, bytes + MARKER_BLOCK_BYTES);
-}
-
-static enum walrus_code cursors_created(void *log, struct walrus_error *error)
-{
-    return record_file(log, CATALOG_CURSORS_CREATED, 0, false, error);
-}
-
-static enum walrus_code journal_created(void *log, struct walrus_error *error)
-{
-    return record_file(log, CATALOG_JOURNAL_CREATED, 0, true, error);
-}
-
-void log_keep_record(struct walrus_log *log)
-{
-    log->segments.files =
-        (struct segment_register){segment_created, segment_removed, segment_emptied, segment_grown, log};
-    log->cursors.created = cursors_created;
-    log->cursors.context = log;
-    log->journal.created = journal_created;
-    log->journal.context = log;
-}
-
-enum walrus_code log_emit_files(struct walrus_log *log, struct catalog *into, struct walrus_error *error)
-{
-    enum walrus_code code = WALRUS_OK;
-    uint64_t ticket;
-    uint64_t highest_id = 0;
-    struct catalog_record record = {.type = CATALOG_SEGMENT_CREATED};
-    for (size_t i = 0; code == WALRUS_OK && i < log->segments.count; i++) {
-        if (log->segments.segments[i]->off_record)
-            continue;
-        record.node_id = highest_id = log->segments.segments[i]->id;
-        code = catalog_append(into, &record, &ticket, error);
-    }
-    /* Numbers are never used twice: the highest one that was given out stays on record. */
-    record = (struct catalog_record){.type = CATALOG_SEGMENT_REMOVED, .node_id = log->segments.next_id - 1};
-    if (code == WALRUS_OK && record.node_id > highest_id)
-        code = catalog_append(into, &record, &ticket, error);
-    record = (struct catalog_record){.type = CATALOG_CURSORS_CREATED};
-    if (code == WALRUS_OK && log->cursors.file)
-        code = catalog_append(into, &record, &ticket, error);
-    record = (struct catalog_record){.type = CATALOG_JOURNAL_CREATED};
-    if (code == WALRUS_OK && log->journal.on_record)
-        code = catalog_append(into, &record, &ticket, error);
-    return code;
-}
+#include "store/topic/watch.h"
 
 /* ---- open ---- */
 
@@ -238,6 +115,18 @@ enum walrus_code log_lock(struct io *io, bool create, uint32_t wait_ms, struct w
     return holder[0] ? error_set(error, WALRUS_E_BUSY, 0, "held by %s", holder) : error_system(error, rc, "lock");
 }
 
+static void detach_topic(struct walrus_topic *topic)
+{
+    group_cursors_destroy(topic);
+    watch_list_destroy(atomic_load(&topic->watches));
+}
+
+static void write_mark(struct walrus_log *log)
+{
+    struct walrus_error ignored; /* the mark before this one stays; the next try comes with the next blocks */
+    (void)clean_mark_write(log, false, &ignored);
+}
+
 static void free_log(struct walrus_log *log)
 {
     batch_order_fini(&log->batch_order);
@@ -277,6 +166,7 @@ enum walrus_code log_open_on(struct io *io, const struct walrus_options *options
         return error_set(error, WALRUS_E_NO_MEMORY, 0, "log: out of memory");
     }
     made->io = io;
+    made->hooks = (struct log_hooks){detach_topic, topic_consumed_locked};
     made->options = *options;
     made->options.data_dir = made->options.instance_key = NULL;
     batch_order_init(&made->batch_order);
@@ -302,7 +192,7 @@ enum walrus_code log_open_on(struct io *io, const struct walrus_options *options
     segment_set_init(&made->segments, io, options->segment_bytes, &made->syncs,
                      options->journal_bytes > 0 ? &made->journal : NULL);
     janitor_init(&made->janitor, made);
-    marker_init(&made->marker, made, options->mark_bytes);
+    marker_init(&made->marker, made, write_mark, options->mark_bytes, io->no_threads);
     uint64_t begin_ns = clock_monotonic_ns();
     struct walrus_error own;
     code = error_pass(error, recovery_run(made, &own), &own);
@@ -313,7 +203,7 @@ enum walrus_code log_open_on(struct io *io, const struct walrus_options *options
         return code;
     }
     made->births = lock_file_births;
-    flusher_start(&made->flusher, made);
+    flusher_start(&made->flusher, &made->catalog, &made->segments, options->sync);
     if (read_only) {
         io_overlay_freeze(io);
         made->read_only_errno = EROFS;
@@ -326,16 +216,6 @@ enum walrus_code log_open_on(struct io *io, const struct walrus_options *options
 }
 
 /* ---- sync and close ---- */
-
-enum walrus_code log_sync(struct walrus_log *log, struct walrus_error *error)
-{
-    uint64_t ticket = atomic_load(&log->catalog.sync.written);
-    int broken = atomic_load(&log->syncs.broken);
-    if (broken) /* what seems to be durable may not be, either */
-        return error_system(error, broken, "an earlier sync failed; nothing is durable until the log is reopened");
-    enum walrus_code code = catalog_wait(&log->catalog, ticket, error);
-    return code == WALRUS_OK ? segment_set_sync(&log->segments, error) : code;
-}
 
 /* Says at the end of a topic that all before is durable: what a later open finds broken below it is damage, not a torn
  * tail. */

@@ -1,10 +1,10 @@
 store_sources += files(
   'clean_mark.c',
+  'file_records.c',
   'journal_contents.c',
   'journal_replay.c',
   'log.c',
   'names.c',
-  'recovery_run.c',
   'recovery_attach.c',
   'recovery_batches.c',
   'recovery_begin.c',
@@ -12,6 +12,7 @@ store_sources += files(
   'recovery_cursors.c',
   'recovery_mark.c',
   'recovery_nodes.c',
+  'recovery_run.c',
   'recovery_topic.c',
   'recovery_windows.c',
 )

@@ -24,8 +24,9 @@
 #include "format/record_header.h"
 #include "store/block/block_scan.h"
 #include "store/log/journal_contents.h"
-#include "store/log/log.h"
+#include "store/log/clean_mark.h"
 #include "store/log/found_mark.h"
+#include "store/topic/topic_table.h"
 
 /* A block found on disk. */
 struct found_block {

@@ -13,7 +13,9 @@
 #include "format/name.h"
 #include "store/consume/acknowledged_file.h"
 #include "store/block/block_scan.h"
+#include "store/log/file_records.h"
 #include "store/log/journal_replay.h"
+#include "store/topic/log_settings.h"
 
 /* The catalogue is rewritten when so many of its records say nothing any more. */
 #define REWRITE_DEAD_MIN 1024u

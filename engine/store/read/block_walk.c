@@ -3,7 +3,7 @@
 #include <errno.h>
 
 #include "base/bytes.h"
-#include "store/log/log.h"
+#include "store/state/log_state.h"
 
 int block_walk_begin(struct block_walk *walk, struct walrus_topic *topic, struct block *block)
 {

@@ -9,7 +9,7 @@
 #include "base/checksum.h"
 #include "base/error.h"
 #include "store/read/block_walk.h"
-#include "store/log/log.h"
+#include "store/state/log_state.h"
 #include "store/files/sabotage.h"
 
 #define CHUNK_MIN 4096u

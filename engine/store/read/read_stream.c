@@ -14,7 +14,7 @@
 #include "base/error.h"
 #include "format/record_run.h"
 #include "store/block/block_scan.h"
-#include "store/log/log.h"
+#include "store/state/log_state.h"
 #include "store/read/read.h"
 #include "store/read/seek.h"
 

@@ -6,7 +6,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "format/cursor_slot.h"
-#include "store/log/log.h"
+#include "store/state/log_state.h"
 #include "store/files/sabotage.h"
 #include "store/read/seek.h"
 #include "store/topic/sync.h"

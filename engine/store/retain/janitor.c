@@ -9,8 +9,9 @@
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "store/retain/head.h"
-#include "store/log/log.h"
+#include "store/state/log_state.h"
 #include "store/retain/retention.h"
+#include "store/topic/topic_table.h"
 
 #define SECOND_NS UINT64_C(1000000000)
 #define RETRY_NS SECOND_NS
@@ -19,13 +20,6 @@
 #define MOVES_MAX 1024u               /* heads that move together, and share the syncs that it takes */
 
 /* ---- blocks and files ---- */
-
-static void add_block_locked(struct janitor *janitor, struct block *block)
-{
-    block->next_gone = NULL;
-    *janitor->blocks_end = block;
-    janitor->blocks_end = &block->next_gone;
-}
 
 /* Puts the blocks that could not be cleared back. True: all were. */
 static bool clear_blocks(struct janitor *janitor)
@@ -48,7 +42,7 @@ static bool clear_blocks(struct janitor *janitor)
         }
         all = false;
         pthread_mutex_lock(&janitor->worker.lock);
-        add_block_locked(janitor, block);
+        janitor_add_block_locked(janitor, block);
         pthread_mutex_unlock(&janitor->worker.lock);
     }
     return all;
@@ -77,29 +71,10 @@ static bool clear(struct janitor *janitor)
 
 /* ---- topics ---- */
 
-static void queue_locked(struct janitor *janitor, struct walrus_topic *topic)
-{
-    topic->janitor.known = true;
-    if (topic->janitor.queued)
-        return;
-    topic->janitor.queued = true;
-    DL_APPEND2(janitor->topics, topic, janitor.prev, janitor.next);
-}
-
-static void drop_date_locked(struct janitor *janitor, struct walrus_topic *topic)
-{
-    if (topic->janitor.date == 0)
-        return;
-    struct janitor_date *place = &janitor->dates[topic->janitor.date - 1];
-    *place = janitor->dates[--janitor->date_count];
-    place->topic->janitor.date = topic->janitor.date;
-    topic->janitor.date = 0;
-}
-
 /* Without memory for it the topic is looked at with its next block. */
 static void set_date_locked(struct janitor *janitor, struct walrus_topic *topic, uint64_t due_ns)
 {
-    drop_date_locked(janitor, topic);
+    janitor_drop_date_locked(janitor, topic);
     if (due_ns == UINT64_MAX)
         return;
     if (janitor->date_count == janitor->date_capacity) {
@@ -128,8 +103,8 @@ static void queue_due_locked(struct janitor *janitor, uint64_t now_ns)
             earliest_ns = min_u64(earliest_ns, date.due_ns);
             continue;
         }
-        drop_date_locked(janitor, date.topic);
-        queue_locked(janitor, date.topic);
+        janitor_drop_date_locked(janitor, date.topic);
+        janitor_queue_locked(janitor, date.topic);
     }
     janitor->earliest_ns = earliest_ns;
 }
@@ -274,14 +249,9 @@ static void *run(void *argument)
 
 void janitor_init(struct janitor *janitor, struct walrus_log *log)
 {
-    *janitor = (struct janitor){.log = log, .blocks_end = &janitor->blocks};
+    *janitor = (struct janitor){
+        .log = log, .run = log->io->no_threads ? NULL : run, .clear_now = clear, .blocks_end = &janitor->blocks};
     worker_thread_init(&janitor->worker, "walrus-janitor");
-}
-
-static void wake_locked(struct janitor *janitor)
-{
-    if (janitor->started && !janitor->log->io->no_threads && worker_thread_ready_locked(&janitor->worker, run, janitor))
-        pthread_cond_signal(&janitor->worker.wake);
 }
 
 void janitor_start(struct janitor *janitor)
@@ -289,7 +259,7 @@ void janitor_start(struct janitor *janitor)
     pthread_mutex_lock(&janitor->worker.lock);
     janitor->started = true;
     if (is_due_locked(janitor) || janitor->date_count > 0)
-        wake_locked(janitor);
+        janitor_wake_locked(janitor);
     pthread_mutex_unlock(&janitor->worker.lock);
 }
 
@@ -309,51 +279,4 @@ void janitor_fini(struct janitor *janitor)
     }
     free(janitor->dates);
     worker_thread_fini(&janitor->worker);
-}
-
-/* ---- what others hand over ---- */
-
-void janitor_take_block(struct janitor *janitor, struct block *block)
-{
-    pthread_mutex_lock(&janitor->worker.lock);
-    add_block_locked(janitor, block);
-    wake_locked(janitor);
-    pthread_mutex_unlock(&janitor->worker.lock);
-    if (janitor->log->io->no_threads)
-        (void)clear(janitor);
-}
-
-void janitor_note_files(struct janitor *janitor)
-{
-    pthread_mutex_lock(&janitor->worker.lock);
-    janitor->files_due = true;
-    wake_locked(janitor);
-    pthread_mutex_unlock(&janitor->worker.lock);
-}
-
-void janitor_note_all(struct janitor *janitor)
-{
-    pthread_mutex_lock(&janitor->worker.lock);
-    janitor->all_due = true;
-    wake_locked(janitor);
-    pthread_mutex_unlock(&janitor->worker.lock);
-}
-
-void janitor_note_topic(struct janitor *janitor, struct walrus_topic *topic)
-{
-    pthread_mutex_lock(&janitor->worker.lock);
-    queue_locked(janitor, topic);
-    wake_locked(janitor);
-    pthread_mutex_unlock(&janitor->worker.lock);
-}
-
-void janitor_forget_topic(struct janitor *janitor, struct walrus_topic *topic)
-{
-    if (!topic->janitor.known)
-        return;
-    pthread_mutex_lock(&janitor->worker.lock);
-    if (topic->janitor.queued)
-        DL_DELETE2(janitor->topics, topic, janitor.prev, janitor.next);
-    drop_date_locked(janitor, topic);
-    pthread_mutex_unlock(&janitor->worker.lock);
 }

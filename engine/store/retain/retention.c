@@ -3,56 +3,10 @@
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "store/consume/group_cursor.h"
-#include "store/log/log.h"
+#include "store/state/log_state.h"
 #include "store/read/seek.h"
 
 #define MS_NS UINT64_C(1000000)
-
-static struct walrus_retention in_force_locked(const struct walrus_topic *topic)
-{
-    return topic->retention.mode == WALRUS_RETAIN_INHERIT ? log_retention(topic->log) : topic->retention;
-}
-
-/* Whether the last block has entries that readers see, or saw before they were trimmed. */
-static bool has_filled_tail_locked(const struct walrus_topic *topic)
-{
-    return topic->block_count > 0 && topic->blocks[topic->block_count - 1]->first_sequence < topic->visible_sequence;
-}
-
-void retention_note_growth_locked(struct walrus_topic *topic)
-{
-    if (topic->block_count <= 1 && !has_filled_tail_locked(topic))
-        return;
-    enum walrus_retention_mode mode = in_force_locked(topic).mode;
-    if (mode == WALRUS_RETAIN_AGE || (topic->block_count > 1 && mode != WALRUS_RETAIN_ALL))
-        janitor_note_topic(&topic->log->janitor, topic);
-}
-
-void retention_note_settings(struct walrus_topic *topic)
-{
-    pthread_mutex_lock(&topic->lock);
-    retention_note_growth_locked(topic);
-    pthread_mutex_unlock(&topic->lock);
-}
-
-void retention_await_move(struct walrus_topic *topic)
-{
-    pthread_mutex_lock(&topic->lock);
-    bool under_way = topic->next_first_sequence != 0;
-    pthread_mutex_unlock(&topic->lock);
-    if (!under_way)
-        return;
-    pthread_mutex_lock(&topic->trim_lock);
-    pthread_mutex_unlock(&topic->trim_lock);
-}
-
-void retention_note_progress(struct walrus_topic *topic)
-{
-    pthread_mutex_lock(&topic->lock);
-    if (topic->block_count > 1 && in_force_locked(topic).mode == WALRUS_RETAIN_CONSUMED)
-        janitor_note_topic(&topic->log->janitor, topic);
-    pthread_mutex_unlock(&topic->lock);
-}
 
 /* ---- age ---- */
 
@@ -115,7 +69,7 @@ static enum walrus_code end_with_empty_block(struct walrus_topic *topic, struct 
     pthread_mutex_lock(&topic->lock);
     /* Without its size: the next entries may be long in coming, so it is as small as a topic's first. */
     const struct block last = {.index = topic->blocks[topic->block_count - 1]->index};
-    bool quiet = topic->next_sequence == topic->visible_sequence && has_filled_tail_locked(topic);
+    bool quiet = topic->next_sequence == topic->visible_sequence && retention_has_filled_tail_locked(topic);
     pthread_mutex_unlock(&topic->lock);
     enum walrus_code code = WALRUS_OK;
     if (quiet) {
@@ -144,8 +98,8 @@ static enum walrus_code end_with_empty_block(struct walrus_topic *topic, struct 
 static enum walrus_code age_tail(struct walrus_topic *topic, uint64_t now_ns, struct walrus_error *error)
 {
     pthread_mutex_lock(&topic->lock);
-    struct walrus_retention retention = in_force_locked(topic);
-    bool old = retention.mode == WALRUS_RETAIN_AGE && has_filled_tail_locked(topic) && !atomic_load(&topic->deleted) &&
+    struct walrus_retention retention = retention_in_force_locked(topic);
+    bool old = retention.mode == WALRUS_RETAIN_AGE && retention_has_filled_tail_locked(topic) && !atomic_load(&topic->deleted) &&
                !topic->log->catalog_damaged;
     if (old) {
         struct block *tail = topic->blocks[topic->block_count - 1];
@@ -188,14 +142,6 @@ static size_t keep_by_bytes_locked(const struct walrus_topic *topic, uint64_t by
     return low > 0 ? low - 1 : 0;
 }
 
-bool retention_wants_none_locked(const struct walrus_topic *topic)
-{
-    uint64_t consumed;
-    return atomic_load(&topic->first_sequence) >= topic->next_sequence ||
-           (in_force_locked(topic).mode == WALRUS_RETAIN_CONSUMED && topic_consumed_locked(topic, &consumed) &&
-            consumed >= topic->next_sequence);
-}
-
 /* ---- the look ---- */
 
 /* When the system's clock will find the topic's to be there. */
@@ -215,7 +161,7 @@ static uint64_t limit_locked(const struct walrus_topic *topic)
 
 static size_t keep_locked(const struct walrus_topic *topic, uint64_t now_ns, bool *unsure)
 {
-    struct walrus_retention retention = in_force_locked(topic);
+    struct walrus_retention retention = retention_in_force_locked(topic);
     uint64_t consumed;
     size_t keep = 0;
     *unsure = false;
@@ -288,8 +234,8 @@ void retention_done(struct walrus_topic *topic, bool failed, uint64_t *look_ns)
 {
     *look_ns = UINT64_MAX;
     pthread_mutex_lock(&topic->lock);
-    struct walrus_retention retention = in_force_locked(topic);
-    bool filled = has_filled_tail_locked(topic);
+    struct walrus_retention retention = retention_in_force_locked(topic);
+    bool filled = retention_has_filled_tail_locked(topic);
     bool frees = !atomic_load(&topic->deleted) && !topic->log->catalog_damaged;
     bool may_go = frees && topic->block_count > 1;
     uint64_t full_offset = UINT64_MAX;

@@ -1,7 +1,6 @@
 #include "store/state/flusher.h"
 
 #include "base/clock.h"
-#include "store/log/log.h"
 
 #define INTERVAL_WITHOUT_POLICY_MS 200u
 
@@ -21,8 +20,8 @@ static void flush(struct flusher *flusher)
     /* Names first: an entry that survives a crash should find its topic. A failure is met by the topic's next append.
      */
     struct walrus_error error;
-    (void)catalog_wait(&flusher->log->catalog, atomic_load(&flusher->log->catalog.sync.written), &error);
-    (void)segment_set_sync(&flusher->log->segments, &error);
+    (void)catalog_wait(flusher->catalog, atomic_load(&flusher->catalog->sync.written), &error);
+    (void)segment_set_sync(flusher->segments, &error);
 }
 
 static void *run(void *argument)
@@ -78,12 +77,14 @@ void flusher_note_interval(struct flusher *flusher, uint32_t interval_ms)
     pthread_mutex_unlock(&flusher->worker.lock);
 }
 
-void flusher_start(struct flusher *flusher, struct walrus_log *log)
+void flusher_start(struct flusher *flusher, struct catalog *catalog, struct segment_set *segments,
+                   struct walrus_sync_policy sync)
 {
-    flusher->log = log;
+    flusher->catalog = catalog;
+    flusher->segments = segments;
     atomic_init(&flusher->due, false);
-    if (log->options.sync.mode == WALRUS_SYNC_EVERY)
-        flusher_note_interval(flusher, log->options.sync.interval_ms);
+    if (sync.mode == WALRUS_SYNC_EVERY)
+        flusher_note_interval(flusher, sync.interval_ms);
     else if (flusher->interval_ms == 0)
         flusher->interval_ms = INTERVAL_WITHOUT_POLICY_MS;
     worker_thread_init(&flusher->worker, "walrus-flusher");

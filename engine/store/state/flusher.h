@@ -9,12 +9,15 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "base/thread.h"
+#include <walrus/walrus.h>
 
-struct walrus_log;
+#include "base/thread.h"
+#include "store/files/catalog.h"
+#include "store/files/segment_set.h"
 
 struct flusher {
-    struct walrus_log *log;
+    struct catalog *catalog;
+    struct segment_set *segments;
     bool open;        /* between flusher_start() and flusher_stop(); constant while others are there */
     _Atomic bool due; /* something was written since the last round */
     struct worker_thread worker;
@@ -25,7 +28,8 @@ struct flusher {
 /* A topic wants syncs at this interval. Before or after the start. */
 void flusher_note_interval(struct flusher *flusher, uint32_t interval_ms);
 
-void flusher_start(struct flusher *flusher, struct walrus_log *log);
+void flusher_start(struct flusher *flusher, struct catalog *catalog, struct segment_set *segments,
+                   struct walrus_sync_policy sync);
 /* Does not sync what is outstanding: closing does. */
 void flusher_stop(struct flusher *flusher);
 

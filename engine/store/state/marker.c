@@ -1,24 +1,25 @@
 #include "store/state/marker.h"
 
+#include "base/error.h"
 #include "io/lock_file.h"
-#include "store/log/log.h"
 
-void marker_init(struct marker *marker, struct walrus_log *log, uint64_t threshold_bytes)
+void marker_init(struct marker *marker, struct walrus_log *log, void (*write_mark)(struct walrus_log *log),
+                 uint64_t threshold_bytes, bool no_threads)
 {
-    *marker = (struct marker){.log = log, .threshold_bytes = threshold_bytes, .by_callers = log->io->no_threads};
+    *marker = (struct marker){
+        .log = log, .write_mark = write_mark, .threshold_bytes = threshold_bytes, .by_callers = no_threads};
     worker_thread_init(&marker->worker, "walrus-marker");
     wait_word_init(&marker->caught_up);
 }
 
 void marker_work(struct marker *marker)
 {
-    struct walrus_error ignored; /* the mark before this one stays; the next try comes with the next blocks */
     /* First: blocks that are made from here on may miss the mark and count for the next. */
     atomic_store(&marker->new_bytes, 0);
     if (!atomic_exchange(&marker->due, false))
         return;
     atomic_store(&marker->writing, !marker->by_callers);
-    (void)clean_mark_write(marker->log, false, &ignored);
+    marker->write_mark(marker->log);
     atomic_store(&marker->writing, false);
     wait_word_wake_all(&marker->caught_up);
 }
@@ -33,7 +34,7 @@ enum walrus_code marker_await(struct marker *marker, unsigned flags, struct walr
 {
     for (;;) {
         uint32_t round = wait_word_read(&marker->caught_up);
-        if (!is_far_behind(marker) || marker->log->births != lock_file_births) /* a forked child has no thread */
+        if (!is_far_behind(marker) || marker->births != lock_file_births) /* a forked child has no thread */
             return WALRUS_OK;
         if (flags & WALRUS_NONBLOCK)
             return error_set(error, WALRUS_E_WOULD_BLOCK, 0, "an append would wait for the disk to catch up");
@@ -73,6 +74,7 @@ static void wake_locked(struct marker *marker)
 void marker_start(struct marker *marker)
 {
     pthread_mutex_lock(&marker->worker.lock);
+    marker->births = lock_file_births;
     marker->started = true;
     if (atomic_load(&marker->due))
         wake_locked(marker);

@@ -29,6 +29,8 @@ struct walrus_log;
 
 struct marker {
     struct walrus_log *log;
+    void (*write_mark)(struct walrus_log *log);
+    unsigned births;            /* lock_file_births at the open */
     uint64_t threshold_bytes;   /* 0: never */
     _Atomic uint64_t new_bytes; /* of blocks made since the last mark, as marker_note_growth() counts them */
     _Atomic bool due;
@@ -40,7 +42,8 @@ struct marker {
     bool started; /* by marker_start() */
 };
 
-void marker_init(struct marker *marker, struct walrus_log *log, uint64_t threshold_bytes);
+void marker_init(struct marker *marker, struct walrus_log *log, void (*write_mark)(struct walrus_log *log),
+                 uint64_t threshold_bytes, bool no_threads);
 /* The log is whole: marks may be written from here on. */
 void marker_start(struct marker *marker);
 void marker_stop(struct marker *marker);

@@ -2,10 +2,12 @@
  * log_settings.c - what topics without settings of their own go by: sync policy and retention of the log. They come
  * from the options of the open, the retention also from the catalogue, and may be changed while the log is used.
  */
+#include "store/topic/log_settings.h"
+
 #include "base/clock.h"
 #include "base/error.h"
-#include "store/log/log.h"
-#include "store/retain/retention.h"
+#include "store/topic/retention_notes.h"
+#include "store/topic/topic_table.h"
 
 static uint64_t pack(const struct walrus_sync_policy *policy)
 {
@@ -29,20 +31,6 @@ void log_settings_fini(struct walrus_log *log)
 {
     pthread_mutex_destroy(&log->settings.change_lock);
     pthread_mutex_destroy(&log->settings.lock);
-}
-
-struct walrus_sync_policy log_sync_policy(const struct walrus_log *log)
-{
-    uint64_t word = atomic_load_explicit(&log->settings.sync, memory_order_relaxed);
-    return (struct walrus_sync_policy){.mode = (enum walrus_sync_mode)(word >> 32), .interval_ms = (uint32_t)word};
-}
-
-struct walrus_retention log_retention(struct walrus_log *log)
-{
-    pthread_mutex_lock(&log->settings.lock);
-    struct walrus_retention retention = log->settings.retention;
-    pthread_mutex_unlock(&log->settings.lock);
-    return retention;
 }
 
 struct catalog_record log_settings_record(const struct walrus_retention *retention)

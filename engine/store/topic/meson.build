@@ -1,5 +1,6 @@
 store_sources += files(
   'log_settings.c',
+  'retention_notes.c',
   'sync.c',
   'topic.c',
   'topic_clock.c',

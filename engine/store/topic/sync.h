@@ -33,4 +33,11 @@ uint64_t topic_durable_sequence_locked(const struct walrus_topic *topic);
 /* Moves the durable horizon up by what syncs of others have covered. Needs append_lock. */
 void topic_probe_durable(struct walrus_topic *topic);
 
+/*
+ * Overwrites the first entry that was never acknowledged, after a failed sync: it must not appear at the next open.
+ * Batches over several topics that have not settled yet may have been in time: they are waited for, up to the one
+ * numbered `batch` (which is the caller's own; UINT64_MAX: all).
+ */
+void append_blot_unacknowledged(struct walrus_topic *topic, uint64_t batch);
+
 #endif

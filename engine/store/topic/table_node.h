@@ -7,7 +7,7 @@
 #include <uthash.h>
 
 #include "format/catalog_record.h"
-#include "store/topic/topic_table.h"
+#include "store/state/log_state.h"
 
 struct table_node {
     UT_hash_handle hh;

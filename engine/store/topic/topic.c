@@ -10,11 +10,9 @@
 #include "base/error.h"
 #include "base/random.h"
 #include "format/record_header.h"
-#include "store/consume/group_cursor.h"
-#include "store/log/log.h"
-#include "store/retain/retention.h"
+#include "store/state/log_state.h"
+#include "store/topic/retention_notes.h"
 #include "store/topic/topic_faults.h"
-#include "store/topic/watch.h"
 
 #define FIRST_BLOCK_BYTES 4096u
 #define BLOCK_GROWTH 4u
@@ -70,7 +68,8 @@ void topic_release(struct walrus_topic *topic)
     if (atomic_fetch_sub(&topic->references, 1) != 1)
         return;
     janitor_forget_topic(&topic->log->janitor, topic);
-    group_cursors_destroy(topic);
+    if (topic->log->hooks.detach_topic)
+        topic->log->hooks.detach_topic(topic);
     bool deleted = atomic_load(&topic->deleted);
     if (deleted && topic->head.has_slot)
         cursor_file_free_slot(&topic->log->cursors, topic->head.slot, topic->head.generation);
@@ -85,7 +84,6 @@ void topic_release(struct walrus_topic *topic)
     free(topic->dirty);
     topic_faults_free(topic->faults);
     gaps_free(&topic->gaps);
-    watch_list_destroy(atomic_load(&topic->watches));
     pthread_mutex_destroy(&topic->lock);
     pthread_mutex_destroy(&topic->append_lock);
     pthread_mutex_destroy(&topic->trim_lock);

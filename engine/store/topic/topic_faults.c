@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "base/clock.h"
-#include "store/topic/topic.h"
+#include "store/state/topic_state.h"
 
 /* Places beyond are not counted: each read that meets one has said so. */
 #define DAMAGED_MAX 4096u

@@ -8,9 +8,10 @@
 #include <string.h>
 
 #include "base/error.h"
-#include "store/log/log.h"
-#include "store/retain/retention.h"
+#include "store/state/log_state.h"
+#include "store/topic/retention_notes.h"
 #include "store/topic/table_node.h"
+#include "store/topic/topic.h"
 
 /* One word, so that an append reads mode and interval as one without a lock. */
 void topic_set_sync(struct walrus_topic *topic, struct walrus_sync_policy policy)

@@ -1,5 +1,3 @@
-#include "store/topic/topic_table.h"
-
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -17,8 +15,9 @@
 #include "base/stamp.h"
 #include "format/catalog_record.h"
 #include "format/name.h"
-#include "store/log/log.h"
+#include "store/state/log_state.h"
 #include "store/topic/table_node.h"
+#include "store/topic/topic_table.h"
 
 enum walrus_code topic_table_init(struct topic_table *table, struct walrus_error *error)
 {

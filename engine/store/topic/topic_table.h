@@ -11,20 +11,8 @@
 
 #include <walrus/walrus.h>
 
+#include "store/state/log_state.h"
 #include "store/topic/topic.h"
-
-struct table_node;
-struct catalog;
-
-struct topic_table {
-    pthread_mutex_t lock; /* the "names lock" */
-    /* lock */
-    struct table_node *nodes; /* hash by whole name; "" is the root */
-    uint64_t topic_count;
-    uint64_t namespace_count; /* the root apart */
-    uint64_t next_id;
-    bool has_unrecorded; /* recovery met or made a name that the catalogue lacks */
-};
 
 /* Makes the root. */
 enum walrus_code topic_table_init(struct topic_table *table, struct walrus_error *error);

@@ -10,8 +10,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "format/record_header.h"
-#include "store/block/block_scan.h"
-#include "store/log/log.h"
+#include "store/state/log_state.h"
 #include "store/block/prewrite.h"
 #include "store/topic/sync.h"
 #include "store/topic/watch.h"
@@ -371,52 +370,4 @@ enum walrus_code topic_append_announced(struct walrus_topic *topic, const void *
                                         append_announce *announce, void *context, struct walrus_error *error)
 {
     return append_one(topic, data, length, WALRUS_DURABLE, announce, context, NULL, NULL, error);
-}
-
-static void blot(struct block *block, uint64_t place)
-{
-    uint8_t bytes[RECORD_HEADER_BYTES];
-    struct segment *segment = block->segment;
-    memset(bytes, RECORD_BLOT_BYTE, sizeof(bytes));
-    if (io_full_write_bytes(segment->file, bytes, sizeof(bytes), block->segment_offset + place) < 0)
-        return;
-    uint64_t ticket = sync_point_note_write(&segment->sync);
-    if (sync_point_failed(&segment->sync))
-        (void)segment->file->ops->sync(segment->file); /* claims nothing: the segment stays failed */
-    else
-        (void)sync_point_wait(&segment->sync, ticket);
-}
-
-/* The topic refuses appends, so no batch comes along any more. */
-static void lock_behind_batches(struct walrus_topic *topic, uint64_t batch)
-{
-    struct batch_order *order = &topic->log->batch_order;
-    pthread_mutex_lock(&topic->append_lock);
-    while (topic->last_shared < batch && !batch_order_is_settled(order, topic->last_shared)) {
-        uint64_t number = topic->last_shared;
-        pthread_mutex_unlock(&topic->append_lock);
-        batch_order_wait(order, number);
-        pthread_mutex_lock(&topic->append_lock);
-    }
-}
-
-void append_blot_unacknowledged(struct walrus_topic *topic, uint64_t batch)
-{
-    lock_behind_batches(topic, batch);
-    /* Whatever is visible or durable was acknowledged, with the meaning of its policy, or will be; what is not, was not
-     * and, from now on, will not. */
-    struct block *block;
-    uint64_t block_end;
-    pthread_mutex_lock(&topic->lock);
-    uint64_t first = max_u64(topic->visible_sequence, topic->durable_sequence);
-    topic->blotted_from = min_u64(topic->blotted_from, first);
-    pthread_mutex_unlock(&topic->lock);
-    if (first < topic->next_sequence && topic_find_block(topic, first, &block, &block_end)) {
-        uint64_t place;
-        if (block_scan_find_index(block, (uint32_t)(first - block->first_sequence), &place) == 0)
-            blot(block, place);
-        topic_block_release(topic, block);
-    }
-    topic->tail = NULL;
-    pthread_mutex_unlock(&topic->append_lock);
 }

@@ -81,11 +81,4 @@ enum walrus_code topic_append_announced(struct walrus_topic *topic, const void *
 /* Notes what was written for the durable horizon. Needs append_lock. */
 void append_note_probe(struct walrus_topic *topic, const struct append_result *result);
 
-/*
- * Overwrites the first entry that was never acknowledged, after a failed sync: it must not appear at the next open.
- * Batches over several topics that have not settled yet may have been in time: they are waited for, up to the one
- * numbered `batch` (which is the caller's own; UINT64_MAX: all).
- */
-void append_blot_unacknowledged(struct walrus_topic *topic, uint64_t batch);
-
 #endif

@@ -2,7 +2,7 @@
 
 #include "base/error.h"
 #include "store/write/batch_plan.h"
-#include "store/log/log.h"
+#include "store/state/log_state.h"
 
 /* Nothing fails here: batch_reserve() has made the room. Readers see all at once, with the last run. */
 static void note_runs(const struct batch_plan *plan, const struct batch_part *part, struct append_result *result)

@@ -11,7 +11,7 @@
 #include "base/random.h"
 #include "format/record_header.h"
 #include "format/record_run.h"
-#include "store/log/log.h"
+#include "store/state/log_state.h"
 
 /* Larger payloads are written from where they lie; smaller ones are copied, so that a run is one piece. */
 #define COPY_MAX 32768u

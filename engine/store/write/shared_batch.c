@@ -8,7 +8,7 @@
 #include "base/error.h"
 #include "store/write/batch.h"
 #include "store/write/batch_plan.h"
-#include "store/log/log.h"
+#include "store/state/log_state.h"
 #include "store/files/sabotage.h"
 #include "store/topic/sync.h"
 #include "store/topic/watch.h"

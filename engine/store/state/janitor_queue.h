@@ -1,0 +1,54 @@
+/* janitor_queue.h - work that other threads hand to the janitor, which is in retain/janitor.h. */
+#ifndef WALRUS_STORE_JANITOR_QUEUE_H
+#define WALRUS_STORE_JANITOR_QUEUE_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "base/thread.h"
+#include "store/state/topic_state.h"
+
+/* A topic to be looked at for the sake of time alone. */
+struct janitor_date {
+    uint64_t due_ns;
+    struct walrus_topic *topic;
+};
+
+struct janitor {
+    struct walrus_log *log;
+    void *(*run)(void *janitor);                 /* the body of the thread; NULL: the log has no threads */
+    bool (*clear_now)(struct janitor *janitor); /* used instead of the thread if there is none */
+    struct worker_thread worker;
+    /* its lock */
+    bool started;         /* by janitor_start() */
+    bool files_due;       /* a segment file may be without blocks */
+    bool all_due;         /* all topics are to be looked at */
+    struct block *blocks; /* to be cleared in this order: each names the next in next_gone */
+    struct block **blocks_end;
+    struct walrus_topic *topics; /* to be looked at */
+    struct janitor_date *dates;  /* in no order: they are gone through when the earliest is due */
+    size_t date_count;
+    size_t date_capacity;
+    uint64_t earliest_ns; /* at or before the earliest date */
+    uint64_t slept_ns;    /* the clock when the thread last went to sleep with dates ahead */
+};
+
+/* Takes over a block that nobody else knows any more. Takes no lock but its own. */
+void janitor_take_block(struct janitor *janitor, struct block *block);
+/* A segment file may be without blocks. */
+void janitor_note_files(struct janitor *janitor);
+/* The topic may have blocks that nothing keeps. Takes no lock but its own. */
+void janitor_note_topic(struct janitor *janitor, struct walrus_topic *topic);
+/* Any topic may. */
+void janitor_note_all(struct janitor *janitor);
+/* Nobody refers to the topic any more. */
+void janitor_forget_topic(struct janitor *janitor, struct walrus_topic *topic);
+
+/* These need the janitor's lock. */
+void janitor_add_block_locked(struct janitor *janitor, struct block *block);
+void janitor_queue_locked(struct janitor *janitor, struct walrus_topic *topic);
+void janitor_drop_date_locked(struct janitor *janitor, struct walrus_topic *topic);
+void janitor_wake_locked(struct janitor *janitor);
+
+#endif

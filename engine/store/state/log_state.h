@@ -1,0 +1,161 @@
+/* log_state.h - the state that all parts of an open log share. */
+#ifndef WALRUS_STORE_LOG_STATE_H
+#define WALRUS_STORE_LOG_STATE_H
+
+#include <stdatomic.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <walrus/walrus.h>
+
+#include "base/error.h"
+#include "format/mark_record.h"
+#include "io/io.h"
+#include "store/consume/cursor_worker.h"
+#include "store/consume/group_table.h"
+#include "store/consume/read_ahead.h"
+#include "store/files/catalog.h"
+#include "store/files/cursor_file.h"
+#include "store/files/journal.h"
+#include "store/files/segment_set.h"
+#include "store/state/batch_order.h"
+#include "store/state/flusher.h"
+#include "store/state/janitor_queue.h"
+#include "store/state/marker.h"
+
+#define LOG_SPARE_BUFFERS 8
+
+/* What recovery met; fixed after the open. */
+struct recovery_findings {
+    uint64_t torn_tails;
+    uint64_t batches_dropped;
+    uint64_t damages;
+    uint64_t adopted;
+    uint64_t took_ns;
+    uint64_t walked_bytes; /* of blocks whose records were looked at */
+    char note[200];        /* the first finding */
+};
+
+/* Counters that threads of different topics seldom share: each on another cache line. */
+#define LOG_COUNTER_STRIPES 32u
+
+struct log_counter {
+    _Atomic uint64_t value;
+    char apart[56];
+};
+
+/* What topics without settings of their own go by (log_settings.c). */
+struct log_settings {
+    pthread_mutex_t change_lock; /* held by who changes them */
+    pthread_mutex_t lock;        /* retention */
+    struct walrus_retention retention;
+    _Atomic uint64_t sync; /* in one word, as that of a topic */
+};
+
+struct table_node;
+
+struct topic_table {
+    pthread_mutex_t lock; /* the "names lock" */
+    /* lock */
+    struct table_node *nodes; /* hash by whole name; "" is the root */
+    uint64_t topic_count;
+    uint64_t namespace_count; /* the root apart */
+    uint64_t next_id;
+    bool has_unrecorded; /* recovery met or made a name that the catalogue lacks */
+};
+
+struct clean_mark {
+    struct mark_state state; /* of the mark that this open began with; mark_id is 0 where something was written since */
+    _Atomic uint64_t written; /* marks, since the open */
+};
+
+/* How topics reach the parts of the store above them. Set when the log is opened. */
+struct log_hooks {
+    void (*detach_topic)(struct walrus_topic *topic); /* frees its cursors and watches; NULL in an inspection */
+    bool (*consumed_locked)(const struct walrus_topic *topic, uint64_t *sequence); /* topic_consumed_locked() */
+};
+
+struct walrus_log {
+    struct io *io;
+    struct log_hooks hooks;
+    struct walrus_options options; /* strings are not kept; sync and retention: as they were at the open */
+    struct log_settings settings;
+    int read_only_errno; /* constant after the open: why nothing can be changed (`io` is an overlay then), or 0 */
+    bool is_replica;     /* constant: opened by walrus_open_replica() */
+    uint64_t log_id;
+    _Atomic uint64_t salts; /* of the blocks that are made: random at the open, then moved on for each */
+    struct catalog catalog;
+    bool catalog_damaged; /* constant: records are lost, so retention frees nothing: they may have said what to keep */
+    unsigned births; /* lock_file_births at the open: a child that was forked since has none of the log's threads */
+    struct journal journal;
+    struct segment_set segments;
+    struct cursor_file cursors;
+    struct topic_table names;
+    struct group_table groups;
+    struct cursor_worker cursor_worker;
+    struct read_ahead read_ahead;
+    struct flusher flusher;
+    struct janitor janitor;
+    struct batch_order batch_order;
+    struct clean_mark mark;
+    struct marker marker;
+    struct recovery_findings findings;
+    _Atomic uint64_t batches;
+    struct sync_figures syncs;
+    _Atomic uint64_t checkpoints;
+    _Atomic uint64_t freed_blocks;
+    _Atomic uint64_t freed_bytes;
+    _Atomic uint64_t block_count; /* of those in the topics' lists */
+    _Atomic uint64_t block_bytes;
+    struct log_counter appended_entries[LOG_COUNTER_STRIPES]; /* by the topic's id */
+    _Atomic(void *) spare_buffers[LOG_SPARE_BUFFERS];         /* staging areas kept from call to call */
+};
+
+static inline struct group_table *log_groups(const struct walrus_log *log)
+{
+    return (struct group_table *)(uintptr_t)&log->groups;
+}
+
+static inline struct cursor_worker *log_cursor_worker(const struct walrus_log *log)
+{
+    return (struct cursor_worker *)(uintptr_t)&log->cursor_worker;
+}
+
+static inline struct read_ahead *log_read_ahead(const struct walrus_log *log)
+{
+    return (struct read_ahead *)(uintptr_t)&log->read_ahead;
+}
+
+/* For whatever is about to change the log: the error, if it is open read-only. */
+static inline enum walrus_code log_check_writable(const struct walrus_log *log, struct walrus_error *error)
+{
+    return log->read_only_errno == 0 ? WALRUS_OK
+                                     : error_system(error, log->read_only_errno, "the log was opened read-only");
+}
+
+struct walrus_sync_policy log_sync_policy(const struct walrus_log *log);
+struct walrus_retention log_retention(struct walrus_log *log);
+
+/* walrus_sync() */
+enum walrus_code log_sync(struct walrus_log *log, struct walrus_error *error);
+
+static inline void log_count_entries(struct walrus_log *log, uint64_t topic_id, uint64_t entries)
+{
+    atomic_fetch_add_explicit(&log->appended_entries[topic_id % LOG_COUNTER_STRIPES].value, entries,
+                              memory_order_relaxed);
+}
+
+/* A block came to a topic, or left it. */
+static inline void log_count_block(struct walrus_log *log, uint64_t bytes, bool came)
+{
+    atomic_fetch_add_explicit(&log->block_count, came ? 1 : -UINT64_C(1), memory_order_relaxed);
+    atomic_fetch_add_explicit(&log->block_bytes, came ? bytes : -bytes, memory_order_relaxed);
+}
+
+/* At least `size` bytes (*capacity says); NULL when out of memory. Given back with log_give_buffer(). */
+void *log_take_buffer(struct walrus_log *log, size_t size, size_t *capacity);
+void log_give_buffer(struct walrus_log *log, void *buffer);
+/* Frees those that were given back. */
+void log_free_spare_buffers(struct walrus_log *log);
+
+#endif

@@ -1,0 +1,126 @@
+/* topic_state.h - the fields of an open topic. docs/internals/concurrency.md explains the locks. */
+#ifndef WALRUS_STORE_TOPIC_STATE_H
+#define WALRUS_STORE_TOPIC_STATE_H
+
+#include <pthread.h>
+#include <stdatomic.h>
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <walrus/walrus.h>
+
+#include "store/block/block.h"
+#include "store/block/gaps.h"
+
+struct walrus_log;
+struct group_cursor;
+struct topic_faults;
+struct watch_list;
+
+/* What a topic carries for the janitor. It holds no reference: a topic that is freed leaves the lists. */
+struct janitor_note {
+    bool known; /* was in a list once */
+    /* lock of the janitor */
+    bool queued;
+    struct walrus_topic *prev, *next; /* in the queue */
+    size_t date;                      /* place in dates + 1; 0: none */
+};
+
+/* A segment that holds entries of the topic which are not known durable, or other topics' parts of batches that the
+ * topic takes part in; and the ticket of the last write of them. */
+struct dirty_segment {
+    struct segment *segment;
+    uint64_t ticket;
+};
+
+/* A sample of "up to this entry the segment's ticket was that": tells the durable horizon when nobody waits for syncs.
+ */
+struct durable_probe {
+    struct segment *segment; /* NULL: none */
+    uint64_t ticket;
+    uint64_t sequence;
+};
+
+/* Where the topic's first retained entry is kept: a slot of the cursor file. */
+struct head {
+    bool on_record; /* the catalogue says that there is one */
+    bool has_slot;
+    uint64_t slot;
+    uint64_t generation; /* of the slot's newest copy */
+};
+
+struct walrus_topic {
+    struct walrus_log *log;
+    uint64_t id;
+    char *name;
+    uint64_t created_ns;
+    uint64_t recovered_sequence; /* next_sequence when the log was opened */
+    struct gap_list gaps;        /* entries that are gone; as it was when the log was opened */
+    /* Changed under names lock and append_lock while the topic is empty, which no reader of entries finds it. */
+    enum walrus_framing framing;
+    uint32_t delimiter_bytes; /* 0 or 1 */
+    char delimiter;
+
+    _Atomic uint32_t references;          /* handles and the table's own */
+    _Atomic bool deleted;                 /* name gone */
+    _Atomic uint64_t catalog_ticket;      /* of the newest catalogue record that the topic's entries need; only grows */
+    _Atomic bool batch_running;           /* a batch has append_lock: for appends that rather fail than wait for one */
+    _Atomic bool refuses;                 /* after a failed sync: no appends until the log is opened anew */
+    _Atomic(struct watch_list *) watches; /* NULL until somebody watches; set under the lock (watch.h) */
+    _Atomic uint64_t sync;                /* topic_own_sync(); changed under the names lock */
+
+    /* names lock of the log */
+    struct walrus_attributes attributes;
+    struct walrus_retention retention; /* may be INHERIT; changed under `lock` too, so that either will do to look */
+
+    pthread_mutex_t trim_lock;
+    /* trim_lock */
+    struct head head;
+
+    pthread_mutex_t append_lock;
+    /* append_lock */
+    struct block *tail; /* where the next record goes; NULL: a new block first */
+    uint64_t tail_place;
+    uint64_t next_sequence;
+    uint64_t next_offset;
+    uint64_t next_block_index;
+    uint64_t room_bytes; /* for more blocks of the append that makes some (options.topic_bytes_max) */
+    bool must_not_wait;  /* what the append that has its turn was told (WALRUS_NONBLOCK) */
+    uint64_t append_ns;  /* time of the newest append, also of one that failed: times never go back within a topic */
+    struct durable_probe probe;
+    bool leaving;         /* its deletion has begun: it takes part in no more batches over several topics */
+    bool shared;          /* it took part in one since the log was opened */
+    uint64_t last_shared; /* number of the newest one that waited for its sync (batch_order.h), or 0 */
+    bool appended;        /* since open: a durable mark at close is worth its write */
+
+    pthread_mutex_t lock;
+    /* lock; never held over I/O */
+    struct block **blocks; /* by growing first_sequence */
+    size_t block_count;
+    size_t block_capacity;
+    uint64_t block_bytes;            /* of those in the list: kept as they come and go, so that asking costs no walk */
+    _Atomic uint64_t first_sequence; /* of the first retained entry; changed under trim_lock too (head.h), read anywhere
+                                      */
+    uint64_t first_offset;
+    uint64_t next_first_sequence; /* where retention is about to have it begin; no cursor is set to before that */
+    uint64_t due_offset;          /* retention looks when the end of what readers see reaches it */
+    uint64_t visible_sequence;    /* readers see entries below */
+    uint64_t visible_offset;
+    uint64_t visible_ns;               /* time of the last of them */
+    uint64_t slow_from_ns;             /* the topic's time when it began to go slowly (topic_now_locked()), */
+    _Atomic uint64_t slow_since_ns;    /* and the monotonic clock's; 0: it does not. Read anywhere */
+    _Atomic uint64_t durable_sequence; /* changed under the lock, read anywhere; entries below survive power loss */
+    struct dirty_segment *dirty;       /* by growing age of the segment in this topic */
+    size_t dirty_count;
+    size_t dirty_capacity;
+    uint64_t blotted_from;        /* entries from here on were overwritten after a failed sync; UINT64_MAX: none */
+    uint64_t damages;             /* that recovery met */
+    uint64_t damages_read;        /* others, that reads have met since */
+    struct topic_faults *faults;  /* NULL: nothing went wrong yet */
+    struct group_cursor *cursors; /* one for each group that handles are or were open for; owned by the topic */
+
+    struct janitor_note janitor;
+};
+
+#endif

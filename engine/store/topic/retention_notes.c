@@ -1,0 +1,56 @@
+#include "store/topic/retention_notes.h"
+
+#include "store/state/log_state.h"
+
+struct walrus_retention retention_in_force_locked(const struct walrus_topic *topic)
+{
+    return topic->retention.mode == WALRUS_RETAIN_INHERIT ? log_retention(topic->log) : topic->retention;
+}
+
+bool retention_has_filled_tail_locked(const struct walrus_topic *topic)
+{
+    return topic->block_count > 0 && topic->blocks[topic->block_count - 1]->first_sequence < topic->visible_sequence;
+}
+
+void retention_note_growth_locked(struct walrus_topic *topic)
+{
+    if (topic->block_count <= 1 && !retention_has_filled_tail_locked(topic))
+        return;
+    enum walrus_retention_mode mode = retention_in_force_locked(topic).mode;
+    if (mode == WALRUS_RETAIN_AGE || (topic->block_count > 1 && mode != WALRUS_RETAIN_ALL))
+        janitor_note_topic(&topic->log->janitor, topic);
+}
+
+void retention_note_settings(struct walrus_topic *topic)
+{
+    pthread_mutex_lock(&topic->lock);
+    retention_note_growth_locked(topic);
+    pthread_mutex_unlock(&topic->lock);
+}
+
+void retention_await_move(struct walrus_topic *topic)
+{
+    pthread_mutex_lock(&topic->lock);
+    bool under_way = topic->next_first_sequence != 0;
+    pthread_mutex_unlock(&topic->lock);
+    if (!under_way)
+        return;
+    pthread_mutex_lock(&topic->trim_lock);
+    pthread_mutex_unlock(&topic->trim_lock);
+}
+
+void retention_note_progress(struct walrus_topic *topic)
+{
+    pthread_mutex_lock(&topic->lock);
+    if (topic->block_count > 1 && retention_in_force_locked(topic).mode == WALRUS_RETAIN_CONSUMED)
+        janitor_note_topic(&topic->log->janitor, topic);
+    pthread_mutex_unlock(&topic->lock);
+}
+
+bool retention_wants_none_locked(const struct walrus_topic *topic)
+{
+    uint64_t consumed;
+    return atomic_load(&topic->first_sequence) >= topic->next_sequence ||
+           (retention_in_force_locked(topic).mode == WALRUS_RETAIN_CONSUMED && topic->log->hooks.consumed_locked(topic, &consumed) &&
+            consumed >= topic->next_sequence);
+}

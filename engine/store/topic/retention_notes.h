@@ -1,0 +1,28 @@
+/* retention_notes.h - telling the janitor that a topic may have blocks to free. retain/retention.h decides which. */
+#ifndef WALRUS_STORE_RETENTION_NOTES_H
+#define WALRUS_STORE_RETENTION_NOTES_H
+
+#include "store/state/topic_state.h"
+
+/* The topic's retention, or else the log's. Needs the topic's lock. */
+struct walrus_retention retention_in_force_locked(const struct walrus_topic *topic);
+
+/* Whether the last block has entries that readers see, or saw before they were trimmed. Needs the topic's lock. */
+bool retention_has_filled_tail_locked(const struct walrus_topic *topic);
+
+/* A cursor of the topic has passed a block durably, was set, or is no more. Must not wait, and takes no lock above the
+ * topic's. */
+void retention_note_progress(struct walrus_topic *topic);
+/* What is in force for the topic has changed. Likewise. */
+void retention_note_settings(struct walrus_topic *topic);
+/* What was decided before the settings changed is done when it returns: nothing that they keep goes after that. Waits
+ * for the disk, if there was something. */
+void retention_await_move(struct walrus_topic *topic);
+/* As retention_note_progress(), for who holds the topic's lock; also: a block was added, or due_offset was reached. */
+void retention_note_growth_locked(struct walrus_topic *topic);
+
+/* Whether nobody wants an entry of the topic's last block any more: it is freed as soon as another one follows, or by
+ * the next trim. Needs append_lock and lock. */
+bool retention_wants_none_locked(const struct walrus_topic *topic);
+
+#endif
