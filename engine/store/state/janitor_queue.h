@@ -17,7 +17,7 @@ struct janitor_date {
 
 struct janitor {
     struct walrus_log *log;
-    void *(*run)(void *janitor);                 /* the body of the thread; NULL: the log has no threads */
+    void *(*run)(void *janitor);                /* the body of the thread; NULL: the log has no threads */
     bool (*clear_now)(struct janitor *janitor); /* used instead of the thread if there is none */
     struct worker_thread worker;
     /* its lock */

@@ -51,6 +51,6 @@ bool retention_wants_none_locked(const struct walrus_topic *topic)
 {
     uint64_t consumed;
     return atomic_load(&topic->first_sequence) >= topic->next_sequence ||
-           (retention_in_force_locked(topic).mode == WALRUS_RETAIN_CONSUMED && topic->log->hooks.consumed_locked(topic, &consumed) &&
-            consumed >= topic->next_sequence);
+           (retention_in_force_locked(topic).mode == WALRUS_RETAIN_CONSUMED &&
+            topic->log->hooks.consumed_locked(topic, &consumed) && consumed >= topic->next_sequence);
 }
