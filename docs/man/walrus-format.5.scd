@@ -6,7 +6,7 @@ walrus-format - the files of a message log
 
 # DESCRIPTION
 
-@markdown format.md@
+@markdown internals/format.md@
 # SEE ALSO
 
 *walrus-check*(1), *libwalrus*(3)
