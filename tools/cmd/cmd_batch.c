@@ -206,6 +206,18 @@ static int feed(struct batch *batch, const void *data, size_t length)
     return status;
 }
 
+/* Text that was saved with CR line endings reads as one long line, whose payload holds all the other lines. */
+static bool lines_end_in_cr(const struct batch_parser *parser)
+{
+    const uint8_t *cr;
+
+    if (parser->line != 1 || parser->state != BATCH_IN_TEXT || parser->data_length == 0)
+        return false;
+    cr = memchr(parser->data, '\r', parser->data_length);
+    return cr != NULL && (memchr(cr, '\t', parser->data_length - (size_t)(cr - parser->data)) != NULL ||
+                          batch_parser_missed_commit(parser) != NULL);
+}
+
 /* The end of the input ends its last line; inside counted bytes it is an error. */
 static int feed_end(struct batch *batch)
 {
@@ -219,6 +231,9 @@ static int feed_end(struct batch *batch)
                  batch->parser.bytes_left);
         return reject(batch, reason, EINVAL);
     }
+    if (lines_end_in_cr(&batch->parser))
+        return reject(batch, "the lines end in CR alone, which would become part of a payload; save the text with LF",
+                      EINVAL);
     if (batch->parser.state != BATCH_IN_HEAD || batch->parser.head_length > 0)
         status = feed(batch, "\n", 1);
     return status;

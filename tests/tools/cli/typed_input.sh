@@ -39,6 +39,19 @@ expect 0 env WALRUS_FSYNC=500 "$WALRUS" stat
 out_has "every:500ms"
 expect 0 "$WALRUS" stat --watch='50 MS' -n ' 1'
 
+# ---- batches as editors save them
+n=0
+for text in 'T\ta\nCOMMIT\n\n' 'T\ta\nCOMMIT\r\n' 'T\ta\ncommit \n' 'T\ta\n\nCOMMIT' '\xef\xbb\xbfT\ta' 'T\ta\nCOMMIT\nT\tb\nABORT'; do
+    n=$((n + 1))
+    printf %b "${text//T\\t/saved$n\\t}" | expect 0 "$WALRUS" batch
+    expect 0 "$WALRUS" cat "saved$n"
+    out_is <(echo a)
+done
+for text in 'cr\ta\rcr\tb\r' 'cr\ta\rCOMMIT\r'; do
+    printf %b "$text" | expect 65 "$WALRUS" batch
+    err_has "end in CR"
+done
+
 # ---- refusals name the limit
 expect 64 "$WALRUS" topic create "$(printf 'abcdefghi/%.0s' $(seq 110))t"
 err_has "1023 bytes"

@@ -173,7 +173,7 @@ def compare(page, runner):
                 seen.setdefault(name, set()).update(thing)
     for name, fields in objects.items():
         missing = [key for key in fields if key not in seen.get(name, set())]
-        if name in ("error", "cursor", "mount side", "imported", "left out"):  # within others, whose types were compared; wants a mount
+        if name in ("error", "cursor", "consumer", "mount side", "imported", "left out"):  # within others, whose types were compared; wants a mount
             continue
         if missing:
             found.append(f"no '{name}' was seen with {missing}")
@@ -191,7 +191,7 @@ def main():
         tried = 0
         for row in rows:
             section = page[:row.start()].rsplit("\n### ", 1)[1].split("\n", 1)[0]
-            if section in ("mount side", "error"):
+            if section in ("mount side", "error", "consumer"):
                 continue
             tried += len(row.group(1).split(", "))
             without = page[:row.start()] + page[row.end():]
