@@ -41,6 +41,7 @@ api_sources = files(
   'api/api_options.c',
   'api/api_read.c',
   'api/api_replica.c',
+  'api/api_undo.c',
   'api/api_watch.c',
 )
 

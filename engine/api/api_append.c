@@ -4,6 +4,7 @@
 #include <errno.h>
 
 #include "api/api_check.h"
+#include "api/api_room.h"
 #include "base/error.h"
 #include "base/probes.h"
 #include "store/write/append.h"
@@ -57,8 +58,11 @@ enum walrus_code walrus_append(struct walrus_topic *topic, const void *data, siz
     if (code != WALRUS_OK)
         return code;
     struct walrus_error own;
+    struct room_wanted wanted = {.bytes = length, .flags = flags};
     PROBE3(append_begin, topic->id, topic->name, length);
-    code = topic_append(topic, data, length, flags, NULL, receipt, &own);
+    do
+        code = topic_append(topic, data, length, flags, NULL, receipt, &own);
+    while (api_retry(topic->log, &wanted, &code, &own));
     PROBE3(append_end, topic->id, length, code);
     return topic_note_fault(topic, code, &own, error);
 }
@@ -84,13 +88,18 @@ static enum walrus_code append_entries(struct walrus_topic *topic, const struct 
     if (code != WALRUS_OK)
         return code;
     struct walrus_error own;
+    struct room_wanted wanted = {.bytes = bytes, .flags = flags};
     if (entry_count == 1 && !(flags & WALRUS_USE_RING)) {
         PROBE3(append_begin, topic->id, topic->name, bytes);
-        code = topic_append(topic, entries[0].data, entries[0].length, flags, pending, receipt, &own);
+        do
+            code = topic_append(topic, entries[0].data, entries[0].length, flags, pending, receipt, &own);
+        while (api_retry(topic->log, &wanted, &code, &own));
         PROBE3(append_end, topic->id, bytes, code);
     } else if (entry_count > 0) {
         PROBE4(batch_begin, topic->id, topic->name, entry_count, bytes);
-        code = topic_append_batch(topic, entries, entry_count, flags, pending, receipt, &own);
+        do
+            code = topic_append_batch(topic, entries, entry_count, flags, pending, receipt, &own);
+        while (api_retry(topic->log, &wanted, &code, &own));
         PROBE4(batch_end, topic->id, entry_count, bytes, code);
     }
     if (entry_count > 0)
@@ -165,8 +174,11 @@ enum walrus_code walrus_append_batch_topics(struct walrus_log *log, const struct
     if (code != WALRUS_OK || entry_count == 0)
         return code;
     struct walrus_error own;
+    struct room_wanted wanted = {.bytes = bytes, .flags = flags};
     PROBE4(batch_begin, (uint64_t)0, "", entry_count, bytes);
-    code = log_append_batch(log, entries, entry_count, flags, receipts, &own);
+    do
+        code = log_append_batch(log, entries, entry_count, flags, receipts, &own);
+    while (api_retry(log, &wanted, &code, &own));
     PROBE4(batch_end, (uint64_t)0, entry_count, bytes, code);
     for (size_t i = 0; code != WALRUS_OK && i < entry_count; i++)
         topic_keep_fault(entries[i].topic, &own);

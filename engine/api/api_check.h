@@ -55,7 +55,7 @@ static inline enum walrus_code api_check_retention(const struct walrus_retention
                                                    struct walrus_error *error)
 {
     bool limited = retention->mode == WALRUS_RETAIN_BYTES || retention->mode == WALRUS_RETAIN_AGE;
-    if (retention->mode > WALRUS_RETAIN_AGE || (retention->mode == WALRUS_RETAIN_INHERIT && !may_inherit) ||
+    if (retention->mode > WALRUS_RETAIN_DEFAULT || (retention->mode == WALRUS_RETAIN_INHERIT && !may_inherit) ||
         (limited && retention->limit == 0))
         return error_set(error, WALRUS_E_INVALID, 0, "retention out of range");
     return WALRUS_OK;

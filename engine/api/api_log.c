@@ -2,9 +2,11 @@
 #include <walrus/walrus.h>
 #include <walrus/walrus_inspect.h>
 #include <walrus/walrus_repair.h>
+#include <walrus/walrus_replica.h>
 
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -70,10 +72,20 @@ static enum walrus_code open_failed(int rc, bool create, struct walrus_error *er
     return error_system(error, rc, "open directory");
 }
 
+static bool is_of_cluster(const char *data_dir, const char *key)
+{
+    char path[PATH_MAX];
+    struct stat status;
+    snprintf(path, sizeof(path), "%s/%s/" REPLICA_NAME, data_dir, key ? key : ".");
+    return stat(path, &status) == 0 && S_ISREG(status.st_mode);
+}
+
 static enum walrus_code prefix_log(const char *what, const char *data_dir, const char *key, enum walrus_code code,
                                    struct walrus_error *error)
 {
-    if (code == WALRUS_E_READ_ONLY) /* a snapshot, most often */
+    if (code == WALRUS_E_READ_ONLY && is_of_cluster(data_dir, key))
+        error_set(error, code, EROFS, "this log is a replica of a cluster node; change it through a running node");
+    else if (code == WALRUS_E_READ_ONLY) /* a snapshot, most often */
         error_set(error, code, EROFS,
                   "its file system is read-only, and this writes to a log: take a copy, or an overlay above it");
     return error_prefix(error, code, "%s log '%s%s%s'", what, data_dir ? data_dir : "", key ? "/" : "", key ? key : "");
@@ -95,11 +107,13 @@ static enum walrus_code keep_others_out(struct io *io, const char *data_dir, con
                      key ? "/" : "", key ? key : "");
 }
 
-static enum walrus_code open_log(const struct walrus_options *options, struct walrus_log **log,
+static enum walrus_code open_log(const struct walrus_options *options, bool is_replica, struct walrus_log **log,
                                  struct walrus_error *error)
 {
     const char *data_dir = options->data_dir, *key = options->instance_key;
     bool writes = options->access != WALRUS_READ_ONLY, create = writes && options->create;
+    if (writes && !is_replica && is_of_cluster(data_dir, key))
+        return error_set(error, WALRUS_E_READ_ONLY, EROFS, "the log is a replica");
     struct io *io = NULL;
     int rc = options->backend == WALRUS_BACKEND_MMAP
                  ? io_mmap_open(data_dir, key, create, &io)
@@ -108,21 +122,21 @@ static enum walrus_code open_log(const struct walrus_options *options, struct wa
         return open_failed(rc, create, error);
     enum walrus_code code = keep_others_out(io, data_dir, key, create, error);
     if (code == WALRUS_OK)
-        return log_open_on(io, options, log, error);
+        return (is_replica ? log_open_replica_on : log_open_on)(io, options, log, error);
     io->ops->destroy(io);
     return code;
 }
 
-static enum walrus_code open_as_possible(const struct walrus_options *options, struct walrus_log **log,
+static enum walrus_code open_as_possible(const struct walrus_options *options, bool is_replica, struct walrus_log **log,
                                          struct walrus_error *error)
 {
     struct walrus_error for_writing, for_reading;
-    enum walrus_code code = open_log(options, log, &for_writing);
+    enum walrus_code code = open_log(options, is_replica, log, &for_writing);
     if (code != WALRUS_E_READ_ONLY && code != WALRUS_E_NO_SPACE)
         return error_pass(error, code, &for_writing);
     struct walrus_options reading = *options;
     reading.access = WALRUS_READ_ONLY;
-    enum walrus_code second = open_log(&reading, log, &for_reading);
+    enum walrus_code second = open_log(&reading, is_replica, log, &for_reading);
     if (second == WALRUS_E_NOT_FOUND) /* what matters is why none could be made */
         return error_pass(error, code, &for_writing);
     if (second == WALRUS_OK)
@@ -130,14 +144,27 @@ static enum walrus_code open_as_possible(const struct walrus_options *options, s
     return error_pass(error, second, &for_reading);
 }
 
-enum walrus_code walrus_open(const struct walrus_options *options, struct walrus_log **log, struct walrus_error *error)
+static enum walrus_code open_checked(const struct walrus_options *options, bool is_replica, struct walrus_log **log,
+                                     struct walrus_error *error)
 {
     if (!options || !log)
         return error_set(error, WALRUS_E_INVALID, 0, "no options or no place for the log given");
     enum walrus_code code = api_check_options(options, error);
+    bool may_fall_back = options->access == WALRUS_READ_WRITE_IF_POSSIBLE;
     if (code == WALRUS_OK)
-        code = (options->access == WALRUS_READ_WRITE_IF_POSSIBLE ? open_as_possible : open_log)(options, log, error);
+        code = (may_fall_back ? open_as_possible : open_log)(options, is_replica, log, error);
     return prefix_log("open", options->data_dir, options->instance_key, code, error);
+}
+
+enum walrus_code walrus_open(const struct walrus_options *options, struct walrus_log **log, struct walrus_error *error)
+{
+    return open_checked(options, false, log, error);
+}
+
+enum walrus_code walrus_open_replica(const struct walrus_options *options, struct walrus_log **log,
+                                     struct walrus_error *error)
+{
+    return open_checked(options, true, log, error);
 }
 
 enum walrus_code walrus_close(struct walrus_log *log, struct walrus_error *error)

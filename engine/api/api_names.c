@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "api/api_check.h"
+#include "api/api_room.h"
 #include "base/error.h"
 #include "base/stamp.h"
 #include "store/retain/head.h"
@@ -49,7 +50,14 @@ enum walrus_code walrus_namespace_create(struct walrus_log *log, const char *nam
         code = api_check_attributes(attributes, error);
     if (code == WALRUS_OK)
         code = log_check_writable(log, error);
-    return code == WALRUS_OK ? names_create_namespace(log, name, attributes, error) : code;
+    if (code != WALRUS_OK)
+        return code;
+    struct room_wanted wanted = {0};
+    struct walrus_error own;
+    do
+        code = names_create_namespace(log, name, attributes, &own);
+    while (api_retry(log, &wanted, &code, &own));
+    return error_pass(error, code, &own);
 }
 
 enum walrus_code walrus_namespace_remove(struct walrus_log *log, const char *name, struct walrus_error *error)
@@ -92,6 +100,8 @@ static enum walrus_code check_settings(const struct walrus_topic_settings *setti
         code = error_set(error, WALRUS_E_INVALID, 0, "framing out of range");
     if (code == WALRUS_OK && (which & WALRUS_SET_SYNC))
         code = api_check_sync(&settings->sync, true, error);
+    if (code == WALRUS_OK && (which & WALRUS_SET_RETENTION) && settings->retention.mode == WALRUS_RETAIN_DEFAULT)
+        code = error_set(error, WALRUS_E_INVALID, 0, "only a log can have the retention 'default'; use 'inherit'");
     if (code == WALRUS_OK && (which & WALRUS_SET_RETENTION))
         code = api_check_retention(&settings->retention, true, error);
     return code;
@@ -116,7 +126,14 @@ enum walrus_code walrus_topic_open(struct walrus_log *log, const char *name, uns
         code = api_check_attributes(&settings->attributes, error);
     if (code == WALRUS_OK && !topic)
         code = error_set(error, WALRUS_E_INVALID, 0, "no place for the topic given");
-    return code == WALRUS_OK ? names_open_topic(log, name, flags, settings, topic, error) : code;
+    if (code != WALRUS_OK)
+        return code;
+    struct room_wanted wanted = {0};
+    struct walrus_error own;
+    do
+        code = names_open_topic(log, name, flags, settings, topic, &own);
+    while (api_retry(log, &wanted, &code, &own));
+    return error_pass(error, code, &own);
 }
 
 enum walrus_code walrus_topic_configure(struct walrus_topic *topic, const struct walrus_topic_settings *settings,

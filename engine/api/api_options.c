@@ -126,6 +126,8 @@ enum walrus_code walrus_retention_parse(const char *text, struct walrus_retentio
     enum value_verdict verdict = VALUE_OK;
     if (value_text_is(value, "all")) {
         parsed.mode = WALRUS_RETAIN_ALL;
+    } else if (value_text_is(value, "default")) {
+        parsed.mode = WALRUS_RETAIN_DEFAULT;
     } else if (value_text_skip(&value, "bytes")) {
         parsed.mode = WALRUS_RETAIN_BYTES;
         verdict = value_size(value, &parsed.limit);
@@ -133,7 +135,7 @@ enum walrus_code walrus_retention_parse(const char *text, struct walrus_retentio
         parsed.mode = WALRUS_RETAIN_AGE;
         verdict = value_duration(value, 0, VALUE_MS_NS, &parsed.limit);
     } else if (!value_text_is(value, "consumed")) {
-        return invalid("retention", text, "expected consumed, all, bytes:SIZE or age:TIME", error);
+        return invalid("retention", text, "expected default, consumed, all, bytes:SIZE or age:TIME", error);
     }
     if (verdict != VALUE_OK)
         return invalid("retention", text, (parsed.mode == WALRUS_RETAIN_AGE ? duration_advice : size_advice)(verdict),
@@ -175,6 +177,8 @@ const char *walrus_retention_text(const struct walrus_retention *retention, char
         return strcpy(text, "inherit");
     case WALRUS_RETAIN_CONSUMED:
         return strcpy(text, "consumed");
+    case WALRUS_RETAIN_DEFAULT:
+        return strcpy(text, "default");
     case WALRUS_RETAIN_ALL:
         return strcpy(text, "all");
     case WALRUS_RETAIN_BYTES:

@@ -1,11 +1,108 @@
 /* api_replica.c - the calls of walrus_replica.h. */
 #include <walrus/walrus_replica.h>
 
+#include <errno.h>
+#include <inttypes.h>
+
+#include "api/api_check.h"
+#include "base/bytes.h"
 #include "base/stamp.h"
+#include "format/record_header.h"
+#include "store/retain/retention.h"
+#include "store/retain/undo.h"
+#include "store/topic/topic_table.h"
+
+#define HEADROOM_BYTES ((uint64_t)64 << 20)
 
 const struct walrus_stamp *walrus_stamp_use(const struct walrus_stamp *stamp)
 {
     const struct walrus_stamp *before = stamp_in_use;
     stamp_in_use = stamp;
     return before;
+}
+
+struct expiry_walk {
+    uint64_t now_ns;
+    uint64_t horizon_ns;
+    int (*visit)(const struct walrus_expiry *expiry, void *context);
+    void *context;
+    bool ended;
+};
+
+static enum walrus_code visit_topic(struct walrus_topic *topic, void *context, struct walrus_error *error)
+{
+    (void)error;
+    struct expiry_walk *walk = context;
+    if (walk->ended)
+        return WALRUS_OK;
+    struct walrus_expiry expiry = {.kind = WALRUS_EXPIRY_TRIM, .topic = topic->name, .topic_id = topic->id};
+    pthread_mutex_lock(&topic->lock);
+    uint64_t since_ns = topic->undo.since_ns;
+    pthread_mutex_unlock(&topic->lock);
+    bool due;
+    if (since_ns != 0) {
+        expiry.kind = WALRUS_EXPIRY_PURGE;
+        due = since_ns != UNDO_HELD_NS && since_ns <= walk->horizon_ns;
+    } else {
+        expiry.sequence = retention_first_kept(topic, walk->now_ns, walk->horizon_ns);
+        due = expiry.sequence > atomic_load(&topic->first_sequence);
+    }
+    walk->ended = due && walk->visit(&expiry, walk->context) != 0;
+    return WALRUS_OK;
+}
+
+static enum walrus_code account(struct walrus_topic *topic, void *context, struct walrus_error *error)
+{
+    (void)error;
+    retention_account(topic, *(const uint64_t *)context);
+    return WALRUS_OK;
+}
+
+/* How much is missing for `bytes` to fit above free_bytes_min. */
+static uint64_t missing_bytes(struct walrus_log *log, uint64_t bytes)
+{
+    uint64_t free_bytes;
+    if (log->io->ops->free_bytes(log->io, &free_bytes) < 0)
+        return 0;
+    return bytes - min_u64(bytes, free_bytes - min_u64(free_bytes, log->options.free_bytes_min));
+}
+
+enum walrus_code walrus_expiry_list(struct walrus_log *log, uint64_t now_ns,
+                                    int (*visit)(const struct walrus_expiry *expiry, void *context), void *context,
+                                    struct walrus_error *error)
+{
+    if (!visit)
+        return error_set(error, WALRUS_E_INVALID, 0, "the visit function is NULL");
+    uint64_t clock_ns = clock_realtime_ns();
+    enum walrus_code code = log_undo_is_on(log) ? topic_table_each(&log->names, account, &clock_ns, error) : WALRUS_OK;
+    if (code != WALRUS_OK)
+        return code;
+    uint64_t excess = undo_excess_bytes(log, missing_bytes(log, HEADROOM_BYTES));
+    uint64_t horizon_ns = max_u64(undo_horizon_by_time(log, now_ns), undo_horizon_by_bytes(log, excess));
+    struct expiry_walk walk = {.now_ns = now_ns, .horizon_ns = horizon_ns, .visit = visit, .context = context};
+    return topic_table_each(&log->names, visit_topic, &walk, error);
+}
+
+enum walrus_code walrus_quota_check_append(struct walrus_topic *topic, size_t entry_count, uint64_t bytes,
+                                           struct walrus_error *error)
+{
+    struct walrus_log *log = topic->log;
+    if (entry_count == 0 || (log->options.topic_bytes_max == 0 && log->options.free_bytes_min == 0))
+        return WALRUS_OK;
+    /* An upper bound: each entry's header and padding, and a commit mark. */
+    uint64_t need = min_u64(bytes, WALRUS_BATCH_BYTES_MAX) + min_u64(entry_count, UINT32_MAX) * record_bytes(1) +
+                    record_bytes(SHARED_COMMIT_BYTES);
+    uint64_t block_bytes;
+    enum walrus_code code = topic_check_quota(topic, need, &block_bytes, error);
+    if (code == WALRUS_OK && block_bytes > 0 && log->options.free_bytes_min > 0 && missing_bytes(log, block_bytes) > 0)
+        code = error_set(error, WALRUS_E_NO_SPACE, ENOSPC,
+                         "less than %" PRIu64 " bytes of the disk would stay free; free space or lower free_bytes_min",
+                         log->options.free_bytes_min);
+    return error_prefix(error, code, "append to '%s'", topic->name);
+}
+
+enum walrus_code walrus_quota_check_create(struct walrus_log *log, const char *name, struct walrus_error *error)
+{
+    enum walrus_code code = api_check_name(name, error);
+    return code == WALRUS_OK ? names_check_quota(log, name, error) : code;
 }

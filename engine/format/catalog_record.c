@@ -35,6 +35,9 @@ enum {
     FIELD_HAS_STOOD = 16,
     FIELD_JOB_TIMEOUT_MS = 17,
     FIELD_MAX_DELIVERIES = 18,
+    FIELD_UNDO_MS = 19,
+    FIELD_UNDO_BYTES = 20,
+    FIELD_HELD = 21,
 };
 
 static uint32_t checksum(const uint8_t *bytes, size_t size, uint64_t log_id)
@@ -107,6 +110,18 @@ size_t catalog_record_encode(const struct catalog_record *record, uint64_t log_i
         p = put_u64(p, FIELD_GAP_NEXT_SEQUENCE, record->gap.next_sequence);
         p = put_u64(p, FIELD_GAP_NEXT_OFFSET, record->gap.next_offset);
     }
+    if (record->type == CATALOG_UNDO_CHANGED) {
+        p = put_u64(p, FIELD_UNDO_MS, record->undo_ms);
+        p = put_u64(p, FIELD_UNDO_BYTES, record->undo_bytes);
+    }
+    if (record->type == CATALOG_TOPIC_UNLINKED) {
+        p = put_u32(p, FIELD_MODE, record->mode);
+        p = put_u32(p, FIELD_UID, record->uid);
+        p = put_u32(p, FIELD_GID, record->gid);
+        p = put(p, FIELD_HELD, &record->held, 1);
+    }
+    if (record->type == CATALOG_TOPIC_RESTORED)
+        p = put(p, FIELD_NAME, record->name, strlen(record->name));
     size_t body = (size_t)(p - bytes) - AT_BODY;
     size_t total = round_up(AT_BODY + body, 8);
     memset(p, 0, total - AT_BODY - body);
@@ -171,6 +186,15 @@ static void take(struct catalog_record *record, uint16_t tag, const uint8_t *val
         break;
     case FIELD_MAX_DELIVERIES:
         record->max_deliveries = size == 4 ? load_le32(value) : record->max_deliveries;
+        break;
+    case FIELD_UNDO_MS:
+        record->undo_ms = size == 8 ? load_le64(value) : record->undo_ms;
+        break;
+    case FIELD_UNDO_BYTES:
+        record->undo_bytes = size == 8 ? load_le64(value) : record->undo_bytes;
+        break;
+    case FIELD_HELD:
+        record->held = size == 1 ? value[0] : record->held;
         break;
     case FIELD_HAS_STOOD:
         record->has_stood = size == 1 ? value[0] : record->has_stood;

@@ -92,10 +92,12 @@ enum walrus_retention_mode {
                                   no topic at all */
     WALRUS_RETAIN_ALL,         /* nothing goes but by walrus_topic_trim() */
     WALRUS_RETAIN_BYTES,       /* at least the newest `limit` bytes of the stream stay; blocks before them go */
-    WALRUS_RETAIN_AGE          /* each entry stays for `limit` ms, and is gone, its bytes too, at the latest some
+    WALRUS_RETAIN_AGE,         /* each entry stays for `limit` ms, and is gone, its bytes too, at the latest some
                                   seconds after twice that, whether or not anything follows it: a block takes entries
                                   for `limit` ms, and goes once its newest is older than that. While the log is closed
                                   nothing goes: the next open sees to it */
+    WALRUS_RETAIN_DEFAULT      /* only to set a log's retention: back to that of a new log, which is reported as
+                                  WALRUS_RETAIN_CONSUMED but keeps consumed entries for undo (walrus_undo.h) */
 };
 
 struct walrus_retention {
@@ -198,7 +200,7 @@ enum walrus_code walrus_sync_policy_parse(const char *text, struct walrus_sync_p
 enum walrus_code walrus_consistency_parse(const char *text, struct walrus_consistency *consistency,
                                           struct walrus_error *error);
 
-/* Parses a retention: "consumed", "all", "bytes:SIZE" or "age:TIME". TIME needs a unit, and neither may be 0. */
+/* Parses a retention: "default", "consumed", "all", "bytes:SIZE" or "age:TIME" (with a unit). 0 is invalid. */
 enum walrus_code walrus_retention_parse(const char *text, struct walrus_retention *retention,
                                         struct walrus_error *error);
 

@@ -31,7 +31,10 @@ const struct walrus_stamp *walrus_stamp_use(const struct walrus_stamp *stamp);
 /*
  * Opens a log like walrus_open(), as a replica. The log then removes no entry or topic by itself, whatever retention
  * and undo say, and does not enforce topics_max, topic_bytes_max or free_bytes_min. With undo on, walrus_topic_unlink()
- * always keeps the topic. WALRUS_E_NO_SPACE then means that this replica's disk is full. The mode is not stored.
+ * always keeps the topic. WALRUS_E_NO_SPACE then means that this replica's disk is full. Appends wait for no
+ * sync, whatever the policy and flags say: the replicated log provides durability, and walrus_sync() still syncs.
+ *
+ * The mode is not stored. If the log's directory has a file named "replica", walrus_open() opens it only for reading.
  */
 enum walrus_code walrus_open_replica(const struct walrus_options *options, struct walrus_log **log,
                                      struct walrus_error *error);

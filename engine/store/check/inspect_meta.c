@@ -53,6 +53,8 @@ static const char *record_kind_name(enum catalog_record_type type)
         [CATALOG_GROUP_CREATED] = "group created",          [CATALOG_GROUP_DELETED] = "group deleted",
         [CATALOG_GROUP_CHANGED] = "group changed",          [CATALOG_LOG_CHANGED] = "log changed",
         [CATALOG_TOPIC_TRIMMED] = "topic trimmed",          [CATALOG_ENTRIES_GONE] = "entries gone",
+        [CATALOG_UNDO_CHANGED] = "undo changed",            [CATALOG_TOPIC_UNLINKED] = "topic unlinked",
+        [CATALOG_TOPIC_RESTORED] = "topic restored",
     };
     return (size_t)type < sizeof(names) / sizeof(names[0]) && names[type] ? names[type] : NULL;
 }
@@ -83,6 +85,8 @@ static void show_record(struct inspection *inspection, const struct catalog_reco
         inspection_note(&item, "%s: %.*s, number %" PRIu64, kind, 120, name, record->node_id);
         if (group)
             group_release(group);
+    } else if (record->type == CATALOG_UNDO_CHANGED) {
+        inspection_note(&item, "%s: %" PRIu64 " ms, %" PRIu64 " bytes", kind, record->undo_ms, record->undo_bytes);
     } else {
         item.topic_id = record->node_id;
         item.topic_name = record->name[0] ? record->name : NULL;

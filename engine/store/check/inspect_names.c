@@ -30,13 +30,20 @@ struct pile {
 /* Of a topic or namespace that was made; its name follows, with its NUL. */
 struct made {
     uint64_t id;
+    uint64_t number; /* of its record */
     uint32_t kind; /* enum walrus_name_kind */
     uint32_t name_bytes;
 };
 
+/* Names that the id had up to this record are gone. */
+struct removal {
+    uint64_t id;
+    uint64_t number;
+};
+
 struct names {
     struct pile made;
-    struct pile removed; /* ids */
+    struct pile removed; /* struct removal */
     struct group_table groups;
 };
 
@@ -61,7 +68,8 @@ static bool note_made(struct names *names, const struct catalog_record *record)
     if (!made)
         return false;
     *made = (struct made){.id = record->node_id,
-                          .kind = record->type == CATALOG_TOPIC_CREATED ? WALRUS_NAME_TOPIC : WALRUS_NAME_NAMESPACE,
+                          .number = record->number,
+                          .kind = record->type == CATALOG_NAMESPACE_CREATED ? WALRUS_NAME_NAMESPACE : WALRUS_NAME_TOPIC,
                           .name_bytes = (uint32_t)name_bytes};
     memcpy(made + 1, record->name, strlen(record->name) + 1);
     return true;
@@ -70,19 +78,23 @@ static bool note_made(struct names *names, const struct catalog_record *record)
 static enum walrus_code take_record(struct names *names, const struct catalog_record *record,
                                     struct walrus_error *error)
 {
-    uint64_t dead, *removed;
+    uint64_t dead;
+    struct removal *removed;
     bool odd, taken = true;
     switch (record->type) {
     case CATALOG_TOPIC_CREATED:
+    case CATALOG_TOPIC_RESTORED:
     case CATALOG_NAMESPACE_CREATED:
         taken = name_check(record->name) != NAME_OK || note_made(names, record);
         break;
     case CATALOG_TOPIC_DELETED:
+    case CATALOG_TOPIC_UNLINKED:
     case CATALOG_NAMESPACE_REMOVED:
         removed = pile_add(&names->removed, sizeof(*removed));
         taken = removed != NULL;
         if (removed)
-            *removed = record->node_id;
+            *removed = (struct removal){record->node_id,
+                                        record->type == CATALOG_TOPIC_UNLINKED ? record->number : UINT64_MAX};
         break;
     case CATALOG_GROUP_CREATED:
     case CATALOG_GROUP_DELETED:
@@ -132,23 +144,31 @@ static enum walrus_code read_file(struct names *names, struct io_file *file, uin
     return rc < 0 ? error_system(error, rc, "read %s", CATALOG_NAME) : WALRUS_OK;
 }
 
-static int by_id(const void *a, const void *b)
+static int by_id_and_number(const void *a, const void *b)
 {
-    uint64_t x = *(const uint64_t *)a, y = *(const uint64_t *)b;
-    return (x > y) - (x < y);
+    const struct removal *x = a, *y = b;
+    return x->id != y->id ? (x->id > y->id) - (x->id < y->id) : (x->number > y->number) - (x->number < y->number);
+}
+
+/* Any later removal of the same id is a match. */
+static int removes(const void *key, const void *element)
+{
+    const struct made *made = key;
+    const struct removal *removal = element;
+    return made->id != removal->id ? (made->id > removal->id) - (made->id < removal->id) : made->number > removal->number;
 }
 
 static void visit_all(struct names *names, int (*visit)(enum walrus_name_kind kind, const char *name, void *context),
                       void *context)
 {
-    size_t removed_count = names->removed.used / sizeof(uint64_t);
+    size_t removed_count = names->removed.used / sizeof(struct removal);
     const struct group *group;
     if (removed_count > 0)
-        qsort(names->removed.bytes, removed_count, sizeof(uint64_t), by_id);
+        qsort(names->removed.bytes, removed_count, sizeof(struct removal), by_id_and_number);
     for (size_t at = 0; at < names->made.used;) {
         const struct made *made = (const struct made *)(names->made.bytes + at);
         at += sizeof(*made) + made->name_bytes;
-        if (removed_count > 0 && bsearch(&made->id, names->removed.bytes, removed_count, sizeof(uint64_t), by_id))
+        if (removed_count > 0 && bsearch(made, names->removed.bytes, removed_count, sizeof(struct removal), removes))
             continue;
         if (visit((enum walrus_name_kind)made->kind, (const char *)(made + 1), context) != 0)
             return;

@@ -42,6 +42,15 @@ static bool is_taken(const struct recovery *recovery, const struct mark_block *r
     return false;
 }
 
+/* The block is older than the topic's present name. Any valid name of the right length will do. */
+static void fill_name(struct block_header *header, uint32_t first_place)
+{
+    memset(header->name, 0, sizeof(header->name));
+    header->name_bytes = (uint16_t)(first_place - BLOCK_HEADER_FIXED - 1);
+    for (size_t i = 0; i < header->name_bytes; i++)
+        header->name[i] = i % 200 == 199 ? '/' : '_';
+}
+
 static void plan_header(struct repair *repair, const struct found_node *node, const struct found_block *block)
 {
     uint8_t old[BLOCK_HEADER_MAX], bytes[BLOCK_HEADER_MAX];
@@ -63,6 +72,8 @@ static void plan_header(struct repair *repair, const struct found_node *node, co
         .salt = record_salt_of(block->seed),
     };
     memcpy(header.name, node->record.name, header.name_bytes);
+    if (block_header_bytes(header.name_bytes) != block->first_place)
+        fill_name(&header, block->first_place);
     segment_name(block->segment->id, file);
     /* Often the damage has left the salt as it was. */
     if (repair_could(repair, io_read_padded(block->segment->file, old, sizeof(old), block->segment_offset), file) &&
@@ -95,7 +106,8 @@ static struct found_node *owner_of(const struct recovery *recovery, const struct
     struct found_node *node = recovery_find_node(recovery, marked->topic_id);
     if (!node || !node->is_topic || node->deleted || !node->has_created ||
         marked->record.first_sequence >= marked->end_sequence ||
-        block_header_bytes(strlen(node->record.name)) != marked->record.first_place)
+        marked->record.first_place <= BLOCK_HEADER_FIXED || marked->record.first_place > BLOCK_HEADER_MAX ||
+        marked->record.first_place % 8 != 0)
         return NULL;
     for (size_t i = 0; i < node->block_count; i++) {
         if (node->blocks[i].index == marked->record.index)

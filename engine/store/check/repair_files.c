@@ -119,9 +119,11 @@ static void encode_header(const struct repair *repair, enum file_kind kind, uint
 {
     struct mark_summary said;
     bool known = kind == FILE_CATALOG && recovery_peek_mark(repair->io, &said) && said.catalog_created_ns > 0;
+    /* Its records are not known yet. The next open drops the feature if none needs it. */
+    uint32_t features = kind == FILE_CATALOG ? FORMAT_KNOWN : FORMAT_INCOMPATIBLE;
     file_header_encode(&(struct file_header){.kind = kind,
                                              .compatible = FORMAT_COMPATIBLE,
-                                             .incompatible = FORMAT_INCOMPATIBLE,
+                                             .incompatible = features,
                                              .log_id = log_id,
                                              .file_id = file_id,
                                              .created_ns = known ? said.catalog_created_ns : clock_realtime_ns()},

@@ -30,6 +30,15 @@ static void plan_retention(struct repair *repair)
     /* A topic's own may be what it had before. */
     for (const struct found_node *node = repair->inspection->recovery.nodes.first; node; node = node->next) {
         const struct node_record *record = &node->record;
+        /* A lost record may have restored it, so it must not expire. */
+        if (node->unlink.record_number != 0 && !node->deleted)
+            repair_add_record(repair, &(struct catalog_record){.type = CATALOG_TOPIC_UNLINKED,
+                                                               .node_id = node->id,
+                                                               .time_ns = node->unlink.time_ns,
+                                                               .mode = node->unlink.parent.mode,
+                                                               .uid = node->unlink.parent.uid,
+                                                               .gid = node->unlink.parent.gid,
+                                                               .held = 1});
         if (!node->is_topic || node->deleted || record->retention_mode == WALRUS_RETAIN_INHERIT ||
             record->retention_mode == WALRUS_RETAIN_ALL)
             continue;
@@ -180,9 +189,13 @@ static uint8_t *gather_records(struct repair *repair, const uint8_t *old, uint64
         calloc(1, (size_t)old_size + FILE_HEADER_BYTES + 8 + (repair->record_count + 1) * CATALOG_RECORD_MAX);
     if (!bytes)
         return NULL;
+    struct file_header before = {0};
+    if (old_size >= FILE_HEADER_BYTES)
+        (void)file_header_decode(old, FILE_CATALOG, &before);
+    uint32_t unlinked = repair->inspection->recovery.has_unlinks ? FORMAT_UNLINKED : before.incompatible;
     file_header_encode(&(struct file_header){.kind = FILE_CATALOG,
                                              .compatible = FORMAT_COMPATIBLE,
-                                             .incompatible = FORMAT_INCOMPATIBLE,
+                                             .incompatible = FORMAT_INCOMPATIBLE | unlinked,
                                              .log_id = log_id,
                                              .created_ns = clock_realtime_ns()},
                        bytes);

@@ -35,7 +35,8 @@ static void set_up(struct catalog *catalog, struct io *io, struct io_file *file,
 }
 
 /* A file with only a header, under the working name. */
-static int create_new_file(struct io *io, uint64_t log_id, uint64_t created_ns, struct io_file **file)
+static int create_new_file(struct io *io, uint64_t log_id, uint64_t created_ns, uint32_t features,
+                           struct io_file **file)
 {
     int rc = io->ops->unlink(io, CATALOG_NEW_NAME); /* one that a crash left */
     if (rc < 0 && rc != -ENOENT)
@@ -46,7 +47,7 @@ static int create_new_file(struct io *io, uint64_t log_id, uint64_t created_ns, 
     uint8_t header[FILE_HEADER_BYTES];
     file_header_encode(&(struct file_header){.kind = FILE_CATALOG,
                                              .compatible = FORMAT_COMPATIBLE,
-                                             .incompatible = FORMAT_INCOMPATIBLE,
+                                             .incompatible = features,
                                              .log_id = log_id,
                                              .created_ns = created_ns},
                        header);
@@ -70,7 +71,7 @@ static int install_new_file(struct io *io, struct io_file *file)
 enum walrus_code catalog_create(struct io *io, uint64_t log_id, struct walrus_error *error)
 {
     struct io_file *file = NULL;
-    int rc = create_new_file(io, log_id, clock_realtime_ns(), &file);
+    int rc = create_new_file(io, log_id, clock_realtime_ns(), FORMAT_INCOMPATIBLE, &file);
     if (rc == 0) {
         rc = install_new_file(io, file);
         file->ops->close(file);
@@ -122,6 +123,8 @@ static uint64_t room_left_by(enum catalog_record_type type)
         return 0;
     case CATALOG_CHANGED:
     case CATALOG_LOG_CHANGED:
+    case CATALOG_UNDO_CHANGED:
+    case CATALOG_TOPIC_RESTORED:
     case CATALOG_GROUP_CHANGED:
         return ROOM_FOR_FREEING;
     default:
@@ -266,6 +269,7 @@ catalog_open(struct catalog *catalog, struct io *io, struct sync_figures *figure
             set_up(catalog, io, file, header.log_id, figures);
             catalog->room_end = size;
             catalog->created_ns = header.created_ns;
+            catalog->features = header.incompatible;
             code = read_records(catalog, bytes, size, catalog_changed_before(bytes, size, &header, said), visit,
                                 context, contents, error);
             catalog->damaged = contents->damages > 0;
@@ -390,14 +394,69 @@ enum walrus_code catalog_wait(struct catalog *catalog, uint64_t ticket, struct w
     return rc < 0 ? error_system(error, rc, "sync %s", CATALOG_NAME) : WALRUS_OK;
 }
 
-enum walrus_code catalog_rewrite(struct catalog *catalog,
+/* Copies the records, and writes as much room after them as the old file has. */
+static int copy_locked(struct catalog *catalog, struct io_file *to)
+{
+    uint8_t page[PAGE_BYTES];
+    int rc = 0;
+    for (uint64_t at = FILE_HEADER_BYTES; rc == 0 && at < catalog->room_end;) {
+        size_t size = (size_t)min_u64(PAGE_BYTES - at % PAGE_BYTES, catalog->room_end - at);
+        memset(page, 0, size);
+        if (at < catalog->end)
+            rc = io_read_padded(catalog->file, page, (size_t)min_u64(size, catalog->end - at), at);
+        if (rc == 0)
+            rc = io_full_write_bytes(to, page, size, at);
+        at += size;
+    }
+    return rc == 0 ? to->ops->sync(to) : rc;
+}
+
+static int replace_header_locked(struct catalog *catalog, uint32_t features)
+{
+    struct io *io = catalog->io;
+    struct io_file *file = NULL;
+    /* Until the rename is durable a crash leaves either file, so each must hold every record. */
+    int rc = sync_point_wait_all(&catalog->sync);
+    if (rc == 0)
+        rc = create_new_file(io, catalog->log_id, catalog->created_ns, features, &file);
+    if (rc < 0)
+        return rc;
+    rc = copy_locked(catalog, file);
+    if (rc == 0)
+        rc = io->ops->rename(io, CATALOG_NEW_NAME, CATALOG_NAME);
+    if (rc < 0) {
+        file->ops->close(file);
+        (void)io->ops->unlink(io, CATALOG_NEW_NAME);
+        return rc;
+    }
+    sync_point_replace_file(&catalog->sync, file);
+    catalog->file->ops->close(catalog->file);
+    catalog->file = file;
+    catalog->failed_end = 0;
+    rc = sync_figures_note_error(catalog->sync.figures, io->ops->sync_directory(io));
+    if (rc < 0)
+        atomic_store(&catalog->sync.failed, rc); /* a record in this file could vanish with its name */
+    else
+        catalog->features = features;
+    return rc;
+}
+
+enum walrus_code catalog_require(struct catalog *catalog, uint32_t feature, struct walrus_error *error)
+{
+    pthread_mutex_lock(&catalog->lock);
+    int rc = (catalog->features & feature) ? 0 : replace_header_locked(catalog, catalog->features | feature);
+    pthread_mutex_unlock(&catalog->lock);
+    return rc < 0 ? error_system(error, rc, "replace %s", CATALOG_NAME) : WALRUS_OK;
+}
+
+enum walrus_code catalog_rewrite(struct catalog *catalog, uint32_t features,
                                  enum walrus_code (*emit)(struct catalog *into, void *context,
                                                           struct walrus_error *error),
                                  void *context, struct walrus_error *error)
 {
     struct io_file *file = NULL;
     uint64_t created_ns = max_u64(clock_realtime_ns(), catalog->created_ns + 1); /* tells it from the old one */
-    int rc = create_new_file(catalog->io, catalog->log_id, created_ns, &file);
+    int rc = create_new_file(catalog->io, catalog->log_id, created_ns, features, &file);
     if (rc < 0)
         return error_system(error, rc, "create %s", CATALOG_NEW_NAME);
     struct catalog fresh;
@@ -422,6 +481,7 @@ enum walrus_code catalog_rewrite(struct catalog *catalog,
     catalog->failed_end = 0;
     catalog->crc = fresh.crc;
     catalog->created_ns = created_ns;
+    catalog->features = features;
     catalog->damaged = false;
     pthread_mutex_destroy(&fresh.lock);
     return WALRUS_OK;

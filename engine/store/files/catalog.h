@@ -38,6 +38,7 @@ struct catalog {
     uint64_t next_number;
     uint32_t crc; /* of what stands between the file header and `end` */
     uint64_t created_ns;
+    uint32_t features; /* the incompatible ones in its header */
     bool damaged; /* constant: the file has places that hold no valid record though they did */
 };
 
@@ -68,7 +69,8 @@ uint64_t catalog_changed_before(const uint8_t *bytes, uint64_t size, const struc
 static inline bool catalog_record_changes(const struct catalog_record *record)
 {
     return record->type == CATALOG_CHANGED || record->type == CATALOG_GROUP_CHANGED ||
-           record->type == CATALOG_LOG_CHANGED;
+           record->type == CATALOG_LOG_CHANGED || record->type == CATALOG_UNDO_CHANGED ||
+           record->type == CATALOG_TOPIC_UNLINKED || record->type == CATALOG_TOPIC_RESTORED;
 }
 
 /* Makes the catalogue of a new log under its final name, durably. */
@@ -103,11 +105,17 @@ enum walrus_code catalog_append(struct catalog *catalog, struct catalog_record *
 enum walrus_code catalog_wait(struct catalog *catalog, uint64_t ticket, struct walrus_error *error);
 
 /*
+ * Puts an incompatible feature into the header, durably, so that older versions refuse the log. A header is never
+ * overwritten, so the first call copies the file. Other threads may use the catalog meanwhile.
+ */
+enum walrus_code catalog_require(struct catalog *catalog, uint32_t feature, struct walrus_error *error);
+
+/*
  * Replaces the file by one that `emit` fills through catalog_append(), atomically. On failure the old one goes on, and
  * nothing is left of the new one.
  * Nobody else may use the catalogue meanwhile (recovery).
  */
-enum walrus_code catalog_rewrite(struct catalog *catalog,
+enum walrus_code catalog_rewrite(struct catalog *catalog, uint32_t features,
                                  enum walrus_code (*emit)(struct catalog *into, void *context,
                                                           struct walrus_error *error),
                                  void *context, struct walrus_error *error);

@@ -10,6 +10,7 @@
 
 #include <stdbool.h>
 
+#define REPLICA_NAME "replica" /* a cluster node creates it; it does not reserve the instance key */
 #define MARK_NAME "mark"
 #define MARK_NEW_NAME "mark.new"
 #define ACKNOWLEDGED_NAME "acknowledged"

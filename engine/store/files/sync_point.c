@@ -158,6 +158,13 @@ void sync_point_write_back(struct sync_point *point, uint64_t offset, uint64_t l
     give_grip_up(point);
 }
 
+void sync_point_replace_file(struct sync_point *point, struct io_file *file)
+{
+    take_grip(point);
+    point->file = file;
+    give_grip_up(point);
+}
+
 void sync_point_retire(struct sync_point *point)
 {
     take_grip(point);

@@ -54,6 +54,9 @@ static inline bool sync_point_is_durable(struct sync_point *point, uint64_t tick
     return atomic_load(&point->synced) >= ticket;
 }
 
+/* Waits for a running sync, then uses `file` from now on. It must hold, durably, all that was written so far. */
+void sync_point_replace_file(struct sync_point *point, struct io_file *file);
+
 /* The file is about to be closed, and nothing written to it matters any more: whoever waits, now or later, need not. */
 void sync_point_retire(struct sync_point *point);
 

@@ -74,7 +74,7 @@ static void look_for_stranger(const char *name, void *context)
 {
     struct stranger *found = context;
     if (found->name[0] != '\0' || name[0] == '.' || strcmp(name, "lost+found") == 0 ||
-        strcmp(name, IO_LOCK_NAME) == 0 || strcmp(name, CATALOG_NEW_NAME) == 0)
+        strcmp(name, IO_LOCK_NAME) == 0 || strcmp(name, CATALOG_NEW_NAME) == 0 || strcmp(name, REPLICA_NAME) == 0)
         return;
     /* A log with an instance key may just be being made: its lock comes first. */
     if (found->io->ops->is_foreign(found->io, name, IO_LOCK_NAME))
@@ -153,8 +153,8 @@ static void release_parts(struct walrus_log *log)
         cursor_file_fini(&log->cursors);
 }
 
-enum walrus_code log_open_on(struct io *io, const struct walrus_options *options, struct walrus_log **log,
-                             struct walrus_error *error)
+static enum walrus_code open_on(struct io *io, const struct walrus_options *options, bool is_replica,
+                                struct walrus_log **log, struct walrus_error *error)
 {
     bool read_only = options->access == WALRUS_READ_ONLY, create = options->create && !read_only;
     if (read_only)
@@ -166,6 +166,7 @@ enum walrus_code log_open_on(struct io *io, const struct walrus_options *options
         return error_set(error, WALRUS_E_NO_MEMORY, 0, "log: out of memory");
     }
     made->io = io;
+    made->is_replica = is_replica;
     made->hooks = (struct log_hooks){detach_topic, topic_consumed_locked};
     made->options = *options;
     made->options.data_dir = made->options.instance_key = NULL;
@@ -213,6 +214,18 @@ enum walrus_code log_open_on(struct io *io, const struct walrus_options *options
     }
     *log = made;
     return WALRUS_OK;
+}
+
+enum walrus_code log_open_on(struct io *io, const struct walrus_options *options, struct walrus_log **log,
+                             struct walrus_error *error)
+{
+    return open_on(io, options, false, log, error);
+}
+
+enum walrus_code log_open_replica_on(struct io *io, const struct walrus_options *options, struct walrus_log **log,
+                                     struct walrus_error *error)
+{
+    return open_on(io, options, true, log, error);
 }
 
 /* ---- sync and close ---- */
@@ -286,6 +299,7 @@ enum walrus_code log_close(struct walrus_log *log, struct walrus_error *error)
     marker_stop(&log->marker);
     flusher_stop(&log->flusher);
     janitor_stop(&log->janitor);
+    topic_table_keep_unlinked(&log->names);
     enum walrus_code code = log->read_only_errno == 0 ? leave_clean(log, error) : WALRUS_OK;
     release_parts(log);
     free_log(log);

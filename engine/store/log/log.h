@@ -17,6 +17,10 @@
 enum walrus_code log_open_on(struct io *io, const struct walrus_options *options, struct walrus_log **log,
                              struct walrus_error *error);
 
+/* The same for walrus_open_replica(). */
+enum walrus_code log_open_replica_on(struct io *io, const struct walrus_options *options, struct walrus_log **log,
+                                     struct walrus_error *error);
+
 /* Whether the directory has a catalogue, and whether it has any other file of a log. */
 int log_look_for_files(struct io *io, bool *has_catalog, bool *has_others);
 

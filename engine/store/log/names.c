@@ -13,13 +13,16 @@
 
 #include <utlist.h>
 
+#include "base/bytes.h"
 #include "base/error.h"
 #include "base/stamp.h"
 #include "format/name.h"
 #include "store/consume/group_cursor.h"
-#include "store/log/log.h"
+#include "store/retain/unlinked.h"
 #include "store/write/shared_batch.h"
+#include "store/topic/retention_notes.h"
 #include "store/topic/table_node.h"
+#include "store/topic/topic_table.h"
 #include "store/topic/watch.h"
 
 static enum walrus_code no_memory(struct walrus_error *error)
@@ -47,14 +50,20 @@ static enum walrus_code create_locked(struct walrus_log *log, struct table_node 
     return code;
 }
 
-static enum walrus_code check_room_locked(const struct walrus_log *log, uint64_t more, struct walrus_error *error)
+static enum walrus_code check_quota_locked(const struct walrus_log *log, uint64_t more, struct walrus_error *error)
 {
     uint64_t most = log->options.topics_max;
     if (most == 0 || log->names.topic_count + log->names.namespace_count + more <= most)
         return WALRUS_OK;
-    return error_set(error, WALRUS_E_NO_SPACE, EDQUOT,
-                     "the log has %" PRIu64 " topics and namespaces, as many as it may",
-                     log->names.topic_count + log->names.namespace_count);
+    enum walrus_code code =
+        error_set(error, WALRUS_E_NO_SPACE, EDQUOT,
+                  "the log may have at most %" PRIu64 " topics and namespaces; remove some, or raise topics_max", most);
+    return log_quota_error(error, code, 0);
+}
+
+static enum walrus_code check_room_locked(const struct walrus_log *log, uint64_t more, struct walrus_error *error)
+{
+    return log->is_replica ? WALRUS_OK : check_quota_locked(log, more, error);
 }
 
 /* How many names a topic needs: its own, and those of the namespaces around it that are missing. */
@@ -65,6 +74,15 @@ static uint64_t names_needed_locked(struct walrus_log *log, const char *name)
     while ((end = memrchr(name, '/', (size_t)(end - name))) && !table_find(&log->names, name, (size_t)(end - name)))
         needed++;
     return needed;
+}
+
+enum walrus_code names_check_quota(struct walrus_log *log, const char *name, struct walrus_error *error)
+{
+    pthread_mutex_lock(&log->names.lock);
+    bool exists = table_find(&log->names, name, strlen(name)) != NULL;
+    enum walrus_code code = exists ? WALRUS_OK : check_quota_locked(log, names_needed_locked(log, name), error);
+    pthread_mutex_unlock(&log->names.lock);
+    return code;
 }
 
 static enum walrus_code make_namespace_locked(struct walrus_log *log, const char *name, struct table_node *parent,
@@ -86,8 +104,9 @@ static enum walrus_code make_namespace_locked(struct walrus_log *log, const char
     return code;
 }
 
-/* The namespace that `name` lies in; with `create`, missing ones are made. */
-static enum walrus_code parent_locked(struct walrus_log *log, const char *name, bool create, struct table_node **parent,
+/* The namespace that `name` lies in; with `create`, missing ones are made, with `attributes` (may be NULL). */
+static enum walrus_code parent_locked(struct walrus_log *log, const char *name, bool create,
+                                      const struct walrus_attributes *attributes, struct table_node **parent,
                                       struct walrus_error *error)
 {
     const char *slash = strrchr(name, '/');
@@ -104,9 +123,9 @@ static enum walrus_code parent_locked(struct walrus_log *log, const char *name, 
         snprintf(above, sizeof(above), "%.*s", (int)size, name);
         struct table_node *grandparent;
         uint64_t ticket;
-        enum walrus_code code = parent_locked(log, above, true, &grandparent, error);
+        enum walrus_code code = parent_locked(log, above, true, attributes, &grandparent, error);
         if (code == WALRUS_OK)
-            code = make_namespace_locked(log, above, grandparent, NULL, &ticket, &found, error);
+            code = make_namespace_locked(log, above, grandparent, attributes, &ticket, &found, error);
         if (code != WALRUS_OK)
             return code;
     }
@@ -123,7 +142,7 @@ static enum walrus_code create_topic_locked(struct walrus_log *log, const char *
     /* For all of them at once: a topic that is refused leaves no namespaces behind. */
     enum walrus_code code = with_parents ? check_room_locked(log, names_needed_locked(log, name), error) : WALRUS_OK;
     if (code == WALRUS_OK)
-        code = parent_locked(log, name, with_parents, &parent, error);
+        code = parent_locked(log, name, with_parents, NULL, &parent, error);
     if (code == WALRUS_OK)
         code = check_room_locked(log, 1, error);
     if (code != WALRUS_OK)
@@ -217,8 +236,18 @@ static void record_parents_locked(struct walrus_log *log, const struct table_nod
     parent->unrecorded = catalog_append(&log->catalog, &record, &ticket, NULL) != WALRUS_OK;
 }
 
+/* A namespace with these attributes is no easier to enter than the path to the node is now. */
+static struct walrus_attributes path_attributes_locked(struct topic_table *table, const struct table_node *node)
+{
+    const struct table_node *parent = table_parent(table, node);
+    struct walrus_attributes attributes = parent->attributes;
+    for (; parent->id != ROOT_NODE_ID; parent = table_parent(table, parent))
+        attributes.mode &= parent->attributes.mode | 07700;
+    return attributes;
+}
+
 /* *begun: a record may be on the disk, whatever the outcome. */
-static enum walrus_code record_removal(struct walrus_log *log, const struct table_node *node, bool *begun,
+static enum walrus_code record_removal(struct walrus_log *log, const struct table_node *node, bool keep, bool *begun,
                                        struct walrus_error *error)
 {
     struct catalog_record record;
@@ -228,14 +257,29 @@ static enum walrus_code record_removal(struct walrus_log *log, const struct tabl
         record_parents_locked(log, node);
     table_record(node, node->topic ? CATALOG_TOPIC_DELETED : CATALOG_NAMESPACE_REMOVED, &record);
     record.time_ns = stamp_time_ns();
+    if (keep) {
+        node->topic->undo.deleted_ns = record.time_ns;
+        node->topic->undo.parent = path_attributes_locked(&log->names, node);
+        record = table_unlink_record(node->topic);
+    }
     enum walrus_code code = catalog_append(&log->catalog, &record, &ticket, error);
     pthread_mutex_unlock(&log->names.lock);
     *begun = code != WALRUS_E_NO_SPACE;
     return code == WALRUS_OK ? catalog_wait(&log->catalog, ticket, error) : code;
 }
 
-/* Marks the node as leaving, makes its removal durable, takes it out. */
-static enum walrus_code remove_node(struct walrus_log *log, const char *name, bool is_topic, struct walrus_error *error)
+/* Keeping a topic that is over the byte limit by itself would only push everything older out. */
+static bool undo_has_room_for(struct walrus_topic *topic)
+{
+    pthread_mutex_lock(&topic->lock);
+    uint64_t bytes = topic->block_bytes;
+    pthread_mutex_unlock(&topic->lock);
+    return log_undo_is_on(topic->log) && (topic->log->is_replica || bytes <= atomic_load(&topic->log->undo.bytes_max));
+}
+
+/* Marks the node as leaving, makes its removal durable, takes it out. With `kept`, keeps a topic if undo allows it. */
+static enum walrus_code remove_node(struct walrus_log *log, const char *name, bool is_topic, bool *kept,
+                                    struct walrus_error *error)
 {
     struct table_node *node = NULL;
     enum walrus_code code = begin_removal(log, name, is_topic, &node, error);
@@ -245,14 +289,20 @@ static enum walrus_code remove_node(struct walrus_log *log, const char *name, bo
     if (topic)
         topic_acquire(topic);
 
+    bool keep = topic && kept && undo_has_room_for(topic);
+    if (kept)
+        *kept = keep;
+
     /* To recovery, the deletion says that the topic's batches with others need it no more: they are durable. */
     bool begun = false;
-    if (topic)
+    if (keep)
+        code = catalog_require(&log->catalog, FORMAT_UNLINKED, error);
+    else if (topic)
         code = topic_settle_batches(topic, true, error);
     if (topic && code == WALRUS_OK)
         cursors_note_stood(topic);
     if (code == WALRUS_OK)
-        code = record_removal(log, node, &begun, error);
+        code = record_removal(log, node, keep, &begun, error);
     if (topic && !begun)
         topic_stays(topic);
 
@@ -261,6 +311,10 @@ static enum walrus_code remove_node(struct walrus_log *log, const char *name, bo
         table_drop(&log->names, node);
     else
         node->leaving = false;
+    if (code == WALRUS_OK && keep) {
+        topic_acquire(topic);
+        unlinked_add_locked(topic, false);
+    }
     pthread_mutex_unlock(&log->names.lock);
     if (topic && code == WALRUS_OK)
         topic_wake(topic);
@@ -271,12 +325,80 @@ static enum walrus_code remove_node(struct walrus_log *log, const char *name, bo
 
 enum walrus_code names_delete_topic(struct walrus_log *log, const char *name, struct walrus_error *error)
 {
-    return remove_node(log, name, true, error);
+    return remove_node(log, name, true, NULL, error);
+}
+
+enum walrus_code names_unlink_topic(struct walrus_log *log, const char *name, bool *kept, struct walrus_error *error)
+{
+    *kept = false;
+    return remove_node(log, name, true, kept, error);
+}
+
+/* Gives the topic the node's name, which is free. Takes over the node, and on success `copy`. */
+static enum walrus_code relink_locked(struct table_node *node, struct topic_name *copy, uint64_t *ticket,
+                                      struct walrus_error *error)
+{
+    struct walrus_topic *topic = node->topic;
+    struct walrus_log *log = topic->log;
+    struct table_node *parent = NULL;
+    enum walrus_code code = check_room_locked(log, names_needed_locked(log, node->name), error);
+    if (code == WALRUS_OK)
+        code = parent_locked(log, node->name, true, &topic->undo.parent, &parent, error);
+    if (code == WALRUS_OK && !table_add(&log->names, parent, node))
+        code = no_memory(error);
+    if (code != WALRUS_OK) {
+        free(node);
+        return code;
+    }
+    struct catalog_record record = {.type = CATALOG_TOPIC_RESTORED, .node_id = topic->id, .time_ns = stamp_time_ns()};
+    snprintf(record.name, sizeof(record.name), "%s", node->name);
+    code = catalog_append(&log->catalog, &record, ticket, error);
+    if (code != WALRUS_OK) {
+        topic_acquire(topic); /* the list keeps its reference */
+        table_drop(&log->names, node);
+        return code;
+    }
+    parent->changed_ns = max_u64(parent->changed_ns, record.time_ns);
+    unlinked_remove_locked(topic);
+    topic_rename(topic, copy);
+    topic_raise_catalog_ticket(topic, *ticket);
+    atomic_store(&topic->deleted, false);
+    retention_note_settings(topic);
+    return WALRUS_OK;
+}
+
+static enum walrus_code restore_locked(struct walrus_topic *topic, const char *name, uint64_t *ticket,
+                                       struct walrus_error *error)
+{
+    if (table_find(&topic->log->names, name, strlen(name)))
+        return error_set(error, WALRUS_E_EXISTS, 0, "'%s' already exists; restore the topic under another name", name);
+    struct topic_name *copy = topic_name_create(name);
+    struct table_node *node = copy ? table_node_create(name, topic) : NULL;
+    if (node)
+        node->id = topic->id;
+    enum walrus_code code = node ? relink_locked(node, copy, ticket, error) : no_memory(error);
+    if (code != WALRUS_OK)
+        free(copy);
+    return code;
+}
+
+enum walrus_code names_restore_topic(struct walrus_log *log, const char *name, uint64_t id, const char *new_name,
+                                     struct walrus_error *error)
+{
+    uint64_t ticket = 0;
+    pthread_mutex_lock(&log->names.lock);
+    struct walrus_topic *topic = unlinked_find_locked(&log->names, &(struct unlinked_match){name, id, UINT64_MAX});
+    enum walrus_code code = topic ? restore_locked(topic, new_name ? new_name : topic->name, &ticket, error)
+                                  : error_set(error, WALRUS_E_NOT_FOUND, 0, "no such topic");
+    pthread_mutex_unlock(&log->names.lock);
+    if (code == WALRUS_OK)
+        code = catalog_wait(&log->catalog, ticket, error);
+    return error_prefix(error, code, "restore a topic");
 }
 
 enum walrus_code names_remove_namespace(struct walrus_log *log, const char *name, struct walrus_error *error)
 {
-    return remove_node(log, name, false, error);
+    return remove_node(log, name, false, NULL, error);
 }
 
 enum walrus_code names_create_namespace(struct walrus_log *log, const char *name,
@@ -289,7 +411,7 @@ enum walrus_code names_create_namespace(struct walrus_log *log, const char *name
     if (table_find(&log->names, name, strlen(name)))
         code = error_set(error, WALRUS_E_EXISTS, 0, "'%s' exists", name);
     if (code == WALRUS_OK)
-        code = parent_locked(log, name, false, &parent, error);
+        code = parent_locked(log, name, false, NULL, &parent, error);
     if (code == WALRUS_OK)
         code = make_namespace_locked(log, name, parent, attributes, &ticket, &made, error);
     pthread_mutex_unlock(&log->names.lock);
@@ -415,36 +537,5 @@ enum walrus_code names_list(struct walrus_log *log, const char *name_space,
         free((char *)(uintptr_t)snapshot.nodes[i].name);
     }
     free(snapshot.nodes);
-    return code;
-}
-
-enum walrus_code topic_table_each(struct topic_table *table,
-                                  enum walrus_code (*visit)(struct walrus_topic *topic, void *context,
-                                                            struct walrus_error *error),
-                                  void *context, struct walrus_error *error)
-{
-    struct table_node *node, *next;
-    size_t count = 0;
-    pthread_mutex_lock(&table->lock);
-    struct walrus_topic **topics = malloc((table->topic_count + 1) * sizeof(struct walrus_topic *));
-    if (topics) {
-        HASH_ITER(hh, table->nodes, node, next)
-        {
-            if (node->topic) {
-                topic_acquire(node->topic);
-                topics[count++] = node->topic;
-            }
-        }
-    }
-    pthread_mutex_unlock(&table->lock);
-    if (!topics)
-        return no_memory(error);
-    enum walrus_code code = WALRUS_OK;
-    for (size_t i = 0; i < count; i++) {
-        if (code == WALRUS_OK)
-            code = visit(topics[i], context, error);
-        topic_release(topics[i]);
-    }
-    free(topics);
     return code;
 }

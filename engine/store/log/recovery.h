@@ -103,6 +103,14 @@ struct node_record {
     const char *name; /* owned; empty if nothing says it */
 };
 
+/* What the catalog says of a topic that can be restored. */
+struct found_unlink {
+    uint64_t record_number; /* 0: the topic has its name */
+    uint64_t time_ns;
+    struct walrus_attributes parent;
+    bool held;
+};
+
 /* A topic or namespace, from the catalogue or from the blocks that name it. */
 struct found_node {
     struct found_node *next; /* in the order in which they were met */
@@ -115,6 +123,7 @@ struct found_node {
     uint64_t settings_number; /* of the catalogue's record that the settings are of */
     struct gap_list gaps;     /* the topic's, once it is made */
     struct node_record record;
+    struct found_unlink unlink;
     struct found_block *blocks; /* owned */
     size_t block_count;         /* superseded and trimmed ones apart, once they are known */
     size_t aside_count;         /* these stand behind the others */
@@ -190,6 +199,7 @@ struct recovery {
     struct expected_segment *expected_segments; /* on record; by growing id */
     size_t expected_segment_count;
     size_t expected_segment_capacity;
+    bool has_unlinks; /* the catalog has records that need FORMAT_UNLINKED */
     bool cursors_on_record;
     bool journal_on_record;
     struct walrus_retention stored_retention; /* of the log */

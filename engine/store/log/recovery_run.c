@@ -15,6 +15,8 @@
 #include "store/block/block_scan.h"
 #include "store/log/file_records.h"
 #include "store/log/journal_replay.h"
+#include "store/retain/retention.h"
+#include "store/retain/unlinked.h"
 #include "store/topic/log_settings.h"
 
 /* The catalogue is rewritten when so many of its records say nothing any more. */
@@ -142,6 +144,22 @@ static bool take_gap(struct found_node *node, const struct entry_gap *gap)
     return !possible || gaps_add(&node->gaps, gap);
 }
 
+/* False when out of memory. */
+static bool take_link(struct recovery *recovery, struct found_node *node, const struct catalog_record *record)
+{
+    recovery->has_unlinks = true;
+    if (record->number < node->unlink.record_number)
+        return true; /* it stands in the wrong place */
+    if (record->type == CATALOG_TOPIC_UNLINKED) {
+        node->unlink = (struct found_unlink){
+            record->number, record->time_ns, {record->mode & 07777, record->uid, record->gid}, record->held != 0};
+        return true;
+    }
+    node->unlink = (struct found_unlink){0};
+    recovery->dead_records += 2;
+    return !node->has_created || name_check(record->name) != NAME_OK || recovery_name_node(node, record->name);
+}
+
 enum walrus_code recovery_take_record(const struct catalog_record *record, void *context, struct walrus_error *error)
 {
     struct recovery *recovery = context;
@@ -169,6 +187,10 @@ enum walrus_code recovery_take_record(const struct catalog_record *record, void 
         recovery->stored_retention = (struct walrus_retention){record->retention_mode, record->retention_limit};
         recovery->dead_records++;
         return WALRUS_OK;
+    case CATALOG_UNDO_CHANGED:
+        log_take_undo(recovery->log, &(struct walrus_undo_settings){record->undo_ms, record->undo_bytes});
+        recovery->dead_records++;
+        return WALRUS_OK;
     case CATALOG_GROUP_CREATED:
     case CATALOG_GROUP_DELETED:
     case CATALOG_GROUP_CHANGED:
@@ -188,6 +210,8 @@ enum walrus_code recovery_take_record(const struct catalog_record *record, void 
     struct found_node *node = recovery_node(recovery, record->node_id);
     if (!node)
         return no_memory(error);
+    if (record->type == CATALOG_TOPIC_UNLINKED || record->type == CATALOG_TOPIC_RESTORED)
+        return take_link(recovery, node, record) ? WALRUS_OK : no_memory(error);
     /* Those two say nothing of owner and mode. */
     if (record->type != CATALOG_TOPIC_TRIMMED && record->type != CATALOG_ENTRIES_GONE)
         node->in_catalog = true;
@@ -263,6 +287,15 @@ static enum walrus_code find_topic(struct recovery *recovery, struct found_node 
     return recovery_walk(recovery, node, error);
 }
 
+/* With a damaged catalog the topic never expires: a lost record may have restored it. */
+static void keep_unlinked(struct walrus_topic *topic, const struct found_unlink *unlink)
+{
+    topic->undo.deleted_ns = unlink->time_ns;
+    topic->undo.record_number = unlink->record_number;
+    topic->undo.parent = unlink->parent;
+    unlinked_add_locked(topic, unlink->held || topic->log->catalog_damaged);
+}
+
 /* The topic's name is taken. That an earlier topic of this name was deleted is lost, which is told where it stood; it
  * is deleted again, and the catalogue written anew without it. */
 static void settle_name(struct recovery *recovery, struct found_node *node)
@@ -273,6 +306,13 @@ static void settle_name(struct recovery *recovery, struct found_node *node)
                       "a namespace and a topic are named '%s'; topic %" PRIu64 " is left aside", node->record.name,
                       node->id);
         earlier = node->topic; /* not marked deleted: its blocks stay where they are */
+    } else if ((recovery->log->catalog.features & FORMAT_UNLINKED) ||
+               !recovery_find_node(recovery, earlier->id)->has_created) {
+        /* It may have been unlinked, or restored under a name that its blocks do not know. */
+        struct walrus_attributes parent = {0700, earlier->attributes.uid, earlier->attributes.gid};
+        keep_unlinked(earlier, &(struct found_unlink){.time_ns = clock_realtime_ns(), .parent = parent, .held = true});
+        recovery->log->names.has_unrecorded = true;
+        return;
     } else {
         atomic_store(&earlier->deleted, true);
         recovery->log->names.has_unrecorded = true;
@@ -289,6 +329,10 @@ static enum walrus_code make_topic(struct recovery *recovery, struct found_node 
     enum walrus_code code = recovery_attach(recovery, node, error);
     if (code == WALRUS_OK)
         code = recovery_restore_cursors(recovery, node, error);
+    if (code == WALRUS_OK && node->unlink.record_number != 0) {
+        keep_unlinked(topic, &node->unlink);
+        return WALRUS_OK;
+    }
     if (code == WALRUS_OK)
         code = topic_table_insert_topic(&recovery->log->names, topic, &added, error);
     if (code != WALRUS_OK) {
@@ -333,6 +377,21 @@ static enum walrus_code make_topics(struct recovery *recovery, struct walrus_err
     return code;
 }
 
+/* Needs all cursors restored. No block was consumed later than its topic's newest checkpoint. */
+static void restore_undo(struct recovery *recovery)
+{
+    unlinked_sort(&recovery->log->names);
+    for (struct found_node *node = recovery->nodes.first; node && log_undo_is_on(recovery->log); node = node->next) {
+        uint64_t newest_ns = 0;
+        for (size_t i = 0; i < node->cursor_count; i++) {
+            if (node->cursors[i].record.group_id != CURSOR_GROUP_RETAINED)
+                newest_ns = max_u64(newest_ns, node->cursors[i].record.time_ns);
+        }
+        if (node->topic)
+            retention_account(node->topic, newest_ns);
+    }
+}
+
 /* ---- the log's own settings ---- */
 
 /* What the opener has not said is as it was stored. */
@@ -341,7 +400,7 @@ static void settle_retention(struct recovery *recovery)
     struct walrus_retention *stored = &recovery->stored_retention;
     struct walrus_retention *in_force = &recovery->log->options.retention;
     if (stored->mode == WALRUS_RETAIN_INHERIT)
-        *stored = (struct walrus_retention){.mode = WALRUS_RETAIN_CONSUMED};
+        *stored = (struct walrus_retention){.mode = WALRUS_RETAIN_DEFAULT};
     else if (stored->mode > WALRUS_RETAIN_AGE)
         *stored = (struct walrus_retention){.mode = WALRUS_RETAIN_ALL}; /* a newer version's; that one frees */
     if (in_force->mode == WALRUS_RETAIN_INHERIT)
@@ -386,8 +445,11 @@ static enum walrus_code emit_names(struct catalog *into, void *context, struct w
         of_log.retention_mode = WALRUS_RETAIN_ALL;
         (void)topic_table_each(&recovery->log->names, keep_all, NULL, error);
     }
-    if (code == WALRUS_OK && of_log.retention_mode != WALRUS_RETAIN_CONSUMED)
+    if (code == WALRUS_OK && of_log.retention_mode != WALRUS_RETAIN_INHERIT)
         code = catalog_append(into, &of_log, &ticket, error);
+    struct catalog_record of_undo = log_undo_record(recovery->log->undo.time_ms, recovery->log->undo.bytes_max);
+    if (code == WALRUS_OK && recovery->log->undo.configured)
+        code = catalog_append(into, &of_undo, &ticket, error);
     if (code == WALRUS_OK)
         code = topic_table_emit(&recovery->log->names, into, highest_id, error);
     if (code == WALRUS_OK)
@@ -408,6 +470,10 @@ static bool should_rewrite(const struct recovery *recovery)
         return false;
     /* Somebody who saw a name must find it after the next crash too. */
     if (recovery->log->names.has_unrecorded)
+        return true;
+    /* Without the feature, older versions can open the log again. */
+    if ((recovery->log->catalog.features & FORMAT_UNLINKED) && !recovery->log->names.unlinked &&
+        !recovery->log->catalog_damaged)
         return true;
     return recovery->dead_records > REWRITE_DEAD_MIN && recovery->dead_records * 2 > recovery->record_count;
 }
@@ -521,9 +587,12 @@ enum walrus_code recovery_run(struct walrus_log *log, struct walrus_error *error
         code = acknowledged_file_take(&recovery, error);
     if (code == WALRUS_OK)
         code = make_durable(&recovery, error);
+    if (code == WALRUS_OK)
+        restore_undo(&recovery);
     bool rewrite = code == WALRUS_OK && should_rewrite(&recovery);
     if (rewrite) {
-        code = catalog_rewrite(&log->catalog, emit_names, &recovery, error);
+        uint32_t features = FORMAT_INCOMPATIBLE | (log->names.unlinked ? FORMAT_UNLINKED : 0);
+        code = catalog_rewrite(&log->catalog, features, emit_names, &recovery, error);
         /* Who wants to free space on a full disk has to open the log. What is not on record is found by its blocks. */
         rewrite = code != WALRUS_E_NO_SPACE;
         log->names.has_unrecorded = !rewrite;

@@ -11,6 +11,8 @@
 #include "store/retain/head.h"
 #include "store/state/log_state.h"
 #include "store/retain/retention.h"
+#include "store/retain/undo.h"
+#include "store/retain/unlinked.h"
 #include "store/topic/topic_table.h"
 
 #define SECOND_NS UINT64_C(1000000000)
@@ -128,14 +130,16 @@ static void finish(struct janitor *janitor, struct walrus_topic *topic, bool fai
 {
     uint64_t look_ns, now_ns = clock_realtime_ns();
     retention_done(topic, failed, &look_ns);
+    bool expired = look_ns <= now_ns && atomic_load(&topic->deleted); /* an unlinked topic */
     if (look_ns != UINT64_MAX)
-        look_ns = max_u64(look_ns, now_ns + LOOK_MIN_NS);
+        look_ns = max_u64(look_ns, now_ns + (expired ? RETRY_NS : LOOK_MIN_NS));
     if (failed && !atomic_load(&topic->deleted))
         look_ns = now_ns + RETRY_NS;
     /* Dates that lie close together are one: each time one is due all are gone through. */
     if (look_ns < UINT64_MAX - LOOK_MIN_NS)
         look_ns += LOOK_MIN_NS - 1 - (look_ns - 1) % LOOK_MIN_NS;
     pthread_mutex_lock(&janitor->worker.lock);
+    janitor->undo_due = janitor->undo_due || expired;
     set_date_locked(janitor, topic, look_ns);
     pthread_mutex_unlock(&janitor->worker.lock);
     /* Not before: who looks next has a date of his own. */
@@ -144,7 +148,7 @@ static void finish(struct janitor *janitor, struct walrus_topic *topic, bool fai
 }
 
 /* Looks at some of the queued topics and moves their heads together. False: none was queued. */
-static bool look_at_topics(struct janitor *janitor, uint64_t now_ns)
+static bool look_at_topics(struct janitor *janitor, uint64_t now_ns, uint64_t horizon_ns)
 {
     struct head_move *moves = malloc(MOVES_MAX * sizeof(*moves));
     size_t count = 0;
@@ -158,7 +162,8 @@ static bool look_at_topics(struct janitor *janitor, uint64_t now_ns)
             topic_release(topic);
             break;
         }
-        if (retention_decide(topic, now_ns, &moves[count]))
+        if (retention_decide(topic, now_ns, max_u64(horizon_ns, undo_horizon_by_time(janitor->log, now_ns)),
+                             &moves[count]))
             count++;
         else
             finish(janitor, topic, moves[count].code != WALRUS_OK);
@@ -189,21 +194,105 @@ static void queue_all_if_due(struct janitor *janitor)
         (void)topic_table_each(&janitor->log->names, note_progress, NULL, &error);
 }
 
+/* ---- undo ---- */
+
+/* Looks at what is queued now. A busy log queues topics all the time, so the queue may never be empty. */
+static void look_at_queued(struct janitor *janitor, uint64_t now_ns, uint64_t horizon_ns)
+{
+    struct topic_table *names = &janitor->log->names;
+    pthread_mutex_lock(&names->lock);
+    uint64_t rounds = (names->topic_count + names->unlinked_count) / MOVES_MAX + 2;
+    pthread_mutex_unlock(&names->lock);
+    while (rounds-- > 0 && look_at_topics(janitor, now_ns, horizon_ns))
+        ;
+}
+
+static enum walrus_code note_if_expired(struct walrus_topic *topic, void *horizon_ns, struct walrus_error *error)
+{
+    (void)error;
+    pthread_mutex_lock(&topic->lock);
+    if (undo_expired_locked(topic, *(const uint64_t *)horizon_ns) > 0)
+        janitor_note_topic(&topic->log->janitor, topic);
+    pthread_mutex_unlock(&topic->lock);
+    return WALRUS_OK;
+}
+
+/* Frees unlinked topics that have expired, and the oldest of what is over the byte limit or wanted for an append. */
+static void release_undo(struct janitor *janitor, uint64_t now_ns, uint64_t wanted_bytes, bool due)
+{
+    struct walrus_log *log = janitor->log;
+    pthread_mutex_lock(&janitor->worker.lock);
+    due = due || janitor->undo_due;
+    wanted_bytes = max_u64(wanted_bytes, janitor->room_wanted);
+    janitor->undo_due = false;
+    janitor->room_wanted = 0;
+    pthread_mutex_unlock(&janitor->worker.lock);
+    if (log->is_replica)
+        return;
+    uint64_t purged, horizon_ns = undo_horizon_by_time(log, now_ns);
+    if (due)
+        (void)unlinked_purge(log, &(struct unlinked_match){.horizon_ns = min_u64(horizon_ns, INT64_MAX)}, &purged, NULL);
+    horizon_ns = undo_horizon_by_bytes(log, undo_excess_bytes(log, wanted_bytes));
+    if (horizon_ns == 0)
+        return;
+    (void)unlinked_purge(log, &(struct unlinked_match){.horizon_ns = horizon_ns}, &purged, NULL);
+    (void)topic_table_each(&log->names, note_if_expired, &horizon_ns, NULL);
+    look_at_queued(janitor, now_ns, horizon_ns);
+}
+
+bool janitor_make_room(struct walrus_log *log, struct room_wanted *wanted, enum walrus_code *code,
+                       struct walrus_error *error)
+{
+    struct janitor *janitor = &log->janitor;
+    bool over_quota = log_is_quota_error(error);
+    uint64_t bytes = max_u64(wanted->bytes, BLOCK_ALIGNMENT);
+    /* After a failed sync a second try would only hide the first error. */
+    if (log->is_replica || log->read_only_errno != 0 || !log_undo_is_on(log) || atomic_load(&log->syncs.any_failed))
+        return false;
+    if (wanted->flags & WALRUS_NONBLOCK) {
+        if (over_quota || log_undo_bytes(log) == 0)
+            return false;
+        pthread_mutex_lock(&janitor->worker.lock);
+        janitor->room_wanted = max_u64(janitor->room_wanted, bytes);
+        janitor_wake_locked(janitor);
+        pthread_mutex_unlock(&janitor->worker.lock);
+        *code = error_set(error, WALRUS_E_WOULD_BLOCK, 0, "the disk is full; data kept for undo must be freed first");
+        return false;
+    }
+    pthread_mutex_lock(&janitor->round_lock);
+    look_at_queued(janitor, clock_realtime_ns(), 0);
+    /* Another thread may have made room since the last try. Free more only if nobody has. */
+    if (!over_quota && wanted->tried && wanted->releases == atomic_load(&log->undo.releases))
+        release_undo(janitor, clock_realtime_ns(), bytes, false);
+    (void)clear(janitor);
+    uint64_t releases = atomic_load(&log->undo.releases);
+    pthread_mutex_unlock(&janitor->round_lock);
+    /* The look above may have been the first to find blocks consumed, and only the next try can expire them. */
+    bool again = wanted->tried < 2 || releases != wanted->releases;
+    wanted->tried++;
+    wanted->releases = releases;
+    return again;
+}
+
 void janitor_look(struct janitor *janitor, uint64_t now_ns)
 {
+    pthread_mutex_lock(&janitor->round_lock);
     queue_all_if_due(janitor);
     pthread_mutex_lock(&janitor->worker.lock);
     queue_due_locked(janitor, now_ns);
     pthread_mutex_unlock(&janitor->worker.lock);
-    while (look_at_topics(janitor, now_ns))
+    while (look_at_topics(janitor, now_ns, 0))
         ;
+    release_undo(janitor, now_ns, 0, true);
+    pthread_mutex_unlock(&janitor->round_lock);
 }
 
 /* ---- the thread ---- */
 
 static bool is_due_locked(const struct janitor *janitor)
 {
-    return janitor->blocks || janitor->files_due || janitor->all_due || janitor->topics;
+    return janitor->blocks || janitor->files_due || janitor->all_due || janitor->topics || janitor->undo_due ||
+           janitor->room_wanted > 0;
 }
 
 static void sleep_locked(struct janitor *janitor, uint64_t sleep_ns)
@@ -236,9 +325,12 @@ static void *run(void *argument)
         if (janitor->worker.ending)
             break;
         pthread_mutex_unlock(&janitor->worker.lock);
+        pthread_mutex_lock(&janitor->round_lock);
         queue_all_if_due(janitor);
-        (void)look_at_topics(janitor, clock_realtime_ns());
+        (void)look_at_topics(janitor, clock_realtime_ns(), 0);
+        release_undo(janitor, clock_realtime_ns(), 0, false);
         bool all = clear(janitor);
+        pthread_mutex_unlock(&janitor->round_lock);
         pthread_mutex_lock(&janitor->worker.lock);
         if (!all && !janitor->worker.ending)
             sleep_locked(janitor, RETRY_NS);
@@ -251,6 +343,7 @@ void janitor_init(struct janitor *janitor, struct walrus_log *log)
 {
     *janitor = (struct janitor){
         .log = log, .run = log->io->no_threads ? NULL : run, .clear_now = clear, .blocks_end = &janitor->blocks};
+    pthread_mutex_init(&janitor->round_lock, NULL);
     worker_thread_init(&janitor->worker, "walrus-janitor");
 }
 
@@ -278,5 +371,6 @@ void janitor_fini(struct janitor *janitor)
         free(block);
     }
     free(janitor->dates);
+    pthread_mutex_destroy(&janitor->round_lock);
     worker_thread_fini(&janitor->worker);
 }

@@ -11,6 +11,8 @@
 #ifndef WALRUS_STORE_JANITOR_H
 #define WALRUS_STORE_JANITOR_H
 
+#include <walrus/walrus.h>
+
 #include "store/state/janitor_queue.h"
 
 void janitor_init(struct janitor *janitor, struct walrus_log *log);
@@ -20,6 +22,23 @@ void janitor_start(struct janitor *janitor);
 /* Ends the thread, if there is one, and clears what was handed over. */
 void janitor_stop(struct janitor *janitor);
 void janitor_fini(struct janitor *janitor);
+
+/* A call that failed for lack of space, over all its tries. Zero the fields that do not apply. */
+struct room_wanted {
+    uint64_t bytes;
+    unsigned flags; /* WALRUS_NONBLOCK */
+    /* private */
+    unsigned tried;
+    uint64_t releases; /* log_undo.releases before the last try */
+};
+
+/*
+ * Frees some of what undo keeps, after a call failed with `error`, and returns whether to try the call again. With
+ * WALRUS_NONBLOCK it leaves that to the thread and changes *code and `error` to WALRUS_E_WOULD_BLOCK. The caller must
+ * hold no lock.
+ */
+bool janitor_make_room(struct walrus_log *log, struct room_wanted *wanted, enum walrus_code *code,
+                       struct walrus_error *error);
 
 /* Looks at all topics that are noted, or whose date has come by `now_ns` (of the clock of entries). For logs without
  * threads. */

@@ -5,6 +5,7 @@
 #include "store/consume/group_cursor.h"
 #include "store/state/log_state.h"
 #include "store/read/seek.h"
+#include "store/retain/undo.h"
 
 #define MS_NS UINT64_C(1000000)
 
@@ -159,31 +160,62 @@ static uint64_t limit_locked(const struct walrus_topic *topic)
     return atomic_load(&topic->refuses) ? min_u64(limit, atomic_load(&topic->durable_sequence)) : limit;
 }
 
-static size_t keep_locked(const struct walrus_topic *topic, uint64_t now_ns, bool *unsure)
+static size_t within_limit_locked(const struct walrus_topic *topic, size_t keep)
 {
-    struct walrus_retention retention = retention_in_force_locked(topic);
-    uint64_t consumed;
-    size_t keep = 0;
-    *unsure = false;
-    if (topic->log->catalog_damaged)
-        return 0;
-    switch (retention.mode) {
-    case WALRUS_RETAIN_CONSUMED:
-        keep = topic_consumed_locked(topic, &consumed) ? keep_by_sequence_locked(topic, consumed) : 0;
-        break;
-    case WALRUS_RETAIN_BYTES:
-        keep = keep_by_bytes_locked(topic, retention.limit);
-        break;
-    case WALRUS_RETAIN_AGE:
-        keep = keep_by_age_locked(topic, retention.limit, now_ns, unsure);
-        break;
-    default:
-        break;
-    }
     uint64_t limit = limit_locked(topic);
     while (keep > 0 && topic->blocks[keep]->first_sequence > limit)
         keep--;
     return keep;
+}
+
+static bool may_free_locked(const struct walrus_topic *topic)
+{
+    return topic->block_count > 1 && !atomic_load(&topic->deleted) && !topic->log->catalog_damaged;
+}
+
+static size_t consumed_blocks_locked(const struct walrus_topic *topic)
+{
+    uint64_t consumed;
+    return topic_consumed_locked(topic, &consumed) ? within_limit_locked(topic, keep_by_sequence_locked(topic, consumed))
+                                                   : 0;
+}
+
+/* Returns whether undo decides what the topic keeps. */
+static bool account_locked(struct walrus_topic *topic, uint64_t since_ns)
+{
+    bool applies = may_free_locked(topic) && undo_applies_locked(topic);
+    undo_mark_locked(topic, applies ? consumed_blocks_locked(topic) : 0, since_ns);
+    return applies;
+}
+
+void retention_account(struct walrus_topic *topic, uint64_t since_ns)
+{
+    pthread_mutex_lock(&topic->lock);
+    (void)account_locked(topic, since_ns);
+    pthread_mutex_unlock(&topic->lock);
+}
+
+static size_t keep_locked(struct walrus_topic *topic, uint64_t now_ns, uint64_t horizon_ns, bool *unsure)
+{
+    struct walrus_retention retention = retention_in_force_locked(topic);
+    *unsure = false;
+    if (account_locked(topic, clock_realtime_ns())) {
+        /* What was trimmed is gone, whatever undo says. */
+        size_t trimmed = within_limit_locked(topic, keep_by_sequence_locked(topic, topic->first_sequence));
+        return max_u64(undo_expired_locked(topic, horizon_ns), trimmed);
+    }
+    if (!may_free_locked(topic))
+        return 0;
+    switch (retention.mode) {
+    case WALRUS_RETAIN_CONSUMED:
+        return consumed_blocks_locked(topic);
+    case WALRUS_RETAIN_BYTES:
+        return within_limit_locked(topic, keep_by_bytes_locked(topic, retention.limit));
+    case WALRUS_RETAIN_AGE:
+        return within_limit_locked(topic, keep_by_age_locked(topic, retention.limit, now_ns, unsure));
+    default:
+        return 0;
+    }
 }
 
 /* Looks into a block for the time of its newest entry. */
@@ -197,37 +229,68 @@ static void learn_newest(struct walrus_topic *topic, struct block *block, uint64
     pthread_mutex_unlock(&topic->lock);
 }
 
-bool retention_decide(struct walrus_topic *topic, uint64_t now_ns, struct head_move *move)
+/* The first block that stays. Gives the lock up while it reads a block. */
+static size_t find_keep_locked(struct walrus_topic *topic, uint64_t now_ns, uint64_t horizon_ns)
 {
-    bool goes = false;
+    for (;;) {
+        bool unsure;
+        size_t keep = keep_locked(topic, now_ns, horizon_ns, &unsure);
+        if (!unsure)
+            return keep;
+        struct block *unknown = topic->blocks[keep];
+        uint64_t next_created_ns = topic->blocks[keep + 1]->created_ns;
+        atomic_fetch_add(&unknown->references, 1);
+        pthread_mutex_unlock(&topic->lock);
+        learn_newest(topic, unknown, next_created_ns);
+        topic_block_release(topic, unknown);
+        pthread_mutex_lock(&topic->lock);
+    }
+}
+
+/* A replica frees only blocks whose entries a trim has already removed. */
+static size_t replica_keep_locked(struct walrus_topic *topic)
+{
+    (void)account_locked(topic, clock_realtime_ns());
+    return may_free_locked(topic) ? keep_by_sequence_locked(topic, topic->first_sequence) : 0;
+}
+
+bool retention_decide(struct walrus_topic *topic, uint64_t now_ns, uint64_t horizon_ns, struct head_move *move)
+{
     *move = (struct head_move){.topic = topic};
     pthread_mutex_lock(&topic->lock);
     now_ns = topic_now_locked(topic, now_ns);
     pthread_mutex_unlock(&topic->lock);
     move->code = age_tail(topic, now_ns, &move->error);
-    for (;;) {
-        bool unsure = false;
-        struct block *unknown = NULL;
-        uint64_t next_created_ns = 0;
-        pthread_mutex_lock(&topic->lock);
-        size_t keep = topic->block_count > 1 && !atomic_load(&topic->deleted) ? keep_locked(topic, now_ns, &unsure) : 0;
-        if (unsure) {
-            unknown = topic->blocks[keep];
-            next_created_ns = topic->blocks[keep + 1]->created_ns;
-            atomic_fetch_add(&unknown->references, 1);
-        } else if (keep > 0) {
-            const struct block *first = topic->blocks[keep];
-            *move =
-                (struct head_move){.topic = topic, .sequence = first->first_sequence, .offset = first->first_offset};
-            topic->next_first_sequence = first->first_sequence;
-            goes = true;
-        }
-        pthread_mutex_unlock(&topic->lock);
-        if (!unknown)
-            return goes;
-        learn_newest(topic, unknown, next_created_ns);
-        topic_block_release(topic, unknown);
+    pthread_mutex_lock(&topic->lock);
+    size_t keep = topic->log->is_replica ? replica_keep_locked(topic) : find_keep_locked(topic, now_ns, horizon_ns);
+    if (keep > 0) {
+        const struct block *first = topic->blocks[keep];
+        *move = (struct head_move){.topic = topic, .sequence = first->first_sequence, .offset = first->first_offset};
+        topic->next_first_sequence = first->first_sequence;
     }
+    pthread_mutex_unlock(&topic->lock);
+    return keep > 0;
+}
+
+uint64_t retention_first_kept(struct walrus_topic *topic, uint64_t now_ns, uint64_t horizon_ns)
+{
+    pthread_mutex_lock(&topic->lock);
+    size_t keep = find_keep_locked(topic, now_ns, horizon_ns);
+    uint64_t sequence = keep > 0 ? topic->blocks[keep]->first_sequence : 0;
+    struct walrus_retention retention = retention_in_force_locked(topic);
+    if (retention.mode == WALRUS_RETAIN_AGE && !atomic_load(&topic->deleted) && !topic->log->catalog_damaged &&
+        end_of_life_ns(topic->visible_ns, retention.limit) < now_ns)
+        sequence = limit_locked(topic);
+    pthread_mutex_unlock(&topic->lock);
+    return sequence;
+}
+
+/* When undo is next due for the topic. */
+static uint64_t due_by_undo_locked(const struct walrus_topic *topic)
+{
+    if (topic->undo.since_ns != 0)
+        return undo_expiry_ns(topic->log, topic->undo.since_ns);
+    return topic->undo.block_count > 0 ? undo_expiry_ns(topic->log, topic->blocks[0]->consumed_ns) : UINT64_MAX;
 }
 
 void retention_done(struct walrus_topic *topic, bool failed, uint64_t *look_ns)
@@ -243,11 +306,15 @@ void retention_done(struct walrus_topic *topic, bool failed, uint64_t *look_ns)
     /* What is due and cannot go would have somebody look again at once, and for ever: after a failure time does. */
     bool stuck =
         failed || (atomic_load(&topic->refuses) && (!may_go || topic->blocks[1]->first_sequence > limit_locked(topic)));
-    if (may_go && !stuck && retention.mode == WALRUS_RETAIN_BYTES &&
+    if (may_go && !stuck && retention.mode == WALRUS_RETAIN_BYTES && !topic->log->is_replica &&
         retention.limit < UINT64_MAX - topic->blocks[1]->first_offset)
         full_offset = topic->blocks[1]->first_offset + retention.limit;
     if (frees && !stuck && retention.mode == WALRUS_RETAIN_AGE && (may_go || filled))
         *look_ns = by_the_clock_locked(topic, due_by_age_locked(topic, retention.limit));
+    if (!topic->log->is_replica)
+        *look_ns = min_u64(*look_ns, due_by_undo_locked(topic));
+    else if (may_go && *look_ns != UINT64_MAX) /* nothing can go before a trim, so there is no hurry */
+        *look_ns = max_u64(*look_ns, end_of_life_ns(clock_realtime_ns(), retention.limit));
     /* Time begins to count with the next entry. */
     topic->due_offset = filled ? full_offset : min_u64(full_offset, topic->visible_offset);
     /* It grew meanwhile. What readers do not see yet cannot go either: it is looked at when they do. */

@@ -22,9 +22,15 @@
 /*
  * Whether the topic has blocks that go now; then *move says where it is to begin. From here until retention_done() no
  * cursor may be set to an entry before that. False with a code in *move: something is to be tried again. Needs
- * trim_lock.
+ * trim_lock. What undo has kept since `horizon_ns` or longer goes too.
  */
-bool retention_decide(struct walrus_topic *topic, uint64_t now_ns, struct head_move *move);
+bool retention_decide(struct walrus_topic *topic, uint64_t now_ns, uint64_t horizon_ns, struct head_move *move);
+
+/* The sequence at which retention and undo would have the topic begin. Frees nothing. */
+uint64_t retention_first_kept(struct walrus_topic *topic, uint64_t now_ns, uint64_t horizon_ns);
+
+/* Brings the marks of undo up to date. Blocks that are newly found consumed count as consumed at `since_ns`. */
+void retention_account(struct walrus_topic *topic, uint64_t since_ns);
 
 /* After the move, if there was one: *look_ns is when to look again for the sake of time alone (UINT64_MAX: never). One
  * that failed is the caller's to try again later. Needs trim_lock. */

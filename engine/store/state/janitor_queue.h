@@ -19,10 +19,13 @@ struct janitor {
     struct walrus_log *log;
     void *(*run)(void *janitor);                /* the body of the thread; NULL: the log has no threads */
     bool (*clear_now)(struct janitor *janitor); /* used instead of the thread if there is none */
+    pthread_mutex_t round_lock; /* held over a round of work, by the thread or by a caller that needs room */
     struct worker_thread worker;
     /* its lock */
     bool started;         /* by janitor_start() */
     bool files_due;       /* a segment file may be without blocks */
+    bool undo_due;        /* an unlinked topic has expired */
+    uint64_t room_wanted; /* bytes that an append needs, which could not wait for them */
     bool all_due;         /* all topics are to be looked at */
     struct block *blocks; /* to be cleared in this order: each names the next in next_gone */
     struct block **blocks_end;

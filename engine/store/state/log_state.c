@@ -60,7 +60,17 @@ struct walrus_retention log_retention(struct walrus_log *log)
     pthread_mutex_lock(&log->settings.lock);
     struct walrus_retention retention = log->settings.retention;
     pthread_mutex_unlock(&log->settings.lock);
+    if (retention.mode == WALRUS_RETAIN_DEFAULT)
+        retention.mode = WALRUS_RETAIN_CONSUMED;
     return retention;
+}
+
+bool log_retention_is_default(struct walrus_log *log)
+{
+    pthread_mutex_lock(&log->settings.lock);
+    bool is_default = log->settings.retention.mode == WALRUS_RETAIN_DEFAULT;
+    pthread_mutex_unlock(&log->settings.lock);
+    return is_default;
 }
 
 enum walrus_code log_sync(struct walrus_log *log, struct walrus_error *error)

@@ -60,6 +60,8 @@ struct topic_table {
     struct table_node *nodes; /* hash by whole name; "" is the root */
     uint64_t topic_count;
     uint64_t namespace_count; /* the root apart */
+    struct walrus_topic *unlinked; /* restorable topics, oldest first (retain/unlinked.h) */
+    uint64_t unlinked_count;
     uint64_t next_id;
     bool has_unrecorded; /* recovery met or made a name that the catalogue lacks */
 };
@@ -67,6 +69,17 @@ struct topic_table {
 struct clean_mark {
     struct mark_state state; /* of the mark that this open began with; mark_id is 0 where something was written since */
     _Atomic uint64_t written; /* marks, since the open */
+};
+
+/* The undo settings, and what is kept under them (retain/undo.h). */
+struct log_undo {
+    _Atomic bool configured;
+    _Atomic uint64_t time_ms;
+    _Atomic uint64_t bytes_max;
+    _Atomic uint64_t consumed_bytes;
+    _Atomic uint64_t deleted_bytes;
+    _Atomic uint64_t held_bytes; /* of unlinked topics that never expire */
+    _Atomic uint64_t releases;   /* blocks and topics that were kept and have been freed */
 };
 
 /* How topics reach the parts of the store above them. Set when the log is opened. */
@@ -80,6 +93,7 @@ struct walrus_log {
     struct log_hooks hooks;
     struct walrus_options options; /* strings are not kept; sync and retention: as they were at the open */
     struct log_settings settings;
+    struct log_undo undo;
     int read_only_errno; /* constant after the open: why nothing can be changed (`io` is an overlay then), or 0 */
     bool is_replica;     /* constant: opened by walrus_open_replica() */
     uint64_t log_id;
@@ -134,7 +148,33 @@ static inline enum walrus_code log_check_writable(const struct walrus_log *log, 
 }
 
 struct walrus_sync_policy log_sync_policy(const struct walrus_log *log);
+/* WALRUS_RETAIN_DEFAULT is returned as WALRUS_RETAIN_CONSUMED. */
 struct walrus_retention log_retention(struct walrus_log *log);
+bool log_retention_is_default(struct walrus_log *log);
+
+static inline bool log_undo_is_on(const struct walrus_log *log)
+{
+    return atomic_load(&log->undo.time_ms) > 0 && atomic_load(&log->undo.bytes_max) > 0;
+}
+
+/* What undo keeps and could free. */
+static inline uint64_t log_undo_bytes(const struct walrus_log *log)
+{
+    return atomic_load(&log->undo.consumed_bytes) + atomic_load(&log->undo.deleted_bytes);
+}
+
+/* Marks the error as one of topics_max or topic_bytes_max, which free disk space does not cure. Returns `code`. */
+static inline enum walrus_code log_quota_error(struct walrus_error *error, enum walrus_code code, uint64_t sequence)
+{
+    error_place(error, WALRUS_NOWHERE, WALRUS_NOWHERE, sequence);
+    return code;
+}
+
+/* A file system's EDQUOT names a segment, or no place at all. */
+static inline bool log_is_quota_error(const struct walrus_error *error)
+{
+    return error->system_errno == EDQUOT && error->segment == WALRUS_NOWHERE && error->sequence != WALRUS_NOWHERE;
+}
 
 /* walrus_sync() */
 enum walrus_code log_sync(struct walrus_log *log, struct walrus_error *error);

@@ -50,10 +50,34 @@ struct head {
     uint64_t generation; /* of the slot's newest copy */
 };
 
+#define UNDO_EXPIRED_NS UINT64_C(1) /* block.consumed_ns of a block that goes at the janitor's next look */
+#define UNDO_HELD_NS UINT64_MAX     /* topic_undo.since_ns of a topic that stays until it is purged */
+
+/* What undo keeps of a topic: its first blocks, or all of it once it is unlinked. */
+struct topic_undo {
+    size_t block_count; /* the topic's lock: so many blocks have a consumed_ns */
+    /* changed under both the names lock and the topic's lock */
+    uint64_t since_ns; /* 0: the topic is not unlinked */
+    uint64_t bytes;
+    /* names lock; meaningful while the topic is unlinked */
+    uint64_t deleted_ns;
+    uint64_t record_number;          /* of the catalog record that unlinked it; set by recovery only */
+    struct walrus_attributes parent; /* for namespaces that a restore has to create */
+    bool purging;
+    struct walrus_topic *prev, *next;
+};
+
+/* A name that a topic has or had. Other threads may still be reading an old one, so all live as long as the topic. */
+struct topic_name {
+    struct topic_name *former;
+    char text[];
+};
+
 struct walrus_topic {
     struct walrus_log *log;
     uint64_t id;
-    char *name;
+    _Atomic(const char *) name; /* names->text; only a restore changes it */
+    struct topic_name *names;   /* names lock */
     uint64_t created_ns;
     uint64_t recovered_sequence; /* next_sequence when the log was opened */
     struct gap_list gaps;        /* entries that are gone; as it was when the log was opened */
@@ -120,6 +144,7 @@ struct walrus_topic {
     struct topic_faults *faults;  /* NULL: nothing went wrong yet */
     struct group_cursor *cursors; /* one for each group that handles are or were open for; owned by the topic */
 
+    struct topic_undo undo;
     struct janitor_note janitor;
 };
 

@@ -35,9 +35,10 @@ void log_settings_fini(struct walrus_log *log)
 
 struct catalog_record log_settings_record(const struct walrus_retention *retention)
 {
+    bool is_default = retention->mode == WALRUS_RETAIN_DEFAULT;
     return (struct catalog_record){.type = CATALOG_LOG_CHANGED,
                                    .time_ns = clock_realtime_ns(),
-                                   .retention_mode = (uint8_t)retention->mode,
+                                   .retention_mode = (uint8_t)(is_default ? WALRUS_RETAIN_INHERIT : retention->mode),
                                    .retention_limit = retention->limit};
 }
 
@@ -73,7 +74,7 @@ enum walrus_code log_configure(struct walrus_log *log, const struct walrus_sync_
     enum walrus_code code = WALRUS_OK;
     pthread_mutex_lock(&log->settings.change_lock);
     if (retention) {
-        struct walrus_retention before = log_retention(log);
+        struct walrus_retention before = log->settings.retention; /* changed only under change_lock */
         if (before.mode != retention->mode || before.limit != retention->limit)
             code = change_retention(log, retention, error);
     }
@@ -82,6 +83,44 @@ enum walrus_code log_configure(struct walrus_log *log, const struct walrus_sync_
         if (sync->mode == WALRUS_SYNC_EVERY)
             flusher_note_interval(&log->flusher, sync->interval_ms);
     }
+    pthread_mutex_unlock(&log->settings.change_lock);
+    return code;
+}
+
+struct catalog_record log_undo_record(uint64_t time_ms, uint64_t bytes)
+{
+    return (struct catalog_record){
+        .type = CATALOG_UNDO_CHANGED, .time_ns = clock_realtime_ns(), .undo_ms = time_ms, .undo_bytes = bytes};
+}
+
+void log_take_undo(struct walrus_log *log, const struct walrus_undo_settings *settings)
+{
+    atomic_store(&log->undo.time_ms, settings->time_ms);
+    atomic_store(&log->undo.bytes_max, settings->bytes);
+    atomic_store(&log->undo.configured, true);
+}
+
+static enum walrus_code change_undo(struct walrus_log *log, const struct walrus_undo_settings *settings,
+                                    struct walrus_error *error)
+{
+    struct catalog_record record = log_undo_record(settings->time_ms, settings->bytes);
+    uint64_t ticket;
+    enum walrus_code code = catalog_append(&log->catalog, &record, &ticket, error);
+    if (code == WALRUS_OK)
+        code = catalog_wait(&log->catalog, ticket, error);
+    if (code != WALRUS_OK)
+        return error_prefix(error, code, "store the undo settings");
+    log_take_undo(log, settings);
+    return topic_table_each(&log->names, look_again, NULL, error);
+}
+
+enum walrus_code log_configure_undo(struct walrus_log *log, const struct walrus_undo_settings *settings,
+                                    struct walrus_error *error)
+{
+    pthread_mutex_lock(&log->settings.change_lock);
+    bool stored = atomic_load(&log->undo.configured) && atomic_load(&log->undo.time_ms) == settings->time_ms &&
+                  atomic_load(&log->undo.bytes_max) == settings->bytes;
+    enum walrus_code code = stored ? WALRUS_OK : change_undo(log, settings, error);
     pthread_mutex_unlock(&log->settings.change_lock);
     return code;
 }

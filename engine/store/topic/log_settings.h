@@ -2,6 +2,8 @@
 #ifndef WALRUS_STORE_LOG_SETTINGS_H
 #define WALRUS_STORE_LOG_SETTINGS_H
 
+#include <walrus/walrus_undo.h>
+
 #include "store/state/log_state.h"
 
 /* walrus_log_configure() */
@@ -13,5 +15,12 @@ void log_settings_fini(struct walrus_log *log);
 void log_settings_take_options(struct walrus_log *log);
 /* What the catalog says of a retention of the log's. */
 struct catalog_record log_settings_record(const struct walrus_retention *retention);
+
+/* walrus_undo_configure() */
+enum walrus_code log_configure_undo(struct walrus_log *log, const struct walrus_undo_settings *settings,
+                                    struct walrus_error *error);
+/* Puts the settings in force without storing them. */
+void log_take_undo(struct walrus_log *log, const struct walrus_undo_settings *settings);
+struct catalog_record log_undo_record(uint64_t time_ms, uint64_t bytes);
 
 #endif

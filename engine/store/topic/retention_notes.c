@@ -14,6 +14,10 @@ bool retention_has_filled_tail_locked(const struct walrus_topic *topic)
 
 void retention_note_growth_locked(struct walrus_topic *topic)
 {
+    if (topic->undo.block_count > 0 || topic->undo.since_ns != 0) {
+        janitor_note_topic(&topic->log->janitor, topic);
+        return;
+    }
     if (topic->block_count <= 1 && !retention_has_filled_tail_locked(topic))
         return;
     enum walrus_retention_mode mode = retention_in_force_locked(topic).mode;
@@ -53,4 +57,30 @@ bool retention_wants_none_locked(const struct walrus_topic *topic)
     return atomic_load(&topic->first_sequence) >= topic->next_sequence ||
            (retention_in_force_locked(topic).mode == WALRUS_RETAIN_CONSUMED &&
             topic->log->hooks.consumed_locked(topic, &consumed) && consumed >= topic->next_sequence);
+}
+
+bool retention_unmark_locked(struct walrus_topic *topic, struct block *block)
+{
+    if (block->consumed_ns == 0)
+        return false;
+    block->consumed_ns = 0;
+    topic->undo.block_count--;
+    atomic_fetch_sub(&topic->log->undo.consumed_bytes, block->bytes);
+    return true;
+}
+
+bool retention_expire_undo(struct walrus_topic *topic, uint64_t bytes)
+{
+    size_t count = 0;
+    uint64_t found = 0;
+    pthread_mutex_lock(&topic->lock);
+    while (count < topic->undo.block_count && found < bytes)
+        found += topic->blocks[count++]->bytes;
+    if (found >= bytes) {
+        while (count > 0)
+            topic->blocks[--count]->consumed_ns = UNDO_EXPIRED_NS;
+        janitor_note_topic(&topic->log->janitor, topic);
+    }
+    pthread_mutex_unlock(&topic->lock);
+    return found >= bytes;
 }

@@ -34,4 +34,7 @@ bool table_add(struct topic_table *table, struct table_node *parent, struct tabl
 void table_drop(struct topic_table *table, struct table_node *node);
 void table_record(const struct table_node *node, enum catalog_record_type type, struct catalog_record *record);
 
+/* The record that unlinks the topic, from its undo.deleted_ns and undo.parent. */
+struct catalog_record table_unlink_record(const struct walrus_topic *topic);
+
 #endif

@@ -20,16 +20,33 @@
 /* Of a topic whose space is limited: what is freed is whole blocks, and the last one stays. */
 #define LIMITED_BLOCKS_MIN 8u
 
+struct topic_name *topic_name_create(const char *text)
+{
+    size_t size = strlen(text) + 1;
+    struct topic_name *name = malloc(sizeof(*name) + size);
+    if (name)
+        memcpy(name->text, text, size);
+    return name;
+}
+
+void topic_rename(struct walrus_topic *topic, struct topic_name *name)
+{
+    name->former = topic->names;
+    topic->names = name;
+    atomic_store(&topic->name, name->text);
+}
+
 struct walrus_topic *topic_create(struct walrus_log *log, uint64_t id, const char *name, enum walrus_framing framing)
 {
     struct walrus_topic *topic = calloc(1, sizeof(*topic));
     if (!topic)
         return NULL;
-    topic->name = strdup(name);
-    if (!topic->name) {
+    struct topic_name *copy = topic_name_create(name);
+    if (!copy) {
         free(topic);
         return NULL;
     }
+    topic_rename(topic, copy);
     topic->log = log;
     topic->id = id;
     topic_set_framing(topic, framing);
@@ -75,6 +92,7 @@ void topic_release(struct walrus_topic *topic)
         cursor_file_free_slot(&topic->log->cursors, topic->head.slot, topic->head.generation);
     for (size_t i = 0; i < topic->block_count; i++) {
         log_count_block(topic->log, topic->blocks[i]->bytes, false);
+        (void)retention_unmark_locked(topic, topic->blocks[i]); /* nobody else knows the topic */
         if (deleted)
             topic_block_release(topic, topic->blocks[i]);
         else
@@ -87,7 +105,11 @@ void topic_release(struct walrus_topic *topic)
     pthread_mutex_destroy(&topic->lock);
     pthread_mutex_destroy(&topic->append_lock);
     pthread_mutex_destroy(&topic->trim_lock);
-    free(topic->name);
+    while (topic->names) {
+        struct topic_name *name = topic->names;
+        topic->names = name->former;
+        free(name);
+    }
     free(topic);
 }
 
@@ -147,16 +169,42 @@ static uint64_t room_for_append(struct walrus_topic *topic, bool from_tail)
     return used < most ? most - used : 0;
 }
 
+static enum walrus_code over_quota(const struct walrus_topic *topic, uint64_t need, uint64_t room,
+                                   struct walrus_error *error)
+{
+    enum walrus_code code = error_set(error, WALRUS_E_NO_SPACE, EDQUOT,
+                                      "it needs %" PRIu64 " bytes, but only %" PRIu64 " of the topic's %" PRIu64
+                                      " are left; consume or trim entries, or raise topic_bytes_max",
+                                      need, room, topic->log->options.topic_bytes_max);
+    return log_quota_error(error, code, topic->next_sequence);
+}
+
+enum walrus_code topic_check_quota(struct walrus_topic *topic, uint64_t need, uint64_t *block_bytes,
+                                   struct walrus_error *error)
+{
+    enum walrus_code code = WALRUS_OK;
+    uint64_t overhead = block_header_bytes(strlen(topic->name)) + BLOCK_RESERVE_BYTES;
+    pthread_mutex_lock(&topic->append_lock);
+    *block_bytes = topic_tail_takes(topic, need) ? 0 : round_up(need + overhead, BLOCK_ALIGNMENT);
+    uint64_t room = topic->log->options.topic_bytes_max > 0 ? room_for_append(topic, false) : UINT64_MAX;
+    if (*block_bytes > room)
+        code = over_quota(topic, *block_bytes, room, error);
+    pthread_mutex_unlock(&topic->append_lock);
+    return code;
+}
+
 /* Narrows a new block to what options.topic_bytes_max allows; `least` is what the append needs in any case. */
 static enum walrus_code keep_to_limit(struct walrus_topic *topic, const struct block *previous, uint64_t least,
                                       uint64_t *bytes, struct walrus_error *error)
 {
     if (!previous || previous == topic->tail)
         topic->room_bytes = room_for_append(topic, previous != NULL);
-    if (round_up(least, BLOCK_ALIGNMENT) > topic->room_bytes)
-        return error_set(error, WALRUS_E_NO_SPACE, EDQUOT,
-                         "topic_bytes_max: the topic may take %" PRIu64 " bytes more, and this needs %" PRIu64,
-                         topic->room_bytes, round_up(least, BLOCK_ALIGNMENT));
+    least = round_up(least, BLOCK_ALIGNMENT);
+    if (least > topic->room_bytes) {
+        if (retention_expire_undo(topic, least - topic->room_bytes) && topic->must_not_wait)
+            return error_set(error, WALRUS_E_WOULD_BLOCK, 0, "entries kept for undo must be freed first");
+        return over_quota(topic, least, topic->room_bytes, error);
+    }
     *bytes = min_u64(*bytes, topic->room_bytes / BLOCK_ALIGNMENT * BLOCK_ALIGNMENT);
     return WALRUS_OK;
 }
@@ -181,10 +229,11 @@ static enum walrus_code find_space(struct walrus_topic *topic, uint64_t least, u
 }
 
 /* Numbers and header of a block that has its place. */
-static void give_identity(struct walrus_topic *topic, struct block *made, const struct predecessor *before,
-                          uint64_t sequence, uint64_t offset, uint8_t bytes[BLOCK_HEADER_MAX])
+static void give_identity(struct walrus_topic *topic, struct block *made, const char *name,
+                          const struct predecessor *before, uint64_t sequence, uint64_t offset,
+                          uint8_t bytes[BLOCK_HEADER_MAX])
 {
-    size_t name_bytes = strlen(topic->name);
+    size_t name_bytes = strlen(name);
     struct block_header header = {
         .log_id = topic->log->log_id,
         .segment_id = made->segment->id,
@@ -202,7 +251,7 @@ static void give_identity(struct walrus_topic *topic, struct block *made, const 
         .name_bytes = (uint16_t)name_bytes,
     };
     topic->next_block_index++;
-    memcpy(header.name, topic->name, name_bytes + 1);
+    memcpy(header.name, name, name_bytes + 1);
     made->index = header.block_index;
     made->previous_index = header.previous_index;
     made->first_sequence = sequence;
@@ -219,8 +268,8 @@ enum walrus_code topic_block_create(struct walrus_topic *topic, uint64_t need, u
                                     uint8_t header[BLOCK_HEADER_MAX], struct block **block, struct walrus_error *error)
 {
     struct walrus_log *log = topic->log;
-    size_t name_bytes = strlen(topic->name);
-    uint64_t overhead = block_header_bytes(name_bytes) + BLOCK_RESERVE_BYTES;
+    const char *name = topic->name;
+    uint64_t overhead = block_header_bytes(strlen(name)) + BLOCK_RESERVE_BYTES;
     struct block *made = calloc(1, sizeof(*made));
     if (!made)
         return error_set(error, WALRUS_E_NO_MEMORY, 0, "block: out of memory");
@@ -228,7 +277,7 @@ enum walrus_code topic_block_create(struct walrus_topic *topic, uint64_t need, u
         previous ? (struct predecessor){true, previous->index, previous->bytes} : block_before(topic, sequence);
     made->bytes = block_size(topic, need + overhead, want + overhead, before.bytes);
     /* An empty block is made so that others can go: no limit is in its way. */
-    bool limited = need > 0;
+    bool limited = need > 0 && !log->is_replica;
     enum walrus_code code = WALRUS_OK;
     if (limited && log->options.topic_bytes_max > 0)
         code = keep_to_limit(topic, previous, max_u64(need, want) + overhead, &made->bytes, error);
@@ -243,7 +292,7 @@ enum walrus_code topic_block_create(struct walrus_topic *topic, uint64_t need, u
 
     uint8_t own_header[BLOCK_HEADER_MAX];
     uint8_t *bytes = header ? header : own_header;
-    give_identity(topic, made, &before, sequence, offset, bytes);
+    give_identity(topic, made, name, &before, sequence, offset, bytes);
     int rc = header ? 0 : io_full_write_bytes(made->segment->file, bytes, made->first_place, made->segment_offset);
     if (rc < 0) {
         code = error_system(error, rc, "write block header at %" PRIu64 " of segment %" PRIu64, made->segment_offset,
@@ -348,6 +397,7 @@ enum walrus_code topic_block_attach(struct walrus_topic *topic, struct block *bl
         struct block *last = topic->blocks[--topic->block_count];
         topic->block_bytes -= last->bytes;
         log_count_block(topic->log, last->bytes, false);
+        (void)retention_unmark_locked(topic, last);
         superseded[superseded_count++] = last;
     }
     topic->blocks[topic->block_count++] = block;
@@ -371,6 +421,8 @@ void topic_begin_at(struct walrus_topic *topic, uint64_t sequence, uint64_t offs
         struct block *block = topic->blocks[count++];
         topic->block_bytes -= block->bytes;
         log_count_block(topic->log, block->bytes, false);
+        if (retention_unmark_locked(topic, block))
+            atomic_fetch_add(&topic->log->undo.releases, 1);
         block->next_gone = NULL;
         *next = block;
         next = &block->next_gone;

@@ -19,6 +19,11 @@
 /* A topic without blocks; references is 1. `name` is copied. NULL when out of memory. */
 struct walrus_topic *topic_create(struct walrus_log *log, uint64_t id, const char *name, enum walrus_framing framing);
 
+/* A name for topic_rename(), to be freed with free() if it is not used. NULL when out of memory. */
+struct topic_name *topic_name_create(const char *text);
+/* Takes over `name`. Needs the names lock, unless nobody else knows the topic. */
+void topic_rename(struct walrus_topic *topic, struct topic_name *name);
+
 /* The catalogue's records up to the ticket's are needed to find the topic's entries. */
 void topic_raise_catalog_ticket(struct walrus_topic *topic, uint64_t ticket);
 
@@ -71,6 +76,10 @@ uint64_t topic_now_locked(struct walrus_topic *topic, uint64_t clock_ns);
 enum walrus_code topic_block_create(struct walrus_topic *topic, uint64_t need, uint64_t want,
                                     const struct block *previous, uint64_t sequence, uint64_t offset,
                                     uint8_t header[BLOCK_HEADER_MAX], struct block **block, struct walrus_error *error);
+
+/* Whether topic_bytes_max allows records of `need` bytes. *block_bytes: the new block that they need, or 0. */
+enum walrus_code topic_check_quota(struct walrus_topic *topic, uint64_t need, uint64_t *block_bytes,
+                                   struct walrus_error *error);
 
 /* Whether the tail block takes a record, or records, of `need` bytes. Needs append_lock. */
 bool topic_tail_takes(const struct walrus_topic *topic, uint64_t need);

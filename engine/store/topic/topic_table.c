@@ -38,8 +38,20 @@ enum walrus_code topic_table_init(struct topic_table *table, struct walrus_error
     return WALRUS_OK;
 }
 
+void topic_table_keep_unlinked(struct topic_table *table)
+{
+    for (struct walrus_topic *topic = table->unlinked; topic; topic = topic->undo.next)
+        atomic_store(&topic->deleted, false);
+}
+
 void topic_table_fini(struct topic_table *table)
 {
+    topic_table_keep_unlinked(table);
+    while (table->unlinked) {
+        struct walrus_topic *topic = table->unlinked;
+        table->unlinked = topic->undo.next;
+        topic_release(topic);
+    }
     struct table_node *node, *next;
     HASH_ITER(hh, table->nodes, node, next)
     {
@@ -215,7 +227,18 @@ void table_record(const struct table_node *node, enum catalog_record_type type, 
     if (node->topic)
         topic_settings_to_record(node->topic, record);
     if (type == CATALOG_TOPIC_CREATED || type == CATALOG_NAMESPACE_CREATED)
-        snprintf(record->name, sizeof(record->name), "%s", node->name);
+        snprintf(record->name, sizeof(record->name), "%s", node->topic ? node->topic->name : node->name);
+}
+
+struct catalog_record table_unlink_record(const struct walrus_topic *topic)
+{
+    return (struct catalog_record){.type = CATALOG_TOPIC_UNLINKED,
+                                   .node_id = topic->id,
+                                   .time_ns = topic->undo.deleted_ns,
+                                   .mode = topic->undo.parent.mode,
+                                   .uid = topic->undo.parent.uid,
+                                   .gid = topic->undo.parent.gid,
+                                   .held = topic->undo.since_ns == UNDO_HELD_NS};
 }
 
 /* What is gone and trimmed need not be known any more. */
@@ -232,6 +255,32 @@ static enum walrus_code emit_gaps(const struct walrus_topic *topic, struct catal
     return code;
 }
 
+static enum walrus_code emit_node(const struct table_node *node, struct catalog *into, uint64_t *highest_id,
+                                  struct walrus_error *error)
+{
+    struct catalog_record record;
+    uint64_t ticket;
+    table_record(node, node->topic ? CATALOG_TOPIC_CREATED : CATALOG_NAMESPACE_CREATED, &record);
+    *highest_id = node->id > *highest_id ? node->id : *highest_id;
+    enum walrus_code code = catalog_append(into, &record, &ticket, error);
+    if (code == WALRUS_OK && node->topic && (node->topic->head.on_record || node->topic->head.has_slot)) {
+        record = (struct catalog_record){.type = CATALOG_TOPIC_TRIMMED, .node_id = node->id};
+        code = catalog_append(into, &record, &ticket, error);
+    }
+    if (code == WALRUS_OK && node->topic)
+        code = emit_gaps(node->topic, into, error);
+    return code;
+}
+
+static enum walrus_code emit_unlinked(struct walrus_topic *topic, struct catalog *into, uint64_t *highest_id,
+                                      struct walrus_error *error)
+{
+    struct catalog_record record = table_unlink_record(topic);
+    uint64_t ticket;
+    enum walrus_code code = emit_node(&(struct table_node){.topic = topic, .id = topic->id}, into, highest_id, error);
+    return code == WALRUS_OK ? catalog_append(into, &record, &ticket, error) : code;
+}
+
 static enum walrus_code emit_below(const struct table_node *parent, struct catalog *into, uint64_t *highest_id,
                                    struct walrus_error *error)
 {
@@ -239,17 +288,7 @@ static enum walrus_code emit_below(const struct table_node *parent, struct catal
     const struct table_node *node;
     DL_FOREACH(parent->children, node)
     {
-        struct catalog_record record;
-        uint64_t ticket;
-        table_record(node, node->topic ? CATALOG_TOPIC_CREATED : CATALOG_NAMESPACE_CREATED, &record);
-        *highest_id = node->id > *highest_id ? node->id : *highest_id;
-        code = catalog_append(into, &record, &ticket, error);
-        if (code == WALRUS_OK && node->topic && (node->topic->head.on_record || node->topic->head.has_slot)) {
-            record = (struct catalog_record){.type = CATALOG_TOPIC_TRIMMED, .node_id = node->id};
-            code = catalog_append(into, &record, &ticket, error);
-        }
-        if (code == WALRUS_OK && node->topic)
-            code = emit_gaps(node->topic, into, error);
+        code = emit_node(node, into, highest_id, error);
         if (code == WALRUS_OK && !node->topic)
             code = emit_below(node, into, highest_id, error);
         if (code != WALRUS_OK)
@@ -268,10 +307,47 @@ enum walrus_code topic_table_emit(struct topic_table *table, struct catalog *int
     enum walrus_code code = catalog_append(into, &record, &ticket, error);
     if (code == WALRUS_OK)
         code = emit_below(root, into, &highest_id, error);
+    for (struct walrus_topic *topic = table->unlinked; code == WALRUS_OK && topic; topic = topic->undo.next)
+        code = emit_unlinked(topic, into, &highest_id, error);
     if (code == WALRUS_OK && highest_id + 1 < table->next_id) {
         /* Ids are never used twice: the highest one that was given out stays on record. */
         record = (struct catalog_record){.type = CATALOG_TOPIC_DELETED, .node_id = table->next_id - 1};
         code = catalog_append(into, &record, &ticket, error);
     }
+    return code;
+}
+
+enum walrus_code topic_table_each(struct topic_table *table,
+                                  enum walrus_code (*visit)(struct walrus_topic *topic, void *context,
+                                                            struct walrus_error *error),
+                                  void *context, struct walrus_error *error)
+{
+    struct table_node *node, *next;
+    size_t count = 0;
+    pthread_mutex_lock(&table->lock);
+    struct walrus_topic **topics = malloc((table->topic_count + table->unlinked_count + 1) * sizeof(struct walrus_topic *));
+    if (topics) {
+        HASH_ITER(hh, table->nodes, node, next)
+        {
+            if (node->topic) {
+                topic_acquire(node->topic);
+                topics[count++] = node->topic;
+            }
+        }
+        for (struct walrus_topic *topic = table->unlinked; topic; topic = topic->undo.next) {
+            topic_acquire(topic);
+            topics[count++] = topic;
+        }
+    }
+    pthread_mutex_unlock(&table->lock);
+    if (!topics)
+        return error_set(error, WALRUS_E_NO_MEMORY, 0, "names: out of memory");
+    enum walrus_code code = WALRUS_OK;
+    for (size_t i = 0; i < count; i++) {
+        if (code == WALRUS_OK)
+            code = visit(topics[i], context, error);
+        topic_release(topics[i]);
+    }
+    free(topics);
     return code;
 }

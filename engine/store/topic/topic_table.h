@@ -16,6 +16,8 @@
 
 /* Makes the root. */
 enum walrus_code topic_table_init(struct topic_table *table, struct walrus_error *error);
+/* For the end of a log: unlinked topics stop counting as deleted, so that their cursors and blocks are kept. */
+void topic_table_keep_unlinked(struct topic_table *table);
 /* Releases the table's topics. */
 void topic_table_fini(struct topic_table *table);
 
@@ -42,6 +44,11 @@ enum walrus_code names_open_topic(struct walrus_log *log, const char *name, unsi
                                   const struct walrus_topic_settings *settings, struct walrus_topic **topic,
                                   struct walrus_error *error);
 enum walrus_code names_delete_topic(struct walrus_log *log, const char *name, struct walrus_error *error);
+/* *kept: whether the call kept the topic for undo, or tried to. */
+enum walrus_code names_unlink_topic(struct walrus_log *log, const char *name, bool *kept, struct walrus_error *error);
+enum walrus_code names_restore_topic(struct walrus_log *log, const char *name, uint64_t id, const char *new_name,
+                                     struct walrus_error *error);
+enum walrus_code names_check_quota(struct walrus_log *log, const char *name, struct walrus_error *error);
 enum walrus_code names_create_namespace(struct walrus_log *log, const char *name,
                                         const struct walrus_attributes *attributes, struct walrus_error *error);
 enum walrus_code names_remove_namespace(struct walrus_log *log, const char *name, struct walrus_error *error);
@@ -55,7 +62,7 @@ enum walrus_code names_list(struct walrus_log *log, const char *name_space,
                             int (*visit)(const struct walrus_node *node, void *context), void *context,
                             struct walrus_error *error);
 
-/* Calls visit for every topic with a reference held and no lock. Ends at the first failure. */
+/* Calls visit for every topic, unlinked ones too, with a reference held and no lock. Ends at the first failure. */
 enum walrus_code topic_table_each(struct topic_table *table,
                                   enum walrus_code (*visit)(struct walrus_topic *topic, void *context,
                                                             struct walrus_error *error),

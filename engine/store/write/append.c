@@ -112,8 +112,9 @@ static bool take_lock(struct walrus_topic *topic, unsigned flags)
 enum walrus_code append_begin(struct walrus_topic *topic, unsigned flags, bool is_batch, struct append_turn *turn,
                               struct walrus_error *error)
 {
-    enum walrus_sync_mode mode = topic_sync_policy(topic).mode;
-    turn->wait_durable = mode == WALRUS_SYNC_EACH || (flags & WALRUS_DURABLE) != 0;
+    bool is_replica = topic->log->is_replica;
+    enum walrus_sync_mode mode = is_replica ? WALRUS_SYNC_NONE : topic_sync_policy(topic).mode;
+    turn->wait_durable = mode == WALRUS_SYNC_EACH || ((flags & WALRUS_DURABLE) != 0 && !is_replica);
     turn->wake_flusher = mode == WALRUS_SYNC_EVERY;
     turn->prewrite = prewrite_for(mode, topic->log->io);
     turn->is_batch = is_batch;

@@ -2,4 +2,5 @@ on_backends += {
   'retention': [files('test_retention.c'), ['unit', 'threads']],
   'retention_age': [files('test_retention_age.c'), ['unit', 'threads']],
   'trim': [files('test_trim.c'), ['unit']],
+  'undo': [files('test_undo.c'), ['unit', 'threads']],
 }

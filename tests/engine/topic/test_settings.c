@@ -410,7 +410,7 @@ static void what_is_out_of_range_changes_nothing(void **state)
     walrus_topic_close(other);
     walrus_topic_close(topic);
     temp_log_close(temp);
-    temp->options.retention.mode = WALRUS_RETAIN_AGE + 1;
+    temp->options.retention.mode = WALRUS_RETAIN_DEFAULT + 1;
     FAILS(WALRUS_E_INVALID, temp_log_try_open(temp, &temp->log, &failure));
 }
 

@@ -1,0 +1,22 @@
+/* api_room.h - retrying a call that failed for lack of space, after freeing what undo keeps. */
+#ifndef WALRUS_API_API_ROOM_H
+#define WALRUS_API_API_ROOM_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include <walrus/walrus.h>
+
+#include "store/retain/janitor.h"
+
+/*
+ * Usage: `do code = call(&own); while (api_retry(log, &wanted, &code, &own));`. Returns whether to call again. With
+ * WALRUS_NONBLOCK in wanted->flags it may turn the result into WALRUS_E_WOULD_BLOCK instead.
+ */
+static inline bool api_retry(struct walrus_log *log, struct room_wanted *wanted, enum walrus_code *code,
+                             struct walrus_error *error)
+{
+    return *code == WALRUS_E_NO_SPACE && janitor_make_room(log, wanted, code, error);
+}
+
+#endif

@@ -1,0 +1,125 @@
+#include "store/retain/undo.h"
+
+#include <stdlib.h>
+
+#include "base/bytes.h"
+#include "store/topic/retention_notes.h"
+#include "store/topic/topic_table.h"
+
+#define MS_NS UINT64_C(1000000)
+#define MARGIN_SHARE 16u /* finding a horizon visits every topic, so each time frees at least this part */
+
+bool undo_applies_locked(const struct walrus_topic *topic)
+{
+    return topic->retention.mode == WALRUS_RETAIN_INHERIT && log_undo_is_on(topic->log) &&
+           log_retention_is_default(topic->log);
+}
+
+void undo_mark_locked(struct walrus_topic *topic, size_t count, uint64_t now_ns)
+{
+    while (topic->undo.block_count > count)
+        (void)retention_unmark_locked(topic, topic->blocks[topic->undo.block_count - 1]);
+    for (size_t i = topic->undo.block_count; i < count; i++) {
+        /* Distinct times let a horizon fall between any two blocks. */
+        uint64_t before_ns = i > 0 ? topic->blocks[i - 1]->consumed_ns : UNDO_EXPIRED_NS;
+        topic->blocks[i]->consumed_ns = max_u64(min_u64(now_ns, INT64_MAX), before_ns + 1);
+        atomic_fetch_add(&topic->log->undo.consumed_bytes, topic->blocks[i]->bytes);
+    }
+    topic->undo.block_count = count;
+}
+
+size_t undo_expired_locked(const struct walrus_topic *topic, uint64_t horizon_ns)
+{
+    uint64_t most = topic->log->options.topic_bytes_max;
+    uint64_t used = topic->block_bytes;
+    /* A replica cannot free anything in the middle of an append, so it keeps room ahead. */
+    if (topic->log->is_replica)
+        most -= most / 4;
+    size_t count = 0;
+    while (count < topic->undo.block_count &&
+           (topic->blocks[count]->consumed_ns <= max_u64(horizon_ns, UNDO_EXPIRED_NS) || (most > 0 && used > most)))
+        used -= topic->blocks[count++]->bytes;
+    return count;
+}
+
+static uint64_t time_limit_ns(const struct walrus_log *log)
+{
+    return log_undo_is_on(log) ? min_u64(atomic_load(&log->undo.time_ms), UINT64_MAX / MS_NS) * MS_NS : 0;
+}
+
+uint64_t undo_horizon_by_time(const struct walrus_log *log, uint64_t now_ns)
+{
+    uint64_t limit_ns = time_limit_ns(log);
+    return limit_ns == 0 ? UNDO_HELD_NS - 1 : now_ns - min_u64(now_ns, limit_ns);
+}
+
+uint64_t undo_expiry_ns(const struct walrus_log *log, uint64_t since_ns)
+{
+    return since_ns + min_u64(time_limit_ns(log), UINT64_MAX - since_ns);
+}
+
+struct kept {
+    uint64_t since_ns;
+    uint64_t bytes;
+};
+
+struct survey {
+    struct kept *items;
+    size_t count;
+    size_t capacity;
+};
+
+static bool survey_add(struct survey *survey, uint64_t since_ns, uint64_t bytes)
+{
+    if (survey->count == survey->capacity) {
+        size_t capacity = max_u64(survey->capacity * 2, 64);
+        struct kept *grown = realloc(survey->items, capacity * sizeof(*grown));
+        if (!grown)
+            return false;
+        survey->items = grown;
+        survey->capacity = capacity;
+    }
+    survey->items[survey->count++] = (struct kept){since_ns, bytes};
+    return true;
+}
+
+static enum walrus_code survey_topic(struct walrus_topic *topic, void *context, struct walrus_error *error)
+{
+    bool added = true;
+    pthread_mutex_lock(&topic->lock);
+    if (topic->undo.since_ns != 0 && topic->undo.since_ns != UNDO_HELD_NS)
+        added = survey_add(context, topic->undo.since_ns, topic->undo.bytes);
+    for (size_t i = 0; added && i < topic->undo.block_count; i++)
+        added = survey_add(context, topic->blocks[i]->consumed_ns, topic->blocks[i]->bytes);
+    pthread_mutex_unlock(&topic->lock);
+    return added ? WALRUS_OK : error_set(error, WALRUS_E_NO_MEMORY, 0, "out of memory");
+}
+
+static int by_time(const void *a, const void *b)
+{
+    uint64_t x = ((const struct kept *)a)->since_ns;
+    uint64_t y = ((const struct kept *)b)->since_ns;
+    return (x > y) - (x < y);
+}
+
+uint64_t undo_horizon_by_bytes(struct walrus_log *log, uint64_t bytes)
+{
+    struct survey survey = {0};
+    uint64_t horizon_ns = 0;
+    if (bytes > 0 && topic_table_each(&log->names, survey_topic, &survey, NULL) == WALRUS_OK && survey.count > 0) {
+        qsort(survey.items, survey.count, sizeof(*survey.items), by_time);
+        for (size_t i = 0; i < survey.count && bytes > 0; i++) {
+            horizon_ns = survey.items[i].since_ns;
+            bytes -= min_u64(bytes, survey.items[i].bytes);
+        }
+    }
+    free(survey.items);
+    return horizon_ns;
+}
+
+uint64_t undo_excess_bytes(const struct walrus_log *log, uint64_t wanted_bytes)
+{
+    uint64_t kept = log_undo_bytes(log);
+    uint64_t excess = max_u64(kept - min_u64(kept, atomic_load(&log->undo.bytes_max)), wanted_bytes);
+    return excess > 0 ? min_u64(max_u64(excess, kept / MARGIN_SHARE), kept) : 0;
+}

@@ -1,0 +1,299 @@
+/* test_undo.c - consumed entries and unlinked topics are kept for a while, and freed oldest first. */
+#include <walrus/walrus_inspect.h>
+#include <walrus/walrus_repair.h>
+
+#include "undoing.h"
+
+#define MIB (UINT64_C(1) << 20)
+#define BLOCK UINT64_C(4096)
+
+static void consumed_entries_stay_for_the_undo_time(void **state)
+{
+    struct temp_log *temp = undo_log(state, MIB);
+    struct walrus_topic *topic = filled_topic(temp, "t", 30);
+    consume_to(topic, 30);
+    look_after_hours(temp, 0);
+    assert_keyed(topic, 0, 30);
+    assert_int_equal(undo_of(temp).consumed_bytes, 9 * BLOCK);
+
+    topic = reopen_topic(temp, topic, "t");
+    assert_int_equal(undo_of(temp).consumed_bytes, 9 * BLOCK);
+    consume_to(topic, 6); /* a rewind makes the rest unconsumed again */
+    look_after_hours(temp, 0);
+    assert_int_equal(info_of(topic).first_sequence, 0);
+    look_after_hours(temp, 2);
+    assert_int_equal(info_of(topic).first_sequence, 6);
+    assert_int_equal(undo_of(temp).consumed_bytes, 0);
+    walrus_topic_close(topic);
+    temp_log_close(temp);
+}
+
+static void the_janitor_expires_both_kinds_by_itself(void **state)
+{
+    struct temp_log *temp = undo_log(state, MIB);
+    struct walrus_topic *topic = filled_topic(temp, "t", 30);
+    walrus_topic_close(filled_topic(temp, "gone", 3));
+    consume_to(topic, 30);
+    assert_true(unlink_topic(temp, "gone"));
+    set_undo(temp, 150, MIB);
+    EVENTUALLY(info_of(topic).first_sequence == 27 && undo_of(temp).deleted_topics == 0);
+    walrus_topic_close(topic);
+    temp_log_close(temp);
+}
+
+static void an_explicit_retention_or_trim_keeps_nothing(void **state)
+{
+    struct temp_log *temp = undo_log(state, MIB);
+    struct walrus_topic *topic = filled_topic(temp, "t", 30);
+    consume_to(topic, 30);
+    OK(walrus_topic_trim(topic, 6, &failure));
+    assert_int_equal(info_of(topic).block_count, 8);
+    walrus_topic_close(topic);
+
+    temp->options.retention.mode = WALRUS_RETAIN_CONSUMED;
+    reopen(temp);
+    temp->options.retention.mode = WALRUS_RETAIN_INHERIT;
+    reopen(temp);
+    assert_false(undo_of(temp).default_retention);
+    topic = line_topic(temp, "t");
+    EVENTUALLY(info_of(topic).first_sequence == 27);
+
+    OK(walrus_log_configure(temp->log, NULL, &(struct walrus_retention){WALRUS_RETAIN_DEFAULT, 0}, &failure));
+    topic = reopen_topic(temp, topic, "t");
+    assert_true(undo_of(temp).default_retention);
+    append_keyed(topic, ENTRY_BYTES, 9);
+    consume_to(topic, 39);
+    look_after_hours(temp, 0);
+    assert_int_equal(info_of(topic).first_sequence, 27);
+
+    struct walrus_topic_settings all = {.retention.mode = WALRUS_RETAIN_ALL};
+    OK(walrus_topic_configure(topic, &all, WALRUS_SET_RETENTION, &failure));
+    look_after_hours(temp, 2);
+    assert_int_equal(info_of(topic).first_sequence, 27);
+    assert_int_equal(undo_of(temp).consumed_bytes, 0);
+    walrus_topic_close(topic);
+    temp_log_close(temp);
+}
+
+static void the_byte_limit_frees_the_oldest_first(void **state)
+{
+    struct temp_log *temp = undo_log(state, 12 * BLOCK);
+    struct walrus_topic *first = filled_topic(temp, "first", 15);
+    struct walrus_topic *last = filled_topic(temp, "last", 21);
+    walrus_topic_close(filled_topic(temp, "middle", 12));
+    walrus_topic_close(filled_topic(temp, "huge", 60));
+    consume_to(first, 15);
+    look_after_hours(temp, 0);
+    assert_true(unlink_topic(temp, "middle"));
+    assert_false(unlink_topic(temp, "huge"));
+    consume_to(last, 21);
+    look_after_hours(temp, 0);
+    assert_int_equal(info_of(first).first_sequence, 2 * BLOCK_ENTRIES);
+    assert_int_equal(undo_of(temp).deleted_topics, 1);
+
+    append_keyed(last, ENTRY_BYTES, 9);
+    consume_to(last, 30);
+    look_after_hours(temp, 0);
+    assert_int_equal(undo_of(temp).deleted_topics, 0);
+    assert_int_equal(info_of(last).first_sequence, 0);
+    walrus_topic_close(first);
+    walrus_topic_close(last);
+    temp_log_close(temp);
+}
+
+static void a_topic_returns_with_settings_and_cursors(void **state)
+{
+    struct temp_log *temp = undo_log(state, MIB);
+    struct walrus_node node;
+    OK(walrus_namespace_create(temp->log, "dir", &(struct walrus_attributes){0750, 5, 6}, &failure));
+    struct walrus_topic *topic = open_topic(temp, "dir/t", WALRUS_FRAMING_NUL, WALRUS_SYNC_EVERY);
+    append_keyed(topic, ENTRY_BYTES, 10);
+    consume_to(topic, 4);
+    assert_true(unlink_topic(temp, "dir/t"));
+    FAILS(WALRUS_E_DELETED, walrus_append(topic, "x", 1, 0, NULL, &failure));
+    walrus_topic_close(topic);
+    walrus_topic_close(line_topic(temp, "dir/t")); /* an empty successor must not hide it */
+    assert_true(unlink_topic(temp, "dir/t"));
+    OK(walrus_namespace_remove(temp->log, "dir", &failure));
+    reopen(temp);
+    FAILS(WALRUS_E_NOT_FOUND, walrus_lookup(temp->log, "dir", &node, &failure));
+
+    OK(walrus_topic_restore(temp->log, "dir/t", 0, NULL, &failure));
+    FAILS(WALRUS_E_EXISTS, walrus_topic_restore(temp->log, "dir/t", 0, NULL, &failure));
+    reopen(temp);
+    OK(walrus_lookup(temp->log, "dir", &node, &failure));
+    assert_memory_equal(&node.attributes, (&(struct walrus_attributes){0750, 5, 6}), sizeof(node.attributes));
+    topic = line_topic(temp, "dir/t");
+    assert_keyed(topic, 0, 10);
+    assert_int_equal(info_of(topic).settings.framing, WALRUS_FRAMING_NUL);
+    assert_int_equal(info_of(topic).settings.sync.interval_ms, 50);
+    struct walrus_cursor *cursor = cursor_on(topic, NULL);
+    assert_int_equal(cursor_position(cursor), 4);
+    OK(walrus_cursor_close(cursor, &failure));
+    walrus_topic_close(topic);
+    temp_log_close(temp);
+}
+
+static uint32_t catalog_features(const struct temp_log *temp)
+{
+    uint8_t features;
+    file_read(temp, "catalog", &features, 1, 16);
+    return features;
+}
+
+static void restore_as_and_purge(void **state)
+{
+    struct temp_log *temp = undo_log(state, MIB);
+    uint64_t purged = 0;
+    struct walrus_topic *topic = filled_topic(temp, "t", 10);
+    assert_int_equal(catalog_features(temp), FORMAT_INCOMPATIBLE);
+    assert_true(unlink_topic(temp, "t"));
+    assert_true(catalog_features(temp) & FORMAT_UNLINKED);
+    walrus_topic_close(filled_topic(temp, "t", 2));
+    OK(walrus_topic_restore(temp->log, NULL, info_of(topic).id, "a/much/longer/name", &failure));
+    assert_string_equal(walrus_topic_name(topic), "a/much/longer/name");
+    append_keyed(topic, ENTRY_BYTES, 10);
+    walrus_topic_close(topic);
+
+    assert_true(unlink_topic(temp, "t"));
+    OK(walrus_topic_purge(temp->log, "t", 0, &purged, &failure));
+    assert_int_equal(purged, 1);
+    FAILS(WALRUS_E_NOT_FOUND, walrus_topic_purge(temp->log, "t", 0, NULL, &failure));
+    FAILS(WALRUS_E_NOT_FOUND, walrus_topic_restore(temp->log, "t", 0, NULL, &failure));
+    assert_int_equal(log_info_of(temp).block_count, 7);
+    reopen(temp);
+    assert_int_equal(catalog_features(temp), FORMAT_INCOMPATIBLE);
+    reopen(temp);
+    assert_int_equal(undo_of(temp).settings.time_ms, HOUR_MS);
+    topic = line_topic(temp, "a/much/longer/name");
+    assert_keyed(topic, 0, 20);
+    walrus_topic_close(topic);
+    temp_log_close(temp);
+}
+
+static void a_full_disk_takes_what_undo_keeps(void **state)
+{
+    static const char data[ENTRY_BYTES];
+    temp_limit_disk(*state, MIB / 2);
+    struct temp_log *temp = undo_log(state, 100 * MIB);
+    walrus_topic_close(filled_topic(temp, "old", 60));
+    assert_true(unlink_topic(temp, "old"));
+    struct walrus_topic *topic = line_topic(temp, "t");
+    for (uint64_t end = 30; end <= 900; end += 30) {
+        append_keyed(topic, ENTRY_BYTES, 27);
+        OK(append_even_batch(topic, ENTRY_BYTES, 3));
+        consume_to(topic, end);
+    }
+    assert_int_equal(undo_of(temp).deleted_topics, 0);
+    assert_in_range(info_of(topic).first_sequence, 500, 750);
+
+    enum walrus_code code;
+    while ((code = walrus_append(topic, data, sizeof(data), WALRUS_NONBLOCK, NULL, NULL)) != WALRUS_E_NO_SPACE)
+        assert_true(code == WALRUS_OK || code == WALRUS_E_WOULD_BLOCK);
+    assert_int_equal(undo_of(temp).consumed_bytes, 0);
+    assert_in_range(info_of(topic).first_sequence, 900 - BLOCK_ENTRIES, 900);
+    walrus_topic_close(topic);
+    (void)unlink_topic(temp, "t");
+    walrus_topic_close(filled_topic(temp, "next", 200));
+    temp_log_close(temp);
+}
+
+static void a_quota_takes_only_from_its_own_topic(void **state)
+{
+    static const char data[ENTRY_BYTES];
+    ((struct temp_log *)*state)->options.topic_bytes_max = 16 * BLOCK;
+    struct temp_log *temp = undo_log(state, MIB);
+    walrus_topic_close(filled_topic(temp, "old", 6));
+    assert_true(unlink_topic(temp, "old"));
+    struct walrus_topic *topic = line_topic(temp, "t");
+    for (uint64_t end = 20; end <= 200; end += 20) {
+        append_keyed(topic, ENTRY_BYTES, 20);
+        consume_to(topic, end);
+    }
+    assert_in_range(info_of(topic).block_count, 15, 17);
+    while (walrus_append(topic, data, sizeof(data), 0, NULL, &failure) == WALRUS_OK)
+        ;
+    assert_int_equal(failure.system_errno, EDQUOT);
+    assert_int_equal(info_of(topic).first_sequence, 198);
+    assert_int_equal(undo_of(temp).deleted_topics, 1);
+    walrus_topic_close(topic);
+    temp_log_close(temp);
+}
+
+static void a_lost_restore_record_loses_no_topic(void **state)
+{
+    NEEDS_FILES((struct temp_log *)*state, "repair works on a directory");
+    struct temp_log *temp = undo_log(state, MIB);
+    walrus_topic_close(filled_topic(temp, "t", 10));
+    assert_true(unlink_topic(temp, "t"));
+    OK(walrus_topic_restore(temp->log, "t", 0, "restored", &failure));
+    walrus_topic_close(filled_topic(temp, "later", 1));
+    temp_log_close(temp);
+    file_flip(temp, "catalog", file_find(temp, "catalog", "restored", 8), 1);
+    for (int repaired = 0; repaired < 2; repaired++) {
+        if (repaired)
+            OK(walrus_repair(temp->options.data_dir, NULL, 0, NULL, NULL, NULL, &failure));
+        temp_log_open(temp);
+        look_after_hours(temp, 2);
+        assert_int_equal(undo_of(temp).deleted_topics, 1);
+        temp_log_close(temp);
+    }
+    assert_true(catalog_features(temp) & FORMAT_UNLINKED);
+}
+
+static void repair_rebuilds_a_header_with_the_former_name(void **state)
+{
+    NEEDS_FILES((struct temp_log *)*state, "repair works on a directory");
+    struct temp_log *temp = undo_log(state, MIB);
+    walrus_topic_close(filled_topic(temp, "t", 10));
+    assert_true(unlink_topic(temp, "t"));
+    OK(walrus_topic_restore(temp->log, "t", 0, "a-much-longer-name", &failure));
+    temp_log_close(temp);
+    file_write(temp, "segment-0000000000000001", "overwritten", 11, 2 * BLOCK + 20);
+    OK(walrus_repair(temp->options.data_dir, NULL, 0, NULL, NULL, NULL, &failure));
+    temp_log_open(temp);
+    struct walrus_topic *topic = line_topic(temp, "a-much-longer-name");
+    assert_keyed(topic, 0, 10);
+    walrus_topic_close(topic);
+    temp_log_close(temp);
+}
+
+static int join_topic_names(enum walrus_name_kind kind, const char *name, void *context)
+{
+    size_t used = strlen(context);
+    if (kind == WALRUS_NAME_TOPIC)
+        snprintf((char *)context + used, 100 - used, "%s ", name);
+    return 0;
+}
+
+static void offline_names_follow_unlink_and_restore(void **state)
+{
+    NEEDS_FILES((struct temp_log *)*state, "the names are read from a directory");
+    struct temp_log *temp = undo_log(state, MIB);
+    char names[100] = "";
+    walrus_topic_close(line_topic(temp, "a"));
+    walrus_topic_close(line_topic(temp, "b"));
+    assert_true(unlink_topic(temp, "a") && unlink_topic(temp, "b"));
+    OK(walrus_topic_restore(temp->log, "a", 0, "c", &failure));
+    temp_log_close(temp);
+    OK(walrus_inspect_names(temp->options.data_dir, NULL, join_topic_names, names, &failure));
+    assert_string_equal(names, "c ");
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        LOG_TEST(consumed_entries_stay_for_the_undo_time),
+        LOG_TEST(the_janitor_expires_both_kinds_by_itself),
+        LOG_TEST(an_explicit_retention_or_trim_keeps_nothing),
+        LOG_TEST(the_byte_limit_frees_the_oldest_first),
+        LOG_TEST(a_topic_returns_with_settings_and_cursors),
+        LOG_TEST(restore_as_and_purge),
+        LOG_TEST(a_full_disk_takes_what_undo_keeps),
+        LOG_TEST(a_quota_takes_only_from_its_own_topic),
+        LOG_TEST(a_lost_restore_record_loses_no_topic),
+        LOG_TEST(repair_rebuilds_a_header_with_the_former_name),
+        LOG_TEST(offline_names_follow_unlink_and_restore),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
