@@ -1,4 +1,17 @@
-fs_sources = files('mount_watch.c', 'reclaim.c', 'reload.c', 'stale_nodes.c')
+fs_sources = files(
+  '../service/text/mount_table.c',
+  'data_dir.c',
+  'extension.c',
+  'metrics_http.c',
+  'mount_watch.c',
+  'mounted.c',
+  'reclaim.c',
+  'reload.c',
+  'restart.c',
+  'serve.c',
+  'server.c',
+  'stale_nodes.c',
+)
 subdir('process')
 subdir('transport')
 subdir('state')
@@ -7,7 +20,7 @@ subdir('ops')
 
 seccomp = dependency('libseccomp', version: '>=2.5.2', required: get_option('seccomp'))
 fuse = declare_dependency(dependencies: dependency('fuse3', version: '>=3.14'), compile_args: '-DFUSE_USE_VERSION=314')
-fs_dependencies = [service_dep, fuse, threads, uring, seccomp]
+fs_dependencies = [service_dep, fuse, threads, uring, seccomp, microhttpd]
 fs_arguments = seccomp.found() ? ['-DWALRUSFS_SECCOMP'] : []
 
 # Everything but main(), so that tests and benchmarks can link the parts that they need.

@@ -14,6 +14,7 @@
 
 #include <pthread.h>
 #include <stdbool.h>
+#include <sys/types.h>
 
 struct waiting_list;
 
@@ -21,7 +22,7 @@ struct mount_watch {
     struct waiting_list *waitings;
     void (*on_read_only)(void *context, bool read_only);
     void *context;
-    char device[32]; /* of the mount, as /proc/self/mountinfo writes it */
+    dev_t device;    /* of the mount */
     int mounts_fd;   /* readable as POLLPRI when mounts come or go */
     int stop_fds[2]; /* a pipe: closed to end the thread */
     bool started;

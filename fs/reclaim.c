@@ -37,7 +37,7 @@ static void give_back(struct reclaim *reclaim)
     loop_free_spares(&fs->transport.loop);
     stale_nodes_prune(&reclaim->stale_nodes, fs);
     topic_uses_forget_ended(&fs->uses);
-    walrus_log_release_memory(fs->log);
+    service_log_release_memory(fs->log);
 #ifdef __GLIBC__
     (void)malloc_trim(0); /* free() gives back only what lies at the end of an arena */
 #endif

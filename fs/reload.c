@@ -4,8 +4,11 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "fs/process/options.h"
+#include <walrus/walrus_undo.h>
+
+#include "fs/process/command_line.h"
 #include "fs/process/report.h"
+#include "service/core/service.h"
 
 /* Lists of names, for the report. */
 struct changes {
@@ -35,10 +38,13 @@ static void take(struct fs_options *options, const struct fs_options *fresh, str
     if (atomic_exchange(&options->show_control_files, fresh->show_control_files) != fresh->show_control_files) {
         add(changes->taken, "showctl");
     }
+    if (atomic_exchange(&options->batch_uring, fresh->batch_uring) != fresh->batch_uring) {
+        add(changes->taken, "batch_io");
+    }
 }
 
 /* What topics without settings of their own go by. Who names no retention leaves it as it is. */
-static void take_for_log(struct walrus_log *log, struct walrus_options *options, const struct walrus_options *fresh,
+static void take_for_log(struct service *log, struct walrus_options *options, const struct walrus_options *fresh,
                          struct changes *changes)
 {
     struct walrus_error error;
@@ -46,18 +52,25 @@ static void take_for_log(struct walrus_log *log, struct walrus_options *options,
     bool retains =
         fresh->retention.mode != WALRUS_RETAIN_INHERIT &&
         (options->retention.mode != fresh->retention.mode || options->retention.limit != fresh->retention.limit);
-    if (synced && walrus_log_configure(log, &fresh->sync, NULL, &error) == WALRUS_OK) {
+    if (synced && service_log_configure(log, &fresh->sync, NULL, &error) == WALRUS_OK) {
         options->sync = fresh->sync;
         add(changes->taken, "sync");
     } else if (synced) {
-        report("sync: %s", error.message);
+        report("cannot change sync: %s", error.message);
     }
-    if (retains && walrus_log_configure(log, NULL, &fresh->retention, &error) == WALRUS_OK) {
+    if (retains && service_log_configure(log, NULL, &fresh->retention, &error) == WALRUS_OK) {
         options->retention = fresh->retention;
         add(changes->taken, "retention");
     } else if (retains) {
-        report("retention: %s", error.message);
+        report("cannot change retention: %s", error.message);
     }
+}
+
+bool reload_undo(struct service *service, const struct fs_options *options)
+{
+    (void)service;
+    (void)options;
+    return false;
 }
 
 static void compare(const struct fs_options *options, const struct fs_options *fresh, struct changes *changes)
@@ -101,31 +114,42 @@ static void compare(const struct fs_options *options, const struct fs_options *f
     if (texts_differ(log->instance_key, fresh_log->instance_key)) {
         add(changes->waiting, "key");
     }
+    if (options->guard_mountpoint != fresh->guard_mountpoint) {
+        add(changes->waiting, "guard");
+    }
+    if (texts_differ(options->metrics_address, fresh->metrics_address)) {
+        add(changes->waiting, "metrics");
+    }
 }
 
 /* A file that is gone is as good as an empty one, but a typing error in its name must not look like success. */
 static void report_changes(const struct fs_options *fresh, const struct changes *changes)
 {
     const char *path = fresh->config_text != NULL ? fresh->config_text : CONFIG_DEFAULT_PATH;
-    const char *state = fresh->has_config ? "was read again" : "is not there";
+    const char *state = fresh->has_config ? "was reloaded" : "does not exist";
     if (strcmp(path, "none") == 0) {
         path = "-o config=none:";
-        state = "no configuration file to read again";
+        state = "no configuration file to reload";
     }
-    report_note("%s %s; in force now: %s; with the next mount: %s", path, state,
-                changes->taken[0] != '\0' ? changes->taken : "nothing new",
-                changes->waiting[0] != '\0' ? changes->waiting : "nothing more");
+    report_note("%s %s; changed now: %s; needs a new mount: %s", path, state,
+                changes->taken[0] != '\0' ? changes->taken : "nothing",
+                changes->waiting[0] != '\0' ? changes->waiting : "nothing");
 }
 
-void reload_options(struct walrus_log *log, struct fs_options *options, char *errors, size_t errors_size)
+void reload_options(struct service *log, struct fs_options *options, char *errors, size_t errors_size)
 {
     report_copy_to(errors, errors_size);
     struct fs_options fresh;
     struct changes changes = {0};
     if (options_parse_again(&fresh, options) != OPTIONS_OK) {
-        report("the configuration file has an error: nothing is changed");
+        report("the configuration file has an error, so nothing was changed");
     } else {
         take_for_log(log, &options->log, &fresh.log, &changes);
+        if (reload_undo(log, &fresh)) {
+            add(changes.taken, "undo");
+        }
+        options->undo_ms = fresh.undo_ms;
+        options->undo_bytes = fresh.undo_bytes;
         take(options, &fresh, &changes);
         compare(options, &fresh, &changes);
         report_changes(&fresh, &changes);

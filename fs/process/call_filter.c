@@ -55,7 +55,23 @@ static const int never_needed[] = {
     SCMP_SYS(execveat),
 };
 
-static int fill(scmp_filter_ctx filter)
+static int refuse_sockets(scmp_filter_ctx filter, enum scmp_compare comparison, unsigned family)
+{
+    return -seccomp_rule_add(filter, SCMP_ACT_ERRNO(EPERM), SCMP_SYS(socket), 1, SCMP_A0(comparison, family));
+}
+
+static int allow_only_network_sockets(scmp_filter_ctx filter)
+{
+    int status = refuse_sockets(filter, SCMP_CMP_GT, AF_NETLINK);
+    for (unsigned family = 0; family < AF_NETLINK && status == 0; family++) {
+        if (family != AF_UNIX && family != AF_INET && family != AF_INET6) {
+            status = refuse_sockets(filter, SCMP_CMP_EQ, family);
+        }
+    }
+    return status;
+}
+
+static int fill(scmp_filter_ctx filter, bool connects)
 {
     /* The kernel would else slow down the whole process on some CPUs, as if it ran programs of strangers. */
     (void)seccomp_attr_set(filter, SCMP_FLTATR_CTL_SSB, 1);
@@ -63,18 +79,19 @@ static int fill(scmp_filter_ctx filter)
     for (size_t i = 0; i < COUNT(never_needed) && status == 0; i++) {
         status = -seccomp_rule_add(filter, SCMP_ACT_ERRNO(EPERM), never_needed[i], 0);
     }
-    return status != 0
-               ? status
-               : -seccomp_rule_add(filter, SCMP_ACT_ERRNO(EPERM), SCMP_SYS(socket), 1, SCMP_A0(SCMP_CMP_NE, AF_UNIX));
+    if (status != 0) {
+        return status;
+    }
+    return connects ? allow_only_network_sockets(filter) : refuse_sockets(filter, SCMP_CMP_NE, AF_UNIX);
 }
 
-int call_filter_start(void)
+int call_filter_start(bool connects)
 {
     scmp_filter_ctx filter = seccomp_init(SCMP_ACT_ALLOW);
     if (filter == NULL) {
         return ENOMEM;
     }
-    int status = fill(filter);
+    int status = fill(filter, connects);
     if (status == 0) {
         status = -seccomp_load(filter);
     }
@@ -84,8 +101,9 @@ int call_filter_start(void)
 
 #else
 
-int call_filter_start(void)
+int call_filter_start(bool connects)
 {
+    (void)connects;
     return ENOPKG;
 }
 

@@ -9,8 +9,10 @@
 #ifndef WALRUSFS_CALL_FILTER_H
 #define WALRUSFS_CALL_FILTER_H
 
+#include <stdbool.h>
+
 /* To be called before the first thread is started, with no_new_privs set. 0 or an errno; ENOPKG: built without
- * libseccomp. */
-int call_filter_start(void);
+ * libseccomp. `connects` allows IPv4, IPv6 and, for resolving names, netlink sockets. */
+int call_filter_start(bool connects);
 
 #endif

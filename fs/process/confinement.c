@@ -11,6 +11,10 @@
 #ifndef LANDLOCK_ACCESS_FS_TRUNCATE
 #define LANDLOCK_ACCESS_FS_TRUNCATE (1ULL << 14)
 #endif
+#ifndef LANDLOCK_ACCESS_FS_REFER
+#define LANDLOCK_ACCESS_FS_REFER (1ULL << 13)
+#endif
+#define FIRST_VERSION_WITH_REFER 2
 #define FIRST_VERSION_WITH_TRUNCATE 3
 
 /* Moving to another directory is refused by every ruleset that does not allow for it. */
@@ -34,19 +38,20 @@ static int allow(int ruleset, const char *path, uint64_t access)
     return status;
 }
 
-int confine_writes_to(const char *directory)
+int confine_writes_to(const char *directory, bool moves_files)
 {
     long version = syscall(SYS_landlock_create_ruleset, NULL, 0, LANDLOCK_CREATE_RULESET_VERSION);
     if (version < 0) {
         return errno;
     }
     uint64_t truncating = version >= FIRST_VERSION_WITH_TRUNCATE ? LANDLOCK_ACCESS_FS_TRUNCATE : 0;
-    struct landlock_ruleset_attr attributes = {.handled_access_fs = WRITING | NOWHERE | truncating};
+    uint64_t moving = moves_files && version >= FIRST_VERSION_WITH_REFER ? LANDLOCK_ACCESS_FS_REFER : 0;
+    struct landlock_ruleset_attr attributes = {.handled_access_fs = WRITING | NOWHERE | truncating | moving};
     int ruleset = (int)syscall(SYS_landlock_create_ruleset, &attributes, sizeof attributes, 0);
     if (ruleset < 0) {
         return errno;
     }
-    int status = allow(ruleset, directory, WRITING | truncating);
+    int status = allow(ruleset, directory, WRITING | truncating | moving);
     if (status == 0) {
         /* For what is to go nowhere, once the daemon has left its terminal; without it that stays as it is. */
         (void)allow(ruleset, "/dev/null", LANDLOCK_ACCESS_FS_WRITE_FILE | truncating);

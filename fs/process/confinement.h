@@ -8,8 +8,10 @@
 #ifndef WALRUSFS_CONFINEMENT_H
 #define WALRUSFS_CONFINEMENT_H
 
+#include <stdbool.h>
+
 /* To be called before the first thread is started, with no_new_privs set. 0, or an errno: ENOSYS, EOPNOTSUPP: the
- * kernel has no Landlock. */
-int confine_writes_to(const char *directory);
+ * kernel has no Landlock. `moves_files` allows renaming and linking between subdirectories, from Linux 5.19 on. */
+int confine_writes_to(const char *directory, bool moves_files);
 
 #endif

@@ -33,7 +33,7 @@ static void wait_for_child(pid_t child, int fd)
         /* Ending well before it was ready: somebody unmounted at once. */
         _exit(WEXITSTATUS(status));
     }
-    report("ended by signal %d before the mount answered", WIFSIGNALED(status) ? WTERMSIG(status) : 0);
+    report("the daemon was killed by signal %d while it was starting", WIFSIGNALED(status) ? WTERMSIG(status) : 0);
     _exit(EX_SOFTWARE);
 }
 

@@ -1,5 +1,6 @@
 #include "fs/process/guard.h"
 
+#include <errno.h>
 #include <fcntl.h>
 #include <libgen.h>
 #include <limits.h>
@@ -8,15 +9,23 @@
 #include <signal.h>
 #include <stdbool.h>
 #include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
 #include <sys/ioctl.h>
 #include <sys/socket.h>
+#include <sys/stat.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
 #include <sys/xattr.h>
 #include <unistd.h>
 
+#include "fs/process/report.h"
+
 /* On a directory that is immutable by our doing. */
 #define GUARDED_XATTR "trusted.walrusfs.guarded"
+/* On a directory whose write permissions we took away: its former mode, in octal. */
+#define MODE_XATTR "user.walrusfs.guarded_mode"
+#define WRITE_BITS (S_IWUSR | S_IWGRP | S_IWOTH)
 
 /* What lies below the mount: a copy of the mount around it has no other in it. */
 static int open_below(const char *mountpoint)
@@ -59,7 +68,7 @@ static void unlock(int below)
 }
 
 /* A byte raises the guard, and is answered; it ends when nobody holds the other end any more. */
-static void stand(const char *mountpoint, int fd)
+static void stand(const char *mountpoint, int fd, bool stays)
 {
     char byte;
     if (read(fd, &byte, 1) != 1) {
@@ -73,7 +82,88 @@ static void stand(const char *mountpoint, int fd)
         while (read(fd, &byte, 1) > 0) {
         }
     }
-    unlock(below);
+    if (!stays) {
+        unlock(below);
+    }
+}
+
+static bool is_immutable(int directory)
+{
+    int flags;
+    return ioctl(directory, FS_IOC_GETFLAGS, &flags) == 0 && (flags & FS_IMMUTABLE_FL) != 0;
+}
+
+/* 0 or an errno. */
+static int remove_write_permissions(int directory)
+{
+    struct stat st;
+    char mode[8];
+    if (fstat(directory, &st) != 0) {
+        return errno;
+    }
+    if ((st.st_mode & WRITE_BITS) == 0) {
+        return 0;
+    }
+    /* Without the attribute the next mount could not give the permissions back. */
+    int length = snprintf(mode, sizeof mode, "%o", st.st_mode & ALLPERMS);
+    bool done = fsetxattr(directory, MODE_XATTR, mode, (size_t)length, 0) == 0 &&
+                fchmod(directory, st.st_mode & ALLPERMS & ~WRITE_BITS) == 0;
+    return done ? 0 : errno;
+}
+
+static void restore_write_permissions(int directory)
+{
+    struct stat st;
+    char mode[8] = "";
+    if (fgetxattr(directory, MODE_XATTR, mode, sizeof mode - 1) <= 0 || fstat(directory, &st) != 0) {
+        return;
+    }
+    /* Whoever could write to the directory could have set the attribute, so it must not widen a mode that we did not narrow. */
+    mode_t former = (mode_t)strtoul(mode, NULL, 8);
+    if ((st.st_mode & WRITE_BITS) != 0 || fchmod(directory, (st.st_mode & ALLPERMS) | (former & WRITE_BITS)) == 0) {
+        (void)fremovexattr(directory, MODE_XATTR);
+    }
+}
+
+void guard_set(const char *mountpoint)
+{
+    int directory = open(mountpoint, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    int status = directory < 0 ? errno : 0;
+    if (directory >= 0 && !is_immutable(directory) && !lock(directory)) {
+        int refusal = errno;
+        status = remove_write_permissions(directory);
+        if (status == 0 && geteuid() == 0) {
+            report_note("-o guard: cannot make %s immutable (%s), so root can still write to it while nothing is mounted",
+                        mountpoint, strerror(refusal));
+        }
+    }
+    if (status != 0) {
+        report("-o guard: cannot protect %s: %s; programs can write to it while nothing is mounted", mountpoint,
+               strerror(status));
+    }
+    if (directory >= 0) {
+        close(directory);
+    }
+}
+
+int guard_before_mount(const char *mountpoint)
+{
+    int below = open(mountpoint, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (below >= 0) {
+        restore_write_permissions(below);
+    }
+    return below;
+}
+
+void guard_after_mount(int below, bool stays)
+{
+    if (below < 0) {
+        return;
+    }
+    if (stays && !is_immutable(below) && !lock(below)) {
+        (void)remove_write_permissions(below);
+    }
+    close(below);
 }
 
 void guard_clear(const char *mountpoint)
@@ -85,7 +175,7 @@ void guard_clear(const char *mountpoint)
     }
 }
 
-int guard_begin(const char *mountpoint)
+int guard_begin(const char *mountpoint, bool stays)
 {
     int ends[2];
     if (geteuid() != 0 || socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends) != 0) {
@@ -97,7 +187,7 @@ int guard_begin(const char *mountpoint)
             setsid();
             signal(SIGTERM, SIG_IGN);
             close(ends[0]);
-            stand(mountpoint, ends[1]);
+            stand(mountpoint, ends[1], stays);
         }
         _exit(0);
     }

@@ -1,8 +1,10 @@
 fs_sources += files(
   'call_filter.c',
+  'command_line.c',
   'confinement.c',
   'daemon.c',
   'guard.c',
+  'listener.c',
   'mounter.c',
   'mountpoint.c',
   'notify.c',
@@ -10,5 +12,7 @@ fs_sources += files(
   'options.c',
   'report.c',
   'sandbox.c',
+  'spawn.c',
+  'stand_in.c',
   'workers.c',
 )

@@ -5,6 +5,7 @@
 #include <linux/capability.h>
 #include <poll.h>
 #include <signal.h>
+#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/prctl.h>
@@ -24,7 +25,9 @@
 #define LOOK_MS 20
 
 /* What it is told, each a byte. */
-enum order { ORDER_MOUNT, ORDER_RESTORE, ORDER_UNMOUNT, ORDER_END };
+enum order { ORDER_MOUNT, ORDER_RESTORE, ORDER_UNMOUNT, ORDER_END, ORDER_SPAWN };
+
+#define SPAWN_FDS_MAX 3
 
 #define ANSWER_RESTORED 255 /* no exit code */
 #define RESTORE_MS 5000
@@ -75,6 +78,33 @@ static int receive_answer(int fd, int *device_fd)
     return got == 1 ? code : -1;
 }
 
+/* libfuse says it in pieces. */
+static char said_by_libfuse[1000];
+
+static void keep_what_is_said(enum fuse_log_level level, const char *format, va_list arguments)
+{
+    size_t length = strlen(said_by_libfuse);
+    (void)level;
+    vsnprintf(said_by_libfuse + length, sizeof said_by_libfuse - length, format, arguments);
+}
+
+struct fuse_session *mounter_create_session(const struct fs_options *options, const struct fuse_lowlevel_ops *operations,
+                                            void *context)
+{
+    struct fuse_args arguments = FUSE_ARGS_INIT(options->fuse.argc, options->fuse.argv); /* libfuse makes a copy */
+    said_by_libfuse[0] = '\0';
+    fuse_set_log_func(keep_what_is_said);
+    struct fuse_session *session = fuse_session_new(&arguments, operations, sizeof *operations, context);
+    fuse_set_log_func(NULL);
+    fuse_opt_free_args(&arguments);
+    const char *text = said_by_libfuse;
+    text += strncmp(text, "fuse: ", 6) == 0 ? 6 : 0;
+    if (*text != '\0') {
+        report("%.*s (see walrusfs --help)", (int)strcspn(text, "\n"), text);
+    }
+    return session;
+}
+
 static int mount_now(const struct fs_options *options, struct fuse_session *session)
 {
     guard_raise(options->guard);
@@ -82,13 +112,15 @@ static int mount_now(const struct fs_options *options, struct fuse_session *sess
     if (code == 0) {
         code = mountpoint_is_where_it_was(options->mountpoint);
     }
+    int below = code == 0 ? guard_before_mount(options->mountpoint) : -1;
     if (code == 0 && fuse_session_mount(session, options->mountpoint) != 0) {
         report("cannot mount on %s%s", options->mountpoint,
                prctl(PR_CAPBSET_READ, CAP_SYS_ADMIN) == 0
-                   ? ": nobody here has CAP_SYS_ADMIN, which mounting needs; a container gets it by --cap-add SYS_ADMIN"
+                   ? ": mounting needs CAP_SYS_ADMIN; start the container with --cap-add SYS_ADMIN"
                    : "");
         code = EX_UNAVAILABLE;
     }
+    guard_after_mount(below, options->guard_mountpoint);
     guard_end(options->guard);
     return code;
 }
@@ -128,29 +160,74 @@ static void see_it_die(const char *mountpoint)
     }
 }
 
-/* Restores the daemon's threads as often as it asks, until another order comes. False: it has died. */
-static bool await_last_order(int fd, pid_t daemon, void (*restore_threads)(pid_t daemon), char *order)
+struct message {
+    char order;
+    pid_t sender; /* as the kernel says */
+    int fds[SPAWN_FDS_MAX];
+    size_t fd_count;
+};
+
+/* False: every daemon has closed the socket. */
+static bool receive_order(int fd, struct message *received)
 {
-    while (read(fd, order, 1) == 1) {
-        if (*order != ORDER_RESTORE) {
+    union {
+        struct cmsghdr header;
+        char bytes[CMSG_SPACE(sizeof(struct ucred)) + CMSG_SPACE(SPAWN_FDS_MAX * sizeof(int))];
+    } control;
+    struct iovec part = {&received->order, 1};
+    struct msghdr message = {
+        .msg_iov = &part, .msg_iovlen = 1, .msg_control = &control, .msg_controllen = sizeof control};
+    *received = (struct message){.fds = {-1, -1, -1}};
+    if (recvmsg(fd, &message, MSG_CMSG_CLOEXEC) != 1) {
+        return false;
+    }
+    for (struct cmsghdr *item = CMSG_FIRSTHDR(&message); item != NULL; item = CMSG_NXTHDR(&message, item)) {
+        if (item->cmsg_type == SCM_CREDENTIALS) {
+            struct ucred sender;
+            memcpy(&sender, CMSG_DATA(item), sizeof sender);
+            received->sender = sender.pid;
+        } else if (item->cmsg_type == SCM_RIGHTS && item->cmsg_len <= CMSG_LEN(sizeof received->fds)) {
+            received->fd_count = (item->cmsg_len - CMSG_LEN(0)) / sizeof(int);
+            memcpy(received->fds, CMSG_DATA(item), received->fd_count * sizeof(int));
+        }
+    }
+    return true;
+}
+
+/* Serves the daemon until it orders the end. False: it has died. */
+static bool await_last_order(const struct mounter *mounter, const struct fs_options *options, char *order)
+{
+    struct message message;
+    struct pollfd hangup = {.fd = mounter->fd};
+    while (receive_order(mounter->fd, &message)) {
+        *order = message.order;
+        if (*order == ORDER_SPAWN) {
+            spawn_successor(options, &(struct spawn_fds){message.fds[0], message.fds[1], message.fds[2]});
+        } else if (*order == ORDER_RESTORE) {
+            if (message.sender > 0 && poll(&hangup, 1, 0) == 0) { /* else the number may be somebody else's by now */
+                mounter->restore_threads(message.sender);
+            }
+            (void)send_answer(mounter->fd, ANSWER_RESTORED, -1);
+        } else {
             return true;
         }
-        if (getppid() == daemon) { /* else the number may be somebody else's by now */
-            restore_threads(daemon);
+        for (size_t i = 0; i < message.fd_count; i++) {
+            close(message.fds[i]);
         }
-        (void)send_answer(fd, ANSWER_RESTORED, -1);
     }
     return false;
 }
 
-static void stand_by(const struct fs_options *options, struct fuse_session *session, int fd, pid_t daemon,
-                     void (*restore_threads)(pid_t daemon))
+static void stand_by(const struct mounter *mounter, const struct fs_options *options)
 {
+    static const struct fuse_lowlevel_ops no_operations;
+    int fd = mounter->fd;
     char order;
     if (read(fd, &order, 1) != 1 || order != ORDER_MOUNT) {
         return;
     }
-    int code = mount_now(options, session);
+    struct fuse_session *session = mounter_create_session(options, &no_operations, NULL);
+    int code = session != NULL ? mount_now(options, session) : EX_USAGE;
     int device_fd = code == 0 ? fuse_session_fd(session) : -1;
     bool answered = send_answer(fd, (unsigned char)code, device_fd);
     if (code != 0) {
@@ -159,7 +236,7 @@ static void stand_by(const struct fs_options *options, struct fuse_session *sess
     let_go(options, device_fd, fd);
     if (!answered) {
         fuse_session_unmount(session);
-    } else if (!await_last_order(fd, daemon, restore_threads, &order)) {
+    } else if (!await_last_order(mounter, options, &order)) {
         see_it_die(options->mountpoint);
     } else if (order == ORDER_UNMOUNT) {
         fuse_session_unmount(session);
@@ -167,15 +244,14 @@ static void stand_by(const struct fs_options *options, struct fuse_session *sess
     }
 }
 
-int mounter_begin(struct mounter *mounter, struct fs_options *options, struct fuse_session *session,
-                  void (*restore_threads)(pid_t daemon))
+int mounter_begin(struct mounter *mounter, struct fs_options *options)
 {
+    const int on = 1;
     int ends[2];
     if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends) != 0) {
         return errno;
     }
-    pid_t daemon = getpid();
-    pid_t child = fork();
+    pid_t child = setsockopt(ends[1], SOL_SOCKET, SO_PASSCRED, &on, sizeof on) == 0 ? fork() : -1;
     if (child == 0) {
         setsid();
         signal(SIGHUP, SIG_IGN);
@@ -183,26 +259,46 @@ int mounter_begin(struct mounter *mounter, struct fs_options *options, struct fu
         signal(SIGTERM, SIG_IGN);
         prctl(PR_SET_NAME, "walrus-mounter");
         close(ends[0]);
-        stand_by(options, session, ends[1], daemon, restore_threads);
+        mounter->fd = ends[1];
+        stand_by(mounter, options);
         _exit(0);
     }
     int status = child < 0 ? errno : 0;
     close(ends[1]);
     guard_end(options->guard);
     options->guard = -1;
-    *mounter = (struct mounter){.fd = ends[0], .process = child, .restore_threads = restore_threads};
+    mounter->fd = status == 0 ? ends[0] : -1;
+    mounter->process = child;
     if (status != 0) {
         close(ends[0]);
     }
     return status;
 }
 
-void mounter_end(const struct mounter *mounter)
+void mounter_end(const struct mounter *mounter, bool unmount)
 {
-    (void)give_order(mounter, ORDER_END); /* closing is not enough: libfuse may have a second number of it */
+    /* Closing is not enough: libfuse may have a second number of it. */
+    (void)give_order(mounter, unmount ? ORDER_UNMOUNT : ORDER_END);
     close(mounter->fd);
-    while (waitpid(mounter->process, NULL, 0) < 0 && errno == EINTR) {
+    while (mounter->process > 0 && waitpid(mounter->process, NULL, 0) < 0 && errno == EINTR) {
     }
+}
+
+int mounter_spawn(const struct mounter *mounter, const struct spawn_fds *fds)
+{
+    const int numbers[SPAWN_FDS_MAX] = {fds->channel, fds->messages, fds->metrics};
+    size_t bytes = sizeof numbers - (fds->metrics < 0 ? sizeof(int) : 0);
+    union {
+        struct cmsghdr header;
+        char bytes[CMSG_SPACE(sizeof numbers)];
+    } control = {.bytes = {0}};
+    char order = ORDER_SPAWN;
+    struct iovec part = {&order, 1};
+    struct msghdr message = {
+        .msg_iov = &part, .msg_iovlen = 1, .msg_control = &control, .msg_controllen = CMSG_SPACE(bytes)};
+    control.header = (struct cmsghdr){CMSG_LEN(bytes), SOL_SOCKET, SCM_RIGHTS};
+    memcpy(CMSG_DATA(&control.header), numbers, bytes);
+    return sendmsg(mounter->fd, &message, MSG_NOSIGNAL) == 1 ? 0 : errno;
 }
 
 int mounter_mount(const struct mounter *mounter, struct fuse_session *session)
@@ -211,7 +307,7 @@ int mounter_mount(const struct mounter *mounter, struct fuse_session *session)
     int device_fd = -1;
     int code = give_order(mounter, ORDER_MOUNT) ? receive_answer(mounter->fd, &device_fd) : -1;
     if (code < 0 || (code == 0 && device_fd < 0)) {
-        report("cannot mount: the process that does it has ended");
+        report("cannot mount: the walrus-mounter process has exited");
         return EX_OSERR;
     }
     if (code == 0) {
@@ -256,6 +352,6 @@ void mounter_unmount(const struct mounter *mounter, struct fuse_session *session
     /* An open device would have the unmount wait for us. The number stays libfuse's, which closes it. */
     dup3(mounter->fd, device_fd, O_CLOEXEC);
     if (!gone && (!give_order(mounter, ORDER_UNMOUNT) || !await_unmount(mounter))) {
-        report("the process that takes the mount away has ended: run fusermount3 -u");
+        report("cannot unmount: the walrus-mounter process has exited; run fusermount3 -u on the mount point");
     }
 }

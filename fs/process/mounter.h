@@ -4,8 +4,8 @@
  * So the daemon itself needs no right to do either: it has given up CAP_SYS_ADMIN, and is under Landlock, which forbids
  * both, before it reads the first byte of the log or of a client; and where fusermount3 does it, which is set-user-ID,
  * the daemon can do without that, too. The mounter takes single bytes, and does these two things, once each. In
- * between it gives the daemon's threads their normal priority back (colocation.h), for which the daemon lacks the
- * right, too.
+ * between it gives the daemon's threads their normal priority back (colocation.h) and starts successors (spawn.h), for
+ * which the daemon lacks the rights, too. A successor inherits the socket, so one mounter serves a mount for its life.
  */
 #ifndef WALRUSFS_MOUNTER_H
 #define WALRUSFS_MOUNTER_H
@@ -15,21 +15,29 @@
 #include <fuse_lowlevel.h>
 
 #include "fs/process/options.h"
+#include "fs/process/spawn.h"
 
 struct mounter {
     int fd;
-    pid_t process;
+    pid_t process;                         /* 0 in a successor, whose child it is not */
     void (*restore_threads)(pid_t daemon); /* gives a process's threads their normal priority back */
 };
 
-/*
- * Makes the process, which may do all that the caller may now, and ends with it at the latest. options->guard is the
- * mounter's from now on. 0 or an errno.
- */
-int mounter_begin(struct mounter *mounter, struct fs_options *options, struct fuse_session *session,
-                  void (*restore_threads)(pid_t daemon));
+/* A session with the options that are left for libfuse. NULL after a reported failure. */
+struct fuse_session *mounter_create_session(const struct fs_options *options, const struct fuse_lowlevel_ops *operations,
+                                            void *context);
 
-void mounter_end(const struct mounter *mounter);
+/*
+ * Makes the process, which may do all that the caller may now, and ends with the last daemon at the latest. Set
+ * restore_threads first. options->guard is the mounter's from now on. 0 or an errno.
+ */
+int mounter_begin(struct mounter *mounter, struct fs_options *options);
+
+/* `unmount`: the mount is still there, and its device is closed. */
+void mounter_end(const struct mounter *mounter, bool unmount);
+
+/* Has a successor started. Any thread. 0 or an errno. */
+int mounter_spawn(const struct mounter *mounter, const struct spawn_fds *fds);
 
 /* Has it mount; `session` then has the device. 0, or a sysexits code with a message reported. */
 int mounter_mount(const struct mounter *mounter, struct fuse_session *session);

@@ -20,6 +20,7 @@
 #include <unistd.h>
 
 #include "fs/process/report.h"
+#include "service/text/mount_table.h"
 
 #define FUSE_DEVICE "/dev/fuse"
 
@@ -57,61 +58,6 @@ static char *absolute_path(const char *path)
     return resolved;
 }
 
-/* Undoes the octal escapes of /proc/self/mountinfo in place. */
-static void unescape(char *text)
-{
-    char *to = text;
-    for (const char *from = text; *from != '\0'; to++) {
-        unsigned value;
-        if (from[0] == '\\' && sscanf(from + 1, "%3o", &value) == 1 && strlen(from) >= 4) {
-            *to = (char)value;
-            from += 4;
-        } else {
-            *to = *from++;
-        }
-    }
-    *to = '\0';
-}
-
-/* The topmost mount at a path. */
-struct mount_found {
-    char type[64];
-    char source[PATH_MAX];
-};
-
-/* False if nothing is mounted there. */
-static bool find_mount(const char *path, struct mount_found *mount)
-{
-    FILE *table = fopen("/proc/self/mountinfo", "re");
-    char *line = NULL;
-    size_t capacity = 0;
-    bool found = false;
-    while (table != NULL && getline(&line, &capacity, table) > 0) {
-        char place[PATH_MAX];
-        if (sscanf(line, "%*s %*s %*s %*s %4095s", place) != 1) {
-            continue;
-        }
-        unescape(place);
-        const char *separator = strstr(line, " - ");
-        /* The last one that matches lies on top. */
-        if (strcmp(place, path) == 0 && separator != NULL &&
-            sscanf(separator, " - %63s %4095s", mount->type, mount->source) == 2) {
-            unescape(mount->source);
-            found = true;
-        }
-    }
-    free(line);
-    if (table != NULL) {
-        fclose(table);
-    }
-    return found;
-}
-
-static bool is_ours(const struct mount_found *mount)
-{
-    return strcmp(mount->type, "fuse.walrusfs") == 0;
-}
-
 static bool unmount_lazily(const char *path)
 {
     if (umount2(path, MNT_DETACH | UMOUNT_NOFOLLOW) == 0) {
@@ -147,7 +93,7 @@ int mountpoint_take_dead_away(const char *path)
     struct stat st;
     (void)unmount_lazily(path); /* fails, too, where a daemon that was told to end has just done that */
     if (look_at(path, &st) != 0 && is_death(errno)) {
-        report("%s: the daemon of the mount that lies there has died; run: fusermount3 -u %s", path, path);
+        report("cannot remove the dead mount on %s; run: fusermount3 -u %s", path, path);
         return EX_UNAVAILABLE;
     }
     return 0;
@@ -218,13 +164,13 @@ struct place {
     struct stat st;
     bool ours;
     bool dead;
-    struct mount_found found;
+    struct mount_entry found;
 };
 
 static void look(const char *path, struct place *place)
 {
     place->silence = look_at(path, &place->st) != 0 ? errno : 0;
-    place->ours = find_mount(path, &place->found) && is_ours(&place->found);
+    place->ours = mount_table_find(path, &place->found) && place->found.is_walrus;
     place->dead = place->ours && (is_death(place->silence) || (place->silence == 0 && is_dying(path)));
 }
 
@@ -251,23 +197,23 @@ static int judge(const char *path, const struct place *place)
         return 0;
     }
     if (place->silence != 0) {
-        report("%s%s: %s", is_death(place->silence) ? "" : "mount point ", path,
-               is_death(place->silence) ? "a dead mount of something else lies there; unmount it first"
+        report("cannot mount on %s: %s", path,
+               is_death(place->silence) ? "a dead mount of another file system is there; unmount it first"
                                         : strerror(place->silence));
         return is_death(place->silence) ? EX_UNAVAILABLE : EX_NOINPUT;
     }
     if (!S_ISDIR(place->st.st_mode)) {
-        report("mount point %s: not a directory", path);
+        report("cannot mount on %s: not a directory", path);
         return EX_NOINPUT;
     }
     /* A second mount would hide the first one, whose readers and writers go on with a log that nobody sees any more. */
     if (place->ours) {
-        report("%s: the log in %s is mounted there; unmount it first: fusermount3 -u %s", path, place->found.source,
-               path);
+        report("cannot mount on %s: the log in %s is mounted there; unmount it first: walrus umount %s", path,
+               place->found.source, path);
         return EX_UNAVAILABLE;
     }
     if (holds_log(path)) {
-        report("%s is a log, which a mount there would hide: walrusfs %s MOUNTPOINT", path, path);
+        report("cannot mount on %s: the mount would hide the log in it; to mount that log, run: walrusfs %s MOUNTPOINT", path, path);
         return EX_USAGE;
     }
     return 0;
@@ -278,7 +224,7 @@ int mountpoint_prepare(char **mountpoint, const char *data_dir, bool *dead)
     struct place place;
     char *path = absolute_path(*mountpoint);
     if (path == NULL) {
-        report("mount point %s: %s", *mountpoint, strerror(errno));
+        report("cannot mount on %s: %s", *mountpoint, strerror(errno));
         return EX_NOINPUT;
     }
     free(*mountpoint);
@@ -290,23 +236,23 @@ int mountpoint_prepare(char **mountpoint, const char *data_dir, bool *dead)
         return code;
     }
     if (lies_in(path, data_dir) || lies_in(data_dir, path)) {
-        report("the data directory %s and the mount point %s lie in one another", data_dir, path);
+        report("the data directory %s and the mount point %s must not contain each other", data_dir, path);
         return EX_USAGE;
     }
     if (access(FUSE_DEVICE, F_OK) != 0) {
-        report("%s: %s; try: modprobe fuse, or --device /dev/fuse where a container is started", FUSE_DEVICE,
+        report("cannot use %s: %s; run modprobe fuse, or start the container with --device /dev/fuse", FUSE_DEVICE,
                strerror(errno));
         return EX_UNAVAILABLE;
     }
     /* fusermount3 opens it with the rights of whoever calls it. */
     if (access(FUSE_DEVICE, R_OK | W_OK) != 0) {
         int status = errno;
-        report("%s: %s; whoever mounts needs to read and write it (its usual mode is 666)", FUSE_DEVICE,
+        report("cannot use %s: %s; mounting needs read and write access to it (its usual mode is 666)", FUSE_DEVICE,
                strerror(status));
         return status == EACCES || status == EPERM ? EX_NOPERM : EX_UNAVAILABLE;
     }
     if (!*dead && !is_empty(path)) {
-        report_note("mount point %s is not empty: what is in it is hidden until the unmount", path);
+        report_note("the mount point %s is not empty; the mount hides its files", path);
     }
     return 0;
 }
@@ -318,7 +264,7 @@ int mountpoint_is_where_it_was(const char *path)
     bool same = now != NULL && strcmp(now, path) == 0;
     free(now);
     if (!same) {
-        report("mount point %s: %s", path, status != 0 ? strerror(status) : "it leads elsewhere now; not mounted");
+        report("cannot mount on %s: %s", path, status != 0 ? strerror(status) : "the path changed while the log was opened");
     }
     return same ? 0 : EX_NOINPUT;
 }
@@ -331,11 +277,11 @@ int mountpoint_remount(const char *mountpoint, bool read_only)
     } kept[] = {{ST_NOSUID, MS_NOSUID}, {ST_NODEV, MS_NODEV}, {ST_NOEXEC, MS_NOEXEC}, {ST_NOATIME, MS_NOATIME}};
     unsigned long flags = MS_REMOUNT | (read_only ? MS_RDONLY : 0);
     struct statvfs figures;
-    struct mount_found found;
+    struct mount_entry found;
     char *path = absolute_path(mountpoint);
     int code = 0;
-    if (path == NULL || !find_mount(path, &found) || !is_ours(&found) || statvfs(path, &figures) != 0) {
-        report("%s: no log is mounted there", mountpoint);
+    if (path == NULL || !mount_table_find(path, &found) || !found.is_walrus || statvfs(path, &figures) != 0) {
+        report("cannot remount %s: no log is mounted there", mountpoint);
         free(path);
         return EX_UNAVAILABLE;
     }
@@ -344,9 +290,9 @@ int mountpoint_remount(const char *mountpoint, bool read_only)
     }
     if (mount("none", path, NULL, flags, NULL) != 0) {
         int status = errno;
-        report("remount %s: %s%s", path, strerror(status),
-               status == EBUSY   ? ": files are open there for writing"
-               : status == EPERM ? ": only root may; unmount it, and mount it again"
+        report("cannot remount %s: %s%s", path, strerror(status),
+               status == EBUSY   ? "; files are open there for writing, so close them first"
+               : status == EPERM ? "; only root may remount, so unmount and mount again"
                                  : "");
         code = status == EPERM ? EX_NOPERM : EX_UNAVAILABLE;
     }

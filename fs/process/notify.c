@@ -28,6 +28,20 @@ void notify_init(void)
     unsetenv("NOTIFY_SOCKET");
 }
 
+bool notify_is_wanted(void)
+{
+    return address_length > 0;
+}
+
+void notify_export(void)
+{
+    char path[sizeof address.sun_path + 1];
+    if (address_length > 0) {
+        snprintf(path, sizeof path, "%c%s", address.sun_path[0] == '/' ? '/' : '@', address.sun_path + 1);
+        setenv("NOTIFY_SOCKET", path, 1);
+    }
+}
+
 /* There is nobody to tell of a failure. */
 static void send_state(const char *state)
 {
@@ -43,6 +57,15 @@ void notify_ready(const char *status)
     char state[600];
     if (address_length > 0) {
         snprintf(state, sizeof state, "READY=1\nMAINPID=%ld\nSTATUS=%s\n", (long)getpid(), status);
+        send_state(state);
+    }
+}
+
+void notify_main_process(pid_t daemon)
+{
+    char state[40];
+    if (address_length > 0) {
+        snprintf(state, sizeof state, "MAINPID=%ld\n", (long)daemon);
         send_state(state);
     }
 }

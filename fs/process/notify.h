@@ -5,9 +5,20 @@
 #ifndef WALRUSFS_NOTIFY_H
 #define WALRUSFS_NOTIFY_H
 
+#include <stdbool.h>
+#include <sys/types.h>
+
 /* Takes $NOTIFY_SOCKET out of the environment, so that no child speaks for this process. Call once, before any thread.
  */
 void notify_init(void);
+
+bool notify_is_wanted(void);
+
+/* Puts the variable back, for a successor. */
+void notify_export(void);
+
+/* Another process is the daemon from now on. */
+void notify_main_process(pid_t daemon);
 
 /* The mount answers (again, after a reload). `status` is one line for a person. */
 void notify_ready(const char *status);

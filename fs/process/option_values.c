@@ -1,128 +1,258 @@
 #include "fs/process/option_values.h"
 
-#include <errno.h>
+#include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include <utlist.h>
+
 #include "fs/process/report.h"
+#include "service/text/words.h"
 
-static bool parse_number(const char *text, uint64_t *number)
+#define COUNT(array) (sizeof(array) / sizeof(array)[0])
+#define NS_PER_MS 1000000u
+
+/* Each parser stores a value in `field`, or returns false with a message in `error`. */
+typedef bool option_parser(const char *text, void *field, struct walrus_error *error);
+
+static bool parse_flag(const char *text, void *field, struct walrus_error *error)
 {
-    char *end;
-    errno = 0;
-    unsigned long long value = strtoull(text, &end, 10);
-    if (errno != 0 || end == text || *end != '\0' || text[0] == '-') {
+    return walrus_boolean_parse(text, field, error) == WALRUS_OK;
+}
+
+static bool parse_atomic_flag(const char *text, void *field, struct walrus_error *error)
+{
+    bool value = false;
+    bool valid = parse_flag(text, &value, error);
+    atomic_store((atomic_bool *)field, value);
+    return valid;
+}
+
+static bool parse_count(const char *text, void *field, struct walrus_error *error)
+{
+    return walrus_count_parse(text, field, error) == WALRUS_OK;
+}
+
+static bool parse_size(const char *text, void *field, struct walrus_error *error)
+{
+    return walrus_size_parse(text, field, error) == WALRUS_OK;
+}
+
+static bool parse_batch_bytes(const char *text, void *field, struct walrus_error *error)
+{
+    uint64_t bytes;
+    if (!parse_size(text, &bytes, error)) {
         return false;
     }
-    *number = value;
+    if (bytes == 0 || bytes > WALRUS_BATCH_BYTES_MAX) {
+        snprintf(error->message, sizeof error->message, "invalid value '%s' (expected a size from 1 to %lluG)", text,
+                 (unsigned long long)(WALRUS_BATCH_BYTES_MAX >> 30));
+        return false;
+    }
+    atomic_store((_Atomic uint64_t *)field, bytes);
     return true;
 }
 
-/* With the units of `retention=bytes:`, by the same parser. */
-static bool parse_bytes(const char *text, uint64_t most, uint64_t *bytes)
+static bool is_off(const char *text)
 {
-    char as_retention[64];
-    struct walrus_retention parsed;
-    int length = snprintf(as_retention, sizeof as_retention, "bytes:%s", text);
-    if (length >= (int)sizeof as_retention || walrus_retention_parse(as_retention, &parsed, NULL) != WALRUS_OK ||
-        parsed.limit > most) {
-        return false;
-    }
-    *bytes = parsed.limit;
-    return true;
+    bool on = true;
+    return walrus_boolean_parse(text, &on, NULL) == WALRUS_OK && !on;
 }
 
-/* An option that may be any number, or any number of bytes. `text`: NULL leaves it as it is. */
-static bool take_number(const char *place, const char *name, const char *text, bool of_bytes, uint64_t *number)
+static bool parse_undo_time(const char *text, void *field, struct walrus_error *error)
 {
-    if (text == NULL || parse_number(text, number) || (of_bytes && parse_bytes(text, UINT64_MAX, number))) {
-        return true;
-    }
-    report("%s%s=%s: not a number%s", place, name, text, of_bytes ? " of bytes" : "");
-    return false;
+    uint64_t ns = 0;
+    bool valid = is_off(text) || walrus_duration_parse(text, 0, &ns, error) == WALRUS_OK;
+    *(struct optional_number *)field = (struct optional_number){valid, ns / NS_PER_MS + (ns % NS_PER_MS != 0)};
+    return valid;
 }
 
-/* An option that is one of `words`, separated by ", ": the number of the one that `text` is; `otherwise` without a
- * text. -1: none, which is reported. */
-static int take_word(const char *place, const char *name, const char *text, const char *words, int otherwise)
+static bool parse_undo_bytes(const char *text, void *field, struct walrus_error *error)
 {
-    int number = 0;
-    if (text == NULL) {
-        return otherwise;
-    }
-    for (const char *word = words; *word != '\0'; number++) {
-        size_t length = strcspn(word, ",");
-        if (strlen(text) == length && strncmp(text, word, length) == 0) {
-            return number;
+    struct optional_number *bytes = field;
+    bytes->given = parse_size(text, &bytes->value, error);
+    return bytes->given;
+}
+
+static bool parse_sync(const char *text, void *field, struct walrus_error *error)
+{
+    return walrus_sync_policy_parse(text, field, error) == WALRUS_OK;
+}
+
+static bool parse_consistency(const char *text, void *field, struct walrus_error *error)
+{
+    return walrus_consistency_parse(text, field, error) == WALRUS_OK;
+}
+
+static bool parse_retention(const char *text, void *field, struct walrus_error *error)
+{
+    return walrus_retention_parse(text, field, error) == WALRUS_OK;
+}
+
+/* An empty text stores NULL. */
+static bool parse_text(const char *text, void *field, struct walrus_error *error)
+{
+    char **stored = field;
+    free(*stored);
+    *stored = text[0] != '\0' ? strdup(text) : NULL;
+    snprintf(error->message, sizeof error->message, "out of memory");
+    return *stored != NULL || text[0] == '\0';
+}
+
+static bool parse_key(const char *text, void *field, struct walrus_error *error)
+{
+    struct fs_options *options = field;
+    bool stored = parse_text(text, &options->key_text, error);
+    options->log.instance_key = options->key_text;
+    return stored;
+}
+
+/* The index of `text` among two or three words, or -1. */
+static int choose(const char *text, const char *const words[3], struct walrus_error *error)
+{
+    int count = words[2] != NULL ? 3 : 2;
+    for (int i = 0; i < count; i++) {
+        if (word_is(text, strlen(text), words[i])) {
+            return i;
         }
-        word += length;
-        word += strspn(word, ", ");
     }
-    report("%s%s=%s: not one of %s", place, name, text, words);
+    snprintf(error->message, sizeof error->message, "invalid value '%s' (expected %s%s%s or %s)", text, words[0],
+             count == 3 ? ", " : "", count == 3 ? words[1] : "", words[count - 1]);
     return -1;
 }
 
-static bool take_policies(struct fs_options *options, const char *place)
+/* The words are in the order of the type's values. */
+#define CHOICE_PARSER(name, type, ...)                                                                                 \
+    static bool name(const char *text, void *field, struct walrus_error *error)                                        \
+    {                                                                                                                  \
+        int index = choose(text, (const char *const[3]){__VA_ARGS__}, error);                                          \
+        *(type *)field = index < 0 ? 0 : index; /* NOLINT(bugprone-macro-parentheses): a type */                       \
+        return index >= 0;                                                                                             \
+    }
+
+CHOICE_PARSER(parse_nonblock, _Atomic enum nonblock_mode, "consume", "peek", "off")
+CHOICE_PARSER(parse_backend, enum walrus_backend, "fd", "mmap")
+CHOICE_PARSER(parse_transport, enum transport_choice, "auto", "uring", "plain")
+CHOICE_PARSER(parse_sandbox, enum sandbox_choice, "try", "on", "off")
+CHOICE_PARSER(parse_batch_io, atomic_bool, "auto", "uring")
+
+#define AT(field) offsetof(struct fs_options, field)
+
+static const struct option_rule {
+    const char *name;
+    option_parser *parse;
+    size_t offset;
+} rules[] = {
+    {"sync", parse_sync, AT(log.sync)},
+    {"consistency", parse_consistency, AT(log.consistency)},
+    {"retention", parse_retention, AT(log.retention)},
+    {"undo", parse_undo_time, AT(undo_ms)},
+    {"undo_bytes", parse_undo_bytes, AT(undo_bytes)},
+    {"key", parse_key, 0},
+    {"nonblock", parse_nonblock, AT(nonblock)},
+    {"backend", parse_backend, AT(log.backend)},
+    {"transport", parse_transport, AT(transport)},
+    {"sandbox", parse_sandbox, AT(sandbox)},
+    {"metrics", parse_text, AT(metrics_address)},
+    {"batch_io", parse_batch_io, AT(batch_uring)},
+    {"batch_bytes", parse_batch_bytes, AT(batch_bytes_max)},
+    {"topics_max", parse_count, AT(log.topics_max)},
+    {"topic_bytes_max", parse_size, AT(log.topic_bytes_max)},
+    {"free_bytes_min", parse_size, AT(log.free_bytes_min)},
+    {"ro", parse_atomic_flag, AT(read_only)},
+    {"showctl", parse_atomic_flag, AT(show_control_files)},
+    {"guard", parse_flag, AT(guard_mountpoint)},
+    {"no_uring", parse_flag, AT(log.io_uring_disabled)},
+    {"no_colocation", parse_flag, AT(no_colocation)},
+    {"no_busy_poll", parse_flag, AT(no_busy_poll)},
+};
+
+/* Bit i of options->fuse_flags. */
+static const char *const fuse_flags[] = {"allow_other", "allow_root", "auto_unmount", "noexec",
+                                         "nosuid",      "nodev",      "noatime"};
+
+static unsigned fuse_flag_bit(const char *name)
 {
-    struct walrus_error error;
-    if (options->sync_text != NULL &&
-        walrus_sync_policy_parse(options->sync_text, &options->log.sync, &error) != WALRUS_OK) {
-        report("%ssync=%s: %s", place, options->sync_text, error.message);
-        return false;
+    for (unsigned i = 0; i < COUNT(fuse_flags); i++) {
+        if (strcmp(name, fuse_flags[i]) == 0) {
+            return 1U << i;
+        }
     }
-    if (options->consistency_text != NULL &&
-        walrus_consistency_parse(options->consistency_text, &options->log.consistency, &error) != WALRUS_OK) {
-        report("%sconsistency=%s: %s", place, options->consistency_text, error.message);
-        return false;
-    }
-    if (options->retention_text != NULL &&
-        walrus_retention_parse(options->retention_text, &options->log.retention, &error) != WALRUS_OK) {
-        report("%sretention=%s: %s", place, options->retention_text, error.message);
-        return false;
-    }
-    return true;
+    return 0;
 }
 
-static bool take_words(struct fs_options *options, const char *place)
+bool option_has_fuse_flag(const struct fs_options *options, const char *name)
 {
-    /* In the order of their enumerations. Without a word the backend is what the environment says. */
-    int nonblock = take_word(place, "nonblock", options->nonblock_text, "consume, peek, off", NONBLOCK_CONSUME);
-    int backend = take_word(place, "backend", options->backend_text, "fd, mmap", (int)options->log.backend);
-    int transport = take_word(place, "transport", options->transport_text, "auto, uring, plain", TRANSPORT_AUTO);
-    int sandbox = take_word(place, "sandbox", options->sandbox_text, "try, on, off", SANDBOX_TRY);
-    if (nonblock < 0 || backend < 0 || transport < 0 || sandbox < 0) {
-        return false;
-    }
-    options->nonblock = (enum nonblock_mode)nonblock;
-    options->log.backend = (enum walrus_backend)backend;
-    options->transport = (enum transport_choice)transport;
-    options->sandbox = (enum sandbox_choice)sandbox;
-    return true;
+    return (options->fuse_flags & fuse_flag_bit(name)) != 0;
 }
 
-static bool take_numbers(struct fs_options *options, const char *place)
+bool option_clear_fuse_flag(struct fs_options *options, const char *name)
 {
-    uint64_t batch_bytes = options->batch_bytes_max;
-    if (options->batch_bytes_text != NULL &&
-        !parse_bytes(options->batch_bytes_text, WALRUS_BATCH_BYTES_MAX, &batch_bytes)) {
-        report("%sbatch_bytes=%s: not <n>[K|M|G|T] from 1 to %lluG", place, options->batch_bytes_text,
-               (unsigned long long)(WALRUS_BATCH_BYTES_MAX >> 30));
-        return false;
-    }
-    options->batch_bytes_max = batch_bytes;
-    return take_number(place, "topics_max", options->topics_max_text, false, &options->log.topics_max) &&
-           take_number(place, "topic_bytes_max", options->topic_bytes_max_text, true, &options->log.topic_bytes_max) &&
-           take_number(place, "free_bytes_min", options->free_bytes_min_text, true, &options->log.free_bytes_min);
+    unsigned bit = fuse_flag_bit(name);
+    options->fuse_flags &= ~bit;
+    return bit != 0;
 }
 
-bool option_values_apply(struct fs_options *options, const char *place)
+static bool add_fuse_option(struct fs_options *options, const char *text)
 {
-    if (!take_policies(options, place) || !take_words(options, place) || !take_numbers(options, place)) {
+    return fuse_opt_add_arg(&options->fuse, "-o") == 0 && fuse_opt_add_arg(&options->fuse, text) == 0;
+}
+
+bool option_add_fuse_flags(struct fs_options *options)
+{
+    bool added = !options->read_only || add_fuse_option(options, "ro");
+    for (unsigned i = 0; i < COUNT(fuse_flags) && added; i++) {
+        added = (options->fuse_flags & 1U << i) == 0 || add_fuse_option(options, fuse_flags[i]);
+    }
+    return added;
+}
+
+static bool add_extra(struct fs_options *options, const char *name, const char *value)
+{
+    struct extra_option *extra = calloc(1, sizeof *extra);
+    if (extra == NULL) {
         return false;
     }
-    if (options->key_text != NULL) {
-        options->log.instance_key = options->key_text;
+    LL_APPEND(options->extras, extra);
+    extra->name = strdup(name);
+    extra->value = strdup(value);
+    return extra->name != NULL && extra->value != NULL;
+}
+
+static const struct option_rule *find_rule(const char *name)
+{
+    for (size_t i = 0; i < COUNT(rules); i++) {
+        if (strcmp(name, rules[i].name) == 0) {
+            return &rules[i];
+        }
     }
-    return true;
+    return NULL;
+}
+
+enum option_outcome option_set(struct fs_options *options, const char *name, const char *value, const char *place)
+{
+    struct walrus_error error = {.message = "out of memory"};
+    const struct option_rule *rule = find_rule(name);
+    unsigned bit = fuse_flag_bit(name);
+    const char *text = value != NULL ? value : "yes";
+    bool valid;
+    if (rule != NULL && value == NULL && rule->parse != parse_flag && rule->parse != parse_atomic_flag) {
+        snprintf(error.message, sizeof error.message, "a value is required (see walrusfs --help)");
+        valid = false;
+    } else if (rule != NULL) {
+        valid = rule->parse(text, (char *)options + rule->offset, &error);
+    } else if (bit != 0) {
+        bool on = false;
+        valid = parse_flag(text, &on, &error);
+        options->fuse_flags = on ? options->fuse_flags | bit : options->fuse_flags & ~bit;
+    } else if (options->source.is_extra != NULL && options->source.is_extra(name)) {
+        valid = add_extra(options, name, text);
+    } else {
+        return OPTION_UNKNOWN;
+    }
+    if (!valid) {
+        report("%s%s: %s", place, name, error.message);
+    }
+    return valid ? OPTION_SET : OPTION_INVALID;
 }

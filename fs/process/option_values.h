@@ -1,5 +1,5 @@
 /*
- * option_values.h - what the words behind the `=` of the daemon's options mean.
+ * option_values.h - the names and values of the daemon's options, for -o and for the configuration file.
  */
 #ifndef WALRUSFS_OPTION_VALUES_H
 #define WALRUSFS_OPTION_VALUES_H
@@ -8,8 +8,21 @@
 
 #include "fs/process/options.h"
 
-/* Sets what the texts of the options say; what has none is as it is by default. `place`: what goes before the option in
- * messages. False: one of them says nothing that can be, which is reported. */
-bool option_values_apply(struct fs_options *options, const char *place);
+enum option_outcome {
+    OPTION_SET,
+    OPTION_UNKNOWN, /* nothing is reported */
+    OPTION_INVALID, /* reported */
+};
+
+/* Sets one option. `name` is in lower case. `value` is NULL if there is no `=`. `place` starts each message. */
+enum option_outcome option_set(struct fs_options *options, const char *name, const char *value, const char *place);
+
+/* Adds the flags that the kernel and libfuse need to options->fuse. False without memory. */
+bool option_add_fuse_flags(struct fs_options *options);
+
+bool option_has_fuse_flag(const struct fs_options *options, const char *name);
+
+/* Clears a flag such as "noexec", for its opposite on the command line. False if there is no such flag. */
+bool option_clear_fuse_flag(struct fs_options *options, const char *name);
 
 #endif

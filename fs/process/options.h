@@ -1,5 +1,6 @@
 /*
- * options.h - the command line of walrusfs.
+ * options.h - the settings of the daemon. They come from the environment, the configuration file and the command line;
+ * a later source overrides an earlier one.
  */
 #ifndef WALRUSFS_OPTIONS_H
 #define WALRUSFS_OPTIONS_H
@@ -25,65 +26,64 @@ enum nonblock_mode {
 
 enum transport_choice { TRANSPORT_AUTO, TRANSPORT_URING, TRANSPORT_PLAIN };
 
+/* A number that may have been left out. */
+struct optional_number {
+    bool given;
+    uint64_t value;
+};
+
+/* An option that belongs to an extension of the daemon. */
+struct extra_option {
+    struct extra_option *next;
+    char *name;
+    char *value; /* "yes" if it was given without one */
+};
+
+/* The input of options_parse(). It must outlive the options. */
+struct options_source {
+    int argument_count;
+    char **arguments;
+    const char *config; /* if not NULL, this file is read instead of the one that the arguments name */
+    bool (*is_extra)(const char *name); /* may be NULL */
+};
+
 struct fs_options {
     struct walrus_options log;           /* data_dir is absolute and points into this struct's own strings */
-    _Atomic enum nonblock_mode nonblock; /* may change while the mount is served (reload.h), as the next two */
+    _Atomic enum nonblock_mode nonblock; /* may change while the mount is served (reload.h), as the next three */
     _Atomic uint64_t batch_bytes_max;    /* staged by one open .batch */
+    atomic_bool batch_uring;             /* every .batch commit is an io_uring submission, also where that is slower */
     atomic_bool show_control_files;
     /* Nothing that is asked for changes the log: neither what the kernel refuses, nor consuming. Follows the mount
      * (mount_watch.h). */
     atomic_bool read_only;
+    bool is_successor; /* started by a restart, with the descriptors of spawn.h */
     bool remount; /* change a mount that is there, and nothing else */
     enum transport_choice transport;
     enum sandbox_choice sandbox;
-    bool batch_uring;      /* every .batch commit is an io_uring submission, also where that is slower */
+    struct optional_number undo_ms; /* left out: what the log has stored, else the default */
+    struct optional_number undo_bytes;
     bool guard_mountpoint; /* the bare mount point stays unwritable between mounts */
-    char *metrics_address; /* HOST:PORT, or NULL */
     bool no_colocation;
     bool no_busy_poll;
     bool foreground;
     bool debug;
     bool replaces_dead_mount; /* what lies at the mount point is the mount of a daemon that has died */
     int guard;                /* for the moment in which it is replaced (guard.h); -1: there is none */
-    char *mountpoint;         /* as given until mountpoint_prepare() made it absolute */
+    unsigned fuse_flags;      /* allow_other and the like, as bits of option_values.c */
     struct fuse_args fuse;    /* what is left for libfuse */
     bool has_config;          /* there is a configuration file, and it was read */
-    int argument_count;       /* the command line, for options_parse_again(); not owned */
-    char **arguments;
-    /* owned text that `log` or the parser points into */
+    struct options_source source;
+    /* owned */
+    char *mountpoint; /* as given until mountpoint_prepare() made it absolute; NULL with --no-mount */
     char *data_dir;
     char *key_text;
-    char *config_text; /* the file, absolute; or "none", or NULL */
-    char *sync_text;
-    char *consistency_text;
-    char *retention_text;
-    char *nonblock_text;
-    char *backend_text;
-    char *transport_text;
-    char *sandbox_text;
-    char *batch_bytes_text;
-    char *topics_max_text;
-    char *topic_bytes_max_text;
-    char *free_bytes_min_text;
+    char *config_text;     /* the file, absolute; or "none", or NULL */
+    char *metrics_address; /* HOST:PORT, or NULL */
+    struct extra_option *extras;
 };
 
-enum options_result { OPTIONS_OK, OPTIONS_DONE, OPTIONS_BAD };
-
-/*
- * Parses the command line over the configuration file over the defaults of walrus_options_init(). OPTIONS_DONE: --help
- * or --version was answered on stdout. OPTIONS_BAD: a message went to stderr. `options` is to be ended by
- * options_fini() in every case.
- */
-enum options_result options_parse(struct fs_options *options, int argc, char **argv);
-
-/*
- * Parses the same command line as `before` was made from, over what the configuration file says now. As
- * options_parse(); the current directory may be another one.
- */
-enum options_result options_parse_again(struct fs_options *options, const struct fs_options *before);
-
-/* Adds what every mount of ours has (default_permissions, fsname, subtype). Call with data_dir absolute. 0 or -1. */
-int options_add_mount_options(struct fs_options *options);
+/* The last value of an extension's option, or NULL. Earlier values of the same name are in options->extras. */
+const char *options_extra(const struct fs_options *options, const char *name);
 
 void options_fini(struct fs_options *options);
 

@@ -11,6 +11,8 @@
 #include <syslog.h>
 #include <unistd.h>
 
+#include "service/text/escape.h"
+
 enum destination { TO_STDERR, TO_JOURNAL, TO_SYSLOG };
 static atomic_int destination = TO_STDERR;
 
@@ -50,8 +52,10 @@ static void add_to_copy(const char *line)
 
 static void say(int priority, const char *format, va_list arguments)
 {
-    char line[1024];
-    vsnprintf(line, sizeof line, format, arguments);
+    char raw[1024];
+    char line[2048];
+    vsnprintf(raw, sizeof raw, format, arguments);
+    escape_string(raw, line, sizeof line);
     if (copy != NULL && priority == LOG_ERR) {
         add_to_copy(line);
     }

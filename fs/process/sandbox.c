@@ -55,15 +55,16 @@ static void describe(struct sandbox *sandbox, const char *what, const char *reas
              reason != NULL ? "no " : "", what, reason != NULL ? ": " : "", reason != NULL ? reason : "");
 }
 
-static int enter(struct sandbox *sandbox, const char *data_dir, bool gives_away)
+static int enter(struct sandbox *sandbox, const struct sandbox_rules *rules)
 {
+    bool gives_away = rules->gives_away;
     bool is_root = geteuid() == 0;
-    int status = is_root ? drop_capabilities(gives_away) : 0;
+    int status = drop_capabilities(gives_away); /* a service of another user may have ambient ones */
     if (status == 0 && prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) != 0) {
         status = errno;
     }
     if (status != 0) {
-        snprintf(sandbox->description, sizeof sandbox->description, "no: giving up capabilities: %s", strerror(status));
+        snprintf(sandbox->description, sizeof sandbox->description, "no: cannot drop capabilities: %s", strerror(status));
         return status;
     }
     snprintf(sandbox->description, sizeof sandbox->description, "%s%sno_new_privs",
@@ -71,24 +72,24 @@ static int enter(struct sandbox *sandbox, const char *data_dir, bool gives_away)
              !is_root     ? ""
              : gives_away ? " and, for the data directory's owner, chown), "
                           : "), ");
-    int filter_status = call_filter_start();
+    int filter_status = call_filter_start(rules->connects);
     /* A build without filters can be told to have all that it has. */
     bool has_filters = filter_status != ENOPKG;
     describe(sandbox, "system calls",
              filter_status == 0 ? NULL
              : has_filters      ? strerror(filter_status)
                                 : "built without libseccomp");
-    status = confine_writes_to(data_dir);
+    status = confine_writes_to(rules->data_dir, rules->moves_files);
     describe(sandbox, "files elsewhere", status == 0 ? NULL : strerror(status));
     return filter_status != 0 && has_filters ? filter_status : status;
 }
 
-int sandbox_enter(struct sandbox *sandbox, enum sandbox_choice choice, const char *data_dir, bool gives_away)
+int sandbox_enter(struct sandbox *sandbox, enum sandbox_choice choice, const struct sandbox_rules *rules)
 {
     *sandbox = (struct sandbox){.description = "no: switched off"};
     if (choice == SANDBOX_OFF) {
         return 0;
     }
-    int status = enter(sandbox, data_dir, gives_away);
+    int status = enter(sandbox, rules);
     return choice == SANDBOX_ON ? status : 0;
 }

@@ -19,10 +19,14 @@ struct sandbox {
     char description[320]; /* what was given up, or why nothing was */
 };
 
-/*
- * To be called before the first thread is started. gives_away: files are made for somebody else. An errno only with
- * SANDBOX_ON; `sandbox` says why.
- */
-int sandbox_enter(struct sandbox *sandbox, enum sandbox_choice choice, const char *data_dir, bool gives_away);
+struct sandbox_rules {
+    const char *data_dir;
+    bool gives_away;  /* files are created for another user */
+    bool connects;    /* may open IPv4 and IPv6 sockets and resolve names. Accepting on an open socket needs no rule */
+    bool moves_files; /* may rename and link between directories inside data_dir */
+};
+
+/* To be called before the first thread is started. An errno only with SANDBOX_ON; `sandbox` says why. */
+int sandbox_enter(struct sandbox *sandbox, enum sandbox_choice choice, const struct sandbox_rules *rules);
 
 #endif

@@ -204,8 +204,9 @@ static void restore_locked(struct colocation *colocation)
     }
     if ((!answered || stuck) && atomic_exchange(&colocation->works, false)) {
         colocation->reason =
-            answered ? "a thread's priority could not be restored" : "the process that restores priorities is gone";
-        report("%s%s", colocation->reason, stuck ? ": a thread keeps the lowest one until the next mount" : "");
+            answered ? "cannot restore a thread's priority" : "the walrus-mounter process, which restores priorities, has exited";
+        report("colocation is off: %s%s", colocation->reason,
+               stuck ? "; one thread keeps the lowest priority until the next mount" : "");
     }
 }
 
@@ -373,7 +374,7 @@ void colocation_start(struct colocation *colocation, colocation_restorer *restor
     (void)has_spare_cpu_locked(colocation, read_clock(CLOCK_MONOTONIC));
     colocation->has_spare_cpu = true; /* until there is something to compare with */
     colocation->has_thread = pthread_create(&colocation->thread, NULL, watch_main, colocation) == 0;
-    colocation->reason = colocation->has_thread ? try_locked(colocation) : "no thread could be made";
+    colocation->reason = colocation->has_thread ? try_locked(colocation) : "cannot create a thread";
     colocation->stopping = colocation->reason != NULL;
     atomic_store(&colocation->works, !colocation->stopping);
     pthread_cond_broadcast(&colocation->changed);

@@ -195,7 +195,7 @@ void loop_interrupt(struct loop *loop)
     atomic_store(&loop->interrupted, true);
     pthread_mutex_lock(&loop->mutex);
     /* Repeatedly: a signal just before the loop's read has no effect. */
-    while (loop->running) {
+    while (loop->running && !pthread_equal(loop->thread, pthread_self())) {
         struct timespec pause = {.tv_nsec = NUDGE_PAUSE_NS};
         pthread_kill(loop->thread, NUDGE_SIGNAL);
         pthread_mutex_unlock(&loop->mutex);

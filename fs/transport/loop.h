@@ -45,7 +45,7 @@ int loop_step(struct loop *loop);
 /* Repeats loop_step() until it fails, and returns the errno: EINTR after loop_interrupt(). */
 int loop_run(struct loop *loop);
 
-/* Ends loop_run() between two requests, now and in the future, and waits for that. Any other thread. */
+/* Ends loop_run() between two requests, now and in the future, and waits for that. Any thread. */
 void loop_interrupt(struct loop *loop);
 
 /* After loop_run(): waits until every request is answered or parked. */

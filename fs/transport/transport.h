@@ -77,7 +77,7 @@ int transport_replay(struct transport *transport, const struct handover *state);
 /* Serves. Returns ESHUTDOWN after an unmount, EINTR after transport_interrupt(), or the errno of a failure. */
 int transport_run(struct transport *transport);
 
-/* Ends transport_run() between two requests, and waits for that. Any other thread. */
+/* Ends transport_run() between two requests, and waits for that. Any thread. */
 void transport_interrupt(struct transport *transport);
 
 /*

@@ -1,78 +1,117 @@
 #include "service/text/config_file.h"
 
 #include <ctype.h>
-#include <errno.h>
-#include <limits.h>
-#include <stdbool.h>
-#include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
-#include "fs/process/report.h"
+#include "service/text/words.h"
 
-/* Cuts white space off both ends, in place. */
-static char *trim(char *text)
+void config_begin(struct config_reader *reader, const char *text, size_t length)
 {
-    while (isspace((unsigned char)*text)) {
-        text++;
+    reader->line = 0;
+    reader->problem = NULL;
+    reader->at = text;
+    reader->end = length > 0 ? text + length : text;
+}
+
+/* Moves past one line, and returns its length without the line end. */
+static size_t take_line(struct config_reader *reader)
+{
+    const char *start = reader->at;
+    const char *stop = start;
+    while (stop < reader->end && *stop != '\n' && *stop != '\r') {
+        stop++;
     }
-    size_t length = strlen(text);
-    while (length > 0 && isspace((unsigned char)text[length - 1])) {
-        text[--length] = '\0';
+    bool is_crlf = reader->end - stop >= 2 && stop[0] == '\r' && stop[1] == '\n';
+    reader->at = stop + (stop < reader->end) + is_crlf;
+    reader->line++;
+    return (size_t)(stop - start);
+}
+
+static size_t length_before_comment(const char *text, size_t length)
+{
+    for (size_t i = 1; i < length; i++) {
+        if (text[i] == '#' && (text[i - 1] == ' ' || text[i - 1] == '\t')) {
+            return i;
+        }
     }
-    return text;
+    return length;
+}
+
+/* Narrows the text after `=` to the value. Returns NULL or the problem. */
+static const char *find_value(const char **value, size_t *length)
+{
+    size_t trimmed_length = *length;
+    const char *trimmed = word_trim(*value, &trimmed_length);
+    if (trimmed_length == 0 || (trimmed[0] != '"' && trimmed[0] != '\'')) {
+        *length = length_before_comment(*value, *length);
+        *value = word_trim(*value, length);
+        return NULL;
+    }
+    const char *closing = memchr(trimmed + 1, trimmed[0], trimmed_length - 1);
+    if (closing == NULL) {
+        return "the value has no closing quote";
+    }
+    size_t rest_length = trimmed_length - (size_t)(closing + 1 - trimmed);
+    const char *rest = word_trim(closing + 1, &rest_length);
+    *value = trimmed + 1;
+    *length = (size_t)(closing - *value);
+    return rest_length == 0 || rest[0] == '#' ? NULL : "unexpected text after the closing quote";
+}
+
+static const char *split(struct config_reader *reader, const char *line, size_t length)
+{
+    size_t key_length = length_before_comment(line, length);
+    const char *equals = memchr(line, '=', key_length);
+    const char *value = equals != NULL ? equals + 1 : line + length;
+    size_t value_length = (size_t)(line + length - value);
+    const char *problem = find_value(&value, &value_length);
+    if (problem != NULL) {
+        return problem;
+    }
+    key_length = equals != NULL ? (size_t)(equals - line) : key_length;
+    const char *key = word_trim(line, &key_length);
+    if (key_length + value_length > CONFIG_LINE_BYTES_MAX) {
+        return "the line is longer than 4096 bytes";
+    }
+    for (size_t i = 0; i < key_length; i++) {
+        reader->buffer[i] = (char)tolower((unsigned char)key[i]);
+    }
+    reader->buffer[key_length] = '\0';
+    char *value_copy = reader->buffer + key_length + 1;
+    memcpy(value_copy, value, value_length);
+    value_copy[value_length] = '\0';
+    reader->key = reader->buffer;
+    reader->value = equals != NULL ? value_copy : NULL;
+    return NULL;
+}
+
+bool config_next(struct config_reader *reader)
+{
+    while (reader->problem == NULL && reader->at < reader->end) {
+        const char *line = reader->at;
+        size_t length = take_line(reader);
+        if (memchr(line, '\0', length) != NULL) {
+            reader->problem = "the line contains a zero byte; save the text as UTF-8, not UTF-16";
+            break;
+        }
+        line = word_trim(line, &length);
+        if (length > 0 && line[0] != '#') {
+            reader->problem = split(reader, line, length);
+            return reader->problem == NULL;
+        }
+    }
+    return false;
 }
 
 bool config_line_parse(char *text, struct config_line *line)
 {
-    char *key = trim(text);
-    if (*key == '\0' || *key == '#') {
-        return false;
+    struct config_reader reader;
+    config_begin(&reader, text, strlen(text));
+    if (!config_next(&reader)) {
+        *line = (struct config_line){.key = text};
+        return reader.problem != NULL;
     }
-    char *value = strchr(key, '=');
-    line->value = NULL;
-    if (value != NULL) {
-        *value = '\0';
-        line->value = trim(value + 1);
-    }
-    line->key = trim(key);
+    line->key = strcpy(text, reader.key);
+    line->value = reader.value != NULL ? strcpy(text + strlen(text) + 1, reader.value) : NULL;
     return true;
-}
-
-int config_file_read(const char *path, int (*take)(const struct config_line *line, void *context), void *context)
-{
-    FILE *file = fopen(path, "re");
-    if (file == NULL) {
-        int status = errno;
-        if (status != ENOENT) {
-            report("%s: %s", path, strerror(status));
-        }
-        return status;
-    }
-    char *text = NULL;
-    size_t capacity = 0;
-    int status = 0;
-    char place[PATH_MAX + 16];
-    struct config_line line = {.place = place};
-    for (unsigned number = 1; status == 0; number++) {
-        errno = 0;
-        ssize_t length = getline(&text, &capacity, file);
-        if (length < 0) {
-            status = errno; /* 0 at the end */
-            if (status != 0) {
-                report("%s: %s", path, strerror(status));
-            }
-            break;
-        }
-        snprintf(place, sizeof place, "%s:%u", path, number);
-        if (strlen(text) != (size_t)length) {
-            report("%s: a zero byte: this is no text", place);
-            status = EINVAL;
-        } else if (config_line_parse(text, &line)) {
-            status = take(&line, context);
-        }
-    }
-    free(text);
-    fclose(file);
-    return status;
 }

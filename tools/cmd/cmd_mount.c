@@ -39,7 +39,7 @@ static error_t parse_mount(int key, char *argument, struct argp_state *state)
     switch (key) {
     case 'o':
         if (mount->option_count == sizeof(mount->options) / sizeof(mount->options[0]))
-            argp_error(state, "too many -o; options may be joined by commas");
+            argp_error(state, "too many -o options; join them with commas");
         mount->options[mount->option_count++] = argument;
         return 0;
     case 'f':
@@ -48,6 +48,23 @@ static error_t parse_mount(int key, char *argument, struct argp_state *state)
     default:
         return ARGP_ERR_UNKNOWN;
     }
+}
+
+/* "key=NAME", with the characters escaped that -o would interpret. NULL without memory. */
+static char *key_option(const char *name)
+{
+    char *option = malloc(sizeof("key=") + 2 * strlen(name));
+
+    if (option == NULL)
+        return NULL;
+    char *end = stpcpy(option, "key=");
+    for (; *name != '\0'; name++) {
+        if (strchr(",\\\"", *name) != NULL)
+            *end++ = '\\';
+        *end++ = *name;
+    }
+    *end = '\0';
+    return option;
 }
 
 static int run_mount(struct cli *cli, int argc, char **argv)
@@ -67,7 +84,8 @@ static int run_mount(struct cli *cli, int argc, char **argv)
     if (mount.foreground)
         arguments[count++] = f;
     if (log_options.instance_key != NULL && log_options.instance_key[0] != '\0') {
-        if (asprintf(&key, "key=%s", log_options.instance_key) < 0)
+        key = key_option(log_options.instance_key);
+        if (key == NULL)
             return cli_error(cli, CLI_UNAVAILABLE, "out of memory");
         arguments[count++] = o;
         arguments[count++] = key;
@@ -81,12 +99,12 @@ static int run_mount(struct cli *cli, int argc, char **argv)
     arguments[count] = cli->arguments[0];
     run_daemon(arguments);
     free(key);
-    return cli_error(cli, CLI_UNAVAILABLE, "walrusfs: %s; it is part of the same installation as this program",
+    return cli_error(cli, CLI_UNAVAILABLE, "cannot run walrusfs: %s; install it, or add its directory to PATH",
                      strerror(errno));
 }
 
 static const struct argp_option mount_options[] = {
-    {"options", 'o', "OPTION[,OPTION...]", 0, "options of walrusfs, see `walrusfs --help`", 0},
+    {"options", 'o', "OPTION[,OPTION...]", 0, "mount options; `walrusfs --help` lists them", 0},
     {"foreground", 'f', NULL, 0, "stay in the foreground", 0},
     {0},
 };
@@ -98,8 +116,8 @@ const struct command cmd_mount = {
     .arguments = "MOUNTPOINT",
     .arguments_min = 1,
     .arguments_max = 1,
-    .doc = "Mounts the log on MOUNTPOINT: runs walrusfs, and ends with its exit code when the mount answers.\v"
-           "`walrus umount MOUNTPOINT` ends it.",
+    .doc = "Mounts the log on MOUNTPOINT and returns when the mount is ready.\v"
+           "This command runs walrusfs and exits with its code. To unmount, run `walrus umount MOUNTPOINT`.",
     .options = mount_options,
     .run = run_mount,
 };

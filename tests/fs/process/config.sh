@@ -27,13 +27,13 @@ said() {
     fail "the daemon did not say '$2' $1 times: $(tail -n3 "$WORK/stderr")"
 }
 
-refused "1: sync=sometimes" "sync = sometimes"
-refused "4: 'colour = blue' is no setting" "# a comment" "" "sync = each" "colour = blue"
-refused "1: 'showctl = perhaps' is no setting" "showctl = perhaps"
-refused "1: 'sync' is no setting" "sync"
-refused "1: 'config = $CONF' is no setting" "config = $CONF"
-refused "1: '-f' is no setting" "-f"
-refused "2: batch_bytes=0" "nonblock = off" "batch_bytes = 0"
+refused "1: sync: " "sync = sometimes"
+refused "4: unknown setting 'colour'" "# a comment" "" "sync = each" "colour = blue"
+refused "1: showctl: invalid value 'perhaps' (expected yes or no)" "showctl = perhaps"
+refused "1: sync: a value is required" "sync"
+refused "1: unknown setting 'config'" "config = $CONF"
+refused "1: unknown setting '-f'" "-f"
+refused "2: batch_bytes: invalid value '0'" "nonblock = off" "batch_bytes = 0"
 printf 'sync = each\0\n' >"$CONF"
 "$WALRUSFS" "$DATA" "$MNT" -o "config=$CONF" 2>/dev/null && fail "a file with a zero byte"
 "$WALRUSFS" "$DATA" "$MNT" -o "config=$WORK/nosuch" 2>/dev/null
@@ -63,21 +63,21 @@ seq 3 >"$MNT/t"
 expect "consumed" 1 "$(dd if="$MNT/t" iflag=nonblock bs=2 count=1 status=none)"
 printf 'sync = none\nnonblock = peek\nretention = bytes:64K\nbackend = mmap\ntopic_bytes_max = 9999999\nfree_bytes_min = 1\n' >"$CONF"
 kill -HUP "$DAEMON"
-said 1 "in force now: sync, nonblock, showctl; with the next mount: backend, topic_bytes_max, free_bytes_min"
+said 1 "changed now: sync, nonblock, showctl; needs a new mount: backend, topic_bytes_max, free_bytes_min"
 expect "sync since SIGHUP" none "$(setting sync)"
 expect "that of a topic without one of its own" none "$(sed -n 's/^sync //p' "$MNT/.stat/t")"
 expect "peek, since the file says so" "2 2" "$(for i in 1 2; do dd if="$MNT/t" iflag=nonblock bs=2 count=1 status=none; done | xargs)"
 [[ " $(ls -A "$MNT" | xargs) " == *" .batch "* ]] && fail "showctl is still on"
 printf 'nonblock = consume\nsync = maybe\n' >"$CONF"
 kill -HUP "$DAEMON"
-said 1 "nothing is changed"
-said 1 "$CONF:2: sync=maybe"
+said 1 "nothing was changed"
+said 1 "$CONF:2: sync: "
 expect "still peek" 2 "$(dd if="$MNT/t" iflag=nonblock bs=2 count=1 status=none)"
 seq 100000 >>"$MNT/much"
 printf 'sync = each\nretention = bytes:1K\n' >"$CONF"
 kill -HUP "$DAEMON"
-said 1 "in force now: sync, retention, nonblock; with the next mount: nothing more"
-grep -q "EINVAL.*$CONF:2: sync=maybe.*nothing is changed" "$MNT/.walrus/errors" || fail "the error is not in .walrus/errors: $(cat "$MNT/.walrus/errors")"
+said 1 "changed now: sync, retention, nonblock; needs a new mount: nothing"
+grep -q "EINVAL.*$CONF:2: sync: .*maybe.*nothing was changed" "$MNT/.walrus/errors" || fail "the error is not in .walrus/errors: $(cat "$MNT/.walrus/errors")"
 expect "sync once more" each "$(setting sync)"
 expect "retention since SIGHUP" bytes:1024 "$(setting retention)"
 for ((i = 0; i < 200; i++)); do
@@ -95,12 +95,12 @@ stop
 # Without a file SIGHUP says so.
 start -o config=none
 kill -HUP "$DAEMON"
-said 1 "config=none: no configuration file to read again; in force now: nothing new"
+said 1 "config=none: no configuration file to reload; changed now: nothing"
 stop
 if [ ! -e /etc/walrus/walrusfs.conf ]; then
     start
     kill -HUP "$DAEMON"
-    said 1 "/etc/walrus/walrusfs.conf is not there; in force now: nothing new"
+    said 1 "/etc/walrus/walrusfs.conf does not exist; changed now: nothing"
     stop
 fi
 
@@ -142,7 +142,7 @@ WALRUSFS=$WALRUSFS sh "$MOUNT_HELPER" "$DATA" "$MNT" -o nonsense 2>/dev/null
 expect "exit code of a wrong option" 1 $?
 "$WALRUSFS" "$DATA" "$MNT" -o max_read=4096,config=none 2>"$WORK/message"
 expect "exit code of an option that is libfuse's only" 64 $?
-expect "what it says" "walrusfs: unknown option(s): \`-o max_read=4096' (see walrusfs --help)" "$(cat "$WORK/message")"
+expect "what it says" "walrusfs: unknown option 'max_read' (see walrusfs --help)" "$(cat "$WORK/message")"
 
 # And by mount(8) itself, which looks for its helpers in /sbin only: a copy of that with the helper in it, for us alone.
 if [ "$(id -u)" = 0 ] && unshare -m true 2>/dev/null; then

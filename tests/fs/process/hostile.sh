@@ -144,7 +144,7 @@ if [ "$(id -u)" = 0 ]; then
         WALRUSFS=$real
         case $refused:$in_force in
         seccomp*:*", system calls, files elsewhere" | seccomp*:*"built without libseccomp, files elsewhere") continue ;;
-        capset*:"sandbox_in_force=no: giving up capabilities: "* | prctl*:"sandbox_in_force=no: giving up capabilities: "*) ;;
+        capset*:"sandbox_in_force=no: cannot drop capabilities: "* | prctl*:"sandbox_in_force=no: cannot drop capabilities: "*) ;;
         landlock*:*", no files elsewhere: "*) ;;
         *) fail "$refused: $in_force" ;;
         esac

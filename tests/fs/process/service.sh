@@ -67,7 +67,7 @@ for ((i = 0; i < 200; i++)); do
 done
 [ "$i" -lt 200 ] || fail "no priority: $(cat "$WORK/stderr")"
 JOURNAL_STREAM=$(stat -Lc %d:%i "$WORK/stderr") "$WALRUSFS" "$DATA" "$WORK" -o config=none 2>>"$WORK/stderr"
-grep -q "^<3>.*lie in one another" "$WORK/stderr" || fail "no priority of a failure: $(cat "$WORK/stderr")"
+grep -q "^<3>.*must not contain each other" "$WORK/stderr" || fail "no priority of a failure: $(cat "$WORK/stderr")"
 stop
 JOURNAL_STREAM=1:2 "$WALRUSFS" "$DATA" "$WORK" 2>"$WORK/message"
 grep -q "^walrusfs: " "$WORK/message" || fail "a stderr that is not the journal got a priority"
@@ -84,7 +84,7 @@ if [ "$(id -u)" = 0 ] && [ ! -e /dev/log ]; then
     "$WALRUSFS" "$DATA" "$MNT" -o "config=$WORK/conf" || fail "start in the background"
     echo "nonsense = 1" >"$WORK/conf"
     kill -HUP "$(grep -o '[0-9]*' "$DATA/lock" | head -n1)"
-    told 1 "^<27>.*walrusfs\[[0-9]*\]: $WORK/conf:1: 'nonsense = 1' is no setting"
+    told 1 "^<27>.*walrusfs\[[0-9]*\]: $WORK/conf:1: unknown setting 'nonsense'"
     rm /dev/log
     fusermount3 -u "$MNT"
     kill $listener
@@ -114,7 +114,7 @@ unit_commands() { # KEY: of the unit, for our directories
 run_unit() { # KEY: each of its commands has to work, unless the unit has a dash before it
     local command
     while IFS= read -r command; do
-        bash -c "${command#-}" 2>"$WORK/message" || [[ $command == -* ]] || fail "$1=$command: $(cat "$WORK/message")"
+        bash -c "${command#-+}" 2>"$WORK/message" || [[ $command == -* ]] || fail "$1=$command: $(cat "$WORK/message")"
     done < <(unit_commands "$1")
 }
 start_unit() {

@@ -33,24 +33,24 @@ refused 66 "No such file or directory" "$DATA" "$WORK/nosuch"
 refused 66 "not a directory" "$DATA" "$WORK/file"
 refused 66 "data directory" "$WORK/file" "$MNT"
 refused 73 "data directory" "$WORK/no/such" "$MNT"
-refused 64 "lie in one another" "$MNT" "$MNT"
-refused 64 "lie in one another" "$MNT/data" "$MNT"
+refused 64 "must not contain each other" "$MNT" "$MNT"
+refused 64 "must not contain each other" "$MNT/data" "$MNT"
 rmdir "$MNT/data"
-refused 64 "sync=sometimes" "$DATA" "$MNT" -o sync=sometimes
-refused 64 "consistency=loose" "$DATA" "$MNT" -o consistency=loose
-refused 64 "backend=tape" "$DATA" "$MNT" -o backend=tape
-refused 64 "nonblock=maybe" "$DATA" "$MNT" -o nonblock=maybe
-refused 64 "batch_bytes=-1" "$DATA" "$MNT" -o batch_bytes=-1
-refused 64 "batch_bytes=11G: not <n>[K|M|G|T] from 1 to 10G" "$DATA" "$MNT" -o batch_bytes=11G
-refused 64 "topics_max=many" "$DATA" "$MNT" -o topics_max=many
-refused 64 "topic_bytes_max=1X" "$DATA" "$MNT" -o topic_bytes_max=1X
-refused 64 "free_bytes_min=-1" "$DATA" "$MNT" -o free_bytes_min=-1
+refused 64 "-o sync: " "$DATA" "$MNT" -o sync=sometimes
+refused 64 "-o consistency: " "$DATA" "$MNT" -o consistency=loose
+refused 64 "-o backend: invalid value 'tape' (expected fd or mmap)" "$DATA" "$MNT" -o backend=tape
+refused 64 "-o nonblock: invalid value 'maybe' (expected consume, peek or off)" "$DATA" "$MNT" -o nonblock=maybe
+refused 64 "-o batch_bytes: " "$DATA" "$MNT" -o batch_bytes=-1
+refused 64 "-o batch_bytes: invalid value '11G' (expected a size from 1 to 10G)" "$DATA" "$MNT" -o batch_bytes=11G
+refused 64 "-o topics_max: " "$DATA" "$MNT" -o topics_max=many
+refused 64 "-o topic_bytes_max: " "$DATA" "$MNT" -o topic_bytes_max=1X
+refused 64 "-o free_bytes_min: " "$DATA" "$MNT" -o free_bytes_min=-1
 refused 64 "nonsense' (see walrusfs --help)" "$DATA" "$MNT" -o nonsense
 mkdir "$WORK/home"
 echo mine >"$WORK/home/thesis.txt"
 refused 64 "('thesis.txt'): give a new log a directory of its own" "$WORK/home" "$MNT"
 expect "what a refused start leaves" thesis.txt "$(ls -A "$WORK/home")"
-refused 64 "snyc=each" "$DATA" "$MNT" -o snyc=each
+refused 64 "unknown option 'snyc'" "$DATA" "$MNT" -o snyc=each
 refused 64 "" "$DATA" "$MNT" -o key=../up
 # Without /dev/fuse, and without the right to use it: in a mount namespace of our own, so that nobody else is without.
 if [ "$(id -u)" = 0 ] && command -v setpriv >/dev/null && unshare -m true 2>/dev/null; then
@@ -63,7 +63,7 @@ if [ "$(id -u)" = 0 ] && command -v setpriv >/dev/null && unshare -m true 2>/dev
         [[ $message == *"$2"* ]] || fail "wanted '$2', got '$message'"
     }
     in_private 69 "modprobe fuse" "mount -t tmpfs none /dev && '$WORK/bin/walrusfs' '$WORK/theirs' '$MNT'"
-    in_private 77 "whoever mounts needs to read and write it" "mount -t tmpfs none /dev && mknod -m 600 /dev/fuse c 10 229 &&
+    in_private 77 "mounting needs read and write access" "mount -t tmpfs none /dev && mknod -m 600 /dev/fuse c 10 229 &&
         setpriv --reuid 65534 --regid 65534 --clear-groups '$WORK/bin/walrusfs' '$WORK/theirs' '$MNT'"
     chown 0 "$MNT" "$WORK/theirs"
     in_private 69 "--cap-add SYS_ADMIN" "setpriv --bounding-set -sys_admin --inh-caps -sys_admin '$WORK/bin/walrusfs' '$WORK/theirs' '$MNT'"
@@ -78,7 +78,7 @@ fi
 echo one >"$MNT/topic" || fail "the first append"
 expect "data directory" 700 "$(stat -c %a "$DATA")"
 refused 75 "$DATA" "$DATA" "$WORK/other"
-refused 69 "the log in $DATA is mounted there; unmount it first: fusermount3 -u $MNT" "$WORK/other" "$MNT"
+refused 69 "the log in $DATA is mounted there; unmount it first: walrus umount $MNT" "$WORK/other" "$MNT"
 expect "mounts on one place" 1 "$(grep -c " $MNT " /proc/self/mountinfo)"
 mkdir "$WORK/full" && : >"$WORK/full/was there"
 "$WALRUSFS" "$WORK/other" "$WORK/full" 2>"$WORK/message" || fail "a mount on a directory that is not empty"
@@ -189,7 +189,7 @@ echo before >>"$MNT/topic"
 crash
 ls "$MNT" 2>/dev/null && fail "the mount outlived its daemon"
 "$WALRUSFS" "$DATA" "$MNT" 2>"$WORK/message" || fail "start on a dead mount"
-grep -q "took away" "$WORK/message" || fail "said nothing of the dead mount"
+grep -q "replaced the mount" "$WORK/message" || fail "said nothing of the dead mount"
 expect "after the crash" "lazy before" "$(tail -n2 "$MNT/topic" | xargs)"
 
 # Also right after the kill, while the old daemon is still on its way out, which takes it longer with io_uring.

@@ -42,7 +42,7 @@ static void give_up_and_try(void)
     REQUIRE(errno_of(ptrace(PTRACE_DETACH, NOBODY, NULL, NULL)) == ESRCH);
     REQUIRE(open_socket(AF_NETLINK) == 0);
     REQUIRE(prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) == 0);
-    int status = call_filter_start();
+    int status = call_filter_start(false);
     if (status == ENOPKG) {
         _exit(77);
     }

@@ -67,7 +67,7 @@ static void be_confined(const char *base)
     }
     try_all("before", 0);
     REQUIRE(prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) == 0);
-    int status = confine_writes_to("data");
+    int status = confine_writes_to("data", false);
     if (status == ENOSYS || status == EOPNOTSUPP) {
         _exit(77);
     }

@@ -26,7 +26,7 @@ works() {
 
 # --- without it ---
 start -o transport=plain
-expect "asked for" "/dev/fuse (as the option transport says)" "$(through)"
+expect "asked for" "/dev/fuse (-o transport=plain)" "$(through)"
 works plain
 stop
 if [ -w "$URING_SWITCH" ]; then

@@ -1,0 +1,88 @@
+#include "fs/data_dir.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <sysexits.h>
+#include <unistd.h>
+
+#include "fs/process/report.h"
+
+/* How long to wait for the lock of a predecessor that is still closing the log after its mount is gone. */
+#define LOCK_WAIT_MS 3000
+
+int data_dir_prepare(struct fs_options *options, bool *created)
+{
+    *created = mkdir(options->data_dir, 0700) == 0;
+    if (!*created && errno != EEXIST) {
+        int status = errno;
+        report("cannot create the data directory %s: %s", options->data_dir, strerror(status));
+        return status == EACCES || status == EPERM ? EX_NOPERM : EX_CANTCREAT;
+    }
+    struct stat st;
+    char *path = realpath(options->data_dir, NULL);
+    bool found = path != NULL && stat(path, &st) == 0;
+    if (!found || !S_ISDIR(st.st_mode)) {
+        report("cannot use the data directory %s: %s", options->data_dir, found ? "not a directory" : strerror(errno));
+        free(path);
+        return EX_NOINPUT;
+    }
+    free(options->data_dir);
+    options->data_dir = path;
+    options->log.data_dir = path;
+    options->log.lock_wait_ms = LOCK_WAIT_MS;
+    return 0;
+}
+
+static bool has_key(const struct walrus_options *options)
+{
+    return options->instance_key != NULL && options->instance_key[0] != '\0';
+}
+
+const char *data_dir_log_path(const struct walrus_options *options, char path[PATH_MAX])
+{
+    snprintf(path, PATH_MAX, "%s%s%s", options->data_dir, has_key(options) ? "/" : "",
+             has_key(options) ? options->instance_key : "");
+    return path;
+}
+
+int data_dir_open_log(const struct walrus_options *options)
+{
+    char path[PATH_MAX];
+    return open(data_dir_log_path(options, path), O_RDONLY | O_DIRECTORY | O_CLOEXEC | O_NOFOLLOW);
+}
+
+bool data_dir_is_foreign(const struct walrus_options *options)
+{
+    char path[PATH_MAX];
+    struct stat st;
+    bool known = lstat(data_dir_log_path(options, path), &st) == 0 || stat(options->data_dir, &st) == 0;
+    return known && st.st_uid != geteuid();
+}
+
+static bool holds_log(const char *data_dir, const char *name)
+{
+    char path[PATH_MAX];
+    snprintf(path, sizeof path, "%s/%s/catalog", data_dir, name);
+    return access(path, F_OK) == 0;
+}
+
+bool data_dir_key_adds_log(const struct walrus_options *options)
+{
+    if (!has_key(options) || holds_log(options->data_dir, options->instance_key)) {
+        return false;
+    }
+    bool found = false;
+    DIR *directory = opendir(options->data_dir);
+    if (directory != NULL) {
+        for (const struct dirent *item = readdir(directory); item != NULL && !found; item = readdir(directory)) {
+            found = strcmp(item->d_name, "..") != 0 && holds_log(options->data_dir, item->d_name);
+        }
+        closedir(directory);
+    }
+    return found;
+}

@@ -1,0 +1,31 @@
+#include "fs/extension.h"
+
+#include <string.h>
+
+static const struct extension *const extensions[] = {
+    NULL,
+};
+
+const struct extension *extension_next(const struct fs_options *options, const struct extension *previous)
+{
+    bool passed = previous == NULL;
+    for (const struct extension *const *at = extensions; *at != NULL; at++) {
+        if (passed && (*at)->is_enabled(options)) {
+            return *at;
+        }
+        passed = passed || *at == previous;
+    }
+    return NULL;
+}
+
+bool extension_has_option(const char *name)
+{
+    for (const struct extension *const *at = extensions; *at != NULL; at++) {
+        for (const char *const *option = (*at)->options; option != NULL && *option != NULL; option++) {
+            if (strcmp(*option, name) == 0) {
+                return true;
+            }
+        }
+    }
+    return false;
+}

@@ -1,0 +1,191 @@
+#include "fs/metrics_http.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <string.h>
+#include <sysexits.h>
+#include <unistd.h>
+
+#include "fs/process/listener.h"
+#include "fs/process/report.h"
+
+void metrics_http_finish(struct metrics_http *metrics)
+{
+    if (metrics->fd >= 0) {
+        close(metrics->fd);
+        metrics->fd = -1;
+    }
+}
+
+#ifdef WALRUS_METRICS_HTTP
+
+#include <microhttpd.h>
+
+#include "fs/extension.h"
+#include "fs/state/access.h"
+#include "fs/views/log_report.h"
+#include "service/text/text.h"
+
+#define CONNECTIONS_MAX 64U
+#define IDLE_SECONDS 10U
+
+#define PLAIN_TEXT "text/plain; charset=utf-8"
+#define PROMETHEUS_TEXT "text/plain; version=0.0.4; charset=utf-8"
+
+static unsigned render_metrics(const struct metrics_http *metrics, struct text *text)
+{
+    struct server *server = metrics->server;
+    const struct caller root = {.uid = 0};
+    int status = metrics->fs != NULL ? log_report_metrics(metrics->fs, &root, text) : ENOSYS;
+    if (status != 0) {
+        text_clear(text);
+        text_printf(text, "cannot collect the metrics: %s\n", strerror(status));
+        return MHD_HTTP_INTERNAL_SERVER_ERROR;
+    }
+    for (const struct extension *extension = extension_next(server->options, NULL); extension != NULL;
+         extension = extension_next(server->options, extension)) {
+        if (extension->add_metrics != NULL) {
+            extension->add_metrics(server, text);
+        }
+    }
+    return MHD_HTTP_OK;
+}
+
+static bool is_healthy(struct server *server, struct text *problem)
+{
+    struct walrus_log_info info;
+    struct walrus_error error;
+    if (service_log_info(server->service, &info, &error) != WALRUS_OK) {
+        text_printf(problem, "%s", error.message);
+        return false;
+    }
+    if (info.sync_failures > 0) {
+        text_printf(problem, "a sync has failed; check the disk, then restart the daemon");
+        return false;
+    }
+    for (const struct extension *extension = extension_next(server->options, NULL); extension != NULL;
+         extension = extension_next(server->options, extension)) {
+        if (extension->is_healthy != NULL && !extension->is_healthy(server, problem)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static unsigned render(const struct metrics_http *metrics, const char *method, const char *url, struct text *text,
+                       const char **type)
+{
+    *type = PLAIN_TEXT;
+    if (strcmp(method, MHD_HTTP_METHOD_GET) != 0 && strcmp(method, MHD_HTTP_METHOD_HEAD) != 0) {
+        text_printf(text, "method not allowed; use GET\n");
+        return MHD_HTTP_METHOD_NOT_ALLOWED;
+    }
+    if (strcmp(url, "/metrics") == 0) {
+        *type = PROMETHEUS_TEXT;
+        return render_metrics(metrics, text);
+    }
+    if (strcmp(url, "/healthz") == 0) {
+        bool healthy = is_healthy(metrics->server, text);
+        text_printf(text, "%s\n", healthy ? "ok" : "");
+        return healthy ? MHD_HTTP_OK : MHD_HTTP_SERVICE_UNAVAILABLE;
+    }
+    text_printf(text, "not found; use /metrics or /healthz\n");
+    return MHD_HTTP_NOT_FOUND;
+}
+
+/* Answers as soon as the headers have arrived, so that no request body is ever read. */
+static enum MHD_Result answer(void *context, struct MHD_Connection *connection, const char *url, const char *method,
+                              const char *version, const char *upload,
+                              size_t *upload_size, /* NOLINT(readability-non-const-parameter): the library's type */
+                              void **request_context)
+{
+    (void)version;
+    (void)upload;
+    (void)upload_size;
+    (void)request_context;
+    struct text text = {.bytes = NULL};
+    const char *type;
+    unsigned status = render(context, method, url, &text, &type);
+    struct MHD_Response *response =
+        text.failed ? NULL : MHD_create_response_from_buffer(text.length, text.bytes, MHD_RESPMEM_MUST_FREE);
+    if (response == NULL) {
+        text_free(&text);
+        return MHD_NO;
+    }
+    (void)MHD_add_response_header(response, MHD_HTTP_HEADER_CONTENT_TYPE, type);
+    if (status == MHD_HTTP_METHOD_NOT_ALLOWED) {
+        (void)MHD_add_response_header(response, MHD_HTTP_HEADER_ALLOW, "GET, HEAD");
+    }
+    enum MHD_Result result = MHD_queue_response(connection, status, response);
+    MHD_destroy_response(response);
+    return result;
+}
+
+int metrics_http_prepare(struct metrics_http *metrics, const char *address)
+{
+    if (address == NULL) {
+        metrics_http_finish(metrics);
+        return 0;
+    }
+    return listener_open("-o metrics", address, &metrics->fd);
+}
+
+bool metrics_http_start(struct metrics_http *metrics, struct server *server, struct fs *fs)
+{
+    if (metrics->fd < 0) {
+        return true;
+    }
+    metrics->server = server;
+    metrics->fs = fs;
+    int copy = fcntl(metrics->fd, F_DUPFD_CLOEXEC, 0);
+    metrics->http = copy < 0
+                        ? NULL
+                        : MHD_start_daemon(MHD_USE_POLL_INTERNAL_THREAD | MHD_USE_ITC, 0, NULL, NULL, answer, metrics,
+                                           MHD_OPTION_LISTEN_SOCKET, copy, MHD_OPTION_CONNECTION_LIMIT, CONNECTIONS_MAX,
+                                           MHD_OPTION_CONNECTION_TIMEOUT, IDLE_SECONDS, MHD_OPTION_END);
+    if (metrics->http == NULL) {
+        report("-o metrics: cannot start the HTTP server: %s", strerror(errno));
+    }
+    return metrics->http != NULL;
+}
+
+void metrics_http_stop(struct metrics_http *metrics)
+{
+    if (metrics->http == NULL) {
+        return;
+    }
+    /* Otherwise the library may shut the socket down, also for a successor. */
+    int copy = MHD_quiesce_daemon(metrics->http);
+    MHD_stop_daemon(metrics->http);
+    metrics->http = NULL;
+    if (copy >= 0) {
+        close(copy);
+    }
+}
+
+#else
+
+int metrics_http_prepare(struct metrics_http *metrics, const char *address)
+{
+    metrics_http_finish(metrics);
+    if (address != NULL) {
+        report("-o metrics: this walrusfs was built without libmicrohttpd; use `walrus metrics` instead");
+        return EX_UNAVAILABLE;
+    }
+    return 0;
+}
+
+bool metrics_http_start(struct metrics_http *metrics, struct server *server, struct fs *fs)
+{
+    (void)metrics;
+    (void)server;
+    (void)fs;
+    return true;
+}
+
+void metrics_http_stop(struct metrics_http *metrics)
+{
+    (void)metrics;
+}
+
+#endif

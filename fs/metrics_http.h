@@ -1,0 +1,35 @@
+/*
+ * metrics_http.h - serves /metrics and /healthz for -o metrics=HOST:PORT, on one thread of libmicrohttpd.
+ */
+#ifndef WALRUSFS_METRICS_HTTP_H
+#define WALRUSFS_METRICS_HTTP_H
+
+#include <stdbool.h>
+
+#include "fs/server.h"
+
+struct fs;
+struct MHD_Daemon;
+
+struct metrics_http {
+    int fd; /* the listening socket, or -1; it stays open across a restart */
+    struct MHD_Daemon *http;
+    struct server *server;
+    struct fs *fs;
+};
+
+/*
+ * Before the sandbox: listens on `address`, unless that is NULL. metrics->fd is -1 or an inherited socket. Returns 0,
+ * or reports and returns an exit code.
+ */
+int metrics_http_prepare(struct metrics_http *metrics, const char *address);
+
+/* Starts serving if there is a socket. `fs` is NULL without a mount. False after a reported failure. */
+bool metrics_http_start(struct metrics_http *metrics, struct server *server, struct fs *fs);
+
+/* Closes the connections. New clients wait until the next start. */
+void metrics_http_stop(struct metrics_http *metrics);
+
+void metrics_http_finish(struct metrics_http *metrics);
+
+#endif

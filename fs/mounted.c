@@ -1,0 +1,236 @@
+#include "fs/mounted.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <sysexits.h>
+#include <unistd.h>
+
+#include "fs/ops/fs_handover.h"
+#include "fs/ops/fs_life.h"
+#include "fs/process/report.h"
+#include "service/core/handover.h"
+
+int mounted_prepare(struct mounted *mounted, struct server *server, bool is_successor)
+{
+    *mounted = (struct mounted){.server = server,
+                                .mounter = {.fd = -1, .restore_threads = colocation_restore},
+                                .fs = {.options = server->options}};
+    int status = is_successor ? 0 : mounter_begin(&mounted->mounter, server->options);
+    if (status != 0) {
+        report("cannot start the process that mounts: %s", strerror(status));
+        return EX_OSERR;
+    }
+    fs_prepare(&mounted->fs);
+    return 0;
+}
+
+/* The time of the last change if the file system has no birth time. */
+static uint64_t created_ns(int directory_fd, uint64_t otherwise)
+{
+    struct statx st;
+    if (statx(directory_fd, "", AT_EMPTY_PATH, STATX_BTIME | STATX_MTIME, &st) != 0) {
+        return otherwise;
+    }
+    const struct statx_timestamp *time = (st.stx_mask & STATX_BTIME) != 0 ? &st.stx_btime : &st.stx_mtime;
+    return (uint64_t)time->tv_sec * 1000000000U + time->tv_nsec;
+}
+
+static void on_activity(void *context)
+{
+    struct mounted *mounted = context;
+    reclaim_note(&mounted->reclaim);
+}
+
+static void on_failure(void *context)
+{
+    struct mounted *mounted = context;
+    server_stop(mounted->server, EX_OSERR);
+}
+
+static void on_read_only(void *context, bool read_only)
+{
+    struct server *server = context;
+    read_only = read_only || server->log_read_only;
+    atomic_store(&server->options->read_only, read_only);
+    atomic_store(&server->control.read_only, read_only);
+}
+
+static struct consumer_answer last_answer(void)
+{
+    struct uring_answer answer = uring_last_answer();
+    return (struct consumer_answer){answer.entry, answer.number};
+}
+
+static bool has_arrived(struct consumer_answer answer)
+{
+    return uring_answer_has_arrived(&(struct uring_answer){answer.entry, answer.number});
+}
+
+static const struct consumer_transport ring_answers = {last_answer, has_arrived};
+
+int mounted_open(struct mounted *mounted)
+{
+    struct server *server = mounted->server;
+    struct fs *fs = &mounted->fs;
+    *fs = (struct fs){.options = server->options,
+                      .log = server->service,
+                      .log_read_only = server->log_read_only,
+                      .data_dir_fd = server->directory_fd,
+                      .started_ns = server->started_ns,
+                      .log_created_ns = created_ns(server->directory_fd, server->started_ns),
+                      .sandbox = server->sandbox,
+                      .errors = &mounted->errors};
+    mounted->reclaim = (struct reclaim){.has_thread = false};
+    fs->session = mounter_create_session(server->options, &fs_operations, fs);
+    if (fs->session == NULL) {
+        return EX_USAGE;
+    }
+    struct request_host host = {fs->session, fs, &fs->changers, on_activity, on_failure, mounted};
+    transport_init(&fs->transport, &host, server->options);
+    server_set_transport(server, &fs->transport);
+    consumer_table_init(&fs->consumers, fs, waiting_close, waiting_wake);
+    fs->consumers.transport = &ring_answers;
+    int status = fs_init(fs);
+    if (status != 0) {
+        report("cannot set up the mount: %s", strerror(status));
+        mounted_close(mounted, false);
+        return EX_OSERR;
+    }
+    return 0;
+}
+
+static int mount_anew(struct mounted *mounted)
+{
+    struct fs *fs = &mounted->fs;
+    if (transport_prepare(&fs->transport) != 0) {
+        report("cannot use -o transport=uring: %s", fs->transport.reason);
+        return EX_UNAVAILABLE;
+    }
+    int code = mounter_mount(&mounted->mounter, fs->session);
+    mounted->owns_mount = code == 0;
+    if (code == 0 && fs->options->replaces_dead_mount) {
+        report("%s: replaced the mount of a daemon that had died", fs->options->mountpoint);
+    }
+    return code;
+}
+
+/* An unmount or a request to stop is no failure. */
+static int judge(struct mounted *mounted, int status)
+{
+    if (status == 0 || status == EINTR) {
+        return 0;
+    }
+    int code = status == ESHUTDOWN ? 0 : EX_OSERR;
+    if (code != 0) {
+        report("cannot serve %s: %s", mounted->fs.options->mountpoint, strerror(status));
+    }
+    server_stop(mounted->server, code);
+    return code;
+}
+
+int mounted_connect(struct mounted *mounted, const struct handover *state)
+{
+    struct fs *fs = &mounted->fs;
+    int code = state == NULL ? mount_anew(mounted) : 0;
+    if (code != 0) {
+        return code;
+    }
+    if (mounted->mounter.fd < 0 && state != NULL) {
+        mounted->mounter.fd = handover_fd(handover_first(state, "mounter"), "socket");
+    }
+    int status = state == NULL ? transport_attach(&fs->transport) : transport_resume(&fs->transport, state);
+    if (status == 0) {
+        status = fs_start(fs);
+        mounted->has_threads = status == 0;
+    }
+    if (status == 0) {
+        status = transport_start(&fs->transport);
+    }
+    if (status == 0 && state != NULL) {
+        status = fs_restore(fs, state);
+    }
+    return judge(mounted, status);
+}
+
+void mounted_replay(struct mounted *mounted, const struct handover *state)
+{
+    (void)judge(mounted, transport_replay(&mounted->fs.transport, state));
+}
+
+bool mounted_run(struct mounted *mounted)
+{
+    struct fs *fs = &mounted->fs;
+    mount_watch_start(&mounted->watch, fs->options->mountpoint, &fs->waitings, on_read_only, mounted->server);
+    if (!fs->options->no_colocation) {
+        colocation_start(&fs->transport.colocation, mounter_restore_threads, &mounted->mounter);
+    }
+    reclaim_start(&mounted->reclaim, fs);
+    int status = transport_run(&fs->transport);
+    reclaim_stop(&mounted->reclaim);
+    colocation_stop(&fs->transport.colocation);
+    mount_watch_stop(&mounted->watch);
+    (void)judge(mounted, status);
+    return status == EINTR;
+}
+
+/* Answers every blocked request with `status`, and ends the threads. */
+static void quiesce(struct mounted *mounted, int status)
+{
+    struct fs *fs = &mounted->fs;
+    waiting_cancel_all(&fs->waitings, status);
+    if (mounted->has_threads) {
+        fs_stop(fs);
+        mounted->has_threads = false;
+    }
+    file_lock_cancel_all(&fs->locks, status);
+    consumer_table_settle(&fs->consumers);
+}
+
+void mounted_save(struct mounted *mounted, struct handover *state)
+{
+    struct fs *fs = &mounted->fs;
+    loop_settle(&fs->transport.loop);
+    quiesce(mounted, ERESTART);
+    handover_begin(state, "mounter");
+    handover_put_fd(state, "socket", mounted->mounter.fd);
+    transport_save(&fs->transport, state);
+    fs_save(fs, state);
+}
+
+void mounted_disconnect(struct mounted *mounted)
+{
+    struct fs *fs = &mounted->fs;
+    fuse_session_exit(fs->session);
+    transport_drain(&fs->transport);
+    quiesce(mounted, ENOTCONN);
+    transport_stop(&fs->transport);
+    if (mounted->owns_mount) {
+        mounter_unmount(&mounted->mounter, fs->session);
+        mounted->owns_mount = false;
+    }
+}
+
+void mounted_close(struct mounted *mounted, bool handed_over)
+{
+    struct fs *fs = &mounted->fs;
+    server_set_transport(mounted->server, NULL);
+    if (handed_over) {
+        fs_abandon(fs);
+    } else {
+        fs_fini(fs);
+    }
+    consumer_table_fini(&fs->consumers);
+    transport_fini(&fs->transport);
+    fuse_session_destroy(fs->session);
+}
+
+void mounted_finish(struct mounted *mounted, bool handed_over)
+{
+    if (mounted->mounter.fd >= 0 && handed_over) {
+        close(mounted->mounter.fd);
+    } else if (mounted->mounter.fd >= 0) {
+        mounter_end(&mounted->mounter, mounted->owns_mount);
+    }
+}

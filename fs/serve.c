@@ -1,0 +1,359 @@
+#include "fs/serve.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <string.h>
+#include <sysexits.h>
+#include <unistd.h>
+
+#include "fs/data_dir.h"
+#include "fs/extension.h"
+#include "fs/metrics_http.h"
+#include "fs/mounted.h"
+#include "fs/process/daemon.h"
+#include "fs/process/notify.h"
+#include "fs/process/report.h"
+#include "fs/process/spawn.h"
+#include "fs/reload.h"
+#include "fs/restart.h"
+#include "fs/server.h"
+
+struct daemon {
+    struct server server;
+    struct mounted *mounted; /* NULL without a mount */
+    struct metrics_http metrics;
+    struct restart restart;
+    const struct extension *unprepared; /* the first extension that was not prepared; NULL: all were */
+    struct handover *restoring;         /* the state to continue from; NULL at a first start, and once it is used */
+    struct handover *saved;             /* the state for a successor */
+    bool serving;                       /* the mount's open files are this process's to close */
+};
+
+static void note_error(struct daemon *daemon, int error_number, const char *text)
+{
+    if (daemon->mounted != NULL) {
+        fs_note_error(&daemon->mounted->fs, error_number, text);
+    }
+}
+
+/* ---- signals ---- */
+
+static void announce(struct daemon *daemon, bool is_first)
+{
+    const struct fs_options *options = daemon->server.options;
+    char transport[256];
+    char text[PATH_MAX + sizeof transport];
+    if (daemon->mounted != NULL) {
+        transport_describe(&daemon->mounted->fs.transport, transport, sizeof transport);
+        snprintf(text, sizeof text, "serving %s through %s", options->mountpoint, transport);
+    } else {
+        snprintf(text, sizeof text, "serving %s without a mount", options->data_dir);
+    }
+    if (is_first && options->foreground) {
+        report_note("%s", text);
+    }
+    if (is_first) {
+        daemon_ready();
+    }
+    notify_ready(text);
+}
+
+static void on_hangup(void *context)
+{
+    struct daemon *daemon = context;
+    char errors[ERROR_TEXT_BYTES];
+    notify_reloading();
+    reload_options(daemon->server.service, daemon->server.options, errors, sizeof errors);
+    if (errors[0] != '\0') {
+        note_error(daemon, EINVAL, errors);
+    }
+    announce(daemon, false);
+}
+
+static void on_stop(void *context)
+{
+    struct daemon *daemon = context;
+    server_stop(&daemon->server, 0);
+}
+
+/* ---- while the log is open ---- */
+
+/* Everything except the walrus command works without the socket, so a failure is only reported. */
+static void start_control(struct daemon *daemon)
+{
+    struct server *server = &daemon->server;
+    struct consumer_table *consumers = daemon->mounted != NULL ? &daemon->mounted->fs.consumers : NULL;
+    char directory[PATH_MAX];
+    bool read_only = server->options->read_only;
+    data_dir_log_path(&server->options->log, directory);
+    int status = control_server_start(&server->control, server->service, consumers, directory, read_only);
+    if (status != 0) {
+        report("cannot create the control socket in %s: %s; the walrus command cannot use this log while the daemon "
+               "runs",
+               directory, strerror(status));
+    }
+}
+
+/* Returns true if a restart is due. */
+static bool run(struct daemon *daemon)
+{
+    struct server *server = &daemon->server;
+    struct signal_watch watch;
+    /* A daemon in the foreground of a terminal ends with the terminal. */
+    bool has_terminal = server->options->foreground && isatty(STDERR_FILENO) != 0;
+    int status = signals_watch(&watch, on_stop, has_terminal ? NULL : on_hangup, daemon);
+    if (status != 0) {
+        report("cannot start a thread: %s", strerror(status));
+        server_stop(server, EX_OSERR);
+        return false;
+    }
+    bool interrupted = false;
+    if (metrics_http_start(&daemon->metrics, server, daemon->mounted != NULL ? &daemon->mounted->fs : NULL)) {
+        announce(daemon, true);
+        if (daemon->mounted != NULL) {
+            interrupted = mounted_run(daemon->mounted);
+        } else {
+            server_wait(server);
+        }
+        metrics_http_stop(&daemon->metrics);
+    } else {
+        server_stop(server, EX_OSERR);
+    }
+    signals_unwatch(&watch);
+    return interrupted && !server_is_stopping(server) && restart_is_due(&daemon->restart);
+}
+
+static void tell_recovery(struct daemon *daemon)
+{
+    const struct fs_options *options = daemon->server.options;
+    struct walrus_log_info info;
+    char text[ERROR_TEXT_BYTES];
+    if (service_log_info(daemon->server.service, &info, NULL) != WALRUS_OK || info.recovery_note[0] == '\0') {
+        return;
+    }
+    if (!options->log.quiet) {
+        report("%s: %s", options->data_dir, info.recovery_note);
+    }
+    snprintf(text, sizeof text, "recovery: %s", info.recovery_note);
+    note_error(daemon, info.recovered_damages > 0 ? EBADMSG : EUCLEAN, text);
+}
+
+static int serve_mount(struct daemon *daemon)
+{
+    struct mounted *mounted = daemon->mounted;
+    int code = 0;
+    if (daemon->restoring == NULL) {
+        daemon->serving = true;
+        start_control(daemon);
+        code = mounted_connect(mounted, NULL);
+    } else {
+        code = mounted_connect(mounted, daemon->restoring);
+        daemon->serving = code == 0 && restart_commit(&daemon->restart, daemon->restoring);
+        if (daemon->serving) {
+            start_control(daemon);
+            mounted_replay(mounted, daemon->restoring);
+        }
+        handover_free(daemon->restoring);
+        daemon->restoring = NULL;
+    }
+    if (code == 0 && !daemon->serving) {
+        code = EX_UNAVAILABLE;
+    }
+    if (code == 0 && !server_is_stopping(&daemon->server) && run(daemon)) {
+        daemon->saved = restart_save(&daemon->restart);
+        daemon->serving = daemon->saved == NULL;
+        code = daemon->saved != NULL ? 0 : EX_OSERR;
+    }
+    if (daemon->saved == NULL) {
+        if (code == 0) {
+            notify_stopping();
+        }
+        mounted_disconnect(mounted);
+    }
+    return code;
+}
+
+static int serve_front_ends(struct daemon *daemon)
+{
+    int code = daemon->mounted != NULL ? mounted_open(daemon->mounted) : 0;
+    if (code != 0) {
+        return code;
+    }
+    tell_recovery(daemon);
+    if (daemon->mounted != NULL) {
+        code = serve_mount(daemon);
+    } else {
+        start_control(daemon);
+        (void)run(daemon);
+        notify_stopping();
+    }
+    control_server_stop(&daemon->server.control);
+    if (daemon->mounted != NULL) {
+        mounted_close(daemon->mounted, !daemon->serving);
+    }
+    return code;
+}
+
+/* Starts `extension` and those after it, serves, and stops them in reverse order. */
+static int serve_extensions(struct daemon *daemon, const struct extension *extension) /* NOLINT(misc-no-recursion) */
+{
+    struct server *server = &daemon->server;
+    if (extension == NULL) {
+        return serve_front_ends(daemon);
+    }
+    int code = extension->start != NULL ? extension->start(server) : 0;
+    if (code == 0) {
+        code = serve_extensions(daemon, extension_next(server->options, extension));
+        if (extension->stop != NULL) {
+            extension->stop(server);
+        }
+    }
+    return code;
+}
+
+/* ---- the log ---- */
+
+static enum walrus_code open_service(struct server *server, struct walrus_error *error)
+{
+    enum walrus_code code = WALRUS_OK;
+    server->service = NULL;
+    for (const struct extension *extension = extension_next(server->options, NULL);
+         extension != NULL && code == WALRUS_OK && server->service == NULL;
+         extension = extension_next(server->options, extension)) {
+        code = extension->open_service != NULL ? extension->open_service(server, &server->service, error) : WALRUS_OK;
+    }
+    if (code == WALRUS_OK && server->service == NULL) {
+        code = service_open_local(&server->options->log, &server->service, error);
+        if (code == WALRUS_OK) {
+            reload_undo(server->service, server->options);
+        }
+    }
+    return code;
+}
+
+static int open_log(struct server *server)
+{
+    struct fs_options *options = server->options;
+    struct walrus_error error;
+    struct walrus_log_info info;
+    char path[PATH_MAX];
+    bool adds_log = data_dir_key_adds_log(&options->log);
+    /* A read-only mount may become writable later, and retention goes on. */
+    options->log.access = options->read_only ? WALRUS_READ_WRITE_IF_POSSIBLE : WALRUS_READ_WRITE;
+    if (open_service(server, &error) != WALRUS_OK) {
+        bool readable = !options->read_only && (error.code == WALRUS_E_READ_ONLY || error.code == WALRUS_E_NO_SPACE);
+        report("%s%s", error.message, readable ? "; use -o ro to read the log" : "");
+        return server_exit_code(&error);
+    }
+    data_dir_log_path(&options->log, path);
+    if (adds_log && !options->log.quiet) {
+        report_note("created a new log in %s; key= selects a separate log, and %s already holds another one", path,
+                    options->data_dir);
+    }
+    server->log_read_only = service_log_info(server->service, &info, NULL) == WALRUS_OK && info.read_only;
+    server->started_ns = fs_now_ns();
+    server->directory_fd = data_dir_open_log(&options->log);
+    if (server->directory_fd < 0) {
+        report("cannot open the directory %s: %s", path, strerror(errno));
+        (void)service_close(server->service, NULL);
+        return EX_NOINPUT;
+    }
+    return 0;
+}
+
+static int serve_log(struct daemon *daemon)
+{
+    struct server *server = &daemon->server;
+    struct walrus_error error;
+    if (daemon->restoring != NULL) {
+        restart_adopt(&daemon->restart, daemon->restoring);
+    }
+    int code = open_log(server);
+    restart_drop_locks(&daemon->restart);
+    if (code != 0) {
+        return code;
+    }
+    code = serve_extensions(daemon, extension_next(server->options, NULL));
+    close(server->directory_fd);
+    if (service_close(server->service, &error) != WALRUS_OK) {
+        report("%s", error.message);
+        code = code != 0 ? code : server_exit_code(&error);
+    }
+    return code;
+}
+
+/* Returns true if the mount is another process's. */
+static bool serve_across_restarts(struct daemon *daemon, int *code)
+{
+    if (daemon->server.options->is_successor) {
+        daemon->restoring = restart_receive(&daemon->restart);
+        if (daemon->restoring == NULL) {
+            *code = EX_UNAVAILABLE;
+            return false;
+        }
+    }
+    bool handed_over = false;
+    do {
+        *code = serve_log(daemon);
+        handover_free(daemon->restoring);
+        daemon->restoring = daemon->saved;
+        daemon->saved = NULL;
+        handed_over = daemon->restoring != NULL && restart_hand_over(&daemon->restart, daemon->restoring);
+    } while (daemon->restoring != NULL && !handed_over);
+    handover_free(daemon->restoring);
+    return handed_over;
+}
+
+/* ---- the process ---- */
+
+static int prepare_and_confine(struct daemon *daemon)
+{
+    struct server *server = &daemon->server;
+    struct fs_options *options = server->options;
+    struct sandbox_rules rules = {.data_dir = options->data_dir, .gives_away = data_dir_is_foreign(&options->log)};
+    int code = metrics_http_prepare(&daemon->metrics, options->metrics_address);
+    while (code == 0 && daemon->unprepared != NULL) {
+        const struct extension *extension = daemon->unprepared;
+        daemon->unprepared = extension_next(options, extension);
+        code = extension->prepare != NULL ? extension->prepare(server, &rules) : 0;
+    }
+    if (code == 0 && sandbox_enter(&server->sandbox, options->sandbox, &rules) != 0) {
+        report("cannot apply -o sandbox=on: %s", server->sandbox.description);
+        code = EX_UNAVAILABLE;
+    }
+    return code;
+}
+
+int serve(struct fs_options *options)
+{
+    struct mounted mounted;
+    bool inherits_socket = options->is_successor && fcntl(SPAWN_FD_METRICS, F_GETFD) >= 0;
+    struct daemon daemon = {.mounted = options->mountpoint != NULL ? &mounted : NULL,
+                            .metrics = {.fd = inherits_socket ? SPAWN_FD_METRICS : -1},
+                            .unprepared = extension_next(options, NULL)};
+    server_init(&daemon.server, options);
+    int code = daemon.mounted != NULL ? mounted_prepare(&mounted, &daemon.server, options->is_successor) : 0;
+    if (code == 0) {
+        code = prepare_and_confine(&daemon);
+    }
+    restart_init(&daemon.restart, &daemon.server, daemon.mounted, daemon.metrics.fd);
+    bool handed_over = false;
+    if (code == 0) {
+        signals_block();
+        handed_over = serve_across_restarts(&daemon, &code);
+    }
+    for (const struct extension *extension = extension_next(options, NULL);
+         extension != NULL && extension != daemon.unprepared; extension = extension_next(options, extension)) {
+        if (extension->finish != NULL) {
+            extension->finish(&daemon.server);
+        }
+    }
+    metrics_http_finish(&daemon.metrics);
+    if (daemon.mounted != NULL) {
+        mounted_finish(&mounted, handed_over || daemon.restart.predecessor_fd >= 0);
+    }
+    code = restart_finish(&daemon.restart, handed_over, code != 0 ? code : daemon.server.exit_code);
+    server_fini(&daemon.server);
+    return code;
+}
