@@ -6,6 +6,7 @@ service_sources += files(
   'figures.c',
   'json.c',
   'metrics.c',
+  'mount_table.c',
   'offset_text.c',
   'text.c',
   'time_text.c',

@@ -7,8 +7,8 @@
 
 #include "service/text/config_file.h"
 #include "service/text/text.h"
+#include "service/text/words.h"
 
-#define LINE_BYTES_MAX 256
 #define AS_LOG "log"
 
 void topic_config_write(const struct walrus_topic_info *info, struct text *text)
@@ -25,7 +25,7 @@ void topic_config_write(const struct walrus_topic_info *info, struct text *text)
 static enum walrus_code set(const char *key, const char *value, struct walrus_topic_settings *settings, unsigned *which,
                             struct walrus_error *error)
 {
-    bool as_log = strcmp(value, AS_LOG) == 0;
+    bool as_log = word_is(value, strlen(value), AS_LOG);
     if (strcmp(key, "sync") == 0) {
         *which |= WALRUS_SET_SYNC;
         settings->sync = (struct walrus_sync_policy){.mode = WALRUS_SYNC_INHERIT};
@@ -40,51 +40,31 @@ static enum walrus_code set(const char *key, const char *value, struct walrus_to
         *which |= WALRUS_SET_FRAMING;
         return walrus_framing_parse(value, &settings->framing, error);
     }
-    snprintf(error->message, sizeof error->message, "'%s' is none of: sync, retention, framing", key);
+    snprintf(error->message, sizeof error->message, "unknown setting '%.60s' (expected sync, retention or framing)",
+             key);
     return WALRUS_E_INVALID;
-}
-
-static int parse_line(const char *line, size_t length, struct walrus_topic_settings *settings, unsigned *which,
-                      char *reason, size_t reason_size)
-{
-    char copy[LINE_BYTES_MAX + 1];
-    struct walrus_error error;
-    if (length == 0 || line[0] == '#') {
-        return 0;
-    }
-    if (length > LINE_BYTES_MAX || memchr(line, '\0', length) != NULL) {
-        snprintf(reason, reason_size, "not a line of key=value");
-        return EINVAL;
-    }
-    memcpy(copy, line, length);
-    copy[length] = '\0';
-    struct config_line setting;
-    if (!config_line_parse(copy, &setting)) {
-        return 0;
-    }
-    if (setting.value == NULL) {
-        snprintf(reason, reason_size, "'%s' is not of the form key=value", setting.key);
-        return EINVAL;
-    }
-    if (set(setting.key, setting.value, settings, which, &error) != WALRUS_OK) {
-        snprintf(reason, reason_size, "%s", error.message);
-        return EINVAL;
-    }
-    return 0;
 }
 
 int topic_config_parse(const char *lines, size_t length, struct walrus_topic_settings *settings, unsigned *which,
                        char *reason, size_t reason_size)
 {
-    int status = 0;
-    const char *at = lines;
-    const char *end = lines + length;
+    struct config_reader reader;
+    struct walrus_error error;
     *which = 0;
-    while (at < end && status == 0) {
-        const char *newline = memchr(at, '\n', (size_t)(end - at));
-        const char *stop = newline != NULL ? newline : end;
-        status = parse_line(at, (size_t)(stop - at), settings, which, reason, reason_size);
-        at = newline != NULL ? newline + 1 : end;
+    config_begin(&reader, lines, length);
+    while (config_next(&reader)) {
+        if (reader.value == NULL) {
+            snprintf(reason, reason_size, "'%s' has no value (expected key=value)", reader.key);
+            return EINVAL;
+        }
+        if (set(reader.key, reader.value, settings, which, &error) != WALRUS_OK) {
+            snprintf(reason, reason_size, "%s", error.message);
+            return EINVAL;
+        }
     }
-    return status;
+    if (reader.problem != NULL) {
+        snprintf(reason, reason_size, "line %u: %s", reader.line, reader.problem);
+        return EINVAL;
+    }
+    return 0;
 }

@@ -3,7 +3,6 @@
 #include <errno.h>
 #include <libgen.h>
 #include <limits.h>
-#include <mntent.h>
 #include <signal.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -14,6 +13,7 @@
 #include <unistd.h>
 
 #include "service/text/escape.h"
+#include "service/text/mount_table.h"
 #include "service/text/words.h"
 #include "tools/cli/log_notes.h"
 
@@ -311,30 +311,36 @@ enum walrus_code cli_read_options(const struct cli *cli, struct walrus_options *
     return WALRUS_OK;
 }
 
+struct enclosing_mount {
+    char path[PATH_MAX];
+    size_t longest;
+    char *log_dir;
+};
+
+static bool note_mount(const struct mount_entry *mount, void *context)
+{
+    struct enclosing_mount *found = context;
+    size_t length = strlen(mount->path);
+
+    if (length >= found->longest && strncmp(found->path, mount->path, length) == 0 &&
+        (found->path[length] == '\0' || found->path[length] == '/')) {
+        found->longest = length;
+        snprintf(found->log_dir, PATH_MAX, "%s", mount->is_walrus ? mount->source : "");
+    }
+    return false;
+}
+
 /* Whether the directory lies, or would be made, in a mount; then *log_dir is the log that is mounted there. */
 static bool is_in_mount(const char *dir, char log_dir[PATH_MAX])
 {
-    char path[PATH_MAX];
+    struct enclosing_mount found = {.log_dir = log_dir};
     char copy[PATH_MAX];
-    size_t longest = 0;
-    FILE *mounts = setmntent("/proc/self/mounts", "re");
-    const struct mntent *mount;
 
+    log_dir[0] = '\0';
     snprintf(copy, sizeof(copy), "%s", dir);
-    if (mounts == NULL || (realpath(dir, path) == NULL && realpath(dirname(copy), path) == NULL))
-        path[0] = '\0';
-    while (mounts != NULL && (mount = getmntent(mounts)) != NULL) {
-        size_t length = strlen(mount->mnt_dir);
-
-        if (length < longest || strncmp(path, mount->mnt_dir, length) != 0 ||
-            (path[length] != '\0' && path[length] != '/'))
-            continue;
-        longest = length;
-        snprintf(log_dir, PATH_MAX, "%s", strcmp(mount->mnt_type, "fuse.walrusfs") == 0 ? mount->mnt_fsname : "");
-    }
-    if (mounts != NULL)
-        endmntent(mounts);
-    return longest > 0 && log_dir[0] != '\0';
+    if (realpath(dir, found.path) != NULL || realpath(dirname(copy), found.path) != NULL)
+        (void)mount_table_walk(note_mount, &found);
+    return log_dir[0] != '\0';
 }
 
 int cli_options(const struct cli *cli, struct walrus_options *options)

@@ -14,23 +14,16 @@ struct config {
     unsigned which;
 };
 
-static error_t parse(int key, char *argument, struct argp_state *state);
-
-/* name=value, as the settings are printed, here and in .config of a mount. */
-static void take_setting(char *argument, struct argp_state *state)
+/* name=value, as in .config of a mount. */
+static void take_setting(const char *argument, struct argp_state *state, struct config *config)
 {
-    const struct argp_option *option = cmd_topic_config.options;
-    const char *value = strchr(argument, '=');
+    char reason[sizeof(((struct walrus_error *)NULL)->message)] = "expected NAME=VALUE";
+    unsigned which;
 
-    while (value != NULL && option->name != NULL) {
-        if (strlen(option->name) == (size_t)(value - argument) &&
-            strncmp(option->name, argument, strlen(option->name)) == 0) {
-            parse(option->key, argument + strlen(option->name) + 1, state);
-            return;
-        }
-        option++;
-    }
-    argp_error(state, "'%s' is no setting: there are sync=POLICY, retention=WHICH and framing=HOW", argument);
+    if (topic_config_parse(argument, strlen(argument), &config->settings, &which, reason, sizeof(reason)) != 0 ||
+        which == 0)
+        argp_error(state, "invalid setting '%s': %s", argument, reason);
+    config->which |= which;
 }
 
 static error_t parse(int key, char *argument, struct argp_state *state)
@@ -52,7 +45,7 @@ static error_t parse(int key, char *argument, struct argp_state *state)
         return 0;
     case ARGP_KEY_END:
         for (unsigned i = 1; i < config->cli->argument_count; i++)
-            take_setting(config->cli->arguments[i], state);
+            take_setting(config->cli->arguments[i], state, config);
         return 0;
     default:
         return ARGP_ERR_UNKNOWN;
