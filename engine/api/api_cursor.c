@@ -4,19 +4,19 @@
 #include <string.h>
 
 #include "api/api_check.h"
+#include "api/api_consume.h"
 #include "base/error.h"
 #include "base/probes.h"
 #include "store/consume/acknowledge.h"
+#include "store/consume/consumer_snapshot.h"
 #include "store/consume/cursor.h"
-#include "store/log/log.h"
+#include "store/consume/cursor_report.h"
+#include "store/consume/cursor_table.h"
+#include "store/consume/cursor_worker.h"
+#include "store/consume/dead_letter.h"
+#include "store/state/log_state.h"
 #include "store/read/read.h"
 #include "store/topic/topic_faults.h"
-
-/* "" is nobody's name: where a variable was not set, nothing is consumed. */
-static const char *name_or_default(const char *group)
-{
-    return group ? group : DEFAULT_GROUP_NAME;
-}
 
 enum walrus_code walrus_cursor_open(struct walrus_topic *topic, const char *group,
                                     const struct walrus_consistency *consistency, struct walrus_cursor **cursor,
@@ -26,7 +26,7 @@ enum walrus_code walrus_cursor_open(struct walrus_topic *topic, const char *grou
     if (code != WALRUS_OK)
         return code;
     struct walrus_cursor *opened;
-    code = group_cursor_open(topic, name_or_default(group), consistency, &opened, error);
+    code = group_cursor_open(topic, api_group_name(group), consistency, &opened, error);
     if (code != WALRUS_OK)
         return error_prefix(error, code, "open a cursor of '%s'", topic->name);
     topic_acquire(topic);
@@ -91,19 +91,31 @@ enum walrus_code walrus_cursor_set(struct walrus_cursor *cursor, uint64_t sequen
                              : code;
 }
 
+struct plain_visitor {
+    int (*visit)(const struct walrus_cursor_info *cursor, void *context);
+    void *context;
+};
+
+static int visit_plain(const struct walrus_cursor_info *cursor, const struct walrus_queue_info *queue, void *context)
+{
+    const struct plain_visitor *visitor = context;
+    (void)queue;
+    return visitor->visit(cursor, visitor->context);
+}
+
 enum walrus_code walrus_cursor_list(struct walrus_topic *topic,
                                     int (*visit)(const struct walrus_cursor_info *cursor, void *context), void *context,
                                     struct walrus_error *error)
 {
     if (!visit)
         return error_set(error, WALRUS_E_INVALID, 0, "no visitor given");
-    return cursors_list(topic, visit, context, error);
+    return cursors_list(topic, visit_plain, &(struct plain_visitor){visit, context}, error);
 }
 
 enum walrus_code walrus_cursor_delete(struct walrus_topic *topic, const char *group, struct walrus_error *error)
 {
     enum walrus_code code = log_check_writable(topic->log, error);
-    return code == WALRUS_OK ? cursors_delete(topic, name_or_default(group), error) : code;
+    return code == WALRUS_OK ? cursors_delete(topic, api_group_name(group), error) : code;
 }
 
 enum walrus_code walrus_cursors_forget_damaged(struct walrus_log *log, uint64_t *forgotten, struct walrus_error *error)
@@ -125,8 +137,9 @@ enum walrus_code walrus_cursor_take(struct walrus_cursor *cursor, const struct w
     enum walrus_code code = log_check_writable(topic->log, error);
     if (code != WALRUS_OK)
         return entries_outcome(entries, code);
+    const struct take_terms terms = {.lease_ms = lease_ms};
     PROBE3(read_begin, topic->id, topic->name, PROBE_READ_TAKE);
-    code = entries_outcome(entries, cursor_take(cursor, limits, flags, lease_ms, entries, &own));
+    code = entries_outcome(entries, cursor_take(cursor, limits, flags, &terms, entries, NULL, &own));
     PROBE4(read_end, topic->id, entries->count, entries_stream_bytes(entries), code);
     return topic_note_fault(topic, code, &own, error);
 }
@@ -145,7 +158,217 @@ enum walrus_code walrus_cursor_give_back(struct walrus_cursor *cursor, uint64_t 
                                          struct walrus_error *error)
 {
     struct walrus_error own;
-    return count == 0
-               ? WALRUS_OK
-               : topic_note_fault(cursor->shared->topic, cursor_give_back(cursor, sequence, count, &own), &own, error);
+    if (count == 0)
+        return WALRUS_OK;
+    return topic_note_fault(cursor->shared->topic, cursor_give_back(cursor, sequence, count, true, &own), &own, error);
+}
+
+/* ---- work queues ---- */
+
+/* Checks the caller's settings, or gets the group's into `stored`. Sets *max_deliveries to the limit in force. */
+static enum walrus_code resolve_settings(const struct walrus_cursor *cursor,
+                                         const struct walrus_queue_settings **settings,
+                                         struct walrus_queue_settings *stored, uint32_t *max_deliveries,
+                                         struct walrus_error *error)
+{
+    const struct walrus_topic *topic = cursor->shared->topic;
+    enum walrus_code code = *settings ? api_check_queue(*settings, error) : WALRUS_OK;
+    if (code != WALRUS_OK)
+        return code;
+    if (!*settings) {
+        group_queue_settings(log_groups(topic->log), cursor->shared->group, stored);
+        *settings = stored;
+    }
+    *max_deliveries = strcmp((*settings)->dead_letter, topic->name) == 0 ? 0 : (*settings)->max_deliveries;
+    return log_check_writable(topic->log, error);
+}
+
+static enum walrus_code open_dead_letter(struct walrus_topic *source, const char *name, struct walrus_topic **target,
+                                         struct walrus_error *error)
+{
+    struct walrus_topic_info info;
+    enum walrus_code code = walrus_topic_info(source, &info, error);
+    if (code == WALRUS_OK) {
+        struct walrus_topic_settings settings = {.attributes = info.settings.attributes,
+                                                 .framing = info.settings.framing};
+        code = walrus_topic_open(source->log, name, WALRUS_CREATE | WALRUS_CREATE_PARENTS, &settings, target, error);
+    }
+    return error_prefix(error, code, "open the dead-letter topic '%s'", name);
+}
+
+static enum walrus_code move_exhausted(struct walrus_cursor *cursor, const struct exhausted_jobs *jobs,
+                                       const char *dead_letter, uint64_t *moved, struct walrus_error *error)
+{
+    struct walrus_topic *target = NULL;
+    enum walrus_code code = open_dead_letter(cursor->shared->topic, dead_letter, &target, error);
+    if (code == WALRUS_OK)
+        code = dead_letter_move_exhausted(cursor, jobs, target, moved, error);
+    walrus_topic_close(target);
+    return code;
+}
+
+enum walrus_code walrus_cursor_take_jobs(struct walrus_cursor *cursor, const struct walrus_read_limits *limits,
+                                         unsigned flags, const struct walrus_queue_settings *settings,
+                                         struct walrus_entries *entries, uint64_t *dead_letters,
+                                         struct walrus_error *error)
+{
+    struct walrus_topic *topic = cursor->shared->topic;
+    struct walrus_queue_settings stored;
+    struct take_terms terms = {.as_jobs = true};
+    uint64_t unwanted, *moved = dead_letters ? dead_letters : &unwanted;
+    *moved = 0;
+    if (!limits || !entries)
+        return entries_outcome(entries, error_set(error, WALRUS_E_INVALID, 0, "no limits or entries given"));
+    enum walrus_code code = api_check_flags(flags, WALRUS_NONBLOCK, error);
+    if (code == WALRUS_OK)
+        code = resolve_settings(cursor, &settings, &stored, &terms.max_deliveries, error);
+    if (code != WALRUS_OK)
+        return entries_outcome(entries, code);
+    struct walrus_error own;
+    terms.lease_ms = settings->job_timeout_ms;
+    PROBE3(read_begin, topic->id, topic->name, PROBE_READ_TAKE);
+    while (code == WALRUS_OK) {
+        uint64_t exhausted = NOTHING_EXHAUSTED;
+        code = cursor_take(cursor, limits, flags, &terms, entries, &exhausted, &own);
+        if (exhausted == NOTHING_EXHAUSTED)
+            break;
+        struct exhausted_jobs job = {exhausted, exhausted + 1, terms.max_deliveries};
+        code = move_exhausted(cursor, &job, settings->dead_letter, moved, &own);
+    }
+    code = entries_outcome(entries, code);
+    PROBE4(read_end, topic->id, entries->count, entries_stream_bytes(entries), code);
+    return topic_note_fault(topic, code, &own, error);
+}
+
+enum walrus_code walrus_cursor_deliveries(struct walrus_cursor *cursor, uint64_t sequence, uint32_t *deliveries,
+                                          struct walrus_error *error)
+{
+    if (!deliveries)
+        return error_set(error, WALRUS_E_INVALID, 0, "'deliveries' must not be NULL");
+    return cursor_deliveries(cursor, sequence, deliveries, error);
+}
+
+enum walrus_code walrus_cursor_reject(struct walrus_cursor *cursor, uint64_t sequence, uint64_t count,
+                                      const struct walrus_queue_settings *settings, uint64_t *dead_letters,
+                                      struct walrus_error *error)
+{
+    struct walrus_queue_settings stored;
+    struct exhausted_jobs jobs = {.first = sequence, .end = sequence + count};
+    uint64_t moved = 0;
+    enum walrus_code code = resolve_settings(cursor, &settings, &stored, &jobs.max_deliveries, error);
+    if (code == WALRUS_OK)
+        code = walrus_cursor_give_back(cursor, sequence, count, error);
+    if (code == WALRUS_OK && jobs.max_deliveries > 0 && dead_letter_is_due(cursor, &jobs))
+        (void)move_exhausted(cursor, &jobs, settings->dead_letter, &moved, NULL);
+    if (code == WALRUS_OK && dead_letters)
+        *dead_letters = moved;
+    return code;
+}
+
+enum walrus_code walrus_cursor_release(struct walrus_cursor *cursor, uint64_t sequence, uint64_t count,
+                                       struct walrus_error *error)
+{
+    struct walrus_error own;
+    if (count == 0)
+        return WALRUS_OK;
+    return topic_note_fault(cursor->shared->topic, cursor_give_back(cursor, sequence, count, false, &own), &own, error);
+}
+
+enum walrus_code walrus_cursor_dead_letter(struct walrus_cursor *cursor, uint64_t sequence, const char *dead_letter,
+                                           struct walrus_error *error)
+{
+    struct walrus_topic *topic = cursor->shared->topic, *target = NULL;
+    struct walrus_error own;
+    uint32_t deliveries;
+    enum walrus_code code = error_prefix(error, api_check_name(dead_letter, error), "dead-letter topic");
+    if (code == WALRUS_OK && strcmp(dead_letter, topic->name) == 0)
+        code = error_set(error, WALRUS_E_INVALID, 0, "'%s' cannot be its own dead-letter topic; name another one",
+                         topic->name);
+    if (code == WALRUS_OK)
+        code = log_check_writable(topic->log, error);
+    /* A call that is refused should not create the topic. */
+    if (code == WALRUS_OK)
+        code = cursor_deliveries(cursor, sequence, &deliveries, error);
+    if (code != WALRUS_OK)
+        return code;
+    code = open_dead_letter(topic, dead_letter, &target, &own);
+    if (code == WALRUS_OK)
+        code = dead_letter_move_held(cursor, sequence, target, &own);
+    walrus_topic_close(target);
+    return topic_note_fault(topic, code, &own, error);
+}
+
+enum walrus_code walrus_cursor_claim(struct walrus_cursor *cursor, uint64_t sequence, uint64_t count,
+                                     uint32_t job_timeout_ms, struct walrus_error *error)
+{
+    struct walrus_error own;
+    enum walrus_code code = log_check_writable(cursor->shared->topic->log, error);
+    if (code != WALRUS_OK || count == 0)
+        return code;
+    code = cursor_claim(cursor, sequence, count, job_timeout_ms, &own);
+    return topic_note_fault(cursor->shared->topic, code, &own, error);
+}
+
+enum walrus_code walrus_cursor_missed(struct walrus_cursor *cursor, uint64_t *missed_entries,
+                                      struct walrus_error *error)
+{
+    if (!missed_entries)
+        return error_set(error, WALRUS_E_INVALID, 0, "'missed_entries' must not be NULL");
+    return cursor_missed(cursor, missed_entries, error);
+}
+
+enum walrus_code walrus_cursor_list_queues(struct walrus_topic *topic,
+                                           int (*visit)(const struct walrus_cursor_info *cursor,
+                                                        const struct walrus_queue_info *queue, void *context),
+                                           void *context, struct walrus_error *error)
+{
+    if (!visit)
+        return error_set(error, WALRUS_E_INVALID, 0, "no visitor given");
+    return cursors_list(topic, visit, context, error);
+}
+
+enum walrus_code walrus_cursor_find(struct walrus_topic *topic, const char *group, struct walrus_cursor_info *info,
+                                    struct walrus_queue_info *queue, struct walrus_error *error)
+{
+    struct walrus_queue_info unwanted;
+    if (!info)
+        return error_set(error, WALRUS_E_INVALID, 0, "'info' must not be NULL");
+    return cursors_describe(topic, api_group_name(group), info, queue ? queue : &unwanted, error);
+}
+
+/* ---- consumers of a replica ---- */
+
+uint64_t walrus_consumers_next_deadline(struct walrus_log *log)
+{
+    return cursor_worker_next_deadline(log);
+}
+
+enum walrus_code walrus_consumers_expire(struct walrus_log *log, struct walrus_error *error)
+{
+    enum walrus_code code = log_check_writable(log, error);
+    if (code == WALRUS_OK)
+        cursor_worker_expire(log);
+    return code;
+}
+
+void walrus_cursor_set_holder(struct walrus_cursor *cursor, uint64_t holder_id)
+{
+    consumer_snapshot_identify(cursor, holder_id);
+}
+
+enum walrus_code walrus_consumers_export(struct walrus_log *log, void **bytes, size_t *size, struct walrus_error *error)
+{
+    if (!bytes || !size)
+        return error_set(error, WALRUS_E_INVALID, 0, "'bytes' and 'size' must not be NULL");
+    return consumer_snapshot_export(log, bytes, size, error);
+}
+
+enum walrus_code walrus_consumers_import(struct walrus_log *log, const void *bytes, size_t size,
+                                         struct walrus_error *error)
+{
+    struct walrus_error own;
+    if (!bytes)
+        return error_set(error, WALRUS_E_INVALID, 0, "'bytes' must not be NULL");
+    enum walrus_code code = log_check_writable(log, error);
+    return code == WALRUS_OK ? error_pass(error, consumer_snapshot_import(log, bytes, size, &own), &own) : code;
 }

@@ -4,9 +4,10 @@
 #include <string.h>
 
 #include "api/api_check.h"
+#include "api/api_consume.h"
 #include "base/error.h"
-#include "store/consume/group_table.h"
-#include "store/log/log.h"
+#include "store/consume/cursor_table.h"
+#include "store/state/log_state.h"
 
 static enum walrus_code check_name(const char *group, struct walrus_error *error)
 {
@@ -48,6 +49,30 @@ enum walrus_code walrus_group_configure(struct walrus_log *log, const char *grou
     return code == WALRUS_OK ? groups_configure(log, group, consistency, error) : code;
 }
 
+enum walrus_code walrus_group_set_queue(struct walrus_log *log, const char *group,
+                                        const struct walrus_queue_settings *settings, struct walrus_error *error)
+{
+    enum walrus_code code = check_name(api_group_name(group), error);
+    if (code == WALRUS_OK)
+        code = api_check_queue(settings, error);
+    if (code == WALRUS_OK)
+        code = log_check_writable(log, error);
+    return code == WALRUS_OK ? groups_set_queue(log, api_group_name(group), settings, error) : code;
+}
+
+enum walrus_code walrus_group_get_queue(struct walrus_log *log, const char *group,
+                                        struct walrus_queue_settings *settings, struct walrus_error *error)
+{
+    if (!settings)
+        return error_set(error, WALRUS_E_INVALID, 0, "'settings' must not be NULL");
+    struct group *found = group_table_find(log_groups(log), api_group_name(group));
+    if (!found)
+        return group_not_found(api_group_name(group), error);
+    group_queue_settings(log_groups(log), found, settings);
+    group_release(found);
+    return WALRUS_OK;
+}
+
 enum walrus_code walrus_group_delete(struct walrus_log *log, const char *group, struct walrus_error *error)
 {
     enum walrus_code code = check_name(group, error);
@@ -56,7 +81,7 @@ enum walrus_code walrus_group_delete(struct walrus_log *log, const char *group, 
                          DEFAULT_GROUP_NAME);
     if (code == WALRUS_OK)
         code = log_check_writable(log, error);
-    return code == WALRUS_OK ? groups_delete(log, group, error) : code;
+    return code == WALRUS_OK ? cursors_delete_group(log, group, error) : code;
 }
 
 enum walrus_code walrus_group_find(struct walrus_log *log, const char *group, struct walrus_group_info *info,

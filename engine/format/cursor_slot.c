@@ -7,6 +7,7 @@
 
 enum {
     AT_CRC = 0,
+    AT_EPOCH = 4,
     AT_TOPIC_ID = 8,
     AT_GROUP_ID = 16,
     AT_GENERATION = 24,
@@ -36,6 +37,7 @@ void cursor_copy_encode(const struct cursor_record *record, uint64_t log_id, uin
                         uint8_t bytes[CURSOR_COPY_BYTES])
 {
     memset(bytes, 0, CURSOR_COPY_BYTES);
+    store_le32(bytes + AT_EPOCH, record->epoch);
     store_le64(bytes + AT_TOPIC_ID, record->topic_id);
     store_le64(bytes + AT_GROUP_ID, record->group_id);
     store_le64(bytes + AT_GENERATION, record->generation);
@@ -59,6 +61,7 @@ bool cursor_copy_decode(const uint8_t bytes[CURSOR_COPY_BYTES], uint64_t log_id,
     if (load_le32(bytes + AT_CRC) != checksum(bytes, log_id, slot))
         return false;
     memset(record, 0, sizeof(*record));
+    record->epoch = load_le32(bytes + AT_EPOCH);
     record->topic_id = load_le64(bytes + AT_TOPIC_ID);
     record->group_id = load_le64(bytes + AT_GROUP_ID);
     record->generation = load_le64(bytes + AT_GENERATION);
@@ -89,7 +92,7 @@ static bool is_plausible(const uint8_t copy[CURSOR_COPY_BYTES], unsigned index, 
     claim->group_id = load_le64(copy + AT_GROUP_ID);
     claim->generation = load_le64(copy + AT_GENERATION);
     return claim->topic_id != 0 && claim->generation % 2 == index && claim->generation < GENERATION_MAX &&
-           load_le32(copy + AT_CRC + 4) == 0 && load_le64(copy + AT_TIME_NS + 8) == 0;
+           load_le64(copy + AT_TIME_NS + 8) == 0;
 }
 
 static void look_at_damaged(const uint8_t bytes[CURSOR_SLOT_BYTES], uint64_t log_id, uint64_t slot,

@@ -158,7 +158,7 @@ enum walrus_code walrus_cursors_forget_damaged(struct walrus_log *log, uint64_t 
  * Takes the next entries without moving the durable cursor: they are this handle's until it acknowledges them, gives
  * them back, or is closed, and no other consumer of the group gets them meanwhile. With lease_ms > 0 others may have
  * them after that time; acknowledging them later is WALRUS_E_RANGE, for those that went to somebody else. What was
- * given back is handed out first, in order of sequence. A crash gives back everything from the durable cursor on.
+ * given back is handed out first, in order of sequence. A crash gives back all that is not durably acknowledged.
  */
 enum walrus_code walrus_cursor_take(struct walrus_cursor *cursor, const struct walrus_read_limits *limits,
                                     unsigned flags, uint32_t lease_ms, struct walrus_entries *entries,
@@ -166,9 +166,9 @@ enum walrus_code walrus_cursor_take(struct walrus_cursor *cursor, const struct w
 
 /*
  * Acknowledges `count` entries from `sequence` on, all of which this handle must hold, else WALRUS_E_RANGE with nothing
- * done. The durable cursor moves past every entry before the first that is not acknowledged: at once
- * (strictly-at-once), or every n acknowledgements and at close (at-least-once). If the checkpoint fails, the entries
- * are still held.
+ * done. Acknowledgements become durable in any order: at once (strictly-at-once), or every n acknowledgements and at
+ * close (at-least-once). If that fails, the entries are still held. On a full disk an acknowledgement out of order
+ * succeeds and becomes durable once there is space.
  */
 enum walrus_code walrus_cursor_acknowledge(struct walrus_cursor *cursor, uint64_t sequence, uint64_t count,
                                            struct walrus_error *error);
@@ -217,7 +217,7 @@ enum walrus_code walrus_cursor_take_jobs(struct walrus_cursor *cursor, const str
 
 /*
  * Gets how often the group has taken an entry that this handle holds, this time included: 1 for a first delivery.
- * WALRUS_E_RANGE if the handle does not hold it. walrus_cursor_take() counts too, but a crash may lose its counts.
+ * WALRUS_E_RANGE if the handle does not hold it. walrus_cursor_take() counts too, but only in memory.
  * walrus_cursor_set() resets all counts.
  */
 enum walrus_code walrus_cursor_deliveries(struct walrus_cursor *cursor, uint64_t sequence, uint32_t *deliveries,

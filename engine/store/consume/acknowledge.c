@@ -1,79 +1,141 @@
 #include "store/consume/acknowledge.h"
 
 #include <inttypes.h>
+#include <time.h>
 
-#include "base/clock.h"
+#include "base/bytes.h"
 #include "base/error.h"
 #include "store/consume/checkpoint.h"
 #include "store/consume/kept.h"
-#include "store/log/log.h"
+#include "store/consume/queue_state.h"
+#include "store/state/log_state.h"
 #include "store/read/read.h"
-#include "store/topic/watch.h"
-
-static enum walrus_code no_memory(const struct group_cursor *cursor, struct walrus_error *error)
-{
-    return error_set(error, WALRUS_E_NO_MEMORY, 0, "cursor of '%s': out of memory", cursor->topic->name);
-}
-
-static void note_leases_locked(struct group_cursor *cursor)
-{
-    cursor_worker_note_lease(&cursor->topic->log->cursor_worker, cursor,
-                             outstanding_next_lease_end(&cursor->outstanding));
-}
 
 /* ---- taking ---- */
 
+/* The time of a take without a lease serves only the statistics, so the cheapest clock will do. */
+static uint64_t taken_ns(const struct walrus_log *log, uint32_t lease_ms)
+{
+    struct timespec now;
+    if (lease_ms != 0 || log->is_replica)
+        return group_cursor_clock_ns(log);
+    clock_gettime(CLOCK_MONOTONIC_COARSE, &now);
+    return (uint64_t)now.tv_sec * 1000000000u + (uint64_t)now.tv_nsec;
+}
+
+static struct claim_terms claim_of(struct walrus_cursor *handle, uint32_t lease_ms, bool revocable, int deliveries)
+{
+    uint64_t now_ns = taken_ns(handle->shared->topic->log, lease_ms);
+    return (struct claim_terms){.holder = &handle->holder,
+                          .lease_end_ns = lease_ms == 0 ? NO_LEASE : now_ns + lease_ms * UINT64_C(1000000),
+                          .taken_ns = now_ns,
+                          .revocable = revocable && lease_ms != 0,
+                          .deliveries = deliveries};
+}
+
 /* The run becomes the handle's. False when out of memory. */
 static bool hold_run_locked(struct walrus_cursor *handle, const struct cursor_run *run,
-                            const struct walrus_entries *entries, uint64_t lease_end_ns)
+                            const struct walrus_entries *entries, const struct claim_terms *claim)
 {
-    struct outstanding *set = &handle->shared->outstanding;
+    struct outstanding *set = &handle->shared->claims.outstanding;
     if (run->again) {
         if (!outstanding_cut(set, run->first, run->after.sequence))
             return false;
-        outstanding_pass(set, run->first, run->after.sequence, &handle->holder, lease_end_ns);
+        outstanding_pass(set, run->first, run->after.sequence, claim);
         return true;
     }
     struct outstanding_span span = {.first = run->first,
                                     .end = run->after.sequence,
                                     .first_offset = entries->items[0].offset,
                                     .end_offset = run->after.offset};
-    if (!outstanding_add(set, &span, &handle->holder, lease_end_ns))
+    if (!outstanding_add(set, &span, claim))
         return false;
     cursor_advance_locked(handle->shared, &run->after);
     return true;
 }
 
-static enum walrus_code take_locked(struct walrus_cursor *handle, const struct walrus_read_limits *limits,
-                                    unsigned flags, uint32_t lease_ms, struct walrus_entries *entries,
-                                    struct walrus_error *error)
+static enum walrus_code deliver_locked(struct walrus_cursor *handle, const struct cursor_run *run,
+                                       const struct take_terms *terms, const struct walrus_entries *entries,
+                                       struct walrus_error *error)
 {
     struct group_cursor *cursor = handle->shared;
-    struct cursor_run run = {0};
-    enum walrus_code code = cursor_fetch_locked(cursor, limits, entries, &run, error);
-    /* The first time the cursor comes into being where it stands. */
-    if (code == WALRUS_OK && !atomic_load(&cursor->exists)) {
-        struct cursor_place here = {cursor->position.sequence, cursor->position.offset};
-        if (flags & WALRUS_NONBLOCK)
-            code = error_set(error, WALRUS_E_WOULD_BLOCK, 0, "taking from '%s' would wait for the cursor to be made",
-                             cursor->topic->name);
-        else
-            code = checkpoint_locked(cursor, here, error);
-    }
-    if (code == WALRUS_OK && entries->count > 0) {
-        uint64_t lease_end_ns = lease_ms == 0 ? NO_LEASE : clock_monotonic_ns() + lease_ms * UINT64_C(1000000);
-        if (!hold_run_locked(handle, &run, entries, lease_end_ns))
-            code = no_memory(cursor, error);
-        else if (lease_ms != 0)
-            note_leases_locked(cursor);
-    }
+    uint64_t first = run->first, end = run->after.sequence;
+    uint64_t repeated = run->again ? outstanding_delivered(&cursor->claims.outstanding, first, end) : 0;
+    enum walrus_code code = WALRUS_OK;
+    cursor->queue.redeliveries += repeated;
+    cursor->queue.totals_changed |= repeated > 0;
+    cursor->queue.claims_changed = true;
+    if (terms->as_jobs)
+        code = queue_state_save_deliveries_locked(cursor, first, end, 1, terms->max_deliveries > 0, error);
+    struct claim_terms claim = claim_of(handle, terms->lease_ms, terms->as_jobs, 1);
+    if (code == WALRUS_OK && !hold_run_locked(handle, run, entries, &claim))
+        code = group_cursor_no_memory(cursor->topic, error);
     if (code != WALRUS_OK)
-        entries_reset(entries);
+        cursor->queue.redeliveries -= repeated;
+    else if (terms->lease_ms != 0)
+        cursor_worker_note_leases(cursor);
     return code;
 }
 
+static enum walrus_code would_block(const struct group_cursor *cursor, struct walrus_error *error)
+{
+    return error_set(error, WALRUS_E_WOULD_BLOCK, 0, "taking from '%s' would wait for the disk", cursor->topic->name);
+}
+
+/* The first time the cursor comes into being where it stands. */
+static enum walrus_code create_locked(struct group_cursor *cursor, struct walrus_error *error)
+{
+    struct cursor_place here = {cursor->claims.position.sequence, cursor->claims.position.offset};
+    return checkpoint_locked(cursor, here, error);
+}
+
+/* Under a limit, a job that kills its worker must not use up the deliveries of its neighbors. So entries that come
+ * again come alone. */
+static enum walrus_code fetch_limited_locked(struct group_cursor *cursor, const struct walrus_read_limits *limits,
+                                             struct walrus_entries *entries, struct cursor_run *run,
+                                             struct walrus_error *error)
+{
+    static const struct walrus_read_limits one = {.max_entries = 1};
+    enum walrus_code code = WALRUS_OK;
+    if (!group_cursor_again_locked(cursor))
+        code = cursor_fetch_locked(cursor, limits, entries, run, error);
+    else
+        run->again = true;
+    /* Also when a lease ended between the two looks. */
+    return code == WALRUS_OK && run->again ? cursor_fetch_locked(cursor, &one, entries, run, error) : code;
+}
+
+static enum walrus_code take_locked(struct walrus_cursor *handle, const struct walrus_read_limits *limits,
+                                    unsigned flags, const struct take_terms *terms, struct walrus_entries *entries,
+                                    uint64_t *exhausted, struct walrus_error *error)
+{
+    struct group_cursor *cursor = handle->shared;
+    struct cursor_run run = {0};
+    bool nonblock = (flags & WALRUS_NONBLOCK) != 0, limited = terms->max_deliveries > 0;
+    while (terms->as_jobs && !nonblock && !queue_state_ready_locked(cursor))
+        ;
+    if (cursor->topic->log->is_replica)
+        group_cursor_expire_locked(cursor);
+    enum walrus_code code = limited ? fetch_limited_locked(cursor, limits, entries, &run, error)
+                                    : cursor_fetch_locked(cursor, limits, entries, &run, error);
+    if (code == WALRUS_OK && !atomic_load(&cursor->exists))
+        code = nonblock ? would_block(cursor, error) : create_locked(cursor, error);
+    if (code != WALRUS_OK || entries->count == 0)
+        return code;
+    if (terms->as_jobs && nonblock && (limited || !cursor->checkpoint.stream))
+        return would_block(cursor, error);
+    if (limited && run.again &&
+        outstanding_from(&cursor->claims.outstanding, run.first)->deliveries >= terms->max_deliveries) {
+        *exhausted = run.first;
+        entries_reset(entries);
+        return WALRUS_OK;
+    }
+    return deliver_locked(handle, &run, terms, entries, error);
+}
+
 enum walrus_code cursor_take(struct walrus_cursor *handle, const struct walrus_read_limits *limits, unsigned flags,
-                             uint32_t lease_ms, struct walrus_entries *entries, struct walrus_error *error)
+                             const struct take_terms *terms, struct walrus_entries *entries, uint64_t *exhausted,
+                             struct walrus_error *error)
 {
     struct walrus_read_limits bounded = *limits;
     if (bounded.max_bytes == 0)
@@ -81,22 +143,113 @@ enum walrus_code cursor_take(struct walrus_cursor *handle, const struct walrus_r
     enum walrus_code code = cursor_lock(handle, flags, error);
     if (code != WALRUS_OK)
         return code;
-    code = take_locked(handle, &bounded, flags, lease_ms, entries, error);
+    code = take_locked(handle, &bounded, flags, terms, entries, exhausted, error);
+    group_cursor_unlock(handle->shared);
+    return code;
+}
+
+static enum walrus_code claim_locked(struct walrus_cursor *handle, uint64_t first, uint64_t count,
+                                     uint32_t job_timeout_ms, struct walrus_error *error)
+{
+    struct group_cursor *cursor = handle->shared;
+    struct claims *claims = &cursor->claims;
+    struct topic_view view;
+    group_cursor_expire_locked(cursor);
+    group_cursor_settle_locked(cursor);
+    topic_view(cursor->topic, &view);
+    uint64_t end = first + count, seen_end = min_u64(end, claims->position.sequence);
+    if (first > view.end_sequence || count > view.end_sequence - first ||
+        gaps_entries_between(&cursor->topic->gaps, first, end) > 0 ||
+        (first < seen_end && outstanding_available_end(&claims->outstanding, first, seen_end) < seen_end))
+        return error_set(error, WALRUS_E_RANGE, 0,
+                         "cannot claim entries %" PRIu64 " to %" PRIu64
+                         " of '%s': some are acknowledged, held by another consumer or not in the topic",
+                         first, end - 1, cursor->topic->name);
+    enum walrus_code code = atomic_load(&cursor->exists) ? WALRUS_OK : create_locked(cursor, error);
+    if (code != WALRUS_OK)
+        return code;
+    if (!claims_extend(claims, end) || !claims_drop_gaps(claims, &cursor->topic->gaps) ||
+        !outstanding_cut(&claims->outstanding, first, end))
+        return group_cursor_no_memory(cursor->topic, error);
+    struct claim_terms claim = claim_of(handle, job_timeout_ms, true, 0);
+    outstanding_pass(&claims->outstanding, first, end, &claim);
+    cursor_worker_note_leases(cursor);
+    return WALRUS_OK;
+}
+
+enum walrus_code cursor_claim(struct walrus_cursor *handle, uint64_t sequence, uint64_t count, uint32_t job_timeout_ms,
+                              struct walrus_error *error)
+{
+    enum walrus_code code = cursor_lock(handle, 0, error);
+    if (code != WALRUS_OK)
+        return code;
+    code = claim_locked(handle, sequence, count, job_timeout_ms, error);
     group_cursor_unlock(handle->shared);
     return code;
 }
 
 /* ---- acknowledging and giving back ---- */
 
-static enum walrus_code check_held_locked(const struct walrus_cursor *handle, uint64_t first, uint64_t count,
+enum walrus_code cursor_check_held_locked(const struct walrus_cursor *handle, uint64_t first, uint64_t count,
                                           struct walrus_error *error)
 {
     const struct group_cursor *cursor = handle->shared;
-    if (count <= UINT64_MAX - first && outstanding_holds(&cursor->outstanding, &handle->holder, first, first + count))
+    if (count <= UINT64_MAX - first &&
+        outstanding_holds(&cursor->claims.outstanding, &handle->holder, first, first + count))
         return WALRUS_OK;
     return error_set(error, WALRUS_E_RANGE, 0,
-                     "entries %" PRIu64 " to %" PRIu64 " of '%s' are not all held by this handle of the cursor", first,
-                     first + count - 1, cursor->topic->name);
+                     "this consumer does not hold entries %" PRIu64 " to %" PRIu64
+                     " of '%s': they timed out, were already acknowledged or given back, or the cursor was moved",
+                     first, first + count - 1, cursor->topic->name);
+}
+
+enum walrus_code cursor_deliveries(struct walrus_cursor *handle, uint64_t sequence, uint32_t *deliveries,
+                                   struct walrus_error *error)
+{
+    struct group_cursor *cursor = handle->shared;
+    enum walrus_code code = cursor_lock(handle, 0, error);
+    if (code != WALRUS_OK)
+        return code;
+    group_cursor_settle_locked(cursor);
+    code = cursor_check_held_locked(handle, sequence, 1, error);
+    /* A claimed entry has no count if a crash lost it. */
+    if (code == WALRUS_OK)
+        *deliveries = (uint32_t)max_u64(outstanding_from(&cursor->claims.outstanding, sequence)->deliveries, 1);
+    pthread_mutex_unlock(&cursor->lock);
+    return code;
+}
+
+/*
+ * Makes an acknowledgement as durable as the consistency demands, while some are out of order. The slot's lag and the
+ * unsaved acknowledgements share one interval, so a crash repeats no more entries than it does in order.
+ */
+static enum walrus_code persist_unordered_locked(struct group_cursor *cursor, struct checkpoint_step *step,
+                                                 uint64_t first, uint64_t end, bool *again, struct walrus_error *error)
+{
+    uint64_t low = step->after.sequence;
+    bool in_order = low > first, strict = step->consistency.mode == WALRUS_STRICTLY_AT_ONCE;
+    uint64_t interval = strict ? 0 : step->consistency.interval_entries;
+    uint64_t unsaved = queue_state_unsaved_locked(cursor, low, in_order ? 0 : end - first);
+    uint64_t lag = low - min_u64(low, atomic_load(&cursor->durable_sequence));
+    bool saves = unsaved > interval / 2 && lag + unsaved > interval;
+    if (!saves && !strict)
+        step->consistency.interval_entries -= (uint32_t)unsaved;
+    /* The write that covers this acknowledgement comes last: if the call fails, nothing says that it happened. */
+    enum walrus_code code = in_order ? WALRUS_OK : checkpoint_step_locked(cursor, step, again, error);
+    if (code == WALRUS_OK && !*again && saves) {
+        *again = !queue_state_ready_locked(cursor);
+        if (!*again)
+            code = queue_state_save_done_locked(cursor, first, in_order ? first : end, error);
+    }
+    if (code != WALRUS_OK || *again)
+        return code;
+    if (in_order)
+        return checkpoint_step_locked(cursor, step, again, error);
+    if (!saves) {
+        queue_state_note_done_locked(cursor, first, end);
+        cursor->queue.unsaved = unsaved;
+    }
+    return WALRUS_OK;
 }
 
 /* *again: look anew. */
@@ -105,20 +258,25 @@ static enum walrus_code acknowledge_locked(struct walrus_cursor *handle, uint64_
 {
     struct group_cursor *cursor = handle->shared;
     *again = false;
-    enum walrus_code code = check_held_locked(handle, first, count, error);
-    if (code == WALRUS_OK && !outstanding_cut(&cursor->outstanding, first, first + count))
-        code = no_memory(cursor, error);
+    bool leased = outstanding_next_lease_end(&cursor->claims.outstanding) != NO_LEASE;
+    if (leased || cursor->topic->log->is_replica)
+        group_cursor_expire_locked(cursor);
+    enum walrus_code code = cursor_check_held_locked(handle, first, count, error);
+    if (code == WALRUS_OK && !outstanding_cut(&cursor->claims.outstanding, first, first + count))
+        code = group_cursor_no_memory(cursor->topic, error);
     if (code != WALRUS_OK)
         return code;
     struct checkpoint_step step = {.consistency = cursor_consistency(handle)};
     step.before = step.after = group_cursor_low_without_locked(cursor, first, first + count);
-    code = checkpoint_step_locked(cursor, &step, again, error);
+    if (step.after.sequence <= first || step.after.sequence < cursor->queue.unsaved_end)
+        code = persist_unordered_locked(cursor, &step, first, first + count, again, error);
+    else
+        code = checkpoint_step_locked(cursor, &step, again, error);
     if (code != WALRUS_OK || *again)
         return code;
-    bool leased = outstanding_next_lease_end(&cursor->outstanding) != NO_LEASE;
-    outstanding_remove(&cursor->outstanding, first, first + count);
+    outstanding_remove(&cursor->claims.outstanding, first, first + count);
     if (leased)
-        note_leases_locked(cursor);
+        cursor_worker_note_leases(cursor);
     return WALRUS_OK;
 }
 
@@ -132,31 +290,35 @@ enum walrus_code cursor_acknowledge(struct walrus_cursor *handle, uint64_t seque
     do
         code = acknowledge_locked(handle, sequence, count, &again, error);
     while (again);
-    pthread_mutex_unlock(&handle->shared->lock);
+    group_cursor_unlock(handle->shared);
     return code;
 }
 
-enum walrus_code cursor_give_back(struct walrus_cursor *handle, uint64_t sequence, uint64_t count,
+enum walrus_code cursor_give_back(struct walrus_cursor *handle, uint64_t sequence, uint64_t count, bool counted,
                                   struct walrus_error *error)
 {
     struct group_cursor *cursor = handle->shared;
     enum walrus_code code = cursor_lock(handle, 0, error);
     if (code != WALRUS_OK)
         return code;
-    code = check_held_locked(handle, sequence, count, error);
+    group_cursor_expire_locked(cursor);
+    code = cursor_check_held_locked(handle, sequence, count, error);
     if (code != WALRUS_OK && handle->kept_end != 0) { /* read, and not taken */
         checkpoint_await_locked(cursor);
         code = kept_take_locked(handle, sequence, count, error);
         kept_end_locked(handle);
     }
-    if (code == WALRUS_OK && !outstanding_cut(&cursor->outstanding, sequence, sequence + count))
-        code = no_memory(cursor, error);
+    if (code == WALRUS_OK && !outstanding_cut(&cursor->claims.outstanding, sequence, sequence + count))
+        code = group_cursor_no_memory(cursor->topic, error);
     if (code == WALRUS_OK) {
-        outstanding_pass(&cursor->outstanding, sequence, sequence + count, NULL, NO_LEASE);
-        note_leases_locked(cursor);
+        struct claim_terms back = {.lease_end_ns = NO_LEASE, .deliveries = counted ? 0 : -1};
+        /* If this fails, a crash leaves the counts one too high. */
+        if (!counted && cursor->checkpoint.stream)
+            (void)queue_state_save_deliveries_locked(cursor, sequence, sequence + count, -1, false, NULL);
+        outstanding_pass(&cursor->claims.outstanding, sequence, sequence + count, &back);
+        cursor_worker_note_leases(cursor);
+        cursor->wake_due = true;
     }
-    pthread_mutex_unlock(&cursor->lock);
-    if (code == WALRUS_OK)
-        topic_wake(cursor->topic);
+    group_cursor_unlock(cursor);
     return code;
 }

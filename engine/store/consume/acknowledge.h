@@ -2,8 +2,7 @@
  * acknowledge.h - consuming in two steps: entries are taken, and done with when they are acknowledged.
  *
  * An entry that was taken and not acknowledged is outstanding (outstanding.h), and the cursor is durable before the
- * first of these. So a crash hands out again everything that was not acknowledged, and also what was acknowledged out
- * of turn, behind an entry that was not.
+ * first of these. Acknowledgements beyond that entry go to the queue file (queue_state.h) under the same consistency.
  *
  * What can fail: reading (nothing is taken), the checkpoint of an acknowledgement (the entries are held as before),
  * memory for a range (nothing changed).
@@ -13,12 +12,32 @@
 
 #include "store/consume/cursor.h"
 
-/* The calls of walrus_consume.h, arguments checked. */
+/* The terms of a take. */
+struct take_terms {
+    uint32_t lease_ms;       /* 0: no lease */
+    bool as_jobs;            /* the end of the lease takes the entries away, and the counts are written */
+    uint32_t max_deliveries; /* 0: no limit; only with as_jobs */
+};
+
+#define NOTHING_EXHAUSTED UINT64_MAX
+
+/* If the next entry has reached max_deliveries, nothing is taken and *exhausted is set to its sequence. */
 enum walrus_code cursor_take(struct walrus_cursor *handle, const struct walrus_read_limits *limits, unsigned flags,
-                             uint32_t lease_ms, struct walrus_entries *entries, struct walrus_error *error);
+                             const struct take_terms *terms, struct walrus_entries *entries, uint64_t *exhausted,
+                             struct walrus_error *error);
+
+/* WALRUS_E_RANGE unless the handle holds all of these entries. Needs the lock. */
+enum walrus_code cursor_check_held_locked(const struct walrus_cursor *handle, uint64_t first, uint64_t count,
+                                          struct walrus_error *error);
+
+/* The calls of walrus_consume.h, arguments checked. `counted` false: walrus_cursor_release(). */
 enum walrus_code cursor_acknowledge(struct walrus_cursor *handle, uint64_t sequence, uint64_t count,
                                     struct walrus_error *error);
-enum walrus_code cursor_give_back(struct walrus_cursor *handle, uint64_t sequence, uint64_t count,
+enum walrus_code cursor_give_back(struct walrus_cursor *handle, uint64_t sequence, uint64_t count, bool counted,
                                   struct walrus_error *error);
+enum walrus_code cursor_claim(struct walrus_cursor *handle, uint64_t sequence, uint64_t count, uint32_t job_timeout_ms,
+                              struct walrus_error *error);
+enum walrus_code cursor_deliveries(struct walrus_cursor *handle, uint64_t sequence, uint32_t *deliveries,
+                                   struct walrus_error *error);
 
 #endif

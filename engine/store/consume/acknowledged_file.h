@@ -1,24 +1,25 @@
 /*
- * acknowledged_file.h - what was acknowledged out of turn, over a restart in good order.
+ * acknowledged_file.h - the acknowledgements out of order that version 0.2 wrote when it closed a log.
  *
- * A cursor is durable at the first entry that is not done with, and one unfinished job would have all that were done
- * behind it done again. So a log that is closed writes down what lies between; the next open takes it, and the file is
- * gone before anything can change what it says. After a crash there is none: then entries come again.
+ * An open reads the file and removes it before anything can change what it says. Its content goes to the queue file
+ * with the cursor's next acknowledgement out of order, or when a handle or the log is closed.
  */
 #ifndef WALRUS_STORE_ACKNOWLEDGED_FILE_H
 #define WALRUS_STORE_ACKNOWLEDGED_FILE_H
 
-#include "store/log/log.h"
+#include <walrus/walrus.h>
 
-#define ACKNOWLEDGED_NAME "acknowledged"
+#include "store/files/file_names.h"
+
+/* For recovery, when all topics have their cursors. */
+enum walrus_code acknowledged_file_load(struct walrus_log *log, struct walrus_error *error);
 
 struct recovery;
-
-/* For the end of a log, when no handle is open and the cursors are durable. Whatever fails, entries come again. */
-void acknowledged_file_write(struct walrus_log *log);
-
-/* Step 4 of recovery, when all topics have their cursors. */
 enum walrus_code acknowledged_file_take(struct recovery *recovery, struct walrus_error *error);
+static inline void acknowledged_file_write(struct walrus_log *log)
+{
+    (void)log;
+}
 
 /* For who only looks: fails where an open could not take away what has the file's name, a directory. */
 struct io;

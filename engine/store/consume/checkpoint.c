@@ -7,9 +7,9 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/probes.h"
-#include "store/consume/cursor_worker.h"
-#include "store/log/log.h"
-#include "store/retain/retention.h"
+#include "base/stamp.h"
+#include "store/state/log_state.h"
+#include "store/topic/retention_notes.h"
 #include "store/files/sabotage.h"
 #include "store/topic/sync.h"
 
@@ -28,28 +28,28 @@ static struct walrus_log *log_of(const struct group_cursor *cursor)
 /* Larger than any before, and of the copy that is not the durable one. Of the first record there is one before it. */
 static uint64_t next_generation(const struct group_cursor *cursor)
 {
-    uint64_t next = cursor->highest_generation + 1;
-    if (cursor->generation == 0)
+    uint64_t next = cursor->checkpoint.highest_generation + 1;
+    if (cursor->checkpoint.generation == 0)
         return max_u64(next, 2);
-    return next % 2 == cursor->generation % 2 ? next + 1 : next;
+    return next % 2 == cursor->checkpoint.generation % 2 ? next + 1 : next;
 }
 
 static struct cursor_record next_record(struct group_cursor *cursor, struct cursor_place place)
 {
-    cursor->highest_generation = next_generation(cursor);
+    cursor->checkpoint.highest_generation = next_generation(cursor);
     return (struct cursor_record){
         .topic_id = cursor->topic->id,
         .group_id = cursor->group->id,
-        .generation = cursor->highest_generation,
+        .generation = cursor->checkpoint.highest_generation,
         .sequence = place.sequence,
         .offset = place.offset,
-        .time_ns = clock_realtime_ns(),
-        .first = cursor->generation == 0,
+        .time_ns = stamp_time_ns(),
+        .epoch = queue_stream_epoch(cursor->checkpoint.stream),
+        .first = cursor->checkpoint.generation == 0,
     };
 }
 
-/* The cursor must not be durable before what it has passed. */
-static enum walrus_code ready_data(struct group_cursor *cursor, uint64_t sequence, struct walrus_error *error)
+enum walrus_code checkpoint_ready_data(struct group_cursor *cursor, uint64_t sequence, struct walrus_error *error)
 {
     struct walrus_topic *topic = cursor->topic;
     if (atomic_load(&topic->durable_sequence) >= sequence || SABOTAGED(cursor_before_data))
@@ -61,21 +61,23 @@ static enum walrus_code ready_slot(struct group_cursor *cursor, struct walrus_er
 {
     if (cursor->has_slot)
         return WALRUS_OK;
-    enum walrus_code code =
-        cursor_file_take_slot(&log_of(cursor)->cursors, SLOT_OF_CURSOR, &cursor->slot, &cursor->generation, error);
+    enum walrus_code code = cursor_file_take_slot(&log_of(cursor)->cursors, SLOT_OF_CURSOR, &cursor->slot,
+                                                  &cursor->checkpoint.generation, error);
     cursor->has_slot = code == WALRUS_OK;
-    cursor->highest_generation = cursor->generation;
+    cursor->checkpoint.highest_generation = cursor->checkpoint.generation;
     return code;
 }
 
 static void took_effect_locked(struct group_cursor *cursor, const struct cursor_record *record)
 {
-    cursor->generation = record->generation;
-    cursor->put_back_due = false;
-    cursor->ahead_code = WALRUS_OK;
-    cursor->durable_offset = record->offset;
-    cursor->checkpointed_ns = record->time_ns;
+    cursor->checkpoint.generation = record->generation;
+    cursor->checkpoint.put_back_due = false;
+    cursor->checkpoint.ahead_code = WALRUS_OK;
+    cursor->checkpoint.durable_offset = record->offset;
+    cursor->checkpoint.checkpointed_ns = record->time_ns;
     atomic_store(&cursor->durable_sequence, record->sequence);
+    if (cursor->checkpoint.stream)
+        queue_stream_set_floor(cursor->checkpoint.stream, record->sequence);
     atomic_store(&cursor->lost, false);
     atomic_fetch_add(&log_of(cursor)->checkpoints, 1);
     /* Retention has something to do only when a whole block lies behind. */
@@ -83,8 +85,8 @@ static void took_effect_locked(struct group_cursor *cursor, const struct cursor_
     uint64_t block_end;
     if (!topic_find_block(cursor->topic, record->sequence, &block, &block_end))
         return;
-    bool passed = block->first_sequence > cursor->durable_block;
-    cursor->durable_block = block->first_sequence;
+    bool passed = block->first_sequence > cursor->checkpoint.durable_block;
+    cursor->checkpoint.durable_block = block->first_sequence;
     topic_block_release(cursor->topic, block);
     if (passed)
         retention_note_progress(cursor->topic);
@@ -96,7 +98,7 @@ static void put_back_locked(struct group_cursor *cursor, bool existed, uint64_t 
     struct cursor_record record = next_record(cursor, (struct cursor_place){.sequence = sequence});
     if (!existed)
         record.topic_id = 0;
-    cursor->put_back_due = !cursor_file_put_back(&log_of(cursor)->cursors, cursor->slot, &record);
+    cursor->checkpoint.put_back_due = !cursor_file_put_back(&log_of(cursor)->cursors, cursor->slot, &record);
 }
 
 /*
@@ -109,7 +111,7 @@ static enum walrus_code claim_locked(struct group_cursor *cursor, uint64_t seque
     enum walrus_code code = WALRUS_OK;
     pthread_mutex_lock(&topic->lock);
     if (!atomic_load(&cursor->exists)) {
-        atomic_store(&cursor->durable_sequence, min_u64(cursor->position.sequence, sequence));
+        atomic_store(&cursor->durable_sequence, min_u64(cursor->claims.position.sequence, sequence));
         group_cursor_set_exists_locked(cursor, true);
     } else if (sequence < atomic_load(&cursor->durable_sequence)) {
         if (sequence < max_u64(topic->first_sequence, topic->next_first_sequence))
@@ -123,6 +125,12 @@ static enum walrus_code claim_locked(struct group_cursor *cursor, uint64_t seque
 
 enum walrus_code checkpoint_locked(struct group_cursor *cursor, struct cursor_place place, struct walrus_error *error)
 {
+    return checkpoint_switch_locked(cursor, place, cursor->checkpoint.stream, error);
+}
+
+enum walrus_code checkpoint_switch_locked(struct group_cursor *cursor, struct cursor_place place,
+                                          struct queue_stream *stream, struct walrus_error *error)
+{
     struct walrus_log *log = log_of(cursor);
     bool existed = atomic_load(&cursor->exists);
     uint64_t durable_before = atomic_load(&cursor->durable_sequence);
@@ -132,12 +140,17 @@ enum walrus_code checkpoint_locked(struct group_cursor *cursor, struct cursor_pl
     if (code == WALRUS_OK)
         code = claim_locked(cursor, place.sequence, error);
     if (code == WALRUS_OK)
-        code = ready_data(cursor, place.sequence, error);
+        code = checkpoint_ready_data(cursor, place.sequence, error);
     if (code == WALRUS_OK)
         code = ready_slot(cursor, error);
     if (code == WALRUS_OK) {
         struct cursor_record record = next_record(cursor, place);
+        record.epoch = queue_stream_epoch(stream);
         code = cursor_file_write(&log->cursors, cursor->slot, &record, error);
+        if (code == WALRUS_OK && stream != cursor->checkpoint.stream) {
+            queue_stream_close(&log_groups(log)->queue, cursor->checkpoint.stream);
+            cursor->checkpoint.stream = stream;
+        }
         if (code == WALRUS_OK)
             took_effect_locked(cursor, &record);
         else
@@ -155,7 +168,8 @@ enum walrus_code checkpoint_low_locked(struct group_cursor *cursor, struct walru
 {
     checkpoint_notice_locked(cursor);
     struct cursor_place low = group_cursor_low_locked(cursor);
-    if (cursor->put_back_due && !atomic_load(&cursor->topic->deleted) && !atomic_load(&cursor->group->deleted))
+    if (cursor->checkpoint.put_back_due && !atomic_load(&cursor->topic->deleted) &&
+        !atomic_load(&cursor->group->deleted))
         put_back_locked(cursor, atomic_load(&cursor->exists) || atomic_load(&cursor->lost),
                         atomic_load(&cursor->durable_sequence));
     if (!atomic_load(&cursor->exists) || low.sequence == atomic_load(&cursor->durable_sequence) ||
@@ -192,14 +206,14 @@ void checkpoint_blank(struct group_cursor *cursor)
 
 void checkpoint_notice_locked(struct group_cursor *cursor)
 {
-    if (atomic_load_explicit(&cursor->ahead_state, memory_order_acquire) != AHEAD_ENDED)
+    if (atomic_load_explicit(&cursor->checkpoint.ahead_state, memory_order_acquire) != AHEAD_ENDED)
         return;
     /* A failure is met by the call that has to wait for this, or may not. All up to the place was handed out: no need
      * to put anything back. */
-    if (cursor->ahead_code == WALRUS_OK)
-        took_effect_locked(cursor, &cursor->ahead_record);
-    cursor->ahead_took_ns = cursor->ahead_ended_ns - cursor->ahead_asked_ns;
-    atomic_store(&cursor->ahead_state, AHEAD_IDLE);
+    if (cursor->checkpoint.ahead_code == WALRUS_OK)
+        took_effect_locked(cursor, &cursor->checkpoint.ahead_record);
+    cursor->checkpoint.ahead_took_ns = cursor->checkpoint.ahead_ended_ns - cursor->checkpoint.ahead_asked_ns;
+    atomic_store(&cursor->checkpoint.ahead_state, AHEAD_IDLE);
 }
 
 /* Most of what is waited for has passed already: to sleep and to be woken would take as long as what is left, and who
@@ -207,10 +221,10 @@ void checkpoint_notice_locked(struct group_cursor *cursor)
  * more. */
 static bool look_again_locked(const struct group_cursor *cursor)
 {
-    uint64_t end_ns = cursor->ahead_asked_ns + cursor->ahead_took_ns * 3 / 2;
-    if (cursor->ahead_took_ns > LOOK_AGAIN_NS_MAX)
+    uint64_t end_ns = cursor->checkpoint.ahead_asked_ns + cursor->checkpoint.ahead_took_ns * 3 / 2;
+    if (cursor->checkpoint.ahead_took_ns > LOOK_AGAIN_NS_MAX)
         return false;
-    while (atomic_load(&cursor->ahead_state) == AHEAD_UNDER_WAY) {
+    while (atomic_load(&cursor->checkpoint.ahead_state) == AHEAD_UNDER_WAY) {
         if (clock_monotonic_ns() >= end_ns)
             return false;
         sched_yield();
@@ -222,33 +236,33 @@ void checkpoint_await_locked(struct group_cursor *cursor)
 {
     /* Either the worker finds that it is awaited, or we find that it has ended. Counted: when we go on, and perhaps ask
      * for the next one, others may not have woken yet, and then wait for that. */
-    atomic_fetch_add(&cursor->ahead_awaited, 1);
-    while (atomic_load(&cursor->ahead_state) == AHEAD_UNDER_WAY)
-        pthread_cond_wait(&cursor->checkpoint_ended, &cursor->lock);
-    atomic_fetch_sub(&cursor->ahead_awaited, 1);
+    atomic_fetch_add(&cursor->checkpoint.ahead_awaited, 1);
+    while (atomic_load(&cursor->checkpoint.ahead_state) == AHEAD_UNDER_WAY || cursor->checkpoint.moves > 0)
+        pthread_cond_wait(&cursor->checkpoint.ended, &cursor->lock);
+    atomic_fetch_sub(&cursor->checkpoint.ahead_awaited, 1);
     checkpoint_notice_locked(cursor);
 }
 
 static void ask_locked(struct group_cursor *cursor, struct cursor_place place)
 {
-    if (atomic_load(&cursor->ahead_state) != AHEAD_IDLE)
+    if (atomic_load(&cursor->checkpoint.ahead_state) != AHEAD_IDLE)
         return;
-    cursor->ahead_record = next_record(cursor, place);
-    cursor->ahead_asked_ns = clock_monotonic_ns();
-    atomic_store(&cursor->ahead_state, AHEAD_UNDER_WAY);
-    if (!cursor_worker_ask_checkpoint(&log_of(cursor)->cursor_worker, cursor))
-        atomic_store(&cursor->ahead_state, AHEAD_IDLE);
+    cursor->checkpoint.ahead_record = next_record(cursor, place);
+    cursor->checkpoint.ahead_asked_ns = clock_monotonic_ns();
+    atomic_store(&cursor->checkpoint.ahead_state, AHEAD_UNDER_WAY);
+    if (!cursor_worker_ask_checkpoint(cursor, checkpoint_many))
+        atomic_store(&cursor->checkpoint.ahead_state, AHEAD_IDLE);
 }
 
 /* The worker does not wait for a lock that a busy reader hardly gives up: who comes next takes note. */
 static void end_ahead(struct group_cursor *cursor, enum walrus_code code)
 {
-    cursor->ahead_code = code;
-    cursor->ahead_ended_ns = clock_monotonic_ns();
-    atomic_store(&cursor->ahead_state, AHEAD_ENDED);
-    if (atomic_load(&cursor->ahead_awaited) > 0) {
+    cursor->checkpoint.ahead_code = code;
+    cursor->checkpoint.ahead_ended_ns = clock_monotonic_ns();
+    atomic_store(&cursor->checkpoint.ahead_state, AHEAD_ENDED);
+    if (atomic_load(&cursor->checkpoint.ahead_awaited) > 0) {
         pthread_mutex_lock(&cursor->lock);
-        pthread_cond_broadcast(&cursor->checkpoint_ended);
+        pthread_cond_broadcast(&cursor->checkpoint.ended);
         pthread_mutex_unlock(&cursor->lock);
     } else if (pthread_mutex_trylock(&cursor->lock) == 0) {
         checkpoint_notice_locked(cursor);
@@ -263,18 +277,18 @@ void checkpoint_many(struct group_cursor **cursors, size_t count)
     for (size_t i = 0; i < count; i++) {
         struct group_cursor *cursor = cursors[i];
         PROBE4(checkpoint_begin, cursor->topic->id, cursor->topic->name, cursor->group->id,
-               cursor->ahead_record.sequence);
-        codes[i] = ready_data(cursor, cursor->ahead_record.sequence, NULL);
+               cursor->checkpoint.ahead_record.sequence);
+        codes[i] = checkpoint_ready_data(cursor, cursor->checkpoint.ahead_record.sequence, NULL);
         if (codes[i] == WALRUS_OK)
-            codes[i] =
-                cursor_file_put(&log_of(cursor)->cursors, cursor->slot, &cursor->ahead_record, &tickets[i], NULL);
+            codes[i] = cursor_file_put(&log_of(cursor)->cursors, cursor->slot, &cursor->checkpoint.ahead_record,
+                                       &tickets[i], NULL);
     }
     /* The newest first: its sync serves the others. */
     for (size_t i = count; i-- > 0;) {
         if (codes[i] == WALRUS_OK)
             codes[i] = cursor_file_wait(&log_of(cursors[i])->cursors, tickets[i], NULL);
-        PROBE4(checkpoint_end, cursors[i]->topic->id, cursors[i]->group->id, cursors[i]->ahead_record.sequence,
-               codes[i]);
+        PROBE4(checkpoint_end, cursors[i]->topic->id, cursors[i]->group->id,
+               cursors[i]->checkpoint.ahead_record.sequence, codes[i]);
         end_ahead(cursors[i], codes[i]);
     }
 }
@@ -299,9 +313,9 @@ static enum walrus_code leave_to_worker_locked(struct group_cursor *cursor, cons
 {
     const char *name = cursor->topic->name;
     if (step->consistency.mode == WALRUS_AT_LEAST_ONCE && atomic_load(&cursor->exists) &&
-        atomic_load(&cursor->ahead_state) == AHEAD_IDLE) {
-        enum walrus_code failed = cursor->ahead_code;
-        cursor->ahead_code = WALRUS_OK;
+        atomic_load(&cursor->checkpoint.ahead_state) == AHEAD_IDLE) {
+        enum walrus_code failed = cursor->checkpoint.ahead_code;
+        cursor->checkpoint.ahead_code = WALRUS_OK;
         if (failed != WALRUS_OK)
             return error_set(error, failed, 0, "reading '%s': its cursor could not be made durable", name);
         ask_locked(cursor, step->before);
@@ -330,7 +344,7 @@ enum walrus_code checkpoint_step_locked(struct group_cursor *cursor, const struc
     while (must_wait_locked(cursor, step, place)) {
         if (step->nonblock)
             return leave_to_worker_locked(cursor, step, error);
-        if (atomic_load(&cursor->ahead_state) == AHEAD_IDLE)
+        if (atomic_load(&cursor->checkpoint.ahead_state) == AHEAD_IDLE)
             return checkpoint_locked(cursor, *place, error);
         if (!look_again_locked(cursor)) {
             checkpoint_await_locked(cursor);

@@ -19,9 +19,8 @@
 
 #include <stdbool.h>
 
+#include "store/consume/cursor_worker.h"
 #include "store/consume/group_cursor.h"
-
-#define CHECKPOINTS_AT_ONCE 64u
 
 /* What a call is about to do to a cursor. */
 struct checkpoint_step {
@@ -46,10 +45,18 @@ void checkpoint_early_locked(struct group_cursor *cursor, const struct walrus_co
  * and keeps it. WALRUS_E_RANGE when the place is not retained any more, WALRUS_E_DELETED when the group is gone. */
 enum walrus_code checkpoint_locked(struct group_cursor *cursor, struct cursor_place place, struct walrus_error *error);
 
-/* The same at the first entry that is not done with, if it is not durable there and there is a reason to. */
+/* The same, and the slot changes to the epoch of `stream` (NULL: none) in that one write. On success the cursor owns
+ * the stream and its old one is closed. No move may be in progress. */
+enum walrus_code checkpoint_switch_locked(struct group_cursor *cursor, struct cursor_place place,
+                                          struct queue_stream *stream, struct walrus_error *error);
+
+/* Makes the topic's entries below `sequence` durable: nothing may record them as finished before that. */
+enum walrus_code checkpoint_ready_data(struct group_cursor *cursor, uint64_t sequence, struct walrus_error *error);
+
+/* As checkpoint_locked(), at the first entry that is not done with, unless the cursor is durable there. */
 enum walrus_code checkpoint_low_locked(struct group_cursor *cursor, struct walrus_error *error);
 
-/* Waits until the worker is not at it, and takes note; gives the lock up meanwhile. */
+/* Waits until the worker is not at it and no move is in progress, and takes note; gives the lock up meanwhile. */
 void checkpoint_await_locked(struct group_cursor *cursor);
 
 /* Frees the slot durably: the cursor exists no more. The worker must not be at it. Needs the lock. */

@@ -8,8 +8,11 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "store/consume/checkpoint.h"
+#include "store/consume/cursor_table.h"
 #include "store/consume/kept.h"
-#include "store/log/log.h"
+#include "store/consume/queue_state.h"
+#include "store/consume/read_ahead.h"
+#include "store/state/log_state.h"
 #include "store/read/read.h"
 #include "store/read/seek.h"
 #include "store/topic/watch.h"
@@ -46,9 +49,11 @@ enum walrus_code cursor_lock(struct walrus_cursor *handle, unsigned flags, struc
 
 /* ---- fetching ---- */
 
-static bool is_small(const struct walrus_read_limits *limits)
+/* A small read ends where the read-ahead does. That differs between replicas, so they use it for single entries only.
+ */
+static bool is_small(const struct group_cursor *cursor, const struct walrus_read_limits *limits)
 {
-    return limits->max_entries == 1 || limits->max_bytes < READ_AHEAD_BYTES / 4;
+    return limits->max_entries == 1 || (limits->max_bytes < READ_AHEAD_BYTES / 4 && !cursor->topic->log->is_replica);
 }
 
 static void drop_ahead(struct group_cursor *cursor)
@@ -82,15 +87,15 @@ static enum walrus_code fetch_new(struct group_cursor *cursor, const struct walr
                                   struct walrus_error *error)
 {
     bool ahead = cursor->ahead_next < cursor->ahead.count &&
-                 cursor->ahead.items[cursor->ahead_next].sequence == cursor->position.sequence;
-    if (ahead && !is_small(limits)) {
+                 cursor->ahead.items[cursor->ahead_next].sequence == cursor->claims.position.sequence;
+    if (ahead && !is_small(cursor, limits)) {
         /* A large read gets all that the limits allow, not the rest of a small one. */
         drop_ahead(cursor);
         ahead = false;
     }
-    if (!ahead && is_small(limits)) {
+    if (!ahead && is_small(cursor, limits)) {
         struct walrus_read_limits more = {.max_bytes = READ_AHEAD_BYTES};
-        struct walrus_position behind = cursor->position;
+        struct walrus_position behind = cursor->claims.position;
         cursor->ahead_next = 0;
         enum walrus_code code = topic_read_entries(cursor->topic, &behind, &more, &cursor->ahead, error);
         if (code != WALRUS_OK) {
@@ -99,14 +104,14 @@ static enum walrus_code fetch_new(struct group_cursor *cursor, const struct walr
         }
         ahead = cursor->ahead.count > 0;
         /* The hints of the far end are of use once the entries in between are handed out. */
-        cursor->position.hint_block = behind.hint_block;
-        cursor->position.hint_place = behind.hint_place;
-        cursor->position.hint_sequence = behind.hint_sequence;
+        cursor->claims.position.hint_block = behind.hint_block;
+        cursor->claims.position.hint_place = behind.hint_place;
+        cursor->claims.position.hint_sequence = behind.hint_sequence;
     }
-    *after = cursor->position;
+    *after = cursor->claims.position;
     if (ahead)
         return serve_ahead(cursor, limits, entries, after, error);
-    if (cursor->piece && read_ahead_take(&cursor->topic->log->read_ahead, cursor->piece, limits, after, entries))
+    if (cursor->piece && read_ahead_take(log_read_ahead(cursor->topic->log), cursor->piece, limits, after, entries))
         return WALRUS_OK;
     return topic_read_entries(cursor->topic, after, limits, entries, error);
 }
@@ -118,7 +123,7 @@ static enum walrus_code fetch_again(struct group_cursor *cursor, const struct ou
 {
     struct walrus_read_limits bounded = *limits;
     uint64_t most = read_limits_entries(limits);
-    uint64_t end = outstanding_available_end(&cursor->outstanding, range->first,
+    uint64_t end = outstanding_available_end(&cursor->claims.outstanding, range->first,
                                              most > UINT64_MAX - range->first ? UINT64_MAX : range->first + most);
     bounded.max_entries = (size_t)(end - range->first);
     run->again = true;
@@ -134,14 +139,14 @@ enum walrus_code cursor_fetch_locked(struct group_cursor *cursor, const struct w
     enum walrus_code code;
     do {
         const struct outstanding_range *range = group_cursor_again_locked(cursor);
-        if (!range && run->fetched && !run->again && run->first == cursor->position.sequence)
+        if (!range && run->fetched && !run->again && run->first == cursor->claims.position.sequence)
             return WALRUS_OK;
         run->fetched = false;
         if (range) {
             code = fetch_again(cursor, range, limits, entries, run, error);
         } else {
             run->again = false;
-            run->first = cursor->position.sequence;
+            run->first = cursor->claims.position.sequence;
             code = fetch_new(cursor, limits, entries, &run->after, error);
         }
         /* Retention may overtake the cursor at any moment. */
@@ -152,8 +157,8 @@ enum walrus_code cursor_fetch_locked(struct group_cursor *cursor, const struct w
 
 void cursor_advance_locked(struct group_cursor *cursor, const struct walrus_position *after)
 {
-    cursor->ahead_next += after->sequence - cursor->position.sequence;
-    cursor->position = *after;
+    cursor->ahead_next += after->sequence - cursor->claims.position.sequence;
+    cursor->claims.position = *after;
 }
 
 /* ---- reading ---- */
@@ -174,7 +179,7 @@ static void step_of_run(const struct group_cursor *cursor, const struct cursor_r
     step->before = group_cursor_low_locked(cursor);
     if (run->again)
         step->after = group_cursor_low_without_locked(cursor, run->first, run->after.sequence);
-    else if (step->before.sequence < cursor->position.sequence)
+    else if (step->before.sequence < cursor->claims.position.sequence)
         step->after = step->before; /* something before the run is outstanding */
     else
         step->after = (struct cursor_place){run->after.sequence, run->after.offset};
@@ -201,7 +206,7 @@ static void ask_for_next(struct group_cursor *cursor, const struct walrus_read_l
     if (!cursor->piece)
         cursor->piece = calloc(1, sizeof(*cursor->piece));
     if (cursor->piece)
-        read_ahead_ask(&cursor->topic->log->read_ahead, cursor->piece, cursor->topic, &run->after, limits);
+        read_ahead_ask(log_read_ahead(cursor->topic->log), cursor->piece, cursor->topic, &run->after, limits);
 }
 
 static enum walrus_code read_locked(struct walrus_cursor *handle, const struct walrus_read_limits *limits,
@@ -211,8 +216,10 @@ static enum walrus_code read_locked(struct walrus_cursor *handle, const struct w
 {
     struct group_cursor *cursor = handle->shared;
     *again = false;
+    if (cursor->topic->log->is_replica && !(flags & WALRUS_PEEK))
+        group_cursor_expire_locked(cursor);
     /* It runs while the entries are fetched; where they are fetched already, there is nothing to gain by a thread. */
-    bool fetched = !is_small(limits) && cursor->piece && cursor->piece->awaited;
+    bool fetched = !is_small(cursor, limits) && cursor->piece && cursor->piece->awaited;
     if (!(flags & WALRUS_PEEK) && !fetched)
         checkpoint_early_locked(cursor, consistency);
     enum walrus_code code = cursor_fetch_locked(cursor, limits, entries, run, error);
@@ -220,7 +227,7 @@ static enum walrus_code read_locked(struct walrus_cursor *handle, const struct w
         return code;
     if (entries->count == 0 && atomic_load_explicit(&cursor->exists, memory_order_relaxed))
         return WALRUS_OK;
-    if (run->again && !outstanding_cut(&cursor->outstanding, run->first, run->after.sequence))
+    if (run->again && !outstanding_cut(&cursor->claims.outstanding, run->first, run->after.sequence))
         code = error_set(error, WALRUS_E_NO_MEMORY, 0, "read of '%s': out of memory", cursor->topic->name);
     /* What it kept until now, it keeps until this call has succeeded. */
     if (code == WALRUS_OK && (flags & WALRUS_KEEP) && entries->count > 0)
@@ -229,7 +236,7 @@ static enum walrus_code read_locked(struct walrus_cursor *handle, const struct w
     if (code == WALRUS_OK) {
         struct checkpoint_step step = {.consistency = *consistency, .nonblock = (flags & WALRUS_NONBLOCK) != 0};
         step_of_run(cursor, run, &step);
-        if (waits_each_time(run, consistency) && !step.nonblock && !is_small(limits) &&
+        if (waits_each_time(run, consistency) && !step.nonblock && !is_small(cursor, limits) &&
             limits->max_bytes <= NEXT_BYTES_MAX)
             ask_for_next(cursor, limits, run);
         code = checkpoint_step_locked(cursor, &step, again, error);
@@ -238,8 +245,9 @@ static enum walrus_code read_locked(struct walrus_cursor *handle, const struct w
         entries_reset(entries);
     if (code != WALRUS_OK || *again)
         return code;
+    cursor->queue.claims_changed = true;
     if (run->again)
-        outstanding_remove(&cursor->outstanding, run->first, run->after.sequence);
+        outstanding_remove(&cursor->claims.outstanding, run->first, run->after.sequence);
     else
         cursor_advance_locked(cursor, &run->after);
     return WALRUS_OK;
@@ -258,13 +266,15 @@ static bool read_one_ahead(struct group_cursor *cursor, const struct walrus_read
                            const struct walrus_consistency *consistency, struct walrus_entries *entries)
 {
     if (cursor->ahead_next >= cursor->ahead.count || consistency->mode != WALRUS_AT_LEAST_ONCE ||
-        cursor->outstanding.root || !atomic_load_explicit(&cursor->exists, memory_order_relaxed) ||
-        atomic_load_explicit(&cursor->topic->first_sequence, memory_order_acquire) != cursor->settled_first)
+        cursor->claims.outstanding.root || !atomic_load_explicit(&cursor->exists, memory_order_relaxed) ||
+        atomic_load_explicit(&cursor->topic->first_sequence, memory_order_acquire) !=
+            atomic_load_explicit(&cursor->settled_first, memory_order_relaxed))
         return false;
     const struct walrus_entry *next = &cursor->ahead.items[cursor->ahead_next];
     uint64_t lag = next->sequence + 1 - atomic_load_explicit(&cursor->durable_sequence, memory_order_relaxed);
-    bool under_way = atomic_load_explicit(&cursor->ahead_state, memory_order_relaxed) == AHEAD_UNDER_WAY;
-    if (next->sequence != cursor->position.sequence || !fits(limits, next->length, cursor->topic->delimiter_bytes) ||
+    bool under_way = atomic_load_explicit(&cursor->checkpoint.ahead_state, memory_order_relaxed) == AHEAD_UNDER_WAY;
+    if (next->sequence != cursor->claims.position.sequence ||
+        !fits(limits, next->length, cursor->topic->delimiter_bytes) ||
         lag > (under_way ? consistency->interval_entries : consistency->interval_entries / 2))
         return false;
     entries_reset(entries);
@@ -272,8 +282,8 @@ static bool read_one_ahead(struct group_cursor *cursor, const struct walrus_read
         return false;
     entries_settle(entries);
     cursor->ahead_next++;
-    cursor->position.sequence = next->sequence + 1;
-    cursor->position.offset = next->offset + next->length + cursor->topic->delimiter_bytes;
+    cursor->claims.position.sequence = next->sequence + 1;
+    cursor->claims.position.offset = next->offset + next->length + cursor->topic->delimiter_bytes;
     return true;
 }
 
@@ -321,35 +331,35 @@ enum walrus_code cursor_read(struct walrus_cursor *handle, const struct walrus_r
 static enum walrus_code skip_locked(struct group_cursor *cursor, uint64_t *skipped_entries, struct walrus_error *error)
 {
     const struct outstanding_range *range = group_cursor_again_locked(cursor);
-    struct walrus_position after = cursor->position;
+    struct walrus_position after = cursor->claims.position;
     if (range)
         after = (struct walrus_position){.sequence = range->first};
     uint64_t first = after.sequence;
     enum walrus_code code = topic_skip_damage(cursor->topic, &after, skipped_entries, error);
     if (code == WALRUS_OK && after.sequence == first && !range) {
         /* Only a mark was damaged: the next read begins behind it. */
-        cursor->position = after;
+        cursor->claims.position = after;
         drop_ahead(cursor);
     }
     if (code != WALRUS_OK || after.sequence == first)
         return code;
     if (range) {
         /* Only of what waits to be handed out again; the rest is somebody's, or was handed out before. */
-        uint64_t end = outstanding_available_end(&cursor->outstanding, first, after.sequence);
+        uint64_t end = outstanding_available_end(&cursor->claims.outstanding, first, after.sequence);
         *skipped_entries = end - first;
-        if (!outstanding_cut(&cursor->outstanding, first, end))
+        if (!outstanding_cut(&cursor->claims.outstanding, first, end))
             return error_set(error, WALRUS_E_NO_MEMORY, 0, "skip in '%s': out of memory", cursor->topic->name);
         struct cursor_place low = group_cursor_low_without_locked(cursor, first, end);
         if (low.sequence != atomic_load(&cursor->durable_sequence))
             code = checkpoint_locked(cursor, low, error);
         if (code == WALRUS_OK)
-            outstanding_remove(&cursor->outstanding, first, end);
+            outstanding_remove(&cursor->claims.outstanding, first, end);
         return code;
     }
-    if (group_cursor_low_locked(cursor).sequence == cursor->position.sequence)
+    if (group_cursor_low_locked(cursor).sequence == cursor->claims.position.sequence)
         code = checkpoint_locked(cursor, (struct cursor_place){after.sequence, after.offset}, error);
     if (code == WALRUS_OK) {
-        cursor->position = after;
+        cursor->claims.position = after;
         drop_ahead(cursor);
     }
     return code;
@@ -361,6 +371,8 @@ enum walrus_code cursor_skip_damage(struct walrus_cursor *handle, uint64_t *skip
     if (code != WALRUS_OK)
         return code;
     checkpoint_await_locked(handle->shared);
+    group_cursor_expire_locked(handle->shared);
+    handle->shared->queue.claims_changed = true;
     code = skip_locked(handle->shared, skipped_entries, error);
     group_cursor_unlock(handle->shared);
     return code;
@@ -373,6 +385,24 @@ enum walrus_code cursor_get(struct walrus_cursor *handle, uint64_t *sequence, st
         return code;
     *sequence = group_cursor_next_locked(handle->shared);
     group_cursor_unlock(handle->shared);
+    return WALRUS_OK;
+}
+
+enum walrus_code cursor_missed(struct walrus_cursor *handle, uint64_t *missed, struct walrus_error *error)
+{
+    struct group_cursor *cursor = handle->shared;
+    /* In this order: settling counts the missed entries before it stores settled_first. */
+    if (atomic_load(&cursor->settled_first) == atomic_load(&cursor->topic->first_sequence) &&
+        atomic_load(&cursor->queue.missed) == 0) {
+        *missed = 0;
+        return WALRUS_OK;
+    }
+    enum walrus_code code = cursor_lock(handle, 0, error);
+    if (code != WALRUS_OK)
+        return code;
+    group_cursor_settle_locked(cursor);
+    *missed = queue_state_take_missed_locked(cursor);
+    group_cursor_unlock(cursor);
     return WALRUS_OK;
 }
 
@@ -390,15 +420,15 @@ enum walrus_code cursor_set(struct walrus_cursor *handle, uint64_t sequence, str
     if (to.sequence < cursor->settled_first)
         code = error_set(error, WALRUS_E_RANGE, 0,
                          "set the cursor of '%s' to %" PRIu64 ": the first retained entry is %" PRIu64,
-                         cursor->topic->name, to.sequence, cursor->settled_first);
+                         cursor->topic->name, to.sequence, atomic_load(&cursor->settled_first));
     else
-        code = checkpoint_locked(cursor, (struct cursor_place){to.sequence, to.offset}, error);
+        code = queue_state_reset_locked(cursor, (struct cursor_place){to.sequence, to.offset}, error);
     if (code == WALRUS_OK) {
         while (cursor->keepers) /* whoever it was handed out to: to give it back would move the cursor once more */
             kept_end_locked(cursor->keepers);
-        outstanding_clear(&cursor->outstanding);
-        cursor_worker_note_lease(&cursor->topic->log->cursor_worker, cursor, NO_LEASE);
-        cursor->position = to;
+        outstanding_clear(&cursor->claims.outstanding);
+        cursor_worker_note_lease(cursor, NO_LEASE);
+        cursor->claims.position = to;
         /* Until it was durable, retention did not know of it: it may be behind the first retained entry by now. */
         cursor->settled_first = 0;
         drop_ahead(cursor);
@@ -415,11 +445,14 @@ enum walrus_code cursor_close(struct walrus_cursor *handle, struct walrus_error 
     struct walrus_topic *topic = cursor->topic;
     pthread_mutex_lock(&cursor->lock);
     kept_end_locked(handle);
-    bool given_back = outstanding_release(&cursor->outstanding, &handle->holder);
+    bool given_back = outstanding_release(&cursor->claims.outstanding, &handle->holder);
     if (given_back)
-        cursor_worker_note_lease(&topic->log->cursor_worker, cursor, outstanding_next_lease_end(&cursor->outstanding));
+        cursor_worker_note_leases(cursor);
     checkpoint_await_locked(cursor);
-    enum walrus_code code = topic->log->read_only_errno == 0 ? checkpoint_low_locked(cursor, error) : WALRUS_OK;
+    bool writable = topic->log->read_only_errno == 0;
+    enum walrus_code code = writable ? checkpoint_low_locked(cursor, error) : WALRUS_OK;
+    if (writable && code == WALRUS_OK)
+        code = queue_state_save_pending_locked(cursor, error);
     pthread_mutex_unlock(&cursor->lock);
     if (given_back)
         topic_wake(topic);

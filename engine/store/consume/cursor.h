@@ -20,6 +20,7 @@ enum walrus_code cursor_read(struct walrus_cursor *handle, const struct walrus_r
 enum walrus_code cursor_skip_damage(struct walrus_cursor *handle, uint64_t *skipped_entries,
                                     struct walrus_error *error);
 enum walrus_code cursor_get(struct walrus_cursor *handle, uint64_t *sequence, struct walrus_error *error);
+enum walrus_code cursor_missed(struct walrus_cursor *handle, uint64_t *missed, struct walrus_error *error);
 enum walrus_code cursor_set(struct walrus_cursor *handle, uint64_t sequence, struct walrus_error *error);
 enum walrus_code cursor_close(struct walrus_cursor *handle, struct walrus_error *error);
 

@@ -6,7 +6,8 @@
 #include <utlist.h>
 
 #include "base/clock.h"
-#include "store/consume/checkpoint.h"
+#include "store/consume/group_cursor.h"
+#include "store/state/log_state.h"
 #include "store/topic/watch.h"
 
 /* A reader looks for the end of his checkpoint without pause, so he is back sooner than that. */
@@ -28,11 +29,11 @@ static struct group_cursor *due_locked(struct cursor_worker *worker, uint64_t no
     return NULL;
 }
 
-static void end_leases(struct cursor_worker *worker, struct group_cursor *cursor)
+static void end_leases(struct group_cursor *cursor, uint64_t now_ns)
 {
     pthread_mutex_lock(&cursor->lock);
-    bool ended = outstanding_expire(&cursor->outstanding, clock_monotonic_ns());
-    cursor_worker_note_lease(worker, cursor, outstanding_next_lease_end(&cursor->outstanding));
+    bool ended = outstanding_expire(&cursor->claims.outstanding, now_ns);
+    cursor_worker_note_leases(cursor);
     pthread_mutex_unlock(&cursor->lock);
     if (ended)
         topic_wake(cursor->topic);
@@ -81,7 +82,10 @@ static bool work_locked(struct cursor_worker *worker, uint64_t *next_ns)
         LL_DELETE2(worker->queue, cursor, queue_next);
         cursors[count++] = cursor;
     }
-    struct group_cursor *due = due_locked(worker, clock_monotonic_ns(), next_ns);
+    cursor_worker_task *task = worker->task;
+    bool ends_leases = worker->leases && !worker->leases->topic->log->is_replica;
+    *next_ns = NO_LEASE;
+    struct group_cursor *due = ends_leases ? due_locked(worker, clock_monotonic_ns(), next_ns) : NULL;
     if (due) {
         /* It is in the list as long as some handle has a lease, so its topic is there. */
         hold(due);
@@ -91,11 +95,12 @@ static bool work_locked(struct cursor_worker *worker, uint64_t *next_ns)
         return false;
     atomic_store(&worker->asked, false);
     pthread_mutex_unlock(&worker->thread.lock);
-    checkpoint_many(cursors, count);
+    if (count > 0)
+        task(cursors, count);
     for (size_t i = 0; i < count; i++)
         let_go(cursors[i]);
     if (due) {
-        end_leases(worker, due);
+        end_leases(due, clock_monotonic_ns());
         let_go(due);
     }
     if (count > 0)
@@ -139,12 +144,14 @@ void cursor_worker_fini(struct cursor_worker *worker)
 
 /* ---- asking ---- */
 
-bool cursor_worker_ask_checkpoint(struct cursor_worker *worker, struct group_cursor *cursor)
+bool cursor_worker_ask_checkpoint(struct group_cursor *cursor, cursor_worker_task *task)
 {
+    struct cursor_worker *worker = log_cursor_worker(cursor->topic->log);
     pthread_mutex_lock(&worker->thread.lock);
     bool asked = worker_thread_ready_locked(&worker->thread, run, worker);
     if (asked) {
         hold(cursor);
+        worker->task = task;
         LL_APPEND2(worker->queue, cursor, queue_next);
         atomic_store(&worker->asked, true);
         pthread_cond_signal(&worker->thread.wake);
@@ -153,16 +160,51 @@ bool cursor_worker_ask_checkpoint(struct cursor_worker *worker, struct group_cur
     return asked;
 }
 
-void cursor_worker_note_lease(struct cursor_worker *worker, struct group_cursor *cursor, uint64_t lease_end_ns)
+void cursor_worker_note_lease(struct group_cursor *cursor, uint64_t lease_end_ns)
 {
+    struct walrus_log *log = cursor->topic->log;
+    struct cursor_worker *worker = log_cursor_worker(log);
     pthread_mutex_lock(&worker->thread.lock);
     leave_locked(worker, cursor);
-    if (lease_end_ns != NO_LEASE && worker_thread_ready_locked(&worker->thread, run, worker)) {
+    if (lease_end_ns != NO_LEASE) {
         cursor->lease_end_ns = lease_end_ns;
         cursor->has_lease = true;
         DL_APPEND2(worker->leases, cursor, lease_prev, lease_next);
-        if (lease_end_ns < worker->wake_ns)
+        if (!log->is_replica && worker_thread_ready_locked(&worker->thread, run, worker) &&
+            lease_end_ns < worker->wake_ns)
             pthread_cond_signal(&worker->thread.wake);
+    }
+    pthread_mutex_unlock(&worker->thread.lock);
+}
+
+void cursor_worker_note_leases(struct group_cursor *cursor)
+{
+    cursor_worker_note_lease(cursor, outstanding_next_lease_end(&cursor->claims.outstanding));
+}
+
+uint64_t cursor_worker_next_deadline(struct walrus_log *log)
+{
+    struct cursor_worker *worker = log_cursor_worker(log);
+    uint64_t next_ns;
+    pthread_mutex_lock(&worker->thread.lock);
+    (void)due_locked(worker, 0, &next_ns);
+    pthread_mutex_unlock(&worker->thread.lock);
+    return next_ns == NO_LEASE ? UINT64_MAX : next_ns + group_cursor_clock_offset_ns(log);
+}
+
+void cursor_worker_expire(struct walrus_log *log)
+{
+    struct cursor_worker *worker = log_cursor_worker(log);
+    uint64_t now_ns = group_cursor_clock_ns(log), next_ns;
+    struct group_cursor *due;
+    pthread_mutex_lock(&worker->thread.lock);
+    while ((due = due_locked(worker, now_ns, &next_ns))) {
+        hold(due);
+        leave_locked(worker, due);
+        pthread_mutex_unlock(&worker->thread.lock);
+        end_leases(due, now_ns);
+        let_go(due);
+        pthread_mutex_lock(&worker->thread.lock);
     }
     pthread_mutex_unlock(&worker->thread.lock);
 }

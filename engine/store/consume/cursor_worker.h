@@ -10,16 +10,24 @@
 
 #include <stdatomic.h>
 #include <stdbool.h>
+#include <stddef.h>
 #include <stdint.h>
 
 #include "base/thread.h"
 
 struct group_cursor;
+struct walrus_log;
+
+#define CHECKPOINTS_AT_ONCE 64u
+
+/* Writes the checkpoints that at most CHECKPOINTS_AT_ONCE cursors have asked for. */
+typedef void cursor_worker_task(struct group_cursor **cursors, size_t count);
 
 struct cursor_worker {
     struct worker_thread thread; /* a cursor's lock may be held when its lock is taken, not the other way round */
     /* its lock */
     struct group_cursor *queue; /* wait for a checkpoint; each with a reference, and one to its topic */
+    cursor_worker_task *task;   /* for the cursors in the queue */
     struct group_cursor *leases;
     _Atomic bool asked; /* something was put into the queue since the worker looked; read without the lock */
     uint64_t wake_ns;   /* when it means to look at the leases again */
@@ -30,10 +38,16 @@ void cursor_worker_init(struct cursor_worker *worker);
 void cursor_worker_stop(struct cursor_worker *worker);
 void cursor_worker_fini(struct cursor_worker *worker);
 
-/* Has checkpoint_many() called for the cursor soon, once. False: nobody is there to do it. Needs the cursor's lock. */
-bool cursor_worker_ask_checkpoint(struct cursor_worker *worker, struct group_cursor *cursor);
+/* Has `task` called for the cursor soon, once. False: nobody is there to do it. Needs the cursor's lock. */
+bool cursor_worker_ask_checkpoint(struct group_cursor *cursor, cursor_worker_task *task);
 
 /* When the cursor's next lease ends (NO_LEASE: it has none). Needs the cursor's lock. */
-void cursor_worker_note_lease(struct cursor_worker *worker, struct group_cursor *cursor, uint64_t lease_end_ns);
+void cursor_worker_note_lease(struct group_cursor *cursor, uint64_t lease_end_ns);
+/* The same with the cursor's own next lease. */
+void cursor_worker_note_leases(struct group_cursor *cursor);
+
+/* walrus_consumers_next_deadline() and walrus_consumers_expire(). On a replica the thread leaves leases alone. */
+uint64_t cursor_worker_next_deadline(struct walrus_log *log);
+void cursor_worker_expire(struct walrus_log *log);
 
 #endif

@@ -20,8 +20,9 @@
 #include <walrus/walrus.h>
 
 #include "format/cursor_slot.h"
+#include "store/consume/claims.h"
 #include "store/consume/group_table.h"
-#include "store/consume/outstanding.h"
+#include "store/consume/queue_file.h"
 #include "store/topic/topic.h"
 
 /* A place for a cursor to be durable at. */
@@ -37,13 +38,48 @@ enum checkpoint_ahead {
     AHEAD_ENDED,     /* the result is there: whoever has the lock next takes note of it */
 };
 
+#define NOTHING_KEPT UINT64_MAX
+
+/* The cursor's slot and its updates (checkpoint.h). Guarded by the cursor's lock unless noted. */
+struct cursor_checkpoint {
+    uint64_t generation;         /* of the slot's durable copy */
+    uint64_t highest_generation; /* ever written to it */
+    bool put_back_due;           /* a checkpoint failed, and so did writing over what it may have left */
+    uint64_t durable_offset;     /* 0: unknown */
+    uint64_t checkpointed_ns;
+    uint64_t durable_block; /* first sequence of the block that holds durable_sequence, when somebody last looked */
+    struct queue_stream *stream; /* the records of the slot's epoch; NULL: it has none */
+    uint32_t moves;              /* dead-letter moves in progress, which write to `stream` without the lock */
+    pthread_cond_t ended;        /* signals the end of a move, or of the worker's checkpoint */
+    /* The checkpoint that the worker has been asked for; the lock is free meanwhile. */
+    _Atomic enum checkpoint_ahead ahead_state; /* idle and under way: the lock; ended: the worker */
+    _Atomic uint32_t ahead_awaited;            /* so many sleep until it has ended */
+    struct cursor_record ahead_record;         /* fixed while it is under way */
+    enum walrus_code ahead_code;               /* the worker's, until it has ended */
+    uint64_t ahead_ended_ns;                   /* by the monotonic clock; likewise */
+    uint64_t ahead_asked_ns;
+    uint64_t ahead_took_ns; /* the last one of which was taken note */
+};
+
+/* The work queue's totals, and what the queue file lacks so far (queue_state.h). Guarded by the cursor's lock. */
+struct cursor_queue {
+    uint64_t redeliveries;
+    uint64_t dead_letters;
+    _Atomic uint64_t missed; /* read without the lock */
+    bool totals_changed;
+    bool claims_changed; /* since the log was opened */
+    /* At most `unsaved` acknowledgements out of order are only in memory, all in unsaved_first .. unsaved_end - 1. */
+    uint64_t unsaved, unsaved_first, unsaved_end;
+};
+
 struct group_cursor {
+    struct cursor_link link;    /* first, so that the link converts to the cursor */
     struct walrus_topic *topic; /* owns the cursor; handles hold references to the topic */
     struct group *group;
     _Atomic uint32_t references; /* the topic's list, each handle, and who works with it for a moment */
 
     /* lock of the topic */
-    struct group_cursor *next; /* in topic->cursors */
+    struct group_cursor *next, *prev; /* in topic->cursors */
     uint32_t handle_count;
     /* Changed under the topic's lock, too, where they make the cursor hold back more than before. */
     _Atomic bool exists;
@@ -56,35 +92,22 @@ struct group_cursor {
     bool counted; /* by its group, as one of its cursors: guarded by lock */
 
     pthread_mutex_t lock;
-    pthread_cond_t checkpoint_ended;
     /* lock */
-    struct walrus_position position;
-    struct outstanding outstanding;
-    struct walrus_cursor *keepers; /* handles that keep what they read last */
+    struct claims claims;
+    struct walrus_cursor *keepers;    /* handles that keep what they read last */
+    struct walrus_cursor *identified; /* handles with a holder id */
     uint64_t overtaken_entries;
-    uint64_t settled_first;      /* the topic's first sequence when somebody last looked */
+    uint64_t opened_first;          /* the topic's first sequence when the log was opened */
+    _Atomic uint64_t settled_first; /* the topic's first sequence when somebody last looked */
+    bool wake_due;                  /* leases have ended, and nobody was told */
     struct walrus_entries ahead; /* entries read ahead of single reads: from ahead_next on they are the next ones */
     size_t ahead_next;
     uint64_t large_end;        /* where the last large strict read ended */
     struct ahead_piece *piece; /* NULL, or what the next one may get (read_ahead.h) */
-    /* where it is durable (checkpoint.c) */
     bool has_slot;
     uint64_t slot;
-    uint64_t generation;         /* of the slot's durable copy */
-    uint64_t highest_generation; /* ever written to it */
-    bool put_back_due;           /* a checkpoint failed, and so did writing over what it may have left */
-    uint64_t durable_offset;     /* 0: unknown */
-    uint64_t checkpointed_ns;
-    uint64_t durable_block; /* first sequence of the block that holds durable_sequence, when somebody last looked */
-    /* The checkpoint that the worker has been asked for; the lock is free meanwhile. */
-    _Atomic enum checkpoint_ahead ahead_state; /* idle and under way: the lock; ended: the worker */
-    _Atomic uint32_t ahead_awaited;            /* so many sleep until it has ended */
-    struct cursor_record ahead_record;         /* fixed while it is under way */
-    enum walrus_code ahead_code;               /* the worker's, until it has ended */
-    uint64_t ahead_ended_ns;                   /* by the monotonic clock; likewise */
-    uint64_t ahead_asked_ns;
-    uint64_t ahead_took_ns; /* the last one of which was taken note */
-    bool wake_due;          /* the lock: leases have ended, and nobody was told */
+    struct cursor_checkpoint checkpoint;
+    struct cursor_queue queue;
 
     /* cursor_worker.lock */
     struct group_cursor *queue_next;              /* among those that wait for a checkpoint */
@@ -102,30 +125,34 @@ struct walrus_cursor {
     struct holder holder;
     uint64_t kept_first, kept_end; /* what it keeps (kept.h); kept_end 0: nothing */
     struct walrus_cursor *kept_next, *kept_prev;
+    uint64_t holder_id; /* 0: none */
+    struct walrus_cursor *identified_next, *identified_prev;
 };
 
-/* Opens and ends a handle; the caller has a reference to the topic. */
-enum walrus_code group_cursor_open(struct walrus_topic *topic, const char *group,
-                                   const struct walrus_consistency *consistency, struct walrus_cursor **cursor,
-                                   struct walrus_error *error);
-void group_cursor_close(struct walrus_cursor *cursor);
-
+/* A cursor that is in no list yet, with one reference. NULL: out of memory. */
+struct group_cursor *group_cursor_create(struct walrus_topic *topic, struct group *group);
 void group_cursor_acquire(struct group_cursor *cursor);
 void group_cursor_release(struct group_cursor *cursor);
+
+/* Whether it exists or is damaged. */
+static inline bool group_cursor_is_there(const struct group_cursor *cursor)
+{
+    return atomic_load(&cursor->exists) || atomic_load(&cursor->lost);
+}
 
 /* The cursor comes into being, or goes; its group counts those that there are. */
 void group_cursor_set_exists_locked(struct group_cursor *cursor, bool exists);
 
-/* For recovery: a cursor that was persisted. Takes over the reference to the group. */
-struct found_cursor;
-enum walrus_code group_cursor_restore(struct walrus_topic *topic, struct group *group, const struct found_cursor *found,
-                                      struct walrus_error *error);
+/* Fills the error and returns WALRUS_E_NO_MEMORY. */
+enum walrus_code group_cursor_no_memory(const struct walrus_topic *topic, struct walrus_error *error);
+
+/* The clock of leases: the monotonic one, or on a replica the time of the call. */
+uint64_t group_cursor_clock_ns(const struct walrus_log *log);
+/* What to add to a time of that clock, modulo 2^64, to get nanoseconds since the epoch. */
+uint64_t group_cursor_clock_offset_ns(const struct walrus_log *log);
 
 /* Ends all cursors of a topic that nobody refers to any more; the slots of a deleted topic become free. */
 void group_cursors_destroy(struct walrus_topic *topic);
-
-/* The group was deleted, durably: its cursor on the topic is no more, and its slot is free. */
-void group_cursor_forget(struct walrus_topic *topic, struct group *group);
 
 /* WALRUS_E_DELETED when the group is no more. Needs the lock. */
 enum walrus_code group_cursor_check_locked(const struct group_cursor *cursor, struct walrus_error *error);
@@ -137,6 +164,9 @@ struct cursor_place group_cursor_low_without_locked(const struct group_cursor *c
 
 /* What was retained when the position was set may be gone by now. Needs the lock. */
 void group_cursor_settle_locked(struct group_cursor *cursor);
+/* Ends the leases that are due. On a replica every call that changes the cursor starts with it, and nothing else ends
+ * leases. Needs the lock, which group_cursor_unlock() must release. */
+void group_cursor_expire_locked(struct group_cursor *cursor);
 /* What is to be handed out again before anything new, by now; NULL: nothing is. Needs the lock, which
  * group_cursor_unlock() is to end. */
 const struct outstanding_range *group_cursor_again_locked(struct group_cursor *cursor);
@@ -152,17 +182,8 @@ void group_cursor_unlock(struct group_cursor *cursor);
  */
 bool topic_consumed_locked(const struct walrus_topic *topic, uint64_t *sequence);
 
-/* The calls of walrus_consume.h, arguments checked. */
-enum walrus_code cursors_list(struct walrus_topic *topic,
-                              int (*visit)(const struct walrus_cursor_info *cursor, void *context), void *context,
-                              struct walrus_error *error);
-enum walrus_code cursors_delete(struct walrus_topic *topic, const char *group, struct walrus_error *error);
-
 /* The topic is about to be deleted, and its cursors with it: group_note_stood(). */
 void cursors_note_stood(struct walrus_topic *topic);
-
-/* walrus_cursors_forget_damaged() */
-enum walrus_code cursors_forget_damaged(struct walrus_log *log, uint64_t *forgotten, struct walrus_error *error);
 
 /* Persists every cursor of a topic that has moved. For the end of a log, when no handle is open. */
 enum walrus_code cursors_persist(struct walrus_topic *topic, struct walrus_error *error);

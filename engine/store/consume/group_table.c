@@ -5,16 +5,20 @@
 #define uthash_nonfatal_oom(element) ((element)->insert_failed = true)
 #include "store/consume/group_table.h"
 
-#include "base/clock.h"
 #include "base/error.h"
+#include "base/stamp.h"
 #include "format/name.h"
-#include "store/consume/group_cursor.h"
-#include "store/log/log.h"
+#include "store/state/log_state.h"
 #include "store/files/sabotage.h"
 
 static enum walrus_code no_memory(struct walrus_error *error)
 {
     return error_set(error, WALRUS_E_NO_MEMORY, 0, "groups: out of memory");
+}
+
+enum walrus_code group_not_found(const char *name, struct walrus_error *error)
+{
+    return error_set(error, WALRUS_E_NOT_FOUND, 0, "no group '%s'", name);
 }
 
 /* ---- consistency: one word, 0 for "the log's" ---- */
@@ -65,6 +69,62 @@ static void record_of_group(const struct group *group, enum catalog_record_type 
     record->has_stood = group->has_stood;
     if (type == CATALOG_GROUP_CREATED)
         memcpy(record->name, group->name, strlen(group->name) + 1);
+    if (type == CATALOG_GROUP_CHANGED && group->queue) {
+        record->job_timeout_ms = group->queue->job_timeout_ms;
+        record->max_deliveries = group->queue->max_deliveries;
+        memcpy(record->name, group->queue->dead_letter, strlen(group->queue->dead_letter) + 1);
+    }
+}
+
+/* ---- queue settings ---- */
+
+/* Sets *copy to NULL if nothing is set. False when out of memory. */
+static bool copy_queue_settings(uint32_t job_timeout_ms, uint32_t max_deliveries, const char *dead_letter,
+                                struct walrus_queue_settings **copy)
+{
+    *copy = NULL;
+    if (job_timeout_ms == 0 && dead_letter[0] == '\0')
+        return true;
+    *copy = calloc(1, sizeof(**copy));
+    if (!*copy)
+        return false;
+    (*copy)->job_timeout_ms = job_timeout_ms;
+    (*copy)->max_deliveries = dead_letter[0] ? max_deliveries : 0;
+    memcpy((*copy)->dead_letter, dead_letter, strlen(dead_letter) + 1);
+    return true;
+}
+
+void group_queue_settings(struct group_table *table, const struct group *group, struct walrus_queue_settings *settings)
+{
+    pthread_mutex_lock(&table->lock);
+    *settings = group->queue ? *group->queue : (struct walrus_queue_settings){0};
+    pthread_mutex_unlock(&table->lock);
+}
+
+/* ---- the index of cursors ---- */
+
+bool group_table_add_cursor(struct group_table *table, struct cursor_link *link)
+{
+    pthread_mutex_lock(&table->cursors_lock);
+    HASH_ADD(hh, table->cursors, key, sizeof(link->key), link);
+    pthread_mutex_unlock(&table->cursors_lock);
+    return !link->insert_failed;
+}
+
+void group_table_remove_cursor(struct group_table *table, struct cursor_link *link)
+{
+    pthread_mutex_lock(&table->cursors_lock);
+    HASH_DEL(table->cursors, link);
+    pthread_mutex_unlock(&table->cursors_lock);
+}
+
+struct cursor_link *group_table_find_cursor(struct group_table *table, struct cursor_key key)
+{
+    struct cursor_link *link;
+    pthread_mutex_lock(&table->cursors_lock);
+    HASH_FIND(hh, table->cursors, &key, sizeof(key), link);
+    pthread_mutex_unlock(&table->cursors_lock);
+    return link;
 }
 
 /* ---- the table ---- */
@@ -76,8 +136,10 @@ void group_acquire(struct group *group)
 
 void group_release(struct group *group)
 {
-    if (atomic_fetch_sub(&group->references, 1) == 1)
-        free(group);
+    if (atomic_fetch_sub(&group->references, 1) != 1)
+        return;
+    free(group->queue);
+    free(group);
 }
 
 static bool is_unused(const struct group *group)
@@ -100,7 +162,7 @@ static bool count_use(struct group_table *table, struct group *group, bool count
 
 void group_count_cursor(struct walrus_log *log, struct group *group, bool more)
 {
-    if (count_use(&log->groups, group, !atomic_load(&group->deleted), more ? 1 : -1))
+    if (count_use(log_groups(log), group, !atomic_load(&group->deleted), more ? 1 : -1))
         janitor_note_all(&log->janitor);
 }
 
@@ -115,7 +177,7 @@ static void set_has_stood_locked(struct group_table *table, struct group *group,
 
 void group_note_stood(struct walrus_log *log, struct group *group)
 {
-    struct group_table *table = &log->groups;
+    struct group_table *table = log_groups(log);
     struct catalog_record record;
     uint64_t ticket;
     bool noted = false;
@@ -149,7 +211,7 @@ static struct group *add_locked(struct group_table *table, const char *name, uin
         return NULL;
     memcpy(group->name, name, size);
     group->id = id;
-    group->created_ns = clock_realtime_ns();
+    group->created_ns = stamp_time_ns();
     atomic_init(&group->references, 1);
     HASH_ADD_KEYPTR(by_name, table->names, group->name, size - 1, group);
     if (!group->insert_failed)
@@ -187,6 +249,8 @@ enum walrus_code group_table_init(struct group_table *table, struct walrus_error
     memset(table, 0, sizeof(*table));
     pthread_mutex_init(&table->lock, NULL);
     pthread_mutex_init(&table->use_lock, NULL);
+    pthread_mutex_init(&table->cursors_lock, NULL);
+    queue_file_init(&table->queue);
     struct group *group = add_locked(table, DEFAULT_GROUP_NAME, DEFAULT_GROUP_ID);
     if (!group)
         return no_memory(error);
@@ -201,6 +265,8 @@ void group_table_fini(struct group_table *table)
     {
         drop_locked(table, group);
     }
+    queue_file_fini(&table->queue);
+    pthread_mutex_destroy(&table->cursors_lock);
     pthread_mutex_destroy(&table->use_lock);
     pthread_mutex_destroy(&table->lock);
 }
@@ -259,6 +325,22 @@ static enum walrus_code take_created(struct group_table *table, const struct cat
     return WALRUS_OK;
 }
 
+static enum walrus_code take_changed(struct group_table *table, struct group *group,
+                                     const struct catalog_record *record, uint64_t *dead, struct walrus_error *error)
+{
+    struct walrus_queue_settings *queue;
+    const char *dead_letter = name_check(record->name) == NAME_OK ? record->name : "";
+    if (!copy_queue_settings(record->job_timeout_ms, record->max_deliveries, dead_letter, &queue))
+        return no_memory(error);
+    /* A rewritten catalog needs one such record for the queue settings too. */
+    *dead += group->queue || !queue;
+    free(group->queue);
+    group->queue = queue;
+    atomic_store(&group->consistency, consistency_of_record(record));
+    set_has_stood_locked(table, group, record->has_stood);
+    return WALRUS_OK;
+}
+
 enum walrus_code group_table_take_record(struct group_table *table, const struct catalog_record *record, uint64_t *dead,
                                          bool *odd, struct walrus_error *error)
 {
@@ -273,12 +355,8 @@ enum walrus_code group_table_take_record(struct group_table *table, const struct
             drop_locked(table, group);
         return WALRUS_OK;
     default:
-        (*dead)++;
-        if (group) {
-            atomic_store(&group->consistency, consistency_of_record(record));
-            set_has_stood_locked(table, group, record->has_stood);
-        }
-        return WALRUS_OK;
+        *dead += !group;
+        return group ? take_changed(table, group, record, dead, error) : WALRUS_OK;
     }
 }
 
@@ -292,11 +370,15 @@ enum walrus_code group_table_emit(struct group_table *table, struct catalog *int
         struct catalog_record record;
         uint64_t ticket;
         bool is_default = group->id == DEFAULT_GROUP_ID;
-        if (code != WALRUS_OK || (is_default && atomic_load(&group->consistency) == 0))
-            continue;
-        record_of_group(group, is_default ? CATALOG_GROUP_CHANGED : CATALOG_GROUP_CREATED, &record);
-        *highest_id = group->id > *highest_id ? group->id : *highest_id;
-        code = catalog_append(into, &record, &ticket, error);
+        if (code == WALRUS_OK && !is_default) {
+            record_of_group(group, CATALOG_GROUP_CREATED, &record);
+            *highest_id = group->id > *highest_id ? group->id : *highest_id;
+            code = catalog_append(into, &record, &ticket, error);
+        }
+        if (code == WALRUS_OK && (group->queue || (is_default && atomic_load(&group->consistency) != 0))) {
+            record_of_group(group, CATALOG_GROUP_CHANGED, &record);
+            code = catalog_append(into, &record, &ticket, error);
+        }
     }
     return code;
 }
@@ -306,7 +388,8 @@ enum walrus_code group_table_emit(struct group_table *table, struct catalog *int
 static uint64_t new_id(struct walrus_log *log)
 {
     pthread_mutex_lock(&log->names.lock);
-    uint64_t id = log->names.next_id++;
+    uint64_t id = stamp_id(log->names.next_id);
+    log->names.next_id = id + 1;
     pthread_mutex_unlock(&log->names.lock);
     return id;
 }
@@ -314,16 +397,15 @@ static uint64_t new_id(struct walrus_log *log)
 enum walrus_code groups_create(struct walrus_log *log, const char *name, const struct walrus_consistency *consistency,
                                struct walrus_error *error)
 {
-    struct group_table *table = &log->groups;
+    struct group_table *table = log_groups(log);
     struct catalog_record record;
     uint64_t ticket;
-    uint64_t id = new_id(log);
     enum walrus_code code = WALRUS_OK;
     pthread_mutex_lock(&table->lock);
     struct group *group = NULL;
     if (find_locked(table, name))
         code = error_set(error, WALRUS_E_EXISTS, 0, "group '%s' exists", name);
-    else if (!(group = add_locked(table, name, id)))
+    else if (!(group = add_locked(table, name, new_id(log))))
         code = no_memory(error);
     if (code == WALRUS_OK) {
         group->pending = true;
@@ -351,13 +433,13 @@ static enum walrus_code find_for_change_locked(struct group_table *table, const 
                                                struct walrus_error *error)
 {
     *group = find_locked(table, name);
-    return *group && !(*group)->pending ? WALRUS_OK : error_set(error, WALRUS_E_NOT_FOUND, 0, "no group '%s'", name);
+    return *group && !(*group)->pending ? WALRUS_OK : group_not_found(name, error);
 }
 
 enum walrus_code groups_configure(struct walrus_log *log, const char *name,
                                   const struct walrus_consistency *consistency, struct walrus_error *error)
 {
-    struct group_table *table = &log->groups;
+    struct group_table *table = log_groups(log);
     struct catalog_record record;
     struct group *group;
     uint64_t ticket;
@@ -376,16 +458,39 @@ enum walrus_code groups_configure(struct walrus_log *log, const char *name,
     return error_prefix(error, code, "configure group '%s'", name);
 }
 
-static enum walrus_code delete_cursor(struct walrus_topic *topic, void *context, struct walrus_error *error)
+enum walrus_code groups_set_queue(struct walrus_log *log, const char *name,
+                                  const struct walrus_queue_settings *settings, struct walrus_error *error)
 {
-    (void)error;
-    group_cursor_forget(topic, context);
-    return WALRUS_OK;
+    struct group_table *table = log_groups(log);
+    struct walrus_queue_settings *unused;
+    struct catalog_record record;
+    struct group *group;
+    uint64_t ticket;
+    if (!copy_queue_settings(settings->job_timeout_ms, settings->max_deliveries, settings->dead_letter, &unused))
+        return no_memory(error);
+    pthread_mutex_lock(&table->lock);
+    enum walrus_code code = find_for_change_locked(table, name, &group, error);
+    if (code == WALRUS_OK) {
+        struct walrus_queue_settings *before = group->queue;
+        group->queue = unused;
+        record_of_group(group, CATALOG_GROUP_CHANGED, &record);
+        code = catalog_append(&log->catalog, &record, &ticket, error);
+        if (code == WALRUS_OK)
+            unused = before;
+        else
+            group->queue = before;
+    }
+    pthread_mutex_unlock(&table->lock);
+    free(unused);
+    if (code == WALRUS_OK)
+        code = catalog_wait(&log->catalog, ticket, error);
+    return error_prefix(error, code, "configure group '%s'", name);
 }
 
-enum walrus_code groups_delete(struct walrus_log *log, const char *name, struct walrus_error *error)
+enum walrus_code groups_delete(struct walrus_log *log, const char *name, struct group **deleted,
+                               struct walrus_error *error)
 {
-    struct group_table *table = &log->groups;
+    struct group_table *table = log_groups(log);
     struct catalog_record record;
     struct group *group;
     uint64_t ticket;
@@ -393,7 +498,7 @@ enum walrus_code groups_delete(struct walrus_log *log, const char *name, struct 
     enum walrus_code code = find_for_change_locked(table, name, &group, error);
     if (code == WALRUS_OK) {
         record_of_group(group, CATALOG_GROUP_DELETED, &record);
-        record.time_ns = clock_realtime_ns();
+        record.time_ns = stamp_time_ns();
         code = catalog_append(&log->catalog, &record, &ticket, error);
     }
     if (code == WALRUS_OK)
@@ -408,16 +513,11 @@ enum walrus_code groups_delete(struct walrus_log *log, const char *name, struct 
     group->pending = false;
     if (code == WALRUS_OK) {
         group_acquire(group);
+        *deleted = group;
         atomic_store(&group->deleted, true);
         drop_locked(table, group);
     }
     pthread_mutex_unlock(&table->lock);
-    if (code != WALRUS_OK)
-        return error_prefix(error, code, "delete group '%s'", name);
-    /* Cursors on topics that are themselves deleted, and kept by open handles only, go with those. */
-    code = topic_table_each(&log->names, delete_cursor, group, error);
-    janitor_note_all(&log->janitor); /* it may have been the last that was not used */
-    group_release(group);
     return error_prefix(error, code, "delete group '%s'", name);
 }
 
@@ -461,9 +561,9 @@ static void describe(const struct walrus_log *log, const struct group *group, st
 enum walrus_code groups_find(struct walrus_log *log, const char *name, struct walrus_group_info *info,
                              struct walrus_error *error)
 {
-    struct group *group = group_table_find(&log->groups, name);
+    struct group *group = group_table_find(log_groups(log), name);
     if (!group)
-        return error_set(error, WALRUS_E_NOT_FOUND, 0, "there is no group '%s'", name);
+        return group_not_found(name, error);
     describe(log, group, info);
     group_release(group);
     return WALRUS_OK;
@@ -473,7 +573,7 @@ enum walrus_code groups_list(struct walrus_log *log, int (*visit)(const struct w
                              void *context, struct walrus_error *error)
 {
     struct snapshot snapshot = {0};
-    if (!take_snapshot(&log->groups, &snapshot))
+    if (!take_snapshot(log_groups(log), &snapshot))
         return no_memory(error);
     qsort(snapshot.groups, snapshot.count, sizeof(struct group *), default_first);
     bool on = true;

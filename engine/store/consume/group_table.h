@@ -18,6 +18,7 @@
 #include <walrus/walrus.h>
 
 #include "format/catalog_record.h"
+#include "store/consume/queue_file.h"
 
 struct catalog;
 struct walrus_log;
@@ -35,11 +36,23 @@ struct group {
     bool counts;           /* likewise: it is not "default", and not dropped */
     bool has_stood;        /* likewise: on a topic, which is on record; changed under the table's lock, too */
     /* lock of the table */
+    struct walrus_queue_settings *queue; /* NULL: none */
     UT_hash_handle by_name;
     UT_hash_handle by_id;
     bool insert_failed;
     bool pending; /* its record is being made durable: it is not there yet, or not any more */
     char name[];
+};
+
+struct cursor_key {
+    uint64_t topic_id, group_id;
+};
+
+/* The part of a cursor by which the table finds it. */
+struct cursor_link {
+    struct cursor_key key;
+    UT_hash_handle hh;
+    bool insert_failed;
 };
 
 struct group_table {
@@ -52,6 +65,9 @@ struct group_table {
     /* Groups but "default" that never stood on a topic: made, and not used yet. While there are any, retention frees
      * nothing as consumed: what such a group is to get is not known yet. */
     _Atomic uint64_t unused_count;
+    pthread_mutex_t cursors_lock; /* no other lock is taken under it */
+    struct cursor_link *cursors;  /* of all groups on all topics */
+    struct queue_file queue;
 };
 
 /* Makes the group "default". */
@@ -72,6 +88,15 @@ struct group *group_table_find_id(struct group_table *table, uint64_t id);
 void group_acquire(struct group *group);
 void group_release(struct group *group);
 
+/* Fills the error and returns WALRUS_E_NOT_FOUND. */
+enum walrus_code group_not_found(const char *name, struct walrus_error *error);
+
+/* The index of cursors. It holds no references, so callers hold the lock of the cursor's topic. False: out of memory.
+ */
+bool group_table_add_cursor(struct group_table *table, struct cursor_link *link);
+void group_table_remove_cursor(struct group_table *table, struct cursor_link *link);
+struct cursor_link *group_table_find_cursor(struct group_table *table, struct cursor_key key);
+
 /* The group stands on a topic more, or less. When the last unused one is used, all topics are looked at. */
 void group_count_cursor(struct walrus_log *log, struct group *group, bool more);
 
@@ -82,12 +107,18 @@ void group_note_stood(struct walrus_log *log, struct group *group);
 /* False: it has none of its own. */
 bool group_own_consistency(const struct group *group, struct walrus_consistency *consistency);
 
+void group_queue_settings(struct group_table *table, const struct group *group, struct walrus_queue_settings *settings);
+
 /* The calls of walrus_consume.h, arguments checked. */
 enum walrus_code groups_create(struct walrus_log *log, const char *name, const struct walrus_consistency *consistency,
                                struct walrus_error *error);
 enum walrus_code groups_configure(struct walrus_log *log, const char *name,
                                   const struct walrus_consistency *consistency, struct walrus_error *error);
-enum walrus_code groups_delete(struct walrus_log *log, const char *name, struct walrus_error *error);
+enum walrus_code groups_set_queue(struct walrus_log *log, const char *name,
+                                  const struct walrus_queue_settings *settings, struct walrus_error *error);
+/* Hands out a reference to the deleted group, whose cursors the caller must end. */
+enum walrus_code groups_delete(struct walrus_log *log, const char *name, struct group **deleted,
+                               struct walrus_error *error);
 enum walrus_code groups_find(struct walrus_log *log, const char *name, struct walrus_group_info *info,
                              struct walrus_error *error);
 enum walrus_code groups_list(struct walrus_log *log, int (*visit)(const struct walrus_group_info *group, void *context),

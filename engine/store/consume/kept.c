@@ -6,7 +6,8 @@
 #include "base/bytes.h"
 #include "base/error.h"
 #include "store/consume/checkpoint.h"
-#include "store/retain/retention.h"
+#include "store/consume/queue_state.h"
+#include "store/topic/retention_notes.h"
 #include "store/topic/topic.h"
 
 /* Few keep something at a time: programs whose output may fail, each for a moment. */
@@ -49,15 +50,18 @@ enum walrus_code kept_take_locked(struct walrus_cursor *handle, uint64_t first, 
                                   struct walrus_error *error)
 {
     struct group_cursor *cursor = handle->shared;
-    const struct outstanding_range *next = outstanding_from(&cursor->outstanding, first);
+    const struct outstanding_range *next = outstanding_from(&cursor->claims.outstanding, first);
     if (first < handle->kept_first || first >= handle->kept_end || count > handle->kept_end - first ||
-        first + count > cursor->position.sequence || (next && next->first < first + count))
+        first + count > cursor->claims.position.sequence || (next && next->first < first + count))
         return error_set(error, WALRUS_E_RANGE, 0,
                          "entries %" PRIu64 " to %" PRIu64 " of '%s' are not kept by this handle of the cursor", first,
                          first + count - 1, cursor->topic->name);
     struct outstanding_span span = {first, first + count, OFFSET_UNKNOWN, OFFSET_UNKNOWN};
-    if (!outstanding_add(&cursor->outstanding, &span, &handle->holder, NO_LEASE))
-        return error_set(error, WALRUS_E_NO_MEMORY, 0, "cursor of '%s': out of memory", cursor->topic->name);
+    struct claim_terms claim = {.holder = &handle->holder, .lease_end_ns = NO_LEASE};
+    if (!outstanding_add(&cursor->claims.outstanding, &span, &claim))
+        return group_cursor_no_memory(cursor->topic, error);
+    if (cursor->checkpoint.stream) /* its records may say that these entries are finished */
+        return queue_state_rewrite_locked(cursor, error);
     struct cursor_place low = group_cursor_low_locked(cursor);
     return low.sequence < atomic_load(&cursor->durable_sequence) ? checkpoint_locked(cursor, low, error) : WALRUS_OK;
 }

@@ -9,8 +9,6 @@
 
 #include "store/consume/group_cursor.h"
 
-#define NOTHING_KEPT UINT64_MAX
-
 /* Entries first .. end - 1, which were not freed yet, instead of what the handle kept before. */
 void kept_begin_locked(struct walrus_cursor *handle, uint64_t first, uint64_t end);
 void kept_end_locked(struct walrus_cursor *handle);

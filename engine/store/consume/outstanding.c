@@ -127,10 +127,39 @@ static struct outstanding_range *make(struct outstanding *set, const struct outs
     return range;
 }
 
+static void copy_terms(struct outstanding_range *to, const struct outstanding_range *from)
+{
+    to->available = from->available;
+    to->lease_end_ns = from->lease_end_ns;
+    to->taken_ns = from->taken_ns;
+    to->deliveries = from->deliveries;
+    to->revocable = from->revocable;
+    link_holder(to, from->holder);
+}
+
+/* Puts a range that is in no tree and has no holder into the set. */
+static void hand_over(struct outstanding *set, struct outstanding_range *range, const struct claim_terms *claim)
+{
+    range->available = claim->holder == NULL;
+    range->lease_end_ns = claim->lease_end_ns;
+    range->taken_ns = claim->taken_ns;
+    range->revocable = claim->revocable;
+    range->deliveries = deliveries_changed(range->deliveries, claim->deliveries);
+    link_holder(range, claim->holder);
+    count(set, range, 1);
+    insert(set, range);
+}
+
+static bool same_second(uint64_t a_ns, uint64_t b_ns)
+{
+    return a_ns == b_ns || a_ns / 1000000000u == b_ns / 1000000000u;
+}
+
 static bool same_kind(const struct outstanding_range *a, const struct outstanding_range *b)
 {
     return a->end == b->first && a->holder == b->holder && a->available == b->available &&
-           a->lease_end_ns == b->lease_end_ns;
+           a->lease_end_ns == b->lease_end_ns && a->deliveries == b->deliveries && a->revocable == b->revocable &&
+           same_second(a->taken_ns, b->taken_ns);
 }
 
 /* Joins the range that ends at `sequence` with the one that begins there, if they are of a kind. */
@@ -147,6 +176,7 @@ static void join_at(struct outstanding *set, uint64_t sequence)
     behind = extract(set, sequence);
     before->end = behind->end;
     before->end_offset = behind->end_offset;
+    before->taken_ns = min_u64(before->taken_ns, behind->taken_ns);
     unlink_holder(behind);
     free(behind);
 }
@@ -241,24 +271,35 @@ void outstanding_clear(struct outstanding *set)
     *set = (struct outstanding){.random = set->random};
 }
 
-bool outstanding_add(struct outstanding *set, const struct outstanding_span *span, struct holder *holder,
-                     uint64_t lease_end_ns)
+bool outstanding_add(struct outstanding *set, const struct outstanding_span *span, const struct claim_terms *claim)
 {
     struct outstanding_range *before = span->first > 0 ? outstanding_from(set, span->first - 1) : NULL;
-    if (before && before->end == span->first && before->holder == holder && before->lease_end_ns == lease_end_ns &&
-        !before->available) {
+    uint32_t deliveries = deliveries_changed(0, claim->deliveries);
+    if (before && before->end == span->first && before->holder == claim->holder &&
+        before->lease_end_ns == claim->lease_end_ns && before->available == !claim->holder &&
+        before->deliveries == deliveries && before->revocable == claim->revocable &&
+        same_second(before->taken_ns, claim->taken_ns)) {
         before->end = span->end;
         before->end_offset = span->end_offset;
-        set->held_entries += span->end - span->first;
+        *(claim->holder ? &set->held_entries : &set->given_back_entries) += span->end - span->first;
         return true;
     }
     struct outstanding_range *range = make(set, span);
     if (!range)
         return false;
-    range->lease_end_ns = lease_end_ns;
-    link_holder(range, holder);
-    count(set, range, 1);
-    insert(set, range);
+    hand_over(set, range, claim);
+    return true;
+}
+
+bool outstanding_restore(struct outstanding *set, const struct outstanding_range *range)
+{
+    struct outstanding_range *copy =
+        make(set, &(struct outstanding_span){range->first, range->end, OFFSET_UNKNOWN, OFFSET_UNKNOWN});
+    if (!copy)
+        return false;
+    copy_terms(copy, range);
+    count(set, copy, 1);
+    insert(set, copy);
     return true;
 }
 
@@ -271,9 +312,7 @@ static bool cut_at(struct outstanding *set, uint64_t sequence)
         make(set, &(struct outstanding_span){sequence, range->end, OFFSET_UNKNOWN, range->end_offset});
     if (!rest)
         return false;
-    rest->available = range->available;
-    rest->lease_end_ns = range->lease_end_ns;
-    link_holder(rest, range->holder);
+    copy_terms(rest, range);
     range->end = sequence;
     range->end_offset = OFFSET_UNKNOWN;
     insert(set, rest);
@@ -291,8 +330,7 @@ bool outstanding_cut(struct outstanding *set, uint64_t first, uint64_t end)
     return true;
 }
 
-void outstanding_pass(struct outstanding *set, uint64_t first, uint64_t end, struct holder *holder,
-                      uint64_t lease_end_ns)
+void outstanding_pass(struct outstanding *set, uint64_t first, uint64_t end, const struct claim_terms *claim)
 {
     for (uint64_t at = first; at < end;) {
         struct outstanding_range *range = outstanding_from(set, at);
@@ -302,14 +340,33 @@ void outstanding_pass(struct outstanding *set, uint64_t first, uint64_t end, str
         range = extract(set, range->first);
         count(set, range, -1);
         unlink_holder(range);
-        range->available = holder == NULL;
-        range->lease_end_ns = holder ? lease_end_ns : NO_LEASE;
-        link_holder(range, holder);
-        count(set, range, 1);
-        insert(set, range);
+        hand_over(set, range, claim);
         join_at(set, range->first);
     }
     join_at(set, end);
+}
+
+void outstanding_set_deliveries(struct outstanding *set, uint64_t first, uint64_t end, uint32_t deliveries)
+{
+    struct outstanding_range *range;
+    while ((range = outstanding_from(set, first)) && range->first < end) {
+        first = range->end;
+        range->deliveries = deliveries;
+        join_at(set, range->first);
+    }
+    join_at(set, end);
+}
+
+uint64_t outstanding_delivered(const struct outstanding *set, uint64_t first, uint64_t end)
+{
+    const struct outstanding_range *range;
+    uint64_t delivered = 0;
+    while (first < end && (range = outstanding_from(set, first)) && range->first < end) {
+        if (range->deliveries > 0)
+            delivered += min_u64(range->end, end) - max_u64(range->first, first);
+        first = range->end;
+    }
+    return delivered;
 }
 
 void outstanding_remove(struct outstanding *set, uint64_t first, uint64_t end)
@@ -327,7 +384,7 @@ bool outstanding_release(struct outstanding *set, struct holder *holder)
 {
     bool had_some = holder->first != NULL;
     while (holder->first)
-        outstanding_pass(set, holder->first->first, holder->first->end, NULL, NO_LEASE);
+        outstanding_pass(set, holder->first->first, holder->first->end, &CLAIM_NONE);
     return had_some;
 }
 
@@ -352,15 +409,22 @@ uint64_t outstanding_forget_before(struct outstanding *set, uint64_t sequence)
     return forgotten;
 }
 
-static void expire(struct outstanding_range *node, uint64_t now_ns)
+static void expire(struct outstanding *set, struct outstanding_range *node, uint64_t now_ns)
 {
     if (next_lease_end(node) > now_ns)
         return;
-    expire(node->left, now_ns);
-    expire(node->right, now_ns);
+    expire(set, node->left, now_ns);
+    expire(set, node->right, now_ns);
     if (node->lease_end_ns <= now_ns) {
         node->lease_end_ns = NO_LEASE;
         node->available = true;
+        if (node->revocable) {
+            count(set, node, -1);
+            unlink_holder(node);
+            count(set, node, 1);
+            node->revocable = false;
+            node->taken_ns = 0;
+        }
     }
     sum_up(node);
 }
@@ -369,7 +433,7 @@ bool outstanding_expire(struct outstanding *set, uint64_t now_ns)
 {
     if (next_lease_end(set->root) > now_ns)
         return false;
-    expire(set->root, now_ns);
+    expire(set, set->root, now_ns);
     return true;
 }
 

@@ -32,6 +32,9 @@ struct outstanding_range {
     uint64_t first_offset, end_offset; /* of the stream; OFFSET_UNKNOWN where a range was cut */
     struct holder *holder;             /* NULL: given back */
     uint64_t lease_end_ns;             /* NO_LEASE: none, or it has ended */
+    uint64_t taken_ns;                 /* when the holder took the oldest of them; all within one second */
+    uint32_t deliveries;               /* how often each of them was taken */
+    bool revocable;                    /* the end of the lease takes them from the holder */
     bool available;                    /* may be handed out: given back, or the lease has ended */
     /* private */
     bool any_available;         /* in this subtree */
@@ -74,17 +77,41 @@ struct outstanding_span {
     uint64_t first_offset, end_offset;
 };
 
+/* The terms on which entries change hands. */
+struct claim_terms {
+    struct holder *holder; /* NULL: they are given back */
+    uint64_t lease_end_ns;
+    uint64_t taken_ns;
+    bool revocable;
+    int deliveries; /* added to the count of each entry: -1, 0 or 1 */
+};
+
+#define CLAIM_NONE ((struct claim_terms){.lease_end_ns = NO_LEASE})
+
+static inline uint32_t deliveries_changed(uint32_t deliveries, int change)
+{
+    bool at_limit = deliveries == (change < 0 ? 0 : UINT32_MAX);
+    return at_limit ? deliveries : deliveries + (uint32_t)change;
+}
+
 /* Entries that were not outstanding become the holder's. False when out of memory. */
-bool outstanding_add(struct outstanding *set, const struct outstanding_span *span, struct holder *holder,
-                     uint64_t lease_end_ns);
+bool outstanding_add(struct outstanding *set, const struct outstanding_span *span, const struct claim_terms *claim);
+
+/* Adds a copy of a range, from its public fields, without joining it to a neighbour. False when out of memory. */
+bool outstanding_restore(struct outstanding *set, const struct outstanding_range *range);
 
 /* Makes sure that no range reaches over first or end, for the calls below. False when out of memory. */
 bool outstanding_cut(struct outstanding *set, uint64_t first, uint64_t end);
 
 /* Entries change hands: all that is outstanding in first .. end - 1 becomes the holder's (NULL: is given back). Cut
  * before. */
-void outstanding_pass(struct outstanding *set, uint64_t first, uint64_t end, struct holder *holder,
-                      uint64_t lease_end_ns);
+void outstanding_pass(struct outstanding *set, uint64_t first, uint64_t end, const struct claim_terms *claim);
+
+/* Sets the delivery count of all that is outstanding in first .. end - 1. Cut before. */
+void outstanding_set_deliveries(struct outstanding *set, uint64_t first, uint64_t end, uint32_t deliveries);
+
+/* How many entries in first .. end - 1 are outstanding and were delivered before. */
+uint64_t outstanding_delivered(const struct outstanding *set, uint64_t first, uint64_t end);
 
 /* What is outstanding in first .. end - 1 is so no more. Cut before. */
 void outstanding_remove(struct outstanding *set, uint64_t first, uint64_t end);
@@ -96,7 +123,7 @@ bool outstanding_release(struct outstanding *set, struct holder *holder);
 uint64_t outstanding_forget_before(struct outstanding *set, uint64_t sequence);
 
 /* Leases that end by `now_ns` have ended: their entries are available, though still their holder's until somebody else
- * takes them. True: there were some. */
+ * takes them, unless they are revocable. True: there were some. */
 bool outstanding_expire(struct outstanding *set, uint64_t now_ns);
 /* NO_LEASE: none. */
 uint64_t outstanding_next_lease_end(const struct outstanding *set);

@@ -6,10 +6,13 @@
  */
 #include <inttypes.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/bytes.h"
 #include "base/error.h"
-#include "store/consume/group_cursor.h"
+#include "store/consume/acknowledged_file.h"
+#include "store/consume/cursor_table.h"
+#include "store/consume/queue_load.h"
 #include "store/log/recovery.h"
 
 static bool add(struct found_node *node, const struct found_cursor *cursor)
@@ -22,11 +25,16 @@ static bool add(struct found_node *node, const struct found_cursor *cursor)
         node->cursors = grown;
         node->cursor_capacity = capacity;
     }
-    struct found_cursor *added = &node->cursors[node->cursor_count++];
+    /* Sorted by group, so that only neighbors can be of the same one. Slots mostly come in that order. */
+    struct found_cursor *end = &node->cursors[node->cursor_count++], *added = end;
+    while (added > node->cursors && added[-1].record.group_id > cursor->record.group_id)
+        added--;
+    memmove(added + 1, added, (size_t)(end - added) * sizeof(*added));
     *added = *cursor;
     /* Two slots for one group: the deletion of one of them was lost to damage. The later one counts. */
-    for (struct found_cursor *other = node->cursors; other < added; other++) {
-        if (other->obsolete || other->record.group_id != added->record.group_id)
+    for (struct found_cursor *other = added;
+         other > node->cursors && other[-1].record.group_id == added->record.group_id;) {
+        if ((--other)->obsolete)
             continue;
         bool later = added->record.group_id == CURSOR_GROUP_RETAINED ? added->record.sequence >= other->record.sequence
                                                                      : added->record.time_ns >= other->record.time_ns;
@@ -50,7 +58,7 @@ enum walrus_code recovery_keep_cursor(struct recovery *recovery, const struct fo
     recovery->highest_id = max_u64(recovery->highest_id, record->topic_id);
     if (record->group_id != CURSOR_GROUP_RETAINED) {
         recovery->highest_id = max_u64(recovery->highest_id, record->group_id);
-        struct group *group = group_table_find_id(&recovery->log->groups, record->group_id);
+        struct group *group = group_table_find_id(log_groups(recovery->log), record->group_id);
         if (!group)
             return WALRUS_OK; /* it was deleted */
         group_release(group);
@@ -106,7 +114,7 @@ static struct found_node *node_of_claim(const struct recovery *recovery, const s
             return NULL;
     if (claim->group_id == CURSOR_GROUP_RETAINED)
         return node->trimmed ? node : NULL;
-    struct group *group = group_table_find_id(&recovery->log->groups, claim->group_id);
+    struct group *group = group_table_find_id(log_groups(recovery->log), claim->group_id);
     if (!group)
         return NULL;
     group_release(group);
@@ -142,7 +150,7 @@ enum walrus_code recovery_keep_lost_cursor(struct recovery *recovery, uint64_t s
 static void note_lost(struct recovery *recovery, const struct found_cursor *cursor, bool owned)
 {
     uint64_t *damages = &recovery->log->findings.damages;
-    struct group *group = owned ? group_table_find_id(&recovery->log->groups, cursor->record.group_id) : NULL;
+    struct group *group = owned ? group_table_find_id(log_groups(recovery->log), cursor->record.group_id) : NULL;
     const struct found_node *node = owned ? recovery_find_node(recovery, cursor->record.topic_id) : NULL;
     if (group)
         recovery_note(recovery, damages, "the cursor of group '%.60s' on '%.60s' is damaged", group->name,
@@ -244,11 +252,25 @@ enum walrus_code recovery_restore_cursors(struct recovery *recovery, struct foun
         *head = (struct head){node->trimmed, true, retained->slot, retained->record.generation};
     for (size_t i = 0; code == WALRUS_OK && i < node->cursor_count; i++) {
         const struct found_cursor *found = &node->cursors[i];
-        struct group *group = found->obsolete ? NULL : group_table_find_id(&log->groups, found->record.group_id);
-        if (group)
-            code = group_cursor_restore(node->topic, group, found, error);
-        else if (found->obsolete)
+        struct group *group = found->obsolete ? NULL : group_table_find_id(log_groups(log), found->record.group_id);
+        if (group) {
+            code = group_cursor_restore(node->topic, group, found->slot, &found->record, found->lost, error);
+            group_release(group);
+        } else if (found->obsolete) {
             cursor_file_free_slot(&log->cursors, found->slot, found->record.generation);
+        }
     }
+    return code;
+}
+
+enum walrus_code acknowledged_file_take(struct recovery *recovery, struct walrus_error *error)
+{
+    uint64_t invalid = 0;
+    enum walrus_code code = queue_load(recovery->log, &invalid, error);
+    /* After a crash they may be writes that never finished. */
+    if (code == WALRUS_OK && invalid > 0 && recovery->mark.clean)
+        recovery_note(recovery, &recovery->log->findings.damages,
+                      "%s: %" PRIu64 " damaged records were dropped; acknowledged entries may be delivered again",
+                      QUEUE_FILE_NAME, invalid);
     return code;
 }

@@ -112,7 +112,7 @@ static void what_is_given_back_comes_first(void **state)
     walrus_topic_close(topic);
     temp_log_close(temp);
 
-    /* A log that was closed knows what was acknowledged out of turn; after a crash it comes again. */
+    /* What was acknowledged out of turn stays so, after a close and after a crash. */
     for (int round = 0; round < 3; round++) {
         temp_log_open(temp);
         topic = line_topic(temp, "t");
@@ -128,11 +128,13 @@ static void what_is_given_back_comes_first(void **state)
     temp_log_open(temp);
     topic = line_topic(temp, "t");
     a = open_cursor(topic, &strict);
-    take_expect(a, 100, 0, 40, 10);
+    take_expect(a, 100, 0, 40, 3);
+    take_expect(a, 100, 0, 45, 5);
     close_cursor(a);
 
     /* Who sets the group back gets all of it, whatever was acknowledged before. */
     a = open_cursor(topic, &strict);
+    OK(walrus_cursor_set(a, 40, &failure));
     take_expect(a, 100, 0, 40, 10);
     acknowledge(a, 41, 9);
     close_cursor(a);

@@ -187,6 +187,26 @@ static void model_check(struct model *model)
         assert_true(info.durable_sequence <= low && info.durable_sequence + n >= low);
 }
 
+/* Takes everything after a crash. Every unfinished entry must come. Returns how many finished ones do. */
+static uint64_t take_all(const struct model *model, struct walrus_cursor *cursor, uint64_t end)
+{
+    struct walrus_entries entries = {0};
+    uint64_t next = 0, repeated = 0;
+    do {
+        OK(walrus_cursor_take(cursor, &one, 0, 0, &entries, &failure));
+        uint64_t taken = entries.count > 0 ? entries.items[0].sequence : end;
+        assert_true(taken >= next);
+        for (; next < taken; next++)
+            assert_int_equal(model->standing[next], DONE);
+        if (entries.count > 0) {
+            assert_true(payload_is(entries.items[0].data, entries.items[0].length, taken));
+            repeated += model->standing[next++] == DONE;
+        }
+    } while (entries.count > 0);
+    walrus_entries_free(&entries);
+    return repeated;
+}
+
 /* A power cut now, on a copy: everything that is not done with comes back, and hardly more. */
 static void model_crash(struct model *model)
 {
@@ -204,7 +224,7 @@ static void model_crash(struct model *model)
             assert_true(at <= low && at + n >= low);
         uint64_t end = info_of(topic).next_sequence;
         assert_true(end >= at); /* no further than the data */
-        take_expect(cursor, 2000, 0, at, end - at);
+        assert_true(take_all(model, cursor, end) <= n);
         close_cursor(cursor);
         walrus_topic_close(topic);
     } else {

@@ -1,5 +1,5 @@
 /*
- * test_acknowledged_file.c - what was acknowledged out of turn, over a restart: it is done with then, and whatever the
+ * test_acknowledged_file.c - what version 0.2 left of acknowledgements out of turn: it is done with, and whatever the
  * file that says so has met, entries that nobody acknowledged come again, each once.
  */
 #include "acknowledging.h"
@@ -14,27 +14,44 @@
 /* Of the topics that make_log() leaves: done with by the default group. */
 static const bool done[ENTRIES] = {[2] = true, [3] = true, [4] = true, [7] = true};
 
+struct old_file {
+    uint8_t bytes[FILE_HEADER_BYTES + 6 * ACKNOWLEDGED_RECORD_BYTES];
+    size_t size;
+};
+
+static void add_record(struct old_file *file, const struct walrus_cursor *cursor, uint64_t first, uint64_t end)
+{
+    const struct group_cursor *shared = cursor->shared;
+    struct acknowledged_record record = {shared->topic->id, shared->group->id, shared->checkpoint.generation, first,
+                                         end};
+    acknowledged_record_encode(&record, shared->topic->log->log_id, file->bytes + file->size);
+    file->size += ACKNOWLEDGED_RECORD_BYTES;
+}
+
 /* Two topics, and two groups on each, of which the other one is done with nothing but entry 1. */
 static void make_log(struct temp_log *temp)
 {
+    struct old_file file = {.size = FILE_HEADER_BYTES};
     temp_log_open(temp);
+    file_header_encode(&(struct file_header){.kind = FILE_ACKNOWLEDGED, .log_id = temp->log->log_id}, file.bytes);
     OK(walrus_group_create(temp->log, "other", NULL, &failure));
     for (unsigned i = 0; i < 2; i++) {
         struct walrus_cursor *cursor, *other = NULL;
         struct walrus_topic *topic = line_topic(temp, i == 0 ? "a" : "b");
         append_keyed(topic, 10, ENTRIES);
         cursor = open_cursor(topic, &strict);
-        take_expect(cursor, 9, 0, 0, 9);
-        acknowledge(cursor, 2, 3);
-        acknowledge(cursor, 7, 1);
+        OK(walrus_cursor_set(cursor, 0, &failure));
+        add_record(&file, cursor, 2, 5);
+        add_record(&file, cursor, 7, 8);
         OK(walrus_cursor_open(topic, "other", &strict, &other, &failure));
-        take_expect(other, 3, 0, 0, 3);
-        acknowledge(other, 1, 1);
+        OK(walrus_cursor_set(other, 0, &failure));
+        add_record(&file, other, 1, 2);
         close_cursor(other);
         close_cursor(cursor);
         walrus_topic_close(topic);
     }
     temp_log_close(temp);
+    file_put(temp, ACKNOWLEDGED_NAME, file.bytes, file.size);
 }
 
 /* Takes all there is, in order. Every entry comes that is not done with; how many others do, too. */
@@ -78,48 +95,6 @@ static void what_was_done_with_does_not_come_again(void **state)
         assert_int_equal(take_rest(temp, "b", "other", only_one, ENTRIES), 0);
         temp_log_close(temp);
     }
-}
-
-/* More than the first allocation has room for. */
-static void every_second_one_of_many(void **state)
-{
-    enum { MANY = 500 };
-    static bool second[MANY];
-    struct temp_log *temp = *state;
-    temp_log_open(temp);
-    struct walrus_topic *topic = line_topic(temp, "t");
-    append_keyed(topic, 10, MANY);
-    struct walrus_cursor *cursor = open_cursor(topic, &strict);
-    take_expect(cursor, MANY, 0, 0, MANY);
-    for (size_t i = 1; i < MANY; i += 2) {
-        acknowledge(cursor, i, 1);
-        second[i] = true;
-    }
-    close_cursor(cursor);
-    walrus_topic_close(topic);
-    temp_log_close(temp);
-    assert_int_equal(file_size(temp, ACKNOWLEDGED_NAME), FILE_HEADER_BYTES + MANY / 2 * ACKNOWLEDGED_RECORD_BYTES);
-    temp_log_open(temp);
-    assert_int_equal(take_rest(temp, "t", NULL, second, MANY), 0);
-    temp_log_close(temp);
-}
-
-/* A group that is no more says nothing, nor does a topic. */
-static void what_was_deleted_is_not_written_down(void **state)
-{
-    struct temp_log *temp = *state;
-    const bool nothing[ENTRIES] = {0};
-    make_log(temp);
-    temp_log_open(temp);
-    OK(walrus_group_delete(temp->log, "other", &failure));
-    OK(walrus_topic_delete(temp->log, "a", &failure));
-    temp_log_close(temp);
-    assert_int_equal(file_size(temp, ACKNOWLEDGED_NAME), FILE_HEADER_BYTES + 2 * ACKNOWLEDGED_RECORD_BYTES);
-    temp_log_open(temp);
-    OK(walrus_group_create(temp->log, "other", NULL, &failure));
-    assert_int_equal(take_rest(temp, "b", NULL, done, ENTRIES), 0);
-    assert_int_equal(take_rest(temp, "b", "other", nothing, ENTRIES), 0);
-    temp_log_close(temp);
 }
 
 /* ---- files that say something else ---- */
@@ -220,7 +195,7 @@ static void the_cursor_may_have_come_farther(void **state)
     const struct group_cursor *moved = topic->cursors;
     while (moved->group->id != records[0].group_id)
         moved = moved->next;
-    records[0].generation = moved->generation;
+    records[0].generation = moved->checkpoint.generation;
     walrus_topic_close(topic);
     temp_log_close(temp);
     records[1] = records[0];
@@ -284,8 +259,8 @@ static void every_operation_on_the_way_fails(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        LOG_TEST(what_was_done_with_does_not_come_again),  LOG_TEST(every_second_one_of_many),
-        LOG_TEST(what_was_deleted_is_not_written_down),    LOG_TEST(a_damaged_file_says_less),
+        LOG_TEST(what_was_done_with_does_not_come_again),
+        LOG_TEST(a_damaged_file_says_less),
         LOG_TEST(a_record_of_something_else_says_nothing), LOG_TEST(the_cursor_may_have_come_farther),
         LOG_TEST(every_operation_on_the_way_fails),
     };

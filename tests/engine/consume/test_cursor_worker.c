@@ -60,7 +60,7 @@ static void all_that_wait_get_their_checkpoints(void **state)
     }
     pthread_mutex_unlock(&in_use->lock);
     for (size_t i = 0; i < CURSORS; i++) {
-        EVENTUALLY(atomic_load(&consumers.cursors[i]->shared->ahead_state) != AHEAD_UNDER_WAY);
+        EVENTUALLY(atomic_load(&consumers.cursors[i]->shared->checkpoint.ahead_state) != AHEAD_UNDER_WAY);
         read_expect(consumers.cursors[i], 1, 2 + INTERVAL * 3 / 4, 1);
         assert_true(durable_of(consumers.cursors[i]) >= INTERVAL / 2);
     }

@@ -218,7 +218,7 @@ static void a_slot_that_may_be_one_of_two_holds_everything(void **state)
         make(temp);
         temp_log_open(temp);
         OK(walrus_group_create(temp->log, "idle", NULL, &failure));
-        struct group *idle = group_table_find(&temp->log->groups, "idle");
+        struct group *idle = group_table_find(log_groups(temp->log), "idle");
         struct walrus_topic *other = line_topic(temp, "other");
         store_le64(id, way == 0 ? other->id : idle->id);
         group_release(idle);

@@ -546,7 +546,8 @@ static void sync_until_awaited(struct memory_disk *disk, enum memory_disk_kind k
     _Atomic(struct group_cursor *) *reader = context;
     const struct group_cursor *awaiting;
     (void)disk;
-    while (kind == MEMORY_DISK_SYNC && (awaiting = atomic_load(reader)) && atomic_load(&awaiting->ahead_awaited) == 0)
+    while (kind == MEMORY_DISK_SYNC && (awaiting = atomic_load(reader)) &&
+           atomic_load(&awaiting->checkpoint.ahead_awaited) == 0)
         usleep(100);
 }
 

@@ -134,7 +134,7 @@ static void take_new(struct table *table)
     uint64_t lease = below(table, 3) == 0 ? table->now_ns + 1 + below(table, 50) : NO_LEASE;
     struct outstanding_span span = {table->position, table->position + count, table->position * 10,
                                     (table->position + count) * 10};
-    assert_true(outstanding_add(&table->set, &span, holder, lease));
+    assert_true(outstanding_add(&table->set, &span, &(struct claim_terms){holder, lease}));
     for (uint64_t i = 0; i < count; i++)
         table->lines[table->position + i] = (struct line){holder, lease, true, false};
     table->position += count;
@@ -146,7 +146,7 @@ static void change_hands(struct table *table, bool give_back)
     struct holder *holder = give_back ? NULL : &table->holders[below(table, HOLDERS)];
     uint64_t lease = !give_back && below(table, 2) ? table->now_ns + 1 + below(table, 50) : NO_LEASE;
     assert_true(outstanding_cut(&table->set, first, end));
-    outstanding_pass(&table->set, first, end, holder, lease);
+    outstanding_pass(&table->set, first, end, &(struct claim_terms){holder, lease});
     for (uint64_t i = first; i < end && i < ENTRIES; i++)
         if (table->lines[i].outstanding)
             table->lines[i] = (struct line){holder, lease, true, give_back};
@@ -252,7 +252,7 @@ static void a_consumer_in_order_has_one_range(void **state)
     struct holder holder = {0};
     for (uint64_t i = 0; i < 100000; i++) {
         struct outstanding_span span = {i, i + 1, i * 10, (i + 1) * 10};
-        assert_true(outstanding_add(&set, &span, &holder, NO_LEASE));
+        assert_true(outstanding_add(&set, &span, &(struct claim_terms){&holder, NO_LEASE}));
         if (i >= 50) {
             assert_true(outstanding_cut(&set, i - 50, i - 49));
             outstanding_remove(&set, i - 50, i - 49);
@@ -262,7 +262,7 @@ static void a_consumer_in_order_has_one_range(void **state)
     /* What is given back piece by piece joins, too. */
     for (uint64_t i = 99999; i >= 99960; i--) {
         assert_true(outstanding_cut(&set, i, i + 1));
-        outstanding_pass(&set, i, i + 1, NULL, NO_LEASE);
+        outstanding_pass(&set, i, i + 1, &CLAIM_NONE);
         assert_int_equal(set.range_count, 2);
     }
     assert_true(outstanding_release(&set, &holder));

@@ -93,9 +93,9 @@ HELPER struct group_cursor *occupy_worker(struct temp_log *temp, struct walrus_c
     take_expect(busy, 1, 200, 0, 1);
     pthread_mutex_lock(&in_use->lock);
     for (bool waits = true; waits; usleep(1000)) {
-        pthread_mutex_lock(&temp->log->cursor_worker.thread.lock);
+        pthread_mutex_lock(&log_cursor_worker(temp->log)->thread.lock);
         waits = in_use->has_lease;
-        pthread_mutex_unlock(&temp->log->cursor_worker.thread.lock);
+        pthread_mutex_unlock(&log_cursor_worker(temp->log)->thread.lock);
     }
     return in_use;
 }

@@ -1,0 +1,30 @@
+/* api_consume.h - argument checks that the consuming calls share. */
+#ifndef WALRUS_API_API_CONSUME_H
+#define WALRUS_API_API_CONSUME_H
+
+#include <string.h>
+
+#include "api/api_check.h"
+#include "store/consume/group_table.h"
+
+/* Only NULL means the default group. "" names none, so an unset variable consumes nothing. */
+static inline const char *api_group_name(const char *group)
+{
+    return group ? group : DEFAULT_GROUP_NAME;
+}
+
+static inline enum walrus_code api_check_queue(const struct walrus_queue_settings *settings, struct walrus_error *error)
+{
+    if (!settings)
+        return error_set(error, WALRUS_E_INVALID, 0, "'settings' must not be NULL");
+    if (!memchr(settings->dead_letter, '\0', sizeof(settings->dead_letter)))
+        return error_set(error, WALRUS_E_NAME_TOO_LONG, 0, "the dead-letter topic's name is longer than %u bytes",
+                         WALRUS_NAME_MAX);
+    if (settings->dead_letter[0] != '\0')
+        return error_prefix(error, api_check_name(settings->dead_letter, error), "dead-letter topic");
+    if (settings->max_deliveries > 0)
+        return error_set(error, WALRUS_E_INVALID, 0, "a limit on deliveries needs a dead-letter topic; set that too");
+    return WALRUS_OK;
+}
+
+#endif

@@ -1,0 +1,74 @@
+#include "format/queue_record.h"
+
+#include <string.h>
+
+#include "base/bytes.h"
+#include "base/checksum.h"
+
+enum {
+    AT_CRC = 0,
+    AT_EPOCH = 4,
+    AT_TOPIC_ID = 8,
+    AT_GROUP_ID = 16,
+    AT_KIND = 24,
+    AT_SMALL = 28,
+    AT_A = 32,
+    AT_B = 40,
+    AT_C = 48,
+    AT_D = 56,
+};
+
+static uint32_t checksum(const uint8_t bytes[QUEUE_RECORD_BYTES], uint64_t log_id)
+{
+    uint8_t id[8];
+    store_le64(id, log_id);
+    return crc32c(crc32c(0, id, sizeof(id)), bytes + AT_EPOCH, QUEUE_RECORD_BYTES - AT_EPOCH);
+}
+
+void queue_record_encode(const struct queue_record *record, uint64_t log_id, uint8_t bytes[QUEUE_RECORD_BYTES])
+{
+    memset(bytes, 0, QUEUE_RECORD_BYTES);
+    store_le32(bytes + AT_EPOCH, (uint32_t)record->key.epoch);
+    store_le64(bytes + AT_TOPIC_ID, record->key.topic_id);
+    store_le64(bytes + AT_GROUP_ID, record->key.group_id);
+    store_le32(bytes + AT_KIND, record->kind);
+    if (record->kind == QUEUE_TOTALS) {
+        store_le64(bytes + AT_A, record->totals.redeliveries);
+        store_le64(bytes + AT_B, record->totals.dead_letters);
+        store_le64(bytes + AT_C, record->totals.missed);
+    } else if (record->kind == QUEUE_MOVING) {
+        store_le32(bytes + AT_SMALL, record->move.payload_crc);
+        store_le64(bytes + AT_A, record->move.sequence);
+        store_le64(bytes + AT_B, record->move.target_id);
+        store_le64(bytes + AT_C, record->move.target_sequence);
+        store_le64(bytes + AT_D, record->move.target_time_ns);
+    } else {
+        store_le32(bytes + AT_SMALL, record->range.deliveries);
+        store_le64(bytes + AT_A, record->range.first);
+        store_le64(bytes + AT_B, record->range.end);
+    }
+    store_le32(bytes + AT_CRC, checksum(bytes, log_id));
+}
+
+bool queue_record_decode(const uint8_t bytes[QUEUE_RECORD_BYTES], uint64_t log_id, struct queue_record *record)
+{
+    uint32_t kind = load_le32(bytes + AT_KIND), small = load_le32(bytes + AT_SMALL);
+    if (kind < QUEUE_DONE || kind > QUEUE_MOVED || load_le32(bytes + AT_CRC) != checksum(bytes, log_id))
+        return false;
+    uint64_t a = load_le64(bytes + AT_A), b = load_le64(bytes + AT_B), c = load_le64(bytes + AT_C);
+    *record = (struct queue_record){
+        .key = {load_le64(bytes + AT_TOPIC_ID), load_le64(bytes + AT_GROUP_ID), load_le32(bytes + AT_EPOCH)},
+        .kind = kind};
+    if (kind == QUEUE_TOTALS) {
+        record->totals = (struct queue_totals){a, b, c};
+        return true;
+    }
+    if (kind == QUEUE_MOVING) {
+        record->move = (struct queue_move){a, b, c, load_le64(bytes + AT_D), small};
+        return a < UINT64_MAX;
+    }
+    record->range.first = a;
+    record->range.end = b;
+    record->range.deliveries = small;
+    return a < b;
+}

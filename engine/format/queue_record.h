@@ -1,0 +1,58 @@
+/* queue_record.h - one record of the queue file. See docs/internals/format-queue.md. */
+#ifndef WALRUS_FORMAT_QUEUE_RECORD_H
+#define WALRUS_FORMAT_QUEUE_RECORD_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#define QUEUE_RECORD_BYTES 64u
+
+enum queue_record_kind {
+    QUEUE_DONE = 1,   /* `range` is acknowledged */
+    QUEUE_DELIVERIES, /* each entry of `range` was delivered `deliveries` times */
+    QUEUE_TOTALS,     /* `totals` replaces the earlier ones */
+    QUEUE_MOVING,     /* `move` is about to be appended; the next record is reserved for its QUEUE_MOVED */
+    QUEUE_MOVED,      /* like QUEUE_DONE, and counts one dead letter */
+};
+
+/* Whose record it is. A record counts only while the cursor's slot has the same epoch. */
+struct queue_key {
+    uint64_t topic_id;
+    uint64_t group_id;
+    uint64_t epoch; /* 1 .. UINT32_MAX */
+};
+
+struct queue_totals {
+    uint64_t redeliveries;
+    uint64_t dead_letters;
+    uint64_t missed; /* entries that no consumer was told about yet */
+};
+
+/* Identifies the copy of entry `sequence` in the dead-letter topic. */
+struct queue_move {
+    uint64_t sequence;
+    uint64_t target_id;
+    uint64_t target_sequence;
+    uint64_t target_time_ns;
+    uint32_t payload_crc;
+};
+
+struct queue_record {
+    struct queue_key key;
+    enum queue_record_kind kind;
+    union {
+        struct {
+            uint64_t first, end;
+            uint32_t deliveries;
+        } range;
+        struct queue_totals totals;
+        struct queue_move move;
+    };
+};
+
+void queue_record_encode(const struct queue_record *record, uint64_t log_id, uint8_t bytes[QUEUE_RECORD_BYTES]);
+
+/* False: the bytes are not a valid record of this log. */
+bool queue_record_decode(const uint8_t bytes[QUEUE_RECORD_BYTES], uint64_t log_id, struct queue_record *record);
+
+#endif

@@ -1,0 +1,97 @@
+#include "store/consume/claims.h"
+
+#include <stdlib.h>
+
+#include "base/bytes.h"
+
+void queue_records_add(struct queue_records *records, const struct queue_record *record)
+{
+    if (records->count == records->capacity) {
+        size_t capacity = records->capacity ? records->capacity * 2 : 4;
+        struct queue_record *grown = realloc(records->items, capacity * sizeof(*grown));
+        if (!grown) {
+            records->failed = true;
+            return;
+        }
+        records->items = grown;
+        records->capacity = capacity;
+    }
+    records->items[records->count++] = *record;
+}
+
+void queue_records_add_range(struct queue_records *records, enum queue_record_kind kind, uint64_t first, uint64_t end,
+                             uint32_t deliveries)
+{
+    if (first < end)
+        queue_records_add(records, &(struct queue_record){.kind = kind, .range = {first, end, deliveries}});
+}
+
+void queue_records_free(struct queue_records *records)
+{
+    free(records->items);
+    *records = (struct queue_records){0};
+}
+
+bool claims_extend(struct claims *claims, uint64_t end)
+{
+    struct outstanding_span span = {claims->position.sequence, end, OFFSET_UNKNOWN, OFFSET_UNKNOWN};
+    if (span.first >= end)
+        return true;
+    if (!outstanding_add(&claims->outstanding, &span, &CLAIM_NONE))
+        return false;
+    claims->position = (struct walrus_position){.sequence = end};
+    return true;
+}
+
+static bool finish(struct claims *claims, uint64_t first, uint64_t end)
+{
+    if (!outstanding_cut(&claims->outstanding, first, end))
+        return false;
+    outstanding_remove(&claims->outstanding, first, end);
+    return true;
+}
+
+bool claims_drop_gaps(struct claims *claims, const struct gap_list *gaps)
+{
+    for (size_t i = 0; i < gaps->count; i++) {
+        const struct entry_gap *gap = &gaps->items[i];
+        if (gap->first_sequence < gap->next_sequence && !finish(claims, gap->first_sequence, gap->next_sequence))
+            return false;
+    }
+    return true;
+}
+
+bool claims_apply(struct claims *claims, const struct queue_record *record)
+{
+    uint64_t first = record->range.first, end = record->range.end;
+    if (!claims_extend(claims, end))
+        return false;
+    if (record->kind != QUEUE_DELIVERIES)
+        return finish(claims, first, end);
+    if (!outstanding_cut(&claims->outstanding, first, end))
+        return false;
+    outstanding_set_deliveries(&claims->outstanding, first, end, record->range.deliveries);
+    return true;
+}
+
+void claims_list_done(const struct claims *claims, uint64_t first, uint64_t end, struct queue_records *records)
+{
+    end = min_u64(end, claims->position.sequence);
+    while (first < end) {
+        const struct outstanding_range *range = outstanding_from(&claims->outstanding, first);
+        queue_records_add_range(records, QUEUE_DONE, first, range ? min_u64(range->first, end) : end, 0);
+        first = range ? range->end : end;
+    }
+}
+
+void claims_list_deliveries(const struct claims *claims, uint64_t first, uint64_t end, int change,
+                            struct queue_records *records)
+{
+    const struct outstanding_range *range;
+    while (first < end && (range = outstanding_from(&claims->outstanding, first)) && range->first < end) {
+        if (range->deliveries > 0 || change != 0)
+            queue_records_add_range(records, QUEUE_DELIVERIES, max_u64(range->first, first), min_u64(range->end, end),
+                                    deliveries_changed(range->deliveries, change));
+        first = range->end;
+    }
+}

@@ -1,0 +1,53 @@
+/*
+ * claims.h - which entries of a topic a group has finished, and how that translates to and from queue records.
+ *
+ * Entries from `position` on were never handed out. Entries below it are finished unless they are outstanding.
+ * The struct has no lock and does no I/O.
+ */
+#ifndef WALRUS_STORE_CLAIMS_H
+#define WALRUS_STORE_CLAIMS_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <walrus/walrus.h>
+
+#include "format/queue_record.h"
+#include "store/block/gaps.h"
+#include "store/consume/outstanding.h"
+
+struct claims {
+    struct walrus_position position;
+    struct outstanding outstanding;
+};
+
+/* Records that are being collected, without their keys. Zero-initialize it. */
+struct queue_records {
+    struct queue_record *items;
+    size_t count, capacity;
+    bool failed; /* out of memory: some are missing */
+};
+
+void queue_records_add(struct queue_records *records, const struct queue_record *record);
+void queue_records_add_range(struct queue_records *records, enum queue_record_kind kind, uint64_t first, uint64_t end,
+                             uint32_t deliveries);
+void queue_records_free(struct queue_records *records);
+
+/* Moves the position up to `end`. The entries that it passes wait to be handed out. False when out of memory. */
+bool claims_extend(struct claims *claims, uint64_t end);
+
+/* Forgets outstanding entries that a repair has given up. False when out of memory. */
+bool claims_drop_gaps(struct claims *claims, const struct gap_list *gaps);
+
+/* Applies a record with a range. False when out of memory. */
+bool claims_apply(struct claims *claims, const struct queue_record *record);
+
+/* Adds a QUEUE_DONE for each finished run in first .. end - 1. */
+void claims_list_done(const struct claims *claims, uint64_t first, uint64_t end, struct queue_records *records);
+
+/* Adds a QUEUE_DELIVERIES for each outstanding run in first .. end - 1 whose count, plus `change`, has to be stored. */
+void claims_list_deliveries(const struct claims *claims, uint64_t first, uint64_t end, int change,
+                            struct queue_records *records);
+
+#endif

@@ -1,0 +1,319 @@
+#include "store/consume/consumer_snapshot.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+
+#include <utlist.h>
+
+#include "base/bytes.h"
+#include "base/checksum.h"
+#include "base/error.h"
+#include "store/consume/checkpoint.h"
+#include "store/consume/kept.h"
+#include "store/consume/queue_state.h"
+#include "store/state/log_state.h"
+
+/* The snapshot is a sequence of 64-bit words. These are their indexes in a cursor, a range and a keeper. */
+enum { TOPIC, GROUP, POSITION, OVERTAKEN, REDELIVERIES, DEAD_LETTERS, MISSED, RANGES, KEEPERS, CURSOR_WORDS };
+enum { FIRST, END, HOLDER, KEEPER_WORDS, LEASE_END = KEEPER_WORDS, TAKEN, DELIVERIES, FLAGS, RANGE_WORDS };
+enum { FLAG_AVAILABLE = 1, FLAG_REVOCABLE = 2 };
+
+#define MAGIC UINT64_C(0x31437375726c6177) /* "walrusC1" */
+#define WORD_BYTES sizeof(uint64_t)
+
+void consumer_snapshot_identify(struct walrus_cursor *handle, uint64_t holder_id)
+{
+    struct group_cursor *cursor = handle->shared;
+    pthread_mutex_lock(&cursor->lock);
+    if (handle->holder_id != 0)
+        DL_DELETE2(cursor->identified, handle, identified_prev, identified_next);
+    handle->holder_id = holder_id;
+    if (holder_id != 0)
+        DL_APPEND2(cursor->identified, handle, identified_prev, identified_next);
+    pthread_mutex_unlock(&cursor->lock);
+}
+
+/* ---- the cursors of a log ---- */
+
+struct cursor_list {
+    struct group_cursor **items; /* sorted by key, each with a reference to it and to its topic */
+    size_t count;
+};
+
+static int compare_keys(const void *key, const void *item)
+{
+    const struct cursor_key *a = key, *b = &(*(struct group_cursor *const *)item)->link.key;
+    if (a->topic_id != b->topic_id)
+        return a->topic_id < b->topic_id ? -1 : 1;
+    return (a->group_id > b->group_id) - (a->group_id < b->group_id);
+}
+
+static int compare_cursors(const void *a, const void *b)
+{
+    return compare_keys(&(*(struct group_cursor *const *)a)->link.key, b);
+}
+
+static bool list_cursors(struct walrus_log *log, struct cursor_list *list)
+{
+    struct group_table *groups = log_groups(log);
+    pthread_mutex_lock(&groups->cursors_lock);
+    *list = (struct cursor_list){.items = calloc(HASH_COUNT(groups->cursors) + 1, sizeof(*list->items))};
+    for (struct cursor_link *link = groups->cursors; list->items && link; link = link->hh.next) {
+        struct group_cursor *cursor = (struct group_cursor *)link;
+        if (!topic_try_acquire(cursor->topic))
+            continue;
+        group_cursor_acquire(cursor);
+        list->items[list->count++] = cursor;
+    }
+    pthread_mutex_unlock(&groups->cursors_lock);
+    if (list->items)
+        qsort(list->items, list->count, sizeof(*list->items), compare_cursors);
+    return list->items != NULL;
+}
+
+static void release_cursors(struct cursor_list *list)
+{
+    for (size_t i = 0; i < list->count; i++) {
+        struct walrus_topic *topic = list->items[i]->topic;
+        group_cursor_release(list->items[i]);
+        topic_release(topic);
+    }
+    free(list->items);
+}
+
+static enum walrus_code no_memory(struct walrus_error *error)
+{
+    return error_set(error, WALRUS_E_NO_MEMORY, 0, "consumer state: out of memory");
+}
+
+/* ---- export ---- */
+
+struct writer {
+    uint8_t *bytes;
+    size_t size, capacity;
+    bool failed;
+    uint64_t clock_offset_ns;
+};
+
+static void put_words(struct writer *writer, const uint64_t *words, size_t count)
+{
+    if (writer->size + count * WORD_BYTES > writer->capacity) {
+        size_t capacity = writer->capacity ? writer->capacity * 2 : 4096;
+        uint8_t *grown = realloc(writer->bytes, capacity);
+        writer->failed |= !grown;
+        if (!grown)
+            return;
+        writer->bytes = grown;
+        writer->capacity = capacity;
+    }
+    for (size_t i = 0; i < count; i++, writer->size += WORD_BYTES)
+        store_le64(writer->bytes + writer->size, words[i]);
+}
+
+static void put_range(struct outstanding_range *range, void *context)
+{
+    struct writer *writer = context;
+    uint64_t words[RANGE_WORDS] = {[FIRST] = range->first, [END] = range->end, [DELIVERIES] = range->deliveries};
+    if (range->holder) {
+        const char *handle = (const char *)range->holder - offsetof(struct walrus_cursor, holder);
+        words[HOLDER] = ((const struct walrus_cursor *)(const void *)handle)->holder_id;
+    }
+    if (words[HOLDER] != 0) {
+        words[LEASE_END] = range->lease_end_ns == NO_LEASE ? 0 : range->lease_end_ns + writer->clock_offset_ns;
+        words[TAKEN] = range->taken_ns + writer->clock_offset_ns;
+        words[FLAGS] = (range->available ? FLAG_AVAILABLE : 0) | (range->revocable ? FLAG_REVOCABLE : 0);
+    }
+    put_words(writer, words, RANGE_WORDS);
+}
+
+static void put_cursor_locked(struct writer *writer, struct group_cursor *cursor)
+{
+    const struct walrus_cursor *keeper;
+    group_cursor_settle_locked(cursor);
+    uint64_t words[CURSOR_WORDS] = {
+        [TOPIC] = cursor->topic->id,
+        [GROUP] = cursor->group->id,
+        [POSITION] = cursor->claims.position.sequence,
+        [OVERTAKEN] = cursor->overtaken_entries,
+        [REDELIVERIES] = cursor->queue.redeliveries,
+        [DEAD_LETTERS] = cursor->queue.dead_letters,
+        [MISSED] = cursor->queue.missed,
+        [RANGES] = cursor->claims.outstanding.range_count,
+    };
+    DL_COUNT2(cursor->keepers, keeper, words[KEEPERS], kept_next);
+    put_words(writer, words, CURSOR_WORDS);
+    outstanding_each(&cursor->claims.outstanding, put_range, writer);
+    for (keeper = cursor->keepers; keeper; keeper = keeper->kept_next)
+        put_words(writer, (uint64_t[]){keeper->kept_first, keeper->kept_end, keeper->holder_id}, KEEPER_WORDS);
+}
+
+enum walrus_code consumer_snapshot_export(struct walrus_log *log, void **bytes, size_t *size,
+                                          struct walrus_error *error)
+{
+    struct writer writer = {.clock_offset_ns = group_cursor_clock_offset_ns(log)};
+    struct cursor_list list;
+    if (!list_cursors(log, &list))
+        return no_memory(error);
+    put_words(&writer, &(uint64_t){MAGIC}, 1);
+    for (size_t i = 0; i < list.count; i++) {
+        struct group_cursor *cursor = list.items[i];
+        pthread_mutex_lock(&cursor->lock);
+        if (atomic_load(&cursor->exists))
+            put_cursor_locked(&writer, cursor);
+        pthread_mutex_unlock(&cursor->lock);
+    }
+    release_cursors(&list);
+    put_words(&writer, &(uint64_t){crc32c(0, writer.bytes, writer.size)}, 1);
+    if (writer.failed) {
+        free(writer.bytes);
+        return no_memory(error);
+    }
+    *bytes = writer.bytes;
+    *size = writer.size;
+    return WALRUS_OK;
+}
+
+/* ---- import ---- */
+
+struct reader {
+    const uint8_t *next, *end;
+};
+
+static bool get_words(struct reader *reader, uint64_t *words, size_t count)
+{
+    if ((size_t)(reader->end - reader->next) < count * WORD_BYTES)
+        return false;
+    for (size_t i = 0; i < count; i++, reader->next += WORD_BYTES)
+        words[i] = load_le64(reader->next);
+    return true;
+}
+
+/* Reads past the ranges and keepers of a cursor. False: they are invalid. */
+static bool skip_cursor(struct reader *reader, const uint64_t cursor[CURSOR_WORDS])
+{
+    uint64_t words[RANGE_WORDS], previous_end = 0;
+    for (uint64_t i = 0; i < cursor[RANGES]; i++) {
+        if (!get_words(reader, words, RANGE_WORDS) || words[FIRST] < previous_end || words[FIRST] >= words[END] ||
+            words[END] > cursor[POSITION] || words[DELIVERIES] > UINT32_MAX)
+            return false;
+        previous_end = words[END];
+    }
+    for (uint64_t i = 0; i < cursor[KEEPERS]; i++)
+        if (!get_words(reader, words, KEEPER_WORDS) || words[FIRST] >= words[END] || words[END] > cursor[POSITION])
+            return false;
+    return true;
+}
+
+static bool is_valid(const uint8_t *bytes, size_t size)
+{
+    uint64_t cursor[CURSOR_WORDS];
+    if (size < 2 * WORD_BYTES || load_le64(bytes) != MAGIC ||
+        load_le64(bytes + size - WORD_BYTES) != crc32c(0, bytes, size - WORD_BYTES))
+        return false;
+    struct reader reader = {bytes + WORD_BYTES, bytes + size - WORD_BYTES};
+    while (reader.next < reader.end)
+        if (!get_words(&reader, cursor, CURSOR_WORDS) || !skip_cursor(&reader, cursor))
+            return false;
+    return true;
+}
+
+static struct walrus_cursor *find_handle_locked(const struct group_cursor *cursor, uint64_t holder_id)
+{
+    struct walrus_cursor *handle = holder_id != 0 ? cursor->identified : NULL;
+    while (handle && handle->holder_id != holder_id)
+        handle = handle->identified_next;
+    return handle;
+}
+
+/* A time of the lease clock. The monotonic clock has none before the machine started. */
+static uint64_t local_time(uint64_t epoch_ns, uint64_t offset_ns)
+{
+    return epoch_ns > offset_ns ? epoch_ns - offset_ns : 1;
+}
+
+static bool get_range_locked(struct reader *reader, struct group_cursor *cursor, struct outstanding *into)
+{
+    uint64_t words[RANGE_WORDS] = {0}, offset_ns = group_cursor_clock_offset_ns(cursor->topic->log);
+    (void)get_words(reader, words, RANGE_WORDS);
+    struct outstanding_range range = {.first = words[FIRST],
+                                      .end = words[END],
+                                      .deliveries = (uint32_t)words[DELIVERIES],
+                                      .lease_end_ns = NO_LEASE,
+                                      .available = true};
+    struct walrus_cursor *handle = find_handle_locked(cursor, words[HOLDER]);
+    if (handle) {
+        range.holder = &handle->holder;
+        range.lease_end_ns = words[LEASE_END] == 0 ? NO_LEASE : local_time(words[LEASE_END], offset_ns);
+        range.taken_ns = local_time(words[TAKEN], offset_ns);
+        range.available = (words[FLAGS] & FLAG_AVAILABLE) != 0;
+        range.revocable = (words[FLAGS] & FLAG_REVOCABLE) != 0;
+    }
+    return outstanding_restore(into, &range);
+}
+
+static enum walrus_code get_cursor_locked(struct reader reader, const uint64_t words[CURSOR_WORDS],
+                                          struct group_cursor *cursor, struct walrus_error *error)
+{
+    struct claims claims = {.position.sequence = words[POSITION]};
+    struct topic_view view;
+    checkpoint_await_locked(cursor);
+    topic_view(cursor->topic, &view);
+    if (words[POSITION] > view.end_sequence)
+        return error_set(error, WALRUS_E_RANGE, 0,
+                         "restore group '%s' on '%s': it stands at %" PRIu64 ", but the topic ends at %" PRIu64,
+                         cursor->group->name, cursor->topic->name, words[POSITION], view.end_sequence);
+    for (uint64_t i = 0; i < words[RANGES]; i++) {
+        if (!get_range_locked(&reader, cursor, &claims.outstanding)) {
+            outstanding_clear(&claims.outstanding);
+            return no_memory(error);
+        }
+    }
+    outstanding_clear(&cursor->claims.outstanding);
+    cursor->claims = claims;
+    cursor->ahead_next = cursor->ahead.count = 0;
+    cursor->overtaken_entries = words[OVERTAKEN];
+    cursor->queue.redeliveries = words[REDELIVERIES];
+    cursor->queue.dead_letters = words[DEAD_LETTERS];
+    cursor->queue.missed = words[MISSED];
+    cursor->opened_first = 0;
+    cursor->settled_first = 0;
+    group_cursor_settle_locked(cursor);
+    cursor_worker_note_leases(cursor);
+    cursor->wake_due = true;
+    while (cursor->keepers)
+        kept_end_locked(cursor->keepers);
+    uint64_t kept[KEEPER_WORDS];
+    for (uint64_t i = 0; i < words[KEEPERS] && get_words(&reader, kept, KEEPER_WORDS); i++) {
+        struct walrus_cursor *handle = find_handle_locked(cursor, kept[HOLDER]);
+        if (handle)
+            kept_begin_locked(handle, kept[FIRST], kept[END]);
+    }
+    return queue_state_rewrite_locked(cursor, error);
+}
+
+enum walrus_code consumer_snapshot_import(struct walrus_log *log, const void *bytes, size_t size,
+                                          struct walrus_error *error)
+{
+    uint64_t words[CURSOR_WORDS];
+    struct cursor_list list;
+    if (!is_valid(bytes, size))
+        return error_set(error, WALRUS_E_DAMAGED, 0,
+                         "the consumer state (%zu bytes) is damaged or from a newer version", size);
+    if (!list_cursors(log, &list))
+        return no_memory(error);
+    struct reader reader = {(const uint8_t *)bytes + WORD_BYTES, (const uint8_t *)bytes + size - WORD_BYTES};
+    enum walrus_code code = WALRUS_OK;
+    while (code == WALRUS_OK && get_words(&reader, words, CURSOR_WORDS)) {
+        struct cursor_key key = {words[TOPIC], words[GROUP]};
+        struct group_cursor **found = bsearch(&key, list.items, list.count, sizeof(*list.items), compare_keys);
+        /* A cursor is missing if its topic was deleted and only open handles kept it. */
+        if (found) {
+            pthread_mutex_lock(&(*found)->lock);
+            code = get_cursor_locked(reader, words, *found, error);
+            group_cursor_unlock(*found);
+        }
+        (void)skip_cursor(&reader, words);
+    }
+    release_cursors(&list);
+    return code;
+}

@@ -1,0 +1,124 @@
+#include "store/consume/cursor_report.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/bytes.h"
+#include "base/error.h"
+#include "store/consume/checkpoint.h"
+#include "store/consume/cursor_table.h"
+#include "store/state/log_state.h"
+#include "store/read/seek.h"
+
+static uint64_t offset_of(struct walrus_topic *topic, uint64_t sequence, uint64_t otherwise)
+{
+    struct walrus_position position;
+    return topic_seek_sequence(topic, sequence, &position, NULL) == WALRUS_OK ? position.offset : otherwise;
+}
+
+/* What is taken or given back, but for what was trimmed away meanwhile: nobody is to do anything with that. */
+struct measure {
+    struct walrus_topic *topic;
+    const struct topic_view *view;
+    uint64_t entries, bytes;
+    uint64_t oldest_taken_ns;
+};
+
+/* Where a range was cut nobody has read the offset since: it is looked up once. */
+static void measure_range(struct outstanding_range *range, void *context)
+{
+    struct measure *measure = context;
+    const struct topic_view *view = measure->view;
+    if (range->holder)
+        measure->oldest_taken_ns = min_u64(measure->oldest_taken_ns, range->taken_ns);
+    if (range->end <= view->first_sequence)
+        return;
+    if (range->first_offset == OFFSET_UNKNOWN)
+        range->first_offset = offset_of(measure->topic, range->first, view->first_offset);
+    if (range->end_offset == OFFSET_UNKNOWN)
+        range->end_offset = offset_of(measure->topic, range->end, range->first_offset);
+    uint64_t from = max_u64(range->first_offset, view->first_offset);
+    measure->entries += range->end - max_u64(range->first, view->first_sequence);
+    measure->bytes += range->end_offset > from ? range->end_offset - from : 0;
+}
+
+static void describe(struct group_cursor *cursor, struct walrus_cursor_info *info, struct walrus_queue_info *queue)
+{
+    struct walrus_topic *topic = cursor->topic;
+    struct topic_view view;
+    memset(info, 0, sizeof(*info));
+    pthread_mutex_lock(&cursor->lock);
+    checkpoint_notice_locked(cursor);
+    info->sequence = group_cursor_next_locked(cursor);
+    topic_view(topic, &view);
+    uint64_t position = cursor->claims.position.sequence;
+    if (cursor->claims.position.offset == 0 && cursor->claims.position.sequence > 0)
+        cursor->claims.position.offset = offset_of(topic, cursor->claims.position.sequence, view.first_offset);
+    struct measure measure = {.topic = topic, .view = &view, .oldest_taken_ns = UINT64_MAX};
+    outstanding_each(&cursor->claims.outstanding, measure_range, &measure);
+    info->group = cursor->group->name;
+    info->durable_sequence = max_u64(atomic_load(&cursor->durable_sequence), view.first_sequence);
+    info->lag_entries = view.end_sequence - min_u64(position, view.end_sequence) -
+                        gaps_entries_between(&topic->gaps, position, view.end_sequence) + measure.entries;
+    info->lag_bytes = view.end_offset - min_u64(cursor->claims.position.offset, view.end_offset) -
+                      gaps_bytes_between(&topic->gaps, cursor->claims.position.offset, view.end_offset) + measure.bytes;
+    info->taken_entries = cursor->claims.outstanding.held_entries;
+    info->overtaken_entries = cursor->overtaken_entries;
+    info->checkpointed_ns = cursor->checkpoint.checkpointed_ns;
+    info->damaged = atomic_load(&cursor->lost);
+    if (!group_own_consistency(cursor->group, &info->consistency))
+        info->consistency = topic->log->options.consistency;
+    uint64_t now_ns = group_cursor_clock_ns(topic->log);
+    *queue = (struct walrus_queue_info){
+        .in_flight = cursor->claims.outstanding.held_entries,
+        .oldest_age_ns = now_ns - min_u64(measure.oldest_taken_ns, now_ns),
+        .waiting_again = cursor->claims.outstanding.given_back_entries,
+        .redeliveries = cursor->queue.redeliveries,
+        .dead_letters = cursor->queue.dead_letters,
+        .missed_entries = cursor->queue.missed,
+    };
+    group_cursor_unlock(cursor);
+    pthread_mutex_lock(&topic->lock);
+    info->handle_count = cursor->handle_count;
+    pthread_mutex_unlock(&topic->lock);
+}
+
+enum walrus_code cursors_list(struct walrus_topic *topic, cursor_visit *visit, void *context,
+                              struct walrus_error *error)
+{
+    size_t count;
+    struct group_cursor **cursors = cursors_snapshot(topic, &count);
+    if (!cursors)
+        return group_cursor_no_memory(topic, error);
+    bool on = true;
+    for (size_t i = 0; i < count; i++) {
+        struct walrus_cursor_info info;
+        struct walrus_queue_info queue;
+        if (on) {
+            describe(cursors[i], &info, &queue);
+            on = visit(&info, &queue, context) == 0;
+        }
+        group_cursor_release(cursors[i]);
+    }
+    free(cursors);
+    return WALRUS_OK;
+}
+
+enum walrus_code cursors_describe(struct walrus_topic *topic, const char *name, struct walrus_cursor_info *info,
+                                  struct walrus_queue_info *queue, struct walrus_error *error)
+{
+    struct group *group = group_table_find(log_groups(topic->log), name);
+    if (!group)
+        return group_not_found(name, error);
+    struct group_cursor *cursor = cursors_find(topic, group);
+    group_release(group);
+    bool is_there = cursor && group_cursor_is_there(cursor);
+    if (is_there) {
+        describe(cursor, info, queue);
+        info->group = NULL;
+    }
+    if (cursor)
+        group_cursor_release(cursor);
+    return is_there ? WALRUS_OK
+                    : error_set(error, WALRUS_E_NOT_FOUND, 0, "group '%s' has no cursor on '%s'", name, topic->name);
+}

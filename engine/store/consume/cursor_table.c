@@ -1,0 +1,359 @@
+#include "store/consume/cursor_table.h"
+
+#include <stdlib.h>
+
+#include <utlist.h>
+
+#include "base/bytes.h"
+#include "base/error.h"
+#include "store/consume/checkpoint.h"
+#include "store/consume/cursor_worker.h"
+#include "store/consume/queue_state.h"
+#include "store/consume/read_ahead.h"
+#include "store/state/log_state.h"
+#include "store/topic/retention_notes.h"
+#include "store/topic/topic_table.h"
+#include "store/topic/watch.h"
+
+static struct group_cursor *find_locked(struct walrus_topic *topic, const struct group *group)
+{
+    return (struct group_cursor *)group_table_find_cursor(log_groups(topic->log),
+                                                          (struct cursor_key){topic->id, group->id});
+}
+
+static void unlink_locked(struct walrus_topic *topic, struct group_cursor *cursor)
+{
+    DL_DELETE(topic->cursors, cursor);
+    group_table_remove_cursor(log_groups(topic->log), &cursor->link);
+}
+
+static void free_slot_locked(struct group_cursor *cursor)
+{
+    if (cursor->has_slot && atomic_exchange(&cursor->lost, false))
+        checkpoint_blank(cursor); /* what nobody misses any more shall not be found damaged again */
+    if (cursor->has_slot)
+        cursor_file_free_slot(&cursor->topic->log->cursors, cursor->slot, cursor->checkpoint.highest_generation);
+    cursor->has_slot = false;
+}
+
+/* Takes an object that only remembers nothing out of the topic's list. */
+static void drop_if_unused(struct walrus_topic *topic, struct group_cursor *cursor)
+{
+    struct group_cursor *dropped = NULL;
+    pthread_mutex_lock(&topic->lock);
+    if (find_locked(topic, cursor->group) == cursor && cursor->handle_count == 0 && !atomic_load(&cursor->exists) &&
+        !atomic_load(&cursor->lost)) {
+        unlink_locked(topic, cursor);
+        dropped = cursor;
+    }
+    pthread_mutex_unlock(&topic->lock);
+    if (dropped) {
+        /* Who found it in the list before, to delete it, may be at it too. */
+        pthread_mutex_lock(&dropped->lock);
+        free_slot_locked(dropped);
+        pthread_mutex_unlock(&dropped->lock);
+        group_cursor_release(dropped);
+    }
+}
+
+void group_cursors_destroy(struct walrus_topic *topic)
+{
+    bool deleted = atomic_load(&topic->deleted);
+    while (topic->cursors) {
+        struct group_cursor *cursor = topic->cursors;
+        unlink_locked(topic, cursor);
+        if (deleted || (!atomic_load(&cursor->exists) && !atomic_load(&cursor->lost)))
+            free_slot_locked(cursor); /* nobody else knows it */
+        if (cursor->counted)
+            group_count_cursor(topic->log, cursor->group, false);
+        group_cursor_release(cursor);
+    }
+}
+
+/* ---- handles ---- */
+
+/* The cursor of the group, made if need be, with one handle more. */
+static struct group_cursor *enter(struct walrus_topic *topic, struct group *group)
+{
+    pthread_mutex_lock(&topic->lock);
+    struct group_cursor *cursor = find_locked(topic, group);
+    if (!cursor && (cursor = group_cursor_create(topic, group))) {
+        if (group_table_add_cursor(log_groups(topic->log), &cursor->link)) {
+            DL_APPEND(topic->cursors, cursor);
+        } else {
+            group_cursor_release(cursor);
+            cursor = NULL;
+        }
+    }
+    if (cursor) {
+        cursor->handle_count++;
+        group_cursor_acquire(cursor);
+    }
+    pthread_mutex_unlock(&topic->lock);
+    return cursor;
+}
+
+enum walrus_code group_cursor_open(struct walrus_topic *topic, const char *name,
+                                   const struct walrus_consistency *consistency, struct walrus_cursor **cursor,
+                                   struct walrus_error *error)
+{
+    struct group *group = group_table_find(log_groups(topic->log), name);
+    if (!group)
+        return group_not_found(name, error);
+    enum walrus_code code = WALRUS_OK;
+    struct walrus_cursor *handle = calloc(1, sizeof(*handle));
+    if (handle)
+        handle->shared = enter(topic, group);
+    if (!handle || !handle->shared) {
+        free(handle);
+        group_release(group);
+        return group_cursor_no_memory(topic, error);
+    }
+    handle->has_own = consistency != NULL;
+    if (consistency)
+        handle->own = *consistency;
+    /* A group that was deleted meanwhile may have looked at this topic before the cursor was in place. */
+    if (atomic_load(&group->deleted)) {
+        group_cursor_close(handle);
+        code = group_not_found(name, error);
+    } else {
+        *cursor = handle;
+    }
+    group_release(group);
+    return code;
+}
+
+void group_cursor_close(struct walrus_cursor *handle)
+{
+    struct group_cursor *cursor = handle->shared;
+    struct walrus_topic *topic = cursor->topic;
+    pthread_mutex_lock(&cursor->lock);
+    if (handle->holder_id != 0)
+        DL_DELETE2(cursor->identified, handle, identified_prev, identified_next);
+    pthread_mutex_lock(&topic->lock);
+    bool last = --cursor->handle_count == 0;
+    pthread_mutex_unlock(&topic->lock);
+    if (last) {
+        walrus_entries_free(&cursor->ahead);
+        cursor->ahead_next = 0;
+        read_ahead_drop(log_read_ahead(topic->log), cursor->piece);
+        cursor->piece = NULL;
+        /* With no handle nobody holds anything. A lease that ended, and whose entries went to others, may still be
+         * noted; the cursor, too, may go from now on. */
+        cursor_worker_note_lease(cursor, NO_LEASE);
+    }
+    pthread_mutex_unlock(&cursor->lock);
+    if (last) {
+        drop_if_unused(topic, cursor);
+        /* Who has only looked holds nothing back any more. */
+        if (!atomic_load(&cursor->exists))
+            retention_note_progress(topic);
+    }
+    group_cursor_release(cursor);
+    free(handle);
+}
+
+/* ---- recovery ---- */
+
+enum walrus_code group_cursor_restore(struct walrus_topic *topic, struct group *group, uint64_t slot,
+                                      const struct cursor_record *record, bool lost, struct walrus_error *error)
+{
+    struct group_table *groups = log_groups(topic->log);
+    struct group_cursor *cursor = group_cursor_create(topic, group);
+    if (!cursor)
+        return group_cursor_no_memory(topic, error);
+    /* A cursor never points past durable data, so this bound only meets damage; better a repeat than a gap then. One
+     * that stands before the topic's first entry stays there until it is settled, which counts what it missed. */
+    uint64_t sequence = min_u64(record->sequence, topic->next_sequence);
+    bool has_records = !lost && record->epoch != 0;
+    if (has_records)
+        cursor->checkpoint.stream =
+            queue_stream_open(&groups->queue, (struct queue_key){topic->id, group->id, record->epoch}, sequence);
+    if ((has_records && !cursor->checkpoint.stream) || !group_table_add_cursor(groups, &cursor->link)) {
+        group_cursor_release(cursor);
+        return group_cursor_no_memory(topic, error);
+    }
+    cursor->has_slot = true;
+    cursor->slot = slot;
+    cursor->checkpoint.generation = cursor->checkpoint.highest_generation = record->generation;
+    DL_APPEND(topic->cursors, cursor);
+    atomic_store(&cursor->lost, lost);
+    group_cursor_set_exists_locked(cursor, false);
+    if (lost)
+        return WALRUS_OK;
+    cursor->opened_first = topic->first_sequence;
+    cursor->checkpoint.durable_offset = record->offset;
+    cursor->checkpoint.checkpointed_ns = record->time_ns;
+    cursor->claims.position.sequence = sequence;
+    cursor->claims.position.offset = sequence == record->sequence ? record->offset : 0;
+    atomic_store(&cursor->durable_sequence, sequence);
+    group_cursor_set_exists_locked(cursor, true);
+    return WALRUS_OK;
+}
+
+/* ---- deletion ---- */
+
+struct group_cursor *cursors_find(struct walrus_topic *topic, const struct group *group)
+{
+    pthread_mutex_lock(&topic->lock);
+    struct group_cursor *cursor = find_locked(topic, group);
+    if (cursor)
+        group_cursor_acquire(cursor);
+    pthread_mutex_unlock(&topic->lock);
+    return cursor;
+}
+
+static enum walrus_code forget(struct walrus_topic *topic, void *group, struct walrus_error *error)
+{
+    (void)error;
+    struct group_cursor *cursor = cursors_find(topic, group);
+    if (!cursor)
+        return WALRUS_OK;
+    pthread_mutex_lock(&cursor->lock);
+    checkpoint_await_locked(cursor);
+    atomic_store(&cursor->exists, false);
+    outstanding_clear(&cursor->claims.outstanding);
+    queue_state_forget_locked(cursor);
+    cursor_worker_note_lease(cursor, NO_LEASE);
+    free_slot_locked(cursor);
+    group_cursor_set_exists_locked(cursor, false);
+    pthread_mutex_unlock(&cursor->lock);
+    retention_note_progress(topic);
+    topic_wake(topic);
+    drop_if_unused(topic, cursor);
+    group_cursor_release(cursor);
+    return WALRUS_OK;
+}
+
+enum walrus_code cursors_delete_group(struct walrus_log *log, const char *name, struct walrus_error *error)
+{
+    struct group *group;
+    enum walrus_code code = groups_delete(log, name, &group, error);
+    if (code != WALRUS_OK)
+        return code;
+    /* Cursors on topics that are themselves deleted, and kept by open handles only, go with those. */
+    code = topic_table_each(&log->names, forget, group, error);
+    janitor_note_all(&log->janitor); /* it may have been the last that was not used */
+    group_release(group);
+    return error_prefix(error, code, "delete group '%s'", name);
+}
+
+static enum walrus_code check_unused(struct walrus_topic *topic, const struct group_cursor *cursor,
+                                     struct walrus_error *error)
+{
+    pthread_mutex_lock(&topic->lock);
+    bool used = cursor->handle_count > 0;
+    pthread_mutex_unlock(&topic->lock);
+    return used ? error_set(error, WALRUS_E_BUSY, 0, "the cursor of group '%s' on '%s' is in use", cursor->group->name,
+                            topic->name)
+                : WALRUS_OK;
+}
+
+static enum walrus_code delete_existing(struct walrus_topic *topic, struct group_cursor *cursor, bool *existed,
+                                        struct walrus_error *error)
+{
+    pthread_mutex_lock(&cursor->lock);
+    checkpoint_await_locked(cursor);
+    /* Who has a handle by now may have read through it. */
+    enum walrus_code code = check_unused(topic, cursor, error);
+    *existed = group_cursor_is_there(cursor);
+    if (*existed && code == WALRUS_OK)
+        code = checkpoint_erase_locked(cursor, error);
+    if (*existed && code == WALRUS_OK) {
+        /* For a handle that was opened meanwhile. */
+        outstanding_clear(&cursor->claims.outstanding);
+        cursor->claims.position = (struct walrus_position){0};
+        queue_state_forget_locked(cursor);
+        cursor->settled_first = 0;
+        cursor->overtaken_entries = 0;
+        cursor->checkpoint.durable_block = 0;
+        cursor->ahead_next = cursor->ahead.count = 0;
+        retention_note_progress(topic);
+    }
+    pthread_mutex_unlock(&cursor->lock);
+    return code;
+}
+
+enum walrus_code cursors_delete(struct walrus_topic *topic, const char *name, struct walrus_error *error)
+{
+    struct group *group = group_table_find(log_groups(topic->log), name);
+    if (!group)
+        return group_not_found(name, error);
+    struct group_cursor *cursor = cursors_find(topic, group);
+    group_release(group);
+    bool existed = false;
+    /* At once, and not when the reader is done. */
+    enum walrus_code code = cursor ? check_unused(topic, cursor, error) : WALRUS_OK;
+    if (cursor && code == WALRUS_OK && group_cursor_is_there(cursor))
+        group_note_stood(topic->log, cursor->group);
+    if (cursor && code == WALRUS_OK)
+        code = delete_existing(topic, cursor, &existed, error);
+    if (code == WALRUS_OK && !existed)
+        code = error_set(error, WALRUS_E_NOT_FOUND, 0, "group '%s' has no cursor on '%s'", name, topic->name);
+    if (cursor) {
+        drop_if_unused(topic, cursor);
+        group_cursor_release(cursor);
+    }
+    return code;
+}
+
+/* ---- all of a topic ---- */
+
+struct group_cursor **cursors_snapshot(struct walrus_topic *topic, size_t *count)
+{
+    struct group_cursor **cursors = NULL;
+    pthread_mutex_lock(&topic->lock);
+    *count = 0;
+    for (struct group_cursor *cursor = topic->cursors; cursor; cursor = cursor->next)
+        (*count)++;
+    cursors = calloc(*count + 1, sizeof(struct group_cursor *));
+    *count = 0;
+    for (struct group_cursor *cursor = topic->cursors; cursors && cursor; cursor = cursor->next) {
+        if (!group_cursor_is_there(cursor) || atomic_load(&cursor->group->deleted))
+            continue;
+        group_cursor_acquire(cursor);
+        cursors[(*count)++] = cursor;
+    }
+    pthread_mutex_unlock(&topic->lock);
+    return cursors;
+}
+
+void cursors_note_stood(struct walrus_topic *topic)
+{
+    size_t count;
+    struct group_cursor **cursors = cursors_snapshot(topic, &count);
+    for (size_t i = 0; cursors && i < count; i++) {
+        group_note_stood(topic->log, cursors[i]->group);
+        group_cursor_release(cursors[i]);
+    }
+    free(cursors);
+}
+
+enum walrus_code cursors_persist(struct walrus_topic *topic, struct walrus_error *error)
+{
+    enum walrus_code code = WALRUS_OK;
+    for (struct group_cursor *cursor = topic->cursors; cursor; cursor = cursor->next) {
+        struct walrus_error second;
+        pthread_mutex_lock(&cursor->lock);
+        enum walrus_code one = checkpoint_low_locked(cursor, code == WALRUS_OK ? error : &second);
+        if (one == WALRUS_OK)
+            one = queue_state_save_all_locked(cursor, code == WALRUS_OK ? error : &second);
+        pthread_mutex_unlock(&cursor->lock);
+        code = code == WALRUS_OK ? one : code;
+    }
+    return code;
+}
+
+static enum walrus_code look_again(struct walrus_topic *topic, void *context, struct walrus_error *error)
+{
+    (void)context;
+    (void)error;
+    retention_note_progress(topic);
+    return WALRUS_OK;
+}
+
+enum walrus_code cursors_forget_damaged(struct walrus_log *log, uint64_t *forgotten, struct walrus_error *error)
+{
+    enum walrus_code code = cursor_file_forget_unowned(&log->cursors, forgotten, error);
+    return code == WALRUS_OK && *forgotten > 0 ? topic_table_each(&log->names, look_again, NULL, error) : code;
+}

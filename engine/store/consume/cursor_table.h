@@ -1,0 +1,28 @@
+/* cursor_table.h - the cursors of a topic: opening, finding, restoring and deleting them. */
+#ifndef WALRUS_STORE_CURSOR_TABLE_H
+#define WALRUS_STORE_CURSOR_TABLE_H
+
+#include "store/consume/group_cursor.h"
+
+/* Opens and ends a handle; the caller has a reference to the topic. */
+enum walrus_code group_cursor_open(struct walrus_topic *topic, const char *group,
+                                   const struct walrus_consistency *consistency, struct walrus_cursor **cursor,
+                                   struct walrus_error *error);
+void group_cursor_close(struct walrus_cursor *cursor);
+
+/* For recovery: adds the cursor that a slot describes. `lost`: the slot is damaged. */
+enum walrus_code group_cursor_restore(struct walrus_topic *topic, struct group *group, uint64_t slot,
+                                      const struct cursor_record *record, bool lost, struct walrus_error *error);
+
+/* A reference to the group's cursor on the topic, or NULL. */
+struct group_cursor *cursors_find(struct walrus_topic *topic, const struct group *group);
+
+/* The cursors that exist, each with a reference, in an array for free(). NULL when out of memory. */
+struct group_cursor **cursors_snapshot(struct walrus_topic *topic, size_t *count);
+
+/* walrus_cursor_delete(), walrus_group_delete() and walrus_cursors_forget_damaged(), arguments checked. */
+enum walrus_code cursors_delete(struct walrus_topic *topic, const char *group, struct walrus_error *error);
+enum walrus_code cursors_delete_group(struct walrus_log *log, const char *group, struct walrus_error *error);
+enum walrus_code cursors_forget_damaged(struct walrus_log *log, uint64_t *forgotten, struct walrus_error *error);
+
+#endif

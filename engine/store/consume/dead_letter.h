@@ -1,0 +1,33 @@
+/*
+ * dead_letter.h - moves an entry to a dead-letter topic and acknowledges it, atomically.
+ *
+ * While it holds the target's append_lock, a move makes a record durable that names the sequence, time and checksum of
+ * the copy. Then it appends the copy. After a crash the entry counts as acknowledged if, and only if, the target has
+ * that copy. The cursor's lock is free during the append, and the move holds the entry meanwhile.
+ */
+#ifndef WALRUS_STORE_DEAD_LETTER_H
+#define WALRUS_STORE_DEAD_LETTER_H
+
+#include "store/consume/group_cursor.h"
+
+/* The entries in first .. end - 1 that wait to be handed out and were delivered at least max_deliveries times. */
+struct exhausted_jobs {
+    uint64_t first, end;
+    uint32_t max_deliveries;
+};
+
+bool dead_letter_is_due(struct walrus_cursor *handle, const struct exhausted_jobs *jobs);
+
+/* Moves all of them, up to the first failure, and adds their number to *moved. */
+enum walrus_code dead_letter_move_exhausted(struct walrus_cursor *handle, const struct exhausted_jobs *jobs,
+                                            struct walrus_topic *target, uint64_t *moved, struct walrus_error *error);
+
+/* Moves an entry that the handle holds. */
+enum walrus_code dead_letter_move_held(struct walrus_cursor *handle, uint64_t sequence, struct walrus_topic *target,
+                                       struct walrus_error *error);
+
+/* For recovery: whether the copy that a move announced is in the log. */
+enum walrus_code dead_letter_find_copy(struct walrus_log *log, const struct queue_move *move, bool *found,
+                                       struct walrus_error *error);
+
+#endif

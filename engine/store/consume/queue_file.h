@@ -1,0 +1,93 @@
+/*
+ * queue_file.h - the file that holds what a cursor's slot has no room for: acknowledgements out of order, delivery
+ * counts, moves to a dead-letter topic, and totals. See docs/internals/format-queue.md.
+ *
+ * Records are appended. When most of the file is obsolete, the writer that notices replaces it with a compact one. The
+ * file is created with the first record, so a log whose consumers acknowledge in order never has one.
+ *
+ * A caller may hold a cursor's lock or a topic's append_lock. The file takes no lock but its own.
+ */
+#ifndef WALRUS_STORE_QUEUE_FILE_H
+#define WALRUS_STORE_QUEUE_FILE_H
+
+#include <pthread.h>
+#include <stdatomic.h>
+#include <stdbool.h>
+#include <stdint.h>
+
+#include <walrus/walrus_error.h>
+
+#include "io/io.h"
+#include "store/consume/claims.h"
+#include "store/files/sync_point.h"
+
+#define QUEUE_FILE_NAME "queue.state"
+#define QUEUE_FILE_NEW_NAME "queue.state.new"
+
+/* The records of one cursor in one epoch. Compaction drops records that belong to no stream. */
+struct queue_stream;
+
+struct queue_file {
+    struct io *io;
+    uint64_t log_id;
+    struct sync_figures *figures;
+    pthread_rwlock_t replace_lock; /* shared from a write until its sync, exclusive to replace the file */
+    struct io_file *file;          /* replace_lock; NULL until there is one */
+    struct sync_point sync;
+    _Atomic uint64_t moves; /* unfinished moves; the file is not replaced while there are any */
+    pthread_mutex_t lock;   /* taken after replace_lock; guards the rest */
+    struct queue_stream *streams;
+    uint32_t last_epoch;
+    uint64_t end;        /* where the next record goes */
+    uint64_t size;       /* zeros are written up to here */
+    uint64_t compact_at; /* value of `end` at which the file is compacted */
+};
+
+void queue_file_init(struct queue_file *file);
+void queue_file_fini(struct queue_file *file);
+
+/* Starts a stream. key.epoch 0 picks an unused epoch. `floor` is the cursor's durable sequence. NULL: out of memory. */
+struct queue_stream *queue_stream_open(struct queue_file *file, struct queue_key key, uint64_t floor);
+/* NULL is allowed. */
+void queue_stream_close(struct queue_file *file, struct queue_stream *stream);
+/* 0 for NULL. */
+uint32_t queue_stream_epoch(const struct queue_stream *stream);
+/* The cursor is durable at `floor`, so compaction may drop what lies below it. */
+void queue_stream_set_floor(struct queue_stream *stream, uint64_t floor);
+
+/* Appends the records, and with `sync` makes them durable. On failure they are overwritten if the disk allows it. */
+enum walrus_code queue_file_append(struct queue_file *file, const struct queue_stream *stream,
+                                   const struct queue_records *records, bool sync, struct walrus_error *error);
+
+/* Makes the QUEUE_MOVING record durable. After success, exactly one of the next two calls must follow. */
+enum walrus_code queue_file_begin_move(struct queue_file *file, const struct queue_stream *stream,
+                                       const struct queue_move *move, uint64_t *place, struct walrus_error *error);
+/* The copy is durable. If the file cannot record that, the next open does. */
+void queue_file_commit_move(struct queue_file *file, const struct queue_stream *stream, uint64_t sequence,
+                            uint64_t place);
+/* The copy is certain not to appear. */
+void queue_file_abandon_move(struct queue_file *file);
+
+/* What loading asks about the recovered topics. */
+struct queue_loader {
+    /* The next sequence of the stream's topic. */
+    uint64_t (*topic_end)(const struct queue_key *key, void *context);
+    /* Whether the dead-letter topic has the copy. */
+    enum walrus_code (*has_copy)(const struct queue_move *move, void *context, bool *found, struct walrus_error *error);
+    /* Receives the stored state of each stream, and owns the ranges of `claims` from then on. */
+    void (*restore)(const struct queue_key *key, const struct claims *claims, const struct queue_totals *totals,
+                    void *context);
+    void *context;
+};
+
+/*
+ * Opens the file if there is one, settles unfinished moves, erases invalid records and restores the open streams.
+ * `*invalid` is the number of records that were torn or damaged. Call it once, before other threads use the log.
+ */
+enum walrus_code queue_file_load(struct queue_file *file, struct io *io, uint64_t log_id, struct sync_figures *figures,
+                                 const struct queue_loader *loader, uint64_t *invalid, struct walrus_error *error);
+
+/* Counts the torn or damaged records, the header included, and changes nothing. A log without the file has none. */
+enum walrus_code queue_file_inspect(struct io *io, uint64_t log_id, uint64_t *invalid, struct walrus_error *error);
+
+#endif

@@ -1,0 +1,15 @@
+/* queue_load.h - gives the recovered cursors their work queue state. */
+#ifndef WALRUS_STORE_QUEUE_LOAD_H
+#define WALRUS_STORE_QUEUE_LOAD_H
+
+#include <stdint.h>
+
+#include <walrus/walrus.h>
+
+/*
+ * For recovery, when all topics have their cursors and their entries are durable. `*invalid` is the number of records
+ * that were torn or damaged. Each may cause entries to be delivered again, and none loses an entry.
+ */
+enum walrus_code queue_load(struct walrus_log *log, uint64_t *invalid, struct walrus_error *error);
+
+#endif

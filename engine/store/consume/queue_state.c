@@ -1,0 +1,267 @@
+#include "store/consume/queue_state.h"
+
+#include "base/bytes.h"
+#include "base/error.h"
+#include "store/consume/checkpoint.h"
+#include "store/files/sabotage.h"
+#include "store/state/log_state.h"
+
+static struct queue_file *file_of(const struct group_cursor *cursor)
+{
+    return &log_groups(cursor->topic->log)->queue;
+}
+
+static struct queue_totals totals_of(const struct group_cursor *cursor)
+{
+    return (struct queue_totals){cursor->queue.redeliveries, cursor->queue.dead_letters, cursor->queue.missed};
+}
+
+static void add_totals(struct queue_records *records, struct queue_totals totals)
+{
+    queue_records_add(records, &(struct queue_record){.kind = QUEUE_TOTALS, .totals = totals});
+}
+
+static bool has_totals(struct queue_totals totals)
+{
+    return totals.redeliveries > 0 || totals.dead_letters > 0 || totals.missed > 0;
+}
+
+static void forget_unsaved(struct cursor_queue *queue)
+{
+    queue->unsaved = queue->unsaved_first = queue->unsaved_end = 0;
+}
+
+/* Starts an epoch that consists of the records, with the cursor durable at `place`. */
+static enum walrus_code start_epoch(struct group_cursor *cursor, struct cursor_place place,
+                                    const struct queue_records *records, struct walrus_error *error)
+{
+    struct queue_file *file = file_of(cursor);
+    struct queue_key key = {.topic_id = cursor->topic->id, .group_id = cursor->group->id};
+    struct queue_stream *stream = queue_stream_open(file, key, place.sequence);
+    if (!stream)
+        return group_cursor_no_memory(cursor->topic, error);
+    enum walrus_code code = queue_file_append(file, stream, records, true, error);
+    if (code == WALRUS_OK)
+        code = checkpoint_switch_locked(cursor, place, stream, error);
+    if (code != WALRUS_OK)
+        queue_stream_close(file, stream);
+    return code;
+}
+
+/* Writes the records and the changed totals, and frees the records. */
+static enum walrus_code store(struct group_cursor *cursor, struct queue_records *records, bool sync,
+                              struct walrus_error *error)
+{
+    const struct cursor_checkpoint *checkpoint = &cursor->checkpoint;
+    struct cursor_place durable = {atomic_load(&cursor->durable_sequence), checkpoint->durable_offset};
+    if (checkpoint->stream ? cursor->queue.totals_changed : has_totals(totals_of(cursor)))
+        add_totals(records, totals_of(cursor));
+    enum walrus_code code = WALRUS_OK;
+    if (checkpoint->stream)
+        code = queue_file_append(file_of(cursor), checkpoint->stream, records, sync, error);
+    else if (records->count > 0 || records->failed)
+        code = start_epoch(cursor, durable, records, error);
+    if (code == WALRUS_OK)
+        cursor->queue.totals_changed = false;
+    queue_records_free(records);
+    return error_prefix(error, code, "save the work queue of group '%s' on '%s'", cursor->group->name,
+                        cursor->topic->name);
+}
+
+static enum walrus_code unless_full(enum walrus_code code)
+{
+    return code == WALRUS_E_NO_SPACE ? WALRUS_OK : code;
+}
+
+/* Makes durable the entries that the records call finished. */
+static enum walrus_code ready_data(struct group_cursor *cursor, const struct queue_records *records,
+                                   struct walrus_error *error)
+{
+    uint64_t end = 0;
+    for (size_t i = 0; i < records->count; i++)
+        if (records->items[i].kind == QUEUE_DONE)
+            end = max_u64(end, records->items[i].range.end);
+    return checkpoint_ready_data(cursor, end, error);
+}
+
+/* As store(), for records that include all noted acknowledgements. */
+static enum walrus_code store_done(struct group_cursor *cursor, struct queue_records *records,
+                                   struct walrus_error *error)
+{
+    enum walrus_code code = ready_data(cursor, records, error);
+    if (code != WALRUS_OK) {
+        queue_records_free(records);
+        return code;
+    }
+    code = store(cursor, records, !SABOTAGED(gaps_unsynced), error);
+    if (code == WALRUS_OK)
+        forget_unsaved(&cursor->queue);
+    return unless_full(code);
+}
+
+bool queue_state_ready_locked(struct group_cursor *cursor)
+{
+    if (cursor->checkpoint.stream)
+        return true;
+    checkpoint_notice_locked(cursor);
+    if (atomic_load(&cursor->checkpoint.ahead_state) == AHEAD_IDLE)
+        return true;
+    checkpoint_await_locked(cursor);
+    return false;
+}
+
+enum walrus_code queue_state_begin_locked(struct group_cursor *cursor, struct walrus_error *error)
+{
+    struct queue_records records = {0};
+    if (cursor->checkpoint.stream)
+        return WALRUS_OK;
+    add_totals(&records, totals_of(cursor));
+    return store(cursor, &records, true, error);
+}
+
+/* ---- acknowledgements ---- */
+
+void queue_state_note_done_locked(struct group_cursor *cursor, uint64_t first, uint64_t end)
+{
+    struct cursor_queue *queue = &cursor->queue;
+    queue->unsaved_first = queue->unsaved > 0 ? min_u64(queue->unsaved_first, first) : first;
+    queue->unsaved_end = max_u64(queue->unsaved_end, end);
+    queue->unsaved += end - first;
+}
+
+uint64_t queue_state_unsaved_locked(struct group_cursor *cursor, uint64_t low, uint64_t more)
+{
+    const struct cursor_queue *queue = &cursor->queue;
+    const struct outstanding *set = &cursor->claims.outstanding;
+    uint64_t unsaved = (queue->unsaved_end > low ? queue->unsaved : 0) + more;
+    /* Most of them have fallen below `low` again when several workers take turns. What is finished above `low` bounds
+     * the rest, unless entries below it are outstanding too. */
+    uint64_t above = cursor->claims.position.sequence - low, open = set->held_entries + set->given_back_entries;
+    if (unsaved > 0 && outstanding_first(set)->first >= low)
+        unsaved = min_u64(unsaved, above - open + more);
+    return unsaved;
+}
+
+enum walrus_code queue_state_save_done_locked(struct group_cursor *cursor, uint64_t first, uint64_t end,
+                                              struct walrus_error *error)
+{
+    struct queue_records records = {0};
+    const struct cursor_queue *queue = &cursor->queue;
+    claims_list_done(&cursor->claims, max_u64(queue->unsaved_first, atomic_load(&cursor->durable_sequence)),
+                     queue->unsaved_end, &records);
+    queue_records_add_range(&records, QUEUE_DONE, first, end, 0);
+    /* For a full disk. After another failure the range is still outstanding, and is never listed. */
+    if (first < end)
+        queue_state_note_done_locked(cursor, first, end);
+    return store_done(cursor, &records, error);
+}
+
+enum walrus_code queue_state_save_deliveries_locked(struct group_cursor *cursor, uint64_t first, uint64_t end,
+                                                    int change, bool sync, struct walrus_error *error)
+{
+    struct queue_records records = {0};
+    if (SABOTAGED(counts_unwritten))
+        return WALRUS_OK;
+    if (first >= cursor->claims.position.sequence)
+        queue_records_add_range(&records, QUEUE_DELIVERIES, first, end, deliveries_changed(0, change));
+    else
+        claims_list_deliveries(&cursor->claims, first, end, change, &records);
+    return unless_full(store(cursor, &records, sync, error));
+}
+
+/* ---- closing ---- */
+
+static bool is_live(const struct group_cursor *cursor)
+{
+    return atomic_load(&cursor->exists) && !atomic_load(&cursor->topic->deleted) &&
+           !atomic_load(&cursor->group->deleted);
+}
+
+enum walrus_code queue_state_save_pending_locked(struct group_cursor *cursor, struct walrus_error *error)
+{
+    const struct cursor_queue *queue = &cursor->queue;
+    bool pending =
+        queue->unsaved_end > atomic_load(&cursor->durable_sequence) || (queue->totals_changed && queue->missed > 0);
+    return pending && is_live(cursor) ? queue_state_save_done_locked(cursor, 0, 0, error) : WALRUS_OK;
+}
+
+enum walrus_code queue_state_save_all_locked(struct group_cursor *cursor, struct walrus_error *error)
+{
+    struct queue_records records = {0};
+    if (!is_live(cursor))
+        return WALRUS_OK;
+    if (cursor->queue.claims_changed)
+        claims_list_done(&cursor->claims, atomic_load(&cursor->durable_sequence), UINT64_MAX, &records);
+    else if (cursor->checkpoint.stream ? !cursor->queue.totals_changed : !has_totals(totals_of(cursor)))
+        return WALRUS_OK;
+    /* The sync also covers the counts that were only written. */
+    cursor->queue.totals_changed = true;
+    return store_done(cursor, &records, error);
+}
+
+/* ---- new epochs ---- */
+
+/* Replaces all records of the cursor with these and the totals, and frees them. */
+static enum walrus_code replace(struct group_cursor *cursor, struct cursor_place place, struct queue_records *records,
+                                struct queue_totals totals, struct walrus_error *error)
+{
+    if (has_totals(totals))
+        add_totals(records, totals);
+    bool empty = records->count == 0 && !records->failed, full = false;
+    enum walrus_code code = ready_data(cursor, records, error);
+    if (code == WALRUS_OK && !empty) {
+        code = start_epoch(cursor, place, records, error);
+        full = code == WALRUS_E_NO_SPACE;
+    }
+    if (full || (code == WALRUS_OK && empty))
+        code = checkpoint_switch_locked(cursor, place, NULL, error);
+    queue_records_free(records);
+    if (code != WALRUS_OK)
+        return code;
+    forget_unsaved(&cursor->queue);
+    cursor->queue.claims_changed = cursor->queue.totals_changed = full;
+    return WALRUS_OK;
+}
+
+enum walrus_code queue_state_rewrite_locked(struct group_cursor *cursor, struct walrus_error *error)
+{
+    struct queue_records records = {0};
+    struct cursor_place low = group_cursor_low_locked(cursor);
+    claims_list_done(&cursor->claims, low.sequence, UINT64_MAX, &records);
+    claims_list_deliveries(&cursor->claims, low.sequence, UINT64_MAX, 0, &records);
+    return replace(cursor, low, &records, totals_of(cursor), error);
+}
+
+enum walrus_code queue_state_reset_locked(struct group_cursor *cursor, struct cursor_place place,
+                                          struct walrus_error *error)
+{
+    struct queue_records records = {0};
+    struct queue_totals totals = totals_of(cursor);
+    totals.missed = 0; /* the caller has chosen where the group continues */
+    enum walrus_code code = replace(cursor, place, &records, totals, error);
+    if (code == WALRUS_OK)
+        cursor->queue.missed = 0;
+    return code;
+}
+
+void queue_state_forget_locked(struct group_cursor *cursor)
+{
+    struct cursor_queue *queue = &cursor->queue;
+    queue_stream_close(file_of(cursor), cursor->checkpoint.stream);
+    cursor->checkpoint.stream = NULL;
+    forget_unsaved(queue);
+    queue->redeliveries = queue->dead_letters = 0;
+    queue->missed = 0;
+    queue->claims_changed = queue->totals_changed = false;
+}
+
+uint64_t queue_state_take_missed_locked(struct group_cursor *cursor)
+{
+    struct queue_records none = {0};
+    uint64_t missed = atomic_exchange(&cursor->queue.missed, 0);
+    cursor->queue.totals_changed |= missed > 0;
+    /* If this is lost, a consumer is told a second time. */
+    if (missed > 0 && cursor->checkpoint.stream && cursor->topic->log->read_only_errno == 0)
+        (void)store(cursor, &none, false, NULL);
+    return missed;
+}

@@ -1,0 +1,57 @@
+/*
+ * queue_state.h - keeps the queue file up to date with a cursor.
+ *
+ * A cursor's records count only under the epoch that its slot names. To start an epoch, the records are made durable
+ * first and the slot is written second. Moving a cursor back therefore drops its old records atomically.
+ *
+ * Consumers must be able to drain a full disk. So if there is no space for a record, the call succeeds, the state stays
+ * in memory, and a later call tries again. A crash meanwhile repeats entries and loses none.
+ *
+ * All calls need the cursor's lock. Those that write also need queue_state_ready_locked() or checkpoint_await_locked()
+ * since the lock was taken.
+ */
+#ifndef WALRUS_STORE_QUEUE_STATE_H
+#define WALRUS_STORE_QUEUE_STATE_H
+
+#include "store/consume/group_cursor.h"
+
+/* Whether records can be written now. False: the call gave up the lock to wait, so the caller must start again. */
+bool queue_state_ready_locked(struct group_cursor *cursor);
+
+/* Gives the cursor an epoch if it has none. Fails on a full disk. */
+enum walrus_code queue_state_begin_locked(struct group_cursor *cursor, struct walrus_error *error);
+
+/* Notes that first .. end - 1 were acknowledged out of order, so far only in memory. */
+void queue_state_note_done_locked(struct group_cursor *cursor, uint64_t first, uint64_t end);
+
+/* How many acknowledgements above `low` a crash would lose, counting `more` entries that are still outstanding. */
+uint64_t queue_state_unsaved_locked(struct group_cursor *cursor, uint64_t low, uint64_t more);
+
+/* Makes the noted acknowledgements durable, and first .. end - 1 with them. That range may be empty. */
+enum walrus_code queue_state_save_done_locked(struct group_cursor *cursor, uint64_t first, uint64_t end,
+                                              struct walrus_error *error);
+
+/* Writes the delivery counts that first .. end - 1 will have after `change`. They are outstanding, or all new. */
+enum walrus_code queue_state_save_deliveries_locked(struct group_cursor *cursor, uint64_t first, uint64_t end,
+                                                    int change, bool sync, struct walrus_error *error);
+
+/* For closing a handle: saves the noted acknowledgements and the number of missed entries. */
+enum walrus_code queue_state_save_pending_locked(struct group_cursor *cursor, struct walrus_error *error);
+
+/* For closing the log: saves everything that is finished, and the totals. */
+enum walrus_code queue_state_save_all_locked(struct group_cursor *cursor, struct walrus_error *error);
+
+/* Makes the cursor durable exactly as it is in memory, in a new epoch. */
+enum walrus_code queue_state_rewrite_locked(struct group_cursor *cursor, struct walrus_error *error);
+
+/* Makes the cursor durable at `place` with nothing finished or counted above it. The totals stay. */
+enum walrus_code queue_state_reset_locked(struct group_cursor *cursor, struct cursor_place place,
+                                          struct walrus_error *error);
+
+/* Drops the state of a cursor that was deleted. */
+void queue_state_forget_locked(struct group_cursor *cursor);
+
+/* Returns the number of missed entries and resets it. Can be called at any time. */
+uint64_t queue_state_take_missed_locked(struct group_cursor *cursor);
+
+#endif
