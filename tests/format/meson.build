@@ -6,4 +6,7 @@ if get_option('tools')
   journaled_log = executable('journaled_log', 'journaled_log.c', dependencies: [walrus_dep])
   test('journal', bash, args: files('test_journal.sh'), suite: 'format', depends: walrus_tool, timeout: 120,
     env: {'WALRUS': walrus_tool.full_path(), 'JOURNALED_LOG': journaled_log.full_path()})
+  unlinked_log = executable('unlinked_log', 'unlinked_log.c', dependencies: [walrus_dep])
+  test('unlinked', bash, args: files('test_unlinked.sh'), suite: 'format', depends: [walrus_tool, unlinked_log],
+    timeout: 120, env: {'WALRUS': walrus_tool.full_path(), 'UNLINKED_LOG': unlinked_log.full_path()})
 endif

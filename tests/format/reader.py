@@ -19,11 +19,12 @@ BLOCK_HEADER, BLOCK_MAX, NAME_MAX = 128, 1 << 31, 1023
 RECORD_HEADER, PAYLOAD_MAX, RESERVE = 32, 1 << 30, 32
 KINDS = ENTRY, COMMIT_MARK, DURABLE_MARK, SHARED_MARK = 1, 2, 3, 4
 IN_BATCH, IN_SHARED_BATCH, LAG_UNKNOWN = 1, 2, 255
-SHARED_BATCHES, JOURNAL = 1, 2  # incompatible features
+SHARED_BATCHES, JOURNAL, UNLINKED = 1, 2, 4  # incompatible features
 FRAME_HEADER, FRAME_MAX, RANGE_HEADER, BLOT = 32, 1 << 17, 16, b"\xff" * 32
 TOPIC_CREATED, TOPIC_DELETED, TOPIC_TRIMMED, GROUP_CREATED, GROUP_DELETED, GROUP_CHANGED = 1, 2, 16, 9, 10, 11
 ENTRIES_GONE, GONE_FIELDS = 17, (12, 13, 14, 15)
 LOG_CHANGED = 12
+UNDO_CHANGED, TOPIC_UNLINKED, TOPIC_RESTORED, UNDO_FIELDS = 18, 19, 20, (19, 20)
 SEGMENT_MADE, SEGMENT_REMOVED, CURSORS_MADE, JOURNAL_MADE, NAMES_WRITTEN = 6, 7, 8, 13, 14
 FIELD_NAME, FIELD_RETENTION, FIELD_RETENTION_LIMIT, FIELD_CONSISTENCY, FIELD_INTERVAL = 1, 8, 9, 10, 11
 DEFAULT_GROUP, GROUP_HEAD = 0, 2**64 - 1
@@ -90,7 +91,7 @@ class File:
         self.stated = self.log_id, found_id
         if file_id is not None and found_id != file_id:
             return
-        if version != 1 or size != FILE_HEADER or incompatible & ~(SHARED_BATCHES | JOURNAL):
+        if version != 1 or size != FILE_HEADER or incompatible & ~(SHARED_BATCHES | JOURNAL | UNLINKED):
             raise Refused(f"{name}: version {version}, incompatible features {incompatible:#x}")
         self.valid = True
 
@@ -614,6 +615,7 @@ class Log:
         self.settled = 0  # topics up to this id that are not on record are gone
         self.groups = {DEFAULT_GROUP: {"kind": "group", "group": "default", "id": 0, "consistency": "as the log"}}
         self.retention = RETENTIONS[0]
+        self.undo, self.unlinked = None, set()
         self.made = set()  # files on record: ids of segments, "cursors" and "journal"
         catalog = File(directory, "catalog", b"walrusCT")
         if not catalog.valid:
@@ -721,6 +723,13 @@ class Log:
         elif kind == TOPIC_DELETED:
             self.deleted.add(node)
             self.topics.pop(node, None)
+        elif kind == TOPIC_UNLINKED:
+            self.unlinked.add(node)
+        elif kind == TOPIC_RESTORED and node in self.topics:
+            self.unlinked.discard(node)
+            self.topics[node].name = fields[FIELD_NAME].decode(errors="surrogateescape")
+        elif kind == UNDO_CHANGED:
+            self.undo = [struct.unpack("<Q", fields[field])[0] for field in UNDO_FIELDS]
         elif kind == SEGMENT_MADE:
             self.made.add(node)
         elif kind == SEGMENT_REMOVED:
@@ -879,6 +888,9 @@ class Log:
 
     def report(self, with_data):
         for topic in self.topics.values():
+            if topic.id in self.unlinked:
+                yield {"kind": "unlinked", "name": topic.name, "id": topic.id, "entries": len(topic.entries)}
+                continue
             yield {"kind": "topic", "name": topic.name, "id": topic.id, "entries": len(topic.entries),
                    "first_sequence": topic.head, "next_sequence": topic.next_sequence}
             for entry in topic.entries:
@@ -889,7 +901,7 @@ class Log:
                 else:
                     line["sha256"] = hashlib.sha256(entry.payload).hexdigest()
                 yield line
-        yield {"kind": "log", "retention": self.retention}
+        yield {"kind": "log", "retention": self.retention, "undo": self.undo}
         yield from self.groups.values()
         yield from self.cursors
         yield from self.findings
@@ -914,7 +926,8 @@ def main():
     except (Refused, OSError) as error:
         sys.exit(f"reader.py: {error}")
     if arguments.raw:
-        topics = [topic for topic in log.topics.values() if topic.name == arguments.topic]
+        topics = [topic for topic in log.topics.values()
+                  if topic.name == arguments.topic and topic.id not in log.unlinked]
         if not topics:
             sys.exit(f"reader.py: no topic {arguments.topic}")
         for entry in topics[0].entries:

@@ -4,3 +4,6 @@ on_backends += {
   'trim': [files('test_trim.c'), ['unit']],
   'undo': [files('test_undo.c'), ['unit', 'threads']],
 }
+on_memory += {
+  'undo_crash': files('test_undo_crash.c'),
+}

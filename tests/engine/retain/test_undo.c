@@ -220,6 +220,46 @@ static void a_quota_takes_only_from_its_own_topic(void **state)
     temp_log_close(temp);
 }
 
+struct writer {
+    struct walrus_topic *topic;
+    _Atomic bool stop;
+    uint64_t appended;
+};
+
+static void *append_until_stopped(void *context)
+{
+    struct writer *writer = context;
+    uint8_t data[100];
+    while (!atomic_load(&writer->stop) && writer->appended < 20000) {
+        struct walrus_error error;
+        payload_fill(data, sizeof(data), writer->appended);
+        enum walrus_code code = walrus_append(writer->topic, data, sizeof(data), 0, NULL, &error);
+        REQUIRE(code == WALRUS_OK || code == WALRUS_E_DELETED);
+        writer->appended += code == WALRUS_OK;
+        sched_yield();
+    }
+    return NULL;
+}
+
+static void an_open_writer_survives_unlinks_and_restores(void **state)
+{
+    static const char *const names[] = {"t", "a/name/that/needs/a/larger/header"};
+    struct temp_log *temp = undo_log(state, 100 * MIB);
+    struct writer writer = {.topic = line_topic(temp, names[0])};
+    pthread_t thread;
+    assert_int_equal(pthread_create(&thread, NULL, append_until_stopped, &writer), 0);
+    for (unsigned i = 0; i < 20; i++) {
+        assert_true(unlink_topic(temp, names[i % 2]));
+        OK(walrus_topic_restore(temp->log, names[i % 2], 0, names[(i + 1) % 2], &failure));
+    }
+    atomic_store(&writer.stop, true);
+    pthread_join(thread, NULL);
+    struct walrus_topic *topic = reopen_topic(temp, writer.topic, names[0]);
+    assert_keyed(topic, 0, writer.appended);
+    walrus_topic_close(topic);
+    temp_log_close(temp);
+}
+
 static void a_lost_restore_record_loses_no_topic(void **state)
 {
     NEEDS_FILES((struct temp_log *)*state, "repair works on a directory");
@@ -291,6 +331,7 @@ int main(void)
         LOG_TEST(restore_as_and_purge),
         LOG_TEST(a_full_disk_takes_what_undo_keeps),
         LOG_TEST(a_quota_takes_only_from_its_own_topic),
+        LOG_TEST(an_open_writer_survives_unlinks_and_restores),
         LOG_TEST(a_lost_restore_record_loses_no_topic),
         LOG_TEST(repair_rebuilds_a_header_with_the_former_name),
         LOG_TEST(offline_names_follow_unlink_and_restore),

@@ -6,3 +6,6 @@ on_backends += {
   'shared_recovery': [files('test_shared_recovery.c'), ['unit']],
   'shared_threads': [files('test_shared_threads.c'), ['unit', 'threads']],
 }
+on_memory += {
+  'flags': files('test_flags.c'),
+}

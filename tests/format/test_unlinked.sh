@@ -1,0 +1,26 @@
+#!/usr/bin/env bash
+# The reader and the command agree on a log with unlinked and restored topics.
+# WALRUS: the command. UNLINKED_LOG: the program built from unlinked_log.c.
+set -euo pipefail
+
+# shellcheck source=tests/format/lib.sh
+. "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
+
+printf 'a\tone\nb\ttwo\nc\tthree\n' | walrus -D whole batch
+seq 300 | walrus -D whole produce b
+walrus -D whole consume b -n 20 >/dev/null
+"$UNLINKED_LOG" whole a b=with/a/longer/name
+seq 300 | walrus -D whole produce with/a/longer/name
+echo successor | walrus -D whole produce a
+compare whole whole a c with/a/longer/name
+clean whole
+same "unlinked topics" <(echo '["a",1]') <(jq -c 'select(.kind == "unlinked") | [.name, .entries]' read.json)
+same "undo settings" <(echo '[86400000,1073741824]') <(jq -c 'select(.kind == "log") | .undo' read.json)
+same "dump" <(printf 'topic %s\n' unlinked unlinked restored) \
+    <(walrus -D whole dump | grep -o 'topic \(unlinked\|restored\)')
+
+plant whole
+compare "without the mark" planted a c with/a/longer/name
+clean "without the mark"
+
+report
