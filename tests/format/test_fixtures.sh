@@ -18,4 +18,13 @@ for archive in "$here"/fixtures/*.tar.gz; do
     walrus -D log check >check.txt || fail "$name: check fails after an append: $(cat check.txt)"
 done
 
+# An open moves the acknowledgements of 0.2 into the queue file.
+rm -rf log
+tar -xzf "$here/fixtures/0.2.0-closed.tar.gz"
+walrus -D log stat >/dev/null
+flip log/queue.state 100
+same "damage in the queue file" <(echo queue.state) \
+    <(walrus -D log check --json | jq -r 'select(.verdict == "damaged") | .file')
+walrus -D log check --repair >check.txt || fail "the repair of the queue file fails: $(cat check.txt)"
+
 report

@@ -14,6 +14,7 @@
 #include "base/error.h"
 #include "format/file_header.h"
 #include "format/mark_record.h"
+#include "store/consume/queue_file.h"
 #include "store/log/clean_mark.h"
 
 #define COSTS_NO_DATA "; this costs no data: an open walks the log instead"
@@ -352,6 +353,23 @@ enum walrus_code inspection_load_witness(struct inspection *inspection, struct w
     return code;
 }
 
+/* Only a clean mark tells damage from a torn write here. A repair removes the mark; the next open drops the records. */
+static enum walrus_code inspect_queue_file(struct inspection *inspection, struct walrus_error *error)
+{
+    uint64_t invalid;
+    enum walrus_code code = queue_file_inspect(inspection->io, inspection->log->log_id, &invalid, error);
+    if (code != WALRUS_OK || invalid == 0)
+        return code;
+    struct walrus_item item = {.kind = WALRUS_ITEM_GAP,
+                               .verdict = inspection->mark_clean ? WALRUS_VERDICT_DAMAGED : WALRUS_VERDICT_TORN,
+                               .file = QUEUE_FILE_NAME,
+                               .segment = WALRUS_NOWHERE};
+    inspection_note(&item, "invalid records: %" PRIu64 "; the next open removes them, and acknowledged entries may be "
+                           "delivered again", invalid);
+    inspection_show(inspection, &item);
+    return WALRUS_OK;
+}
+
 enum walrus_code inspect_mark(struct inspection *inspection, struct walrus_error *error)
 {
     struct mark_walk walk = {.inspection = inspection, .log_id = inspection->log->log_id, .holds = true};
@@ -362,5 +380,7 @@ enum walrus_code inspect_mark(struct inspection *inspection, struct walrus_error
         inspect_bytes(&walk);
     }
     free(bytes);
+    if (code == WALRUS_OK)
+        code = inspect_queue_file(inspection, error);
     return walk.failed < 0 ? error_system(error, walk.failed, "compare the segment files with %s", MARK_NAME) : code;
 }

@@ -80,9 +80,11 @@ static void show_record(struct inspection *inspection, const struct catalog_reco
         item.verdict = WALRUS_VERDICT_DAMAGED;
     if (is_of_group(record)) {
         /* Before the record is taken: a deleted group still has its name. */
-        struct group *group = group_table_find_id(&inspection->log->groups, record->node_id);
-        const char *name = record->name[0] ? record->name : group ? group->name : "?";
-        inspection_note(&item, "%s: %.*s, number %" PRIu64, kind, 120, name, record->node_id);
+        struct group *group = group_table_find_id(log_groups(inspection->log), record->node_id);
+        bool has_dead_letter = record->type == CATALOG_GROUP_CHANGED && record->name[0];
+        const char *name = record->name[0] && !has_dead_letter ? record->name : group ? group->name : "?";
+        inspection_note(&item, "%s: %.*s, number %" PRIu64 "%s%s", kind, 120, name, record->node_id,
+                        has_dead_letter ? ", dead-letter topic " : "", has_dead_letter ? record->name : "");
         if (group)
             group_release(group);
     } else if (record->type == CATALOG_UNDO_CHANGED) {
@@ -214,7 +216,7 @@ static void note_cursor(struct inspection *inspection, struct walrus_item *item,
 {
     const struct cursor_record *record = &content->record;
     bool is_head = record->group_id == CURSOR_GROUP_RETAINED;
-    struct group *group = is_head ? NULL : group_table_find_id(&inspection->log->groups, record->group_id);
+    struct group *group = is_head ? NULL : group_table_find_id(log_groups(inspection->log), record->group_id);
     const char *state = content->state == CURSOR_SLOT_MENDED ? "; one bit of it is wrong"
                         : content->state == CURSOR_SLOT_OLD
                             ? "; the other copy, perhaps the newer one, is damaged: entries may be handed out again"
@@ -234,7 +236,7 @@ static void note_cursor(struct inspection *inspection, struct walrus_item *item,
 static void note_lost(struct inspection *inspection, struct walrus_item *item, const struct found_cursor *cursor,
                       bool owned, bool noted)
 {
-    struct group *group = owned ? group_table_find_id(&inspection->log->groups, cursor->record.group_id) : NULL;
+    struct group *group = owned ? group_table_find_id(log_groups(inspection->log), cursor->record.group_id) : NULL;
     item->verdict = WALRUS_VERDICT_DAMAGED;
     if (group)
         inspection_note(item,

@@ -7,6 +7,7 @@
 
 #include <walrus/walrus_inspect.h>
 
+#include "store/consume/group_table.h"
 #include "store/log/log.h"
 #include "store/log/recovery.h"
 

@@ -12,8 +12,10 @@
 #include "format/record_header.h"
 #include "io/io_overlay.h"
 #include "io/lock_file.h"
-#include "store/consume/acknowledged_file.h"
-#include "store/consume/group_cursor.h"
+#include "store/consume/cursor_table.h"
+#include "store/consume/cursor_worker.h"
+#include "store/consume/group_table.h"
+#include "store/consume/read_ahead.h"
 #include "store/log/recovery.h"
 #include "store/topic/sync.h"
 #include "store/topic/watch.h"
@@ -115,6 +117,11 @@ enum walrus_code log_lock(struct io *io, bool create, uint32_t wait_ms, struct w
     return holder[0] ? error_set(error, WALRUS_E_BUSY, 0, "held by %s", holder) : error_system(error, rc, "lock");
 }
 
+struct walrus_log *log_allocate(void)
+{
+    return calloc(1, sizeof(struct walrus_log));
+}
+
 static void detach_topic(struct walrus_topic *topic)
 {
     group_cursors_destroy(topic);
@@ -140,9 +147,9 @@ static void free_log(struct walrus_log *log)
 static void release_parts(struct walrus_log *log)
 {
     topic_table_fini(&log->names);
-    group_table_fini(&log->groups);
-    cursor_worker_fini(&log->cursor_worker);
-    read_ahead_fini(&log->read_ahead);
+    group_table_fini(log_groups(log));
+    cursor_worker_fini(log_cursor_worker(log));
+    read_ahead_fini(log_read_ahead(log));
     segment_set_fini(&log->segments);
     journal_fini(&log->journal);
     janitor_fini(&log->janitor);
@@ -159,7 +166,7 @@ static enum walrus_code open_on(struct io *io, const struct walrus_options *opti
     bool read_only = options->access == WALRUS_READ_ONLY, create = options->create && !read_only;
     if (read_only)
         io = io_overlay_open(io);
-    struct walrus_log *made = io ? calloc(1, sizeof(*made)) : NULL;
+    struct walrus_log *made = io ? log_allocate() : NULL;
     if (!made) {
         if (io)
             io->ops->destroy(io);
@@ -179,7 +186,7 @@ static enum walrus_code open_on(struct io *io, const struct walrus_options *opti
     if (code == WALRUS_OK)
         code = topic_table_init(&made->names, error);
     if (code == WALRUS_OK) {
-        code = group_table_init(&made->groups, error);
+        code = group_table_init(log_groups(made), error);
         if (code != WALRUS_OK)
             topic_table_fini(&made->names);
     }
@@ -187,8 +194,8 @@ static enum walrus_code open_on(struct io *io, const struct walrus_options *opti
         free_log(made);
         return code;
     }
-    cursor_worker_init(&made->cursor_worker);
-    read_ahead_init(&made->read_ahead);
+    cursor_worker_init(log_cursor_worker(made));
+    read_ahead_init(log_read_ahead(made));
     journal_init(&made->journal, io, options->journal_bytes, &made->syncs);
     segment_set_init(&made->segments, io, options->segment_bytes, &made->syncs,
                      options->journal_bytes > 0 ? &made->journal : NULL);
@@ -279,8 +286,6 @@ static enum walrus_code leave_clean(struct walrus_log *log, struct walrus_error 
         topic_table_each(&log->names, persist_cursors, NULL, code == WALRUS_OK ? error : &second);
     code = code == WALRUS_OK ? cursors : code;
     if (code == WALRUS_OK)
-        acknowledged_file_write(log);
-    if (code == WALRUS_OK)
         code = journal_clear(&log->journal, error);
     if (code == WALRUS_OK) {
         segment_set_unreserve(&log->segments);
@@ -294,8 +299,8 @@ enum walrus_code log_close(struct walrus_log *log, struct walrus_error *error)
     /* There is nobody to wait for, and nothing that this process may write. What the log takes goes with it. */
     if (log->births != lock_file_births)
         return WALRUS_OK;
-    cursor_worker_stop(&log->cursor_worker);
-    read_ahead_stop(&log->read_ahead);
+    cursor_worker_stop(log_cursor_worker(log));
+    read_ahead_stop(log_read_ahead(log));
     marker_stop(&log->marker);
     flusher_stop(&log->flusher);
     janitor_stop(&log->janitor);

@@ -10,6 +10,9 @@
 #include "store/topic/log_settings.h"
 #include "store/topic/topic_table.h"
 
+/* A zeroed log with all its parts, to be freed with free(). NULL when out of memory. */
+struct walrus_log *log_allocate(void);
+
 /*
  * Opens a log on `io`, of which the log becomes the owner, also on failure. `options` were checked; options->create
  * makes the log when the directory has none. WALRUS_READ_WRITE_IF_POSSIBLE is for writing here: the caller tries again.

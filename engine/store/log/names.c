@@ -17,7 +17,7 @@
 #include "base/error.h"
 #include "base/stamp.h"
 #include "format/name.h"
-#include "store/consume/group_cursor.h"
+#include "store/consume/cursor_table.h"
 #include "store/retain/unlinked.h"
 #include "store/write/shared_batch.h"
 #include "store/topic/retention_notes.h"

@@ -11,7 +11,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "format/name.h"
-#include "store/consume/acknowledged_file.h"
+#include "store/consume/group_table.h"
 #include "store/block/block_scan.h"
 #include "store/log/file_records.h"
 #include "store/log/journal_replay.h"
@@ -113,7 +113,7 @@ static enum walrus_code take_group(struct recovery *recovery, const struct catal
     bool odd;
     recovery->highest_id = max_u64(recovery->highest_id, record->node_id);
     enum walrus_code code =
-        group_table_take_record(&recovery->log->groups, record, &recovery->dead_records, &odd, error);
+        group_table_take_record(log_groups(recovery->log), record, &recovery->dead_records, &odd, error);
     if (code == WALRUS_OK && odd)
         recovery_note(recovery, &recovery->log->findings.damages,
                       "catalogue: record %" PRIu64 " makes a group that cannot be, or should be gone", record->number);
@@ -438,7 +438,7 @@ static enum walrus_code emit_names(struct catalog *into, void *context, struct w
 {
     struct recovery *recovery = context;
     uint64_t highest_id = ROOT_NODE_ID;
-    enum walrus_code code = group_table_emit(&recovery->log->groups, into, &highest_id, error);
+    enum walrus_code code = group_table_emit(log_groups(recovery->log), into, &highest_id, error);
     struct catalog_record of_log = log_settings_record(&recovery->log->options.retention);
     uint64_t ticket;
     if (recovery->log->catalog_damaged) {
@@ -584,9 +584,10 @@ enum walrus_code recovery_run(struct walrus_log *log, struct walrus_error *error
     if (code == WALRUS_OK)
         code = make_topics(&recovery, error);
     if (code == WALRUS_OK)
-        code = acknowledged_file_take(&recovery, error);
-    if (code == WALRUS_OK)
         code = make_durable(&recovery, error);
+    /* Only now: it trusts the dead-letter copies that it finds. */
+    if (code == WALRUS_OK)
+        code = recovery_load_queues(&recovery, error);
     if (code == WALRUS_OK)
         restore_undo(&recovery);
     bool rewrite = code == WALRUS_OK && should_rewrite(&recovery);
