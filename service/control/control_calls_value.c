@@ -22,10 +22,12 @@ static enum walrus_code refuse_as_too_new(struct walrus_error *error)
 
 /* ---- mutations --------------------------------------------------------------------------------------------------- */
 
-/* The other kinds have requests of their own, which keep the session's handles in step, or are not for clients. */
+/* All later kinds may. The other early ones have requests of their own, which keep the session's handles in step, or
+ * are not for clients. */
 static bool may_travel_encoded(enum mutation_kind kind)
 {
-    return kind == MUTATION_LOG_CONFIGURE || kind == MUTATION_NAMESPACE_CREATE || kind == MUTATION_SET_ATTRIBUTES;
+    return kind > MUTATION_RELOADED || kind == MUTATION_LOG_CONFIGURE || kind == MUTATION_NAMESPACE_CREATE ||
+           kind == MUTATION_SET_ATTRIBUTES;
 }
 
 /* The client chooses the arguments. Who it is, when it is, and which handles it may use are the daemon's decisions. */

@@ -35,12 +35,31 @@ static const struct control_field control_report_fields[] = {
 TABLE(control_report, 232);
 #undef STRUCT
 
+#define STRUCT struct service_space
+static const struct control_field control_space_fields[] = {
+    NUMBER(free_bytes),          NUMBER(total_bytes),        NUMBER(undo.settings.time_ms),
+    NUMBER(undo.settings.bytes), FLAG(undo.configured),      FLAG(undo.default_retention),
+    NUMBER(undo.consumed_bytes), NUMBER(undo.deleted_bytes), NUMBER(undo.deleted_topics),
+};
+TABLE(control_space, 64);
+#undef STRUCT
+
+#define STRUCT struct walrus_deleted_topic
+static const struct control_field control_deleted_fields[] = {
+    POINTER(name),          NUMBER(id),           NUMBER(attributes.mode), NUMBER(attributes.uid),
+    NUMBER(attributes.gid), NUMBER(deleted_ns),   NUMBER(expires_ns),      NUMBER(first_sequence),
+    NUMBER(next_sequence),  NUMBER(stream_bytes), NUMBER(block_bytes),
+};
+TABLE(control_deleted, 80);
+#undef STRUCT
+
 const struct control_table *control_row_table(uint64_t kind)
 {
     static const struct control_table *const tables[QUERY_KIND_END] = {
         [QUERY_LOOKUP] = &control_node_table,           [QUERY_LIST] = &control_node_table,
         [QUERY_STREAM_AFTER] = &number_table,           [QUERY_STREAM_GONE] = &number_table,
-        [QUERY_CURSOR_REPORTS] = &control_report_table,
+        [QUERY_CURSOR_REPORTS] = &control_report_table, [QUERY_SPACE] = &control_space_table,
+        [QUERY_DELETED] = &control_deleted_table,
     };
     return kind < QUERY_KIND_END ? tables[kind] : NULL;
 }

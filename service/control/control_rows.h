@@ -9,6 +9,8 @@
 union control_row {
     uint64_t number;
     struct walrus_node node;
+    struct walrus_deleted_topic deleted;
+    struct service_space space;
     struct service_cursor_report report;
 };
 

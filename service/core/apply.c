@@ -156,6 +156,15 @@ static enum walrus_code create_topic(struct service *service, const struct mutat
     return WALRUS_OK;
 }
 
+static enum walrus_code unlink_topic(struct walrus_log *log, const struct mutation *mutation)
+{
+    bool restorable = false;
+    enum walrus_code code = walrus_topic_unlink(log, mutation->name, &restorable, mutation->result.error);
+    if (code == WALRUS_OK && mutation->result.number != NULL)
+        *mutation->result.number = restorable;
+    return code;
+}
+
 /* ---- cursors ----------------------------------------------------------------------------------------------------- */
 
 static enum walrus_code change_cursor(const struct mutation *mutation, struct walrus_cursor *cursor,
@@ -256,6 +265,14 @@ static enum walrus_code execute(struct service *service, struct mutation *mutati
         return create_topic(service, mutation);
     case MUTATION_TOPIC_DELETE:
         return walrus_topic_delete(log, mutation->name, error);
+    case MUTATION_UNDO_CONFIGURE:
+        return walrus_undo_configure(log, &mutation->undo, error);
+    case MUTATION_TOPIC_UNLINK:
+        return unlink_topic(log, mutation);
+    case MUTATION_TOPIC_RESTORE:
+        return walrus_topic_restore(log, mutation->name, mutation->id, mutation->other_name, error);
+    case MUTATION_TOPIC_PURGE:
+        return walrus_topic_purge(log, mutation->name, mutation->id, mutation->result.number, error);
     case MUTATION_GROUP_CREATE:
         return walrus_group_create(log, mutation->name, consistency_of(mutation), error);
     case MUTATION_GROUP_CONFIGURE:
@@ -278,7 +295,7 @@ static enum walrus_code execute(struct service *service, struct mutation *mutati
 
 static void forget_last_consumers(struct service *service, const struct mutation *mutation)
 {
-    if (mutation->kind == MUTATION_TOPIC_DELETE)
+    if (mutation->kind == MUTATION_TOPIC_DELETE || mutation->kind == MUTATION_TOPIC_UNLINK)
         last_consumers_forget(service->last_consumers, mutation->name, NULL);
     else if (mutation->kind == MUTATION_GROUP_DELETE)
         last_consumers_forget(service->last_consumers, NULL, mutation->name);

@@ -1,6 +1,7 @@
 /* local.c - the back end for a log that this process has open: reads go to the engine, mutations apply inline. */
 #include "service/core/local.h"
 
+#include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -188,6 +189,11 @@ static enum submit_outcome submit(struct service *service, struct mutation *muta
 
 static const struct service_backend local_backend = {.reads = &local_reads, .applies_inline = true, .submit = submit};
 
+void local_set_directory(struct service *service, const char *directory)
+{
+    service->directory_fd = open(directory, O_PATH | O_DIRECTORY | O_CLOEXEC);
+}
+
 enum walrus_code service_open_local(const struct walrus_options *options, struct service **service,
                                     struct walrus_error *error)
 {
@@ -196,7 +202,9 @@ enum walrus_code service_open_local(const struct walrus_options *options, struct
     if (code != WALRUS_OK)
         return code;
     code = service_create(&local_backend, NULL, log, LOCAL_SESSION, service, error);
-    if (code != WALRUS_OK)
+    if (code == WALRUS_OK)
+        local_set_directory(*service, options->data_dir);
+    else
         (void)walrus_close(log, NULL);
     return code;
 }

@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <string.h>
+#include <sys/statvfs.h>
 
 #include "service/core/last_consumers.h"
 
@@ -22,6 +23,23 @@ static int pass_node(const struct walrus_node *node, void *context)
 {
     const struct query *query = context;
     return query->visit(node, query->context);
+}
+
+static int pass_deleted(const struct walrus_deleted_topic *topic, void *context)
+{
+    const struct query *query = context;
+    return query->visit(topic, query->context);
+}
+
+static enum walrus_code give_space(struct service *service, const struct query *query, struct walrus_error *error)
+{
+    struct service_space space = {0};
+    struct statvfs disk;
+    if (service->directory_fd >= 0 && fstatvfs(service->directory_fd, &disk) == 0) {
+        space.free_bytes = (uint64_t)disk.f_bavail * disk.f_frsize;
+        space.total_bytes = (uint64_t)disk.f_blocks * disk.f_frsize;
+    }
+    return give_row(query, walrus_undo_info(service->log, &space.undo, error), &space);
 }
 
 /* ---- reports ----------------------------------------------------------------------------------------------------- */
@@ -134,6 +152,10 @@ enum walrus_code local_query(struct service *service, struct query *query, struc
         return give_number(query, walrus_stream_gone(query->topic->engine, numbers[0], numbers[1]));
     case QUERY_CURSOR_REPORTS:
         return cursor_reports(service, query, error);
+    case QUERY_SPACE:
+        return give_space(service, query, error);
+    case QUERY_DELETED:
+        return walrus_deleted_list(log, pass_deleted, query, error);
     case QUERY_RELEASE_MEMORY:
         walrus_log_release_memory(log);
         return WALRUS_OK;

@@ -42,6 +42,10 @@ static const struct {
     [MUTATION_FORGET_DAMAGED] = {"forget damaged cursors", 0, 0},
     [MUTATION_END_SESSION] = {"end a session", 0, 0},
     [MUTATION_RELOADED] = {"announce a reloaded log", 0, 0},
+    [MUTATION_UNDO_CONFIGURE] = {"configure undo", 0, 0},
+    [MUTATION_TOPIC_UNLINK] = {"unlink a topic", NEEDS_NAME, 0},
+    [MUTATION_TOPIC_RESTORE] = {"restore a topic", 0, 0},
+    [MUTATION_TOPIC_PURGE] = {"purge deleted topics", 0, 0},
 };
 
 _Static_assert(MUTATION_KIND_END <= 64, "listeners name kinds by the bits of one word");

@@ -40,6 +40,10 @@ enum mutation_kind {
     MUTATION_FORGET_DAMAGED = 25,  /* nothing; number of cursors forgotten */
     MUTATION_END_SESSION = 26,     /* holder.session, whose holders are all closed; number closed */
     MUTATION_RELOADED = 27,        /* nothing; changes nothing, and tells listeners that anything may have changed */
+    MUTATION_UNDO_CONFIGURE = 28,  /* undo */
+    MUTATION_TOPIC_UNLINK = 29,    /* name; number: 1 if it can be restored */
+    MUTATION_TOPIC_RESTORE = 30,   /* name or id, other_name (the new name) or NULL */
+    MUTATION_TOPIC_PURGE = 31,     /* name or NULL, id or 0; number purged */
     MUTATION_KIND_END
 };
 
@@ -88,6 +92,7 @@ struct mutation {
     struct walrus_consistency consistency;
     struct walrus_topic_settings settings;
     struct walrus_read_limits limits;
+    struct walrus_undo_settings undo;
 
     /* The rest is not encoded: it has a meaning only in the submitter's process. */
     struct service_cursor *cursor;  /* the handle of `holder`, which saves looking it up */

@@ -46,6 +46,8 @@ static const struct number_field numbers[] = {
     NUMBER(stamp.first_id),
     NUMBER(stamp.uid),
     NUMBER(stamp.gid),
+    NUMBER(undo.time_ms),
+    NUMBER(undo.bytes),
 };
 
 #define NUMBER_COUNT (sizeof numbers / sizeof numbers[0])

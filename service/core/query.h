@@ -17,6 +17,8 @@ enum query_kind {
     QUERY_STREAM_GONE = 4,    /* topic, numbers (from, to); one uint64_t */
     QUERY_CURSOR_REPORTS = 5, /* topic (NULL: all), name (the group; NULL: all); struct service_cursor_report */
     QUERY_RELEASE_MEMORY = 6, /* nothing; no rows */
+    QUERY_SPACE = 7,          /* nothing; one struct service_space */
+    QUERY_DELETED = 8,        /* nothing; struct walrus_deleted_topic */
     QUERY_KIND_END
 };
 

@@ -5,6 +5,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <unistd.h>
 
 #include "service/core/gate.h"
 #include "service/core/holders.h"
@@ -41,6 +42,8 @@ static void free_service(struct service *service)
     }
     holders_destroy(service->holders);
     last_consumers_destroy(service->last_consumers);
+    if (service->directory_fd >= 0)
+        close(service->directory_fd);
     gate_destroy(service->gate);
     pthread_mutex_destroy(&service->listen_mutex);
     free(service);
@@ -55,6 +58,7 @@ enum walrus_code service_create(const struct service_backend *backend, void *own
     made->backend = backend;
     made->own = own;
     made->log = log;
+    made->directory_fd = -1;
     atomic_init(&made->session, session);
     pthread_mutex_init(&made->listen_mutex, NULL);
     made->holders = holders_create();

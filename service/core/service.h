@@ -15,6 +15,7 @@
 #include <stdint.h>
 
 #include <walrus/walrus.h>
+#include <walrus/walrus_undo.h>
 
 struct mutation;
 struct service;
@@ -121,6 +122,32 @@ enum walrus_code service_topic_configure(struct service_topic *topic, const stru
                                          unsigned which, struct walrus_error *error);
 enum walrus_code service_topic_sync(struct service_topic *topic, struct walrus_error *error);
 enum walrus_code service_topic_trim(struct service_topic *topic, uint64_t sequence, struct walrus_error *error);
+
+/* ---- undo -------------------------------------------------------------------------------------------------------- */
+
+typedef int service_deleted_visitor(const struct walrus_deleted_topic *topic, void *context);
+
+enum walrus_code service_undo_configure(struct service *service, const struct walrus_undo_settings *settings,
+                                        struct walrus_error *error);
+enum walrus_code service_undo_info(struct service *service, struct walrus_undo_info *info, struct walrus_error *error);
+enum walrus_code service_topic_unlink(struct service *service, const char *name, bool *restorable,
+                                      struct walrus_error *error);
+enum walrus_code service_deleted_list(struct service *service, service_deleted_visitor *visit, void *context,
+                                      struct walrus_error *error);
+
+/* A handle that stayed open keeps its former name. */
+enum walrus_code service_topic_restore(struct service *service, const char *name, uint64_t id, const char *new_name,
+                                       struct walrus_error *error);
+enum walrus_code service_topic_purge(struct service *service, const char *name, uint64_t id, uint64_t *purged,
+                                     struct walrus_error *error);
+
+struct service_space {
+    uint64_t free_bytes; /* of the log's file system, for users other than root; both are 0 if unknown */
+    uint64_t total_bytes;
+    struct walrus_undo_info undo;
+};
+
+enum walrus_code service_space_info(struct service *service, struct service_space *space, struct walrus_error *error);
 
 /* ---- waiting ----------------------------------------------------------------------------------------------------- */
 

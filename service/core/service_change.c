@@ -133,6 +133,40 @@ enum walrus_code service_topic_trim(struct service_topic *topic, uint64_t sequen
     return service_submit(topic->service, &trim, error);
 }
 
+/* ---- undo -------------------------------------------------------------------------------------------------------- */
+
+enum walrus_code service_undo_configure(struct service *service, const struct walrus_undo_settings *settings,
+                                        struct walrus_error *error)
+{
+    return service_submit(service, &(struct mutation){.kind = MUTATION_UNDO_CONFIGURE, .undo = *settings}, error);
+}
+
+enum walrus_code service_topic_unlink(struct service *service, const char *name, bool *restorable,
+                                      struct walrus_error *error)
+{
+    uint64_t kept = 0;
+    struct mutation unlink = {.kind = MUTATION_TOPIC_UNLINK, .name = name, .result.number = &kept};
+    enum walrus_code code = service_submit(service, &unlink, error);
+    if (code == WALRUS_OK && restorable != NULL)
+        *restorable = kept != 0;
+    return code;
+}
+
+enum walrus_code service_topic_restore(struct service *service, const char *name, uint64_t id, const char *new_name,
+                                       struct walrus_error *error)
+{
+    struct mutation restore = {.kind = MUTATION_TOPIC_RESTORE, .name = name, .id = id, .other_name = new_name};
+    return service_submit(service, &restore, error);
+}
+
+enum walrus_code service_topic_purge(struct service *service, const char *name, uint64_t id, uint64_t *purged,
+                                     struct walrus_error *error)
+{
+    struct mutation purge = {.kind = MUTATION_TOPIC_PURGE, .name = name, .id = id};
+    purge.result.number = purged;
+    return service_submit(service, &purge, error);
+}
+
 /* ---- appending --------------------------------------------------------------------------------------------------- */
 
 enum walrus_code service_append(struct service_topic *topic, const void *data, size_t length, unsigned flags,

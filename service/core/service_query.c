@@ -66,6 +66,22 @@ uint64_t service_stream_gone(const struct service_topic *topic, uint64_t from, u
     return gone;
 }
 
+enum walrus_code service_space_info(struct service *service, struct service_space *space, struct walrus_error *error)
+{
+    enum walrus_code code = service_barrier(service, BARRIER_FIGURES, error);
+    return code == WALRUS_OK ? ask_row(service, (struct query){.kind = QUERY_SPACE}, space, sizeof *space, error)
+                             : code;
+}
+
+enum walrus_code service_undo_info(struct service *service, struct walrus_undo_info *info, struct walrus_error *error)
+{
+    struct service_space space = {0};
+    enum walrus_code code = service_space_info(service, &space, error);
+    if (code == WALRUS_OK)
+        *info = space.undo;
+    return code;
+}
+
 void service_log_release_memory(struct service *service)
 {
     (void)ask_row(service, (struct query){.kind = QUERY_RELEASE_MEMORY}, NULL, 0, NULL);
@@ -76,6 +92,7 @@ void service_log_release_memory(struct service *service)
 /* The caller's visitor, of which one is set. */
 struct typed_visitor {
     service_node_visitor *node;
+    service_deleted_visitor *deleted;
     service_report_visitor *report;
     void *context;
 };
@@ -85,13 +102,15 @@ static int visit_typed(const void *row, void *context)
     const struct typed_visitor *visitor = context;
     if (visitor->node != NULL)
         return visitor->node(row, visitor->context);
+    if (visitor->deleted != NULL)
+        return visitor->deleted(row, visitor->context);
     return visitor->report(row, visitor->context);
 }
 
 static enum walrus_code ask_rows(struct service *service, struct query query, struct typed_visitor visitor,
                                  struct walrus_error *error)
 {
-    if (visitor.node == NULL && visitor.report == NULL)
+    if (visitor.node == NULL && visitor.deleted == NULL && visitor.report == NULL)
         return service_fail(error, WALRUS_E_INVALID, EINVAL, "cannot list: no visitor given");
     query.visit = visit_typed;
     query.context = &visitor;
@@ -112,6 +131,13 @@ enum walrus_code service_list_topics(struct service *service, service_node_visit
 {
     return ask_rows(service, (struct query){.kind = QUERY_LIST},
                     (struct typed_visitor){.node = visit, .context = context}, error);
+}
+
+enum walrus_code service_deleted_list(struct service *service, service_deleted_visitor *visit, void *context,
+                                      struct walrus_error *error)
+{
+    return ask_rows(service, (struct query){.kind = QUERY_DELETED},
+                    (struct typed_visitor){.deleted = visit, .context = context}, error);
 }
 
 enum walrus_code service_cursor_reports(struct service *service, const char *group, service_report_visitor *visit,
