@@ -9,8 +9,6 @@
 
 #include <utlist.h>
 
-#include "fs/transport/uring_answer.h"
-
 #define HASH_NONFATAL_OOM 1
 #define uthash_nonfatal_oom(element) ((element)->stored = false)
 #include <uthash.h>
@@ -60,24 +58,10 @@ struct consumer {
     UT_hash_handle hh;
 };
 
-static struct consumer_answer default_last_answer(void)
-{
-    struct uring_answer answer = uring_last_answer();
-    return (struct consumer_answer){answer.entry, answer.number};
-}
-
-static bool default_has_arrived(struct consumer_answer answer)
-{
-    return uring_answer_has_arrived(&(struct uring_answer){answer.entry, answer.number});
-}
-
-static const struct consumer_transport default_transport = {default_last_answer, default_has_arrived};
-
 void consumer_table_init(struct consumer_table *table, struct fs *fs, void (*close_waiting)(struct waiting *waiting),
                          void (*wake_waiting)(struct waiting *waiting))
 {
     *table = (struct consumer_table){.fs = fs, .close_waiting = close_waiting, .wake_waiting = wake_waiting};
-    table->transport = &default_transport;
     pthread_mutex_init(&table->mutex, NULL);
     pthread_cond_init(&table->settled, NULL);
 }

@@ -1,7 +1,6 @@
 # Fuzzers. With -Dfuzz=true and clang they are driven by libFuzzer (docs/internals/testing.md); else a small driver hands each the
 # inputs that were kept, which any compiler can build.
 fuzz_log_sources = files('fuzz_log.c', 'fuzz_sums.c', '../fault/corrupt_sample.c', '../fault/sample_standing.c')
-control_sources = files('../support/no_mount.c')
 fuzzers = {
   'recovery': [fuzz_log_sources, ['-DFUZZ_FILE=\'s\'', '-DFUZZ_SAMPLE=4']],
   'catalog': [fuzz_log_sources, ['-DFUZZ_FILE=\'c\'', '-DFUZZ_SAMPLE=4']],
@@ -10,7 +9,7 @@ fuzzers = {
   'journal': [fuzz_log_sources, ['-DFUZZ_FILE=\'j\'', '-DFUZZ_SAMPLE=6']],
   'format': [files('fuzz_format.c'), []],
   'batch': [files('fuzz_batch.c'), []],
-  'control': [files('fuzz_control.c', '../fault/corrupt_sample.c', '../fault/sample_standing.c') + control_sources, []],
+  'control': [files('fuzz_control.c', '../fault/corrupt_sample.c', '../fault/sample_standing.c'), []],
   'request': [files('fuzz_request.c'), []],
   'text': [files('fuzz_text.c'), []],
 }
