@@ -199,8 +199,8 @@ BROKEN = [
     {
         "name": "what is not consumed yet goes",
         "file": "engine/store/retain/retention.c",
-        "old": "keep_by_sequence_locked(topic, consumed) : 0;",
-        "new": "keep_by_sequence_locked(topic, consumed + 6) : 0;",
+        "old": "keep_by_sequence_locked(topic, consumed)",
+        "new": "keep_by_sequence_locked(topic, consumed + 6)",
         "noticed_by": ["reference_bugs.a_restart_after_reclaiming_skips_nothing", "reference_bugs.peeks_free_nothing"],
     },
     # ---- the journal ----
@@ -284,10 +284,10 @@ BROKEN = [
         "fuzzer": "control",
     },
     {
-        "name": "a position's text ends behind its end",
+        "name": "a position is read past the end of its text",
         "file": "service/text/offset_text.c",
-        "old": "if (*text != '+' && *text != '-')\n        return text;",
-        "new": "if (*text != '+' && *text != '-')\n        return text + 1;",
+        "old": "if (word[0] == '+') {\n        return is_number(word + 1) ? parse_count(word + 1,",
+        "new": "if (word[0] == '+') {\n        return is_number(word + 1) ? parse_count(word + 1000,",
         "fuzzer": "text",
     },
 ]

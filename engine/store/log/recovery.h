@@ -18,6 +18,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include <uthash.h>
+
 #include "format/block_header.h"
 #include "format/catalog_record.h"
 #include "format/cursor_slot.h"
@@ -114,6 +116,7 @@ struct found_unlink {
 /* A topic or namespace, from the catalogue or from the blocks that name it. */
 struct found_node {
     struct found_node *next; /* in the order in which they were met */
+    UT_hash_handle hh;
     uint64_t id;
     bool is_topic;
     bool in_catalog;
@@ -144,8 +147,7 @@ struct found_node {
 struct found_nodes {
     struct found_node *first; /* of all, by their `next` */
     struct found_node *last;
-    struct found_node **slots;
-    size_t slot_count;
+    struct found_node *by_id; /* hash table */
     size_t count;
 };
 

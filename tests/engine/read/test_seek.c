@@ -4,6 +4,7 @@
 #include "temp_log.h"
 
 #include "store/block/block_narrow.h"
+#include "store/topic/topic.h"
 
 static size_t some_length(uint64_t *seed)
 {
