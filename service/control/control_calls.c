@@ -429,6 +429,7 @@ control_function *control_call_function(uint32_t call)
         [CONTROL_QUERY] = control_call_query,
         [CONTROL_REQUEST] = control_call_request,
         [CONTROL_TOPIC_WATCH] = call_topic_watch,
+        [CONTROL_FULL_REPORTS] = control_call_full_reports,
     };
     return call < CONTROL_CALL_END ? functions[call] : NULL;
 }

@@ -1,4 +1,5 @@
 /* control_calls_list.c - what the control socket does for a request: what topics, groups and cursors there are. */
+#include "service/control/control_rows.h"
 #include "service/control/control_server.h"
 #include "service/control/control_session.h"
 
@@ -65,11 +66,18 @@ static void report_topic(const char *name, const struct walrus_topic_info *info,
     (void)control_list_item(session, &control_topic_info_table, info);
 }
 
-enum walrus_code control_call_topic_reports(struct control_session *session, const struct control_request *request,
-                                            struct walrus_error *error)
+static int report_fully(const struct service_cursor_report *report, void *context)
+{
+    struct control_session *session = context;
+    control_put_number(&session->reply, 1);
+    return control_list_item(session, control_row_table(QUERY_CURSOR_REPORTS), report);
+}
+
+static enum walrus_code report_topics(struct control_session *session, const struct control_request *request,
+                                      service_report_visitor *report, struct walrus_error *error)
 {
     enum walrus_code code = WALRUS_OK;
-    const struct service_report_reader reader = {report_topic, report_cursor, session};
+    const struct service_report_reader reader = {report_topic, report_cursor, session, report};
     struct control_reader names = request->names;
     while (names.left > 0 && code == WALRUS_OK) {
         char *name = (char *)control_get_text(&names);
@@ -77,4 +85,16 @@ enum walrus_code control_call_topic_reports(struct control_session *session, con
         control_put_number(&session->reply, 0); /* ends the cursors, or stands for a topic that is not there */
     }
     return code;
+}
+
+enum walrus_code control_call_topic_reports(struct control_session *session, const struct control_request *request,
+                                            struct walrus_error *error)
+{
+    return report_topics(session, request, NULL, error);
+}
+
+enum walrus_code control_call_full_reports(struct control_session *session, const struct control_request *request,
+                                           struct walrus_error *error)
+{
+    return report_topics(session, request, report_fully, error);
 }

@@ -14,7 +14,7 @@
 
 /* Copying many small ones costs less than having the kernel gather them; a single one, which may be large, is sent from
  * where it is. */
-static void put_entries(struct control_session *session)
+void control_reply_entries(struct control_session *session)
 {
     const struct walrus_entries *entries = &session->entries;
     control_put_entries(&session->reply, entries->items, entries->count);
@@ -52,7 +52,7 @@ enum walrus_code control_call_read_entries(struct control_session *session, cons
     if (code == WALRUS_OK) {
         control_put_number(&session->reply, topic->position.sequence);
         control_put_number(&session->reply, topic->position.offset);
-        put_entries(session);
+        control_reply_entries(session);
     }
     return code;
 }
@@ -91,8 +91,7 @@ enum walrus_code control_call_read_stream(struct control_session *session, const
 
 /* ---- cursors ----------------------------------------------------------------------------------------------------- */
 
-/* The entries that went out with the reply before: the client has them, since it goes on. */
-static enum walrus_code acknowledge_taken(struct control_handle *cursor, struct walrus_error *error)
+enum walrus_code control_acknowledge_taken(struct control_handle *cursor, struct walrus_error *error)
 {
     for (size_t i = 0, next; i < cursor->taken_count; i = next) {
         for (next = i + 1; next < cursor->taken_count && cursor->taken[next] == cursor->taken[i] + (next - i); next++) {
@@ -107,6 +106,17 @@ static enum walrus_code acknowledge_taken(struct control_handle *cursor, struct 
     }
     cursor->taken_count = 0;
     return WALRUS_OK;
+}
+
+void control_forget_taken(struct control_handle *cursor, uint64_t sequence, uint64_t count)
+{
+    size_t left = 0;
+    for (size_t i = 0; i < cursor->taken_count; i++) {
+        if (cursor->taken[i] - sequence >= count) {
+            cursor->taken[left++] = cursor->taken[i];
+        }
+    }
+    cursor->taken_count = left;
 }
 
 /* What the mount's readers of the group share. A topic that was deleted has none: where it was read to, nobody keeps.
@@ -175,7 +185,7 @@ enum walrus_code control_call_cursor_close(struct control_session *session, cons
                                            struct walrus_error *error)
 {
     struct control_handle *cursor = control_cursor_of(session, request);
-    enum walrus_code code = acknowledge_taken(cursor, error);
+    enum walrus_code code = control_acknowledge_taken(cursor, error);
     enum walrus_code close_code = control_handle_close(session, cursor, code == WALRUS_OK ? error : NULL);
     return code != WALRUS_OK ? code : close_code;
 }
@@ -208,14 +218,14 @@ enum walrus_code control_call_cursor_read(struct control_session *session, const
     if (session->server->read_only && (request->flags & WALRUS_PEEK) == 0) {
         return control_fail_read_only(error);
     }
-    enum walrus_code code = acknowledge_taken(cursor, error);
+    enum walrus_code code = control_acknowledge_taken(cursor, error);
     if (code == WALRUS_OK && cursor->at_least_once > 0 && (request->flags & WALRUS_PEEK) == 0) {
         code = read_by_taking(session, cursor, &request->limits, request->flags, error);
     } else if (code == WALRUS_OK) {
         code = service_cursor_read(cursor->cursor, &request->limits, request->flags, &session->entries, error);
     }
     if (code == WALRUS_OK) {
-        put_entries(session);
+        control_reply_entries(session);
     }
     return code;
 }
@@ -224,13 +234,13 @@ enum walrus_code control_call_cursor_take(struct control_session *session, const
                                           struct walrus_error *error)
 {
     struct control_handle *cursor = control_cursor_of(session, request);
-    enum walrus_code code = acknowledge_taken(cursor, error);
+    enum walrus_code code = control_acknowledge_taken(cursor, error);
     if (code == WALRUS_OK) {
         code = service_cursor_take(cursor->cursor, &request->limits, request->flags, request->milliseconds,
                                   &session->entries, error);
     }
     if (code == WALRUS_OK) {
-        put_entries(session);
+        control_reply_entries(session);
     }
     return code;
 }
@@ -263,7 +273,7 @@ enum walrus_code control_call_cursor_skip_damage(struct control_session *session
 {
     uint64_t skipped = 0;
     struct control_handle *cursor = control_cursor_of(session, request);
-    enum walrus_code code = acknowledge_taken(cursor, error);
+    enum walrus_code code = control_acknowledge_taken(cursor, error);
     if (code == WALRUS_OK) {
         code = service_cursor_skip_damage(cursor->cursor, &skipped, error);
     }
@@ -285,12 +295,8 @@ enum walrus_code control_call_cursor_give_back(struct control_session *session, 
 {
     struct control_handle *cursor = control_cursor_of(session, request);
     enum walrus_code code = service_cursor_give_back(cursor->cursor, request->sequence, request->count, error);
-    size_t left = 0;
-    for (size_t i = 0; i < cursor->taken_count && code == WALRUS_OK; i++) {
-        if (cursor->taken[i] - request->sequence >= request->count) {
-            cursor->taken[left++] = cursor->taken[i];
-        }
+    if (code == WALRUS_OK) {
+        control_forget_taken(cursor, request->sequence, request->count);
     }
-    cursor->taken_count = code == WALRUS_OK ? left : cursor->taken_count;
     return code;
 }

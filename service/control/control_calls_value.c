@@ -35,6 +35,7 @@ static enum walrus_code submit(struct control_session *session, const struct con
                                struct mutation *mutation, struct walrus_error *error)
 {
     struct control_handle *cursor = request->cursor != 0 ? control_cursor_of(session, request) : NULL;
+    bool takes = mutation->kind == MUTATION_TAKE_JOBS;
     uint64_t number = 0;
     mutation->session = 0;
     mutation->serial = 0;
@@ -44,11 +45,20 @@ static enum walrus_code submit(struct control_session *session, const struct con
     mutation->cursor = cursor != NULL ? cursor->cursor : NULL;
     mutation->holder = cursor != NULL ? cursor->cursor->holder : (struct holder_id){0};
     mutation->result.number = &number;
+    mutation->result.entries = takes ? &session->entries : NULL;
+    control_bound_limits(&mutation->limits);
     enum walrus_code code = mutation_check(mutation, error);
+    if (code == WALRUS_OK && takes && cursor != NULL)
+        code = control_acknowledge_taken(cursor, error);
     if (code == WALRUS_OK)
         code = service_submit(session->server->service, mutation, error);
-    if (code == WALRUS_OK)
+    if (code == WALRUS_OK) {
         control_put_number(&session->reply, number);
+        if (takes)
+            control_reply_entries(session);
+        else if (cursor != NULL && (mutation->kind == MUTATION_REJECT || mutation->kind == MUTATION_RELEASE))
+            control_forget_taken(cursor, mutation->sequence, mutation->count);
+    }
     mutation->result.number = NULL;
     return code;
 }

@@ -73,6 +73,7 @@ enum control_call {
     CONTROL_QUERY = 42,
     CONTROL_REQUEST = 43,
     CONTROL_TOPIC_WATCH = 44,
+    CONTROL_FULL_REPORTS = 45,
     CONTROL_CALL_END
 };
 

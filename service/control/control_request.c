@@ -9,9 +9,8 @@ static uint64_t get_handle(struct control_reader *reader)
     return number;
 }
 
-static void get_limits(struct control_reader *reader, struct walrus_read_limits *limits)
+void control_bound_limits(struct walrus_read_limits *limits)
 {
-    control_get_struct(reader, &control_limits_table, limits);
     if (limits->max_bytes > CONTROL_READ_BYTES_MAX) {
         limits->max_bytes = CONTROL_READ_BYTES_MAX;
     }
@@ -125,6 +124,7 @@ static const uint8_t calls[CONTROL_CALL_END][ARGUMENTS_MAX] = {
     [CONTROL_QUERY] = {VALUE, MAYBE_HANDLES, MAYBE_NAME, OFFSET, COUNT},
     [CONTROL_REQUEST] = {NAME, PAYLOAD},
     [CONTROL_TOPIC_WATCH] = {TOPIC},
+    [CONTROL_FULL_REPORTS] = {NAMES},
 };
 
 static void get_argument(struct control_reader *reader, enum argument argument, struct control_request *request)
@@ -186,7 +186,8 @@ static void get_argument(struct control_reader *reader, enum argument argument, 
         }
         break;
     case LIMITS:
-        get_limits(reader, &request->limits);
+        control_get_struct(reader, &control_limits_table, &request->limits);
+        control_bound_limits(&request->limits);
         break;
     case PAYLOAD:
         request->payload.length = reader->left;

@@ -45,6 +45,9 @@ bool control_request_may_begin(const struct control_header *header);
 /* False: the body is not what `call` wants, or has something behind it; then `request` means nothing. */
 bool control_request_decode(uint32_t call, const void *body, size_t length, struct control_request *request);
 
+/* Lowers limits to what one reply may hold. */
+void control_bound_limits(struct walrus_read_limits *limits);
+
 /* Takes the next entry, of those that are left, out of the batch. Returns its topic's number, or 0: the request's. */
 uint64_t control_batch_next(struct control_batch *batch, struct walrus_slice *entry);
 

@@ -53,13 +53,25 @@ static const struct control_field control_deleted_fields[] = {
 TABLE(control_deleted, 80);
 #undef STRUCT
 
+#define STRUCT struct walrus_queue_settings
+static const struct control_field control_queue_fields[] = {NUMBER(job_timeout_ms), NUMBER(max_deliveries),
+                                                            CHARACTERS(dead_letter)};
+TABLE(control_queue, 1032);
+#undef STRUCT
+
 const struct control_table *control_row_table(uint64_t kind)
 {
     static const struct control_table *const tables[QUERY_KIND_END] = {
-        [QUERY_LOOKUP] = &control_node_table,           [QUERY_LIST] = &control_node_table,
-        [QUERY_STREAM_AFTER] = &number_table,           [QUERY_STREAM_GONE] = &number_table,
-        [QUERY_CURSOR_REPORTS] = &control_report_table, [QUERY_SPACE] = &control_space_table,
+        [QUERY_LOOKUP] = &control_node_table,
+        [QUERY_LIST] = &control_node_table,
+        [QUERY_STREAM_AFTER] = &number_table,
+        [QUERY_STREAM_GONE] = &number_table,
+        [QUERY_CURSOR_REPORTS] = &control_report_table,
+        [QUERY_SPACE] = &control_space_table,
         [QUERY_DELETED] = &control_deleted_table,
+        [QUERY_GROUP_QUEUE] = &control_queue_table,
+        [QUERY_DELIVERIES] = &number_table,
+        [QUERY_MISSED] = &number_table,
     };
     return kind < QUERY_KIND_END ? tables[kind] : NULL;
 }

@@ -11,6 +11,7 @@ union control_row {
     struct walrus_node node;
     struct walrus_deleted_topic deleted;
     struct service_space space;
+    struct walrus_queue_settings queue;
     struct service_cursor_report report;
 };
 

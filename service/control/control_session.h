@@ -71,6 +71,16 @@ enum walrus_code control_fail_read_only(struct walrus_error *error);
 /* Adds an item to a reply that may go out in parts. Non-zero: the client is gone, or memory ran out. */
 int control_list_item(struct control_session *session, const struct control_table *table, const void *item);
 
+/* Adds session->entries to the reply, as its last part. */
+void control_reply_entries(struct control_session *session);
+
+/* Acknowledges the entries that CURSOR_READ sent last: the client has them, since it goes on. */
+enum walrus_code control_acknowledge_taken(struct control_handle *cursor, struct walrus_error *error);
+
+/* The client has given these of them back, so they are not to be acknowledged. */
+void control_forget_taken(struct control_handle *cursor, uint64_t sequence, uint64_t count);
+
+control_function control_call_full_reports;
 control_function control_call_mutate;
 control_function control_call_query;
 control_function control_call_request;

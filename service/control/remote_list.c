@@ -64,22 +64,33 @@ enum walrus_code remote_cursor_list(struct service_topic *topic, service_cursor_
     return rows_end(&rows, error);
 }
 
+/* An older daemon sends only the cursor's own statistics. */
+static bool next_report(struct rows *rows, bool is_full, struct service_cursor_report *report)
+{
+    if (is_full)
+        return rows_next(rows, control_row_table(QUERY_CURSOR_REPORTS), report);
+    bool found = rows_next(rows, &control_cursor_info_table, &report->cursor);
+    report->queue.in_flight = report->cursor.taken_entries;
+    return found;
+}
+
 enum walrus_code remote_topic_reports(struct service *service, char *const *names, size_t count,
                                       const struct service_report_reader *reader, struct walrus_error *error)
 {
     struct control_writer *request = connection_begin(service->own);
+    bool is_full = connection_knows(service->own, CONTROL_FULL_REPORTS);
     struct walrus_topic_info info;
-    struct walrus_cursor_info cursor;
     for (size_t i = 0; i < count; i++)
         control_put_text(request, names[i]);
-    struct rows rows = rows_ask(service->own, CONTROL_TOPIC_REPORTS, error);
+    struct rows rows = rows_ask(service->own, is_full ? CONTROL_FULL_REPORTS : CONTROL_TOPIC_REPORTS, error);
     for (size_t i = 0; i < count && rows.code == WALRUS_OK; i++) {
-        bool wants_cursors = true;
         if (!control_get_flag(&rows.reader) || !rows_next(&rows, &control_topic_info_table, &info))
             continue;
+        struct service_cursor_report report = {.topic = names[i], .next_sequence = info.next_sequence};
+        bool wants_more = true;
         reader->topic(names[i], &info, reader->context);
-        while (control_get_flag(&rows.reader) && rows_next(&rows, &control_cursor_info_table, &cursor))
-            wants_cursors = wants_cursors && reader->cursor(&cursor, reader->context) == 0;
+        while (control_get_flag(&rows.reader) && next_report(&rows, is_full, &report))
+            wants_more = wants_more && service_give_report(reader, &report) == 0;
     }
     return rows_end(&rows, error);
 }
@@ -88,25 +99,21 @@ enum walrus_code remote_topic_reports(struct service *service, char *const *name
 
 struct old_reports {
     const struct query *query;
-    struct service_cursor_report report;
     bool ended;
 };
 
-static void old_report_topic(const char *name, const struct walrus_topic_info *info, void *context)
+static void ignore_topic(const char *name, const struct walrus_topic_info *info, void *context)
 {
-    struct old_reports *old = context;
-    old->report.topic = name;
-    old->report.next_sequence = info->next_sequence;
+    (void)name;
+    (void)info;
+    (void)context;
 }
 
-static int old_report_cursor(const struct walrus_cursor_info *cursor, void *context)
+static int filter_report(const struct service_cursor_report *report, void *context)
 {
     struct old_reports *old = context;
-    if (!old->ended && (old->query->name == NULL || strcmp(old->query->name, cursor->group) == 0)) {
-        old->report.cursor = *cursor;
-        old->report.queue.in_flight = cursor->taken_entries;
-        old->ended = old->query->visit(&old->report, old->query->context) != 0;
-    }
+    if (!old->ended && (old->query->name == NULL || strcmp(old->query->name, report->cursor.group) == 0))
+        old->ended = old->query->visit(report, old->query->context) != 0;
     return old->ended;
 }
 
@@ -114,7 +121,7 @@ static enum walrus_code old_cursor_reports(struct service *service, const struct
                                            struct walrus_error *error)
 {
     struct old_reports old = {.query = query};
-    const struct service_report_reader reader = {old_report_topic, old_report_cursor, &old};
+    const struct service_report_reader reader = {.topic = ignore_topic, .report = filter_report, .context = &old};
     struct walrus_node node;
     size_t count = 0;
     if (query->topic != NULL)

@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "service/core/apply_cursor.h"
 #include "service/core/gate.h"
 #include "service/core/holders.h"
 #include "service/core/last_consumers.h"
@@ -87,7 +88,7 @@ static enum walrus_code change_topic(struct service *service, struct mutation *m
     case MUTATION_CURSOR_DELETE:
         return walrus_cursor_delete(topic, mutation->name, error);
     default:
-        abort(); /* mutation_has_topic() and this switch disagree */
+        return service_fail(error, WALRUS_E_INVALID, EINVAL, "cannot %s on a topic", mutation_name(mutation->kind));
     }
 }
 
@@ -165,46 +166,6 @@ static enum walrus_code unlink_topic(struct walrus_log *log, const struct mutati
     return code;
 }
 
-/* ---- cursors ----------------------------------------------------------------------------------------------------- */
-
-static enum walrus_code change_cursor(const struct mutation *mutation, struct walrus_cursor *cursor,
-                                      struct walrus_entries *entries)
-{
-    struct walrus_error *error = mutation->result.error;
-    switch (mutation->kind) {
-    case MUTATION_CURSOR_READ:
-        return walrus_cursor_read(cursor, &mutation->limits, mutation->flags, entries, error);
-    case MUTATION_CURSOR_TAKE:
-        return walrus_cursor_take(cursor, &mutation->limits, mutation->flags, mutation->lease_ms, entries, error);
-    case MUTATION_ACKNOWLEDGE:
-        return walrus_cursor_acknowledge(cursor, mutation->sequence, mutation->count, error);
-    case MUTATION_GIVE_BACK:
-        return walrus_cursor_give_back(cursor, mutation->sequence, mutation->count, error);
-    case MUTATION_CURSOR_SET:
-        return walrus_cursor_set(cursor, mutation->sequence, error);
-    case MUTATION_CURSOR_SKIP:
-        return walrus_cursor_skip_damage(cursor, mutation->result.number, error);
-    default:
-        abort(); /* mutation_has_holder() and this switch disagree */
-    }
-}
-
-static enum walrus_code apply_to_cursor(struct service *service, const struct mutation *mutation)
-{
-    struct walrus_entries *entries = mutation->result.entries;
-    struct walrus_entries unwanted = {0};
-    struct walrus_cursor *cursor;
-    if (mutation->cursor != NULL && mutation->cursor->engine != NULL)
-        return change_cursor(mutation, mutation->cursor->engine, entries);
-    enum walrus_code code = holders_enter(service->holders, mutation->holder, &cursor, mutation->result.error);
-    if (code != WALRUS_OK)
-        return code;
-    code = change_cursor(mutation, cursor, entries != NULL ? entries : &unwanted);
-    holders_leave(service->holders);
-    walrus_entries_free(&unwanted);
-    return code;
-}
-
 /* ---- the log ----------------------------------------------------------------------------------------------------- */
 
 static enum walrus_code configure_log(struct walrus_log *log, const struct mutation *mutation)
@@ -230,7 +191,7 @@ static enum walrus_code change_attributes(struct walrus_log *log, const struct m
     return walrus_change_attributes(log, mutation->name, attributes_of(mutation), mutation->flags, error);
 }
 
-static enum walrus_code execute(struct service *service, struct mutation *mutation)
+static enum walrus_code execute(struct service *service, struct mutation *mutation, uint64_t *affected)
 {
     struct walrus_error *error = mutation->result.error;
     struct walrus_log *log = service->log;
@@ -248,7 +209,17 @@ static enum walrus_code execute(struct service *service, struct mutation *mutati
     case MUTATION_GIVE_BACK:
     case MUTATION_CURSOR_SET:
     case MUTATION_CURSOR_SKIP:
-        return apply_to_cursor(service, mutation);
+    case MUTATION_TAKE_JOBS:
+    case MUTATION_REJECT:
+    case MUTATION_RELEASE:
+    case MUTATION_DEAD_LETTER:
+    case MUTATION_CLAIM:
+    case MUTATION_TAKE_MISSED:
+        return apply_to_cursor(service, mutation, affected);
+    case MUTATION_GROUP_SET_QUEUE:
+        return apply_group_queue(log, mutation);
+    case MUTATION_EXPIRE:
+        return walrus_consumers_expire(log, error);
     case MUTATION_APPEND_TOPICS:
         return append_to_topics(service, mutation);
     case MUTATION_SYNC:
@@ -303,17 +274,17 @@ static void forget_last_consumers(struct service *service, const struct mutation
         last_consumers_forget(service->last_consumers, mutation->topic->name, mutation->name);
 }
 
-static enum walrus_code execute_stamped(struct service *service, struct mutation *mutation)
+static enum walrus_code execute_stamped(struct service *service, struct mutation *mutation, uint64_t *affected)
 {
     if (mutation->stamp.time_ns == 0)
-        return execute(service, mutation);
+        return execute(service, mutation, affected);
     const struct walrus_stamp *before = walrus_stamp_use(&mutation->stamp);
-    enum walrus_code code = execute(service, mutation);
+    enum walrus_code code = execute(service, mutation, affected);
     (void)walrus_stamp_use(before);
     return code;
 }
 
-static enum walrus_code execute_unless_paused(struct service *service, struct mutation *mutation)
+static enum walrus_code execute_unless_paused(struct service *service, struct mutation *mutation, uint64_t *affected)
 {
     if (!gate_enter(service->gate, false) && !gate_enter(service->gate, mutation_haste_flags(mutation) == 0)) {
         if (mutation->result.entries != NULL)
@@ -321,17 +292,21 @@ static enum walrus_code execute_unless_paused(struct service *service, struct mu
         return service_fail(mutation->result.error, WALRUS_E_WOULD_BLOCK, EAGAIN,
                             "cannot %s without waiting: changes are paused", mutation_name(mutation->kind));
     }
-    enum walrus_code code = execute_stamped(service, mutation);
+    enum walrus_code code = execute_stamped(service, mutation, affected);
     gate_leave(service->gate);
     return code;
 }
 
 enum walrus_code mutation_apply(struct service *service, struct mutation *mutation)
 {
-    enum walrus_code code = execute_unless_paused(service, mutation);
+    uint64_t affected = 0;
+    enum walrus_code code = execute_unless_paused(service, mutation, &affected);
     mutation->result.code = code;
+    if (affected > 0)
+        tell_affected(service, mutation, affected);
     /* service_append_complete() tells of an append that is still pending. */
-    if (code == WALRUS_OK && (mutation->pending == NULL || !mutation->pending->waits)) {
+    bool is_pending = code == WALRUS_OK && mutation->pending != NULL && mutation->pending->waits;
+    if (code == WALRUS_OK && !is_pending && mutation->kind != MUTATION_TAKE_MISSED) {
         forget_last_consumers(service, mutation);
         service_tell_applied(service, mutation);
     }

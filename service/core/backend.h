@@ -157,6 +157,14 @@ enum walrus_code service_create(const struct service_backend *backend, void *own
 /* Submits a mutation and waits for its outcome. For mutations that no call of service.h builds. */
 enum walrus_code service_submit(struct service *service, struct mutation *mutation, struct walrus_error *error);
 
+/* The same for a mutation on a cursor handle. */
+enum walrus_code service_submit_held(struct service_cursor *cursor, struct mutation *mutation,
+                                     struct walrus_error *error);
+
+/* Copies the first row of the answer, if there is one, to `row`. Calls no barrier. */
+enum walrus_code service_query_row(struct service *service, struct query query, void *row, size_t bytes,
+                                   struct walrus_error *error);
+
 /* Calls the barrier, then has the back end answer. */
 enum walrus_code service_query(struct service *service, struct query *query, struct walrus_error *error);
 
@@ -165,6 +173,14 @@ enum walrus_code service_barrier(struct service *service, enum barrier_reason re
 
 /* Tells the listeners of a mutation that has succeeded. mutation_apply() does this itself. */
 void service_tell_applied(struct service *service, const struct mutation *mutation);
+
+/* Calls reader->report, or else reader->cursor. */
+static inline int service_give_report(const struct service_report_reader *reader,
+                                      const struct service_cursor_report *report)
+{
+    return reader->report != NULL ? reader->report(report, reader->context)
+                                  : reader->cursor(&report->cursor, reader->context);
+}
 
 /* The offer with this name, or NULL. */
 const struct service_offer *service_find_offer(struct service *service, const char *name);

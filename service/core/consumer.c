@@ -34,6 +34,7 @@ struct consumer_part {
     const struct consumer_table *table;
     uint64_t sequence;
     struct consumer_answer last_answer; /* once it has ended */
+    bool abandoned;                     /* likewise */
     atomic_bool ended;
 };
 
@@ -53,6 +54,7 @@ struct consumer {
     struct consumer_part *parts; /* held by `cursor` */
     const struct open_file *claimant;
     uint64_t claimed_sequence;
+    bool holds_claimed;      /* `cursor` has taken that entry */
     struct waiting *waiting; /* NULL until somebody waits */
     bool stored;
     UT_hash_handle hh;
@@ -107,7 +109,8 @@ static void acknowledge_parts(struct consumer *consumer)
         }
         await(consumer, part->last_answer);
         part->last_answer = (struct consumer_answer){0};
-        enum walrus_code code = service_cursor_acknowledge(consumer->cursor, part->sequence, 1, NULL);
+        enum walrus_code code = part->abandoned ? service_cursor_release(consumer->cursor, part->sequence, 1, NULL)
+                                                : service_cursor_acknowledge(consumer->cursor, part->sequence, 1, NULL);
         /* Out of range: the cursor was moved, and the entry is nobody's. */
         if (code == WALRUS_OK || code == WALRUS_E_RANGE || code == WALRUS_E_DELETED) {
             *at = part->next;
@@ -201,6 +204,10 @@ static void end_claim_locked(struct consumer *consumer)
     if (consumer->claimant != NULL && consumer->waiting != NULL) {
         consumer->table->wake_waiting(consumer->waiting);
     }
+    if (consumer->holds_claimed) {
+        (void)service_cursor_release(consumer->cursor, consumer->claimed_sequence, 1, NULL);
+    }
+    consumer->holds_claimed = false;
     consumer->claimant = NULL;
 }
 
@@ -420,6 +427,8 @@ void consumer_restore_claim(struct consumer *consumer, const struct open_file *h
     pthread_mutex_lock(&consumer->mutex);
     consumer->claimant = holder;
     consumer->claimed_sequence = sequence;
+    consumer->holds_claimed =
+        service_lookups_wait(consumer->log) && service_cursor_claim(consumer->cursor, sequence, 1, 0, NULL) == WALRUS_OK;
     pthread_mutex_unlock(&consumer->mutex);
 }
 
@@ -498,6 +507,33 @@ void consumer_end_part(struct consumer_part *part, bool answered)
     atomic_store(&part->ended, true);
 }
 
+void consumer_abandon_part(struct consumer_part *part)
+{
+    part->abandoned = true;
+    atomic_store(&part->ended, true);
+}
+
+enum walrus_code consumer_restore_part(struct consumer *consumer, uint64_t sequence, struct consumer_part **part,
+                                       struct walrus_error *error)
+{
+    struct consumer_part *made = calloc(1, sizeof *made);
+    if (made == NULL) {
+        return service_fail_memory(error, "take an entry");
+    }
+    made->table = consumer->table;
+    made->sequence = sequence;
+    consumer_lock(consumer);
+    enum walrus_code code = service_cursor_claim(consumer->cursor, sequence, 1, 0, error);
+    if (code == WALRUS_OK) {
+        LL_PREPEND(consumer->parts, made);
+        *part = made;
+    } else {
+        free(made);
+    }
+    consumer_unlock(consumer);
+    return code;
+}
+
 /* Makes nothing durable, so what is on its way need not have arrived. */
 static enum walrus_code take_at_hand_locked(struct consumer *consumer, const struct consumer_reader *reader,
                                             struct walrus_entries *entries, struct walrus_error *error)
@@ -558,6 +594,36 @@ enum walrus_code consumer_take_held(struct consumer *consumer, const struct open
     return code;
 }
 
+static enum walrus_code acknowledge_claimed_locked(struct consumer *consumer, bool *taken, struct walrus_error *error)
+{
+    enum walrus_code code = service_cursor_acknowledge(consumer->cursor, consumer->claimed_sequence, 1, error);
+    *taken = code == WALRUS_OK;
+    if (code != WALRUS_OK && code != WALRUS_E_RANGE) { /* out of range: the cursor was moved */
+        return code;
+    }
+    consumer->holds_claimed = false;
+    end_claim_locked(consumer);
+    return WALRUS_OK;
+}
+
+/* Puts the reader's claim on the entry that was peeked at. On a cluster the take may find another entry, or none. */
+static enum walrus_code claim_locked(struct consumer *consumer, const struct consumer_reader *reader,
+                                     struct walrus_entries *entries, bool *taken, struct walrus_error *error)
+{
+    const struct walrus_read_limits one = {.max_entries = 1};
+    if (service_lookups_wait(consumer->log)) {
+        end_claim_locked(consumer);
+        enum walrus_code code = service_cursor_take(consumer->cursor, &one, 0, 0, entries, error);
+        if (code != WALRUS_OK || entries->count == 0) {
+            return code;
+        }
+        consumer->holds_claimed = true;
+    }
+    consumer->claimant = reader->file;
+    consumer->claimed_sequence = entries->items[0].sequence;
+    return is_too_large(reader, &entries->items[0]) ? WALRUS_OK : acknowledge_claimed_locked(consumer, taken, error);
+}
+
 enum walrus_code consumer_take_fitting(struct consumer *consumer, const struct consumer_reader *reader,
                                        struct walrus_entries *entries, bool *taken, bool *too_large,
                                        struct walrus_error *error)
@@ -576,8 +642,7 @@ enum walrus_code consumer_take_fitting(struct consumer *consumer, const struct c
         code = service_cursor_read(consumer->cursor, &one, WALRUS_PEEK, entries, error);
         if (code == WALRUS_OK && entries->count > 0) {
             if (is_too_large(reader, &entries->items[0])) {
-                consumer->claimant = reader->file;
-                consumer->claimed_sequence = entries->items[0].sequence;
+                code = claim_locked(consumer, reader, entries, taken, error);
             } else {
                 code = service_cursor_read(consumer->cursor, &fitting, 0, entries, error);
                 *taken = code == WALRUS_OK && entries->count > 0;
@@ -599,7 +664,9 @@ enum walrus_code consumer_take_claimed(struct consumer *consumer, const struct o
     *taken = false;
     pthread_mutex_lock(&consumer->mutex);
     prepare_taking_locked(consumer);
-    if (consumer->claimant == holder) {
+    if (consumer->claimant == holder && consumer->holds_claimed) {
+        code = acknowledge_claimed_locked(consumer, taken, error);
+    } else if (consumer->claimant == holder) {
         /* A client of the control socket knows of no claim, and may have been faster. */
         code = service_cursor_read(consumer->cursor, &one, WALRUS_PEEK, &entries, error);
         if (code == WALRUS_OK && entries.count > 0 && entries.items[0].sequence == consumer->claimed_sequence) {

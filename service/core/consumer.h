@@ -2,7 +2,8 @@
  * consumer.h - what the handles that consume one topic share: its cursor, and who is in the middle of an entry.
  *
  * Entries larger than a reader's buffer leave in pieces, and their cursor moves with the last piece. In between, the
- * handle has a claim: others find nothing rather than the same entry, and are woken when it ends.
+ * handle has a claim: others find nothing rather than the same entry, and are woken when it ends. Consumers on other
+ * nodes know of no claim, so on a cluster the claimed entry is also taken.
  *
  * At least once, the cursor must not become durable behind entries that are on their way: should the daemon be killed
  * then, they would never come again. So whoever may make it durable has the consumer locked (readers of the mount, who
@@ -134,7 +135,12 @@ enum walrus_code consumer_take_one(struct consumer *consumer, const struct consu
 /* The last piece is in the last answer that this thread gave; `answered` false: nobody is to see it. Needs no lock. */
 void consumer_end_part(struct consumer_part *part, bool answered);
 
-/* As above, through a cursor handle of the holder's own, which is to acknowledge it (service_cursor_take()). */
+/* For a restart: ends a part without acknowledging it or counting its delivery; and takes it again afterwards. */
+void consumer_abandon_part(struct consumer_part *part);
+enum walrus_code consumer_restore_part(struct consumer *consumer, uint64_t sequence, struct consumer_part **part,
+                                       struct walrus_error *error);
+
+/* As consumer_take_one(), through a cursor handle of the holder's own, which is to acknowledge it (service_cursor_take()). */
 enum walrus_code consumer_take_held(struct consumer *consumer, const struct open_file *holder,
                                     struct service_cursor *cursor, struct walrus_entries *entries,
                                     struct walrus_error *error);

@@ -55,6 +55,12 @@ static enum walrus_code close_holder(struct holder *holder, struct walrus_error 
     return code;
 }
 
+/* The engine has 64 bits for it. The multiplier spreads the sessions, so that their ranges of numbers lie far apart. */
+static uint64_t engine_id(struct holder_id id)
+{
+    return (id.session * UINT64_C(0x9e3779b97f4a7c15) + id.number) | (UINT64_C(1) << 63);
+}
+
 static enum walrus_code add(struct holder_table *table, struct holder *holder, struct walrus_error *error)
 {
     enum walrus_code code = WALRUS_OK;
@@ -87,8 +93,10 @@ enum walrus_code holders_open(struct holder_table *table, const struct mutation 
     enum walrus_code code =
         walrus_cursor_open(topic, open->name, open->has_consistency ? &open->consistency : NULL, &opened, error);
     holder->cursor = opened;
-    if (code == WALRUS_OK)
+    if (code == WALRUS_OK) {
+        walrus_cursor_set_holder(opened, engine_id(holder->id));
         code = add(table, holder, error);
+    }
     if (code == WALRUS_OK)
         *cursor = opened;
     else
@@ -136,7 +144,7 @@ enum walrus_code holders_end_session(struct holder_table *table, uint64_t sessio
     return first_failure;
 }
 
-enum walrus_code holders_enter(struct holder_table *table, struct holder_id id, struct walrus_cursor **cursor,
+enum walrus_code holders_enter(struct holder_table *table, struct holder_id id, struct holder_view *view,
                                struct walrus_error *error)
 {
     pthread_rwlock_rdlock(&table->lock);
@@ -146,7 +154,7 @@ enum walrus_code holders_enter(struct holder_table *table, struct holder_id id, 
         return service_fail(error, WALRUS_E_DELETED, ESTALE,
                             "the cursor was closed because its session ended; open it again");
     }
-    *cursor = holder->cursor;
+    *view = (struct holder_view){holder->cursor, holder->topic, holder->topic_id, holder->group};
     return WALRUS_OK;
 }
 

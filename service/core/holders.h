@@ -10,7 +10,10 @@ struct holder_table *holders_create(void);
 /* Closes the handles that are still open. NULL is allowed. */
 void holders_destroy(struct holder_table *table);
 
-/* Executes MUTATION_CURSOR_OPEN on `topic`, and gives the engine's handle. WALRUS_E_EXISTS if the id is in use. */
+/*
+ * Executes MUTATION_CURSOR_OPEN on `topic`, and gives the engine's handle. WALRUS_E_EXISTS if the id is in use. The
+ * handle gets an id for walrus_consumers_export() that is the same on every replica.
+ */
 enum walrus_code holders_open(struct holder_table *table, const struct mutation *open, struct walrus_topic *topic,
                               struct walrus_cursor **cursor, struct walrus_error *error);
 
@@ -21,11 +24,18 @@ enum walrus_code holders_close(struct holder_table *table, struct holder_id id, 
 enum walrus_code holders_end_session(struct holder_table *table, uint64_t session, uint64_t *closed,
                                      struct walrus_error *error);
 
+struct holder_view {
+    struct walrus_cursor *cursor;
+    struct walrus_topic *topic; /* kept open by `cursor` */
+    uint64_t topic_id;
+    const char *group;
+};
+
 /*
  * Finds a handle, and keeps all handles from being opened or closed until holders_leave(). WALRUS_E_DELETED, with
  * nothing to leave, if there is none.
  */
-enum walrus_code holders_enter(struct holder_table *table, struct holder_id id, struct walrus_cursor **cursor,
+enum walrus_code holders_enter(struct holder_table *table, struct holder_id id, struct holder_view *view,
                                struct walrus_error *error);
 void holders_leave(struct holder_table *table);
 

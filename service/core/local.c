@@ -126,8 +126,11 @@ static enum walrus_code read_stream(struct service_topic *topic, struct walrus_p
 static enum walrus_code enter_cursor(const struct service_cursor *cursor, struct walrus_cursor **engine,
                                      struct walrus_error *error)
 {
-    *engine = cursor->engine;
-    return *engine != NULL ? WALRUS_OK : holders_enter(cursor->service->holders, cursor->holder, engine, error);
+    struct holder_view holder = {.cursor = cursor->engine};
+    enum walrus_code code =
+        holder.cursor != NULL ? WALRUS_OK : holders_enter(cursor->service->holders, cursor->holder, &holder, error);
+    *engine = holder.cursor;
+    return code;
 }
 
 static enum walrus_code leave_cursor(const struct service_cursor *cursor, enum walrus_code code)

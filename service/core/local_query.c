@@ -2,9 +2,9 @@
 #include "service/core/local.h"
 
 #include <errno.h>
-#include <string.h>
 #include <sys/statvfs.h>
 
+#include "service/core/holders.h"
 #include "service/core/last_consumers.h"
 
 static enum walrus_code give_row(const struct query *query, enum walrus_code code, const void *row)
@@ -58,26 +58,6 @@ static enum walrus_code open_if_topic(struct service *service, const char *name,
     return code;
 }
 
-enum walrus_code local_topic_reports(struct service *service, char *const *names, size_t count,
-                                     const struct service_report_reader *reader, struct walrus_error *error)
-{
-    enum walrus_code code = WALRUS_OK;
-    for (size_t i = 0; i < count && code == WALRUS_OK; i++) {
-        struct walrus_topic_info info;
-        struct walrus_topic *topic;
-        code = open_if_topic(service, names[i], &topic, error);
-        if (topic == NULL)
-            continue;
-        code = walrus_topic_info(topic, &info, error);
-        if (code == WALRUS_OK) {
-            reader->topic(names[i], &info, reader->context);
-            code = walrus_cursor_list(topic, reader->cursor, reader->context, error);
-        }
-        walrus_topic_close(topic);
-    }
-    return code;
-}
-
 struct report_walk {
     struct service *service;
     const struct query *query;
@@ -87,15 +67,29 @@ struct report_walk {
     bool ended;
 };
 
-static int report_cursor(const struct walrus_cursor_info *cursor, void *context)
+static int report_cursor(const struct walrus_cursor_info *cursor, const struct walrus_queue_info *queue, void *context)
 {
     struct report_walk *walk = context;
-    if (walk->query->name != NULL && strcmp(walk->query->name, cursor->group) != 0)
-        return 0;
     walk->report.cursor = *cursor;
+    walk->report.queue = *queue;
     walk->report.last_consumer = last_consumers_get(walk->service->last_consumers, walk->report.topic, cursor->group);
     walk->ended = walk->query->visit(&walk->report, walk->query->context) != 0;
     return walk->ended;
+}
+
+static enum walrus_code report_group(struct report_walk *walk, struct walrus_topic *topic, const char *group)
+{
+    struct walrus_cursor_info cursor;
+    struct walrus_queue_info queue;
+    struct walrus_error own;
+    enum walrus_code code = walrus_cursor_find(topic, group, &cursor, &queue, &own);
+    if (code == WALRUS_OK) {
+        cursor.group = group;
+        (void)report_cursor(&cursor, &queue, walk);
+    } else if (code != WALRUS_E_NOT_FOUND && walk->error != NULL) {
+        *walk->error = own;
+    }
+    return code == WALRUS_E_NOT_FOUND ? WALRUS_OK : code;
 }
 
 static enum walrus_code report_cursors(struct report_walk *walk, struct walrus_topic *topic)
@@ -106,7 +100,8 @@ static enum walrus_code report_cursors(struct report_walk *walk, struct walrus_t
         return code;
     walk->report.topic = walrus_topic_name(topic);
     walk->report.next_sequence = info.next_sequence;
-    return walrus_cursor_list(topic, report_cursor, walk, walk->error);
+    return walk->query->name != NULL ? report_group(walk, topic, walk->query->name)
+                                     : walrus_cursor_list_queues(topic, report_cursor, walk, walk->error);
 }
 
 static int report_node(const struct walrus_node *node, void *context)
@@ -129,12 +124,60 @@ static enum walrus_code cursor_reports(struct service *service, const struct que
     return code != WALRUS_OK ? code : walk.code;
 }
 
+static int pass_report(const void *row, void *context)
+{
+    return service_give_report(context, row);
+}
+
+enum walrus_code local_topic_reports(struct service *service, char *const *names, size_t count,
+                                     const struct service_report_reader *reader, struct walrus_error *error)
+{
+    const struct query query = {.visit = pass_report, .context = (void *)reader};
+    struct report_walk walk = {.service = service, .query = &query, .error = error};
+    enum walrus_code code = WALRUS_OK;
+    for (size_t i = 0; i < count && code == WALRUS_OK; i++) {
+        struct walrus_topic_info info;
+        struct walrus_topic *topic;
+        code = open_if_topic(service, names[i], &topic, error);
+        if (topic == NULL)
+            continue;
+        code = walrus_topic_info(topic, &info, error);
+        if (code == WALRUS_OK) {
+            reader->topic(names[i], &info, reader->context);
+            code = report_cursors(&walk, topic);
+        }
+        walrus_topic_close(topic);
+    }
+    return code;
+}
+
+/* ---- cursor handles ---------------------------------------------------------------------------------------------- */
+
+static enum walrus_code ask_holder(struct service *service, const struct query *query, struct walrus_error *error)
+{
+    struct walrus_cursor_info cursor;
+    struct walrus_queue_info queue = {0};
+    struct holder_view holder;
+    uint32_t deliveries = 0;
+    enum walrus_code code = holders_enter(service->holders, query->cursor->holder, &holder, error);
+    if (code != WALRUS_OK)
+        return code;
+    if (query->kind == QUERY_DELIVERIES)
+        code = walrus_cursor_deliveries(holder.cursor, query->numbers[0], &deliveries, error);
+    else /* a cursor that does not exist yet has missed nothing */
+        (void)walrus_cursor_find(holder.topic, holder.group, &cursor, &queue, NULL);
+    holders_leave(service->holders);
+    return code == WALRUS_OK ? give_number(query, query->kind == QUERY_DELIVERIES ? deliveries : queue.missed_entries)
+                             : code;
+}
+
 /* ---- all kinds --------------------------------------------------------------------------------------------------- */
 
 enum walrus_code local_query(struct service *service, struct query *query, struct walrus_error *error)
 {
     struct walrus_log *log = service->log;
     const uint64_t *numbers = query->numbers;
+    struct walrus_queue_settings settings;
     struct walrus_node node;
     switch (query->kind) {
     case QUERY_LOOKUP:
@@ -156,6 +199,13 @@ enum walrus_code local_query(struct service *service, struct query *query, struc
         return give_space(service, query, error);
     case QUERY_DELETED:
         return walrus_deleted_list(log, pass_deleted, query, error);
+    case QUERY_GROUP_QUEUE:
+        return give_row(query, walrus_group_get_queue(log, query->name, &settings, error), &settings);
+    case QUERY_DELIVERIES:
+    case QUERY_MISSED:
+        if (query->cursor == NULL)
+            break;
+        return ask_holder(service, query, error);
     case QUERY_RELEASE_MEMORY:
         walrus_log_release_memory(log);
         return WALRUS_OK;

@@ -1,5 +1,6 @@
 service_sources += files(
   'apply.c',
+  'apply_cursor.c',
   'consumer.c',
   'gate.c',
   'handover.c',
@@ -13,6 +14,7 @@ service_sources += files(
   'service.c',
   'service_change.c',
   'service_query.c',
+  'service_queue.c',
   'service_read.c',
   'submit.c',
 )

@@ -8,6 +8,8 @@ enum need {
     NEEDS_HOLDER = 1 << 1,
     NEEDS_NAME = 1 << 2,
     NEEDS_SETTINGS = 1 << 3,
+    NEEDS_QUEUE = 1 << 4,
+    NEEDS_OTHER_NAME = 1 << 5,
 };
 
 static const struct {
@@ -46,6 +48,14 @@ static const struct {
     [MUTATION_TOPIC_UNLINK] = {"unlink a topic", NEEDS_NAME, 0},
     [MUTATION_TOPIC_RESTORE] = {"restore a topic", 0, 0},
     [MUTATION_TOPIC_PURGE] = {"purge deleted topics", 0, 0},
+    [MUTATION_GROUP_SET_QUEUE] = {"configure a work queue", NEEDS_NAME | NEEDS_QUEUE, 0},
+    [MUTATION_TAKE_JOBS] = {"take jobs", NEEDS_HOLDER, WALRUS_NONBLOCK},
+    [MUTATION_REJECT] = {"reject jobs", NEEDS_HOLDER, 0},
+    [MUTATION_RELEASE] = {"release jobs", NEEDS_HOLDER, 0},
+    [MUTATION_DEAD_LETTER] = {"move a job to a dead-letter topic", NEEDS_HOLDER | NEEDS_OTHER_NAME, 0},
+    [MUTATION_CLAIM] = {"claim entries", NEEDS_HOLDER, 0},
+    [MUTATION_TAKE_MISSED] = {"count missed entries", NEEDS_HOLDER, 0},
+    [MUTATION_EXPIRE] = {"end expired leases", 0, 0},
 };
 
 _Static_assert(MUTATION_KIND_END <= 64, "listeners name kinds by the bits of one word");
@@ -63,16 +73,6 @@ static bool needs(enum mutation_kind kind, enum need need)
 const char *mutation_name(enum mutation_kind kind)
 {
     return is_kind(kind) ? kinds[kind].name : "make an unknown change";
-}
-
-bool mutation_has_topic(enum mutation_kind kind)
-{
-    return needs(kind, NEEDS_TOPIC);
-}
-
-bool mutation_has_holder(enum mutation_kind kind)
-{
-    return needs(kind, NEEDS_HOLDER);
 }
 
 uint32_t mutation_haste_flags(const struct mutation *mutation)
@@ -115,6 +115,10 @@ static const char *find_missing(const struct mutation *mutation)
         return "name";
     if (needs(mutation->kind, NEEDS_SETTINGS) && !mutation->has_settings)
         return "settings";
+    if (needs(mutation->kind, NEEDS_QUEUE) && !mutation->has_queue)
+        return "settings";
+    if (needs(mutation->kind, NEEDS_OTHER_NAME) && mutation->other_name == NULL)
+        return "name";
     if (mutation->kind == MUTATION_END_SESSION && mutation->holder.session == 0)
         return "session";
     return has_payloads(mutation) ? NULL : "data";
@@ -132,7 +136,9 @@ enum walrus_code mutation_check(const struct mutation *mutation, struct walrus_e
 void mutation_resolve(struct mutation *mutation, uint64_t time_ns)
 {
     mutation->stamp.time_ns = time_ns;
-    if (mutation->name != NULL) { /* only what has a name can create one */
+    /* Only these can create a name; the frequent kinds are spared two system calls. */
+    if (mutation->name != NULL || mutation->other_name != NULL || mutation->kind == MUTATION_TAKE_JOBS ||
+        mutation->kind == MUTATION_REJECT || mutation->kind == MUTATION_TOPIC_RESTORE) {
         mutation->stamp.uid = geteuid();
         mutation->stamp.gid = getegid();
     }

@@ -44,6 +44,14 @@ enum mutation_kind {
     MUTATION_TOPIC_UNLINK = 29,    /* name; number: 1 if it can be restored */
     MUTATION_TOPIC_RESTORE = 30,   /* name or id, other_name (the new name) or NULL */
     MUTATION_TOPIC_PURGE = 31,     /* name or NULL, id or 0; number purged */
+    MUTATION_GROUP_SET_QUEUE = 32, /* name, queue settings */
+    MUTATION_TAKE_JOBS = 33,       /* holder, limits, flags, queue settings if has_queue; entries, number moved */
+    MUTATION_REJECT = 34,          /* holder, sequence, count, queue settings if has_queue; number moved */
+    MUTATION_RELEASE = 35,         /* holder, sequence, count */
+    MUTATION_DEAD_LETTER = 36,     /* holder, sequence, other_name (the dead-letter topic) */
+    MUTATION_CLAIM = 37,           /* holder, sequence, count, lease_ms */
+    MUTATION_TAKE_MISSED = 38,     /* holder; number missed */
+    MUTATION_EXPIRE = 39,          /* nothing; ends the leases and job timeouts that are due */
     MUTATION_KIND_END
 };
 
@@ -87,6 +95,8 @@ struct mutation {
     uint64_t count;
     const struct walrus_slice *slices;
     const struct service_batch_entry *batch;
+    uint32_t max_deliveries;
+    bool has_queue; /* the queue settings are lease_ms, max_deliveries and other_name */
     bool has_settings;
     bool has_consistency;
     struct walrus_consistency consistency;
@@ -104,10 +114,6 @@ struct mutation {
 
 /* A short constant name for messages, for example "append". */
 const char *mutation_name(enum mutation_kind kind);
-
-/* What the kind works on. */
-bool mutation_has_topic(enum mutation_kind kind);
-bool mutation_has_holder(enum mutation_kind kind);
 
 /* The flags of the mutation that only say "do not wait". They are not encoded. */
 uint32_t mutation_haste_flags(const struct mutation *mutation);

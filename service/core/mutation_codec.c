@@ -48,6 +48,8 @@ static const struct number_field numbers[] = {
     NUMBER(stamp.gid),
     NUMBER(undo.time_ms),
     NUMBER(undo.bytes),
+    NUMBER(has_queue),
+    NUMBER(max_deliveries),
 };
 
 #define NUMBER_COUNT (sizeof numbers / sizeof numbers[0])

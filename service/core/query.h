@@ -19,6 +19,9 @@ enum query_kind {
     QUERY_RELEASE_MEMORY = 6, /* nothing; no rows */
     QUERY_SPACE = 7,          /* nothing; one struct service_space */
     QUERY_DELETED = 8,        /* nothing; struct walrus_deleted_topic */
+    QUERY_GROUP_QUEUE = 9,    /* name (NULL: "default"); one struct walrus_queue_settings */
+    QUERY_DELIVERIES = 10,    /* cursor, numbers (sequence); one uint64_t */
+    QUERY_MISSED = 11,        /* cursor; one uint64_t, which is not reset */
     QUERY_KIND_END
 };
 

@@ -254,20 +254,38 @@ enum walrus_code service_cursor_delete(struct service_topic *topic, const char *
 enum walrus_code service_cursors_forget_damaged(struct service *service, uint64_t *forgotten,
                                                 struct walrus_error *error);
 
-/* ---- reports on many topics -------------------------------------------------------------------------------------- */
+/* ---- work queues ------------------------------------------------------------------------------------------------- */
 
-struct service_report_reader {
-    void (*topic)(const char *name, const struct walrus_topic_info *info, void *context);
-    service_cursor_visitor *cursor;
-    void *context;
-};
+enum walrus_code service_group_set_queue(struct service *service, const char *group,
+                                         const struct walrus_queue_settings *settings, struct walrus_error *error);
+enum walrus_code service_group_get_queue(struct service *service, const char *group,
+                                         struct walrus_queue_settings *settings, struct walrus_error *error);
+
+/* After a failure, a remote service reports 0 dead letters. Listeners hear of dead letters as a MUTATION_APPEND. */
+enum walrus_code service_cursor_take_jobs(struct service_cursor *cursor, const struct walrus_read_limits *limits,
+                                          unsigned flags, const struct walrus_queue_settings *settings,
+                                          struct walrus_entries *entries, uint64_t *dead_letters,
+                                          struct walrus_error *error);
+enum walrus_code service_cursor_reject(struct service_cursor *cursor, uint64_t sequence, uint64_t count,
+                                       const struct walrus_queue_settings *settings, uint64_t *dead_letters,
+                                       struct walrus_error *error);
+enum walrus_code service_cursor_dead_letter(struct service_cursor *cursor, uint64_t sequence, const char *dead_letter,
+                                            struct walrus_error *error);
+enum walrus_code service_cursor_deliveries(struct service_cursor *cursor, uint64_t sequence, uint32_t *deliveries,
+                                           struct walrus_error *error);
+enum walrus_code service_cursor_release(struct service_cursor *cursor, uint64_t sequence, uint64_t count,
+                                        struct walrus_error *error);
+enum walrus_code service_cursor_claim(struct service_cursor *cursor, uint64_t sequence, uint64_t count,
+                                      uint32_t job_timeout_ms, struct walrus_error *error);
 
 /*
- * For each name in turn, calls reader->topic() and then reader->cursor() for each cursor of that topic. Skips names
- * that are not topics. A remote service sends one request for all names.
+ * Listeners in the process that holds the log hear of MUTATION_TAKE_MISSED only if entries were missed. They get the
+ * topic, the group in `name`, and the number in `count`.
  */
-enum walrus_code service_topic_reports(struct service *service, char *const *names, size_t count,
-                                       const struct service_report_reader *reader, struct walrus_error *error);
+enum walrus_code service_cursor_missed(struct service_cursor *cursor, uint64_t *missed_entries,
+                                       struct walrus_error *error);
+
+/* ---- reports on many topics -------------------------------------------------------------------------------------- */
 
 #define SERVICE_PROGRAM_MAX 64 /* bytes of a program's name, with its NUL */
 
@@ -297,6 +315,20 @@ struct service_cursor_report {
 
 typedef int service_report_visitor(const struct service_cursor_report *report, void *context);
 
+struct service_report_reader {
+    void (*topic)(const char *name, const struct walrus_topic_info *info, void *context);
+    service_cursor_visitor *cursor;
+    void *context;
+    service_report_visitor *report; /* if not NULL, called instead of `cursor` */
+};
+
+/*
+ * For each name in turn, calls reader->topic() and then reader->cursor() for each cursor of that topic. Skips names
+ * that are not topics. A remote service sends one request for all names.
+ */
+enum walrus_code service_topic_reports(struct service *service, char *const *names, size_t count,
+                                       const struct service_report_reader *reader, struct walrus_error *error);
+
 /*
  * Calls `visit` for each cursor of `group` (NULL: of every group) on every topic, in no order. Takes time linear in the
  * number of topics and cursors, and one request on a remote service. A non-zero return ends the walk.
@@ -307,6 +339,13 @@ enum walrus_code service_cursor_reports(struct service *service, const char *gro
 /* As service_cursor_reports(), for all cursors of one topic. */
 enum walrus_code service_topic_cursor_reports(struct service_topic *topic, service_report_visitor *visit, void *context,
                                               struct walrus_error *error);
+
+/*
+ * The report on one cursor (`group` NULL: "default"), in a time that does not depend on the number of groups. Its
+ * pointers are the topic's name and `group`. WALRUS_E_NOT_FOUND if there is no such cursor.
+ */
+enum walrus_code service_cursor_find(struct service_topic *topic, const char *group,
+                                     struct service_cursor_report *report, struct walrus_error *error);
 
 /* ---- named requests ---------------------------------------------------------------------------------------------- */
 

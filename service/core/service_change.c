@@ -237,14 +237,6 @@ static const char *name_or_default(const char *group)
     return group != NULL ? group : "default";
 }
 
-static enum walrus_code submit_held(struct service_cursor *cursor, struct mutation *mutation,
-                                    struct walrus_error *error)
-{
-    mutation->holder = cursor->holder;
-    mutation->cursor = cursor;
-    return service_submit(cursor->service, mutation, error);
-}
-
 enum walrus_code service_cursor_open(struct service_topic *topic, const char *group,
                                      const struct walrus_consistency *consistency, struct service_cursor **cursor,
                                      struct walrus_error *error)
@@ -257,7 +249,7 @@ enum walrus_code service_cursor_open(struct service_topic *topic, const char *gr
     *made = (struct service_cursor){.service = service,
                                     .holder = {.session = service->session, .number = ++service->last_holder_number}};
     set_consistency(&open, consistency);
-    enum walrus_code code = submit_held(made, &open, error);
+    enum walrus_code code = service_submit_held(made, &open, error);
     if (code == WALRUS_OK)
         *cursor = made;
     else
@@ -269,7 +261,7 @@ enum walrus_code service_cursor_close(struct service_cursor *cursor, struct walr
 {
     if (cursor == NULL)
         return WALRUS_OK;
-    enum walrus_code code = submit_held(cursor, &(struct mutation){.kind = MUTATION_CURSOR_CLOSE}, error);
+    enum walrus_code code = service_submit_held(cursor, &(struct mutation){.kind = MUTATION_CURSOR_CLOSE}, error);
     free(cursor);
     return code;
 }
@@ -289,7 +281,7 @@ enum walrus_code service_cursor_read(struct service_cursor *cursor, const struct
     if ((flags & WALRUS_PEEK) != 0)
         return cursor->service->backend->reads->cursor_peek(cursor, limits, flags, entries, error);
     struct mutation read = {.kind = MUTATION_CURSOR_READ, .limits = *limits, .flags = flags, .result.entries = entries};
-    return submit_held(cursor, &read, error);
+    return service_submit_held(cursor, &read, error);
 }
 
 enum walrus_code service_cursor_take(struct service_cursor *cursor, const struct walrus_read_limits *limits,
@@ -303,26 +295,26 @@ enum walrus_code service_cursor_take(struct service_cursor *cursor, const struct
                             .flags = flags,
                             .lease_ms = lease_ms,
                             .result.entries = entries};
-    return submit_held(cursor, &take, error);
+    return service_submit_held(cursor, &take, error);
 }
 
 enum walrus_code service_cursor_acknowledge(struct service_cursor *cursor, uint64_t sequence, uint64_t count,
                                             struct walrus_error *error)
 {
     struct mutation acknowledge = {.kind = MUTATION_ACKNOWLEDGE, .sequence = sequence, .count = count};
-    return submit_held(cursor, &acknowledge, error);
+    return service_submit_held(cursor, &acknowledge, error);
 }
 
 enum walrus_code service_cursor_give_back(struct service_cursor *cursor, uint64_t sequence, uint64_t count,
                                           struct walrus_error *error)
 {
     struct mutation give_back = {.kind = MUTATION_GIVE_BACK, .sequence = sequence, .count = count};
-    return submit_held(cursor, &give_back, error);
+    return service_submit_held(cursor, &give_back, error);
 }
 
 enum walrus_code service_cursor_set(struct service_cursor *cursor, uint64_t sequence, struct walrus_error *error)
 {
-    return submit_held(cursor, &(struct mutation){.kind = MUTATION_CURSOR_SET, .sequence = sequence}, error);
+    return service_submit_held(cursor, &(struct mutation){.kind = MUTATION_CURSOR_SET, .sequence = sequence}, error);
 }
 
 enum walrus_code service_cursor_skip_damage(struct service_cursor *cursor, uint64_t *skipped_entries,
@@ -330,7 +322,7 @@ enum walrus_code service_cursor_skip_damage(struct service_cursor *cursor, uint6
 {
     struct mutation skip = {.kind = MUTATION_CURSOR_SKIP};
     skip.result.number = skipped_entries;
-    return submit_held(cursor, &skip, error);
+    return service_submit_held(cursor, &skip, error);
 }
 
 enum walrus_code service_cursor_delete(struct service_topic *topic, const char *group, struct walrus_error *error)

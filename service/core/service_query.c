@@ -29,8 +29,8 @@ static int copy_row(const void *row, void *context)
     return 1;
 }
 
-static enum walrus_code ask_row(struct service *service, struct query query, void *row, size_t bytes,
-                                struct walrus_error *error)
+enum walrus_code service_query_row(struct service *service, struct query query, void *row, size_t bytes,
+                                   struct walrus_error *error)
 {
     struct row_copy copy = {.to = row, .bytes = bytes};
     query.visit = copy_row;
@@ -43,7 +43,8 @@ enum walrus_code service_lookup(struct service *service, const char *name, struc
 {
     enum walrus_code code = service_barrier(service, BARRIER_NAMES, error);
     if (code == WALRUS_OK)
-        code = ask_row(service, (struct query){.kind = QUERY_LOOKUP, .name = name}, node, sizeof *node, error);
+        code =
+            service_query_row(service, (struct query){.kind = QUERY_LOOKUP, .name = name}, node, sizeof *node, error);
     if (code == WALRUS_OK)
         node->name = NULL;
     return code;
@@ -54,7 +55,7 @@ uint64_t service_stream_after(const struct service_topic *topic, uint64_t offset
 {
     const struct query query = {.kind = QUERY_STREAM_AFTER, .topic = topic, .numbers = {offset, bytes}};
     uint64_t after = offset + bytes;
-    (void)ask_row(topic->service, query, &after, sizeof after, NULL);
+    (void)service_query_row(topic->service, query, &after, sizeof after, NULL);
     return after;
 }
 
@@ -62,15 +63,16 @@ uint64_t service_stream_gone(const struct service_topic *topic, uint64_t from, u
 {
     const struct query query = {.kind = QUERY_STREAM_GONE, .topic = topic, .numbers = {from, to}};
     uint64_t gone = 0;
-    (void)ask_row(topic->service, query, &gone, sizeof gone, NULL);
+    (void)service_query_row(topic->service, query, &gone, sizeof gone, NULL);
     return gone;
 }
 
 enum walrus_code service_space_info(struct service *service, struct service_space *space, struct walrus_error *error)
 {
     enum walrus_code code = service_barrier(service, BARRIER_FIGURES, error);
-    return code == WALRUS_OK ? ask_row(service, (struct query){.kind = QUERY_SPACE}, space, sizeof *space, error)
-                             : code;
+    return code == WALRUS_OK
+               ? service_query_row(service, (struct query){.kind = QUERY_SPACE}, space, sizeof *space, error)
+               : code;
 }
 
 enum walrus_code service_undo_info(struct service *service, struct walrus_undo_info *info, struct walrus_error *error)
@@ -84,7 +86,7 @@ enum walrus_code service_undo_info(struct service *service, struct walrus_undo_i
 
 void service_log_release_memory(struct service *service)
 {
-    (void)ask_row(service, (struct query){.kind = QUERY_RELEASE_MEMORY}, NULL, 0, NULL);
+    (void)service_query_row(service, (struct query){.kind = QUERY_RELEASE_MEMORY}, NULL, 0, NULL);
 }
 
 /* ---- many rows --------------------------------------------------------------------------------------------------- */

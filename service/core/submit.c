@@ -65,6 +65,14 @@ enum walrus_code service_submit(struct service *service, struct mutation *mutati
     return mutation->result.code;
 }
 
+enum walrus_code service_submit_held(struct service_cursor *cursor, struct mutation *mutation,
+                                     struct walrus_error *error)
+{
+    mutation->holder = cursor->holder;
+    mutation->cursor = cursor;
+    return service_submit(cursor->service, mutation, error);
+}
+
 /* ---- appending in two steps -------------------------------------------------------------------------------------- */
 
 /* The engine does not see this struct walrus_pending, so its pointer can carry the mutation to the second step. */

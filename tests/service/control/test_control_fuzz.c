@@ -107,6 +107,7 @@ static const char *const shapes[CONTROL_CALL_END] = {
     [CONTROL_QUERY] = "fhkTnn",
     [CONTROL_REQUEST] = "tp",
     [CONTROL_TOPIC_WATCH] = "h",
+    [CONTROL_FULL_REPORTS] = "t",
 };
 
 static uint64_t any_number(struct random_source *seed)

@@ -1,0 +1,140 @@
+#include "service/core/apply_cursor.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "service/core/holders.h"
+
+/* Sets `*settings` to `room`, or to NULL if the mutation has no settings. */
+static enum walrus_code queue_of(const struct mutation *mutation, struct walrus_queue_settings *room,
+                                 const struct walrus_queue_settings **settings)
+{
+    const char *dead_letter = mutation->other_name != NULL ? mutation->other_name : "";
+    size_t name_bytes = strlen(dead_letter) + 1;
+    *settings = NULL;
+    if (!mutation->has_queue)
+        return WALRUS_OK;
+    if (name_bytes > sizeof room->dead_letter)
+        return service_fail(mutation->result.error, WALRUS_E_INVALID, EINVAL,
+                            "the name of the dead-letter topic is too long");
+    room->job_timeout_ms = mutation->lease_ms;
+    room->max_deliveries = mutation->max_deliveries;
+    memcpy(room->dead_letter, dead_letter, name_bytes);
+    *settings = room;
+    return WALRUS_OK;
+}
+
+enum walrus_code apply_group_queue(struct walrus_log *log, const struct mutation *mutation)
+{
+    struct walrus_queue_settings room = {0};
+    const struct walrus_queue_settings *settings;
+    enum walrus_code code = queue_of(mutation, &room, &settings);
+    return code == WALRUS_OK ? walrus_group_set_queue(log, mutation->name, &room, mutation->result.error) : code;
+}
+
+static enum walrus_code take_or_reject(const struct mutation *mutation, struct walrus_cursor *cursor,
+                                       struct walrus_entries *entries, uint64_t *moved)
+{
+    struct walrus_error *error = mutation->result.error;
+    struct walrus_queue_settings room;
+    const struct walrus_queue_settings *settings;
+    enum walrus_code code = queue_of(mutation, &room, &settings);
+    if (code != WALRUS_OK)
+        return code;
+    if (mutation->kind == MUTATION_TAKE_JOBS)
+        return walrus_cursor_take_jobs(cursor, &mutation->limits, mutation->flags, settings, entries, moved, error);
+    return walrus_cursor_reject(cursor, mutation->sequence, mutation->count, settings, moved, error);
+}
+
+static enum walrus_code change_cursor(const struct mutation *mutation, struct walrus_cursor *cursor,
+                                      struct walrus_entries *entries, uint64_t *affected)
+{
+    struct walrus_error *error = mutation->result.error;
+    enum walrus_code code;
+    switch (mutation->kind) {
+    case MUTATION_CURSOR_READ:
+        return walrus_cursor_read(cursor, &mutation->limits, mutation->flags, entries, error);
+    case MUTATION_CURSOR_TAKE:
+        return walrus_cursor_take(cursor, &mutation->limits, mutation->flags, mutation->lease_ms, entries, error);
+    case MUTATION_ACKNOWLEDGE:
+        return walrus_cursor_acknowledge(cursor, mutation->sequence, mutation->count, error);
+    case MUTATION_GIVE_BACK:
+        return walrus_cursor_give_back(cursor, mutation->sequence, mutation->count, error);
+    case MUTATION_RELEASE:
+        return walrus_cursor_release(cursor, mutation->sequence, mutation->count, error);
+    case MUTATION_CLAIM:
+        return walrus_cursor_claim(cursor, mutation->sequence, mutation->count, mutation->lease_ms, error);
+    case MUTATION_CURSOR_SET:
+        return walrus_cursor_set(cursor, mutation->sequence, error);
+    case MUTATION_CURSOR_SKIP:
+        return walrus_cursor_skip_damage(cursor, mutation->result.number, error);
+    case MUTATION_TAKE_JOBS:
+    case MUTATION_REJECT:
+        code = take_or_reject(mutation, cursor, entries, affected);
+        break;
+    case MUTATION_DEAD_LETTER:
+        code = walrus_cursor_dead_letter(cursor, mutation->sequence, mutation->other_name, error);
+        *affected = code == WALRUS_OK;
+        break;
+    case MUTATION_TAKE_MISSED:
+        code = walrus_cursor_missed(cursor, affected, error);
+        break;
+    default:
+        return service_fail(error, WALRUS_E_INVALID, EINVAL, "cannot %s on a cursor", mutation_name(mutation->kind));
+    }
+    if (mutation->result.number != NULL)
+        *mutation->result.number = *affected;
+    return code;
+}
+
+enum walrus_code apply_to_cursor(struct service *service, const struct mutation *mutation, uint64_t *affected)
+{
+    struct walrus_entries *entries = mutation->result.entries;
+    struct holder_view holder;
+    if (mutation->cursor != NULL && mutation->cursor->engine != NULL)
+        return change_cursor(mutation, mutation->cursor->engine, entries, affected);
+    enum walrus_code code = holders_enter(service->holders, mutation->holder, &holder, mutation->result.error);
+    if (code != WALRUS_OK)
+        return code;
+    struct walrus_entries unwanted = {0};
+    code = change_cursor(mutation, holder.cursor, entries != NULL ? entries : &unwanted, affected);
+    holders_leave(service->holders);
+    walrus_entries_free(&unwanted);
+    return code;
+}
+
+static void tell_dead_letters(struct service *service, const struct mutation *mutation, const char *group)
+{
+    struct walrus_queue_settings settings;
+    struct walrus_node node;
+    const char *name = mutation->other_name;
+    if (mutation->kind != MUTATION_DEAD_LETTER && !mutation->has_queue)
+        name = walrus_group_get_queue(service->log, group, &settings, NULL) == WALRUS_OK ? settings.dead_letter : NULL;
+    if (name != NULL && walrus_lookup(service->log, name, &node, NULL) == WALRUS_OK) {
+        struct service_topic topic = {.id = node.id, .name = name};
+        service_tell_applied(service, &(struct mutation){.kind = MUTATION_APPEND, .topic = &topic});
+    }
+}
+
+void tell_affected(struct service *service, const struct mutation *mutation, uint64_t affected)
+{
+    char topic_name[WALRUS_NAME_MAX + 1];
+    char group[WALRUS_NAME_COMPONENT_MAX + 1];
+    struct holder_view holder;
+    if (holders_enter(service->holders, mutation->holder, &holder, NULL) != WALRUS_OK)
+        return;
+    /* Copied, so that listeners run without the table's lock. */
+    struct service_topic topic = {.id = holder.topic_id, .name = topic_name};
+    (void)snprintf(topic_name, sizeof topic_name, "%s", walrus_topic_name(holder.topic));
+    (void)snprintf(group, sizeof group, "%s", holder.group);
+    holders_leave(service->holders);
+    if (mutation->kind == MUTATION_TAKE_MISSED)
+        service_tell_applied(service, &(struct mutation){.kind = MUTATION_TAKE_MISSED,
+                                                         .holder = mutation->holder,
+                                                         .topic = &topic,
+                                                         .name = group,
+                                                         .count = affected});
+    else
+        tell_dead_letters(service, mutation, group);
+}

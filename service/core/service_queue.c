@@ -1,0 +1,136 @@
+/* service_queue.c - the calls of service.h for work queues. */
+#include "service/core/backend.h"
+
+#include <errno.h>
+#include <string.h>
+
+static enum walrus_code set_queue(struct mutation *mutation, const struct walrus_queue_settings *settings,
+                                  struct walrus_error *error)
+{
+    if (settings == NULL)
+        return WALRUS_OK;
+    if (memchr(settings->dead_letter, '\0', sizeof settings->dead_letter) == NULL)
+        return service_fail(error, WALRUS_E_INVALID, EINVAL, "the name of the dead-letter topic is too long");
+    mutation->has_queue = true;
+    mutation->lease_ms = settings->job_timeout_ms;
+    mutation->max_deliveries = settings->max_deliveries;
+    mutation->other_name = settings->dead_letter;
+    return WALRUS_OK;
+}
+
+enum walrus_code service_group_set_queue(struct service *service, const char *group,
+                                         const struct walrus_queue_settings *settings, struct walrus_error *error)
+{
+    struct mutation set = {.kind = MUTATION_GROUP_SET_QUEUE, .name = group != NULL ? group : "default"};
+    enum walrus_code code = set_queue(&set, settings, error);
+    return code == WALRUS_OK ? service_submit(service, &set, error) : code;
+}
+
+/* For the kinds that may move entries to a dead-letter topic. */
+static enum walrus_code submit_moving(struct service_cursor *cursor, struct mutation *mutation,
+                                      const struct walrus_queue_settings *settings, uint64_t *dead_letters,
+                                      struct walrus_error *error)
+{
+    if (dead_letters != NULL)
+        *dead_letters = 0;
+    mutation->result.number = dead_letters;
+    enum walrus_code code = set_queue(mutation, settings, error);
+    return code == WALRUS_OK ? service_submit_held(cursor, mutation, error) : code;
+}
+
+enum walrus_code service_cursor_take_jobs(struct service_cursor *cursor, const struct walrus_read_limits *limits,
+                                          unsigned flags, const struct walrus_queue_settings *settings,
+                                          struct walrus_entries *entries, uint64_t *dead_letters,
+                                          struct walrus_error *error)
+{
+    if (entries != NULL)
+        entries->count = 0;
+    if (limits == NULL || entries == NULL)
+        return service_fail(error, WALRUS_E_INVALID, EINVAL, "cannot take jobs: no limits or entries given");
+    struct mutation take = {.kind = MUTATION_TAKE_JOBS, .limits = *limits, .flags = flags, .result.entries = entries};
+    return submit_moving(cursor, &take, settings, dead_letters, error);
+}
+
+enum walrus_code service_cursor_reject(struct service_cursor *cursor, uint64_t sequence, uint64_t count,
+                                       const struct walrus_queue_settings *settings, uint64_t *dead_letters,
+                                       struct walrus_error *error)
+{
+    struct mutation reject = {.kind = MUTATION_REJECT, .sequence = sequence, .count = count};
+    return submit_moving(cursor, &reject, settings, dead_letters, error);
+}
+
+enum walrus_code service_cursor_release(struct service_cursor *cursor, uint64_t sequence, uint64_t count,
+                                        struct walrus_error *error)
+{
+    struct mutation release = {.kind = MUTATION_RELEASE, .sequence = sequence, .count = count};
+    return service_submit_held(cursor, &release, error);
+}
+
+enum walrus_code service_cursor_dead_letter(struct service_cursor *cursor, uint64_t sequence, const char *dead_letter,
+                                            struct walrus_error *error)
+{
+    struct mutation move = {.kind = MUTATION_DEAD_LETTER, .sequence = sequence, .other_name = dead_letter};
+    return service_submit_held(cursor, &move, error);
+}
+
+enum walrus_code service_cursor_claim(struct service_cursor *cursor, uint64_t sequence, uint64_t count,
+                                      uint32_t job_timeout_ms, struct walrus_error *error)
+{
+    struct mutation claim = {.kind = MUTATION_CLAIM, .sequence = sequence, .count = count, .lease_ms = job_timeout_ms};
+    return service_submit_held(cursor, &claim, error);
+}
+
+enum walrus_code service_cursor_missed(struct service_cursor *cursor, uint64_t *missed_entries,
+                                       struct walrus_error *error)
+{
+    /* Consumers ask after every read, and the answer is nearly always 0. Only another answer needs a mutation. */
+    if (!cursor->service->backend->applies_inline) {
+        const struct query query = {.kind = QUERY_MISSED, .cursor = cursor};
+        enum walrus_code code =
+            service_query_row(cursor->service, query, missed_entries, sizeof *missed_entries, error);
+        if (code != WALRUS_OK || *missed_entries == 0)
+            return code;
+    }
+    struct mutation reset = {.kind = MUTATION_TAKE_MISSED};
+    reset.result.number = missed_entries;
+    return service_submit_held(cursor, &reset, error);
+}
+
+enum walrus_code service_cursor_deliveries(struct service_cursor *cursor, uint64_t sequence, uint32_t *deliveries,
+                                           struct walrus_error *error)
+{
+    const struct query query = {.kind = QUERY_DELIVERIES, .cursor = cursor, .numbers = {sequence}};
+    uint64_t count = 0;
+    enum walrus_code code = service_query_row(cursor->service, query, &count, sizeof count, error);
+    if (code == WALRUS_OK)
+        *deliveries = (uint32_t)count;
+    return code;
+}
+
+enum walrus_code service_group_get_queue(struct service *service, const char *group,
+                                         struct walrus_queue_settings *settings, struct walrus_error *error)
+{
+    const struct query query = {.kind = QUERY_GROUP_QUEUE, .name = group};
+    enum walrus_code code = service_barrier(service, BARRIER_FIGURES, error);
+    return code == WALRUS_OK ? service_query_row(service, query, settings, sizeof *settings, error) : code;
+}
+
+enum walrus_code service_cursor_find(struct service_topic *topic, const char *group,
+                                     struct service_cursor_report *report, struct walrus_error *error)
+{
+    const struct query query = {
+        .kind = QUERY_CURSOR_REPORTS, .topic = topic, .name = group != NULL ? group : "default"};
+    struct service_cursor_report found = {0};
+    enum walrus_code code = service_barrier(topic->service, BARRIER_FIGURES, error);
+    if (code == WALRUS_OK)
+        code = service_query_row(topic->service, query, &found, sizeof found, error);
+    if (code != WALRUS_OK)
+        return code;
+    if (found.topic == NULL)
+        return service_fail(error, WALRUS_E_NOT_FOUND, ENOENT, "group '%s' has no cursor on topic '%s'", query.name,
+                            topic->name);
+    *report = found;
+    report->topic = topic->name;
+    report->cursor.group = query.name;
+    return WALRUS_OK;
+}
