@@ -67,7 +67,9 @@ static enum walrus_code greet(struct connection *connection, struct walrus_error
     if (code != WALRUS_OK)
         return code;
     if (control_get_number(&connection->reply) != CONTROL_VERSION)
-        return service_fail(error, WALRUS_E_VERSION, EPROTO, "the daemon that holds the log is of another version");
+        return service_fail(
+            error, WALRUS_E_VERSION, EPROTO,
+            "the daemon uses another version of the control protocol; use the walrus that came with it");
     (void)control_get_text(&connection->reply);   /* its version */
     (void)control_get_number(&connection->reply); /* its process */
     if (connection->reply.left > 0)
@@ -240,7 +242,7 @@ static enum walrus_code broken(struct connection *connection, struct walrus_erro
 {
     connection->broken = true;
     if (failed == ENOMEM)
-        return service_fail(error, WALRUS_E_NO_MEMORY, ENOMEM, "no memory for the daemon's reply");
+        return service_fail_memory(error, "receive the daemon's reply");
     return service_fail(error, WALRUS_E_IO, failed, "the daemon that holds the log ended the connection: %s",
                            strerror(failed));
 }
@@ -263,7 +265,7 @@ static enum walrus_code exchange(struct connection *connection, enum control_cal
         return service_fail_memory(error, "send a request to the daemon");
     if (length > CONTROL_BODY_MAX)
         return service_fail(error, WALRUS_E_TOO_LARGE, EFBIG,
-                               "more than 1 GiB at once, the limit while a daemon holds the log");
+                            "cannot send more than 1 GiB at once to the daemon that holds the log; split the batch");
     header.body_bytes = (uint32_t)length;
     /* A daemon that refuses a request may end the connection before it has all of it, and its reply says why. */
     failed = send_request(connection, &header, payload, payload_count) ? 0 : errno;

@@ -22,8 +22,9 @@ static enum walrus_code call_hello(struct control_session *session, const struct
                                    struct walrus_error *error)
 {
     if (request->value != CONTROL_VERSION) {
-        return service_fail(error, WALRUS_E_VERSION, EPROTONOSUPPORT,
-                            "control socket: the daemon and this program are of different versions");
+        return service_fail(
+            error, WALRUS_E_VERSION, EPROTONOSUPPORT,
+            "the daemon uses another version of the control protocol; use the walrus that came with it");
     }
     session->greeted = true;
     control_put_number(&session->reply, CONTROL_VERSION);
@@ -147,11 +148,22 @@ static uint64_t monotonic_ms(void)
     return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
 }
 
+/* True if the server is being handed over. The call then gets no reply, and the successor makes it again. */
+static bool leaves_to_successor(struct control_session *session, enum control_call call)
+{
+    if (session->server->handing_over) {
+        session->unanswered.kind = call;
+    }
+    return session->unanswered.kind != 0;
+}
+
 /* As service_topic_wait(), and ends early when the client goes, or asks for something else. */
 static enum walrus_code wait_for(struct control_session *session, struct service_topic *topic, int wake_fd,
                                  uint64_t sequence, uint32_t timeout_ms, struct walrus_error *error)
 {
-    struct pollfd fds[2] = {{.fd = session->fd, .events = POLLIN | POLLRDHUP}, {.fd = wake_fd, .events = POLLIN}};
+    struct pollfd fds[3] = {{.fd = session->fd, .events = POLLIN | POLLRDHUP},
+                            {.fd = wake_fd, .events = POLLIN},
+                            {.fd = session->server->stop_fd, .events = POLLIN}};
     uint64_t end_ms = monotonic_ms() + timeout_ms;
     for (;;) {
         eventfd_t count;
@@ -160,8 +172,11 @@ static enum walrus_code wait_for(struct control_session *session, struct service
         if (code != WALRUS_E_TIMED_OUT || fds[0].revents != 0 || (timeout_ms != UINT32_MAX && now_ms >= end_ms)) {
             return code;
         }
+        if (fds[2].revents != 0) {
+            return leaves_to_successor(session, CONTROL_TOPIC_WAIT) ? WALRUS_OK : code;
+        }
         uint64_t left_ms = timeout_ms == UINT32_MAX ? 60 * 1000 : end_ms - now_ms;
-        if (poll(fds, 2, left_ms < 60 * 1000 ? (int)left_ms : 60 * 1000) > 0 && fds[1].revents != 0) {
+        if (poll(fds, 3, left_ms < 60 * 1000 ? (int)left_ms : 60 * 1000) > 0 && fds[1].revents != 0) {
             (void)eventfd_read(wake_fd, &count);
         }
     }
@@ -170,11 +185,16 @@ static enum walrus_code wait_for(struct control_session *session, struct service
 /* Sends an empty part of the reply at once and after each wake, until the client goes or asks for something else. */
 static enum walrus_code send_wakes(struct control_session *session, int wake_fd)
 {
-    struct pollfd fds[2] = {{.fd = session->fd, .events = POLLIN | POLLRDHUP}, {.fd = wake_fd, .events = POLLIN}};
+    struct pollfd fds[3] = {{.fd = session->fd, .events = POLLIN | POLLRDHUP},
+                            {.fd = wake_fd, .events = POLLIN},
+                            {.fd = session->server->stop_fd, .events = POLLIN}};
     eventfd_t count;
-    while (fds[0].revents == 0 && control_session_send_part(session)) {
-        (void)poll(fds, 2, -1);
+    while (fds[0].revents == 0 && fds[2].revents == 0 && control_session_send_part(session)) {
+        (void)poll(fds, 3, -1);
         (void)eventfd_read(wake_fd, &count);
+    }
+    if (fds[0].revents == 0) {
+        (void)leaves_to_successor(session, CONTROL_TOPIC_WATCH);
     }
     return WALRUS_OK;
 }
@@ -186,7 +206,9 @@ static enum walrus_code watch_topic(struct control_session *session, const struc
     struct service_watch *watch;
     int wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
     if (wake_fd < 0) {
-        return service_fail(error, WALRUS_E_NO_MEMORY, errno, "control socket: the daemon is short of descriptors");
+        return service_fail(
+            error, WALRUS_E_NO_MEMORY, errno,
+            "cannot wait for entries: the daemon is out of file descriptors; raise its limit (ulimit -n)");
     }
     enum walrus_code code = service_watch_create(topic->topic, wake_eventfd, &wake_fd, &watch, error);
     if (code == WALRUS_OK) {
@@ -225,15 +247,10 @@ static enum walrus_code call_append(struct control_session *session, const struc
     return code;
 }
 
-static enum walrus_code no_batch_memory(struct walrus_error *error)
-{
-    return service_fail(error, WALRUS_E_NO_MEMORY, ENOMEM,
-                        "control socket: the daemon is short of memory for the batch");
-}
-
 static enum walrus_code too_many(struct walrus_error *error)
 {
-    return service_fail(error, WALRUS_E_TOO_MANY, E2BIG, "append batch: more than 2000 entries");
+    return service_fail(error, WALRUS_E_TOO_MANY, E2BIG, "cannot append a batch of more than %u entries; split it",
+                        WALRUS_BATCH_ENTRIES_MAX);
 }
 
 static enum walrus_code call_append_batch(struct control_session *session, const struct control_request *request,
@@ -247,7 +264,7 @@ static enum walrus_code call_append_batch(struct control_session *session, const
     }
     struct walrus_slice *slices = calloc(batch.count + 1, sizeof *slices);
     if (slices == NULL) {
-        return no_batch_memory(error);
+        return control_fail_memory(error);
     }
     for (size_t i = 0; i < batch.count; i++) {
         (void)control_batch_next(&batch, &slices[i]);
@@ -272,7 +289,7 @@ static enum walrus_code call_append_topics(struct control_session *session, cons
     if (entries == NULL || receipts == NULL) {
         free(entries);
         free(receipts);
-        return no_batch_memory(error);
+        return control_fail_memory(error);
     }
     for (size_t i = 0; i < batch.count; i++) {
         struct walrus_slice payload;

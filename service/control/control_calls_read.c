@@ -4,7 +4,6 @@
  * A client that is killed must lose nothing that it consumed at least once: so CURSOR_READ of such a cursor takes
  * entries, and acknowledges them with the client's next call. What was on its way to a client that went is given back.
  */
-#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -14,7 +13,7 @@
 
 /* Copying many small ones costs less than having the kernel gather them; a single one, which may be large, is sent from
  * where it is. */
-void control_reply_entries(struct control_session *session)
+static void put_entries(struct control_session *session)
 {
     const struct walrus_entries *entries = &session->entries;
     control_put_entries(&session->reply, entries->items, entries->count);
@@ -52,7 +51,7 @@ enum walrus_code control_call_read_entries(struct control_session *session, cons
     if (code == WALRUS_OK) {
         control_put_number(&session->reply, topic->position.sequence);
         control_put_number(&session->reply, topic->position.offset);
-        control_reply_entries(session);
+        put_entries(session);
     }
     return code;
 }
@@ -90,6 +89,16 @@ enum walrus_code control_call_read_stream(struct control_session *session, const
 }
 
 /* ---- cursors ----------------------------------------------------------------------------------------------------- */
+
+void control_reply_consumed(struct control_session *session, struct control_handle *cursor)
+{
+    for (size_t i = 0; i < session->entries.count; i++) {
+        if (session->entries.items[i].sequence >= cursor->taken_end) {
+            cursor->taken_end = session->entries.items[i].sequence + 1;
+        }
+    }
+    put_entries(session);
+}
 
 enum walrus_code control_acknowledge_taken(struct control_handle *cursor, struct walrus_error *error)
 {
@@ -134,10 +143,9 @@ static enum walrus_code share_consumer(struct control_session *session, struct s
     return consumer_open(session->server->consumers, session->server->service, &place, consumer, error);
 }
 
-/* With an at-least-once consistency, room for what is on its way. On failure the handle is to be closed. */
-static enum walrus_code open_cursor(struct control_session *session, struct control_handle *handle,
-                                    struct service_topic *topic, const char *group,
-                                    const struct walrus_consistency *consistency, struct walrus_error *error)
+enum walrus_code control_open_cursor(struct control_session *session, struct control_handle *handle,
+                                     struct service_topic *topic, const char *group,
+                                     const struct walrus_consistency *consistency, struct walrus_error *error)
 {
     struct walrus_group_info info;
     enum walrus_code code = service_cursor_open(topic, group, consistency, &handle->cursor, error);
@@ -150,15 +158,20 @@ static enum walrus_code open_cursor(struct control_session *session, struct cont
     if (code != WALRUS_OK) {
         return code;
     }
+    handle->has_consistency = consistency != NULL;
     consistency = consistency != NULL ? consistency : &info.consistency;
     handle->at_least_once = consistency->mode == WALRUS_AT_LEAST_ONCE ? consistency->interval_entries : 0;
+    handle->consistency = *consistency;
+    handle->topic_id = service_topic_id(topic);
+    handle->topic_name = strdup(service_topic_name(topic));
+    handle->group = strdup(group);
     if (handle->at_least_once > 0) {
         handle->taken = calloc(WALRUS_BATCH_ENTRIES_MAX, sizeof *handle->taken);
-        if (handle->taken == NULL) {
-            code = service_fail(error, WALRUS_E_NO_MEMORY, ENOMEM, "control socket: the daemon is short of memory");
-        }
     }
-    return code;
+    if (handle->topic_name == NULL || handle->group == NULL || (handle->at_least_once > 0 && handle->taken == NULL)) {
+        return control_fail_memory(error);
+    }
+    return WALRUS_OK;
 }
 
 enum walrus_code control_call_cursor_open(struct control_session *session, const struct control_request *request,
@@ -171,8 +184,8 @@ enum walrus_code control_call_cursor_open(struct control_session *session, const
     if (handle == NULL) {
         return error->code;
     }
-    enum walrus_code code = open_cursor(session, handle, topic, request->name,
-                                        request->has_consistency ? &request->consistency : NULL, error);
+    enum walrus_code code = control_open_cursor(session, handle, topic, request->name,
+                                                request->has_consistency ? &request->consistency : NULL, error);
     if (code != WALRUS_OK) {
         (void)control_handle_close(session, handle, NULL);
         return code;
@@ -225,7 +238,7 @@ enum walrus_code control_call_cursor_read(struct control_session *session, const
         code = service_cursor_read(cursor->cursor, &request->limits, request->flags, &session->entries, error);
     }
     if (code == WALRUS_OK) {
-        control_reply_entries(session);
+        control_reply_consumed(session, cursor);
     }
     return code;
 }
@@ -236,11 +249,13 @@ enum walrus_code control_call_cursor_take(struct control_session *session, const
     struct control_handle *cursor = control_cursor_of(session, request);
     enum walrus_code code = control_acknowledge_taken(cursor, error);
     if (code == WALRUS_OK) {
+        cursor->lease_ms = request->milliseconds;
+        cursor->lease_is_groups = false;
         code = service_cursor_take(cursor->cursor, &request->limits, request->flags, request->milliseconds,
                                   &session->entries, error);
     }
     if (code == WALRUS_OK) {
-        control_reply_entries(session);
+        control_reply_consumed(session, cursor);
     }
     return code;
 }

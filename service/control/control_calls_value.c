@@ -48,14 +48,17 @@ static enum walrus_code submit(struct control_session *session, const struct con
     mutation->result.entries = takes ? &session->entries : NULL;
     control_bound_limits(&mutation->limits);
     enum walrus_code code = mutation_check(mutation, error);
-    if (code == WALRUS_OK && takes && cursor != NULL)
+    if (code == WALRUS_OK && takes && cursor != NULL) {
+        cursor->lease_ms = mutation->lease_ms;
+        cursor->lease_is_groups = !mutation->has_queue;
         code = control_acknowledge_taken(cursor, error);
+    }
     if (code == WALRUS_OK)
         code = service_submit(session->server->service, mutation, error);
     if (code == WALRUS_OK) {
         control_put_number(&session->reply, number);
         if (takes)
-            control_reply_entries(session);
+            control_reply_consumed(session, cursor);
         else if (cursor != NULL && (mutation->kind == MUTATION_REJECT || mutation->kind == MUTATION_RELEASE))
             control_forget_taken(cursor, mutation->sequence, mutation->count);
     }

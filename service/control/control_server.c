@@ -15,9 +15,11 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "service/control/control_handover.h"
 #include "service/control/control_message.h"
 #include "service/control/control_session.h"
 
+#define SERVER_RECORD "control"
 #define LISTEN_BACKLOG 64
 #define LARGE_BYTES_MAX ((size_t)2 * CONTROL_BODY_MAX)
 #define STACK_BYTES ((size_t)512 << 10)
@@ -111,19 +113,27 @@ static void *session_main(void *argument)
     struct control_session *session = argument;
     struct control_server *server = session->server;
     pthread_setname_np(pthread_self(), "walrus-control");
-    control_session_serve(session);
+    bool is_kept = control_session_serve(session);
+    if (!is_kept) {
+        control_session_end(session);
+    }
     pthread_mutex_lock(&server->mutex);
     struct control_session **link = &server->sessions;
     while (*link != session) {
         link = &(*link)->next;
     }
     *link = session->next;
-    close(session->fd);
+    if (is_kept) {
+        session->next = server->stopped;
+        server->stopped = session;
+    } else {
+        close(session->fd);
+        free(session);
+    }
     server->session_count--;
     /* The last word to the server, which may be gone when the mutex is free again. */
     pthread_cond_broadcast(&server->gone);
     pthread_mutex_unlock(&server->mutex);
-    free(session);
     return NULL;
 }
 
@@ -147,32 +157,71 @@ static void refuse(int fd, enum walrus_code code, int system_errno, const char *
     close(fd);
 }
 
+/* Starts serving a session. 0, or an errno with the session still the caller's. */
+static int run_session(struct control_server *server, struct control_session *session)
+{
+    pthread_mutex_lock(&server->mutex);
+    int status = server->session_count >= server->clients_max ? EMFILE : start_thread(session);
+    if (status == 0) {
+        session->next = server->sessions;
+        server->sessions = session;
+        server->session_count++;
+    }
+    pthread_mutex_unlock(&server->mutex);
+    return status;
+}
+
 static void admit(struct control_server *server, int fd)
 {
     if (!is_allowed(server, fd)) {
         refuse(fd, WALRUS_E_PERMISSION, EACCES,
-               "control socket: for the log's owner, the user of the daemon and root only");
+               "only the log's owner, the daemon's user and root may use the control socket");
         return;
     }
-    struct control_session *session = calloc(1, sizeof *session);
-    pthread_mutex_lock(&server->mutex);
-    int status = session == NULL ? ENOMEM : server->session_count >= server->clients_max ? EMFILE : 0;
-    if (status == 0) {
-        *session = (struct control_session){.server = server, .fd = fd, .next = server->sessions};
-        server->sessions = session;
-        server->session_count++;
-        status = start_thread(session);
-        if (status != 0) {
-            server->sessions = session->next;
-            server->session_count--;
-        }
+    struct control_session *session = malloc(sizeof *session);
+    int status = ENOMEM;
+    if (session != NULL) {
+        *session = (struct control_session){.server = server, .fd = fd};
+        status = run_session(server, session);
     }
-    pthread_mutex_unlock(&server->mutex);
     if (status != 0) {
         free(session);
         refuse(fd, WALRUS_E_NO_MEMORY, status,
-               status == EMFILE ? "control socket: the daemon has as many clients as it takes; try again later"
-                                : "control socket: the daemon is short of memory");
+               status == EMFILE ? "the daemon has reached its limit of clients; try again later"
+                                : "the daemon is out of memory; try again later");
+    }
+}
+
+static void discard_session(struct control_session *session)
+{
+    control_session_end(session);
+    close(session->fd);
+    free(session);
+}
+
+/* All sessions get their entries back before any of them can take more. */
+static void resume_sessions(struct control_server *server, const struct handover *state)
+{
+    struct control_session *restored = NULL;
+    for (const struct handover_record *record = handover_first(state, CONTROL_SESSION_RECORD); record != NULL;
+         record = handover_next(record)) {
+        struct control_session *session = malloc(sizeof *session);
+        if (session == NULL) {
+            break;
+        }
+        *session = (struct control_session){.server = server, .fd = handover_fd(record, "socket"), .next = restored};
+        if (session->fd >= 0 && control_session_restore(session, record)) {
+            restored = session;
+        } else {
+            discard_session(session);
+        }
+    }
+    while (restored != NULL) {
+        struct control_session *session = restored;
+        restored = session->next;
+        if (run_session(server, session) != 0) {
+            discard_session(session);
+        }
     }
 }
 
@@ -220,52 +269,6 @@ static unsigned most_clients(void)
     return limit.rlim_cur / 4 < CONTROL_CLIENTS_MAX ? (unsigned)(limit.rlim_cur / 4) : CONTROL_CLIENTS_MAX;
 }
 
-int control_server_start(struct control_server *server, struct service *service, struct consumer_table *consumers,
-                         const char *directory, bool read_only)
-{
-    *server = (struct control_server){.service = service,
-                                      .consumers = consumers,
-                                      .read_only = read_only,
-                                      .clients_max = most_clients(),
-                                      .listen_fd = -1,
-                                      .stop_fd = -1};
-    server->directory_fd = open(directory, O_PATH | O_DIRECTORY | O_CLOEXEC);
-    if (server->directory_fd < 0) {
-        return errno;
-    }
-    struct stat st;
-    int status = fstat(server->directory_fd, &st) == 0 ? 0 : errno;
-    if (status == 0) {
-        server->owner = st.st_uid;
-        server->owners_group = st.st_gid;
-        status = open_socket(server);
-    }
-    if (status == 0) {
-        server->stop_fd = eventfd(0, EFD_CLOEXEC);
-        status = server->stop_fd >= 0 ? 0 : errno;
-    }
-    if (status != 0) {
-        close_all(server);
-        return status;
-    }
-    pthread_mutex_init(&server->mutex, NULL);
-    pthread_condattr_t attributes;
-    pthread_condattr_init(&attributes);
-    pthread_condattr_setclock(&attributes, CLOCK_MONOTONIC);
-    pthread_cond_init(&server->gone, &attributes);
-    pthread_condattr_destroy(&attributes);
-    status = pthread_create(&server->thread, NULL, accept_main, server);
-    if (status != 0) {
-        (void)remove_socket(server->directory_fd);
-        pthread_cond_destroy(&server->gone);
-        pthread_mutex_destroy(&server->mutex);
-        close_all(server);
-        return status;
-    }
-    server->running = true;
-    return 0;
-}
-
 static void shut_down_all(struct control_server *server, int how)
 {
     for (struct control_session *session = server->sessions; session != NULL; session = session->next) {
@@ -283,7 +286,9 @@ static void end_sessions(struct control_server *server)
     clock_gettime(CLOCK_MONOTONIC, &end);
     end.tv_sec += LAST_REPLY_SECONDS;
     pthread_mutex_lock(&server->mutex);
-    shut_down_all(server, SHUT_RD);
+    if (!server->handing_over) {
+        shut_down_all(server, SHUT_RD);
+    }
     while (server->session_count > 0 && pthread_cond_timedwait(&server->gone, &server->mutex, &end) == 0) {
     }
     shut_down_all(server, SHUT_RDWR);
@@ -293,17 +298,100 @@ static void end_sessions(struct control_server *server)
     pthread_mutex_unlock(&server->mutex);
 }
 
+static void close_server(struct control_server *server)
+{
+    pthread_cond_destroy(&server->gone);
+    pthread_mutex_destroy(&server->mutex);
+    close_all(server);
+    server->running = false;
+}
+
+int control_server_start(struct control_server *server, struct service *service, struct consumer_table *consumers,
+                         const char *directory, bool read_only)
+{
+    return control_server_take_over(server, service, consumers, directory, read_only, NULL);
+}
+
+int control_server_take_over(struct control_server *server, struct service *service, struct consumer_table *consumers,
+                             const char *directory, bool read_only, const struct handover *state)
+{
+    *server = (struct control_server){.service = service,
+                                      .consumers = consumers,
+                                      .read_only = read_only,
+                                      .clients_max = most_clients(),
+                                      .listen_fd = -1,
+                                      .stop_fd = -1};
+    server->directory_fd = open(directory, O_PATH | O_DIRECTORY | O_CLOEXEC);
+    if (server->directory_fd < 0) {
+        return errno;
+    }
+    struct stat st;
+    int status = fstat(server->directory_fd, &st) == 0 ? 0 : errno;
+    if (status == 0) {
+        server->owner = st.st_uid;
+        server->owners_group = st.st_gid;
+        server->listen_fd = state != NULL ? handover_fd(handover_first(state, SERVER_RECORD), "socket") : -1;
+        status = server->listen_fd >= 0 ? 0 : open_socket(server);
+    }
+    if (status == 0) {
+        server->stop_fd = eventfd(0, EFD_CLOEXEC);
+        status = server->stop_fd >= 0 ? 0 : errno;
+    }
+    if (status != 0) {
+        close_all(server);
+        return status;
+    }
+    pthread_mutex_init(&server->mutex, NULL);
+    pthread_condattr_t attributes;
+    pthread_condattr_init(&attributes);
+    pthread_condattr_setclock(&attributes, CLOCK_MONOTONIC);
+    pthread_cond_init(&server->gone, &attributes);
+    pthread_condattr_destroy(&attributes);
+    if (state != NULL) {
+        resume_sessions(server, state);
+    }
+    status = pthread_create(&server->thread, NULL, accept_main, server);
+    if (status != 0) {
+        (void)remove_socket(server->directory_fd);
+        end_sessions(server);
+        close_server(server);
+        return status;
+    }
+    server->running = true;
+    return 0;
+}
+
+static void stop_threads(struct control_server *server)
+{
+    (void)eventfd_write(server->stop_fd, 1);
+    pthread_join(server->thread, NULL);
+    end_sessions(server);
+}
+
 void control_server_stop(struct control_server *server)
 {
     if (!server->running) {
         return;
     }
     (void)remove_socket(server->directory_fd);
-    (void)eventfd_write(server->stop_fd, 1);
-    pthread_join(server->thread, NULL);
-    end_sessions(server);
-    pthread_cond_destroy(&server->gone);
-    pthread_mutex_destroy(&server->mutex);
-    close_all(server);
-    server->running = false;
+    stop_threads(server);
+    close_server(server);
+}
+
+void control_server_hand_over(struct control_server *server, struct handover *state)
+{
+    if (!server->running) {
+        return;
+    }
+    server->handing_over = true;
+    stop_threads(server);
+    handover_begin(state, SERVER_RECORD);
+    handover_put_fd(state, "socket", server->listen_fd);
+    while (server->stopped != NULL) {
+        struct control_session *session = server->stopped;
+        server->stopped = session->next;
+        control_session_save(session, state);
+        discard_session(session);
+    }
+    close_server(server);
 }

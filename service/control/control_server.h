@@ -22,6 +22,7 @@
 
 struct consumer_table;
 struct control_session;
+struct handover;
 
 struct control_server {
     struct service *service;          /* constant while it runs, as all up to the mutex */
@@ -35,10 +36,12 @@ struct control_server {
     int stop_fd;      /* an eventfd that ends the accepting thread */
     pthread_t thread; /* accepts */
     bool running;
+    atomic_bool handing_over; /* set before stop_fd is signalled */
     pthread_mutex_t mutex;
     pthread_cond_t gone;              /* a session has ended */
     struct control_session *sessions; /* guarded by mutex, as the next */
     unsigned session_count;
+    struct control_session *stopped; /* guarded by mutex: sessions that wait to be handed over */
     atomic_size_t large_bytes; /* memory of large messages, of all clients */
 };
 
@@ -54,6 +57,20 @@ int control_server_start(struct control_server *server, struct service *service,
  * start.
  */
 void control_server_stop(struct control_server *server);
+
+/*
+ * As control_server_stop(), for a restart: keeps the socket, and saves it and every client's session in `state`. A
+ * client that is still in the middle of a request after two seconds loses its connection. Handlers of named requests
+ * must return without waiting for this call.
+ */
+void control_server_hand_over(struct control_server *server, struct handover *state);
+
+/*
+ * As control_server_start(), and goes on with the socket and the sessions in `state`, if it has any. Call it before
+ * other consumers run, so that clients get back the entries that they held.
+ */
+int control_server_take_over(struct control_server *server, struct service *service, struct consumer_table *consumers,
+                             const char *directory, bool read_only, const struct handover *state);
 
 /* ---- for control_session.c --------------------------------------------------------------------------------------- */
 

@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <limits.h>
+#include <poll.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
@@ -16,7 +17,13 @@
 
 enum walrus_code control_fail_read_only(struct walrus_error *error)
 {
-    return service_fail(error, WALRUS_E_READ_ONLY, EROFS, "the log is served read-only (walrusfs -o ro)");
+    return service_fail(error, WALRUS_E_READ_ONLY, EROFS,
+                        "the log is served read-only (walrusfs -o ro); remount it with -o rw to change it");
+}
+
+enum walrus_code control_fail_memory(struct walrus_error *error)
+{
+    return service_fail(error, WALRUS_E_NO_MEMORY, ENOMEM, "the daemon is out of memory; try again later");
 }
 
 /* ---- sending ----------------------------------------------------------------------------------------------------- */
@@ -144,7 +151,10 @@ static bool receive_body(struct control_session *session, size_t length, struct 
         if (have == capacity) {
             capacity = capacity * 2 > FIRST_BODY_BYTES ? capacity * 2 : FIRST_BODY_BYTES;
             if (!grow_body(session, capacity < length ? capacity : length)) {
-                service_fail(error, WALRUS_E_NO_MEMORY, ENOMEM, "control socket: no memory for so large a request");
+                service_fail(
+                    error, WALRUS_E_NO_MEMORY, ENOMEM,
+                    "the daemon has no memory for a request of %zu bytes; send less at once, or try again later",
+                    length);
                 return false;
             }
             capacity = session->body_capacity;
@@ -167,7 +177,7 @@ static bool receive_request(struct control_session *session, struct control_head
     }
     control_header_decode(head, header);
     if (!control_request_may_begin(header)) {
-        service_fail(error, WALRUS_E_INVALID, EPROTO, "control socket: not a request");
+        service_fail(error, WALRUS_E_INVALID, EPROTO, "the daemon received an unknown request on its control socket");
         return false;
     }
     return receive_body(session, header->body_bytes, error);
@@ -227,6 +237,32 @@ struct control_handle *control_cursor_of(struct control_session *session, const 
     return handle;
 }
 
+static bool grow_handles(struct control_session *session)
+{
+    size_t count = session->handle_count * 2 > 8 ? session->handle_count * 2 : 8;
+    struct control_handle *handles = realloc(session->handles, count * sizeof *handles);
+    if (handles == NULL) {
+        return false;
+    }
+    memset(handles + session->handle_count, 0, (count - session->handle_count) * sizeof *handles);
+    session->handles = handles;
+    session->handle_count = count;
+    return true;
+}
+
+struct control_handle *control_handle_at(struct control_session *session, uint64_t number)
+{
+    if (number == 0 || number > CONTROL_HANDLES_MAX || has_topic(session, number) || has_cursor(session, number)) {
+        return NULL;
+    }
+    while (session->handle_count < number) {
+        if (!grow_handles(session)) {
+            return NULL;
+        }
+    }
+    return &session->handles[number - 1];
+}
+
 struct control_handle *control_handle_new(struct control_session *session, uint64_t *number, struct walrus_error *error)
 {
     for (; session->first_free < session->handle_count; session->first_free++) {
@@ -237,20 +273,17 @@ struct control_handle *control_handle_new(struct control_session *session, uint6
         }
     }
     if (session->handle_count == CONTROL_HANDLES_MAX) {
-        service_fail(error, WALRUS_E_TOO_MANY, EMFILE, "control socket: too many topics and cursors are open");
+        service_fail(error, WALRUS_E_TOO_MANY, EMFILE,
+                     "too many topics and cursors are open; the daemon allows %u for each connection",
+                     CONTROL_HANDLES_MAX);
         return NULL;
     }
-    size_t count = session->handle_count * 2 > 8 ? session->handle_count * 2 : 8;
-    struct control_handle *handles = realloc(session->handles, count * sizeof *handles);
-    if (handles == NULL) {
-        service_fail(error, WALRUS_E_NO_MEMORY, ENOMEM, "control socket: the daemon is short of memory");
-        return NULL;
-    }
-    memset(handles + session->handle_count, 0, (count - session->handle_count) * sizeof *handles);
     *number = session->handle_count + 1;
-    session->handles = handles;
-    session->handle_count = count;
-    return &handles[*number - 1];
+    if (!grow_handles(session)) {
+        control_fail_memory(error);
+        return NULL;
+    }
+    return &session->handles[*number - 1];
 }
 
 enum walrus_code control_handle_close(struct control_session *session, struct control_handle *handle,
@@ -269,6 +302,8 @@ enum walrus_code control_handle_close(struct control_session *session, struct co
     }
     service_topic_close(handle->topic);
     free(handle->taken);
+    free(handle->topic_name);
+    free(handle->group);
     *handle = (struct control_handle){0};
     return code;
 }
@@ -298,7 +333,7 @@ static bool answer(struct control_session *session, const struct control_header 
     session->reply.failed = false;
     session->payload = (struct iovec){0};
     if (!session->greeted && header->kind != CONTROL_HELLO) {
-        service_fail(&error, WALRUS_E_INVALID, EPROTO, "control socket: the first request is a greeting");
+        service_fail(&error, WALRUS_E_INVALID, EPROTO, "the first request on the control socket must be HELLO");
         (void)control_send_error(session->fd, &error);
         return false;
     }
@@ -309,14 +344,18 @@ static bool answer(struct control_session *session, const struct control_header 
                control_session_has(session, &request)) {
         code = control_call_function(header->kind)(session, &request, &error);
         unlock_consumer(session);
+        if (session->unanswered.kind != 0) {
+            session->unanswered = *header;
+            return false;
+        }
     } else {
-        service_fail(&error, WALRUS_E_INVALID, EPROTO, "control socket: a request that makes no sense");
+        service_fail(&error, WALRUS_E_INVALID, EPROTO, "the daemon received a malformed request on its control socket");
         (void)control_send_error(session->fd, &error);
         return false;
     }
     if (code == WALRUS_OK && session->reply.failed) {
         /* The end of the connection, so that nothing counts as delivered that was not. */
-        service_fail(&error, WALRUS_E_NO_MEMORY, ENOMEM, "control socket: the daemon is short of memory for the reply");
+        control_fail_memory(&error);
         (void)control_send_error(session->fd, &error);
         return false;
     }
@@ -325,15 +364,35 @@ static bool answer(struct control_session *session, const struct control_header 
     return sent;
 }
 
-void control_session_serve(struct control_session *session)
+/* Waits for the next request. True if the server is being handed over: the successor is to read that request. */
+static bool must_hand_over(const struct control_session *session)
 {
-    struct control_header header;
+    struct pollfd fds[2] = {{.fd = session->fd, .events = POLLIN}, {.fd = session->server->stop_fd, .events = POLLIN}};
+    while (poll(fds, 2, -1) < 0 && errno == EINTR) {
+    }
+    return session->server->handing_over;
+}
+
+bool control_session_serve(struct control_session *session)
+{
+    struct control_header header = session->unanswered;
     struct walrus_error error = {0};
-    while (receive_request(session, &header, &error) && answer(session, &header)) {
+    session->unanswered.kind = 0;
+    bool goes_on = header.kind == 0 || answer(session, &header);
+    while (goes_on) {
+        if (must_hand_over(session)) {
+            return true;
+        }
+        goes_on = receive_request(session, &header, &error) && answer(session, &header);
     }
     if (error.code != WALRUS_OK) {
         (void)control_send_error(session->fd, &error);
     }
+    return session->unanswered.kind != 0;
+}
+
+void control_session_end(struct control_session *session)
+{
     service_caller_end(&session->caller);
     close_handles(session);
     control_server_release(session->server, session->body_reserved);

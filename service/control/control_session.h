@@ -25,6 +25,15 @@ struct control_handle {
     uint32_t at_least_once; /* cursors: CURSOR_READ takes up to so many, and acknowledges with the next call; 0: no */
     uint64_t *taken;        /* cursors: sequences taken by CURSOR_READ and not acknowledged yet */
     size_t taken_count;
+    /* cursors: what a restarted daemon needs to open it again */
+    char *topic_name;
+    uint64_t topic_id;
+    char *group;
+    bool has_consistency;
+    struct walrus_consistency consistency;
+    uint64_t taken_end;   /* it holds no entry from this sequence on */
+    uint32_t lease_ms;    /* of its last take */
+    bool lease_is_groups; /* that take used the group's job timeout instead */
 };
 
 struct control_session {
@@ -32,6 +41,7 @@ struct control_session {
     int fd;
     struct control_session *next; /* guarded by the server's mutex */
     bool greeted;
+    struct control_header unanswered; /* a wait that a restart cut short, with its arguments in `body`; kind 0: none */
     struct control_handle *handles;
     size_t handle_count;
     size_t first_free;       /* no handle before this one is free */
@@ -45,8 +55,14 @@ struct control_session {
     struct iovec payload;          /* goes behind the reply; points into `entries` */
 };
 
-/* Until the client goes, or control_server_stop() shuts its socket down. Frees all but the session and its socket. */
-void control_session_serve(struct control_session *session);
+/*
+ * Serves until the client goes or control_server_stop() shuts its socket down; then returns false. Returns true if it
+ * stopped between two requests for control_server_hand_over().
+ */
+bool control_session_serve(struct control_session *session);
+
+/* Closes what the client had open, and frees all but the session and its socket. */
+void control_session_end(struct control_session *session);
 
 /* Sends a failure. False when the client is gone. */
 bool control_send_error(int fd, const struct walrus_error *error);
@@ -67,12 +83,18 @@ bool control_call_changes(uint32_t call);
 
 /* The failure of what would change a log that is served read-only. */
 enum walrus_code control_fail_read_only(struct walrus_error *error);
+enum walrus_code control_fail_memory(struct walrus_error *error);
 
 /* Adds an item to a reply that may go out in parts. Non-zero: the client is gone, or memory ran out. */
 int control_list_item(struct control_session *session, const struct control_table *table, const void *item);
 
-/* Adds session->entries to the reply, as its last part. */
-void control_reply_entries(struct control_session *session);
+/* Adds session->entries, which the cursor has consumed or taken, to the reply as its last part. */
+void control_reply_consumed(struct control_session *session, struct control_handle *cursor);
+
+/* Opens a cursor in a free handle. On failure the handle must be closed. */
+enum walrus_code control_open_cursor(struct control_session *session, struct control_handle *handle,
+                                     struct service_topic *topic, const char *group,
+                                     const struct walrus_consistency *consistency, struct walrus_error *error);
 
 /* Acknowledges the entries that CURSOR_READ sent last: the client has them, since it goes on. */
 enum walrus_code control_acknowledge_taken(struct control_handle *cursor, struct walrus_error *error);
@@ -112,6 +134,9 @@ struct control_handle *control_cursor_of(struct control_session *session, const 
 /* The first free handle, or NULL with an error. Valid until the next call of this. */
 struct control_handle *control_handle_new(struct control_session *session, uint64_t *number,
                                           struct walrus_error *error);
+
+/* The handle with this number, which must be free; else NULL. Valid as above. */
+struct control_handle *control_handle_at(struct control_session *session, uint64_t number);
 
 /* Closes what the handle holds. */
 enum walrus_code control_handle_close(struct control_session *session, struct control_handle *handle,

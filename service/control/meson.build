@@ -4,6 +4,7 @@ service_sources += files(
   'control_calls_list.c',
   'control_calls_read.c',
   'control_calls_value.c',
+  'control_handover.c',
   'control_message.c',
   'control_request.c',
   'control_rows.c',

@@ -109,7 +109,7 @@ static void acknowledge_parts(struct consumer *consumer)
         }
         await(consumer, part->last_answer);
         part->last_answer = (struct consumer_answer){0};
-        enum walrus_code code = part->abandoned ? service_cursor_release(consumer->cursor, part->sequence, 1, NULL)
+        enum walrus_code code = part->abandoned ? service_cursor_give_back(consumer->cursor, part->sequence, 1, NULL)
                                                 : service_cursor_acknowledge(consumer->cursor, part->sequence, 1, NULL);
         /* Out of range: the cursor was moved, and the entry is nobody's. */
         if (code == WALRUS_OK || code == WALRUS_E_RANGE || code == WALRUS_E_DELETED) {
@@ -427,8 +427,8 @@ void consumer_restore_claim(struct consumer *consumer, const struct open_file *h
     pthread_mutex_lock(&consumer->mutex);
     consumer->claimant = holder;
     consumer->claimed_sequence = sequence;
-    consumer->holds_claimed =
-        service_lookups_wait(consumer->log) && service_cursor_claim(consumer->cursor, sequence, 1, 0, NULL) == WALRUS_OK;
+    consumer->holds_claimed = service_lookups_wait(consumer->log) &&
+                              service_cursor_claim(consumer->cursor, sequence, 1, 0, NULL) == WALRUS_OK;
     pthread_mutex_unlock(&consumer->mutex);
 }
 

@@ -135,12 +135,13 @@ enum walrus_code consumer_take_one(struct consumer *consumer, const struct consu
 /* The last piece is in the last answer that this thread gave; `answered` false: nobody is to see it. Needs no lock. */
 void consumer_end_part(struct consumer_part *part, bool answered);
 
-/* For a restart: ends a part without acknowledging it or counting its delivery; and takes it again afterwards. */
+/* For a restart: ends a part without acknowledging it; and takes it again afterwards, which is no new delivery. */
 void consumer_abandon_part(struct consumer_part *part);
 enum walrus_code consumer_restore_part(struct consumer *consumer, uint64_t sequence, struct consumer_part **part,
                                        struct walrus_error *error);
 
-/* As consumer_take_one(), through a cursor handle of the holder's own, which is to acknowledge it (service_cursor_take()). */
+/* As consumer_take_one(), through a cursor handle of the holder's own, which is to acknowledge it
+ * (service_cursor_take()). */
 enum walrus_code consumer_take_held(struct consumer *consumer, const struct open_file *holder,
                                     struct service_cursor *cursor, struct walrus_entries *entries,
                                     struct walrus_error *error);
