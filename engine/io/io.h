@@ -49,6 +49,9 @@ struct io_ops {
      */
     ssize_t (*read_cached)(struct io_file *file, void *buffer, size_t size, uint64_t offset);
     ssize_t (*write)(struct io_file *file, const struct iovec *iov, int iov_count, uint64_t offset);
+    /* Says that small writes, not synced one by one, are about to fill the range. True: the backend has its pages
+     * ready, so writing zeros first would gain nothing. NULL: it never has. Does not wait for the disk. */
+    bool (*expect_writes)(struct io_file *file, uint64_t offset, uint64_t length);
     /* Carries out all requests, in any order, and returns when all are done: 0, or a negated errno when none was
      * started. */
     int (*submit)(struct io *io, struct io_request *requests, size_t request_count);
