@@ -15,12 +15,14 @@ import sys
 
 # The folders of each block, lowest first. "" stands for the files directly in the block.
 FOLDERS = {
-    "engine": ["include/walrus", "base", "format", "io", "store/files", "store/block", "store/topic", "store/read",
-               "store/write", "store/consume", "store/retain", "store/log", "store/check", "store/backup", "api"],
-    "service": ["core", "text", "control", "cluster", "tcp"],
+    "engine": ["include/walrus", "base", "format", "io", "store/files", "store/block", "store/state", "store/topic",
+               "store/read", "store/write", "store/consume", "store/retain", "store/log", "store/check", "store/backup",
+               "api"],
+    "service": ["core", "text", "control", "net", "cluster", "tcp"],
     "fs": ["process", "transport", "state", "views", "ops", ""],
-    "tools": ["cli", "report", "queue", "cmd", "import", "bench/common", "bench/compare", "bench/reference",
-              "bench/limits", "bench/scale", "bench/mounts", "bench/all", "bench", ""],
+    "tools": ["cli", "report", "queue", "cmd", "server", "client", "import",
+              "bench/common", "bench/compare", "bench/reference", "bench/limits", "bench/scale",
+              "bench/mounts", "bench/all", "bench", ""],
 }
 # What a block may include of the others.
 SEES = {

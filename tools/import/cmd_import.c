@@ -44,19 +44,19 @@ struct import {
 
     struct crate_log crate;
     struct taking *takings; /* one for each topic of the crate */
-    struct client_log *log;
+    struct service *log;
     struct progress progress;
     uint64_t bytes_before;
 
     /* Of the topic that is being appended to. */
     struct taking *taking;
-    struct client_topic *topic;
+    struct service_topic *topic;
     uint64_t sequence; /* of the next entry of the crate */
     struct walrus_slice slices[WALRUS_BATCH_ENTRIES_MAX];
     size_t slice_count;
     size_t slice_bytes;
     struct walrus_position position;
-    struct client_entries entries;
+    struct walrus_entries entries;
     size_t entry_index;
     int status;
 };
@@ -169,18 +169,18 @@ static int look_at_topic(struct import *import, struct taking *taking, const str
 {
     struct walrus_error error = {0};
     struct walrus_topic_info info;
-    struct client_topic *topic;
-    enum walrus_code code = client_topic_open(import->log, taking->name, 0, NULL, &topic, &error);
+    struct service_topic *topic;
+    enum walrus_code code = service_topic_open(import->log, taking->name, 0, NULL, &topic, &error);
 
     if (code == WALRUS_E_NOT_FOUND)
         return CLI_OK;
     if (code != WALRUS_OK)
         return fail_log(import, &error);
     import->taking = taking;
-    code = client_topic_info(topic, &info, &error);
+    code = service_topic_info(topic, &info, &error);
     if (code == WALRUS_OK)
-        code = client_cursor_list(topic, look_for_cursor, import, &error);
-    client_topic_close(topic);
+        code = service_cursor_list(topic, look_for_cursor, import, &error);
+    service_topic_close(topic);
     if (code != WALRUS_OK)
         return fail_log(import, &error);
     taking->there = true;
@@ -213,8 +213,9 @@ static bool flush(struct import *import)
     import->slice_count = 0;
     import->slice_bytes = 0;
     enum walrus_code code =
-        count == 1 ? client_append(import->topic, import->slices[0].data, import->slices[0].length, 0, &receipt, &error)
-                   : client_append_batch(import->topic, import->slices, count, 0, &receipt, &error);
+        count == 1
+            ? service_append(import->topic, import->slices[0].data, import->slices[0].length, 0, &receipt, &error)
+            : service_append_batch(import->topic, import->slices, count, 0, &receipt, &error);
     if (code != WALRUS_OK)
         return stop(import, fail_log(import, &error));
     import->taking->appended += count;
@@ -231,7 +232,7 @@ static bool compare(struct import *import, const uint8_t *data, size_t length)
         return true; /* consumed and freed since */
     if (import->entry_index == import->entries.count) {
         import->entry_index = 0;
-        if (client_read_entries(import->topic, &import->position, &limits, &import->entries, &error) != WALRUS_OK)
+        if (service_read_entries(import->topic, &import->position, &limits, &import->entries, &error) != WALRUS_OK)
             return stop(import, fail_log(import, &error));
     }
     const struct walrus_entry *entry =
@@ -293,13 +294,13 @@ static int take_blocks(struct import *import, uint32_t index)
 static int open_target(struct import *import, struct walrus_error *error)
 {
     struct walrus_topic_settings settings = {.attributes = cli_new_attributes(), .framing = import->framing};
-    enum walrus_code code = client_topic_open(import->log, import->taking->name, WALRUS_CREATE | WALRUS_CREATE_PARENTS,
-                                              &settings, &import->topic, error);
+    enum walrus_code code = service_topic_open(import->log, import->taking->name, WALRUS_CREATE | WALRUS_CREATE_PARENTS,
+                                               &settings, &import->topic, error);
 
     if (code == WALRUS_OK && import->taking->next_sequence > import->taking->first_sequence) {
-        code = client_seek_sequence(import->topic, import->taking->first_sequence, &import->position, error);
+        code = service_seek_sequence(import->topic, import->taking->first_sequence, &import->position, error);
         if (code != WALRUS_OK)
-            client_topic_close(import->topic);
+            service_topic_close(import->topic);
     }
     return code == WALRUS_OK ? CLI_OK : fail_log(import, error);
 }
@@ -310,8 +311,8 @@ static int verify_count(struct import *import, const struct crate_topic *source)
     struct walrus_error error = {0};
     struct walrus_topic_info info;
 
-    if (client_topic_sync(import->topic, &error) != WALRUS_OK ||
-        client_topic_info(import->topic, &info, &error) != WALRUS_OK)
+    if (service_topic_sync(import->topic, &error) != WALRUS_OK ||
+        service_topic_info(import->topic, &info, &error) != WALRUS_OK)
         return fail_log(import, &error);
     if (info.next_sequence != source->entry_count)
         return cli_error(import->cli, CLI_DATA,
@@ -324,15 +325,15 @@ static int verify_count(struct import *import, const struct crate_topic *source)
 static int set_cursor(struct import *import, const struct crate_topic *source)
 {
     struct walrus_error error = {0};
-    struct client_cursor *cursor;
+    struct service_cursor *cursor;
 
     if (!source->has_position || source->position_lost || import->taking->cursor_was_there)
         return CLI_OK;
-    if (client_cursor_open(import->topic, import->group, NULL, &cursor, &error) != WALRUS_OK)
+    if (service_cursor_open(import->topic, import->group, NULL, &cursor, &error) != WALRUS_OK)
         return fail_log(import, &error);
-    enum walrus_code code = client_cursor_set(cursor, source->consumed_count, &error);
+    enum walrus_code code = service_cursor_set(cursor, source->consumed_count, &error);
     struct walrus_error ignored;
-    enum walrus_code closed = client_cursor_close(cursor, code == WALRUS_OK ? &error : &ignored);
+    enum walrus_code closed = service_cursor_close(cursor, code == WALRUS_OK ? &error : &ignored);
     if (code != WALRUS_OK || closed != WALRUS_OK)
         return fail_log(import, &error);
     import->taking->cursor_set = true;
@@ -358,7 +359,7 @@ static int take_topic(struct import *import, uint32_t index)
         status = verify_count(import, source);
     if (status == CLI_OK)
         status = set_cursor(import, source);
-    client_topic_close(import->topic);
+    service_topic_close(import->topic);
     return status;
 }
 
@@ -366,14 +367,14 @@ static int make_group(struct import *import)
 {
     struct walrus_error error = {0};
     struct walrus_group_info info;
-    enum walrus_code code = client_group_find(import->log, import->group, &info, &error);
+    enum walrus_code code = service_group_find(import->log, import->group, &info, &error);
 
     if (code == WALRUS_E_NOT_FOUND)
-        code = client_group_create(import->log, import->group, NULL, &error);
+        code = service_group_create(import->log, import->group, NULL, &error);
     return code == WALRUS_OK ? CLI_OK : fail_log(import, &error);
 }
 
-static int import_all(struct client_log *log, void *args)
+static int import_all(struct service *log, void *args)
 {
     struct import *import = args;
     int status = CLI_OK;
@@ -385,7 +386,7 @@ static int import_all(struct client_log *log, void *args)
         status = make_group(import);
     for (uint32_t i = 0; status == CLI_OK && i < import->crate.topic_count; i++)
         status = take_topic(import, i);
-    client_entries_free(&import->entries);
+    walrus_entries_free(&import->entries);
     return status;
 }
 
