@@ -28,7 +28,7 @@ void entry_runs_add(struct entry_runs *runs, uint64_t sequence)
     }
 }
 
-const struct entry_run *entry_runs_get(const struct entry_runs *runs, size_t index)
+struct entry_run *entry_runs_get(const struct entry_runs *runs, size_t index)
 {
     return &all(runs)[index];
 }

@@ -29,7 +29,7 @@ bool entry_runs_reserve(struct entry_runs *runs, struct budget_share *share);
 /* After entry_runs_reserve(). */
 void entry_runs_add(struct entry_runs *runs, uint64_t sequence);
 
-const struct entry_run *entry_runs_get(const struct entry_runs *runs, size_t index);
+struct entry_run *entry_runs_get(const struct entry_runs *runs, size_t index);
 
 /* Forgets the first `count` runs. */
 void entry_runs_drop(struct entry_runs *runs, size_t count);

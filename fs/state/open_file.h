@@ -101,7 +101,6 @@ void open_file_set_framing(struct open_file *file, const struct walrus_topic_inf
  * a cluster, so the file asks until then. The caller has the file's mutex.
  */
 void open_file_update_framing(struct open_file *file);
-#define open_file_follow_framing(fs, file) open_file_update_framing(file) /* until its callers have changed */
 
 /* The file's replay state, created on first use. NULL without memory. Any thread. */
 struct replay *open_file_replay(struct open_file *file);

@@ -9,8 +9,6 @@
 #include <stdint.h>
 #include <walrus/walrus.h>
 
-#include "fs/views/kinds.h"
-
 struct fs;
 struct open_file;
 struct request;

@@ -27,19 +27,30 @@ static const char *yes_or_no(bool value)
     return value ? "yes" : "no";
 }
 
+/* In the largest unit that keeps it exact, as retention=age: is shown. */
+static const char *undo_time_text(uint64_t time_ms, char words[WALRUS_POLICY_TEXT_MAX])
+{
+    const struct walrus_retention age = {.mode = WALRUS_RETAIN_AGE, .limit = time_ms};
+    return time_ms > 0 ? walrus_retention_text(&age, words) + sizeof "age:" - 1 : "0";
+}
+
 /* What the log has made of its options. */
 static int add_log_options(struct fs *fs, struct text *text)
 {
     char words[WALRUS_POLICY_TEXT_MAX];
     struct walrus_log_info info;
+    struct walrus_undo_info undo;
     struct walrus_error error;
     const struct walrus_options *options = &fs->options->log;
-    if (service_log_info(fs->log, &info, &error) != WALRUS_OK) {
+    if (service_log_info(fs->log, &info, &error) != WALRUS_OK ||
+        service_undo_info(fs->log, &undo, &error) != WALRUS_OK) {
         return fs_errno(fs, &error);
     }
     text_printf(text, "sync=%s\n", walrus_sync_policy_text(&info.sync, words));
     text_printf(text, "consistency=%s\n", walrus_consistency_text(&info.consistency, words));
     text_printf(text, "retention=%s\n", walrus_retention_text(&info.retention, words));
+    text_printf(text, "undo=%s\n", undo_time_text(undo.settings.time_ms, words));
+    text_printf(text, "undo_bytes=%llu\n", (unsigned long long)undo.settings.bytes);
     text_printf(text, "backend=%s\n", info.backend == WALRUS_BACKEND_MMAP ? "mmap" : "fd");
     text_printf(text, "backend_reason=%s\n", info.backend_reason);
     text_printf(text, "io_uring=%s\n",

@@ -17,6 +17,7 @@ fs_sources += files(
   'file_walrus.c',
   'groups.c',
   'held_entries.c',
+  'job_rules.c',
   'log_report.c',
   'notifier.c',
   'topic_names.c',

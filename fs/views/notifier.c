@@ -16,7 +16,7 @@
 #include "service/core/mutation.h"
 
 #define GATHER_MS 100 /* appends within this time share one event */
-#define FORGET_MS 100 /* for the kernel to forget the nodes that were pruned */
+#define CLOSE_MS 100  /* for short-lived readers to close their files */
 #define RECENT_SLOTS 1024u
 
 struct notifier {
@@ -121,25 +121,36 @@ static void note_failure(struct notifier *notifier, int status)
     fs_note_error(notifier->fs, status, text);
 }
 
-/*
- * A touch keeps the mount busy for a moment, which would make an unmount fail. So the kernel first drops the nodes that
- * are only cached. A node that is watched or open stays.
- */
+/* Has the kernel drop the nodes that it only caches, and keeps the rest in the list: those that are watched or open. */
+static void keep_pinned(struct fs *fs, struct node_ids *nodes)
+{
+    size_t kept = 0;
+    if (nodes->count > 0) {
+        fs_prune_nodes(fs, nodes->items, nodes->count);
+    }
+    for (size_t i = 0; i < nodes->count; i++) {
+        if (fuse_lowlevel_notify_inval_inode(fs->session, nodes->items[i], -1, 0) != -ENOENT) {
+            nodes->items[kept++] = nodes->items[i];
+        }
+    }
+    nodes->count = kept;
+}
+
+/* A touch keeps the mount busy for a moment, which would make an unmount fail. So it is left out wherever possible. */
 static bool tell_watchers(struct notifier *notifier, const struct node_ids *topics)
 {
     struct node_ids nodes = {0};
     bool goes_on = true;
     find_watchable(notifier->fs, topics, &nodes);
+    keep_pinned(notifier->fs, &nodes);
     if (nodes.count > 0) {
-        fs_prune_nodes(notifier->fs, nodes.items, nodes.count);
-        goes_on = wait_for(notifier, -1, FORGET_MS);
+        goes_on = wait_for(notifier, -1, CLOSE_MS);
+        keep_pinned(notifier->fs, &nodes);
     }
     for (size_t i = 0; i < nodes.count && goes_on; i++) {
-        if (node_table_find(&notifier->fs->nodes, nodes.items[i]) != NULL) {
-            int status = notify_process_touch(nodes.items[i], notifier->stop_fd);
-            goes_on = status != ECANCELED;
-            note_failure(notifier, status);
-        }
+        int status = notify_process_touch(nodes.items[i], notifier->stop_fd);
+        goes_on = status != ECANCELED;
+        note_failure(notifier, status);
     }
     free(nodes.items);
     return goes_on;
@@ -236,7 +247,7 @@ static int listen_and_run(struct notifier *notifier)
         MUTATION_BIT(MUTATION_APPEND) | MUTATION_BIT(MUTATION_APPEND_TOPICS) | MUTATION_BIT(MUTATION_RELOADED);
     const uint64_t name_changes = MUTATION_BIT(MUTATION_SET_ATTRIBUTES) | MUTATION_BIT(MUTATION_NAMESPACE_CREATE) |
                                   MUTATION_BIT(MUTATION_NAMESPACE_REMOVE) | MUTATION_BIT(MUTATION_TOPIC_CREATE) |
-                                  MUTATION_BIT(MUTATION_TOPIC_DELETE);
+                                  MUTATION_BIT(MUTATION_TOPIC_DELETE) | MUTATION_BIT(MUTATION_TOPIC_UNLINK);
     struct walrus_error error;
     notifier->wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
     notifier->stop_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);

@@ -6,6 +6,7 @@
  */
 #include <errno.h>
 #include <fcntl.h>
+#include <inttypes.h>
 #include <stdio.h>
 
 #include "fs/state/access.h"
@@ -116,21 +117,15 @@ static int make_topic(struct request *request, const struct node *parent, const 
     return status;
 }
 
-static int remove_name(struct request *request, const struct node *parent, const char *name,
-                       enum walrus_code (*remove)(struct service *log, const char *name, struct walrus_error *error))
+static int remove_namespace(struct request *request, const struct node *parent, const char *name)
 {
     char joined[WALRUS_NAME_MAX + 1];
     struct walrus_error error;
     int status = name_join(parent, name, joined);
-    if (status == 0 && remove(request->fs->log, joined, &error) != WALRUS_OK) {
+    if (status == 0 && service_namespace_remove(request->fs->log, joined, &error) != WALRUS_OK) {
         status = fs_errno(request->fs, &error);
     }
     return status == EINVAL ? ENOENT : status;
-}
-
-static int remove_namespace(struct request *request, const struct node *parent, const char *name)
-{
-    return remove_name(request, parent, name, service_namespace_remove);
 }
 
 /* tar does not open an empty file, to read nothing, before it removes it. */
@@ -171,19 +166,41 @@ static int check_not_replaced(struct request *request, const char *topic, uint64
     return EPERM;
 }
 
+static void note_final_deletion(struct fs *fs, const char *topic)
+{
+    struct walrus_undo_info undo;
+    char text[ERROR_TEXT_BYTES];
+    if (service_undo_info(fs->log, &undo, NULL) == WALRUS_OK && undo.settings.time_ms > 0 && undo.settings.bytes > 0) {
+        (void)snprintf(text, sizeof text,
+                       "%.200s: deleted, and cannot be restored: the topic was larger than -o undo_bytes (%" PRIu64
+                       "), or the disk was full",
+                       topic, undo.settings.bytes);
+        fs_note_error(fs, ENOSPC, text);
+    }
+}
+
 static int remove_topic(struct request *request, const struct node *parent, const char *name)
 {
+    struct fs *fs = request->fs;
     char joined[WALRUS_NAME_MAX + 1];
     struct walrus_node node = {0};
-    if (name_join(parent, name, joined) == 0 && service_lookup(request->fs->log, joined, &node, NULL) == WALRUS_OK &&
-        check_not_replaced(request, joined, node.id) != 0) {
-        return EPERM;
+    struct walrus_error error;
+    bool restorable = false;
+    int status = name_join(parent, name, joined);
+    if (status == 0 && service_lookup(fs->log, joined, &node, NULL) == WALRUS_OK) {
+        status = check_not_replaced(request, joined, node.id);
     }
-    int status = remove_name(request, parent, name, service_topic_delete);
-    if (status == 0) {
-        topic_uses_forget_topic(&request->fs->uses, node.id, fuse_req_ctx(request->req)->pid);
+    if (status == 0 && service_topic_unlink(fs->log, joined, &restorable, &error) != WALRUS_OK) {
+        status = fs_errno(fs, &error);
     }
-    return status;
+    if (status != 0) {
+        return status == EINVAL ? ENOENT : status;
+    }
+    topic_uses_forget_topic(&fs->uses, node.id, fuse_req_ctx(request->req)->pid);
+    if (!restorable) {
+        note_final_deletion(fs, joined);
+    }
+    return 0;
 }
 
 const struct view_names view_names_topics = {
