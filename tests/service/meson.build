@@ -1,3 +1,4 @@
 subdir('text')
 subdir('control')
+subdir('conformance')
 subdir('core')
