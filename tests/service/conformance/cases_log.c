@@ -81,7 +81,8 @@ void test_attributes(void **state)
 
 void test_settings(void **state)
 {
-    struct walrus_topic_settings settings = {.framing = WALRUS_FRAMING_NUL, .retention = {WALRUS_RETAIN_BYTES, 1 << 20}};
+    struct walrus_topic_settings settings = {.framing = WALRUS_FRAMING_NUL,
+                                             .retention = {WALRUS_RETAIN_BYTES, 1 << 20}};
     const struct walrus_retention by_age = {WALRUS_RETAIN_AGE, 3600000};
     struct walrus_log_info log;
     (void)state;
@@ -282,7 +283,8 @@ void test_listeners(void **state)
     struct walrus_pending pending;
     (void)state;
     memset(counts, 0, sizeof counts);
-    OK(service_listen(holder_service(), MUTATION_BIT(MUTATION_APPEND) | MUTATION_BIT(MUTATION_TOPIC_CONFIGURE), count_change, counts, &error));
+    OK(service_listen(holder_service(), MUTATION_BIT(MUTATION_APPEND) | MUTATION_BIT(MUTATION_TOPIC_CONFIGURE),
+                      count_change, counts, &error));
     OK(service_topic_configure(topic, &settings, WALRUS_SET_FRAMING, &error));
     append_letters(topic, "ab");
     OK(service_append_start(topic, &(struct walrus_slice){"c", 1}, 1, WALRUS_DURABLE, &pending, NULL, &error));

@@ -16,7 +16,8 @@ static char directory[200];
 
 void expect_code(enum walrus_code wanted, enum walrus_code code, const char *file, int line)
 {
-    if (code == wanted && (code == WALRUS_OK || (error.code == code && error.system_errno != 0 && *error.message != 0))) {
+    if (code == wanted &&
+        (code == WALRUS_OK || (error.code == code && error.system_errno != 0 && *error.message != 0))) {
         error = (struct walrus_error){0};
         return;
     }
@@ -124,10 +125,12 @@ static int tear_down(void **state)
 int conformance_run(const struct conformance_backend *backend)
 {
     const struct CMUnitTest tests[] = {
-        CASE(test_names), CASE(test_attributes), CASE(test_settings), CASE(test_appends), CASE(test_append_in_two_steps),
-        CASE(test_batches_over_topics), CASE(test_reads), CASE(test_deleted_topic), CASE(test_undo), CASE(test_watch),
-        CASE(test_listeners), CASE(test_named_requests), CASE(test_groups), CASE(test_consuming), CASE(test_taking),
-        CASE(test_work_queue), CASE(test_missed_entries), CASE(test_reports),
+        CASE(test_names),      CASE(test_attributes),          CASE(test_settings),
+        CASE(test_appends),    CASE(test_append_in_two_steps), CASE(test_batches_over_topics),
+        CASE(test_reads),      CASE(test_deleted_topic),       CASE(test_undo),
+        CASE(test_watch),      CASE(test_listeners),           CASE(test_named_requests),
+        CASE(test_groups),     CASE(test_consuming),           CASE(test_taking),
+        CASE(test_work_queue), CASE(test_missed_entries),      CASE(test_reports),
     };
     tested = backend;
     print_message("back end: %s\n", backend->name);

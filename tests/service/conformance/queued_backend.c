@@ -80,7 +80,8 @@ static enum walrus_code stop(struct service *service, struct walrus_error *error
 
 struct service *queued_backend_open(const struct walrus_options *options)
 {
-    static const struct service_backend backend = {.reads = &local_reads, .submit = submit, .barrier = barrier, .close = stop};
+    static const struct service_backend backend = {
+        .reads = &local_reads, .submit = submit, .barrier = barrier, .close = stop};
     struct queue *queue = malloc(sizeof *queue);
     struct service *service;
     struct walrus_log *log;

@@ -1,0 +1,359 @@
+/*
+ * One random sequence of encoded mutations gives the same results and the same state on two logs that differ in their
+ * clocks, block sizes, sync policies and restarts. WALRUS_TEST_SEED repeats a run. An argument sets the number of runs.
+ */
+#include <inttypes.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+#include "replica.h"
+#include "service/core/mutation_codec.h"
+#include "support/random.h"
+
+#define STEPS 1500
+#define HOLDERS 5
+#define BATCH_MAX 6
+#define PAYLOAD_MAX 9000
+#define COUNT_OF(array) (sizeof(array) / sizeof(array)[0])
+#define PICK(array) ((array)[random_below(&random_source, COUNT_OF(array))])
+
+static const char *const names[] = {"a", "a", "b", "b", "n/c", "n", "dead", ".invalid"};
+static const char *const groups[] = {"default", "default", "g", "h"};
+
+static struct random_source random_source;
+static struct replica replicas[2];
+static unsigned long runs = 2;
+static unsigned successes[MUTATION_KIND_END];
+
+/* What the sender of the mutations remembers. */
+static struct {
+    uint64_t time_ns;
+    uint64_t last_number;
+    struct holder_id holders[HOLDERS];
+    uint64_t last_taken[HOLDERS];
+    size_t slot; /* the holder of the mutation at hand */
+    struct service_topic topics[BATCH_MAX];
+    struct walrus_slice slices[BATCH_MAX];
+    struct service_batch_entry batch[BATCH_MAX];
+    uint8_t noise[2 * PAYLOAD_MAX];
+} sender;
+
+static uint64_t below(uint64_t bound)
+{
+    return random_below(&random_source, bound);
+}
+
+/* ---- random mutations -------------------------------------------------------------------------------------------- */
+
+/* Mostly a topic that exists; now and then one that has been replaced. Returns its next sequence. */
+static uint64_t choose_topic(struct service_topic *topic)
+{
+    struct walrus_topic_info info = {.id = 9999};
+    struct service_topic *open = NULL;
+    for (int attempt = 0; attempt < 3 && open == NULL; attempt++) {
+        topic->name = PICK(names);
+        if (service_topic_open(replicas[0].service, topic->name, 0, NULL, &open, NULL) == WALRUS_OK)
+            (void)service_topic_info(open, &info, NULL);
+    }
+    service_topic_close(open);
+    topic->id = info.id - (below(40) == 0);
+    return info.next_sequence;
+}
+
+static void choose_entries(struct mutation *mutation)
+{
+    mutation->count = below(BATCH_MAX + 1);
+    mutation->slices = sender.slices;
+    mutation->batch = sender.batch;
+    for (size_t i = 0; i < mutation->count; i++) {
+        const uint8_t *data = sender.noise + below(PAYLOAD_MAX);
+        size_t length = below(below(8) == 0 ? PAYLOAD_MAX : 100);
+        if (mutation->kind == MUTATION_APPEND_TOPICS)
+            (void)choose_topic(&sender.topics[i]);
+        sender.slices[i] = (struct walrus_slice){data, length};
+        sender.batch[i] = (struct service_batch_entry){&sender.topics[i], data, length};
+    }
+}
+
+static void choose_settings(struct mutation *mutation)
+{
+    static const struct walrus_retention retentions[] = {
+        {WALRUS_RETAIN_CONSUMED, 0}, {WALRUS_RETAIN_ALL, 0}, {WALRUS_RETAIN_BYTES, 1}, {WALRUS_RETAIN_AGE, 1}};
+    mutation->has_settings = true;
+    mutation->settings.attributes.mode = (uint32_t)below(01000);
+    mutation->settings.attributes.uid = (uint32_t)below(3);
+    mutation->settings.framing = (enum walrus_framing)below(3);
+    mutation->settings.retention = PICK(retentions);
+}
+
+static void choose_consistency(struct mutation *mutation)
+{
+    mutation->has_consistency = below(2) == 0;
+    if (mutation->has_consistency && below(3) != 0)
+        mutation->consistency = (struct walrus_consistency){WALRUS_AT_LEAST_ONCE, 1 + (uint32_t)below(20)};
+}
+
+static void choose_queue(struct mutation *mutation)
+{
+    mutation->has_queue = true;
+    mutation->lease_ms = (uint32_t)below(2) * 3000;
+    mutation->max_deliveries = (uint32_t)below(3);
+    mutation->other_name = "dead";
+}
+
+static void choose_for_cursor(struct mutation *mutation)
+{
+    mutation->holder = sender.holders[sender.slot];
+    mutation->sequence = sender.last_taken[sender.slot];
+    mutation->sequence += below(5) == 0;
+    mutation->count = 1 + (below(5) == 0);
+    mutation->limits.max_bytes = below(3) * 2000;
+    mutation->limits.max_entries = below(5);
+    if ((mutation->kind == MUTATION_TAKE_JOBS || mutation->kind == MUTATION_REJECT) && below(2) == 0)
+        choose_queue(mutation);
+    else if (mutation->kind == MUTATION_CURSOR_TAKE || mutation->kind == MUTATION_CLAIM)
+        mutation->lease_ms = (uint32_t)below(2) * 3000;
+    else if (mutation->kind == MUTATION_DEAD_LETTER)
+        mutation->other_name = "dead";
+    else if (mutation->kind == MUTATION_CURSOR_READ && below(4) == 0)
+        mutation->flags = WALRUS_KEEP;
+}
+
+static void choose_for_name(struct mutation *mutation)
+{
+    mutation->name = PICK(names);
+    if (mutation->kind == MUTATION_SET_ATTRIBUTES || below(2) == 0)
+        choose_settings(mutation);
+    if (mutation->kind == MUTATION_TOPIC_CREATE)
+        mutation->flags = WALRUS_CREATE | ((uint32_t)below(4) << 1);
+    else if (mutation->kind == MUTATION_SET_ATTRIBUTES)
+        mutation->flags = (uint32_t)below(8);
+    else if (mutation->kind == MUTATION_TOPIC_RESTORE && below(2) == 0)
+        mutation->other_name = PICK(names);
+}
+
+static void choose_for_topic(struct mutation *mutation)
+{
+    uint64_t next_sequence = choose_topic(&sender.topics[0]);
+    mutation->topic = &sender.topics[0];
+    if (mutation->kind == MUTATION_APPEND) {
+        choose_entries(mutation);
+    } else if (mutation->kind == MUTATION_TOPIC_TRIM) {
+        mutation->sequence = below(next_sequence + 2);
+    } else if (mutation->kind == MUTATION_TOPIC_CONFIGURE) {
+        choose_settings(mutation);
+        mutation->flags = (uint32_t)below(8);
+    } else {
+        mutation->name = PICK(groups);
+    }
+    if (mutation->kind == MUTATION_CURSOR_OPEN) {
+        mutation->holder = (struct holder_id){1 + below(3), ++sender.last_number};
+        choose_consistency(mutation);
+    }
+}
+
+static void choose_for_group(struct mutation *mutation)
+{
+    mutation->name = PICK(groups);
+    if (mutation->kind == MUTATION_GROUP_SET_QUEUE)
+        choose_queue(mutation);
+    else
+        choose_consistency(mutation);
+}
+
+static void choose_for_log(struct mutation *mutation)
+{
+    if (mutation->kind == MUTATION_UNDO_CONFIGURE) {
+        mutation->undo = (struct walrus_undo_settings){below(5) * 1000, 8192};
+    } else if (mutation->kind == MUTATION_LOG_CONFIGURE) {
+        choose_settings(mutation);
+        mutation->flags = WALRUS_SET_RETENTION;
+    } else if (mutation->kind == MUTATION_END_SESSION) {
+        mutation->holder.session = 1 + below(3);
+    }
+}
+
+static const struct {
+    enum mutation_kind kind;
+    unsigned weight;
+    void (*choose)(struct mutation *mutation);
+} choices[] = {
+    {MUTATION_APPEND, 60, choose_for_topic},
+    {MUTATION_APPEND_TOPICS, 20, choose_entries},
+    {MUTATION_SYNC, 1, choose_for_log},
+    {MUTATION_LOG_CONFIGURE, 2, choose_for_log},
+    {MUTATION_NAMESPACE_CREATE, 2, choose_for_name},
+    {MUTATION_NAMESPACE_REMOVE, 8, choose_for_name},
+    {MUTATION_SET_ATTRIBUTES, 3, choose_for_name},
+    {MUTATION_TOPIC_CREATE, 20, choose_for_name},
+    {MUTATION_TOPIC_DELETE, 2, choose_for_name},
+    {MUTATION_TOPIC_CONFIGURE, 4, choose_for_topic},
+    {MUTATION_TOPIC_SYNC, 1, choose_for_topic},
+    {MUTATION_TOPIC_TRIM, 5, choose_for_topic},
+    {MUTATION_GROUP_CREATE, 6, choose_for_group},
+    {MUTATION_GROUP_CONFIGURE, 3, choose_for_group},
+    {MUTATION_GROUP_DELETE, 1, choose_for_group},
+    {MUTATION_CURSOR_CLOSE, 5, choose_for_cursor},
+    {MUTATION_CURSOR_READ, 20, choose_for_cursor},
+    {MUTATION_CURSOR_TAKE, 20, choose_for_cursor},
+    {MUTATION_ACKNOWLEDGE, 25, choose_for_cursor},
+    {MUTATION_GIVE_BACK, 10, choose_for_cursor},
+    {MUTATION_CURSOR_SET, 3, choose_for_cursor},
+    {MUTATION_CURSOR_SKIP, 1, choose_for_cursor},
+    {MUTATION_CURSOR_DELETE, 3, choose_for_topic},
+    {MUTATION_FORGET_DAMAGED, 1, choose_for_log},
+    {MUTATION_END_SESSION, 1, choose_for_log},
+    {MUTATION_UNDO_CONFIGURE, 4, choose_for_log},
+    {MUTATION_TOPIC_UNLINK, 4, choose_for_name},
+    {MUTATION_TOPIC_RESTORE, 6, choose_for_name},
+    {MUTATION_TOPIC_PURGE, 2, choose_for_name},
+    {MUTATION_GROUP_SET_QUEUE, 3, choose_for_group},
+    {MUTATION_TAKE_JOBS, 25, choose_for_cursor},
+    {MUTATION_REJECT, 12, choose_for_cursor},
+    {MUTATION_RELEASE, 5, choose_for_cursor},
+    {MUTATION_DEAD_LETTER, 5, choose_for_cursor},
+    {MUTATION_CLAIM, 4, choose_for_cursor},
+    {MUTATION_TAKE_MISSED, 5, choose_for_cursor},
+    {MUTATION_EXPIRE, 4, choose_for_log},
+};
+
+static void choose(struct mutation *mutation)
+{
+    unsigned total = 0;
+    size_t i = 0;
+    for (size_t k = 0; k < COUNT_OF(choices); k++)
+        total += choices[k].weight;
+    for (uint64_t lot = below(total); lot >= choices[i].weight; i++)
+        lot -= choices[i].weight;
+    sender.slot = below(HOLDERS);
+    *mutation = (struct mutation){.kind = choices[i].kind};
+    if (choices[i].choose == choose_for_cursor && sender.holders[sender.slot].number == 0) {
+        mutation->kind = MUTATION_CURSOR_OPEN;
+        choose_for_topic(mutation);
+    } else {
+        choices[i].choose(mutation);
+    }
+    /* The senders' clocks differ too, so the time may go back. */
+    sender.time_ns += below(300000000);
+    mutation_resolve(mutation, sender.time_ns - below(200000000));
+}
+
+/* ---- comparing --------------------------------------------------------------------------------------------------- */
+
+/* Frees both texts. With `first_line` it compares only that. */
+static bool are_equal(char *left, char *right, bool first_line, bool is_quiet)
+{
+    size_t at = 0;
+    size_t line = 0;
+    for (; left[at] == right[at] && left[at] != '\0' && !(first_line && left[at] == '\n'); at++)
+        line = left[at] == '\n' ? at + 1 : line;
+    bool equal = left[at] == right[at];
+    if (!equal && !is_quiet)
+        print_error("the replicas differ:\n< %.*s\n> %.*s\n", (int)strcspn(left + line, "\n"), left + line,
+                    (int)strcspn(right + line, "\n"), right + line);
+    free(left);
+    free(right);
+    return equal;
+}
+
+static bool apply_to_both(const struct mutation *mutation, bool is_quiet)
+{
+    static uint8_t bytes[(BATCH_MAX + 1) * PAYLOAD_MAX];
+    size_t length = mutation_encode(mutation, bytes);
+    struct walrus_entries entries[2] = {0};
+    bool both_submit = below(4) != 0;
+    enum walrus_code code;
+    char *second = replica_apply(&replicas[1], bytes, length, both_submit, &entries[1], &code);
+    char *first = replica_apply(&replicas[0], bytes, length, true, &entries[0], &code);
+    successes[mutation->kind] += code == WALRUS_OK;
+    if (entries[0].count > 0)
+        sender.last_taken[sender.slot] = entries[0].items[0].sequence;
+    if (mutation->kind == MUTATION_CURSOR_OPEN && code == WALRUS_OK)
+        sender.holders[sender.slot] = mutation->holder;
+    else if (mutation->kind == MUTATION_CURSOR_CLOSE)
+        sender.holders[sender.slot].number = 0;
+    walrus_entries_free(&entries[0]);
+    walrus_entries_free(&entries[1]);
+    return are_equal(first, second, !both_submit, is_quiet);
+}
+
+static void start_replicas(void)
+{
+    for (size_t i = 0; i < 2; i++) {
+        replicas[i] = (struct replica){.clock_skew_s = (int64_t)i * 3 * 86400};
+        walrus_options_defaults(&replicas[i].options);
+    }
+    replicas[0].options.sync = (struct walrus_sync_policy){WALRUS_SYNC_NONE, 0};
+    replicas[1].options.block_bytes_max = 4096;
+    replicas[1].options.segment_bytes = 65536;
+    replicas[1].options.mark_bytes = 262144;
+    replica_start(&replicas[0]);
+    replica_start(&replicas[1]);
+}
+
+/* Returns whether the replicas agreed throughout. */
+static bool run(uint64_t seed, bool drops_time)
+{
+    bool agree = true;
+    random_source.state = seed;
+    memset(&sender, 0, sizeof sender);
+    sender.time_ns = UINT64_C(1000000000) * 1000000000;
+    for (size_t i = 0; i < sizeof sender.noise; i++)
+        sender.noise[i] = (uint8_t)below(256);
+    start_replicas();
+    for (unsigned step = 1; step <= STEPS && agree; step++) {
+        struct mutation mutation;
+        choose(&mutation);
+        if (drops_time)
+            mutation.stamp.time_ns = 0;
+        agree = apply_to_both(&mutation, drops_time);
+        bool restarts = agree && below(100) == 0;
+        if (restarts)
+            replica_restart(&replicas[below(2)]);
+        if (agree && (restarts || step % 25 == 0))
+            agree = are_equal(replica_describe(&replicas[0]), replica_describe(&replicas[1]), false, drops_time);
+        if (!agree && !drops_time)
+            print_error("WALRUS_TEST_SEED=%" PRIu64 ", step %u (%s)%s\n", seed, step, mutation_name(mutation.kind),
+                        restarts ? ", after a restart" : "");
+    }
+    replica_stop(&replicas[0]);
+    replica_stop(&replicas[1]);
+    return agree;
+}
+
+static void test_replicas_agree(void **state)
+{
+    uint64_t seed = test_seed();
+    unsigned kinds = 0;
+    (void)state;
+    print_message("WALRUS_TEST_SEED=%" PRIu64 "\n", seed);
+    for (unsigned long i = 0; i < runs; i++)
+        assert_true(run(seed + i, false));
+    /* Replicas that refuse everything would agree too. */
+    for (size_t kind = 0; kind < MUTATION_KIND_END; kind++)
+        kinds += successes[kind] > 0;
+    assert_true(kinds >= 30 && successes[MUTATION_ACKNOWLEDGE] > 0);
+}
+
+static void test_replicas_differ_without_the_time(void **state)
+{
+    (void)state;
+    assert_false(run(1, true));
+}
+
+int main(int argc, char **argv)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_replicas_agree),
+        cmocka_unit_test(test_replicas_differ_without_the_time),
+    };
+    if (argc > 1)
+        runs = strtoul(argv[1], NULL, 10);
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
