@@ -264,22 +264,34 @@ static enum walrus_code execute(struct service *service, struct mutation *mutati
     return mutation_check(mutation, error);
 }
 
-static void forget_last_consumers(struct service *service, const struct mutation *mutation)
+static void forget_deleted(struct service *service, const char *topic, const char *group)
 {
+    last_consumers_forget(service->last_consumers, topic, group);
+    /* A replica that restarts cannot open these handles again, so no replica keeps them. */
+    if (!service->backend->applies_inline)
+        holders_close_deleted(service->holders, topic, group);
+}
+
+static enum walrus_code execute_and_tidy(struct service *service, struct mutation *mutation, uint64_t *affected)
+{
+    enum walrus_code code = execute(service, mutation, affected);
+    if (code != WALRUS_OK)
+        return code;
     if (mutation->kind == MUTATION_TOPIC_DELETE || mutation->kind == MUTATION_TOPIC_UNLINK)
-        last_consumers_forget(service->last_consumers, mutation->name, NULL);
+        forget_deleted(service, mutation->name, NULL);
     else if (mutation->kind == MUTATION_GROUP_DELETE)
-        last_consumers_forget(service->last_consumers, NULL, mutation->name);
+        forget_deleted(service, NULL, mutation->name);
     else if (mutation->kind == MUTATION_CURSOR_DELETE)
         last_consumers_forget(service->last_consumers, mutation->topic->name, mutation->name);
+    return WALRUS_OK;
 }
 
 static enum walrus_code execute_stamped(struct service *service, struct mutation *mutation, uint64_t *affected)
 {
     if (mutation->stamp.time_ns == 0)
-        return execute(service, mutation, affected);
+        return execute_and_tidy(service, mutation, affected);
     const struct walrus_stamp *before = walrus_stamp_use(&mutation->stamp);
-    enum walrus_code code = execute(service, mutation, affected);
+    enum walrus_code code = execute_and_tidy(service, mutation, affected);
     (void)walrus_stamp_use(before);
     return code;
 }
@@ -306,9 +318,7 @@ enum walrus_code mutation_apply(struct service *service, struct mutation *mutati
         tell_affected(service, mutation, affected);
     /* service_append_complete() tells of an append that is still pending. */
     bool is_pending = code == WALRUS_OK && mutation->pending != NULL && mutation->pending->waits;
-    if (code == WALRUS_OK && !is_pending && mutation->kind != MUTATION_TAKE_MISSED) {
-        forget_last_consumers(service, mutation);
+    if (code == WALRUS_OK && !is_pending && mutation->kind != MUTATION_TAKE_MISSED)
         service_tell_applied(service, mutation);
-    }
     return code;
 }

@@ -114,8 +114,22 @@ enum walrus_code holders_close(struct holder_table *table, struct holder_id id, 
     return holder != NULL ? close_holder(holder, error) : WALRUS_OK;
 }
 
-enum walrus_code holders_end_session(struct holder_table *table, uint64_t session, uint64_t *closed,
-                                     struct walrus_error *error)
+/* Fields that are 0 or NULL match any holder. */
+struct pattern {
+    uint64_t session;
+    const char *topic;
+    const char *group;
+};
+
+static bool matches(const struct holder *holder, struct pattern pattern)
+{
+    return (pattern.session == 0 || holder->id.session == pattern.session) &&
+           (pattern.topic == NULL || strcmp(walrus_topic_name(holder->topic), pattern.topic) == 0) &&
+           (pattern.group == NULL || strcmp(holder->group, pattern.group) == 0);
+}
+
+static enum walrus_code close_matching(struct holder_table *table, struct pattern pattern, uint64_t *closed,
+                                       struct walrus_error *error)
 {
     struct holder *ended = NULL;
     struct holder **last = &ended;
@@ -126,7 +140,7 @@ enum walrus_code holders_end_session(struct holder_table *table, uint64_t sessio
     pthread_rwlock_wrlock(&table->lock);
     HASH_ITER(hh, table->index, holder, next)
     {
-        if (session == 0 || holder->id.session == session) {
+        if (matches(holder, pattern)) {
             HASH_DEL(table->index, holder);
             *last = holder;
             last = &holder->next_ended;
@@ -144,6 +158,17 @@ enum walrus_code holders_end_session(struct holder_table *table, uint64_t sessio
     return first_failure;
 }
 
+enum walrus_code holders_end_session(struct holder_table *table, uint64_t session, uint64_t *closed,
+                                     struct walrus_error *error)
+{
+    return close_matching(table, (struct pattern){.session = session}, closed, error);
+}
+
+void holders_close_deleted(struct holder_table *table, const char *topic, const char *group)
+{
+    (void)close_matching(table, (struct pattern){.topic = topic, .group = group}, NULL, NULL);
+}
+
 enum walrus_code holders_enter(struct holder_table *table, struct holder_id id, struct holder_view *view,
                                struct walrus_error *error)
 {
@@ -152,7 +177,7 @@ enum walrus_code holders_enter(struct holder_table *table, struct holder_id id, 
     if (holder == NULL) {
         pthread_rwlock_unlock(&table->lock);
         return service_fail(error, WALRUS_E_DELETED, ESTALE,
-                            "the cursor was closed because its session ended; open it again");
+                            "the cursor is closed: its topic or group was deleted, or its node was out of reach");
     }
     *view = (struct holder_view){holder->cursor, holder->topic, holder->topic_id, holder->group};
     return WALRUS_OK;

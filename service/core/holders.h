@@ -24,6 +24,9 @@ enum walrus_code holders_close(struct holder_table *table, struct holder_id id, 
 enum walrus_code holders_end_session(struct holder_table *table, uint64_t session, uint64_t *closed,
                                      struct walrus_error *error);
 
+/* Closes the handles on a topic, or of a group, that has just been deleted. The other name is NULL. */
+void holders_close_deleted(struct holder_table *table, const char *topic, const char *group);
+
 struct holder_view {
     struct walrus_cursor *cursor;
     struct walrus_topic *topic; /* kept open by `cursor` */

@@ -13,6 +13,8 @@ extern const struct service_reads local_reads;
  * A decoded mutation is enough: topics are found by name and id (WALRUS_E_DELETED if gone), and cursor handles by
  * holder id (likewise). Where the submitter is in this process, copy its `result` into the decoded mutation first. See
  * also mutation_failed_locally().
+ *
+ * Unless the back end is inline, deleting a topic or a group closes its cursor handles.
  */
 enum walrus_code mutation_apply(struct service *service, struct mutation *mutation);
 
