@@ -2,7 +2,7 @@ walrus-topic(1)
 
 # NAME
 
-walrus-topic - list, create, configure, trim and delete topics
+walrus-topic - list, create, configure, trim, delete and restore topics
 
 # SYNOPSIS
 
@@ -16,6 +16,8 @@ See *walrus*(1) for global options, exit codes and environment variables.
 @command topic info@
 @command topic config@
 @command topic rm@
+@command topic restore@
+@command topic purge@
 @command trim@
 # EXAMPLES
 

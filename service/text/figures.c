@@ -1,94 +1,150 @@
 #include "service/text/figures.h"
 
+#include <ctype.h>
 #include <errno.h>
-#include <inttypes.h>
+#include <stdlib.h>
 #include <string.h>
 
+#include "service/text/escape.h"
+#include "service/text/json.h"
 #include "service/text/text.h"
 
-static void add_number(struct text *text, const char *key, uint64_t value)
-{
-    text_printf(text, "%s %" PRIu64 "\n", key, value);
-}
+#define GROUP_PREFIX "group."
 
-static void add_flag(struct text *text, const char *key, bool value)
+void figures_add_json(struct text *text, const struct figures *figures)
 {
-    text_printf(text, "%s %s\n", key, value ? "yes" : "no");
-}
-
-static void add_info(struct text *text, const struct walrus_topic_info *info)
-{
-    char words[WALRUS_POLICY_TEXT_MAX];
-    add_number(text, "id", info->id);
-    add_number(text, "entries", info->next_sequence - info->first_sequence);
-    add_number(text, "bytes", info->next_offset - info->first_offset);
-    add_number(text, "first_sequence", info->first_sequence);
-    add_number(text, "next_sequence", info->next_sequence);
-    add_number(text, "first_offset", info->first_offset);
-    add_number(text, "next_offset", info->next_offset);
-    add_number(text, "durable_sequence", info->durable_sequence);
-    add_number(text, "blocks", info->block_count);
-    add_number(text, "disk_bytes", info->block_bytes);
-    add_number(text, "created_ns", info->created_ns);
-    add_number(text, "appended_ns", info->appended_ns);
-    text_printf(text, "sync %s\n", walrus_sync_policy_text(&info->settings.sync, words));
-    add_flag(text, "sync_inherited", info->sync_inherited);
-    text_printf(text, "retention %s\n", walrus_retention_text(&info->settings.retention, words));
-    add_flag(text, "retention_inherited", info->retention_inherited);
-    text_printf(text, "framing %s\n", walrus_framing_text(info->settings.framing));
-    add_number(text, "damages", info->damages);
-    add_flag(text, "refuses_appends", info->refuses_appends);
-}
-
-static void add_group_key(struct text *text, const char *group, const char *key)
-{
-    text_printf(text, "group.");
-    for (const unsigned char *at = (const unsigned char *)group; *at != '\0'; at++) {
-        if (*at <= ' ' || *at == '%' || *at == '=') {
-            text_printf(text, "%%%02X", *at);
+    for (const struct figure *figure = figures->items; figure < figures->items + figures->count; figure++) {
+        if ((figure->places & FIGURE_IN_JSON) == 0) {
+            continue;
+        }
+        text_printf(text, ",\"%s\":", figure->key);
+        if (figure->kind == FIGURE_WORDS) {
+            json_add_name(text, figure->words);
+        } else if (figure->kind == FIGURE_FLAG) {
+            text_printf(text, "%s", figure->number != 0 ? "true" : "false");
+        } else if (figure->number > INT64_MAX) {
+            text_printf(text, "null");
         } else {
-            text_append(text, at, 1);
+            text_add_number(text, figure->number);
         }
     }
-    text_printf(text, ".%s ", key);
 }
 
-static int add_cursor(const struct walrus_cursor_info *cursor, void *context)
+static void add_value(struct text *text, const struct figure *figure)
 {
-    const struct {
-        const char *key;
-        uint64_t value;
-    } numbers[] = {{"cursor", cursor->sequence},
-                   {"durable", cursor->durable_sequence},
-                   {"lag", cursor->lag_entries},
-                   {"lag_bytes", cursor->lag_bytes},
-                   {"taken", cursor->taken_entries},
-                   {"overtaken", cursor->overtaken_entries},
-                   {"checkpointed_ns", cursor->checkpointed_ns}};
-    struct text *text = context;
-    char words[WALRUS_POLICY_TEXT_MAX];
-    for (size_t i = 0; i < sizeof numbers / sizeof numbers[0]; i++) {
-        add_group_key(text, cursor->group, numbers[i].key);
-        text_printf(text, "%" PRIu64 "\n", numbers[i].value);
+    if (figure->kind == FIGURE_WORDS) {
+        escape_add(text, figure->words, strlen(figure->words));
+    } else if (figure->kind == FIGURE_FLAG) {
+        text_printf(text, "%s", figure->number != 0 ? "yes" : "no");
+    } else {
+        text_add_number(text, figure->number);
     }
-    add_group_key(text, cursor->group, "damaged");
-    text_printf(text, "%s\n", cursor->damaged ? "yes" : "no");
-    add_group_key(text, cursor->group, "consistency");
-    text_printf(text, "%s\n", walrus_consistency_text(&cursor->consistency, words));
+}
+
+static void add_group_key(struct text *text, const char *group)
+{
+    text_printf(text, GROUP_PREFIX);
+    while (*group != '\0') {
+        size_t plain = escape_plain_length(group, strcspn(group, " %="));
+        text_append(text, group, plain);
+        group += plain;
+        if (*group != '\0') {
+            text_printf(text, "%%%02X", (unsigned char)*group++);
+        }
+    }
+    text_append(text, ".", 1);
+}
+
+static void add_lines(struct text *text, const char *group, const struct figures *figures)
+{
+    for (const struct figure *figure = figures->items; figure < figures->items + figures->count; figure++) {
+        if ((figure->places & FIGURE_IN_STAT) == 0) {
+            continue;
+        }
+        if (group != NULL) {
+            add_group_key(text, group);
+        }
+        text_printf(text, "%s ", figure->key);
+        add_value(text, figure);
+        text_append(text, "\n", 1);
+    }
+}
+
+static int add_cursor(const struct service_cursor_report *report, void *context)
+{
+    struct figures figures;
+    figures_from_cursor(&figures, report);
+    add_lines(context, report->cursor.group, &figures);
     return 0;
 }
 
-int figures_of_topic(struct walrus_topic *topic, struct text *text, struct walrus_error *error)
+int figures_of_topic(struct service_topic *topic, struct text *text, struct walrus_error *error)
 {
     struct walrus_topic_info info;
-    if (walrus_topic_info(topic, &info, error) != WALRUS_OK) {
+    struct figures figures;
+    if (service_topic_info(topic, &info, error) != WALRUS_OK) {
         return error->system_errno;
     }
-    add_info(text, &info);
-    if (walrus_cursor_list(topic, add_cursor, text, error) != WALRUS_OK) {
+    figures_from_topic(&figures, &info);
+    add_lines(text, NULL, &figures);
+    if (service_topic_cursor_reports(topic, add_cursor, text, error) != WALRUS_OK) {
         return error->system_errno;
     }
     return text->failed ? ENOMEM : 0;
+}
+
+static int add_value_of_key(struct text *value, const struct figures *figures, const char *key)
+{
+    for (const struct figure *figure = figures->items; figure < figures->items + figures->count; figure++) {
+        if ((figure->places & FIGURE_IN_STAT) != 0 && strcmp(figure->key, key) == 0) {
+            add_value(value, figure);
+            return value->failed ? ENOMEM : 0;
+        }
+    }
+    return ENODATA;
+}
+
+static bool decode_group(const char *at, const char *end, char group[WALRUS_NAME_COMPONENT_MAX + 1])
+{
+    size_t length = 0;
+    while (at < end && length < WALRUS_NAME_COMPONENT_MAX) {
+        if (*at != '%') {
+            group[length++] = *at++;
+        } else if (end - at >= 3 && isxdigit((unsigned char)at[1]) && isxdigit((unsigned char)at[2])) {
+            group[length++] = (char)strtoul((const char[]){at[1], at[2], '\0'}, NULL, 16);
+            at += 3;
+        } else {
+            return false;
+        }
+    }
+    group[length] = '\0';
+    return at == end && strlen(group) == length && strchr(group, '/') == NULL && walrus_name_is_valid(group);
+}
+
+int figures_value(struct service_topic *topic, const char *key, struct text *value, struct walrus_error *error)
+{
+    struct figures figures;
+    if (strncmp(key, GROUP_PREFIX, strlen(GROUP_PREFIX)) != 0) {
+        struct walrus_topic_info info;
+        if (service_topic_info(topic, &info, error) != WALRUS_OK) {
+            return error->system_errno;
+        }
+        figures_from_topic(&figures, &info);
+        return add_value_of_key(value, &figures, key);
+    }
+    char group[WALRUS_NAME_COMPONENT_MAX + 1];
+    struct service_cursor_report report;
+    const char *name = key + strlen(GROUP_PREFIX);
+    const char *dot = strrchr(name, '.');
+    if (dot == NULL || !decode_group(name, dot, group)) {
+        return ENODATA;
+    }
+    enum walrus_code code = service_cursor_find(topic, group, &report, error);
+    if (code != WALRUS_OK) {
+        return code == WALRUS_E_NOT_FOUND ? ENODATA : error->system_errno;
+    }
+    figures_from_cursor(&figures, &report);
+    return add_value_of_key(value, &figures, dot + 1);
 }
 
 bool figures_next(const struct text *text, size_t *at, const char **key, size_t *key_length, const char **value,

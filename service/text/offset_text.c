@@ -158,8 +158,3 @@ enum offset_result offset_resolve(const struct offset *offset, const struct offs
     }
     return OFFSET_FOUND;
 }
-
-const char *offset_text_parse(const char *text, struct offset *offset)
-{
-    return offset_from_text(text, strlen(text), offset) == NULL ? text + strlen(text) : NULL;
-}

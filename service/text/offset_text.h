@@ -54,7 +54,4 @@ enum offset_result {
 
 enum offset_result offset_resolve(const struct offset *offset, const struct offset_origin *origin, uint64_t *value);
 
-/* Being replaced by offset_from_text(). Returns the end of the text, or NULL if it is invalid. */
-const char *offset_text_parse(const char *text, struct offset *offset);
-
 #endif

@@ -72,6 +72,7 @@ static const char *argument_noun(const struct command *command)
 {
     static const char *const nouns[][2] = {{"TOPIC", "a topic"},
                                            {"GROUP", "a group"},
+                                           {"NAME", "a name"},
                                            {"MOUNTPOINT", "a mount point"},
                                            {"FILE", "a file"},
                                            {"DIR", "a directory"},
@@ -269,6 +270,8 @@ int cli_fail(const struct cli *cli, const struct walrus_error *error, const char
     if (hint == NULL && error->code == WALRUS_E_NO_SPACE && error->system_errno == EDQUOT)
         hint = "a quota was reached; delete or trim topics, or raise the limit (mount options topics_max and "
                "topic_bytes_max, or the file system's quota)";
+    if (hint == NULL && error->code == WALRUS_E_NO_SPACE && strstr(error->message, "free_bytes_min") != NULL)
+        hint = "free disk space, or lower the mount option free_bytes_min";
     if (hint == NULL && error->code == WALRUS_E_VERSION && error->system_errno == EPROTO)
         hint = "the running daemon is a different version; run `walrus umount MOUNTPOINT` and mount the log again";
     /* EPERM: the message says what to change. */

@@ -66,13 +66,13 @@ int offset_range_resolve(const struct cli *cli, struct service_topic *topic, con
 
     if (service_topic_info(topic, &info, &error) != WALRUS_OK ||
         resolve(topic, &info, &range->from, range->group, info.first_sequence, from, &error) != WALRUS_OK)
-        return cli_fail(cli, &error, NULL);
+        return cli_fail_group(cli, &error);
     if (*from < info.first_sequence || *from > info.next_sequence)
         return cli_error(cli, CLI_USAGE,
                          "sequence %" PRIu64 " is outside topic '%s'; use %" PRIu64 " to %" PRIu64 ", or start or end",
                          *from, service_topic_name(topic), info.first_sequence, info.next_sequence);
     if (resolve(topic, &info, &range->to, range->group, *from, to, &error) != WALRUS_OK)
-        return cli_fail(cli, &error, NULL);
+        return cli_fail_group(cli, &error);
     if (*to > info.next_sequence)
         *to = info.next_sequence;
     if (*to < *from)

@@ -5,7 +5,6 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "service/text/metrics.h"
 #include "tools/cmd/commands.h"
 #include "tools/report/look.h"
 #include "tools/cli/shared_options.h"
@@ -66,11 +65,6 @@ static error_t parse(int key, char *argument, struct argp_state *state)
 
 /* ---- the log ----------------------------------------------------------------------------------------------------- */
 
-static const char *backend_text(const struct walrus_log_info *info)
-{
-    return info->backend == WALRUS_BACKEND_MMAP ? "mmap" : "fd";
-}
-
 static const char *io_uring_text(const struct walrus_log_info *info)
 {
     if (!info->io_uring_active)
@@ -87,23 +81,11 @@ static void set_rate(json_t *object, const char *name, bool known, double rate)
 
 static void print_log_json(const struct stat_command *stat)
 {
-    const struct walrus_log_info *info = &stat->now.log;
-    char sync[TIME_TEXT_MAX];
-    char consistency[TIME_TEXT_MAX];
-    char retention[TIME_TEXT_MAX];
-    struct log_metric figures[LOG_METRICS_MAX];
-    size_t count = metrics_of_log(info, figures);
-    json_t *object =
-        json_pack("{s:s, s:s, s:s, s:s, s:s, s:o, s:b, s:b, s:b, s:o, s:o}", "type", "log", "sync",
-                  walrus_sync_policy_text(&info->sync, sync), "consistency",
-                  walrus_consistency_text(&info->consistency, consistency), "retention",
-                  walrus_retention_text(&info->retention, retention), "backend", backend_text(info), "backend_reason",
-                  json_name(info->backend_reason), "io_uring", (int)info->io_uring_active, "io_uring_writes",
-                  (int)info->io_uring_writes, "io_uring_reads", (int)info->io_uring_reads, "io_uring_reason",
-                  json_name(info->io_uring_reason), "recovery_note", json_name(info->recovery_note));
+    struct figures figures;
+    json_t *object;
 
-    for (size_t i = 0; object != NULL && i < count; i++)
-        json_object_set_new(object, figures[i].name, json_u64(figures[i].value));
+    figures_from_log(&figures, &stat->now.log, stat->now.has_space ? &stat->now.space : NULL);
+    object = json_with_figures(json_pack("{s:s}", "type", "log"), &figures);
     if (object != NULL && stat->interval_ns > 0) {
         struct log_rates rates;
         bool known = snapshot_log_rates(&stat->before, &stat->now, &rates);
@@ -115,8 +97,21 @@ static void print_log_json(const struct stat_command *stat)
     out_json(&std_out, object);
 }
 
-static void print_log(const struct walrus_log_info *info)
+static void print_space(const struct service_space *space)
 {
+    const struct walrus_undo_info *undo = &space->undo;
+
+    out_printf(&std_out, "disk free      %" PRIu64 " of %" PRIu64 " bytes\n", space->free_bytes, space->total_bytes);
+    if (undo->configured)
+        out_printf(&std_out,
+                   "kept for undo  %" PRIu64 " bytes of consumed entries, %" PRIu64 " bytes of %" PRIu64
+                   " deleted topics\n",
+                   undo->consumed_bytes, undo->deleted_bytes, undo->deleted_topics);
+}
+
+static void print_log(const struct snapshot *snapshot)
+{
+    const struct walrus_log_info *info = &snapshot->log;
     char text[TIME_TEXT_MAX];
     char median[NUMBER_TEXT_MAX];
     char p99[NUMBER_TEXT_MAX];
@@ -128,11 +123,13 @@ static void print_log(const struct walrus_log_info *info)
     out_printf(&std_out, "blocks         %" PRIu64 "\n", info->block_count);
     out_printf(&std_out, "bytes on disk  %" PRIu64 " (and %" PRIu64 " reserved while the log is open)\n",
                info->block_bytes, info->reserved_bytes);
+    if (snapshot->has_space)
+        print_space(&snapshot->space);
     out_printf(&std_out, "sync           %s\n", walrus_sync_policy_text(&info->sync, text));
     out_printf(&std_out, "consistency    %s\n", walrus_consistency_text(&info->consistency, text));
     out_printf(&std_out, "retention      %s; freed since open: %" PRIu64 " blocks, %" PRIu64 " bytes\n",
                walrus_retention_text(&info->retention, text), info->freed_blocks, info->freed_bytes);
-    out_printf(&std_out, "backend        %s%s%s\n", backend_text(info), info->backend_reason[0] != '\0' ? ": " : "",
+    out_printf(&std_out, "backend        %s%s%s\n", figures_backend(info), info->backend_reason[0] != '\0' ? ": " : "",
                info->backend_reason);
     out_printf(&std_out, "io_uring       %s%s%s\n", io_uring_text(info), info->io_uring_reason[0] != '\0' ? ": " : "",
                info->io_uring_reason);
@@ -249,7 +246,7 @@ static void print_all(const struct stat_command *stat)
     else if (stat->interval_ns > 0)
         print_log_rates(stat);
     else
-        print_log(&stat->now.log);
+        print_log(&stat->now);
     if (!json)
         print_head(stat);
     for (size_t i = 0; i < stat->now.topic_count && std_out.error == 0; i++) {

@@ -8,13 +8,17 @@
 #include "tools/cmd/commands.h"
 #include "tools/cli/output.h"
 #include "tools/cli/shared_options.h"
+#include "tools/report/deleted.h"
 #include "tools/report/topics.h"
 
 /* ---- ls ---------------------------------------------------------------------------------------------------------- */
 
+enum { KEY_DELETED = CLI_KEY_PRIVATE };
+
 struct ls {
     struct cli *cli;
     bool detailed;
+    bool deleted;
     char *name_space; /* or NULL */
 };
 
@@ -23,9 +27,12 @@ static error_t parse_ls(int key, char *argument, struct argp_state *state)
     struct ls *ls = state->input;
 
     (void)argument;
-    if (key != 'l')
+    if (key == 'l')
+        ls->detailed = true;
+    else if (key == KEY_DELETED)
+        ls->deleted = true;
+    else
         return ARGP_ERR_UNKNOWN;
-    ls->detailed = true;
     return 0;
 }
 
@@ -81,8 +88,11 @@ static int check_name_space(const struct ls *ls, struct service *log)
 static int list(struct service *log, void *args)
 {
     struct ls *ls = args;
-    int status = ls->name_space != NULL ? check_name_space(ls, log) : CLI_OK;
+    int status;
 
+    if (ls->deleted)
+        return deleted_topics_print(ls->cli, log, ls->name_space, ls->detailed);
+    status = ls->name_space != NULL ? check_name_space(ls, log) : CLI_OK;
     if (status != CLI_OK)
         return status;
     if (!ls->detailed && !ls->cli->json)
@@ -108,6 +118,10 @@ static int run_topic_ls(struct cli *cli, int argc, char **argv)
 static const struct argp_option topic_ls_options[] = {
     {"long", 'l', NULL, 0,
      "also print entries, bytes, bytes on disk, the largest lag of any group, and the time of the last entry", 0},
+    {"deleted", KEY_DELETED, NULL, 0,
+     "list the deleted topics that `topic restore` can bring back, oldest first; with -l also their ids and expiry "
+     "times",
+     0},
     {0}};
 
 const struct command cmd_topic_ls = {
@@ -117,7 +131,8 @@ const struct command cmd_topic_ls = {
     .arguments = "[NAMESPACE]",
     .arguments_max = 1,
     .doc = "Lists all topics, or those in NAMESPACE, sorted by name.\v--json prints one object per topic, like `topic "
-           "info --json`.",
+           "info --json`. With --deleted, the fields are topic, id, entries, bytes, disk_bytes, deleted_ns and "
+           "expires_ns.",
     .options = topic_ls_options,
     .run = run_topic_ls,
 };
@@ -232,31 +247,26 @@ static void print_groups(const struct topic_report *report)
 static void print_info(const char *name, const struct topic_report *report)
 {
     const struct walrus_topic_info *info = &report->info;
+    struct figures figures;
     char text[TIME_TEXT_MAX];
 
     out_printf(&std_out, "topic             %s\n", name);
-    out_printf(&std_out, "id                %" PRIu64 "\n", info->id);
-    out_printf(&std_out, "entries           %" PRIu64 "\n", info->next_sequence - info->first_sequence);
-    out_printf(&std_out, "bytes             %" PRIu64 "\n", info->next_offset - info->first_offset);
-    out_printf(&std_out, "first sequence    %" PRIu64 "\n", info->first_sequence);
-    out_printf(&std_out, "next sequence     %" PRIu64 "\n", info->next_sequence);
-    out_printf(&std_out, "first offset      %" PRIu64 "\n", info->first_offset);
-    out_printf(&std_out, "next offset       %" PRIu64 "\n", info->next_offset);
-    out_printf(&std_out, "durable sequence  %" PRIu64 "\n", info->durable_sequence);
-    out_printf(&std_out, "blocks            %" PRIu64 "\n", info->block_count);
-    out_printf(&std_out, "bytes on disk     %" PRIu64 "\n", info->block_bytes);
-    out_printf(&std_out, "created           %s\n", time_text(info->created_ns, text));
-    out_printf(&std_out, "last entry        %s\n", info->next_sequence > 0 ? time_text(info->appended_ns, text) : "-");
-    out_printf(&std_out, "sync              %s%s\n", walrus_sync_policy_text(&info->settings.sync, text),
-               info->sync_inherited ? " (log)" : "");
-    out_printf(&std_out, "retention         %s%s\n", walrus_retention_text(&info->settings.retention, text),
-               info->retention_inherited ? " (log)" : "");
-    out_printf(&std_out, "framing           %s\n", walrus_framing_text(info->settings.framing));
-    out_printf(&std_out, "mode              %04o\n", (unsigned)info->settings.attributes.mode);
-    out_printf(&std_out, "uid               %u\n", (unsigned)info->settings.attributes.uid);
-    out_printf(&std_out, "gid               %u\n", (unsigned)info->settings.attributes.gid);
-    out_printf(&std_out, "damages           %" PRIu64 "\n", info->damages);
-    out_printf(&std_out, "refuses appends   %s\n", info->refuses_appends ? "yes" : "no");
+    figures_from_topic(&figures, info);
+    for (const struct figure *figure = figures.items; figure < figures.items + figures.count; figure++) {
+        const char *value = figure->words;
+
+        if (figure->label == NULL)
+            continue;
+        if (figure->kind == FIGURE_TIME) {
+            value = time_text(figure->number, text);
+        } else if (figure->kind == FIGURE_FLAG) {
+            value = figure->number != 0 ? "yes" : "no";
+        } else if (figure->kind != FIGURE_WORDS) {
+            snprintf(text, sizeof(text), "%" PRIu64, figure->number);
+            value = text;
+        }
+        out_printf(&std_out, "%-17s %s%s\n", figure->label, value, figure->remark != NULL ? figure->remark : "");
+    }
     if (info->last_error == WALRUS_OK)
         out_text(&std_out, "last error        none since the log was opened\n");
     else

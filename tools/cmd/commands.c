@@ -8,6 +8,8 @@ const struct command *const commands[] = {
     &cmd_topic_info,
     &cmd_topic_config,
     &cmd_topic_rm,
+    &cmd_topic_restore,
+    &cmd_topic_purge,
     &cmd_produce,
     &cmd_cat,
     &cmd_tail,

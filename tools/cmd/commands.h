@@ -9,6 +9,8 @@ extern const struct command cmd_topic_create;
 extern const struct command cmd_topic_info;
 extern const struct command cmd_topic_config;
 extern const struct command cmd_topic_rm;
+extern const struct command cmd_topic_restore;
+extern const struct command cmd_topic_purge;
 extern const struct command cmd_produce;
 extern const struct command cmd_cat;
 extern const struct command cmd_tail;

@@ -1,4 +1,5 @@
 tool_sources += files(
+  'deleted.c',
   'items.c',
   'look.c',
   'repair.c',

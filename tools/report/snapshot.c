@@ -20,6 +20,7 @@ enum walrus_code snapshot_take(struct service *log, struct snapshot *snapshot, s
 
     memset(snapshot, 0, sizeof(*snapshot));
     code = service_log_info(log, &snapshot->log, error);
+    snapshot->has_space = code == WALRUS_OK && service_space_info(log, &snapshot->space, NULL) == WALRUS_OK;
     if (code == WALRUS_OK)
         code = topic_names_list(log, NULL, &snapshot->names, error);
     if (code == WALRUS_OK) {
@@ -74,13 +75,16 @@ static double rate(uint64_t before, uint64_t now, double seconds)
     return now > before ? (double)(now - before) / seconds : 0;
 }
 
+static int compare_group(const void *name, const void *group)
+{
+    return strcmp(name, ((const struct group_report *)group)->name);
+}
+
 static const struct group_report *find_group(const struct topic_report *report, const char *name)
 {
-    for (size_t i = 0; i < report->group_count; i++) {
-        if (strcmp(report->groups[i].name, name) == 0)
-            return &report->groups[i];
-    }
-    return NULL;
+    return report->group_count > 0
+               ? bsearch(name, report->groups, report->group_count, sizeof(*report->groups), compare_group)
+               : NULL;
 }
 
 /* What a group is done with; what was taken and not acknowledged is not. `was` NULL: the topic is new. */

@@ -13,6 +13,8 @@ struct snapshot_topic {
 struct snapshot {
     uint64_t taken_ns; /* cli_clock_ns(); 0: none was taken */
     struct walrus_log_info log;
+    struct service_space space;
+    bool has_space; /* an older daemon does not report it */
     struct topic_names names;
     struct snapshot_topic *topics; /* sorted by name; those of the names that were still there */
     size_t topic_count;

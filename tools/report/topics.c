@@ -9,8 +9,7 @@
 
 #define REPORTS_AT_ONCE 500u /* topics that a daemon is asked for in one request */
 
-/* Of a topic: below the name space that is wanted, or the topic that was named in its place? */
-static bool is_in(const char *name, const char *name_space)
+bool topic_is_in(const char *name, const char *name_space)
 {
     size_t length = name_space != NULL ? strlen(name_space) : 0;
 
@@ -19,7 +18,7 @@ static bool is_in(const char *name, const char *name_space)
 
 static int collect(const char *name, struct topic_names *names)
 {
-    if (!is_in(name, names->name_space))
+    if (!topic_is_in(name, names->name_space))
         return 0;
 
     if (names->count == names->capacity) {
@@ -101,19 +100,26 @@ void topic_names_free(struct topic_names *names)
 
 /* ---- with its groups --------------------------------------------------------------------------------------------- */
 
-static int take_group(const struct walrus_cursor_info *cursor, void *context)
+static int take_group(const struct service_cursor_report *cursor, void *context)
 {
     struct topic_report *report = context;
-    struct group_report *grown = realloc(report->groups, (report->group_count + 1) * sizeof(*grown));
+    struct group_report *group;
 
-    if (grown == NULL) {
-        report->out_of_memory = true;
-        return 1;
+    if (report->group_count == report->group_capacity) {
+        size_t capacity = report->group_capacity * 2 + 1;
+        struct group_report *grown = realloc(report->groups, capacity * sizeof(*grown));
+
+        if (grown == NULL) {
+            report->out_of_memory = true;
+            return 1;
+        }
+        report->groups = grown;
+        report->group_capacity = capacity;
     }
-    report->groups = grown;
-    grown += report->group_count++;
-    grown->cursor = *cursor;
-    snprintf(grown->name, sizeof(grown->name), "%s", cursor->group);
+    group = &report->groups[report->group_count++];
+    group->cursor = cursor->cursor;
+    group->queue = cursor->queue;
+    snprintf(group->name, sizeof(group->name), "%s", cursor->cursor.group);
     return 0;
 }
 
@@ -147,7 +153,7 @@ static void take_topic(const char *name, const struct walrus_topic_info *info, v
     portion->items[portion->count++].report = (struct topic_report){.info = *info};
 }
 
-static int take_cursor(const struct walrus_cursor_info *cursor, void *context)
+static int take_cursor(const struct service_cursor_report *cursor, void *context)
 {
     struct portion *portion = context;
 
@@ -158,7 +164,7 @@ enum walrus_code topic_reports_visit(struct service *log, const struct topic_nam
                                      void *context, struct walrus_error *error)
 {
     struct portion *portion = malloc(sizeof(*portion));
-    const struct service_report_reader reader = {take_topic, take_cursor, portion};
+    const struct service_report_reader reader = {.topic = take_topic, .report = take_cursor, .context = portion};
     enum walrus_code code = portion != NULL ? WALRUS_OK : topics_no_memory(error);
     bool ended = false;
 
@@ -208,7 +214,7 @@ enum walrus_code topic_report_read(struct service *log, const char *name, struct
         return code;
     code = service_topic_info(topic, &report->info, error);
     if (code == WALRUS_OK)
-        code = service_cursor_list(topic, take_group, report, error);
+        code = service_topic_cursor_reports(topic, take_group, report, error);
     if (code == WALRUS_OK)
         code = finish_report(report, error);
     service_topic_close(topic);
@@ -242,56 +248,52 @@ const struct group_report *topic_report_last(const struct topic_report *report)
     return last;
 }
 
-json_t *topic_report_json(const char *name, const struct topic_report *report)
+json_t *json_with_figures(json_t *object, const struct figures *figures)
 {
-    json_t *object = topic_info_json(name, &report->info);
-    json_t *groups = json_array();
-    const struct group_report *last = topic_report_last(report);
+    for (size_t i = 0; object != NULL && i < figures->count; i++) {
+        const struct figure *figure = &figures->items[i];
+        json_t *value;
 
-    for (size_t i = 0; i < report->group_count; i++) {
-        const struct walrus_cursor_info *cursor = &report->groups[i].cursor;
-
-        json_array_append_new(groups,
-                              json_pack("{s:o, s:o, s:o, s:o, s:o, s:b}", "group", json_name(report->groups[i].name),
-                                        "cursor", json_u64(cursor->sequence), "durable",
-                                        json_u64(cursor->durable_sequence), "lag", json_u64(cursor->lag_entries),
-                                        "lag_bytes", json_u64(cursor->lag_bytes), "damaged", (int)cursor->damaged));
-    }
-    if (object != NULL) {
-        json_object_set_new(object, "lag", last != NULL ? json_u64(last->cursor.lag_entries) : json_null());
-        json_object_set_new(object, "groups", groups);
-    } else {
-        json_decref(groups);
+        if ((figure->places & FIGURE_IN_JSON) == 0)
+            continue;
+        value = figure->kind == FIGURE_WORDS  ? json_name(figure->words)
+                : figure->kind == FIGURE_FLAG ? json_boolean(figure->number != 0)
+                                              : json_u64(figure->number);
+        if (json_object_set_new_nocheck(object, figure->key, value) != 0) {
+            json_decref(object);
+            object = NULL;
+        }
     }
     return object;
 }
 
-/* ---- alone ------------------------------------------------------------------------------------------------------- */
-
-json_t *topic_info_json(const char *name, const struct walrus_topic_info *info)
+json_t *topic_report_json(const char *name, const struct topic_report *report)
 {
-    char sync[TIME_TEXT_MAX];
-    char retention[TIME_TEXT_MAX];
-    char mode[8];
+    const struct walrus_topic_info *info = &report->info;
+    const struct group_report *last = topic_report_last(report);
+    json_t *groups = json_array();
     json_t *last_error = json_null();
+    json_t *object;
+    json_t *rest;
+    struct figures figures;
 
-    snprintf(mode, sizeof(mode), "%04o", (unsigned)info->settings.attributes.mode);
+    for (size_t i = 0; i < report->group_count; i++) {
+        struct service_cursor_report cursor = {.cursor = report->groups[i].cursor, .queue = report->groups[i].queue};
+
+        figures_from_cursor(&figures, &cursor);
+        json_array_append_new(
+            groups, json_with_figures(json_pack("{s:o}", "group", json_name(report->groups[i].name)), &figures));
+    }
     if (info->last_error != WALRUS_OK)
         last_error =
             json_pack("{s:s, s:i, s:o, s:o}", "code", walrus_code_name(info->last_error), "errno", info->last_errno,
                       "time_ns", json_u64(info->last_error_ns), "message", json_name(info->last_error_message));
-    return json_pack("{s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:s, s:s, s:s, s:s, s:o, s:o, "
-                     "s:o, s:b, s:o}",
-                     "topic", json_name(name), "id", json_u64(info->id), "entries",
-                     json_u64(info->next_sequence - info->first_sequence), "bytes",
-                     json_u64(info->next_offset - info->first_offset), "first_sequence", json_u64(info->first_sequence),
-                     "next_sequence", json_u64(info->next_sequence), "first_offset", json_u64(info->first_offset),
-                     "next_offset", json_u64(info->next_offset), "durable_sequence", json_u64(info->durable_sequence),
-                     "blocks", json_u64(info->block_count), "disk_bytes", json_u64(info->block_bytes), "created_ns",
-                     json_u64(info->created_ns), "appended_ns", json_u64(info->appended_ns), "sync",
-                     walrus_sync_policy_text(&info->settings.sync, sync), "retention",
-                     walrus_retention_text(&info->settings.retention, retention), "framing",
-                     walrus_framing_text(info->settings.framing), "mode", mode, "uid",
-                     json_u64(info->settings.attributes.uid), "gid", json_u64(info->settings.attributes.gid), "damages",
-                     json_u64(info->damages), "refuses_appends", (int)info->refuses_appends, "last_error", last_error);
+    figures_from_topic(&figures, info);
+    object = json_with_figures(json_pack("{s:o}", "topic", json_name(name)), &figures);
+    rest = json_pack("{s:o, s:o, s:o}", "last_error", last_error, "lag",
+                     last != NULL ? json_u64(last->cursor.lag_entries) : json_null(), "groups", groups);
+    if (json_object_update_new(object, rest) == 0)
+        return object;
+    json_decref(object);
+    return NULL;
 }

@@ -2,6 +2,7 @@
 #ifndef WALRUS_TOOLS_TOPICS_H
 #define WALRUS_TOOLS_TOPICS_H
 
+#include "service/text/figures.h"
 #include "tools/cli/output.h"
 
 /* Sorted. Given back with topic_names_free(), also after a failure. */
@@ -20,6 +21,8 @@ enum walrus_code topic_names_list(struct service *log, const char *name_space, s
 enum walrus_code topic_names_read(const struct walrus_options *options, const char *beginning,
                                   struct topic_names *names, struct walrus_error *error);
 void topic_names_free(struct topic_names *names);
+/* True if the topic is below `name_space`, or is that name itself. NULL matches all. */
+bool topic_is_in(const char *name, const char *name_space);
 enum walrus_code topics_no_memory(struct walrus_error *error);
 
 /* What is to be told of a topic: its figures, and those of the groups that have a cursor on it. */
@@ -28,8 +31,10 @@ struct topic_report {
     struct group_report {
         char name[WALRUS_NAME_COMPONENT_MAX + 1];
         struct walrus_cursor_info cursor; /* but for `group` */
+        struct walrus_queue_info queue;
     } * groups;
     size_t group_count;
+    size_t group_capacity;
     bool out_of_memory;
 };
 
@@ -54,10 +59,10 @@ void topic_report_free(struct topic_report *report);
 /* The group that is furthest behind; NULL: no group has a cursor here. */
 const struct group_report *topic_report_last(const struct topic_report *report);
 
-/* As topic_info_json(), with `lag` and `groups`. */
-json_t *topic_report_json(const char *name, const struct topic_report *report);
+/* Sets a member for each figure that is in JSON, and returns `object`. Without memory it drops it and returns NULL. */
+json_t *json_with_figures(json_t *object, const struct figures *figures);
 
 /* NULL when out of memory. */
-json_t *topic_info_json(const char *name, const struct walrus_topic_info *info);
+json_t *topic_report_json(const char *name, const struct topic_report *report);
 
 #endif

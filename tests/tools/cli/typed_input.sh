@@ -32,7 +32,7 @@ expect 0 "$WALRUS" group create billing
 expect 0 "$WALRUS" consume -g @billing -n 8 t
 expect 0 "$WALRUS" cat -g @billing -o stored t
 out_is <(seq 9 10)
-expect 0 "$WALRUS" topic config t retention=age:7days --sync=LOG
+expect 0 "$WALRUS" topic config t $'Retention = "age:7days" # a week\r' --sync=LOG
 expect 0 "$WALRUS" topic config t
 out_has "retention=age:7d"
 expect 0 env WALRUS_FSYNC=500 "$WALRUS" stat
@@ -95,7 +95,7 @@ for arguments in $'cat \e[2J' $'\e[2J' $'cat --\e[2J' $'cat -o \e[2J t' $'produc
     has_controls "$tmp/err" && fail "a control character in: $(cat -v "$tmp/err")"
     err_has '\x'
 done
-for command in "topic ls" "topic ls -l" "topic ls --json" stat dump; do
+for command in "topic ls" "topic ls -l" "topic ls --json" stat dump metrics; do
     script -qc "'$WALRUS' $command" /dev/null </dev/null >"$tmp/out"
     has_controls "$tmp/out" && fail "$command sent a control character to the terminal"
     out_has 'c1-'"\\"

@@ -16,6 +16,9 @@ sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../import"))
 from crate_writer import HEADER, Crate
 
 NOTHING = {"mount", "umount", "help", "completion", "group config", "metrics", "top"}
+# Only a mount can delete a topic so that it can be restored.
+MOUNTS = "WALRUSFS" in os.environ and os.access("/dev/fuse", os.W_OK)
+UNSEEN = set() if MOUNTS else {"topic restore", "deleted topic"}
 TYPES = {"string": str, "integer": int, "number": (int, float), "boolean": bool, "null": type(None)}
 
 
@@ -96,11 +99,28 @@ def damage(folder):
     segment.write_bytes(data)
 
 
+def run_undo(runner):
+    data, mount = os.path.join(runner.folder, "undo"), pathlib.Path(runner.folder, "mnt")
+    mount.mkdir()
+    subprocess.run([os.environ["WALRUSFS"], data, mount], env=runner.environment, check=True)
+    try:
+        with open(mount / "t", "a") as topic:
+            topic.write("entry\n")
+        (mount / "t").unlink()
+    finally:
+        subprocess.run([runner.walrus, "umount", mount], check=True)
+    runner.run("topic ls", "--deleted", "-D", data)
+    runner.run("topic restore", "t", "-D", data)
+
+
 def run_all(runner):
     run = runner.run
     run("version")
     run("topic create", "empty", "gone", "--sync", "each")
     run("topic rm", "gone")
+    run("topic purge", "--all")
+    if MOUNTS:
+        run_undo(runner)
     run("produce", "t", stdin=b"one\ntwo\n\xff\xfe\nfour\n")
     run("produce", "--sync", "bad", stdin=b"first\nspoil me\nlast\n")
     run("batch", stdin=b"t\tfive\nu\tsix\n")
@@ -159,7 +179,7 @@ def compare(page, runner):
     for command in re.findall(r"^  (\S+(?: \S+)?)  ", runner.listing, re.M):
         if command not in printed and command not in NOTHING:
             found.append(f"the page has no object from `{command}`")
-        if command in printed and command not in runner.outputs and command not in ("bench mount", "bench peers"):  # which want what may be missing
+        if command in printed and command not in runner.outputs and command not in {"bench mount", "bench peers"} | UNSEEN:  # which want what may be missing
             found.append(f"`{command}` printed nothing")
     for command, things in runner.outputs.items():
         names = printed.get(command, []) + (printed.get("check", []) if command.startswith("check") else [])
@@ -175,7 +195,7 @@ def compare(page, runner):
         missing = [key for key in fields if key not in seen.get(name, set())]
         if name in ("error", "cursor", "consumer", "mount side", "imported", "left out"):  # within others, whose types were compared; wants a mount
             continue
-        if missing:
+        if missing and name not in UNSEEN:
             found.append(f"no '{name}' was seen with {missing}")
     return found
 
@@ -191,7 +211,7 @@ def main():
         tried = 0
         for row in rows:
             section = page[:row.start()].rsplit("\n### ", 1)[1].split("\n", 1)[0]
-            if section in ("mount side", "error", "consumer"):
+            if section in {"mount side", "error", "consumer"} | UNSEEN:
                 continue
             tried += len(row.group(1).split(", "))
             without = page[:row.start()] + page[row.end():]
