@@ -1,5 +1,4 @@
 fs_sources = files(
-  '../service/text/mount_table.c',
   'data_dir.c',
   'extension.c',
   'metrics_http.c',
@@ -44,3 +43,5 @@ mount_helper = configure_file(input: 'mount.walrusfs.in', output: 'mount.walrusf
   install: true, install_dir: helper_dir, install_mode: 'rwxr-xr-x')
 systemd_unit = configure_file(input: 'walrusfs@.service.in', output: 'walrusfs@.service', configuration: installed_paths,
   install: true, install_dir: prefix / 'lib/systemd/system')
+
+install_data('../docs/prometheus/walrus.rules.yml', install_dir: get_option('datadir') / 'walrus/prometheus')

@@ -68,9 +68,28 @@ static void take_for_log(struct service *log, struct walrus_options *options, co
 
 bool reload_undo(struct service *service, const struct fs_options *options)
 {
-    (void)service;
-    (void)options;
-    return false;
+    struct walrus_log_info log;
+    struct walrus_undo_info stored;
+    struct walrus_error error;
+    if (service_log_info(service, &log, NULL) != WALRUS_OK || log.read_only ||
+        service_undo_info(service, &stored, NULL) != WALRUS_OK) {
+        return false;
+    }
+    struct walrus_undo_settings settings = {WALRUS_UNDO_TIME_MS_DEFAULT, WALRUS_UNDO_BYTES_DEFAULT};
+    if (stored.configured) {
+        settings = stored.settings;
+    }
+    settings.time_ms = options->undo_ms.given ? options->undo_ms.value : settings.time_ms;
+    settings.bytes = options->undo_bytes.given ? options->undo_bytes.value : settings.bytes;
+    if (stored.configured && settings.time_ms == stored.settings.time_ms && settings.bytes == stored.settings.bytes) {
+        return false;
+    }
+    /* A full disk must not prevent the mount through which it can be emptied. */
+    if (service_undo_configure(service, &settings, &error) != WALRUS_OK) {
+        report("cannot store the undo settings: %s", error.message);
+        return false;
+    }
+    return true;
 }
 
 static void compare(const struct fs_options *options, const struct fs_options *fresh, struct changes *changes)

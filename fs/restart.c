@@ -310,7 +310,7 @@ struct handover *restart_save(struct restart *restart)
     handover_put_number(state, "read_only", server->options->read_only);
     handover_put_fd(state, "stand_in", restart->stand_in_fds[1]);
     save_locks(state);
-    control_server_stop(&server->control);
+    control_server_hand_over(&server->control, state);
     mounted_save(restart->mounted, state);
     int status = handover_seal(state);
     if (status != 0) {
@@ -330,13 +330,14 @@ bool restart_hand_over(struct restart *restart, const struct handover *state)
         status = expect(restart->channel_fd, SUCCESSOR_READY, restart->timeout_ms);
     }
     if (status == 0) {
+        /* systemd ignores the successor's own messages until it has heard this one. */
+        notify_main_process(restart->successor);
         status = tell(restart->channel_fd, SUCCESSOR_GO);
     }
     if (status != 0) {
         fail_attempt(restart, status == EAGAIN ? ETIMEDOUT : status, NULL);
         return false;
     }
-    notify_main_process(restart->successor);
     return true;
 }
 

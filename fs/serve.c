@@ -87,7 +87,10 @@ static void start_control(struct daemon *daemon)
     char directory[PATH_MAX];
     bool read_only = server->options->read_only;
     data_dir_log_path(&server->options->log, directory);
-    int status = control_server_start(&server->control, server->service, consumers, directory, read_only);
+    int status = daemon->restoring != NULL
+                     ? control_server_take_over(&server->control, server->service, consumers, directory, read_only,
+                                                daemon->restoring)
+                     : control_server_start(&server->control, server->service, consumers, directory, read_only);
     if (status != 0) {
         report("cannot create the control socket in %s: %s; the walrus command cannot use this log while the daemon "
                "runs",
@@ -181,6 +184,7 @@ static int serve_front_ends(struct daemon *daemon)
         return code;
     }
     tell_recovery(daemon);
+    restart_offer(&daemon->restart);
     if (daemon->mounted != NULL) {
         code = serve_mount(daemon);
     } else {

@@ -102,16 +102,3 @@ bool config_next(struct config_reader *reader)
     }
     return false;
 }
-
-bool config_line_parse(char *text, struct config_line *line)
-{
-    struct config_reader reader;
-    config_begin(&reader, text, strlen(text));
-    if (!config_next(&reader)) {
-        *line = (struct config_line){.key = text};
-        return reader.problem != NULL;
-    }
-    line->key = strcpy(text, reader.key);
-    line->value = reader.value != NULL ? strcpy(text + strlen(text) + 1, reader.value) : NULL;
-    return true;
-}

@@ -30,12 +30,4 @@ void config_begin(struct config_reader *reader, const char *text, size_t length)
 /* Moves to the next setting. False at the end of the text, and at an invalid line, which sets reader->problem. */
 bool config_next(struct config_reader *reader);
 
-struct config_line {
-    const char *key;
-    const char *value; /* or NULL */
-};
-
-/* Splits one line in place. False if it has no setting. */
-bool config_line_parse(char *text, struct config_line *line);
-
 #endif

@@ -41,6 +41,15 @@ refused() {
     [[ $message == *"$wanted"* ]] || fail "'$*': wanted '$wanted', got '$message'"
 }
 
+# eventually COMMAND...: waits until it succeeds, for a minute at most.
+eventually() {
+    local until=$((SECONDS + 60))
+    until "$@" >/dev/null 2>&1; do
+        [ "$SECONDS" -lt "$until" ] || { fail "waited for: $*"; return 1; }
+        sleep 0.02
+    done
+}
+
 cleanup() {
     trap - EXIT
     [ -n "$MNT" ] && fusermount3 -u -z -q "$MNT" 2>/dev/null

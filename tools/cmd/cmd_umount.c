@@ -17,10 +17,12 @@
 #include <string.h>
 #include <sys/mount.h>
 #include <sys/syscall.h>
+#include <sys/sysmacros.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
 #include "service/control/client_connection.h"
+#include "service/text/mount_table.h"
 #include "tools/cmd/commands.h"
 
 #define ANSWER_MS 3000    /* for a question to the mount */
@@ -42,52 +44,18 @@ struct umount {
 
 /* ---- who serves it ----------------------------------------------------------------------------------------------- */
 
-/* Undoes how a path is written in mountinfo (\040 for a space), in place. */
-static void unescape(char *text)
-{
-    char *to = text;
-
-    while (*text != '\0') {
-        unsigned value;
-
-        if (text[0] == '\\' && strlen(text) >= 4 && sscanf(text + 1, "%3o", &value) == 1) {
-            *to++ = (char)value;
-            text += 4;
-        } else {
-            *to++ = *text++;
-        }
-    }
-    *to = '\0';
-}
-
 /* Which log is mounted there. */
 static void find_mount(struct umount *umount)
 {
-    FILE *table = fopen("/proc/self/mountinfo", "re");
-    char *line = NULL;
-    size_t capacity = 0;
+    struct mount_entry mount;
 
-    while (table != NULL && getline(&line, &capacity, table) > 0) {
-        const char *separator = strstr(line, " - fuse.walrusfs "), *user = strstr(line, "user_id=");
-        char place[PATH_MAX];
-        unsigned device;
-
-        if (sscanf(line, "%*s %*s %*u:%u %*s %4095s", &device, place) != 2)
-            continue;
-        unescape(place);
-        if (strcmp(place, umount->mountpoint) != 0)
-            continue;
-        umount->mounted = true; /* the last one lies on top */
-        umount->data_dir[0] = '\0';
-        umount->connection = device;
-        umount->user = user != NULL ? (unsigned)strtoul(user + strlen("user_id="), NULL, 10) : 0;
-        if (separator != NULL)
-            sscanf(separator, " - %*s %4095s", umount->data_dir);
-    }
-    free(line);
-    if (table != NULL)
-        fclose(table);
-    unescape(umount->data_dir);
+    umount->mounted = mount_table_find(umount->mountpoint, &mount);
+    if (!umount->mounted)
+        return;
+    umount->connection = minor(mount.device);
+    umount->user = mount.user;
+    if (mount.is_walrus)
+        strcpy(umount->data_dir, mount.source);
 }
 
 /* Writes the instance key of the log, as the mount itself says. */
@@ -199,23 +167,23 @@ static void wait_for_daemon(const struct umount *umount)
             continue;
         told = true;
         if (umount->force) {
-            cli_note(umount->cli, "killed process %d, which did not end", (int)umount->daemon);
+            cli_note(umount->cli, "killed the daemon (process %d), which did not exit", (int)umount->daemon);
             syscall(SYS_pidfd_send_signal, umount->daemon_fd, SIGKILL, NULL, 0);
         } else if (stopped) {
             cli_note(umount->cli,
-                     "unmounted, but the daemon, process %d, is stopped and has the log open: `kill -CONT %d` lets it "
-                     "go on and end",
+                     "unmounted, but the daemon (process %d) is stopped and has the log open; run `kill -CONT %d` to "
+                     "let it exit",
                      (int)umount->daemon, (int)umount->daemon);
         } else if (connection_find_daemon(umount->data_dir) == umount->daemon) {
             cli_note(
                 umount->cli,
-                "unmounted here, but process %d still serves the log, since it is mounted elsewhere too (a container, "
-                "a bind mount): `kill %d` ends it for all",
+                "unmounted here, but the daemon (process %d) still serves a bind mount or a container; run `kill %d` "
+                "to stop it everywhere",
                 (int)umount->daemon, (int)umount->daemon);
         } else {
             cli_note(umount->cli,
-                     "unmounted, but the daemon, process %d, is still closing the log. If that takes for ever, `kill "
-                     "-9 %d`: the next start recovers the log, as after a crash",
+                     "unmounted, but the daemon (process %d) is still closing the log. If it hangs, run `kill -9 %d`; "
+                     "the next start recovers the log",
                      (int)umount->daemon, (int)umount->daemon);
         }
     }
@@ -259,7 +227,7 @@ static bool cut_connection(const struct umount *umount)
     if (umount2(umount->mountpoint, MNT_FORCE | UMOUNT_NOFOLLOW) == 0)
         return true;
     if (errno != EBUSY)
-        cli_note(umount->cli, "cannot cut the connection to the daemon: %s", strerror(errno));
+        cli_note(umount->cli, "cannot abort the connection to the daemon: %s", strerror(errno));
     return false;
 }
 
@@ -274,7 +242,7 @@ static int unmount(const struct umount *umount)
     int status, failed = posix_spawnp(&child, name, NULL, NULL, argv, environ);
 
     if (failed != 0)
-        return cli_error(umount->cli, CLI_UNAVAILABLE, "fusermount3: %s; Debian's package fuse3 has it",
+        return cli_error(umount->cli, CLI_UNAVAILABLE, "cannot run fusermount3: %s; install the package fuse3",
                          strerror(failed));
     while (waitpid(child, &status, 0) < 0 && errno == EINTR)
         ;
@@ -289,7 +257,7 @@ static int run(struct cli *cli, int argc, char **argv)
     cli_parse(cli, argc, argv, &umount);
     umount.mountpoint = realpath(cli->arguments[0], NULL);
     if (umount.mountpoint == NULL && errno == ENOENT)
-        return cli_error(cli, CLI_NO_INPUT, "%s: %s", cli->arguments[0], strerror(errno));
+        return cli_error(cli, CLI_NO_INPUT, "cannot unmount %s: %s", cli->arguments[0], strerror(errno));
     if (umount.mountpoint != NULL)
         find_mount(&umount);
     if (umount.mountpoint != NULL && !umount.mounted) {
@@ -304,10 +272,10 @@ static int run(struct cli *cli, int argc, char **argv)
         wait_for_daemon(&umount);
     /* Which fusermount3 does not say. */
     if (status != CLI_OK && umount.mounted && getuid() != 0 && getuid() != umount.user)
-        status = cli_error(cli, CLI_PERMISSION, "%s was mounted by the user %u: only he and root may unmount it",
+        status = cli_error(cli, CLI_PERMISSION, "cannot unmount %s: only root and user %u, who mounted it, may do that",
                            cli->arguments[0], umount.user);
     else if (status != CLI_OK && umount.daemon_fd >= 0)
-        cli_error(cli, status, "still mounted; `fuser -vm %s` tells who uses it, -z takes it away all the same",
+        cli_error(cli, status, "still mounted; run `fuser -vm %s` to see who uses it, or detach it with --lazy",
                   cli->arguments[0]);
     if (umount.daemon_fd >= 0)
         close(umount.daemon_fd);
@@ -316,25 +284,23 @@ static int run(struct cli *cli, int argc, char **argv)
 }
 
 static const struct argp_option options[] = {
-    {"lazy", 'z', NULL, 0, "take it away now, and end it when nobody uses it any more; do not wait for that", 0},
+    {"lazy", 'z', NULL, 0, "detach the mount now; the daemon exits when the last file is closed", 0},
     {"force", 'f', NULL, 0,
-     "for a daemon that hangs: cut its connection, so that all who wait for it get an error, take the mount away, and "
-     "kill the daemon if it does not end by itself. What was durable stays",
+     "unmount a daemon that hangs: waiting programs get an error, and the daemon is killed if it does not exit. "
+     "Durable entries are safe",
      0},
     {0},
 };
 
 const struct command cmd_umount = {
     .name = "umount",
-    .summary = "unmount a log, and wait until it is closed",
+    .summary = "unmount a log and wait until it is closed",
     .parse = parse,
     .arguments = "MOUNTPOINT",
     .arguments_min = 1,
     .arguments_max = 1,
-    .doc = "Unmounts MOUNTPOINT: runs fusermount3 -u. The daemon makes everything durable and ends.\v"
-           "When the command returns, the daemon has ended, and the log may be moved, copied or opened. (fusermount3 "
-           "itself "
-           "returns before that.)",
+    .doc = "Unmounts MOUNTPOINT and waits until the daemon has made everything durable and exited.\v"
+           "Afterwards you can move, copy or check the log. `fusermount3 -u` and `umount` return earlier.",
     .options = options,
     .run = run,
 };

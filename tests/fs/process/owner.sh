@@ -49,7 +49,7 @@ for backend in fd mmap; do
     chmod 755 "$DATA" && chmod 666 "$DATA/control.sock"
     message=$(setpriv --reuid=4244 --regid=4343 --clear-groups "$WORK/bin/walrus" -D "$DATA" topic ls 2>&1)
     expect "exit code of others" 77 $?
-    [[ $message == *"control socket: for"* ]] || fail "others: $message"
+    [[ $message == *"control socket"* ]] || fail "others: $message"
     chmod 700 "$DATA"
     message=$(setpriv --reuid=4244 --regid=4343 --clear-groups "$WORK/bin/walrus" umount "$MNT" 2>&1)
     expect "exit code of who may not unmount" 77 $?

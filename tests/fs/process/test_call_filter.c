@@ -58,14 +58,29 @@ static void give_up_and_try(void)
     _exit(0);
 }
 
-static void what_is_not_needed_is_refused(void **state)
+static void keep_the_network_and_try(void)
 {
-    (void)state;
+    REQUIRE(prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) == 0);
+    int status = call_filter_start(true);
+    if (status == ENOPKG) {
+        _exit(77);
+    }
+    REQUIRE(status == 0);
+    REQUIRE(open_socket(AF_INET) == 0);
+    REQUIRE(open_socket(AF_NETLINK) == 0);
+    REQUIRE(open_socket(AF_KEY) == EPERM);
+    REQUIRE(open_socket(AF_ALG) == EPERM);
+    REQUIRE(exec_nothing() == EPERM);
+    _exit(0);
+}
+
+static void run_in_child(void (*attempt)(void))
+{
     int status = 0;
     fflush(NULL);
     pid_t child = fork();
     if (child == 0) {
-        give_up_and_try();
+        attempt();
     }
     assert_int_equal(waitpid(child, &status, 0), child);
     if (WIFEXITED(status) && WEXITSTATUS(status) == 77) {
@@ -75,8 +90,21 @@ static void what_is_not_needed_is_refused(void **state)
     assert_int_equal(status, 0);
 }
 
+static void what_is_not_needed_is_refused(void **state)
+{
+    (void)state;
+    run_in_child(give_up_and_try);
+}
+
+static void the_network_can_be_kept(void **state)
+{
+    (void)state;
+    run_in_child(keep_the_network_and_try);
+}
+
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(what_is_not_needed_is_refused)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(what_is_not_needed_is_refused),
+                                       cmocka_unit_test(the_network_can_be_kept)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

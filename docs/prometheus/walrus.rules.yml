@@ -1,0 +1,66 @@
+# Alerts for walrus. Add this file to rule_files in prometheus.yml. The scrape job must be called walrus.
+groups:
+  - name: walrus
+    rules:
+      - alert: WalrusDown
+        expr: up{job="walrus"} == 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "The walrus daemon on {{ $labels.instance }} does not answer."
+
+      # Space that is kept for undo is freed before an append fails, so it counts as free.
+      - alert: WalrusDiskAlmostFull
+        expr: (walrus_disk_free_bytes + walrus_undo_bytes) / walrus_disk_size_bytes < 0.05
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "Less than 5% of the disk on {{ $labels.instance }} is free. Consume, trim or set a retention."
+
+      - alert: WalrusDiskFilling
+        expr: >-
+          predict_linear(walrus_disk_free_bytes[1h], 4 * 3600) + walrus_undo_bytes < 0
+          and walrus_disk_free_bytes / walrus_disk_size_bytes < 0.4
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "The disk on {{ $labels.instance }} will be full within four hours."
+
+      - alert: WalrusLagGrowing
+        expr: walrus_group_lag_entries > 1000 and deriv(walrus_group_lag_entries[10m]) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Group {{ $labels.group }} is falling behind on topic {{ $labels.topic }}. Check its workers."
+
+      - alert: WalrusEntriesMissed
+        expr: increase(walrus_group_overtaken_entries[1h]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "Retention removed entries of {{ $labels.topic }} before group {{ $labels.group }} read them."
+
+      - alert: WalrusSyncFailed
+        expr: walrus_sync_failures_total > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "A sync failed on {{ $labels.instance }}. Check the disk, then restart the daemon."
+
+      - alert: WalrusDamage
+        expr: walrus_topic_damages > 0 or walrus_damaged_cursors > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "The log on {{ $labels.instance }} is damaged. Run walrus check."
+
+      - alert: WalrusNoLeader
+        expr: walrus_cluster_has_leader == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Node {{ $labels.instance }} knows no leader, so its writes fail. Check the other nodes."
+
+      - alert: WalrusReplicationLag
+        expr: walrus_cluster_replication_lag_entries > 1000
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Replication is more than 1000 entries behind on {{ $labels.instance }}."
