@@ -357,6 +357,22 @@ static void check_cursors(struct inspection *inspection, const struct found_node
     inspection_show(inspection, &item);
 }
 
+static void check_batches(struct inspection *inspection, const struct found_node *node, uint64_t end)
+{
+    if (node->lost_part_end <= end)
+        return;
+    struct walrus_item item = {.kind = WALRUS_ITEM_GAP,
+                               .verdict = WALRUS_VERDICT_MISSING,
+                               .file = CATALOG_NAME,
+                               .segment = WALRUS_NOWHERE,
+                               .topic_id = node->id,
+                               .topic_name = node->record.name,
+                               .sequence = end};
+    inspection_note(&item, "entries %" PRIu64 " to %" PRIu64 " are missing; other topics have the rest of their batches",
+                    end, node->lost_part_end - 1);
+    inspection_show(inspection, &item);
+}
+
 static void show_lost_begin(struct inspection *inspection, const struct found_node *node)
 {
     struct walrus_item item = {.kind = WALRUS_ITEM_HEAD,
@@ -375,6 +391,7 @@ static void check_end(struct inspection *inspection, const struct found_node *no
 {
     const struct entry_gap *last = node->gaps.count > 0 ? &node->gaps.items[node->gaps.count - 1] : NULL;
     check_cursors(inspection, node, end);
+    check_batches(inspection, node, end);
     if (!last || last->next_sequence <= end)
         return;
     struct walrus_item item = {.kind = WALRUS_ITEM_GAP,

@@ -201,6 +201,10 @@ static void plan_lost_end(struct gap_walk *walk)
         to_offset = max_u64(to_offset, node->marked->record.end_offset);
         why = "by the clean mark they were durable, and they are not there";
     }
+    if (node->lost_part_end > to) {
+        to = node->lost_part_end;
+        why = "they are missing from batches that other topics have";
+    }
     if (to > end.sequence)
         plan_gap(walk, 0, 0, to, to_offset, why);
 }

@@ -141,6 +141,7 @@ struct found_node {
     uint64_t horizon;                  /* once walked: below it every entry was durable, by all that tells */
     uint64_t cut_sequence; /* the first entry of a batch that does not count, or UINT64_MAX; the walk ends there */
     uint64_t cut_end;      /* behind that batch's last entry */
+    uint64_t lost_part_end; /* a durable batch had entries of this topic up to here at least; 0: no part is missing */
     bool deletion_needed;  /* the record that it was deleted must stay, for the sake of a batch */
 };
 

@@ -367,6 +367,20 @@ static void spread_proofs(struct recovery *recovery)
     }
 }
 
+/* No crash takes a part from a durable batch. A copy of a log that was being written can lack one. */
+static void note_lost_parts(struct recovery *recovery)
+{
+    struct ring ring = {0};
+    while (next_ring(recovery, &ring)) {
+        bool durable = was_durable(&ring);
+        for (size_t i = 0; durable && i < ring.count; i++) {
+            struct found_node *node = ring.parts[i].next == NEXT_MISSING ? next_node(recovery, &ring.parts[i]) : NULL;
+            if (node && node->is_topic)
+                node->lost_part_end = max_u64(node->lost_part_end, ring.parts[i].commit.next_sequence + 1);
+        }
+    }
+}
+
 /* Whether the next part was not met and is there all the same. */
 static bool next_is_there(const struct recovery *recovery, const struct found_part *part)
 {
@@ -425,6 +439,7 @@ enum walrus_code recovery_settle_batches(struct recovery *recovery, struct walru
     if (code != WALRUS_OK)
         return code;
     spread_proofs(recovery);
+    note_lost_parts(recovery);
     cut_topics(recovery);
     for (struct found_node *node = recovery->nodes.first; node; node = node->next) {
         if (code != WALRUS_OK || node->cut_sequence == UINT64_MAX)
