@@ -13,7 +13,7 @@ base = static_library('walrus-base', 'base/checksum.c', 'base/checksum_fold.c', 
   'base/stamp.c', 'base/value_text.c',
   include_directories: [engine_private, engine_public], gnu_symbol_visibility: 'hidden', dependencies: [isal, threads])
 format = static_library('walrus-format', 'format/acknowledged_record.c', 'format/block_header.c', 'format/catalog_record.c', 'format/cursor_slot.c',
-  'format/file_header.c', 'format/journal_frame.c', 'format/mark_record.c', 'format/name.c', 'format/record_header.c', 'format/record_run.c',
+  'format/file_header.c', 'format/journal_frame.c', 'format/manifest.c', 'format/mark_record.c', 'format/name.c', 'format/record_header.c', 'format/record_run.c',
   include_directories: [engine_private, engine_public], gnu_symbol_visibility: 'hidden', link_with: base)
 io = static_library('walrus-io', 'io/io.c', 'io/io_fd.c', 'io/io_mmap.c', 'io/io_overlay.c', 'io/io_sigbus.c', 'io/io_uring.c', 'io/lock_file.c',
   include_directories: [engine_private, engine_public], gnu_symbol_visibility: 'hidden', dependencies: [uring, threads], link_with: base)
@@ -28,10 +28,12 @@ subdir('store/consume')
 subdir('store/retain')
 subdir('store/log')
 subdir('store/check')
+subdir('store/backup')
 store = static_library('walrus-store', store_sources,
   include_directories: [engine_private, engine_public], gnu_symbol_visibility: 'hidden', dependencies: [threads], link_with: [format, io])
 api_sources = files(
   'api/api_append.c',
+  'api/api_backup.c',
   'api/api_cursor.c',
   'api/api_groups.c',
   'api/api_error.c',
@@ -67,6 +69,7 @@ walrus_static = custom_target('libwalrus.a', input: ['localize.sh', walrus_whole
 
 public_headers = files(
   'include/walrus/walrus.h',
+  'include/walrus/walrus_backup.h',
   'include/walrus/walrus_consume.h',
   'include/walrus/walrus_error.h',
   'include/walrus/walrus_inspect.h',

@@ -367,6 +367,8 @@ enum walrus_code segment_set_allocate(struct segment_set *set, unsigned lane, ui
 
 bool segment_set_release(struct segment_set *set, struct segment *segment, uint64_t segment_offset, uint64_t bytes)
 {
+    if (atomic_load(&set->keeps_blocks))
+        return false;
     int rc = segment->file->ops->punch(segment->file, segment_offset, bytes);
     if (rc < 0)
         return false;

@@ -62,6 +62,7 @@ struct segment_set {
     uint64_t segment_bytes;
     struct sync_figures *figures; /* of the log */
     struct journal *journal;      /* of the log; NULL: none */
+    _Atomic bool keeps_blocks;    /* no block is cleared any more: see walrus_point_preserve() */
     pthread_mutex_t lock;
     /* lock */
     struct segment **segments;       /* by growing id */

@@ -16,6 +16,7 @@
 #include "store/consume/cursor_worker.h"
 #include "store/consume/group_table.h"
 #include "store/consume/read_ahead.h"
+#include "store/files/rollback.h"
 #include "store/log/recovery.h"
 #include "store/topic/sync.h"
 #include "store/topic/watch.h"
@@ -113,7 +114,7 @@ enum walrus_code log_lock(struct io *io, bool create, uint32_t wait_ms, struct w
         return error_set(error, WALRUS_E_NOT_FOUND, 0, "there is no log in this directory");
     rc = io->ops->lock(io, wait_ms, holder, sizeof(holder));
     if (rc == 0)
-        return WALRUS_OK;
+        return rollback_finish(io, error);
     return holder[0] ? error_set(error, WALRUS_E_BUSY, 0, "held by %s", holder) : error_system(error, rc, "lock");
 }
 

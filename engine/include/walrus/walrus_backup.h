@@ -1,0 +1,97 @@
+/*
+ * walrus_backup.h - copying an open log at one consistent point.
+ *
+ * A point consists of a manifest and a hold. The manifest contains the log's small files and lists the ranges of the
+ * segment files that hold its entries. The hold keeps these ranges from being freed. The log can go on changing while
+ * another thread, process or machine copies them.
+ */
+#ifndef WALRUS_BACKUP_H
+#define WALRUS_BACKUP_H
+
+#include <walrus/walrus.h>
+
+#ifdef __cplusplus
+extern "C" {
+#endif
+
+struct walrus_point;
+
+/*
+ * Captures the present state of the log. No other thread may change the log during the call, which waits for no sync.
+ * Call walrus_sync() afterwards, before relying on the point. Release every point before walrus_close().
+ * WALRUS_E_READ_ONLY for a log that was opened read-only.
+ */
+enum walrus_code walrus_point_create(struct walrus_log *log, struct walrus_point **point, struct walrus_error *error);
+
+/* The manifest, valid until the point is released. */
+struct walrus_slice walrus_point_manifest(const struct walrus_point *point);
+
+/* Ends the hold and frees the point. NULL is allowed. */
+void walrus_point_release(struct walrus_point *point);
+
+/*
+ * Stops the log from freeing disk space until it is closed. Call this before releasing a point that
+ * walrus_point_restore() will need after the close.
+ */
+void walrus_point_preserve(struct walrus_log *log);
+
+/* Where a copy gets the bytes of segment files. Each function returns WALRUS_OK or fills `error`. */
+struct walrus_point_source {
+    /* Reads exactly `size` bytes, at most 1 MiB. */
+    enum walrus_code (*read)(void *context, uint64_t segment, uint64_t offset, void *buffer, size_t size,
+                             struct walrus_error *error);
+    /* Computes the CRC32C of a range. */
+    enum walrus_code (*checksum)(void *context, uint64_t segment, uint64_t offset, uint64_t size, uint32_t *crc,
+                                 struct walrus_error *error);
+    void *context;
+};
+
+/* Opens a source that reads a log's directory. It takes no lock and is not thread-safe. `instance_key` may be NULL. */
+enum walrus_code walrus_point_source_open(const char *data_dir, const char *instance_key,
+                                          struct walrus_point_source *source, struct walrus_error *error);
+
+/* Closes a source of walrus_point_source_open(). */
+void walrus_point_source_close(struct walrus_point_source *source);
+
+struct walrus_copy_progress {
+    uint64_t total_bytes;  /* of all ranges of the point */
+    uint64_t done_bytes;   /* of these, how many the destination has */
+    uint64_t copied_bytes; /* of these, how many came from the source */
+    bool complete;         /* set in the last call, after all bytes were read and before they count */
+};
+
+struct walrus_copy {
+    struct walrus_slice manifest;
+    struct walrus_point_source source;
+    const char *destination; /* a directory; it is created with mode 0700 if missing */
+    /* Called after each MiB or so. A failure stops the copy. May be NULL. */
+    enum walrus_code (*progress)(void *context, const struct walrus_copy_progress *progress,
+                                 struct walrus_error *error);
+    void *context;
+};
+
+/*
+ * Makes the destination an ordinary log with the state of the point, durably. If it is an earlier copy of the same log,
+ * only new bytes are read. After a failure or a crash it opens with its earlier state. WALRUS_E_EXISTS if it holds
+ * another log or entries that the point lacks, WALRUS_E_NOT_EMPTY if it holds other files, WALRUS_E_BUSY if it is open.
+ */
+enum walrus_code walrus_point_copy(const struct walrus_copy *copy, struct walrus_error *error);
+
+/*
+ * The first half of replacing a log: fetches the point's bytes into separate files of the destination, durably. The
+ * log there may stay open and is not changed. `present` is the manifest of a held point of that log, or empty; its
+ * ranges are reused where they match. walrus_point_restore() is the second half.
+ */
+enum walrus_code walrus_point_stage(const struct walrus_copy *copy, struct walrus_slice present,
+                                    struct walrus_error *error);
+
+/*
+ * Gives a closed log exactly the state of a point that was staged there, or that was created there and preserved.
+ * Everything newer is discarded. If the call is interrupted, the next open completes it.
+ */
+enum walrus_code walrus_point_restore(const char *directory, struct walrus_slice manifest, struct walrus_error *error);
+
+#ifdef __cplusplus
+}
+#endif
+#endif

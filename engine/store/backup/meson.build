@@ -1,0 +1,5 @@
+store_sources += files(
+  'point.c',
+  'point_source.c',
+  'transfer.c',
+)

@@ -1,0 +1,219 @@
+/*
+ * point.c - captures a point of an open log.
+ *
+ * The hold is a reference to every topic and block, as a reader has. The caller keeps all changes away, but the log's
+ * own threads go on. They can move a head or a cursor, which is harmless once the blocks are held. They can also remove
+ * a topic or a segment file. That adds a catalog record, and the capture then starts again.
+ */
+#include <walrus/walrus_backup.h>
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/bytes.h"
+#include "base/error.h"
+#include "base/random.h"
+#include "store/files/rollback.h"
+#include "store/log/log.h"
+
+#define CAPTURE_ATTEMPTS 20
+
+struct held_block {
+    struct walrus_topic *topic;
+    struct block *block; /* NULL: the reference to the topic itself */
+};
+
+struct walrus_point {
+    struct held_block *held;
+    size_t held_count;
+    uint8_t *manifest;
+    size_t manifest_bytes;
+};
+
+struct capture {
+    struct walrus_log *log;
+    struct walrus_point *point;
+    struct manifest manifest;
+    size_t held_room, range_room, topic_room, segment_room;
+    int rc;
+};
+
+/* Returns the array with room for `count` items, or NULL. */
+static void *grow(void *items, size_t *room, size_t count, size_t item_bytes)
+{
+    if (items && count <= *room)
+        return items;
+    void *grown = reallocarray(items, 2 * count + 16, item_bytes);
+    if (grown)
+        *room = 2 * count + 16;
+    return grown;
+}
+
+static bool make_room(struct capture *capture, size_t blocks)
+{
+    struct walrus_point *point = capture->point;
+    struct manifest *manifest = &capture->manifest;
+    void *held = grow(point->held, &capture->held_room, point->held_count + blocks + 1, sizeof(*point->held));
+    point->held = held ? held : point->held;
+    void *ranges =
+        grow(manifest->ranges, &capture->range_room, manifest->range_count + blocks, sizeof(*manifest->ranges));
+    manifest->ranges = ranges ? ranges : manifest->ranges;
+    void *topics = grow(manifest->topics, &capture->topic_room, manifest->topic_count + 1, sizeof(*manifest->topics));
+    manifest->topics = topics ? topics : manifest->topics;
+    return held && ranges && topics;
+}
+
+/* The seed comes from the block's random salt. */
+static uint64_t identity(const struct block *block)
+{
+    return (block->created_ns << 32 | block->seed) | (uint64_t)1 << 63;
+}
+
+static void add_blocks_locked(struct capture *capture, struct walrus_topic *topic)
+{
+    size_t count = topic->block_count;
+    /* After a failed write the last blocks may have no entry that counts. */
+    while (!topic->tail && count > 0 && topic->blocks[count - 1]->first_sequence >= topic->next_sequence)
+        count--;
+    for (size_t i = 0; i < count; i++) {
+        struct block *block = topic->blocks[i];
+        bool last = i + 1 == count;
+        uint64_t end = block == topic->tail ? topic->tail_place : atomic_load(&block->end_place);
+        atomic_fetch_add(&block->references, 1);
+        capture->point->held[capture->point->held_count++] = (struct held_block){topic, block};
+        capture->manifest.ranges[capture->manifest.range_count++] = (struct manifest_range){
+            .segment = block->segment->id,
+            .offset = block->segment_offset,
+            .length = last ? max_u64(end, block->first_place) : block->bytes,
+            .block = identity(block),
+            .successor = last ? 0 : identity(topic->blocks[i + 1]),
+        };
+    }
+}
+
+static enum walrus_code add_topic(struct walrus_topic *topic, void *context, struct walrus_error *error)
+{
+    struct capture *capture = context;
+    pthread_mutex_lock(&topic->append_lock);
+    pthread_mutex_lock(&topic->lock);
+    bool room = make_room(capture, topic->block_count);
+    if (room) {
+        add_blocks_locked(capture, topic);
+        topic_acquire(topic);
+        capture->point->held[capture->point->held_count++] = (struct held_block){topic, NULL};
+        capture->manifest.topics[capture->manifest.topic_count++] =
+            (struct manifest_topic){.id = topic->id, .next_sequence = topic->next_sequence};
+    }
+    pthread_mutex_unlock(&topic->lock);
+    pthread_mutex_unlock(&topic->append_lock);
+    return room ? WALRUS_OK : error_system(error, -ENOMEM, "capture a point");
+}
+
+static bool add_segment(struct segment *segment, void *context)
+{
+    struct capture *capture = context;
+    struct manifest *manifest = &capture->manifest;
+    void *grown =
+        grow(manifest->segments, &capture->segment_room, manifest->segment_count + 1, sizeof(*manifest->segments));
+    capture->rc = -ENOMEM;
+    if (!grown)
+        return false;
+    manifest->segments = grown;
+    struct manifest_segment *added = &manifest->segments[manifest->segment_count++];
+    *added = (struct manifest_segment){.id = segment->id, .size = max_u64(segment->used_end, BLOCK_ALIGNMENT)};
+    capture->rc = io_read_padded(segment->file, added->header, FILE_HEADER_BYTES, 0);
+    return capture->rc == 0;
+}
+
+static int add_small_files(struct capture *capture)
+{
+    struct manifest *manifest = &capture->manifest;
+    for (const char *const *name = rollback_small_files; *name; name++) {
+        struct manifest_file *file = &manifest->files[manifest->file_count];
+        uint8_t *bytes = NULL;
+        int rc = rollback_read_file(capture->log->io, *name, &bytes, &file->size);
+        if (rc == -ENOENT)
+            continue;
+        if (rc < 0)
+            return rc;
+        (void)snprintf(file->name, sizeof(file->name), "%s", *name);
+        file->bytes = bytes;
+        manifest->file_count++;
+    }
+    return 0;
+}
+
+/* Changes with every record and with every rewrite of the catalog. */
+static uint64_t catalog_state(struct walrus_log *log)
+{
+    pthread_mutex_lock(&log->catalog.lock);
+    uint64_t state = log->catalog.next_number + log->catalog.created_ns;
+    pthread_mutex_unlock(&log->catalog.lock);
+    return state;
+}
+
+static enum walrus_code capture_once(struct walrus_log *log, struct walrus_point *point, struct walrus_error *error)
+{
+    struct capture capture = {.log = log, .point = point};
+    capture.manifest.log_id = log->log_id;
+    capture.manifest.point_id = random_id();
+    pthread_mutex_lock(&log->names.lock);
+    capture.manifest.next_id = log->names.next_id;
+    pthread_mutex_unlock(&log->names.lock);
+    enum walrus_code code = topic_table_each(&log->names, add_topic, &capture, error);
+    if (code == WALRUS_OK && segment_set_each(&log->segments, add_segment, &capture))
+        capture.rc = add_small_files(&capture);
+    if (code == WALRUS_OK && capture.rc == 0) {
+        point->manifest = manifest_encode(&capture.manifest, &point->manifest_bytes);
+        capture.rc = point->manifest ? 0 : -ENOMEM;
+    }
+    for (size_t i = 0; i < capture.manifest.file_count; i++)
+        free((void *)capture.manifest.files[i].bytes);
+    manifest_free(&capture.manifest);
+    return capture.rc < 0 ? error_system(error, capture.rc, "capture a point") : code;
+}
+
+enum walrus_code walrus_point_create(struct walrus_log *log, struct walrus_point **point, struct walrus_error *error)
+{
+    if (!log || !point)
+        return error_set(error, WALRUS_E_INVALID, 0, "the log or the place for the point is NULL");
+    enum walrus_code code = log_check_writable(log, error);
+    for (int attempt = 0; code == WALRUS_OK && attempt < CAPTURE_ATTEMPTS; attempt++) {
+        struct walrus_point *made = calloc(1, sizeof(*made));
+        uint64_t before = catalog_state(log);
+        code = made ? capture_once(log, made, error) : error_system(error, -ENOMEM, "capture a point");
+        if (code == WALRUS_OK && catalog_state(log) == before) {
+            *point = made;
+            return WALRUS_OK;
+        }
+        walrus_point_release(made);
+    }
+    return code != WALRUS_OK ? code
+                             : error_set(error, WALRUS_E_BUSY, 0, "cannot capture a point: the catalog keeps changing");
+}
+
+struct walrus_slice walrus_point_manifest(const struct walrus_point *point)
+{
+    return (struct walrus_slice){point->manifest, point->manifest_bytes};
+}
+
+void walrus_point_release(struct walrus_point *point)
+{
+    if (!point)
+        return;
+    /* A topic stands after its blocks. */
+    for (size_t i = 0; i < point->held_count; i++) {
+        if (point->held[i].block)
+            topic_block_release(point->held[i].topic, point->held[i].block);
+        else
+            topic_release(point->held[i].topic);
+    }
+    free(point->held);
+    free(point->manifest);
+    free(point);
+}
+
+void walrus_point_preserve(struct walrus_log *log)
+{
+    atomic_store(&log->segments.keeps_blocks, true);
+}

@@ -1,0 +1,201 @@
+#include "store/backup/transfer.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/bytes.h"
+#include "base/checksum.h"
+#include "base/error.h"
+#include "store/files/rollback.h"
+#include "store/files/segment_set.h"
+
+#define PIECE_BYTES ((size_t)1 << 20)
+#define WRITE_BACK_BYTES ((uint64_t)8 << 20)
+
+struct transfer {
+    struct io *io;
+    const struct walrus_copy *copy;
+    const struct manifest *wanted;
+    const struct manifest *present;
+    bool in_place;
+    struct walrus_copy_progress progress;
+    uint64_t reported_bytes;
+    uint8_t *piece;
+    struct walrus_error *error;
+};
+
+/* The work for one segment. */
+struct plan {
+    const struct manifest_segment *segment;
+    const struct manifest_range *ranges;
+    size_t count;
+    uint64_t *had_bytes; /* for each range: so much of its beginning is in `old` */
+    bool collides;       /* the segment cannot be updated without changing a present range */
+    bool lacks;          /* some bytes must come from the source */
+    struct io_file *old; /* NULL: the directory has no such segment */
+    struct io_file *target;
+    uint64_t written_back;
+    char name[INCOMING_NAME_BYTES];
+};
+
+static enum walrus_code report(struct transfer *transfer)
+{
+    const struct walrus_copy *copy = transfer->copy;
+    if (!copy->progress ||
+        (!transfer->progress.complete && transfer->progress.done_bytes - transfer->reported_bytes < PIECE_BYTES))
+        return WALRUS_OK;
+    transfer->reported_bytes = transfer->progress.done_bytes;
+    return copy->progress(copy->context, &transfer->progress, transfer->error);
+}
+
+/*
+ * Two copies of a block may have been filled differently, for example by two replicas. They are certainly equal if the
+ * same block follows both, because its random identity was chosen after this one was complete.
+ */
+static enum walrus_code same_beginning(struct transfer *transfer, struct plan *plan, const struct manifest_range *range,
+                                       const struct manifest_range *old, bool *same)
+{
+    const struct walrus_point_source *source = &transfer->copy->source;
+    uint64_t length = min_u64(range->length, old->length);
+    uint32_t ours = 0, theirs = 0;
+    *same = old->offset == range->offset && old->block == range->block;
+    if (!*same || (old->successor != 0 && old->successor == range->successor))
+        return WALRUS_OK;
+    for (uint64_t done = 0; *same && done < length; done += PIECE_BYTES) {
+        size_t size = min_u64(length - done, PIECE_BYTES);
+        *same = io_full_read(plan->old, transfer->piece, size, range->offset + done) == 0;
+        ours = crc32c(ours, transfer->piece, size);
+    }
+    enum walrus_code code =
+        source->checksum(source->context, range->segment, range->offset, length, &theirs, transfer->error);
+    *same = *same && ours == theirs;
+    return code;
+}
+
+static enum walrus_code compare(struct transfer *transfer, struct plan *plan)
+{
+    size_t old_count = 0, first = 0;
+    const struct manifest_range *old = manifest_ranges_of(transfer->present, plan->segment->id, &old_count);
+    for (size_t i = 0; i < plan->count; i++) {
+        const struct manifest_range *range = &plan->ranges[i];
+        while (first < old_count && old[first].offset + old[first].length <= range->offset)
+            first++;
+        for (size_t j = first; j < old_count && old[j].offset < range->offset + range->length; j++) {
+            bool same = false;
+            enum walrus_code code = same_beginning(transfer, plan, range, &old[j], &same);
+            if (code != WALRUS_OK)
+                return code;
+            if (same)
+                plan->had_bytes[i] = min_u64(range->length, old[j].length);
+            plan->collides |= !same;
+        }
+        plan->lacks |= plan->had_bytes[i] < range->length;
+    }
+    return WALRUS_OK;
+}
+
+static enum walrus_code copy_bytes(struct transfer *transfer, struct plan *plan, uint64_t from, uint64_t to, bool had)
+{
+    const struct walrus_point_source *source = &transfer->copy->source;
+    enum walrus_code code = WALRUS_OK;
+    for (uint64_t at = from; code == WALRUS_OK && at < to; at += PIECE_BYTES) {
+        size_t size = min_u64(to - at, PIECE_BYTES);
+        int rc = had ? io_full_read(plan->old, transfer->piece, size, at) : 0;
+        if (!had)
+            code = source->read(source->context, plan->segment->id, at, transfer->piece, size, transfer->error);
+        if (code != WALRUS_OK)
+            return code;
+        if (rc == 0)
+            rc = io_full_write_bytes(plan->target, transfer->piece, size, at);
+        if (rc < 0)
+            return error_system(transfer->error, rc, "write %s", plan->name);
+        if (at - plan->written_back >= WRITE_BACK_BYTES && plan->target->ops->write_back) {
+            plan->target->ops->write_back(plan->target, plan->written_back, at - plan->written_back);
+            plan->written_back = at;
+        }
+        transfer->progress.done_bytes += size;
+        transfer->progress.copied_bytes += had ? 0 : size;
+        code = report(transfer);
+    }
+    return code;
+}
+
+static enum walrus_code fill(struct transfer *transfer, struct plan *plan)
+{
+    enum walrus_code code = WALRUS_OK;
+    for (size_t i = 0; code == WALRUS_OK && i < plan->count; i++) {
+        const struct manifest_range *range = &plan->ranges[i];
+        uint64_t split = range->offset + plan->had_bytes[i];
+        if (plan->target == plan->old)
+            transfer->progress.done_bytes += plan->had_bytes[i];
+        else
+            code = copy_bytes(transfer, plan, range->offset, split, true);
+        if (code == WALRUS_OK)
+            code = copy_bytes(transfer, plan, split, range->offset + range->length, false);
+    }
+    int rc =
+        code == WALRUS_OK && (plan->lacks || plan->target != plan->old) ? plan->target->ops->sync(plan->target) : 0;
+    return rc < 0 ? error_system(transfer->error, rc, "sync %s", plan->name) : code;
+}
+
+static enum walrus_code choose_target(struct transfer *transfer, struct plan *plan)
+{
+    struct io *io = transfer->io;
+    if (plan->old && !plan->collides && (transfer->in_place || !plan->lacks)) {
+        plan->target = plan->old;
+        return WALRUS_OK;
+    }
+    rollback_incoming_name(transfer->wanted->point_id, plan->segment->id, plan->name);
+    int rc = io->ops->open(io, plan->name, IO_CREATE, &plan->target);
+    return rc < 0 ? error_system(transfer->error, rc, "create %s", plan->name) : WALRUS_OK;
+}
+
+static enum walrus_code transfer_segment(struct transfer *transfer, const struct manifest_segment *segment)
+{
+    struct plan plan = {.segment = segment};
+    const struct manifest_segment *old = manifest_find_segment(transfer->present, segment->id);
+    plan.ranges = manifest_ranges_of(transfer->wanted, segment->id, &plan.count);
+    if (plan.count == 0)
+        return WALRUS_OK;
+    plan.had_bytes = calloc(plan.count, sizeof(*plan.had_bytes));
+    if (!plan.had_bytes)
+        return error_system(transfer->error, -ENOMEM, "copy the log");
+    segment_name(segment->id, plan.name);
+    bool has_old = old && memcmp(old->header, segment->header, FILE_HEADER_BYTES) == 0 &&
+                   transfer->io->ops->open(transfer->io, plan.name, 0, &plan.old) == 0;
+    enum walrus_code code = has_old ? compare(transfer, &plan) : WALRUS_OK;
+    if (code == WALRUS_OK)
+        code = choose_target(transfer, &plan);
+    if (code == WALRUS_OK && plan.target)
+        code = fill(transfer, &plan);
+    if (plan.target && plan.target != plan.old)
+        plan.target->ops->close(plan.target);
+    if (plan.old)
+        plan.old->ops->close(plan.old);
+    free(plan.had_bytes);
+    return code;
+}
+
+enum walrus_code transfer_point(struct io *io, const struct walrus_copy *copy, const struct manifest *wanted,
+                                const struct manifest *present, bool in_place, struct walrus_error *error)
+{
+    struct transfer transfer = {
+        .io = io, .copy = copy, .wanted = wanted, .present = present, .in_place = in_place, .error = error};
+    for (size_t i = 0; i < wanted->range_count; i++)
+        transfer.progress.total_bytes += wanted->ranges[i].length;
+    transfer.piece = malloc(PIECE_BYTES);
+    int rc = transfer.piece ? rollback_remove_incoming(io, 0) : -ENOMEM;
+    enum walrus_code code = rc < 0 ? error_system(error, rc, "prepare the copy") : WALRUS_OK;
+    for (size_t i = 0; code == WALRUS_OK && i < wanted->segment_count; i++)
+        code = transfer_segment(&transfer, &wanted->segments[i]);
+    free(transfer.piece);
+    rc = code == WALRUS_OK ? io->ops->sync_directory(io) : 0;
+    if (rc < 0)
+        code = error_system(error, rc, "sync the directory");
+    transfer.progress.complete = true;
+    if (code == WALRUS_OK)
+        code = report(&transfer);
+    if (code != WALRUS_OK)
+        (void)rollback_remove_incoming(io, 0);
+    return code;
+}

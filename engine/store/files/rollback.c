@@ -1,0 +1,222 @@
+#include "store/files/rollback.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/error.h"
+#include "store/files/segment_set.h"
+
+const char *const rollback_small_files[] = {"catalog", "cursors", "queue.state", NULL};
+
+/* Files that describe another state of the log. The open needs none of them. */
+static const char *const stale_files[] = {"mark", "mark.new", "catalog.new", "queue.state.new", "acknowledged", NULL};
+
+void rollback_incoming_name(uint64_t point_id, uint64_t segment, char name[INCOMING_NAME_BYTES])
+{
+    (void)snprintf(name, INCOMING_NAME_BYTES, INCOMING_PREFIX "%016" PRIx64 "-%016" PRIx64, point_id, segment);
+}
+
+enum walrus_code rollback_decode(struct walrus_slice bytes, struct manifest *manifest, struct walrus_error *error)
+{
+    int rc = manifest_decode(bytes.data, bytes.length, manifest);
+    if (rc == -EBADMSG)
+        return error_set(error, WALRUS_E_DAMAGED, 0, "the manifest of the point is damaged");
+    if (rc == -ENOTSUP)
+        return error_set(error, WALRUS_E_VERSION, 0, "the manifest of the point needs a newer version of walrus");
+    return rc < 0 ? error_system(error, rc, "read the manifest of the point") : WALRUS_OK;
+}
+
+int rollback_read_file(struct io *io, const char *name, uint8_t **bytes, uint64_t *size)
+{
+    struct io_file *file = NULL;
+    int rc = io->ops->open(io, name, IO_READ_ONLY, &file);
+    if (rc < 0)
+        return rc;
+    rc = file->ops->size(file, size);
+    uint8_t *read = rc == 0 ? malloc(*size + 1) : NULL;
+    if (rc == 0)
+        rc = read ? io_read_padded(file, read, *size, 0) : -ENOMEM;
+    file->ops->close(file);
+    if (rc < 0)
+        free(read);
+    else
+        *bytes = read;
+    return rc;
+}
+
+static int remove_file(struct io *io, const char *name)
+{
+    int rc = io->ops->unlink(io, name);
+    return rc == -ENOENT ? 0 : rc;
+}
+
+static int write_file(struct io *io, const char *name, const void *bytes, size_t size)
+{
+    struct io_file *file = NULL;
+    int rc = remove_file(io, name);
+    if (rc == 0)
+        rc = io->ops->open(io, name, IO_CREATE, &file);
+    if (rc != 0)
+        return rc;
+    rc = size > 0 ? io_full_write_bytes(file, bytes, size, 0) : 0;
+    if (rc == 0)
+        rc = file->ops->sync(file);
+    file->ops->close(file);
+    return rc;
+}
+
+enum walrus_code rollback_decide(struct io *io, struct walrus_slice manifest, struct walrus_error *error)
+{
+    int rc = write_file(io, ROLLBACK_NEW_NAME, manifest.data, manifest.length);
+    if (rc == 0)
+        rc = io->ops->rename(io, ROLLBACK_NEW_NAME, ROLLBACK_NAME);
+    if (rc == 0)
+        rc = io->ops->sync_directory(io);
+    return rc < 0 ? error_system(error, rc, "write %s", ROLLBACK_NAME) : WALRUS_OK;
+}
+
+static int clear(struct io_file *file, uint64_t from, uint64_t to)
+{
+    uint64_t data = from;
+    int rc = from < to ? file->ops->next_data(file, from, &data) : -ENXIO;
+    if (rc == 0 && data < to)
+        rc = file->ops->punch(file, data, to - data);
+    return rc == -ENXIO || rc > 0 ? 0 : rc;
+}
+
+static int cut_to_ranges(struct io_file *file, const struct manifest_segment *segment,
+                         const struct manifest_range *ranges, size_t count)
+{
+    uint64_t size = 0, end = FILE_HEADER_BYTES;
+    int rc = file->ops->size(file, &size);
+    if (rc == 0 && count > 0 && size < ranges[count - 1].offset + ranges[count - 1].length)
+        return -ENODATA;
+    if (rc == 0)
+        rc = io_full_write_bytes(file, segment->header, FILE_HEADER_BYTES, 0);
+    if (rc == 0)
+        rc = file->ops->truncate(file, segment->size);
+    for (size_t i = 0; rc == 0 && i < count; i++) {
+        rc = clear(file, end, ranges[i].offset);
+        end = ranges[i].offset + ranges[i].length;
+    }
+    if (rc == 0)
+        rc = clear(file, end, segment->size);
+    return rc == 0 ? file->ops->sync(file) : rc;
+}
+
+static enum walrus_code restore_segment(struct io *io, const struct manifest *manifest,
+                                        const struct manifest_segment *segment, struct walrus_error *error)
+{
+    char name[SEGMENT_NAME_BYTES], incoming[INCOMING_NAME_BYTES];
+    struct io_file *file = NULL;
+    size_t count = 0;
+    const struct manifest_range *ranges = manifest_ranges_of(manifest, segment->id, &count);
+    segment_name(segment->id, name);
+    rollback_incoming_name(manifest->point_id, segment->id, incoming);
+    int rc = io->ops->rename(io, incoming, name);
+    if (rc == 0 || rc == -ENOENT)
+        rc = io->ops->open(io, name, 0, &file);
+    /* A point cannot hold a file without blocks, so the log may have removed it. */
+    if (rc == -ENOENT && count == 0)
+        rc = io->ops->open(io, name, IO_CREATE, &file);
+    if (rc == 0) {
+        rc = cut_to_ranges(file, segment, ranges, count);
+        file->ops->close(file);
+    }
+    if (rc == -ENOENT || rc == -ENODATA)
+        return error_set(error, WALRUS_E_DAMAGED, 0, "cannot restore the point: %s is missing or too short", name);
+    return rc < 0 ? error_system(error, rc, "restore %s", name) : WALRUS_OK;
+}
+
+struct sweep {
+    const struct manifest *manifest; /* NULL: all segment files stay */
+    uint64_t point_id;
+    char (*names)[INCOMING_NAME_BYTES];
+    size_t count;
+    bool failed;
+};
+
+static void note_unwanted(const char *name, void *context)
+{
+    struct sweep *sweep = context;
+    char kept[INCOMING_NAME_BYTES];
+    uint64_t id = 0;
+    rollback_incoming_name(sweep->point_id, 0, kept);
+    bool incoming = strncmp(name, INCOMING_PREFIX, strlen(INCOMING_PREFIX)) == 0 && strlen(name) == strlen(kept);
+    if (incoming ? strncmp(name, kept, strlen(kept) - 16) == 0
+                 : !sweep->manifest || !segment_name_parse(name, &id) || manifest_find_segment(sweep->manifest, id))
+        return;
+    void *grown = realloc(sweep->names, (sweep->count + 1) * sizeof(*sweep->names));
+    sweep->failed |= !grown;
+    if (!grown)
+        return;
+    sweep->names = grown;
+    (void)snprintf(sweep->names[sweep->count++], INCOMING_NAME_BYTES, "%s", name);
+}
+
+static int remove_unwanted(struct io *io, struct sweep *sweep)
+{
+    int rc = io->ops->list(io, note_unwanted, sweep);
+    if (rc == 0 && sweep->failed)
+        rc = -ENOMEM;
+    for (size_t i = 0; rc == 0 && i < sweep->count; i++)
+        rc = remove_file(io, sweep->names[i]);
+    free(sweep->names);
+    return rc;
+}
+
+int rollback_remove_incoming(struct io *io, uint64_t kept_point_id)
+{
+    return remove_unwanted(io, &(struct sweep){.point_id = kept_point_id});
+}
+
+static int restore_small_file(struct io *io, const struct manifest *manifest, const char *name)
+{
+    for (size_t i = 0; i < manifest->file_count; i++) {
+        if (strcmp(manifest->files[i].name, name) == 0)
+            return write_file(io, name, manifest->files[i].bytes, manifest->files[i].size);
+    }
+    return remove_file(io, name);
+}
+
+static enum walrus_code restore(struct io *io, const struct manifest *manifest, struct walrus_error *error)
+{
+    int rc = remove_unwanted(io, &(struct sweep){.manifest = manifest, .point_id = manifest->point_id});
+    for (size_t i = 0; rc == 0 && i < manifest->segment_count; i++) {
+        enum walrus_code code = restore_segment(io, manifest, &manifest->segments[i], error);
+        if (code != WALRUS_OK)
+            return code;
+    }
+    for (const char *const *name = stale_files; rc == 0 && *name; name++)
+        rc = remove_file(io, *name);
+    for (const char *const *name = rollback_small_files; rc == 0 && *name; name++)
+        rc = restore_small_file(io, manifest, *name);
+    /* The catalog may say that there is a journal. The ranges contain all that it held. */
+    if (rc == 0)
+        rc = write_file(io, "journal", NULL, 0);
+    if (rc == 0)
+        rc = io->ops->sync_directory(io);
+    if (rc == 0)
+        rc = io->ops->unlink(io, ROLLBACK_NAME);
+    if (rc == 0)
+        rc = io->ops->sync_directory(io);
+    return rc < 0 ? error_system(error, rc, "restore the point") : WALRUS_OK;
+}
+
+enum walrus_code rollback_finish(struct io *io, struct walrus_error *error)
+{
+    uint8_t *bytes = NULL;
+    uint64_t size = 0;
+    struct manifest manifest;
+    int rc = rollback_read_file(io, ROLLBACK_NAME, &bytes, &size);
+    if (rc < 0)
+        return rc == -ENOENT ? WALRUS_OK : error_system(error, rc, "read %s", ROLLBACK_NAME);
+    enum walrus_code code = rollback_decode((struct walrus_slice){bytes, size}, &manifest, error);
+    if (code == WALRUS_OK)
+        code = restore(io, &manifest, error);
+    manifest_free(&manifest);
+    free(bytes);
+    return code;
+}

@@ -1,0 +1,42 @@
+/*
+ * rollback.h - gives the files of a closed log the state that a manifest describes.
+ *
+ * The manifest is first stored as the file `.rollback`. Renaming it into place is the one step that decides. Every
+ * later step can be repeated, and the file is removed last. Any open that finds the file completes the work.
+ */
+#ifndef WALRUS_STORE_ROLLBACK_H
+#define WALRUS_STORE_ROLLBACK_H
+
+#include <walrus/walrus.h>
+
+#include "format/manifest.h"
+#include "io/io.h"
+
+/* These names start with a dot, so no instance key can be one of them. */
+#define ROLLBACK_NAME ".rollback"
+#define ROLLBACK_NEW_NAME ".rollback.new"
+#define INCOMING_PREFIX ".incoming-"
+#define INCOMING_NAME_BYTES 48U
+
+/* The files that a manifest contains whole, in the order in which they must be captured. NULL ends the list. */
+extern const char *const rollback_small_files[];
+
+/* The name under which a segment file waits for the rollback to its point. */
+void rollback_incoming_name(uint64_t point_id, uint64_t segment, char name[INCOMING_NAME_BYTES]);
+
+/* manifest_decode() with an error for users. */
+enum walrus_code rollback_decode(struct walrus_slice bytes, struct manifest *manifest, struct walrus_error *error);
+
+/* Reads a whole file into memory from malloc(). Returns 0 or a negated errno. */
+int rollback_read_file(struct io *io, const char *name, uint8_t **bytes, uint64_t *size);
+
+/* Stores the manifest durably, in place of any earlier one. The caller holds the directory's lock. */
+enum walrus_code rollback_decide(struct io *io, struct walrus_slice manifest, struct walrus_error *error);
+
+/* Carries out a stored rollback, if there is one. The caller holds the directory's lock. */
+enum walrus_code rollback_finish(struct io *io, struct walrus_error *error);
+
+/* Removes the files that were staged for any other point. Returns 0 or a negated errno. */
+int rollback_remove_incoming(struct io *io, uint64_t kept_point_id);
+
+#endif
