@@ -1,0 +1,145 @@
+#include "service/net/address.h"
+
+#include <errno.h>
+#include <netdb.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include "service/core/service.h"
+
+void address_join(const char *host, unsigned port, char address[ADDRESS_MAX])
+{
+    bool needs_brackets = strchr(host, ':') != NULL && host[0] != '[';
+    (void)snprintf(address, ADDRESS_MAX, needs_brackets ? "[%s]:%u" : "%s:%u", host, port);
+}
+
+/* Returns the port's digits, or NULL. */
+static const char *split(const char *address, char host[ADDRESS_MAX])
+{
+    const char *colon = strrchr(address, ':');
+    size_t digits = colon != NULL ? strspn(colon + 1, "0123456789") : 0;
+    if (digits == 0 || digits > 5 || colon[1 + digits] != '\0' || colon == address || strlen(address) >= ADDRESS_MAX ||
+        strtoul(colon + 1, NULL, 10) > 65535)
+        return NULL;
+    bool brackets = address[0] == '[' && colon[-1] == ']';
+    (void)snprintf(host, ADDRESS_MAX, "%.*s", (int)(colon - address) - 2 * brackets, address + brackets);
+    return colon + 1;
+}
+
+enum walrus_code address_check(const char *address, struct walrus_error *error)
+{
+    char host[ADDRESS_MAX];
+    if (split(address, host) != NULL)
+        return WALRUS_OK;
+    return service_fail(error, WALRUS_E_INVALID, EINVAL, "invalid address '%s' (expected HOST:PORT)", address);
+}
+
+/* NULL with `error`, whose code is returned through `code`. */
+static struct addrinfo *resolve(const char *address, enum walrus_code *code, struct walrus_error *error)
+{
+    const struct addrinfo hints = {.ai_socktype = SOCK_STREAM, .ai_flags = AI_NUMERICSERV};
+    struct addrinfo *found = NULL;
+    char host[ADDRESS_MAX];
+    const char *port = split(address, host);
+    int status = port != NULL ? getaddrinfo(host, port, &hints, &found) : 0;
+    if (port == NULL)
+        *code = address_check(address, error);
+    else if (status != 0)
+        *code = service_fail(error, WALRUS_E_IO, EHOSTUNREACH, "cannot resolve '%s': %s", host, gai_strerror(status));
+    return status == 0 ? found : NULL;
+}
+
+static bool only_loopback(const struct sockaddr *address)
+{
+    if (address->sa_family == AF_INET6)
+        return IN6_IS_ADDR_LOOPBACK(&((const struct sockaddr_in6 *)address)->sin6_addr);
+    return ntohl(((const struct sockaddr_in *)address)->sin_addr.s_addr) >> 24 == 127;
+}
+
+static void set_option(int fd, int level, int name, int value)
+{
+    (void)setsockopt(fd, level, name, &value, sizeof value);
+}
+
+enum walrus_code address_listen(const char *address, int *fd, bool *is_loopback, struct walrus_error *error)
+{
+    enum walrus_code code = WALRUS_OK;
+    struct addrinfo *found = resolve(address, &code, error);
+    if (found == NULL)
+        return code;
+    *is_loopback = only_loopback(found->ai_addr);
+    *fd = socket(found->ai_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    if (*fd >= 0)
+        set_option(*fd, SOL_SOCKET, SO_REUSEADDR, 1);
+    if (*fd < 0 || bind(*fd, found->ai_addr, found->ai_addrlen) != 0 || listen(*fd, SOMAXCONN) != 0) {
+        code = service_fail(error, WALRUS_E_IO, errno, "cannot listen on %s: %s", address, strerror(errno));
+        if (*fd >= 0)
+            close(*fd);
+        *fd = -1;
+    }
+    freeaddrinfo(found);
+    return code;
+}
+
+/* Returns 0 or an errno. On Linux the send timeout also limits connect(). */
+static int connect_one(const struct addrinfo *to, uint32_t timeout_ms, int *fd)
+{
+    struct timeval limit = {.tv_sec = timeout_ms / 1000, .tv_usec = (long)(timeout_ms % 1000) * 1000};
+    *fd = socket(to->ai_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    if (*fd < 0)
+        return errno;
+    (void)setsockopt(*fd, SOL_SOCKET, SO_SNDTIMEO, &limit, sizeof limit);
+    /* A connection that lingers on this port must not keep a server from listening there. */
+    set_option(*fd, SOL_SOCKET, SO_REUSEADDR, 1);
+    if (connect(*fd, to->ai_addr, to->ai_addrlen) == 0) {
+        address_tune(*fd);
+        return 0;
+    }
+    int status = errno == EINPROGRESS ? ETIMEDOUT : errno;
+    close(*fd);
+    *fd = -1;
+    return status;
+}
+
+enum walrus_code address_connect(const char *address, uint32_t timeout_ms, int *fd, struct walrus_error *error)
+{
+    enum walrus_code code = WALRUS_OK;
+    struct addrinfo *found = resolve(address, &code, error);
+    int status = EHOSTUNREACH;
+    if (found == NULL)
+        return code;
+    for (const struct addrinfo *to = found; to != NULL && status != 0; to = to->ai_next)
+        status = connect_one(to, timeout_ms, fd);
+    freeaddrinfo(found);
+    return status == 0
+               ? WALRUS_OK
+               : service_fail(error, WALRUS_E_IO, status, "cannot connect to %s: %s", address, strerror(status));
+}
+
+void address_tune(int fd)
+{
+    set_option(fd, IPPROTO_TCP, TCP_NODELAY, 1);
+    set_option(fd, SOL_SOCKET, SO_KEEPALIVE, 1);
+    set_option(fd, IPPROTO_TCP, TCP_KEEPIDLE, 10);
+    set_option(fd, IPPROTO_TCP, TCP_KEEPINTVL, 5);
+    set_option(fd, IPPROTO_TCP, TCP_KEEPCNT, 4);
+}
+
+void address_of(int fd, bool peer, char address[ADDRESS_MAX])
+{
+    struct sockaddr_storage storage;
+    struct sockaddr *name = (struct sockaddr *)&storage;
+    socklen_t length = sizeof storage;
+    char host[INET6_ADDRSTRLEN + 20];
+    char port[8];
+    if ((peer ? getpeername(fd, name, &length) : getsockname(fd, name, &length)) == 0 &&
+        getnameinfo(name, length, host, sizeof host, port, sizeof port, NI_NUMERICHOST | NI_NUMERICSERV) == 0)
+        address_join(host, (unsigned)strtoul(port, NULL, 10), address);
+    else
+        (void)snprintf(address, ADDRESS_MAX, "unknown");
+}

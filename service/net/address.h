@@ -1,0 +1,29 @@
+/* address.h - TCP sockets by "HOST:PORT". An IPv6 address stands in brackets. */
+#ifndef WALRUS_SERVICE_ADDRESS_H
+#define WALRUS_SERVICE_ADDRESS_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include <walrus/walrus.h>
+
+#define ADDRESS_MAX 272 /* bytes with the NUL: a DNS name, brackets and a port */
+
+void address_join(const char *host, unsigned port, char address[ADDRESS_MAX]);
+
+/* WALRUS_E_INVALID unless the text has the form HOST:PORT. Resolves nothing. */
+enum walrus_code address_check(const char *address, struct walrus_error *error);
+
+/* Opens a listening socket. `*is_loopback` says whether only this machine can reach it. */
+enum walrus_code address_listen(const char *address, int *fd, bool *is_loopback, struct walrus_error *error);
+
+/* Connects to the first address of the name that answers within `timeout_ms`. */
+enum walrus_code address_connect(const char *address, uint32_t timeout_ms, int *fd, struct walrus_error *error);
+
+/* Turns off Nagle's algorithm, and makes the kernel notice a peer that has vanished. */
+void address_tune(int fd);
+
+/* The address of a socket's own end or of its peer, or "unknown". */
+void address_of(int fd, bool peer, char address[ADDRESS_MAX]);
+
+#endif

@@ -1,0 +1,187 @@
+#include "service/net/link.h"
+
+#include <ctype.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <poll.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "service/core/service.h"
+#include "service/net/address.h"
+#include "service/net/clock.h"
+#include "service/net/tls.h"
+
+#define KEY_CHARACTERS_MIN 32
+#define SMALL_FRAME_BYTES 4096
+#define FRAME_STEP_BYTES ((size_t)1 << 20)
+
+/* White space and a byte order mark do not belong to the key, so it survives an editor. */
+static size_t strip_key(char *text, size_t length)
+{
+    size_t kept = 0;
+    for (size_t i = length >= 3 && memcmp(text, "\xef\xbb\xbf", 3) == 0 ? 3 : 0; i < length; i++) {
+        if (!isspace((unsigned char)text[i]))
+            text[kept++] = text[i];
+    }
+    return kept;
+}
+
+enum walrus_code link_key_load(const char *path, struct link_key **key, struct walrus_error *error)
+{
+    char text[4096];
+    struct stat status = {0};
+    enum walrus_code code;
+    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    ssize_t got = fd >= 0 && fstat(fd, &status) == 0 ? read(fd, text, sizeof text) : -1;
+    int number = errno;
+    if (fd >= 0)
+        close(fd);
+    size_t length = got > 0 ? strip_key(text, (size_t)got) : 0;
+    if (got < 0)
+        code = service_fail(error, number == ENOENT ? WALRUS_E_NOT_FOUND : WALRUS_E_PERMISSION, number,
+                            "cannot read the cluster key '%s': %s", path, strerror(number));
+    else if ((status.st_mode & S_IRWXO) != 0)
+        code = service_fail(error, WALRUS_E_PERMISSION, EPERM,
+                            "every user has access to the cluster key '%s'; run chmod 600 on it", path);
+    else if (length < KEY_CHARACTERS_MIN)
+        code = service_fail(error, WALRUS_E_INVALID, EINVAL,
+                            "the cluster key '%s' has fewer than %d characters; create one with 'walrus cluster key'",
+                            path, KEY_CHARACTERS_MIN);
+    else
+        code = tls_key_create(text, length, key, error);
+    explicit_bzero(text, sizeof text);
+    return code;
+}
+
+void link_key_free(struct link_key *key)
+{
+    if (key != NULL)
+        tls_key_free(key);
+}
+
+static int try_plain(int fd, enum tls_step step, void *buffer, size_t size, size_t *done, short *events)
+{
+    ssize_t count = step == TLS_READ ? recv(fd, buffer, size, 0) : send(fd, buffer, size, MSG_NOSIGNAL);
+    *events = step == TLS_READ ? POLLIN : POLLOUT;
+    *done = count > 0 ? (size_t)count : 0;
+    if (count >= 0)
+        return count > 0 ? 0 : EPIPE;
+    return errno == EINTR ? EAGAIN : errno;
+}
+
+static int run(struct link *link, enum tls_step step, void *buffer, size_t size, size_t *done, uint64_t deadline_ms)
+{
+    for (;;) {
+        struct pollfd wanted = {.fd = link->fd};
+        int status = link->tls != NULL ? tls_try(link->tls, step, buffer, size, done, &wanted.events)
+                                       : try_plain(link->fd, step, buffer, size, done, &wanted.events);
+        if (status != EAGAIN)
+            return status;
+        uint64_t now = monotonic_ms();
+        if (now >= deadline_ms)
+            return ETIMEDOUT;
+        (void)poll(&wanted, 1, deadline_ms - now > INT32_MAX ? -1 : (int)(deadline_ms - now));
+    }
+}
+
+int link_begin(struct link *link, int fd, const struct link_key *key, bool is_server, uint64_t deadline_ms)
+{
+    size_t done = 0;
+    *link = (struct link){.fd = fd};
+    if (fcntl(fd, F_SETFL, O_NONBLOCK) != 0)
+        return errno;
+    if (key == NULL)
+        return 0;
+    link->tls = tls_begin(key, fd, is_server);
+    int status = link->tls != NULL ? run(link, TLS_HANDSHAKE, NULL, 0, &done, deadline_ms) : ENOMEM;
+    return status == EPROTO ? EKEYREJECTED : status;
+}
+
+enum walrus_code link_connect(struct link *link, const char *address, const struct link_key *key, uint32_t timeout_ms,
+                              struct walrus_error *error)
+{
+    int fd = -1;
+    *link = (struct link){.fd = -1};
+    enum walrus_code code = address_connect(address, timeout_ms, &fd, error);
+    int status = code == WALRUS_OK ? link_begin(link, fd, key, false, monotonic_ms() + timeout_ms) : 0;
+    if (status == 0)
+        return code;
+    link_close(link);
+    if (status == EKEYREJECTED)
+        return service_fail(error, WALRUS_E_PERMISSION, EACCES,
+                            "%s refused the cluster key: it has a different key or none", address);
+    return service_fail(error, WALRUS_E_IO, status, "cannot connect to %s: %s", address, strerror(status));
+}
+
+void link_end(struct link *link)
+{
+    if (link->tls != NULL)
+        tls_end(link->tls);
+    link->tls = NULL;
+}
+
+void link_close(struct link *link)
+{
+    link_end(link);
+    if (link->fd >= 0)
+        close(link->fd);
+    link->fd = -1;
+}
+
+int link_read_some(struct link *link, void *buffer, size_t size, size_t *got, uint64_t deadline_ms)
+{
+    return run(link, TLS_READ, buffer, size, got, deadline_ms);
+}
+
+static int run_all(struct link *link, enum tls_step step, uint8_t *buffer, size_t size, uint64_t deadline_ms)
+{
+    int status = 0;
+    for (size_t at = 0, done = 0; status == 0 && at < size; at += done)
+        status = run(link, step, buffer + at, size - at, &done, deadline_ms);
+    return status;
+}
+
+int link_read(struct link *link, void *buffer, size_t size, uint64_t deadline_ms)
+{
+    return run_all(link, TLS_READ, buffer, size, deadline_ms);
+}
+
+int link_write(struct link *link, const void *bytes, size_t size, uint64_t deadline_ms)
+{
+    return run_all(link, TLS_WRITE, (uint8_t *)bytes, size, deadline_ms);
+}
+
+int link_read_frame(struct link *link, struct wire *frame, size_t size_max, uint64_t deadline_ms)
+{
+    uint8_t head[4] = {0};
+    int status = link_read(link, head, sizeof head, deadline_ms);
+    size_t size = wire_load32(head);
+    if (status == 0 && size > size_max)
+        status = EMSGSIZE;
+    frame->length = 0;
+    /* Memory grows with the bytes that have arrived, not with the length that was announced. */
+    while (status == 0 && frame->length < size) {
+        size_t step = size - frame->length < FRAME_STEP_BYTES ? size - frame->length : FRAME_STEP_BYTES;
+        uint8_t *to = wire_extend(frame, step);
+        status = to != NULL ? link_read(link, to, step, deadline_ms) : ENOMEM;
+    }
+    return status;
+}
+
+int link_write_frame(struct link *link, const void *bytes, size_t size, uint64_t deadline_ms)
+{
+    uint8_t first[4 + SMALL_FRAME_BYTES];
+    size_t together = size < SMALL_FRAME_BYTES ? size : SMALL_FRAME_BYTES;
+    if (size > UINT32_MAX)
+        return EMSGSIZE;
+    wire_store32(first, (uint32_t)size);
+    if (together > 0)
+        memcpy(first + 4, bytes, together);
+    int status = link_write(link, first, 4 + together, deadline_ms);
+    if (status == 0 && size > together)
+        status = link_write(link, (const uint8_t *)bytes + together, size - together, deadline_ms);
+    return status;
+}

@@ -1,0 +1,108 @@
+#include "service/net/tls.h"
+
+#include <errno.h>
+#include <poll.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include <openssl/err.h>
+#include <openssl/sha.h>
+#include <openssl/ssl.h>
+
+#include "service/core/service.h"
+
+static const char identity[] = "walrus";
+
+struct link_key {
+    SSL_CTX *context;
+    unsigned char secret[SHA256_DIGEST_LENGTH];
+};
+
+static unsigned give_secret(SSL *tls, unsigned char *secret, unsigned size)
+{
+    const struct link_key *key = SSL_CTX_get_app_data(SSL_get_SSL_CTX(tls));
+    if (size < sizeof key->secret)
+        return 0;
+    memcpy(secret, key->secret, sizeof key->secret);
+    return sizeof key->secret;
+}
+
+static unsigned as_client(SSL *tls, const char *hint, char *name, unsigned name_size, unsigned char *secret,
+                          unsigned size)
+{
+    (void)hint;
+    if (name_size < sizeof identity)
+        return 0;
+    memcpy(name, identity, sizeof identity);
+    return give_secret(tls, secret, size);
+}
+
+static unsigned as_server(SSL *tls, const char *name, unsigned char *secret, unsigned size)
+{
+    return name != NULL && strcmp(name, identity) == 0 ? give_secret(tls, secret, size) : 0;
+}
+
+enum walrus_code tls_key_create(const void *secret, size_t size, struct link_key **key, struct walrus_error *error)
+{
+    struct link_key *made = calloc(1, sizeof *made);
+    SSL_CTX *context = made != NULL ? SSL_CTX_new(TLS_method()) : NULL;
+    if (context == NULL || SSL_CTX_set_min_proto_version(context, TLS1_3_VERSION) != 1 ||
+        SSL_CTX_set_ciphersuites(context, "TLS_AES_128_GCM_SHA256:TLS_CHACHA20_POLY1305_SHA256") != 1) {
+        SSL_CTX_free(context);
+        free(made);
+        return service_fail(error, WALRUS_E_IO, EPROTO, "cannot set up TLS 1.3 with this OpenSSL");
+    }
+    made->context = context;
+    SHA256(secret, size, made->secret);
+    SSL_CTX_set_app_data(context, made);
+    SSL_CTX_set_psk_client_callback(context, as_client);
+    SSL_CTX_set_psk_server_callback(context, as_server);
+    SSL_CTX_set_num_tickets(context, 0);
+    SSL_CTX_set_read_ahead(context, 1);
+    SSL_CTX_set_mode(context, SSL_MODE_ENABLE_PARTIAL_WRITE);
+    SSL_CTX_set_options(context, SSL_OP_IGNORE_UNEXPECTED_EOF);
+    *key = made;
+    return WALRUS_OK;
+}
+
+void tls_key_free(struct link_key *key)
+{
+    SSL_CTX_free(key->context);
+    OPENSSL_cleanse(key, sizeof *key);
+    free(key);
+}
+
+struct ssl_st *tls_begin(const struct link_key *key, int fd, bool is_server)
+{
+    SSL *tls = SSL_new(key->context);
+    if (tls == NULL || SSL_set_fd(tls, fd) != 1) {
+        SSL_free(tls);
+        return NULL;
+    }
+    if (is_server)
+        SSL_set_accept_state(tls);
+    else
+        SSL_set_connect_state(tls);
+    return tls;
+}
+
+void tls_end(struct ssl_st *tls)
+{
+    SSL_free(tls);
+}
+
+int tls_try(struct ssl_st *tls, enum tls_step step, void *buffer, size_t size, size_t *done, short *events)
+{
+    ERR_clear_error();
+    int result = step == TLS_HANDSHAKE ? SSL_do_handshake(tls)
+                 : step == TLS_READ    ? SSL_read_ex(tls, buffer, size, done)
+                                       : SSL_write_ex(tls, buffer, size, done);
+    /* A server could finish the handshake with a certificate instead. Only "reused" proves that it has the key. */
+    if (result == 1)
+        return step != TLS_HANDSHAKE || SSL_session_reused(tls) == 1 ? 0 : EPROTO;
+    int reason = SSL_get_error(tls, result);
+    *events = reason == SSL_ERROR_WANT_READ ? POLLIN : POLLOUT;
+    if (reason == SSL_ERROR_WANT_READ || reason == SSL_ERROR_WANT_WRITE)
+        return EAGAIN;
+    return reason == SSL_ERROR_SSL ? EPROTO : EPIPE;
+}

@@ -1,0 +1,36 @@
+/* tls_missing.c - takes the place of tls.c in a build without OpenSSL. */
+#include "service/net/tls.h"
+
+#include <errno.h>
+
+#include "service/core/service.h"
+
+enum walrus_code tls_key_create(const void *secret, size_t size, struct link_key **key, struct walrus_error *error)
+{
+    (void)secret, (void)size, (void)key;
+    return service_fail(error, WALRUS_E_VERSION, ENOSYS, "cannot use a cluster key: walrus was built without OpenSSL");
+}
+
+void tls_key_free(struct link_key *key)
+{
+    (void)key;
+}
+
+struct ssl_st *tls_begin(const struct link_key *key, int fd, bool is_server)
+{
+    (void)key, (void)fd, (void)is_server;
+    return NULL;
+}
+
+void tls_end(struct ssl_st *tls)
+{
+    (void)tls;
+}
+
+int tls_try(struct ssl_st *tls, enum tls_step step, void *buffer, size_t size, size_t *done, short *events)
+{
+    (void)tls, (void)step, (void)buffer, (void)size;
+    *done = 0;
+    *events = 0;
+    return EPROTO;
+}
