@@ -1,0 +1,251 @@
+#include "service/replica/image.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+#include <walrus/walrus_replica.h>
+
+#include "service/core/holders.h"
+#include "service/core/local.h"
+#include "service/core/mutation_codec.h"
+
+#define IMAGE_VERSION 1
+
+static enum walrus_code malformed(struct walrus_error *error)
+{
+    return service_fail(error, WALRUS_E_DAMAGED, EBADMSG, "the image of the replicated state is damaged");
+}
+
+enum walrus_code image_wrap(struct wire *bytes, struct image **image, struct walrus_error *error)
+{
+    struct wire_reader from = {.at = bytes->bytes, .left = bytes->length};
+    uint64_t version = wire_number(&from);
+    uint64_t index = wire_number(&from);
+    struct walrus_slice manifest = wire_block(&from);
+    bool valid = !bytes->failed && version == IMAGE_VERSION && !from.failed && manifest.length > 0;
+    struct image *made = valid ? malloc(sizeof *made) : NULL;
+    if (made != NULL) {
+        *made = (struct image){.references = 1, .bytes = *bytes, .index = index, .manifest = manifest};
+        *bytes = (struct wire){0};
+        *image = made;
+        return WALRUS_OK;
+    }
+    bool no_memory = valid || bytes->failed;
+    wire_free(bytes);
+    if (no_memory)
+        return service_fail_memory(error, "keep the replicated state");
+    return version > IMAGE_VERSION ? service_fail(error, WALRUS_E_VERSION, EPROTONOSUPPORT,
+                                                  "the replicated state needs a newer version of walrus")
+                                   : malformed(error);
+}
+
+struct image *image_share(struct image *image)
+{
+    atomic_fetch_add(&image->references, 1);
+    return image;
+}
+
+void image_release(struct image *image)
+{
+    if (image == NULL || atomic_fetch_sub(&image->references, 1) != 1)
+        return;
+    held_point_release(image->held);
+    wire_free(&image->bytes);
+    free(image);
+}
+
+static enum walrus_code nothing_to_load(void *context, struct walrus_error *error)
+{
+    (void)context;
+    (void)error;
+    return WALRUS_OK;
+}
+
+enum walrus_code machine_found(struct machine *machine, const struct replica_rules *rules, uint64_t segment_entries,
+                               struct walrus_error *error)
+{
+    machine->rules = *rules;
+    machine->segments = (struct segments){.size = segment_entries, .founder = outbox_origin(machine->outbox)->node};
+    return replica_load(machine->service, (struct walrus_slice){0}, rules, nothing_to_load, NULL, error);
+}
+
+/* ---- saving ---- */
+
+struct saved_holders {
+    struct wire opens;
+    uint64_t count;
+};
+
+/* A handle whose topic or group is gone must not be opened again: the name may belong to a new one. */
+static int save_holder(const struct mutation *open, struct walrus_cursor *cursor, void *context)
+{
+    struct saved_holders *saved = context;
+    uint64_t sequence = 0;
+    bool gone = walrus_cursor_get(cursor, &sequence, NULL) == WALRUS_E_DELETED;
+    walrus_cursor_set_holder(cursor, gone ? 0 : ++saved->count);
+    if (!gone)
+        machine_put_mutation(&saved->opens, open);
+    return 0;
+}
+
+static enum walrus_code save_consumers(struct machine *machine, struct wire *to, struct walrus_error *error)
+{
+    struct saved_holders saved = {0};
+    void *state = NULL;
+    size_t size = 0;
+    (void)holders_list(machine->service->holders, save_holder, &saved);
+    enum walrus_code code = walrus_consumers_export(machine->service->log, &state, &size, error);
+    wire_put_block(to, saved.opens.bytes, saved.opens.length);
+    wire_put_block(to, state, size);
+    to->failed |= saved.opens.failed;
+    wire_free(&saved.opens);
+    free(state);
+    return code;
+}
+
+static void save_sessions(const struct machine *machine, struct wire *to)
+{
+    wire_put_number(to, machine->session_count);
+    for (size_t i = 0; i < machine->session_count; i++) {
+        const struct session *session = &machine->sessions[i];
+        wire_put_number(to, session->origin.node);
+        wire_put_number(to, session->origin.epoch);
+        wire_put_number(to, session->origin.session);
+        wire_put_number(to, session->serial);
+        wire_put_number(to, session->commands);
+        wire_put_number(to, session->state);
+        wire_put_block(to, session->partial.bytes, session->partial.length);
+    }
+}
+
+enum walrus_code machine_save(struct machine *machine, uint64_t index, struct image **image, struct walrus_error *error)
+{
+    struct service *service = machine->service;
+    struct held_point *held = NULL;
+    struct wire to = {0};
+    enum walrus_code code = points_hold(service->points, service->log, &held, error);
+    if (code != WALRUS_OK)
+        return code;
+    struct walrus_slice manifest = held_point_manifest(held);
+    wire_put_number(&to, IMAGE_VERSION);
+    wire_put_number(&to, index > machine->applied_index ? index : machine->applied_index);
+    wire_put_block(&to, manifest.data, manifest.length);
+    wire_put_number(&to, machine->time_ns);
+    wire_put_number(&to, machine->policy_version);
+    wire_put_number(&to, machine->rules.consistency.mode);
+    wire_put_number(&to, machine->rules.consistency.interval_entries);
+    wire_put_number(&to, machine->rules.batch_entries_max);
+    save_sessions(machine, &to);
+    segments_save(&machine->segments, &to);
+    code = save_consumers(machine, &to, error);
+    if (code == WALRUS_OK)
+        code = image_wrap(&to, image, error);
+    wire_free(&to);
+    if (code == WALRUS_OK)
+        (*image)->held = held;
+    else
+        held_point_release(held);
+    return code;
+}
+
+/* ---- loading ---- */
+
+struct loading {
+    struct machine *machine;
+    struct image *image;
+    struct walrus_slice opens;
+    struct walrus_slice consumers;
+};
+
+static bool load_sessions_locked(struct machine *machine, struct wire_reader *from)
+{
+    uint64_t partial_bytes = 0;
+    for (uint64_t left = wire_number(from); left > 0 && !from->failed; left--) {
+        struct session *session = machine_add_session_locked(machine);
+        if (session == NULL)
+            return false;
+        session->origin.node = wire_number(from);
+        session->origin.epoch = wire_number(from);
+        session->origin.session = wire_number(from);
+        session->serial = wire_number(from);
+        session->commands = wire_number(from);
+        session->state = wire_number(from);
+        struct walrus_slice partial = wire_block(from);
+        if (partial.length > 0)
+            wire_put(&session->partial, partial.data, partial.length);
+        if (session->partial.failed)
+            return false;
+        partial_bytes += partial.length;
+    }
+    machine->partial_bytes = partial_bytes;
+    return !from->failed;
+}
+
+/* Not through mutation_apply(): listeners may read, and readers are kept out. */
+static enum walrus_code load_holder(struct service *service, struct walrus_slice bytes, uint64_t id,
+                                    struct walrus_error *error)
+{
+    struct decoded_mutation decoded;
+    struct walrus_topic *topic = NULL;
+    struct walrus_cursor *cursor = NULL;
+    enum walrus_code code = mutation_decode(bytes.data, bytes.length, &decoded, error);
+    if (code != WALRUS_OK)
+        return code;
+    code = decoded.mutation.kind == MUTATION_CURSOR_OPEN
+               ? walrus_topic_open(service->log, decoded.mutation.topic->name, 0, NULL, &topic, error)
+               : malformed(error);
+    if (code == WALRUS_OK)
+        code = holders_open(service->holders, &decoded.mutation, topic, &cursor, error);
+    if (code == WALRUS_OK)
+        walrus_cursor_set_holder(cursor, id);
+    walrus_topic_close(topic);
+    decoded_mutation_free(&decoded);
+    return code == WALRUS_E_NOT_FOUND ? WALRUS_OK : code;
+}
+
+static enum walrus_code load_consumers(void *context, struct walrus_error *error)
+{
+    struct loading *loading = context;
+    struct service *service = loading->machine->service;
+    struct wire_reader opens = {.at = loading->opens.data, .left = loading->opens.length};
+    const struct walrus_stamp stamp = {.time_ns = loading->machine->time_ns};
+    const struct walrus_stamp *before = walrus_stamp_use(&stamp);
+    enum walrus_code code = points_hold(service->points, service->log, &loading->image->held, error);
+    for (uint64_t id = 1; code == WALRUS_OK && opens.left > 0; id++)
+        code = load_holder(service, wire_block(&opens), id, error);
+    if (code == WALRUS_OK)
+        code = walrus_consumers_import(service->log, loading->consumers.data, loading->consumers.length, error);
+    (void)walrus_stamp_use(before);
+    return code;
+}
+
+enum walrus_code machine_load(struct machine *machine, struct image *image, uint64_t now_ms, struct walrus_error *error)
+{
+    const uint8_t *rest = (const uint8_t *)image->manifest.data + image->manifest.length;
+    struct wire_reader from = {.at = rest, .left = image->bytes.length - (size_t)(rest - image->bytes.bytes)};
+    struct loading loading = {.machine = machine, .image = image};
+    machine->time_ns = wire_number(&from);
+    machine->policy_version = wire_number(&from);
+    machine->rules.consistency.mode = (enum walrus_consistency_mode)wire_number(&from);
+    machine->rules.consistency.interval_entries = (uint32_t)wire_number(&from);
+    machine->rules.batch_entries_max = (uint32_t)wire_number(&from);
+    pthread_mutex_lock(&machine->mutex);
+    machine_clear_locked(machine);
+    bool valid = load_sessions_locked(machine, &from) && segments_load(&machine->segments, &from);
+    pthread_mutex_unlock(&machine->mutex);
+    loading.opens = wire_block(&from);
+    loading.consumers = wire_block(&from);
+    if (!valid || from.failed)
+        return malformed(error);
+    enum walrus_code code =
+        replica_load(machine->service, image->manifest, &machine->rules, load_consumers, &loading, error);
+    if (code != WALRUS_OK)
+        return code;
+    machine->applied_index = image->index;
+    for (size_t i = 0; i < machine->session_count; i++) {
+        const struct session *session = &machine->sessions[i];
+        if (session->origin.session == outbox_origin(machine->outbox)->session)
+            outbox_passed(machine->outbox, session->serial, session->commands, now_ms);
+    }
+    return WALRUS_OK;
+}

@@ -1,0 +1,353 @@
+#include "service/replica/machine.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+
+#include <walrus/walrus_replica.h>
+
+#include "service/core/holders.h"
+#include "service/core/local.h"
+#include "service/core/mutation_codec.h"
+
+/* Kinds that cannot make retention keep more. Every other kind cancels the trims that were computed before it. */
+#define ROUTINE_KINDS                                                                                                  \
+    (MUTATION_BIT(MUTATION_APPEND) | MUTATION_BIT(MUTATION_APPEND_TOPICS) | MUTATION_BIT(MUTATION_SYNC) |              \
+     MUTATION_BIT(MUTATION_TOPIC_SYNC) | MUTATION_BIT(MUTATION_TOPIC_CREATE) | MUTATION_BIT(MUTATION_TOPIC_TRIM))
+
+/* One command of a chunk. */
+struct step {
+    struct machine *machine;
+    const struct chunk *chunk;
+    struct mutation_result result;
+};
+
+void machine_init(struct machine *machine, struct service *service, struct outbox *outbox)
+{
+    *machine = (struct machine){.service = service, .outbox = outbox};
+    pthread_mutex_init(&machine->mutex, NULL);
+}
+
+void machine_clear_locked(struct machine *machine)
+{
+    for (size_t i = 0; i < machine->session_count; i++)
+        wire_free(&machine->sessions[i].partial);
+    free(machine->sessions);
+    machine->sessions = NULL;
+    machine->session_count = 0;
+    segments_clear(&machine->segments);
+}
+
+void machine_fini(struct machine *machine)
+{
+    machine_clear_locked(machine);
+    pthread_mutex_destroy(&machine->mutex);
+}
+
+struct session *machine_add_session_locked(struct machine *machine)
+{
+    struct session *grown = reallocarray(machine->sessions, machine->session_count + 1, sizeof *grown);
+    if (grown == NULL)
+        return NULL;
+    machine->sessions = grown;
+    grown[machine->session_count] = (struct session){0};
+    return &grown[machine->session_count++];
+}
+
+/* ---- mutations ---- */
+
+void machine_put_mutation(struct wire *to, const struct mutation *mutation)
+{
+    size_t size = mutation_encoded_size(mutation);
+    wire_put_number(to, size);
+    uint8_t *bytes = wire_extend(to, size);
+    if (bytes != NULL)
+        (void)mutation_encode(mutation, bytes);
+}
+
+static enum walrus_code note_appended(struct step *step, uint64_t topic_id, uint64_t first, uint64_t count)
+{
+    struct machine *machine = step->machine;
+    pthread_mutex_lock(&machine->mutex);
+    int sealed = segments_note(&machine->segments, topic_id, first, first + count, step->chunk->leader);
+    pthread_mutex_unlock(&machine->mutex);
+    if (sealed > 0)
+        machine->sealed_by = step->chunk->leader;
+    return sealed < 0 ? service_fail_memory(step->result.error, "seal a segment") : WALRUS_OK;
+}
+
+static enum walrus_code apply_append(struct step *step, struct mutation *mutation)
+{
+    bool several = mutation->kind == MUTATION_APPEND_TOPICS;
+    struct walrus_receipt only = {0};
+    struct walrus_receipt *own = NULL;
+    if (mutation->result.receipts == NULL && several) {
+        own = calloc(mutation->count + 1, sizeof *own);
+        if (own == NULL)
+            return service_fail_memory(step->result.error, "append a batch");
+    }
+    if (mutation->result.receipts == NULL)
+        mutation->result.receipts = several ? own : &only;
+    const struct walrus_receipt *receipts = mutation->result.receipts;
+    enum walrus_code code = mutation_apply(step->machine->service, mutation);
+    if (code == WALRUS_OK && !several)
+        code = note_appended(step, mutation->topic->id, receipts->sequence, mutation->count);
+    for (size_t i = 0; several && code == WALRUS_OK && i < mutation->count; i++)
+        code = note_appended(step, mutation->batch[i].topic->id, receipts[i].sequence, 1);
+    free(own);
+    return code;
+}
+
+static enum walrus_code apply_deletion(struct machine *machine, struct mutation *mutation)
+{
+    struct walrus_node node = {0};
+    (void)walrus_lookup(machine->service->log, mutation->name, &node, NULL);
+    enum walrus_code code = mutation_apply(machine->service, mutation);
+    pthread_mutex_lock(&machine->mutex);
+    if (code == WALRUS_OK)
+        segments_forget(&machine->segments, node.id);
+    pthread_mutex_unlock(&machine->mutex);
+    return code;
+}
+
+static bool is_routine(const struct mutation *mutation)
+{
+    return (MUTATION_BIT(mutation->kind) & ROUTINE_KINDS) != 0 ||
+           (mutation_has_holder(mutation->kind) && mutation->kind != MUTATION_CURSOR_SET &&
+            mutation->kind != MUTATION_CURSOR_OPEN);
+}
+
+static enum walrus_code apply_mutation(struct step *step, const uint8_t *body, size_t size, bool is_expiry)
+{
+    struct machine *machine = step->machine;
+    struct decoded_mutation decoded;
+    struct mutation *mutation = &decoded.mutation;
+    enum walrus_code code = mutation_decode(body, size, &decoded, step->result.error);
+    if (code != WALRUS_OK)
+        return code;
+    mutation->stamp.time_ns = machine->time_ns;
+    mutation->result = step->result;
+    if (!is_expiry && !is_routine(mutation))
+        machine->policy_version++;
+    if (mutation->kind == MUTATION_SYNC || mutation->kind == MUTATION_TOPIC_SYNC)
+        code = WALRUS_OK; /* everything before it is durable in the Raft log */
+    else if (mutation->kind == MUTATION_APPEND || mutation->kind == MUTATION_APPEND_TOPICS)
+        code = apply_append(step, mutation);
+    else if (mutation->kind == MUTATION_TOPIC_DELETE || mutation->kind == MUTATION_TOPIC_UNLINK)
+        code = apply_deletion(machine, mutation);
+    else
+        code = mutation_apply(machine->service, mutation);
+    decoded_mutation_free(&decoded);
+    return code;
+}
+
+/* ---- sessions ---- */
+
+struct reopening {
+    uint64_t session;
+    struct wire opens;
+};
+
+static int save_open(const struct mutation *open, struct walrus_cursor *cursor, void *context)
+{
+    struct reopening *reopening = context;
+    uint64_t sequence = 0;
+    if (open->holder.session != reopening->session || walrus_cursor_get(cursor, &sequence, NULL) == WALRUS_E_DELETED)
+        return 0;
+    machine_put_mutation(&reopening->opens, open);
+    return 0;
+}
+
+static enum walrus_code close_handles(struct machine *machine, uint64_t session, struct walrus_error *error)
+{
+    struct mutation end = {.kind = MUTATION_END_SESSION,
+                           .stamp.time_ns = machine->time_ns,
+                           .holder.session = session,
+                           .result.error = error};
+    return mutation_apply(machine->service, &end);
+}
+
+/* Closing a handle gives its entries back. The handles are opened again, because their node may only be cut off. */
+static enum walrus_code release_claims(struct step *step, uint64_t session)
+{
+    struct reopening reopening = {.session = session};
+    (void)holders_list(step->machine->service->holders, save_open, &reopening);
+    enum walrus_code code = reopening.opens.failed ? service_fail_memory(step->result.error, "release a session")
+                                                   : close_handles(step->machine, session, step->result.error);
+    struct wire_reader opens = {.at = reopening.opens.bytes, .left = reopening.opens.length};
+    while (!mutation_failed_locally(code) && opens.left > 0) {
+        struct walrus_slice open = wire_block(&opens);
+        code = apply_mutation(step, open.data, open.length, false);
+    }
+    wire_free(&reopening.opens);
+    return code;
+}
+
+static enum walrus_code end_session(struct step *step, uint64_t id, enum session_state state)
+{
+    struct machine *machine = step->machine;
+    if (id == 0)
+        return WALRUS_OK;
+    pthread_mutex_lock(&machine->mutex);
+    for (size_t i = 0; i < machine->session_count; i++) {
+        if (machine->sessions[i].origin.session == id)
+            machine->sessions[i].state = state;
+    }
+    pthread_mutex_unlock(&machine->mutex);
+    return state == SESSION_RELEASED ? release_claims(step, id) : close_handles(machine, id, step->result.error);
+}
+
+static enum walrus_code expire_leases(struct step *step)
+{
+    const struct walrus_stamp stamp = {.time_ns = step->machine->time_ns};
+    const struct walrus_stamp *before = walrus_stamp_use(&stamp);
+    enum walrus_code code = walrus_consumers_expire(step->machine->service->log, step->result.error);
+    (void)walrus_stamp_use(before);
+    return code;
+}
+
+/* ---- commands ---- */
+
+static enum walrus_code execute(struct step *step, uint32_t type, const uint8_t *body, size_t size)
+{
+    uint64_t number = size >= 8 ? wire_load64(body) : 0;
+    switch (type) {
+    case COMMAND_BARRIER:
+        return WALRUS_OK;
+    case COMMAND_MUTATION:
+        return apply_mutation(step, body, size, false);
+    case COMMAND_EXPIRY:
+        return size >= 8 && number == step->machine->policy_version ? apply_mutation(step, body + 8, size - 8, true)
+                                                                    : WALRUS_OK;
+    case COMMAND_LEASES:
+        return expire_leases(step);
+    case COMMAND_RELEASE:
+        return end_session(step, number, SESSION_RELEASED);
+    case COMMAND_FORGET:
+        return end_session(step, number, SESSION_FORGOTTEN);
+    default:
+        return service_fail(step->result.error, WALRUS_E_VERSION, EPROTONOSUPPORT,
+                            "command type %" PRIu32 " needs a newer version of walrus", type);
+    }
+}
+
+static bool is_own(const struct machine *machine, const struct origin *origin)
+{
+    return origin->session == outbox_origin(machine->outbox)->session;
+}
+
+static enum walrus_code run_command(struct machine *machine, const struct chunk *chunk, const uint8_t *command,
+                                    struct walrus_error *error)
+{
+    struct mutation *waiter = is_own(machine, &chunk->origin) ? outbox_claim(machine->outbox) : NULL;
+    struct step step = {.machine = machine, .chunk = chunk};
+    if (waiter != NULL)
+        step.result = waiter->result;
+    step.result.error = error;
+    enum walrus_code code =
+        execute(&step, wire_load32(command + 4), command + COMMAND_HEADER_BYTES, wire_load32(command));
+    bool fatal = mutation_failed_locally(code) || code == WALRUS_E_VERSION;
+    if (waiter != NULL) {
+        waiter->result.code = code;
+        if (fatal) /* the other nodes apply it */
+            waiter->result.code = service_fail(waiter->result.error, WALRUS_E_TIMED_OUT, ETIMEDOUT,
+                                               "this node failed (%s); the outcome is unknown", error->message);
+        else if (code != WALRUS_OK && waiter->result.error != NULL)
+            *waiter->result.error = *error;
+        waiter->complete(waiter);
+    }
+    return fatal ? code : WALRUS_OK;
+}
+
+/* How many more bytes the command that begins with these needs, as far as they tell. */
+static size_t missing_bytes(const uint8_t *bytes, size_t size)
+{
+    size_t whole = COMMAND_HEADER_BYTES + (size < COMMAND_HEADER_BYTES ? 0 : (size_t)wire_load32(bytes));
+    return whole > size ? whole - size : 0;
+}
+
+static enum walrus_code run_stream(struct machine *machine, struct session *session, const struct chunk *chunk,
+                                   struct walrus_error *error)
+{
+    struct wire *partial = &session->partial;
+    const uint8_t *at = chunk->payload.data;
+    const uint8_t *end = at + chunk->payload.length;
+    enum walrus_code code = WALRUS_OK;
+    while (code == WALRUS_OK && at < end) {
+        const uint8_t *command = at;
+        size_t left = (size_t)(end - at);
+        if (partial->length == 0 && missing_bytes(at, left) == 0) {
+            at += COMMAND_HEADER_BYTES + wire_load32(at);
+        } else {
+            size_t wanted = missing_bytes(partial->bytes, partial->length);
+            wire_put(partial, at, wanted < left ? wanted : left);
+            at += wanted < left ? wanted : left;
+            if (partial->failed)
+                return service_fail_memory(error, "receive a large command");
+            if (missing_bytes(partial->bytes, partial->length) > 0)
+                continue;
+            command = partial->bytes;
+        }
+        session->commands++;
+        code = run_command(machine, chunk, command, error);
+        wire_free(partial);
+    }
+    return code;
+}
+
+/* Sets *accepted to the chunk's session if the chunk is its next one. A later run of a node ends the earlier one. */
+static enum walrus_code admit(struct machine *machine, const struct chunk *chunk, struct session **accepted,
+                              struct walrus_error *error)
+{
+    struct session *session = NULL;
+    uint64_t ended = 0;
+    pthread_mutex_lock(&machine->mutex);
+    for (size_t i = 0; i < machine->session_count; i++) {
+        if (machine->sessions[i].origin.node == chunk->origin.node)
+            session = &machine->sessions[i];
+    }
+    bool begins = chunk->serial == 1 && (session == NULL || session->origin.epoch < chunk->origin.epoch);
+    if (begins && session == NULL)
+        session = machine_add_session_locked(machine);
+    if (begins && session != NULL) {
+        ended = session->origin.session;
+        wire_free(&session->partial);
+        *session = (struct session){.origin = chunk->origin};
+    }
+    if (session != NULL && session->origin.session == chunk->origin.session && session->serial + 1 == chunk->serial) {
+        session->serial++;
+        session->state = SESSION_ACTIVE;
+        *accepted = session;
+    }
+    pthread_mutex_unlock(&machine->mutex);
+    if (begins && session == NULL)
+        return service_fail_memory(error, "begin a session");
+    return ended != 0 ? close_handles(machine, ended, error) : WALRUS_OK;
+}
+
+enum walrus_code machine_apply(struct machine *machine, uint64_t index, const uint8_t *bytes, size_t size,
+                               uint64_t now_ms, struct walrus_error *error)
+{
+    struct chunk chunk;
+    struct session *session = NULL;
+    uint64_t partial_bytes = 0;
+    machine->sealed_by = 0;
+    if (index <= machine->applied_index)
+        return WALRUS_OK;
+    if (!chunk_decode(bytes, size, &chunk))
+        return service_fail(error, WALRUS_E_VERSION, EPROTONOSUPPORT,
+                            "Raft entry %" PRIu64 " is invalid or needs a newer version of walrus", index);
+    machine->time_ns = chunk.time_ns > machine->time_ns ? chunk.time_ns : machine->time_ns + 1;
+    enum walrus_code code = admit(machine, &chunk, &session, error);
+    if (code == WALRUS_OK && session != NULL)
+        code = run_stream(machine, session, &chunk, error);
+    if (code != WALRUS_OK)
+        return code;
+    if (session != NULL && is_own(machine, &chunk.origin))
+        outbox_passed(machine->outbox, session->serial, session->commands, now_ms);
+    for (size_t i = 0; i < machine->session_count; i++)
+        partial_bytes += machine->sessions[i].partial.length;
+    machine->partial_bytes = partial_bytes;
+    machine->applied_index = index;
+    return WALRUS_OK;
+}

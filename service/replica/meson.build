@@ -1,0 +1,11 @@
+service_sources += files(
+  'chunk.c',
+  'image.c',
+  'machine.c',
+  'outbox.c',
+  'replica.c',
+  'replica_handles.c',
+  'segments.c',
+  'view.c',
+)
+service_dependencies += dependency('jansson', version: '>=2.14')
