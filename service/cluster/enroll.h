@@ -1,0 +1,16 @@
+/* enroll.h - gives a node its state at a start: it founds a cluster, joins one, or resumes. */
+#ifndef WALRUS_CLUSTER_ENROLL_H
+#define WALRUS_CLUSTER_ENROLL_H
+
+#include "service/cluster/shard.h"
+
+/* Reads the identity, checks it against the settings, and chooses the origin of this run. */
+enum walrus_code enroll_identify(struct shard *shard, struct origin *origin, struct walrus_error *error);
+
+/* Loads the state machine and stores the identity. `*founds` says whether Raft must begin a new group. */
+enum walrus_code enroll_load(struct shard *shard, bool *founds, struct walrus_error *error);
+
+/* With Raft running, asks to become a member, unless the node has been one before. */
+enum walrus_code enroll_join(struct shard *shard, struct walrus_error *error);
+
+#endif

@@ -1,0 +1,168 @@
+#include "service/cluster/node_files.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <sys/file.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <isa-l/crc64.h>
+
+#include "service/replica/replica.h"
+
+#define IDENTITY_VERSION 1
+#define CHECKSUM_BYTES 8
+
+static enum walrus_code failed(const char *action, const char *name, struct walrus_error *error)
+{
+    int number = errno;
+    enum walrus_code code = number == ENOSPC || number == EDQUOT  ? WALRUS_E_NO_SPACE
+                            : number == EACCES || number == EPERM ? WALRUS_E_PERMISSION
+                            : number == ENOENT                    ? WALRUS_E_NOT_FOUND
+                                                                  : WALRUS_E_IO;
+    return service_fail(error, code, number, "cannot %s the cluster node's '%s': %s", action, name, strerror(number));
+}
+
+static bool make_folder(int parent_fd, const char *name)
+{
+    return mkdirat(parent_fd, name, 0700) == 0 ? fsync(parent_fd) == 0 : errno == EEXIST;
+}
+
+enum walrus_code node_files_open(struct node_files *files, const char *data_dir, uint64_t shard_id,
+                                 struct walrus_error *error)
+{
+    char name[32];
+    /* The dot keeps the name apart from those of instance keys. */
+    (void)snprintf(name, sizeof name, ".shard-%" PRIu64, shard_id);
+    (void)snprintf(files->raft_path, sizeof files->raft_path, "%s/%s/raft", data_dir, name);
+    files->shard_fd = -1;
+    files->data_fd = open(data_dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (files->data_fd < 0)
+        return failed("open", data_dir, error);
+    if (make_folder(files->data_fd, name))
+        files->shard_fd = openat(files->data_fd, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+    if (files->shard_fd < 0 || !make_folder(files->shard_fd, "raft"))
+        return failed("create", files->raft_path, error);
+    if (flock(files->shard_fd, LOCK_EX | LOCK_NB) != 0)
+        return service_fail(error, WALRUS_E_BUSY, EBUSY, "another node is running in '%s'", data_dir);
+    return WALRUS_OK;
+}
+
+void node_files_close(struct node_files *files)
+{
+    if (files->shard_fd >= 0)
+        close(files->shard_fd);
+    if (files->data_fd >= 0)
+        close(files->data_fd);
+}
+
+bool node_files_have_log(const struct node_files *files)
+{
+    return faccessat(files->data_fd, "catalog", F_OK, 0) == 0;
+}
+
+enum walrus_code node_files_mark_replica(const struct node_files *files, struct walrus_error *error)
+{
+    int fd = openat(files->data_fd, REPLICA_MARKER, O_WRONLY | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
+    if (fd >= 0)
+        close(fd);
+    return fd >= 0 && fsync(files->data_fd) == 0 ? WALRUS_OK : failed("create", REPLICA_MARKER, error);
+}
+
+static enum walrus_code write_file(const struct node_files *files, const char *name, const struct wire *bytes,
+                                   struct walrus_error *error)
+{
+    char temporary[32];
+    uint8_t checksum[CHECKSUM_BYTES];
+    if (bytes->failed)
+        return service_fail_memory(error, "save the node's state");
+    (void)snprintf(temporary, sizeof temporary, "%s.new", name);
+    wire_store64(checksum, crc64_ecma_refl(0, bytes->bytes, bytes->length));
+    int fd = openat(files->shard_fd, temporary, O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC, 0600);
+    FILE *file = fd >= 0 ? fdopen(fd, "w") : NULL;
+    bool written = file != NULL && fwrite(checksum, sizeof checksum, 1, file) == 1 &&
+                   fwrite(bytes->bytes, bytes->length, 1, file) == 1 && fflush(file) == 0 && fsync(fd) == 0 &&
+                   renameat(files->shard_fd, temporary, files->shard_fd, name) == 0 && fsync(files->shard_fd) == 0;
+    enum walrus_code code = written ? WALRUS_OK : failed("write", name, error);
+    if (file != NULL)
+        (void)fclose(file);
+    else if (fd >= 0)
+        close(fd);
+    return code;
+}
+
+static enum walrus_code read_file(const struct node_files *files, const char *name, struct wire *bytes,
+                                  struct walrus_error *error)
+{
+    uint8_t checksum[CHECKSUM_BYTES] = {0};
+    struct stat status;
+    int fd = openat(files->shard_fd, name, O_RDONLY | O_NOFOLLOW | O_CLOEXEC);
+    FILE *file = fd >= 0 && fstat(fd, &status) == 0 ? fdopen(fd, "r") : NULL;
+    if (file == NULL) {
+        enum walrus_code code = failed("read", name, error);
+        if (fd >= 0)
+            close(fd);
+        return code;
+    }
+    size_t size = status.st_size > CHECKSUM_BYTES ? (size_t)status.st_size - CHECKSUM_BYTES : 0;
+    uint8_t *to = wire_extend(bytes, size);
+    bool whole = to != NULL && fread(checksum, sizeof checksum, 1, file) == 1 && fread(to, size, 1, file) == 1;
+    (void)fclose(file);
+    if (to == NULL)
+        return service_fail_memory(error, "read the node's state");
+    if (whole && wire_load64(checksum) == crc64_ecma_refl(0, to, size))
+        return WALRUS_OK;
+    return service_fail(error, WALRUS_E_DAMAGED, EBADMSG,
+                        "the cluster node's '%s' is damaged; remove the node from the cluster and add a new one", name);
+}
+
+enum walrus_code node_files_read_identity(const struct node_files *files, struct identity *identity,
+                                          struct walrus_error *error)
+{
+    struct wire bytes = {0};
+    *identity = (struct identity){0};
+    enum walrus_code code = read_file(files, "identity", &bytes, error);
+    if (code == WALRUS_OK) {
+        struct wire_reader from = {.at = bytes.bytes, .left = bytes.length};
+        uint64_t version = wire_number(&from);
+        identity->cluster_id = wire_number(&from);
+        identity->node_id = wire_number(&from);
+        identity->epoch = wire_number(&from);
+        identity->is_founder = wire_number(&from) != 0;
+        identity->joined = wire_number(&from) != 0;
+        wire_text(&from, identity->address, sizeof identity->address);
+        if (version != IDENTITY_VERSION || from.failed)
+            code = service_fail(error, WALRUS_E_VERSION, EPROTONOSUPPORT, "this node needs a newer version of walrus");
+    }
+    wire_free(&bytes);
+    return code == WALRUS_E_NOT_FOUND ? WALRUS_OK : code;
+}
+
+enum walrus_code node_files_write_identity(const struct node_files *files, const struct identity *identity,
+                                           struct walrus_error *error)
+{
+    struct wire bytes = {0};
+    wire_put_number(&bytes, IDENTITY_VERSION);
+    wire_put_number(&bytes, identity->cluster_id);
+    wire_put_number(&bytes, identity->node_id);
+    wire_put_number(&bytes, identity->epoch);
+    wire_put_number(&bytes, identity->is_founder);
+    wire_put_number(&bytes, identity->joined);
+    wire_put_block(&bytes, identity->address, strlen(identity->address));
+    enum walrus_code code = write_file(files, "identity", &bytes, error);
+    wire_free(&bytes);
+    return code;
+}
+
+enum walrus_code node_files_read_image(const struct node_files *files, struct wire *bytes, struct walrus_error *error)
+{
+    return read_file(files, "image", bytes, error);
+}
+
+enum walrus_code node_files_write_image(const struct node_files *files, const struct wire *bytes,
+                                        struct walrus_error *error)
+{
+    return write_file(files, "image", bytes, error);
+}

@@ -1,0 +1,52 @@
+/* peer_message.h - the messages between nodes, apart from libraft's own. docs/internals/cluster.md has the layout. */
+#ifndef WALRUS_CLUSTER_PEER_MESSAGE_H
+#define WALRUS_CLUSTER_PEER_MESSAGE_H
+
+#include "service/net/address.h"
+#include "service/net/wire.h"
+
+#define PEER_MESSAGE_MAX 512 /* of a greeting or a call */
+#define PEER_READ_MAX ((size_t)1 << 20)
+
+/* What follows the greeting. The numbers of this enum and the next are sent. */
+enum peer_purpose { PURPOSE_RAFT = 1, PURPOSE_FORWARD, PURPOSE_CALLS };
+
+enum peer_operation {
+    CALL_STATUS = 1, /* replies with JSON */
+    CALL_IMAGE,      /* replies with the stored image, and holds it for this connection */
+    CALL_READ,       /* segment file, offset, size; replies with the bytes */
+    CALL_CHECKSUM,   /* likewise; replies with a number */
+    CALL_CONFIRM,    /* fails if the image is not held any more */
+    CALL_JOIN,       /* adds the caller; this and the next two need the leader */
+    CALL_REMOVE,     /* node id */
+    CALL_TRANSFER    /* node id */
+};
+
+struct greeting {
+    uint64_t shard_id;
+    uint64_t purpose;
+    uint64_t cluster_id; /* 0 from a node that has no data yet */
+    uint64_t from_id;
+    uint64_t to_id; /* 0: any member */
+    char address[ADDRESS_MAX];
+};
+
+struct peer_call {
+    uint64_t operation;
+    uint64_t arguments[3];
+};
+
+void greeting_encode(const struct greeting *greeting, struct wire *to);
+enum walrus_code greeting_decode(const struct wire *bytes, struct greeting *greeting, struct walrus_error *error);
+
+void peer_call_encode(const struct peer_call *call, struct wire *to);
+enum walrus_code peer_call_decode(const struct wire *bytes, struct peer_call *call, struct walrus_error *error);
+
+/* A reply is a code and an errno, followed by the result or by the message of a failure. */
+void peer_reply_begin(struct wire *to);
+void peer_reply_failure(const struct walrus_error *error, struct wire *to);
+
+/* Returns the peer's code. `result` points into `bytes`. */
+enum walrus_code peer_reply_decode(const struct wire *bytes, struct walrus_slice *result, struct walrus_error *error);
+
+#endif

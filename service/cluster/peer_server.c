@@ -1,0 +1,206 @@
+#include "service/cluster/peer_server.h"
+
+#include <errno.h>
+#include <inttypes.h>
+
+#include "service/cluster/admin.h"
+#include "service/net/clock.h"
+
+#define CONNECTIONS_MAX 256
+#define CALL_IDLE_MS 120000
+
+struct caller {
+    struct shard *shard;
+    struct link link;
+    struct greeting greeting;
+    struct wire request;
+    struct wire reply;
+    struct image *image; /* held for a copy */
+    struct walrus_point_source source;
+};
+
+static bool send_reply(struct caller *caller, enum walrus_code code, const struct walrus_error *error)
+{
+    if (code != WALRUS_OK)
+        peer_reply_failure(error, &caller->reply);
+    return !caller->reply.failed && link_write_frame(&caller->link, caller->reply.bytes, caller->reply.length,
+                                                     monotonic_ms() + CALL_IDLE_MS) == 0;
+}
+
+/* ---- the greeting ---- */
+
+static enum walrus_code check_member(struct shard *shard, const struct greeting *greeting, struct walrus_error *error)
+{
+    struct shard_view view;
+    shard_view(shard, &view);
+    const struct member *member = view_member(&view, greeting->from_id);
+    /* A node that has lost its data has also lost its votes, so it must not return under its old id. */
+    if (member != NULL && greeting->cluster_id == 0)
+        return service_fail(error, WALRUS_E_EXISTS, EEXIST,
+                            "duplicate node id: the cluster already has node %" PRIu64 " at %s; choose another "
+                            "--node-id, or first run 'walrus cluster remove %" PRIu64 "'",
+                            member->id, member->address, member->id);
+    if (member != NULL && strcmp(member->address, greeting->address) != 0 && view.leader != 0)
+        return service_fail(error, WALRUS_E_EXISTS, EEXIST, "duplicate node id: node %" PRIu64 " is at %s, not at %s",
+                            member->id, member->address, greeting->address);
+    if (member == NULL && greeting->purpose == PURPOSE_FORWARD)
+        return service_fail(error, WALRUS_E_NOT_FOUND, ENOENT, "node %" PRIu64 " is not a member of the cluster",
+                            greeting->from_id);
+    return WALRUS_OK;
+}
+
+static enum walrus_code check_greeting(struct shard *shard, const struct greeting *greeting, struct walrus_error *error)
+{
+    bool is_new = greeting->cluster_id == 0 && greeting->purpose == PURPOSE_CALLS;
+    if (greeting->shard_id != shard->id)
+        return service_fail(error, WALRUS_E_NOT_FOUND, ENOENT, "%s has no shard %" PRIu64, shard->config.address,
+                            greeting->shard_id);
+    if (!is_new && greeting->cluster_id != shard->identity.cluster_id)
+        return service_fail(error, WALRUS_E_PERMISSION, EPERM,
+                            "node %" PRIu64 " at %s has the data of cluster %016" PRIx64 ", but node %" PRIu64
+                            " at %s belongs to another cluster, %016" PRIx64,
+                            greeting->from_id, greeting->address, greeting->cluster_id, shard->config.node_id,
+                            shard->config.address, shard->identity.cluster_id);
+    if (greeting->to_id != 0 && greeting->to_id != shard->config.node_id)
+        return service_fail(error, WALRUS_E_NOT_FOUND, ENOENT, "%s is node %" PRIu64 ", not node %" PRIu64,
+                            shard->config.address, shard->config.node_id, greeting->to_id);
+    return check_member(shard, greeting, error);
+}
+
+static bool greet(struct caller *caller, int fd)
+{
+    struct shard *shard = caller->shard;
+    struct walrus_error error;
+    char host[ADDRESS_MAX];
+    uint64_t deadline_ms = monotonic_ms() + PEER_TIMEOUT_MS;
+    address_of(fd, true, host);
+    host[strrchr(host, ':') != NULL ? (size_t)(strrchr(host, ':') - host) : strlen(host)] = '\0';
+    int status = link_begin(&caller->link, fd, shard->config.key, true, deadline_ms);
+    if (status == EKEYREJECTED) {
+        static const uint8_t alert[] = {0x15, 0x03, 0x03, 0x00, 0x02, 0x02, 0x28}; /* TLS: handshake failure */
+        shard_complain(shard, "refused a peer at %s: it has a different cluster key or none", host);
+        (void)send(fd, alert, sizeof alert, MSG_NOSIGNAL);
+    }
+    if (status == 0)
+        status = link_read_frame(&caller->link, &caller->request, PEER_MESSAGE_MAX, deadline_ms);
+    if (status != 0 && status != EMSGSIZE)
+        return false;
+    enum walrus_code code = greeting_decode(&caller->request, &caller->greeting, &error);
+    if (code == WALRUS_OK)
+        code = check_greeting(shard, &caller->greeting, &error);
+    if (code != WALRUS_OK)
+        shard_complain(shard, "refused a peer at %s: %s", host, error.message);
+    peer_reply_begin(&caller->reply);
+    wire_put_number(&caller->reply, shard->identity.cluster_id);
+    return send_reply(caller, code, &error) && code == WALRUS_OK;
+}
+
+/* ---- forwarded chunks ---- */
+
+static void receive_chunks(struct caller *caller)
+{
+    struct chunk chunk;
+    while (link_read_frame(&caller->link, &caller->request, CHUNK_BYTES_MAX, LINK_NEVER) == 0 &&
+           chunk_decode(caller->request.bytes, caller->request.length, &chunk) &&
+           chunk.origin.node == caller->greeting.from_id)
+        shard_receive_chunk(caller->shard, &caller->request);
+}
+
+/* ---- calls ---- */
+
+static enum walrus_code send_image(struct caller *caller, struct walrus_error *error)
+{
+    image_release(caller->image);
+    walrus_point_source_close(&caller->source);
+    caller->image = shard_image(caller->shard);
+    wire_put(&caller->reply, caller->image->bytes.bytes, caller->image->bytes.length);
+    return walrus_point_source_open(caller->shard->config.log.data_dir, NULL, &caller->source, error);
+}
+
+static enum walrus_code serve_copy(struct caller *caller, const struct peer_call *call, struct walrus_error *error)
+{
+    const struct walrus_point_source *source = &caller->source;
+    const uint64_t *range = call->arguments;
+    uint32_t crc = 0;
+    if (source->context == NULL)
+        return service_fail(error, WALRUS_E_INVALID, EINVAL, "no image was requested on this connection");
+    enum walrus_code code = held_point_check(caller->image->held, error);
+    if (code == WALRUS_OK && call->operation == CALL_READ) {
+        uint8_t *to = wire_extend(&caller->reply, range[2]);
+        code = to != NULL ? source->read(source->context, range[0], range[1], to, range[2], error)
+                          : service_fail_memory(error, "read for a peer");
+    } else if (code == WALRUS_OK && call->operation == CALL_CHECKSUM) {
+        code = source->checksum(source->context, range[0], range[1], range[2], &crc, error);
+        wire_put_number(&caller->reply, crc);
+    }
+    return code;
+}
+
+static enum walrus_code execute(struct caller *caller, const struct peer_call *call, struct walrus_error *error)
+{
+    switch (call->operation) {
+    case CALL_STATUS:
+        admin_describe_node(caller->shard, &caller->reply);
+        return WALRUS_OK;
+    case CALL_IMAGE:
+        return send_image(caller, error);
+    case CALL_READ:
+    case CALL_CHECKSUM:
+    case CALL_CONFIRM:
+        return serve_copy(caller, call, error);
+    case CALL_JOIN:
+    case CALL_REMOVE:
+    case CALL_TRANSFER:
+        return admin_change(caller->shard, &caller->greeting, call, &caller->reply, error);
+    default:
+        return service_fail(error, WALRUS_E_VERSION, ENOSYS, "%s does not know call %" PRIu64,
+                            caller->shard->config.address, call->operation);
+    }
+}
+
+static void serve_calls(struct caller *caller)
+{
+    bool open = true;
+    while (open &&
+           link_read_frame(&caller->link, &caller->request, PEER_MESSAGE_MAX, monotonic_ms() + CALL_IDLE_MS) == 0) {
+        struct walrus_error error;
+        struct peer_call call;
+        peer_reply_begin(&caller->reply);
+        enum walrus_code code = peer_call_decode(&caller->request, &call, &error);
+        if (code == WALRUS_OK)
+            code = execute(caller, &call, &error);
+        open = send_reply(caller, code, &error);
+    }
+}
+
+static void serve(int fd, void *context)
+{
+    struct raft_transport *transport = context;
+    struct caller caller = {.shard = transport->shard};
+    bool handed_over = false;
+    uint64_t purpose = greet(&caller, fd) ? caller.greeting.purpose : 0;
+    if (purpose == PURPOSE_RAFT)
+        handed_over = raft_transport_serve(transport, &caller.link, &caller.greeting);
+    else if (purpose == PURPOSE_FORWARD)
+        receive_chunks(&caller);
+    else if (purpose == PURPOSE_CALLS)
+        serve_calls(&caller);
+    walrus_point_source_close(&caller.source);
+    image_release(caller.image);
+    wire_free(&caller.request);
+    wire_free(&caller.reply);
+    link_end(&caller.link);
+    if (!handed_over)
+        (void)shutdown(fd, SHUT_RDWR);
+}
+
+enum walrus_code peer_server_start(struct raft_transport *transport, struct listener **listener,
+                                   struct walrus_error *error)
+{
+    const struct listener_config config = {.fd = transport->shard->config.listen_fd,
+                                           .name = "walrus-peer",
+                                           .connections_max = CONNECTIONS_MAX,
+                                           .serve = serve,
+                                           .context = transport};
+    return listener_start(&config, listener, error);
+}

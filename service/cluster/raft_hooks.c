@@ -1,0 +1,320 @@
+#include "service/cluster/raft_hooks.h"
+
+#include <dirent.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <unistd.h>
+
+#include "service/cluster/fetch.h"
+#include "service/net/clock.h"
+#include "service/net/say.h"
+
+#define TICKET_BYTES 16
+#define TRAILING_SPARE 16U
+/* The space of freed entries returns with the next snapshot, so a quiet node takes one, too. */
+#define SNAPSHOT_INTERVAL_MS 10000
+
+static struct raft_node *node_of(const struct raft_io *io)
+{
+    return ((struct raft *)io->data)->data;
+}
+
+/* ---- the state machine ---- */
+
+static int on_apply(struct raft_fsm *fsm, const struct raft_buffer *buffer, void **result)
+{
+    struct raft_node *node = fsm->data;
+    struct leadership *leadership = &node->leadership;
+    struct chunk chunk = {0};
+    uint64_t index = raft_last_applied(&node->raft) + 1;
+    *result = NULL;
+    applier_apply(node->applier, index, buffer->base, buffer->len);
+    node->entry_bytes[node->log_entries++ % RAFT_ENTRIES_MAX] = (uint32_t)buffer->len;
+    node->log_bytes += buffer->len;
+    (void)chunk_decode(buffer->base, buffer->len, &chunk);
+    node->applied_leader = chunk.leader;
+    node->applied_term = raft_current_term(&node->raft);
+    /* A follower that sent the chunk is waiting. Otherwise the next write will probably carry the news. */
+    bool urgent = chunk.origin.node != node->shard->config.node_id;
+    if (urgent || leadership->announce_at_ms != 1) {
+        leadership->announce_at_ms = urgent ? 1 : monotonic_ms() + 2;
+        leadership->announce_index = index;
+    }
+    return 0;
+}
+
+/* So many of the last entries fit into the budget for slow peers. */
+static unsigned trailing_entries(const struct raft_node *node)
+{
+    uint64_t bytes = 0;
+    unsigned count = 0;
+    while (count < node->log_entries && count < RAFT_ENTRIES_MAX && bytes < node->shard->config.raft_log_bytes)
+        bytes += node->entry_bytes[(node->log_entries - ++count) % RAFT_ENTRIES_MAX];
+    /* libraft also counts the barrier that may follow each entry. */
+    return (bytes < node->shard->config.raft_log_bytes ? 2 * count : count) + TRAILING_SPARE;
+}
+
+static int on_snapshot(struct raft_fsm *fsm, struct raft_buffer *buffers[], unsigned *count)
+{
+    struct raft_node *node = fsm->data;
+    struct raft_buffer *ticket = raft_malloc(sizeof *ticket + TICKET_BYTES);
+    if (ticket == NULL)
+        return RAFT_NOMEM;
+    *ticket = (struct raft_buffer){.base = ticket + 1, .len = TICKET_BYTES};
+    *buffers = ticket;
+    *count = 1;
+    node->own_snapshot.taking = true;
+    node->own_snapshot.bytes_before = node->log_bytes;
+    raft_set_snapshot_threshold(&node->raft, RAFT_ENTRIES_MAX);
+    raft_set_snapshot_trailing(&node->raft, trailing_entries(node));
+    return 0;
+}
+
+static int on_snapshot_finalize(struct raft_fsm *fsm, struct raft_buffer *buffers[], unsigned *count)
+{
+    struct raft_node *node = fsm->data;
+    raft_free(*buffers);
+    *buffers = NULL;
+    *count = 0;
+    node->own_snapshot.taking = false;
+    node->snapshot_log_bytes = node->own_snapshot.bytes_before;
+    node->snapshot_ms = monotonic_ms();
+    return 0;
+}
+
+static int on_restore(struct raft_fsm *fsm, struct raft_buffer *ticket)
+{
+    struct raft_node *node = fsm->data;
+    uint64_t index = ticket->len == TICKET_BYTES ? wire_load64(ticket->base) : UINT64_MAX;
+    if (index > node->shard->stored_index) {
+        (void)snprintf(node->raft.errmsg, sizeof node->raft.errmsg, "the image is older than the Raft snapshot");
+        return RAFT_CORRUPT;
+    }
+    node->snapshot_index = index;
+    node->snapshot_log_bytes = node->log_bytes;
+    raft_free(ticket->base);
+    return 0;
+}
+
+/* With no trailing entries it is the leader's ticket, whose image is stored already. */
+static int put_snapshot(struct raft_io *io, unsigned trailing, struct raft_io_snapshot_put *request,
+                        const struct raft_snapshot *snapshot, raft_io_snapshot_put_cb stored)
+{
+    struct raft_node *node = node_of(io);
+    struct own_snapshot *own = &node->own_snapshot;
+    if (trailing == 0)
+        return node->unguarded.snapshot_put(io, trailing, request, snapshot, stored);
+    wire_store64(snapshot->bufs[0].base, snapshot->index);
+    wire_store64((uint8_t *)snapshot->bufs[0].base + 8, snapshot->term);
+    own->request = request;
+    own->snapshot = snapshot;
+    own->stored = stored;
+    own->trailing = trailing;
+    applier_save(node->applier, snapshot->index);
+    return 0;
+}
+
+static void pass_own_snapshot(struct raft_node *node)
+{
+    struct own_snapshot *own = &node->own_snapshot;
+    if (own->request == NULL || node->shard->stored_index < own->snapshot->index)
+        return;
+    node->snapshot_index = own->snapshot->index;
+    if (node->unguarded.snapshot_put(&node->io, own->trailing, own->request, own->snapshot, own->stored) == 0)
+        own->request = NULL;
+}
+
+/* A snapshot contains the beginning of a large command, so the budget grows with that. */
+static uint64_t log_budget(const struct raft_node *node)
+{
+    return node->shard->config.raft_log_bytes + node->shard->machine.partial_bytes;
+}
+
+bool raft_hooks_congested(struct raft_node *node)
+{
+    return applier_backlog_bytes(node->applier) > node->shard->config.raft_log_bytes ||
+           node->log_bytes - node->snapshot_log_bytes > 2 * log_budget(node) + 4 * CHUNK_BYTES_MAX;
+}
+
+/* ---- received messages ---- */
+
+static void drop_install(struct raft_message *message)
+{
+    raft_configuration_close(&message->install_snapshot.conf);
+    raft_free(message->install_snapshot.data.base);
+}
+
+static void *catch_up(void *argument)
+{
+    struct raft_node *node = argument;
+    struct shard *shard = node->shard;
+    struct walrus_error error;
+    struct peer peer;
+    struct image *fetched = NULL;
+    struct image *present = shard_image(shard); /* held until the install, which uses its blocks */
+    enum walrus_code code =
+        peer_dial(shard, node->catch_up.address, node->catch_up.message.server_id, PURPOSE_CALLS, &peer, &error);
+    if (code == WALRUS_OK)
+        code = fetch_image(shard, &peer, present, &fetched, &error);
+    peer_close(&peer);
+    if (code == WALRUS_OK)
+        applier_install(node->applier, fetched);
+    else
+        shard_complain(shard, "cannot catch up from %s, and will try again: %s", node->catch_up.address, error.message);
+    image_release(present);
+    node->catch_up.finished = true;
+    shard_wake_loop(shard);
+    return NULL;
+}
+
+static bool begin_catch_up(struct raft_node *node, const struct raft_message *message)
+{
+    struct catch_up *state = &node->catch_up;
+    say(SAY_INFO, "this node is too far behind for the Raft log; copying from node %llu", message->server_id);
+    (void)snprintf(state->address, sizeof state->address, "%s", message->server_address);
+    state->message = *message;
+    state->message.server_address = state->address;
+    state->finished = false;
+    state->running = shard_start_thread(&state->thread, "walrus-fetch", catch_up, node, NULL) == WALRUS_OK;
+    return state->running;
+}
+
+/* The leader sends a snapshot again if it gets no answer, so dropping one is safe. */
+static void receive_install(struct raft_node *node, struct raft_message *message, bool may_fetch)
+{
+    const struct raft_install_snapshot *install = &message->install_snapshot;
+    const uint8_t *ticket = install->data.base;
+    /* Guard: libraft can send a snapshot with the term of an older one. */
+    bool matches = install->data.len == TICKET_BYTES && wire_load64(ticket) == install->last_index &&
+                   wire_load64(ticket + 8) == install->last_term;
+    /* Guard: a snapshot that arrives while libraft stores its own crashes it. */
+    bool busy = node->own_snapshot.taking || node->raft.snapshot.installing || node->catch_up.running;
+    bool has_state =
+        install->last_index <= node->shard->stored_index || install->last_index <= raft_last_applied(&node->raft);
+    if (matches && !busy && has_state)
+        node->receive(&node->io, message);
+    else if (!matches || busy || !may_fetch || !begin_catch_up(node, message))
+        drop_install(message);
+}
+
+static void receive_entries(struct raft_node *node, struct raft_message *message)
+{
+    struct raft_append_entries *append = &message->append_entries;
+    node->led_term = append->term > node->led_term ? append->term : node->led_term;
+    if (append->n_entries > 0 && raft_hooks_congested(node)) {
+        raft_free(append->entries[0].batch);
+        raft_free(append->entries);
+        append->entries = NULL;
+        append->n_entries = 0;
+        /* It counts as a heartbeat. Every answer makes the leader send the entries again, so most get none. */
+        if (monotonic_ms() < node->throttled_ms + node->raft.heartbeat_timeout)
+            return;
+        node->throttled_ms = monotonic_ms();
+    }
+    /* Guard: libraft lets a follower's commit index move backwards. */
+    raft_index commit = raft_commit_index(&node->raft);
+    if (append->prev_log_index + append->n_entries < commit && append->leader_commit > commit)
+        append->leader_commit = commit;
+    node->receive(&node->io, message);
+}
+
+static void on_receive(struct raft_io *io, struct raft_message *message)
+{
+    struct raft_node *node = node_of(io);
+    for (unsigned i = 0; i < MEMBERS_MAX; i++) {
+        if (node->silences[i].id == message->server_id)
+            node->silences[i].ms = 0;
+    }
+    if (message->type == RAFT_INSTALL_SNAPSHOT)
+        receive_install(node, message, !node->shard->stopping);
+    else if (message->type == RAFT_APPEND_ENTRIES)
+        receive_entries(node, message);
+    else
+        node->receive(io, message);
+}
+
+static int start_io(struct raft_io *io, unsigned tick_ms, raft_io_tick_cb tick, raft_io_recv_cb receive)
+{
+    struct raft_node *node = node_of(io);
+    node->receive = receive;
+    return node->unguarded.start(io, tick_ms, tick, on_receive);
+}
+
+/* ---- loading ---- */
+
+/* Closed segments are named FIRST-LAST. */
+static int remove_closed_segments(const char *path)
+{
+    DIR *directory = opendir(path);
+    bool failed = directory == NULL;
+    for (const struct dirent *entry; !failed && (entry = readdir(directory)) != NULL;) {
+        const char *name = entry->d_name;
+        if (strlen(name) == 33 && strspn(name, "0123456789") == 16 && name[16] == '-')
+            failed = unlinkat(dirfd(directory), name, 0) != 0;
+    }
+    failed = failed || fsync(dirfd(directory)) != 0;
+    if (directory != NULL)
+        closedir(directory);
+    return failed ? RAFT_IOERR : 0;
+}
+
+/*
+ * Guard: a crash between storing an installed snapshot and deleting the old log fails the next load. The load after it
+ * works but leaves the old segments, and a later crash would then number the entries wrongly.
+ */
+static int load(struct raft_io *io, raft_term *term, raft_id *vote, struct raft_snapshot **snapshot,
+                raft_index *start_index, struct raft_entry *entries[], size_t *count)
+{
+    struct raft_node *node = node_of(io);
+    int status = node->unguarded.load(io, term, vote, snapshot, start_index, entries, count);
+    if (status == RAFT_CORRUPT && strstr(io->errmsg, "behind last snapshot") != NULL)
+        status = node->unguarded.load(io, term, vote, snapshot, start_index, entries, count);
+    if (status == 0 && *snapshot != NULL && *count == 0)
+        status = remove_closed_segments(node->shard->files.raft_path);
+    return status;
+}
+
+void raft_hooks_install(struct raft_node *node)
+{
+    node->unguarded = node->io;
+    node->io.start = start_io;
+    node->io.load = load;
+    node->io.snapshot_put = put_snapshot;
+    node->fsm = (struct raft_fsm){.version = 2,
+                                  .data = node,
+                                  .apply = on_apply,
+                                  .snapshot = on_snapshot,
+                                  .restore = on_restore,
+                                  .snapshot_finalize = on_snapshot_finalize};
+    node->snapshot_ms = monotonic_ms();
+}
+
+void raft_hooks_work(struct raft_node *node, uint64_t now_ms)
+{
+    uint64_t unsaved_bytes = node->log_bytes - node->snapshot_log_bytes;
+    pass_own_snapshot(node);
+    if (node->catch_up.running && node->catch_up.finished) {
+        pthread_join(node->catch_up.thread, NULL);
+        node->catch_up.running = false;
+        receive_install(node, &node->catch_up.message, false);
+    }
+    if (!node->own_snapshot.taking && unsaved_bytes > 0 &&
+        (unsaved_bytes >= log_budget(node) || now_ms >= node->snapshot_ms + SNAPSHOT_INTERVAL_MS))
+        raft_set_snapshot_threshold(&node->raft, 1);
+}
+
+void raft_hooks_cancel(struct raft_node *node)
+{
+    struct raft_io_snapshot_put *request = node->own_snapshot.request;
+    node->own_snapshot.request = NULL;
+    if (request != NULL)
+        node->own_snapshot.stored(request, RAFT_CANCELED);
+}
+
+void raft_hooks_finish(struct raft_node *node)
+{
+    if (!node->catch_up.running)
+        return;
+    pthread_join(node->catch_up.thread, NULL);
+    drop_install(&node->catch_up.message);
+}

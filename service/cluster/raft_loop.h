@@ -1,0 +1,22 @@
+/* raft_loop.h - the thread that runs libraft on a libuv loop, and publishes the shard's view. */
+#ifndef WALRUS_CLUSTER_RAFT_LOOP_H
+#define WALRUS_CLUSTER_RAFT_LOOP_H
+
+#include "service/cluster/applier.h"
+#include "service/cluster/raft_transport.h"
+
+struct raft_loop;
+
+/* With `founds`, an empty Raft log begins with this node as the only member. Call raft_loop_free() in any case. */
+enum walrus_code raft_loop_start(struct shard *shard, struct applier *applier, bool founds, struct raft_loop **loop,
+                                 struct walrus_error *error);
+
+struct raft_transport *raft_loop_transport(struct raft_loop *loop);
+
+/* After shard_begin_stop(). Waits until libraft is closed. NULL is allowed. */
+void raft_loop_join(struct raft_loop *loop);
+
+/* After raft_loop_join(), when nobody uses the transport any more. NULL is allowed. */
+void raft_loop_free(struct raft_loop *loop);
+
+#endif

@@ -1,0 +1,79 @@
+/* raft_node.h - what the loop's thread works with. No other thread touches it while the loop runs. */
+#ifndef WALRUS_CLUSTER_RAFT_NODE_H
+#define WALRUS_CLUSTER_RAFT_NODE_H
+
+#include "service/cluster/applier.h"
+#include "service/cluster/raft_transport.h"
+
+/* A snapshot is taken after so many entries at the latest, and no more are kept behind one. */
+#define RAFT_ENTRIES_MAX 65536U
+
+struct peer_silence {
+    uint64_t id;
+    uint64_t ms; /* counted only while this node leads */
+};
+
+/* The snapshot of this node that libraft is waiting for. */
+struct own_snapshot {
+    bool taking;
+    uint64_t bytes_before; /* log_bytes when it began */
+    /* The request, until the image is durable and it is passed on. */
+    struct raft_io_snapshot_put *request;
+    const struct raft_snapshot *snapshot;
+    raft_io_snapshot_put_cb stored;
+    unsigned trailing;
+};
+
+/* An InstallSnapshot that is held back while the state is fetched. */
+struct catch_up {
+    bool running;
+    atomic_bool finished;
+    pthread_t thread;
+    struct raft_message message;
+    char address[ADDRESS_MAX];
+};
+
+struct leadership {
+    uint64_t term; /* 0: this node does not lead */
+    uint64_t since_ms;
+    bool settled;            /* an entry of this term is committed */
+    uint64_t settle_at_ms;   /* when to try such an entry next */
+    uint64_t announce_at_ms; /* when followers must hear of the commit of `announce_index`; 0: they need not */
+    uint64_t announce_index;
+    uint64_t successor; /* writes are held for a transfer to this node */
+    uint64_t drain_until_ms;
+    bool transferring;
+    bool changing;
+    struct raft_transfer transfer;
+    struct raft_change change;
+    struct wire chunk;
+};
+
+struct raft_node {
+    struct shard *shard;
+    struct applier *applier;
+    uv_loop_t loop;
+    struct raft_transport transport;
+    struct raft_io io;
+    struct raft_io unguarded; /* the functions that the guards have replaced */
+    raft_io_recv_cb receive;
+    struct raft_fsm fsm;
+    struct raft raft;
+
+    uint64_t log_bytes;          /* of all entries applied in this run */
+    uint64_t log_entries;        /* likewise */
+    uint32_t *entry_bytes;       /* of the last RAFT_ENTRIES_MAX of them */
+    uint64_t snapshot_log_bytes; /* log_bytes at the last snapshot */
+    uint64_t snapshot_ms;
+    uint64_t snapshot_index;
+    uint64_t applied_term;
+    uint64_t applied_leader;
+    uint64_t throttled_ms;
+    uint64_t led_term; /* of the last message from a leader */
+    struct own_snapshot own_snapshot;
+    struct catch_up catch_up;
+    struct leadership leadership;
+    struct peer_silence silences[MEMBERS_MAX];
+};
+
+#endif

@@ -1,0 +1,173 @@
+#include "service/cluster/shard.h"
+
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/eventfd.h>
+
+#include <isa-l/crc64.h>
+#include <utlist.h>
+
+#include "service/net/clock.h"
+#include "service/net/say.h"
+
+#define INBOX_MAX 128
+#define COMPLAINT_INTERVAL_MS 30000
+
+void shard_wake_loop(struct shard *shard)
+{
+    if (!atomic_exchange(&shard->wake_pending, true))
+        (void)eventfd_write(shard->wake_fd, 1);
+}
+
+/* The loop takes the leader's own chunks straight from the outbox. */
+void shard_wake_sender(void *context)
+{
+    struct shard *shard = context;
+    if (shard->leads) {
+        shard_wake_loop(shard);
+        return;
+    }
+    pthread_mutex_lock(&shard->mutex);
+    shard->forward_due = true;
+    pthread_mutex_unlock(&shard->mutex);
+    pthread_cond_signal(&shard->to_forward);
+}
+
+void shard_view(struct shard *shard, struct shard_view *view)
+{
+    pthread_mutex_lock(&shard->mutex);
+    *view = shard->view;
+    pthread_mutex_unlock(&shard->mutex);
+    view->stale = outbox_is_stalled(shard->outbox);
+    view->fetch_done_bytes = shard->fetch_done_bytes;
+    view->fetch_total_bytes = shard->fetch_total_bytes;
+}
+
+uint64_t shard_leader(struct shard *shard, uint64_t *term, char address[ADDRESS_MAX])
+{
+    pthread_mutex_lock(&shard->mutex);
+    const struct member *leader = view_member(&shard->view, shard->view.leader);
+    uint64_t id = leader != NULL ? leader->id : 0;
+    (void)snprintf(address, ADDRESS_MAX, "%s", leader != NULL ? leader->address : "");
+    *term = shard->view.term;
+    pthread_mutex_unlock(&shard->mutex);
+    return id;
+}
+
+bool shard_wait(struct shard *shard, uint64_t ms)
+{
+    pthread_mutex_lock(&shard->mutex);
+    if (!shard->stopping)
+        wait_ms(&shard->changed, &shard->mutex, ms);
+    pthread_mutex_unlock(&shard->mutex);
+    return !shard->stopping;
+}
+
+void shard_begin_stop(struct shard *shard)
+{
+    pthread_mutex_lock(&shard->mutex);
+    shard->stopping = true;
+    pthread_cond_broadcast(&shard->changed);
+    pthread_cond_broadcast(&shard->to_forward);
+    pthread_mutex_unlock(&shard->mutex);
+    shard_wake_loop(shard);
+}
+
+struct image *shard_image(struct shard *shard)
+{
+    pthread_mutex_lock(&shard->mutex);
+    struct image *image = shard->image != NULL ? image_share(shard->image) : NULL;
+    pthread_mutex_unlock(&shard->mutex);
+    return image;
+}
+
+void shard_set_image(struct shard *shard, struct image *image)
+{
+    pthread_mutex_lock(&shard->mutex);
+    struct image *before = shard->image;
+    shard->image = image;
+    if (image != NULL)
+        shard->stored_index = image->index;
+    pthread_mutex_unlock(&shard->mutex);
+    image_release(before);
+    shard_wake_loop(shard);
+}
+
+void shard_receive_chunk(struct shard *shard, struct wire *bytes)
+{
+    struct forwarded *chunk = malloc(sizeof *chunk);
+    pthread_mutex_lock(&shard->mutex);
+    bool wanted = chunk != NULL && shard->inbox_count < INBOX_MAX;
+    if (wanted) {
+        chunk->bytes = *bytes;
+        *bytes = (struct wire){0};
+        DL_APPEND(shard->inbox, chunk);
+        shard->inbox_count++;
+    }
+    pthread_mutex_unlock(&shard->mutex);
+    if (wanted)
+        shard_wake_loop(shard);
+    else
+        free(chunk);
+}
+
+bool shard_next_chunk(struct shard *shard, struct wire *bytes)
+{
+    pthread_mutex_lock(&shard->mutex);
+    struct forwarded *chunk = shard->inbox;
+    if (chunk != NULL) {
+        DL_DELETE(shard->inbox, chunk);
+        shard->inbox_count--;
+    }
+    pthread_mutex_unlock(&shard->mutex);
+    if (chunk == NULL)
+        return false;
+    wire_free(bytes);
+    *bytes = chunk->bytes;
+    free(chunk);
+    return true;
+}
+
+void shard_fail(struct shard *shard, const struct walrus_error *error)
+{
+    if (atomic_exchange(&shard->failed, true))
+        return;
+    say(SAY_ERROR, "this node must stop: %s", error->message);
+    shard_begin_stop(shard);
+    outbox_stop(shard->outbox);
+    shard->config.failed(shard->config.context, error);
+}
+
+void shard_complain(struct shard *shard, const char *format, ...)
+{
+    char text[600];
+    va_list arguments;
+    va_start(arguments, format);
+    (void)vsnprintf(text, sizeof text, format, arguments);
+    va_end(arguments);
+    uint64_t hash = crc64_ecma_refl(0, (const unsigned char *)text, strlen(text));
+    uint64_t now = monotonic_ms();
+    bool repeated = shard->stopping;
+    pthread_mutex_lock(&shard->mutex);
+    for (unsigned i = 0; i < COMPLAINTS_KEPT; i++)
+        repeated |= shard->complaints[i].hash == hash && now < shard->complaints[i].time_ms + COMPLAINT_INTERVAL_MS;
+    if (!repeated) {
+        unsigned slot = shard->next_complaint++ % COMPLAINTS_KEPT;
+        shard->complaints[slot].hash = hash;
+        shard->complaints[slot].time_ms = now;
+    }
+    pthread_mutex_unlock(&shard->mutex);
+    if (!repeated)
+        say(SAY_WARN, "%s", text);
+}
+
+enum walrus_code shard_start_thread(pthread_t *thread, const char *name, void *(*run)(void *), void *argument,
+                                    struct walrus_error *error)
+{
+    int status = pthread_create(thread, NULL, run, argument);
+    if (status != 0)
+        return service_fail(error, WALRUS_E_NO_MEMORY, status, "cannot start a thread: %s", strerror(status));
+    (void)pthread_setname_np(*thread, name);
+    return WALRUS_OK;
+}
