@@ -1,0 +1,5 @@
+service_sources += files(
+  'text_protocol.c',
+  'text_server.c',
+  'utf8.c',
+)
