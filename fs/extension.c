@@ -2,7 +2,10 @@
 
 #include <string.h>
 
+#include "fs/network.h"
+
 static const struct extension *const extensions[] = {
+    &network_extension,
     NULL,
 };
 

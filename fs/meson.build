@@ -4,10 +4,12 @@ fs_sources = files(
   'metrics_http.c',
   'mount_watch.c',
   'mounted.c',
+  'network.c',
   'reclaim.c',
   'reload.c',
   'restart.c',
   'serve.c',
+  'serve_settings.c',
   'server.c',
   'stale_nodes.c',
 )

@@ -18,6 +18,7 @@
 #include "fs/reload.h"
 #include "fs/restart.h"
 #include "fs/server.h"
+#include "service/core/backup.h"
 
 struct daemon {
     struct server server;
@@ -185,6 +186,7 @@ static int serve_front_ends(struct daemon *daemon)
     }
     tell_recovery(daemon);
     restart_offer(&daemon->restart);
+    (void)service_offer_backup(daemon->server.service, NULL);
     if (daemon->mounted != NULL) {
         code = serve_mount(daemon);
     } else {

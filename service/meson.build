@@ -7,6 +7,10 @@ service_text = static_library('walrus-service-text', service_sources, c_args: ['
 service_sources = []
 subdir('core')
 subdir('control')
+subdir('net')
+subdir('replica')
+subdir('cluster')
+subdir('tcp')
 
 service = static_library('walrus-service', service_sources, link_whole: service_text, include_directories: project_root, dependencies: service_dependencies)
 service_dep = declare_dependency(compile_args: '-includeservice/core/bridge.h', link_with: service, include_directories: project_root, dependencies: service_dependencies)

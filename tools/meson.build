@@ -15,6 +15,7 @@ tool_dependencies = [service_dep, jansson, threads, curses, math]
 subdir('cli')
 subdir('report')
 subdir('queue')
+subdir('server')
 subdir('cmd')
 subdir('import')
 
@@ -32,4 +33,5 @@ benchmark('bench all', walrus_tool, args: ['bench', 'all', '--output', meson.pro
 install_data('../docs/grafana/walrus.json', install_dir: get_option('datadir') / 'walrus' / 'grafana')
 install_data('trace/sync-latency.bt', 'trace/slow-calls.bt', install_dir: get_option('datadir') / 'walrus' / 'trace', install_mode: 'rwxr-xr-x')
 
+subdir('client')
 subdir('completion')

@@ -148,6 +148,7 @@ struct service {
     struct offer_node *_Atomic offers;
     struct service_caller caller; /* this process */
     struct gate *gate;
+    struct points *points;
 };
 
 /* Makes a service. On success it owns `log`, which may be NULL; service_close() ends both. */

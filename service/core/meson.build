@@ -1,6 +1,7 @@
 service_sources += files(
   'apply.c',
   'apply_cursor.c',
+  'backup.c',
   'consumer.c',
   'gate.c',
   'handover.c',
@@ -11,6 +12,7 @@ service_sources += files(
   'mutation.c',
   'mutation_codec.c',
   'offers.c',
+  'points.c',
   'service.c',
   'service_change.c',
   'service_query.c',

@@ -10,6 +10,7 @@
 #include "service/core/gate.h"
 #include "service/core/holders.h"
 #include "service/core/last_consumers.h"
+#include "service/core/points.h"
 
 enum walrus_code service_fail(struct walrus_error *error, enum walrus_code code, int system_errno, const char *format,
                               ...)
@@ -45,6 +46,7 @@ static void free_service(struct service *service)
     if (service->directory_fd >= 0)
         close(service->directory_fd);
     gate_destroy(service->gate);
+    points_destroy(service->points);
     pthread_mutex_destroy(&service->listen_mutex);
     free(service);
 }
@@ -64,7 +66,8 @@ enum walrus_code service_create(const struct service_backend *backend, void *own
     made->holders = holders_create();
     made->last_consumers = last_consumers_create();
     made->gate = gate_create();
-    if (made->gate == NULL || made->holders == NULL || made->last_consumers == NULL) {
+    made->points = points_create();
+    if (made->gate == NULL || made->points == NULL || made->holders == NULL || made->last_consumers == NULL) {
         free_service(made);
         return service_fail_memory(error, "open the log");
     }

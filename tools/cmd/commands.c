@@ -1,5 +1,6 @@
 /* The table of subcommands. */
 #include "tools/cmd/commands.h"
+#include "tools/server/commands.h"
 
 /* clang-format off */
 const struct command *const commands[] = {
@@ -26,6 +27,7 @@ const struct command *const commands[] = {
     &cmd_batch,
     &cmd_trim,
     &cmd_import,
+    &cmd_backup,
     &cmd_check,
     &cmd_dump,
     &cmd_stat,
@@ -33,6 +35,11 @@ const struct command *const commands[] = {
     &cmd_metrics,
     &cmd_mount,
     &cmd_umount,
+    &cmd_serve,
+    &cmd_cluster_status,
+    &cmd_cluster_remove,
+    &cmd_cluster_transfer,
+    &cmd_cluster_key,
     &cmd_bench_writes,
     &cmd_bench_reads,
     &cmd_bench_batch,

@@ -1,0 +1,248 @@
+#include "fs/network.h"
+
+#include <inttypes.h>
+#include <signal.h>
+#include <stdatomic.h>
+#include <stdlib.h>
+#include <sys/resource.h>
+#include <sysexits.h>
+#include <unistd.h>
+
+#include "fs/process/report.h"
+#include "fs/reload.h"
+#include "fs/serve_settings.h"
+#include "service/cluster/cluster.h"
+#include "service/net/clock.h"
+#include "service/net/say.h"
+#include "service/replica/segments.h"
+
+/* A daemon serves one log, so it has one of these. */
+static struct network {
+    struct serve_settings settings;
+    struct link_key *key;
+    struct shard *shard; /* NULL without a cluster */
+    struct text_server *text;
+    pthread_t configurer;
+    bool has_configurer;
+    atomic_bool stopping;
+} network;
+
+static bool is_enabled(const struct fs_options *options)
+{
+    return options_extra(options, "serve") != NULL;
+}
+
+/* ---- before the sandbox ---- */
+
+static int open_port(const char *what, const char *address, int *fd, bool *is_loopback)
+{
+    struct walrus_error error;
+    if (address_listen(address, fd, is_loopback, &error) != WALRUS_OK) {
+        report("%s", error.message);
+        return EX_UNAVAILABLE;
+    }
+    if (*is_loopback || network.key != NULL || network.settings.insecure)
+        return 0;
+    report("other machines can reach the %s port %s; use --cluster-key FILE to protect it, or --insecure to leave it "
+           "open to anyone",
+           what, address);
+    return EX_USAGE;
+}
+
+static int prepare(struct server *server, struct sandbox_rules *rules)
+{
+    struct serve_settings *settings = &network.settings;
+    struct walrus_error error;
+    struct rlimit files;
+    bool is_loopback = false;
+    enum walrus_code code = serve_settings_read(server->options, settings, &error);
+    settings->text.fd = settings->cluster.listen_fd = -1;
+    if (code == WALRUS_OK && settings->key_path != NULL)
+        code = link_key_load(settings->key_path, &network.key, &error);
+    if (code != WALRUS_OK) {
+        report("%s", error.message);
+        return code == WALRUS_E_INVALID ? EX_USAGE : server_exit_code(&error);
+    }
+    say_configure(getenv("RUST_LOG"));
+    (void)signal(SIGPIPE, SIG_IGN);
+    /* Clients must not use up the descriptors that the log needs. */
+    if (getrlimit(RLIMIT_NOFILE, &files) == 0) {
+        files.rlim_cur = files.rlim_max;
+        (void)setrlimit(RLIMIT_NOFILE, &files);
+        if (settings->text.connections_max > files.rlim_max / 2)
+            settings->text.connections_max = (unsigned)(files.rlim_max / 2);
+    }
+    int status = open_port("client", settings->client_address, &settings->text.fd, &is_loopback);
+    settings->text.key = is_loopback || settings->insecure ? NULL : network.key;
+    if (status != 0 || settings->cluster.node_id == 0)
+        return status;
+    rules->connects = true;
+    rules->moves_files = true;
+    settings->cluster.key = network.key;
+    return open_port("Raft", settings->raft_address, &settings->cluster.listen_fd, &is_loopback);
+}
+
+static void finish(struct server *server)
+{
+    (void)server;
+    if (network.settings.text.fd >= 0)
+        close(network.settings.text.fd);
+    if (network.settings.cluster.listen_fd >= 0)
+        close(network.settings.cluster.listen_fd);
+    link_key_free(network.key);
+}
+
+/* ---- the cluster ---- */
+
+static void on_failed(void *context, const struct walrus_error *error)
+{
+    server_stop(context, server_exit_code(error));
+}
+
+/* The signals are blocked, and nothing waits for them until the log is open. */
+static bool is_cancelled(void *context)
+{
+    sigset_t pending;
+    (void)context;
+    return sigpending(&pending) == 0 && (sigismember(&pending, SIGTERM) == 1 || sigismember(&pending, SIGINT) == 1);
+}
+
+static enum walrus_code open_service(struct server *server, struct service **service, struct walrus_error *error)
+{
+    struct cluster_config *cluster = &network.settings.cluster;
+    if (cluster->node_id == 0)
+        return WALRUS_OK;
+    cluster->failed = on_failed;
+    cluster->is_cancelled = is_cancelled;
+    cluster->context = server;
+    return cluster_open(cluster, service, &network.shard, error);
+}
+
+/* Retention and undo are stored in the replicated log, so the options take effect once there is a majority. */
+static void *configure_log(void *argument)
+{
+    struct server *server = argument;
+    const struct walrus_retention *retention = &network.settings.cluster.log.retention;
+    struct shard_view view;
+    for (; !network.stopping; sleep_ms(20)) {
+        cluster_view(network.shard, &view);
+        if (view.leader == 0 || view.stale)
+            continue;
+        if (retention->mode != WALRUS_RETAIN_INHERIT &&
+            service_log_configure(server->service, NULL, retention, NULL) == WALRUS_E_TIMED_OUT)
+            continue;
+        (void)reload_undo(server->service, server->options);
+        break;
+    }
+    return NULL;
+}
+
+static void add_gauge(struct text *text, const char *name, const char *help)
+{
+    text_printf(text, "# HELP walrus_cluster_%s %s\n# TYPE walrus_cluster_%s gauge\n", name, help, name);
+}
+
+static void add_value(struct text *text, const char *name, const char *help, uint64_t value)
+{
+    add_gauge(text, name, help);
+    text_printf(text, "walrus_cluster_%s %" PRIu64 "\n", name, value);
+}
+
+static void add_metrics(struct server *server, struct text *text)
+{
+    struct shard_view view;
+    (void)server;
+    if (network.shard == NULL)
+        return;
+    cluster_view(network.shard, &view);
+    uint64_t slowest = view.applied_index;
+    for (unsigned i = 0; view.role == ROLE_LEADER && i < view.member_count; i++)
+        slowest = view.members[i].match_index < slowest ? view.members[i].match_index : slowest;
+    add_gauge(text, "role", "1 for the role that this node has.");
+    for (enum node_role role = ROLE_LEARNER; role <= ROLE_LEADER; role++)
+        text_printf(text, "walrus_cluster_role{role=\"%s\"} %d\n", role_name(role), view.role == role);
+    add_value(text, "term", "The current Raft term.", view.term);
+    add_value(text, "has_leader", "1 if this node knows a leader.", view.leader != 0);
+    add_value(text, "stale", "1 if this node has no majority, so that its reads may be out of date.", view.stale);
+    add_value(text, "nodes", "Members of the cluster.", view.member_count);
+    add_value(text, "replication_lag_entries",
+              "Committed Raft entries that this node has not applied; on the leader, that the slowest node lacks.",
+              view.commit_index > slowest ? view.commit_index - slowest : 0);
+}
+
+static bool is_healthy(struct server *server, struct text *problem)
+{
+    struct shard_view view = {.leader = 1};
+    (void)server;
+    if (network.shard != NULL)
+        cluster_view(network.shard, &view);
+    if (view.leader == 0 || view.stale)
+        text_printf(problem, "this node cannot reach a majority of the cluster");
+    return view.leader != 0 && !view.stale;
+}
+
+/* ---- the TCP port ---- */
+
+static void report_state(void *context, uint64_t topic_id, uint64_t next_sequence, struct wire *json)
+{
+    uint64_t size = network.settings.cluster.segment_entries;
+    const struct segments alone = {.size = size != 0 ? size : SEGMENT_ENTRIES_DEFAULT, .founder = 1};
+    (void)context;
+    if (network.shard != NULL)
+        cluster_describe_topic(network.shard, topic_id, next_sequence, json);
+    else
+        segments_describe(&alone, topic_id, next_sequence, 1, json);
+}
+
+/* A server without a cluster describes itself as the leader of one node. */
+static void report_metrics(void *context, struct wire *json)
+{
+    struct shard_view view = {
+        .id = 1, .role = ROLE_LEADER, .leader = 1, .member_count = 1, .members = {{.id = 1, .is_voter = true}}};
+    (void)context;
+    if (network.shard != NULL)
+        cluster_view(network.shard, &view);
+    else
+        address_of(network.settings.text.fd, false, view.members[0].address);
+    view_describe(&view, json);
+}
+
+static int start(struct server *server)
+{
+    struct text_server_config *text = &network.settings.text;
+    struct walrus_error error;
+    char address[ADDRESS_MAX];
+    text->service = server->service;
+    text->reports = (struct text_reports){.state = report_state, .metrics = report_metrics};
+    if (text_server_start(text, &network.text, &error) != WALRUS_OK) {
+        report("%s", error.message);
+        return EX_OSERR;
+    }
+    network.has_configurer =
+        network.shard != NULL && pthread_create(&network.configurer, NULL, configure_log, server) == 0;
+    address_of(text->fd, false, address);
+    say(SAY_INFO, "listening for clients on %s%s", address, text->key != NULL ? " with TLS" : "");
+    return 0;
+}
+
+static void stop(struct server *server)
+{
+    (void)server;
+    network.stopping = true;
+    text_server_stop(network.text);
+    if (network.has_configurer)
+        pthread_join(network.configurer, NULL);
+}
+
+const struct extension network_extension = {
+    .name = "a TCP port",
+    .options = serve_option_names,
+    .is_enabled = is_enabled,
+    .prepare = prepare,
+    .open_service = open_service,
+    .start = start,
+    .add_metrics = add_metrics,
+    .is_healthy = is_healthy,
+    .stop = stop,
+    .finish = finish,
+};

@@ -1,0 +1,146 @@
+#include "fs/serve_settings.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define HOUR_MS UINT64_C(3600000)
+
+const char *const serve_option_names[] = {"serve",
+                                          "client-host",
+                                          "client-port",
+                                          "max-connections",
+                                          "idle-timeout",
+                                          "request-timeout",
+                                          "cluster-key",
+                                          "insecure",
+                                          "node-id",
+                                          "join",
+                                          "initial-peer",
+                                          "raft-host",
+                                          "raft-port",
+                                          "raft-advertise-host",
+                                          "election-timeout",
+                                          "write-timeout",
+                                          "claim-timeout",
+                                          "raft-log-bytes",
+                                          NULL};
+
+enum unit { UNIT_COUNT, UNIT_BYTES, UNIT_SECONDS, UNIT_MS }; /* of a bare number; times are stored in ms */
+
+struct number {
+    const char *name; /* of an option, or in capitals of an environment variable */
+    enum unit unit;
+    uint64_t least, most, fallback;
+    uint64_t *value;
+};
+
+static enum walrus_code parse(const char *text, enum unit unit, uint64_t *value, struct walrus_error *error)
+{
+    if (unit == UNIT_COUNT)
+        return walrus_count_parse(text, value, error);
+    if (unit == UNIT_BYTES)
+        return walrus_size_parse(text, value, error);
+    enum walrus_code code = walrus_duration_parse(text, unit == UNIT_MS ? 1000000 : 1000000000, value, error);
+    *value /= 1000000;
+    return code;
+}
+
+static enum walrus_code read_number(const struct fs_options *options, const struct number *number,
+                                    struct walrus_error *error)
+{
+    bool is_variable = number->name[0] == 'W';
+    const char *text = is_variable ? getenv(number->name) : options_extra(options, number->name);
+    const char *dashes = is_variable ? "" : "--";
+    const char *unit = number->unit == UNIT_COUNT ? "" : number->unit == UNIT_BYTES ? " bytes" : " ms";
+    struct walrus_error own;
+    *number->value = number->fallback;
+    if (text == NULL || (is_variable && text[0] == '\0'))
+        return WALRUS_OK;
+    if (parse(text, number->unit, number->value, &own) != WALRUS_OK)
+        return service_fail(error, WALRUS_E_INVALID, EINVAL, "%s%s: %s", dashes, number->name, own.message);
+    if (*number->value < number->least || *number->value > number->most)
+        return service_fail(error, WALRUS_E_INVALID, EINVAL,
+                            "%s%s: '%s' is out of range (expected %" PRIu64 " to %" PRIu64 "%s)", dashes, number->name,
+                            text, number->least, number->most, unit);
+    return WALRUS_OK;
+}
+
+static const char *text_or(const struct fs_options *options, const char *name, const char *fallback)
+{
+    const char *text = options_extra(options, name);
+    return text != NULL ? text : fallback;
+}
+
+/* Without --join, node 1 founds the cluster, and the others join it through their initial peers. */
+static enum walrus_code read_seeds(const struct fs_options *options, struct cluster_config *cluster,
+                                   struct walrus_error *error)
+{
+    bool founds = cluster->node_id == 1 && options_extra(options, "join") == NULL;
+    for (const struct extra_option *extra = options->extras; extra != NULL; extra = extra->next) {
+        if (strcmp(extra->name, "join") != 0 && strcmp(extra->name, "initial-peer") != 0)
+            continue;
+        if (cluster->node_id == 0)
+            return service_fail(error, WALRUS_E_INVALID, EINVAL, "--%s needs --node-id", extra->name);
+        enum walrus_code code = address_check(extra->value, error);
+        if (code != WALRUS_OK)
+            return code;
+        if (!founds && cluster->seed_count < CLUSTER_SEEDS_MAX && strcmp(extra->value, cluster->address) != 0)
+            cluster->seeds[cluster->seed_count++] = extra->value;
+    }
+    return WALRUS_OK;
+}
+
+static enum walrus_code read_cluster(const struct fs_options *options, uint64_t port, struct serve_settings *settings,
+                                     struct walrus_error *error)
+{
+    struct cluster_config *cluster = &settings->cluster;
+    const char *host = text_or(options, "raft-host", "127.0.0.1");
+    const char *advertised = text_or(options, "raft-advertise-host", host);
+    const char *key = options->log.instance_key;
+    address_join(host, (unsigned)port, settings->raft_address);
+    address_join(advertised, (unsigned)port, cluster->address);
+    cluster->log = options->log;
+    cluster->log.instance_key = NULL;
+    if (cluster->node_id != 0 && key != NULL && key[0] != '\0')
+        return service_fail(error, WALRUS_E_INVALID, EINVAL,
+                            "a cluster node cannot have an instance key; give the log's directory as --data-dir");
+    if (cluster->node_id != 0 && (strcmp(advertised, "0.0.0.0") == 0 || strcmp(advertised, "::") == 0))
+        return service_fail(error, WALRUS_E_INVALID, EINVAL,
+                            "peers cannot connect to %s; give this machine's address as --raft-advertise-host",
+                            advertised);
+    return read_seeds(options, cluster, error);
+}
+
+enum walrus_code serve_settings_read(const struct fs_options *options, struct serve_settings *settings,
+                                     struct walrus_error *error)
+{
+    struct cluster_config *cluster = &settings->cluster;
+    uint64_t client_port = 0;
+    uint64_t raft_port = 0;
+    uint64_t connections = 0;
+    const struct number numbers[] = {
+        {"client-port", UNIT_COUNT, 0, 65535, 8080, &client_port},
+        {"max-connections", UNIT_COUNT, 1, 65536, 1024, &connections},
+        {"idle-timeout", UNIT_SECONDS, 0, 8760 * HOUR_MS, HOUR_MS, &settings->text.idle_timeout_ms},
+        {"request-timeout", UNIT_SECONDS, 1, HOUR_MS, 30000, &settings->text.request_timeout_ms},
+        {"node-id", UNIT_COUNT, 1, INT64_MAX, 0, &cluster->node_id},
+        {"raft-port", UNIT_COUNT, 1, 65535, 6000, &raft_port},
+        {"election-timeout", UNIT_SECONDS, 50, 60000, 1000, &cluster->election_timeout_ms},
+        {"write-timeout", UNIT_SECONDS, 100, HOUR_MS, 10000, &cluster->write_timeout_ms},
+        {"claim-timeout", UNIT_SECONDS, 100, 24 * HOUR_MS, 30000, &cluster->claim_timeout_ms},
+        {"raft-log-bytes", UNIT_BYTES, 4096, (uint64_t)16 << 30, (uint64_t)24 << 20, &cluster->raft_log_bytes},
+        {"WALRUS_MAX_SEGMENT_ENTRIES", UNIT_COUNT, 1, INT64_MAX, 0, &cluster->segment_entries},
+        {"WALRUS_MONITOR_CHECK_MS", UNIT_MS, 1, 24 * HOUR_MS, 10000, &cluster->retention_interval_ms},
+    };
+    *settings = (struct serve_settings){.key_path = options_extra(options, "cluster-key")};
+    enum walrus_code code = walrus_boolean_parse(text_or(options, "insecure", "no"), &settings->insecure, error);
+    for (size_t i = 0; code == WALRUS_OK && i < sizeof numbers / sizeof numbers[0]; i++)
+        code = read_number(options, &numbers[i], error);
+    if (code != WALRUS_OK)
+        return code;
+    settings->text.connections_max = (unsigned)connections;
+    address_join(text_or(options, "client-host", "127.0.0.1"), (unsigned)client_port, settings->client_address);
+    return read_cluster(options, raft_port, settings, error);
+}

@@ -1,0 +1,25 @@
+/* serve_settings.h - the options that `walrus serve` passes to the daemon. Each has the name of its flag. */
+#ifndef WALRUSFS_SERVE_SETTINGS_H
+#define WALRUSFS_SERVE_SETTINGS_H
+
+#include "fs/process/options.h"
+#include "service/cluster/cluster_config.h"
+#include "service/tcp/text_server.h"
+
+/* Ends with NULL. */
+extern const char *const serve_option_names[];
+
+struct serve_settings {
+    char client_address[ADDRESS_MAX];
+    char raft_address[ADDRESS_MAX]; /* to listen on */
+    const char *key_path;           /* or NULL */
+    bool insecure;
+    struct text_server_config text; /* the limits */
+    struct cluster_config cluster;  /* node_id is 0 for a server without a cluster */
+};
+
+/* Reads the options and the environment. The settings point into `options`. */
+enum walrus_code serve_settings_read(const struct fs_options *options, struct serve_settings *settings,
+                                     struct walrus_error *error);
+
+#endif

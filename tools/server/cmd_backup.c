@@ -1,0 +1,81 @@
+/* walrus backup - copies a log at one consistent point. */
+#include <errno.h>
+
+#include "service/core/backup.h"
+#include "tools/cli/output.h"
+#include "tools/cli/progress.h"
+#include "tools/server/commands.h"
+
+struct backup {
+    const struct cli *cli;
+    struct walrus_options options;
+    struct progress shown;
+    struct walrus_copy_progress last;
+};
+
+static enum walrus_code on_progress(void *context, const struct walrus_copy_progress *progress,
+                                    struct walrus_error *error)
+{
+    struct backup *backup = context;
+    backup->last = *progress;
+    backup->shown.total = progress->total_bytes;
+    progress_update(&backup->shown, progress->done_bytes);
+    return cli_stop_signal() == 0 ? WALRUS_OK : service_fail(error, WALRUS_E_IO, EINTR, "interrupted");
+}
+
+static void report(const struct backup *backup, const char *destination)
+{
+    char total[NUMBER_TEXT_MAX];
+    char copied[NUMBER_TEXT_MAX];
+    if (backup->cli->json)
+        out_json(&std_out,
+                 json_pack("{s:o, s:o, s:o}", "destination", json_name(destination), "bytes",
+                           json_u64(backup->last.total_bytes), "copied_bytes", json_u64(backup->last.copied_bytes)));
+    else
+        out_printf(&std_out, "%s: the backup is complete; copied %s of %s bytes\n", destination,
+                   bytes_text((double)backup->last.copied_bytes, copied),
+                   bytes_text((double)backup->last.total_bytes, total));
+}
+
+static int copy_log(struct service *log, void *context)
+{
+    struct backup *backup = context;
+    const struct service_backup request = {.data_dir = backup->options.data_dir,
+                                           .instance_key = backup->options.instance_key,
+                                           .destination = backup->cli->arguments[0],
+                                           .progress = on_progress,
+                                           .context = backup};
+    struct walrus_error error;
+    cli_catch_signals();
+    progress_begin(&backup->shown, "backup", true, 0);
+    enum walrus_code code = service_backup(log, &request, &error);
+    progress_end(&backup->shown);
+    if (code == WALRUS_OK) {
+        report(backup, request.destination);
+        return CLI_OK;
+    }
+    return cli_error(backup->cli, cli_exit_code(code), "cannot back up to '%s': %s", request.destination,
+                     code == WALRUS_E_BUSY ? "that log is in use; a backup needs a directory that nothing has open"
+                                           : error.message);
+}
+
+static int run_backup(struct cli *cli, int argc, char **argv)
+{
+    struct backup backup = {.cli = cli};
+    cli_parse(cli, argc, argv, &backup);
+    int status = cli_options(cli, &backup.options);
+    return status == CLI_OK ? cli_on_log(cli, false, copy_log, &backup) : status;
+}
+
+const struct command cmd_backup = {
+    .name = "backup",
+    .summary = "copy a log at one consistent point, while it is in use",
+    .arguments = "DIRECTORY",
+    .arguments_min = 1,
+    .arguments_max = 1,
+    .doc = "Copies the log to DIRECTORY, with whole batches, cursors and settings. The log may be mounted or belong to "
+           "a running cluster node. The copy is an ordinary log. A later backup to the same directory copies only what "
+           "is new, and an interrupted one leaves the previous backup intact.\v"
+           "--json: one object: destination, bytes, copied_bytes.",
+    .run = run_backup,
+};

@@ -1,0 +1,14 @@
+/* commands.h - the subcommands that run, copy and manage servers. */
+#ifndef WALRUS_TOOLS_SERVER_COMMANDS_H
+#define WALRUS_TOOLS_SERVER_COMMANDS_H
+
+#include "tools/cli/cli.h"
+
+extern const struct command cmd_backup;
+extern const struct command cmd_serve;
+extern const struct command cmd_cluster_status;
+extern const struct command cmd_cluster_remove;
+extern const struct command cmd_cluster_transfer;
+extern const struct command cmd_cluster_key;
+
+#endif
