@@ -52,7 +52,7 @@ static void end_leases(struct service *service)
     bool due = service->log != NULL && walrus_consumers_next_deadline(service->log) <= realtime_ns();
     points_leave_log(service->points);
     if (due)
-        (void)replica_command(service, COMMAND_LEASES, NULL, 0, NULL);
+        (void)service_submit(service, &(struct mutation){.kind = MUTATION_EXPIRE}, NULL);
 }
 
 /* Ends one session whose node is silent or has been removed. */

@@ -27,9 +27,8 @@ enum command_type {
     COMMAND_BARRIER = 1,  /* no body; changes nothing */
     COMMAND_MUTATION = 2, /* an encoded mutation */
     COMMAND_EXPIRY = 3,   /* u64 policy version and an encoded mutation; skipped if that version has changed */
-    COMMAND_LEASES = 4,   /* no body; ends the leases that are due */
-    COMMAND_RELEASE = 5,  /* u64 session; gives back the entries that its consumers hold */
-    COMMAND_FORGET = 6    /* u64 session; closes its consumers */
+    COMMAND_RELEASE = 4,  /* u64 session; gives back the entries that its consumers hold */
+    COMMAND_FORGET = 5    /* u64 session; closes its consumers */
 };
 
 /* Who sends a stream. A later run of the same node has a higher epoch. */

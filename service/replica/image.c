@@ -71,34 +71,17 @@ enum walrus_code machine_found(struct machine *machine, const struct replica_rul
 
 /* ---- saving ---- */
 
-struct saved_holders {
-    struct wire opens;
-    uint64_t count;
-};
-
-/* A handle whose topic or group is gone must not be opened again: the name may belong to a new one. */
-static int save_holder(const struct mutation *open, struct walrus_cursor *cursor, void *context)
-{
-    struct saved_holders *saved = context;
-    uint64_t sequence = 0;
-    bool gone = walrus_cursor_get(cursor, &sequence, NULL) == WALRUS_E_DELETED;
-    walrus_cursor_set_holder(cursor, gone ? 0 : ++saved->count);
-    if (!gone)
-        machine_put_mutation(&saved->opens, open);
-    return 0;
-}
-
 static enum walrus_code save_consumers(struct machine *machine, struct wire *to, struct walrus_error *error)
 {
-    struct saved_holders saved = {0};
+    struct wire opens = {0};
     void *state = NULL;
     size_t size = 0;
-    (void)holders_list(machine->service->holders, save_holder, &saved);
+    machine_save_handles(machine, 0, &opens);
     enum walrus_code code = walrus_consumers_export(machine->service->log, &state, &size, error);
-    wire_put_block(to, saved.opens.bytes, saved.opens.length);
+    wire_put_block(to, opens.bytes, opens.length);
     wire_put_block(to, state, size);
-    to->failed |= saved.opens.failed;
-    wire_free(&saved.opens);
+    to->failed |= opens.failed;
+    wire_free(&opens);
     free(state);
     return code;
 }
@@ -182,8 +165,7 @@ static bool load_sessions_locked(struct machine *machine, struct wire_reader *fr
 }
 
 /* Not through mutation_apply(): listeners may read, and readers are kept out. */
-static enum walrus_code load_holder(struct service *service, struct walrus_slice bytes, uint64_t id,
-                                    struct walrus_error *error)
+static enum walrus_code load_holder(struct service *service, struct walrus_slice bytes, struct walrus_error *error)
 {
     struct decoded_mutation decoded;
     struct walrus_topic *topic = NULL;
@@ -196,8 +178,6 @@ static enum walrus_code load_holder(struct service *service, struct walrus_slice
                : malformed(error);
     if (code == WALRUS_OK)
         code = holders_open(service->holders, &decoded.mutation, topic, &cursor, error);
-    if (code == WALRUS_OK)
-        walrus_cursor_set_holder(cursor, id);
     walrus_topic_close(topic);
     decoded_mutation_free(&decoded);
     return code == WALRUS_E_NOT_FOUND ? WALRUS_OK : code;
@@ -211,8 +191,8 @@ static enum walrus_code load_consumers(void *context, struct walrus_error *error
     const struct walrus_stamp stamp = {.time_ns = loading->machine->time_ns};
     const struct walrus_stamp *before = walrus_stamp_use(&stamp);
     enum walrus_code code = points_hold(service->points, service->log, &loading->image->held, error);
-    for (uint64_t id = 1; code == WALRUS_OK && opens.left > 0; id++)
-        code = load_holder(service, wire_block(&opens), id, error);
+    while (code == WALRUS_OK && opens.left > 0)
+        code = load_holder(service, wire_block(&opens), error);
     if (code == WALRUS_OK)
         code = walrus_consumers_import(service->log, loading->consumers.data, loading->consumers.length, error);
     (void)walrus_stamp_use(before);

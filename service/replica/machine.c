@@ -4,8 +4,6 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-#include <walrus/walrus_replica.h>
-
 #include "service/core/holders.h"
 #include "service/core/local.h"
 #include "service/core/mutation_codec.h"
@@ -13,7 +11,8 @@
 /* Kinds that cannot make retention keep more. Every other kind cancels the trims that were computed before it. */
 #define ROUTINE_KINDS                                                                                                  \
     (MUTATION_BIT(MUTATION_APPEND) | MUTATION_BIT(MUTATION_APPEND_TOPICS) | MUTATION_BIT(MUTATION_SYNC) |              \
-     MUTATION_BIT(MUTATION_TOPIC_SYNC) | MUTATION_BIT(MUTATION_TOPIC_CREATE) | MUTATION_BIT(MUTATION_TOPIC_TRIM))
+     MUTATION_BIT(MUTATION_TOPIC_SYNC) | MUTATION_BIT(MUTATION_TOPIC_CREATE) | MUTATION_BIT(MUTATION_TOPIC_TRIM) |     \
+     MUTATION_BIT(MUTATION_EXPIRE))
 
 /* One command of a chunk. */
 struct step {
@@ -55,15 +54,6 @@ struct session *machine_add_session_locked(struct machine *machine)
 }
 
 /* ---- mutations ---- */
-
-void machine_put_mutation(struct wire *to, const struct mutation *mutation)
-{
-    size_t size = mutation_encoded_size(mutation);
-    wire_put_number(to, size);
-    uint8_t *bytes = wire_extend(to, size);
-    if (bytes != NULL)
-        (void)mutation_encode(mutation, bytes);
-}
 
 static enum walrus_code note_appended(struct step *step, uint64_t topic_id, uint64_t first, uint64_t count)
 {
@@ -113,7 +103,7 @@ static enum walrus_code apply_deletion(struct machine *machine, struct mutation 
 static bool is_routine(const struct mutation *mutation)
 {
     return (MUTATION_BIT(mutation->kind) & ROUTINE_KINDS) != 0 ||
-           (mutation_has_holder(mutation->kind) && mutation->kind != MUTATION_CURSOR_SET &&
+           (mutation->holder.session != 0 && mutation->kind != MUTATION_CURSOR_SET &&
             mutation->kind != MUTATION_CURSOR_OPEN);
 }
 
@@ -143,19 +133,30 @@ static enum walrus_code apply_mutation(struct step *step, const uint8_t *body, s
 
 /* ---- sessions ---- */
 
-struct reopening {
+struct saved_handles {
     uint64_t session;
-    struct wire opens;
+    struct wire *opens;
 };
 
 static int save_open(const struct mutation *open, struct walrus_cursor *cursor, void *context)
 {
-    struct reopening *reopening = context;
+    const struct saved_handles *saved = context;
     uint64_t sequence = 0;
-    if (open->holder.session != reopening->session || walrus_cursor_get(cursor, &sequence, NULL) == WALRUS_E_DELETED)
+    /* If the topic or group is gone, its name may belong to a new one. */
+    if ((saved->session != 0 && open->holder.session != saved->session) ||
+        walrus_cursor_get(cursor, &sequence, NULL) == WALRUS_E_DELETED)
         return 0;
-    machine_put_mutation(&reopening->opens, open);
+    size_t size = mutation_encoded_size(open);
+    wire_put_number(saved->opens, size);
+    uint8_t *bytes = wire_extend(saved->opens, size);
+    if (bytes != NULL)
+        (void)mutation_encode(open, bytes);
     return 0;
+}
+
+void machine_save_handles(struct machine *machine, uint64_t session, struct wire *opens)
+{
+    (void)holders_list(machine->service->holders, save_open, &(struct saved_handles){session, opens});
 }
 
 static enum walrus_code close_handles(struct machine *machine, uint64_t session, struct walrus_error *error)
@@ -170,16 +171,16 @@ static enum walrus_code close_handles(struct machine *machine, uint64_t session,
 /* Closing a handle gives its entries back. The handles are opened again, because their node may only be cut off. */
 static enum walrus_code release_claims(struct step *step, uint64_t session)
 {
-    struct reopening reopening = {.session = session};
-    (void)holders_list(step->machine->service->holders, save_open, &reopening);
-    enum walrus_code code = reopening.opens.failed ? service_fail_memory(step->result.error, "release a session")
-                                                   : close_handles(step->machine, session, step->result.error);
-    struct wire_reader opens = {.at = reopening.opens.bytes, .left = reopening.opens.length};
+    struct wire saved = {0};
+    machine_save_handles(step->machine, session, &saved);
+    enum walrus_code code = saved.failed ? service_fail_memory(step->result.error, "release a session")
+                                         : close_handles(step->machine, session, step->result.error);
+    struct wire_reader opens = {.at = saved.bytes, .left = saved.length};
     while (!mutation_failed_locally(code) && opens.left > 0) {
         struct walrus_slice open = wire_block(&opens);
         code = apply_mutation(step, open.data, open.length, false);
     }
-    wire_free(&reopening.opens);
+    wire_free(&saved);
     return code;
 }
 
@@ -197,15 +198,6 @@ static enum walrus_code end_session(struct step *step, uint64_t id, enum session
     return state == SESSION_RELEASED ? release_claims(step, id) : close_handles(machine, id, step->result.error);
 }
 
-static enum walrus_code expire_leases(struct step *step)
-{
-    const struct walrus_stamp stamp = {.time_ns = step->machine->time_ns};
-    const struct walrus_stamp *before = walrus_stamp_use(&stamp);
-    enum walrus_code code = walrus_consumers_expire(step->machine->service->log, step->result.error);
-    (void)walrus_stamp_use(before);
-    return code;
-}
-
 /* ---- commands ---- */
 
 static enum walrus_code execute(struct step *step, uint32_t type, const uint8_t *body, size_t size)
@@ -219,8 +211,6 @@ static enum walrus_code execute(struct step *step, uint32_t type, const uint8_t 
     case COMMAND_EXPIRY:
         return size >= 8 && number == step->machine->policy_version ? apply_mutation(step, body + 8, size - 8, true)
                                                                     : WALRUS_OK;
-    case COMMAND_LEASES:
-        return expire_leases(step);
     case COMMAND_RELEASE:
         return end_session(step, number, SESSION_RELEASED);
     case COMMAND_FORGET:

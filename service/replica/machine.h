@@ -49,8 +49,8 @@ void machine_fini(struct machine *machine);
 enum walrus_code machine_apply(struct machine *machine, uint64_t index, const uint8_t *bytes, size_t size,
                                uint64_t now_ms, struct walrus_error *error);
 
-/* Appends an encoded mutation as a block. */
-void machine_put_mutation(struct wire *to, const struct mutation *mutation);
+/* Appends a block for each open cursor handle of a session (0: of all), with the mutation that opens it again. */
+void machine_save_handles(struct machine *machine, uint64_t session, struct wire *opens);
 
 /* Appends a session without chunks. NULL without memory. Needs the mutex. */
 struct session *machine_add_session_locked(struct machine *machine);
