@@ -12,7 +12,8 @@ struct prewrite prewrite_for(enum walrus_sync_mode mode, const struct io *io)
      * 5 us, and a sync writes all of it. */
     if (mode == WALRUS_SYNC_EACH)
         return (struct prewrite){.piece_bytes = PAGE_BYTES, .ahead_bytes = SYNCED_AHEAD_BYTES};
-    return (struct prewrite){.piece_bytes = (size_t)min_u64(io->zeros_ahead_bytes, LARGEST_PIECE_BYTES)};
+    return (struct prewrite){.piece_bytes = (size_t)min_u64(io->zeros_ahead_bytes, LARGEST_PIECE_BYTES),
+                             .may_populate = true};
 }
 
 /* `bytes` is a multiple of a page, and no more than the largest piece. */
@@ -35,7 +36,9 @@ void prewrite_ahead(struct block *block, uint64_t filled, uint64_t end, const st
         /* Up to a multiple of the piece in the file, where folios of that size lie. */
         uint64_t at = block->segment_offset + from;
         uint64_t part = min_u64(how->piece_bytes - at % how->piece_bytes, block->bytes - from);
-        if (write_zeros(block->segment->file, at, part) < 0)
+        struct io_file *file = block->segment->file;
+        bool ready = how->may_populate && file->ops->expect_writes && file->ops->expect_writes(file, at, part);
+        if (!ready && write_zeros(file, at, part) < 0)
             return;
         from += part;
         block->prewritten_end = from;

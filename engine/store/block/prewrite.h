@@ -19,6 +19,7 @@
 struct prewrite {
     size_t piece_bytes; /* of one write; 0: nothing is to be written ahead */
     size_t ahead_bytes; /* how far beyond what is needed now */
+    bool may_populate;  /* the backend may supply the pages itself, in folios too large for frequent syncs */
 };
 
 struct prewrite prewrite_for(enum walrus_sync_mode mode, const struct io *io);
