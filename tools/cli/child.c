@@ -64,8 +64,8 @@ bool child_succeeded(int wait_status)
 const char *child_end_text(int wait_status, char text[CHILD_END_MAX])
 {
     if (WIFEXITED(wait_status))
-        snprintf(text, CHILD_END_MAX, "ended with code %d", WEXITSTATUS(wait_status));
+        snprintf(text, CHILD_END_MAX, "exited with code %d", WEXITSTATUS(wait_status));
     else
-        snprintf(text, CHILD_END_MAX, "was ended by signal %d", WIFSIGNALED(wait_status) ? WTERMSIG(wait_status) : 0);
+        snprintf(text, CHILD_END_MAX, "was killed by signal %d", WIFSIGNALED(wait_status) ? WTERMSIG(wait_status) : 0);
     return text;
 }

@@ -1,4 +1,4 @@
-/* child.h - a command of the user's with a pipe to or from it: consume --exec, batch -- COMMAND. Not thread-safe. */
+/* child.h - a command of the user's with a pipe to or from it: batch -- COMMAND. Not thread-safe. */
 #ifndef WALRUS_TOOLS_CHILD_H
 #define WALRUS_TOOLS_CHILD_H
 
@@ -16,7 +16,7 @@ int child_wait(pid_t child);
 
 bool child_succeeded(int wait_status);
 
-/* "ended with code 1", "was ended by signal 9". */
+/* "exited with code 1", "was killed by signal 9". */
 #define CHILD_END_MAX 40
 const char *child_end_text(int wait_status, char text[CHILD_END_MAX]);
 

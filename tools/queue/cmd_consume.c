@@ -9,7 +9,7 @@
  *
  * --peek reads by position and leaves the cursor alone.
  *
- * --ack=manual takes one entry at a time and acknowledges it or gives it back, as verdict.c finds. A kill gives it
+ * --ack=manual takes one entry at a time and acknowledges it or gives it back, through holder.c. A kill gives it
  * back.
  */
 #include <errno.h>
@@ -18,12 +18,13 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "service/text/words.h"
 #include "service/control/remote.h"
 #include "tools/cli/cli.h"
 #include "tools/report/look.h"
 #include "tools/report/replay.h"
 #include "tools/cli/shared_options.h"
-#include "tools/report/verdict.h"
+#include "tools/queue/ack_input.h"
 #include "tools/queue/worker.h"
 
 #define READ_BYTES ((size_t)512 << 10)
@@ -31,6 +32,8 @@
 #define ALONE_POLL_MS 200    /* between two looks at a log that no daemon serves */
 #define GRACE_NS 2000000000u /* for the reader to take what was begun, when a signal ends the program */
 #define BACKOFF_DEFAULT_NS 1000000000u
+#define KILL_AFTER_DEFAULT_NS ((uint64_t)5 * 1000000000u)
+#define MISSED_CHECK_NS 1000000000u /* between two checks for entries that the group has missed */
 
 /* An end that is none: with --follow, nothing is there, and no daemon serves the log. Nobody else could append to it.
  */
@@ -47,6 +50,7 @@ struct consume {
     bool has_ack;
     bool takes;           /* rather than reads: each entry is acknowledged or given back by itself */
     struct worker worker; /* --exec: its command, or NULL */
+    struct holder holder;
     bool has_worker_option;
     bool has_timeout;
     uint64_t timeout_ns;
@@ -61,13 +65,55 @@ struct consume {
     uint64_t seen_ns;  /* no entry before the position is newer */
     struct walrus_entries entries;
     struct entry_printer printer;
-    struct verdict_input input;
+    struct ack_input input;
+    uint64_t missed_checked_ns;
     uint64_t taken;
     uint64_t last_ns;                        /* when the last entry came */
     uint64_t ends[WALRUS_BATCH_ENTRIES_MAX]; /* std_out.queued after each entry of the batch at hand */
 };
 
-enum { KEY_TIMEOUT = CLI_KEY_PRIVATE, KEY_SERVED, KEY_ACK, KEY_EXEC, KEY_RETRIES, KEY_BACKOFF, KEY_DEAD_LETTER };
+enum {
+    KEY_TIMEOUT = KEY_AFTER_QUEUE_OPTIONS,
+    KEY_SERVED,
+    KEY_ACK,
+    KEY_EXEC,
+    KEY_RETRIES,
+    KEY_BACKOFF,
+    KEY_STOP_TIMEOUT,
+    KEY_KILL_AFTER,
+};
+
+static uint64_t parse_time(const char *option, const char *argument, struct argp_state *state)
+{
+    uint64_t time_ns = 0;
+
+    if (!cli_parse_duration_ns(argument, &time_ns))
+        argp_error(state, "invalid value '%s' for %s (expected a time such as 500ms, 30s or 2m)", argument, option);
+    return time_ns;
+}
+
+static void check_options(struct consume *consume, struct argp_state *state)
+{
+    const struct queue_options *queue = &consume->holder.options;
+    bool runs_jobs = consume->worker.command != NULL;
+
+    if (consume->printing.count == 0)
+        argp_error(state, "-n must be 1 or more");
+    if (!runs_jobs && consume->has_worker_option)
+        argp_error(state, "--retries, --backoff, --stop-timeout and --kill-after need --exec");
+    if (runs_jobs && consume->has_ack && !consume->takes)
+        argp_error(state, "--exec cannot be combined with --ack=auto: the command's exit code acknowledges the entry");
+    consume->takes = consume->takes || runs_jobs;
+    consume->holder.runs_jobs = runs_jobs;
+    if (!consume->takes && queue_options_any(queue))
+        argp_error(state, "--job-timeout, --max-deliveries and --dead-letter need --exec or --ack=manual");
+    if (!runs_jobs && queue->has_dead_letter && !queue->has_max_deliveries)
+        argp_error(state, "without --exec, --dead-letter needs --max-deliveries");
+    if (queue->has_dead_letter && strcmp(queue->settings.dead_letter, consume->cli->arguments[0]) == 0)
+        argp_error(state, "--dead-letter cannot be '%s', the topic that is consumed", consume->cli->arguments[0]);
+    if (consume->peek && consume->takes)
+        argp_error(state, "--peek cannot be combined with --exec or --ack=manual");
+}
 
 static error_t parse(int key, char *argument, struct argp_state *state)
 {
@@ -87,8 +133,7 @@ static error_t parse(int key, char *argument, struct argp_state *state)
         consume->follow = true;
         return 0;
     case KEY_TIMEOUT:
-        if (!cli_parse_duration_ns(argument, &consume->timeout_ns))
-            argp_error(state, "--timeout takes seconds or 500ms, 30s, 2m, not '%s'", argument);
+        consume->timeout_ns = parse_time("--timeout", argument, state);
         consume->has_timeout = true;
         consume->follow = true;
         return 0;
@@ -100,41 +145,39 @@ static error_t parse(int key, char *argument, struct argp_state *state)
         consume->has_consistency = true;
         return 0;
     case KEY_ACK:
-        if (strcmp(argument, "auto") != 0 && strcmp(argument, "manual") != 0)
-            argp_error(state, "--ack takes auto or manual, not '%s'", argument);
         consume->has_ack = true;
-        consume->takes = argument[0] == 'm';
+        consume->takes = word_is(argument, strlen(argument), "manual");
+        if (!consume->takes && !word_is(argument, strlen(argument), "auto"))
+            argp_error(state, "invalid value '%s' for --ack (expected auto or manual)", argument);
         return 0;
     case KEY_EXEC:
         consume->worker.command = argument;
         return 0;
     case KEY_RETRIES:
         if (!cli_parse_u64(argument, &consume->worker.retries))
-            argp_error(state, "--retries takes a number, not '%s'", argument);
+            argp_error(state, "invalid value '%s' for --retries (expected a number)", argument);
         consume->has_worker_option = true;
         return 0;
     case KEY_BACKOFF:
-        if (!cli_parse_duration_ns(argument, &consume->worker.backoff_ns) ||
-            consume->worker.backoff_ns > (uint64_t)3600 * 1000000000u)
-            argp_error(state, "--backoff takes seconds or 500ms, 30s, 2m (1h at most), not '%s'", argument);
+        consume->worker.backoff_ns = parse_time("--backoff", argument, state);
+        if (consume->worker.backoff_ns > (uint64_t)3600 * 1000000000u)
+            argp_error(state, "invalid value '%s' for --backoff (the limit is 1h)", argument);
         consume->has_worker_option = true;
         return 0;
+    case KEY_STOP_TIMEOUT:
+        consume->worker.limits.stop_ns = parse_time("--stop-timeout", argument, state);
+        consume->has_worker_option = true;
+        return 0;
+    case KEY_KILL_AFTER:
+        consume->worker.limits.kill_after_ns = parse_time("--kill-after", argument, state);
+        consume->has_worker_option = true;
+        return 0;
+    case KEY_JOB_TIMEOUT:
+    case KEY_MAX_DELIVERIES:
     case KEY_DEAD_LETTER:
-        consume->worker.dead_letter = argument;
-        consume->has_worker_option = true;
-        return 0;
+        return queue_options_parse(key, argument, state, &consume->holder.options);
     case ARGP_KEY_END:
-        if (consume->printing.count == 0)
-            argp_error(state, "-n takes a number of 1 or more");
-        if (consume->worker.command == NULL && consume->has_worker_option)
-            argp_error(state, "--retries, --backoff and --dead-letter are for --exec");
-        if (consume->worker.dead_letter != NULL && strcmp(consume->worker.dead_letter, consume->cli->arguments[0]) == 0)
-            argp_error(state, "--dead-letter must be another topic than '%s'", consume->cli->arguments[0]);
-        if (consume->worker.command != NULL && consume->has_ack && !consume->takes)
-            argp_error(state, "--exec acknowledges by the command's exit code: it goes with --ack=manual");
-        consume->takes = consume->takes || consume->worker.command != NULL;
-        if (consume->peek && consume->takes)
-            argp_error(state, "--peek takes nothing that could be acknowledged");
+        check_options(consume, state);
         return 0;
     default:
         return printing_parse(key, argument, state, &consume->printing);
@@ -149,10 +192,8 @@ static enum walrus_code read_batch(struct consume *consume, struct walrus_error 
         limits.max_entries = (size_t)consume->printing.count;
     if (consume->peek)
         return service_read_entries(consume->topic, &consume->position, &limits, &consume->entries, error);
-    if (consume->takes) {
-        limits.max_entries = 1;
-        return service_cursor_take(consume->cursor, &limits, 0, 0, &consume->entries, error);
-    }
+    if (consume->takes)
+        return holder_take(&consume->holder, &consume->entries, error);
     return service_cursor_read(consume->cursor, &limits, WALRUS_KEEP, &consume->entries, error);
 }
 
@@ -171,23 +212,18 @@ static enum walrus_code skip_damage(struct consume *consume, struct walrus_error
     return code;
 }
 
-/* What the group was moved away from is nobody's to settle: no failure. */
-static enum walrus_code unless_moved(const struct consume *consume, uint64_t sequence, enum walrus_code code)
-{
-    if (code != WALRUS_E_RANGE)
-        return code;
-    cli_note(consume->cli, "entry %" PRIu64 " was not ours any more: the group '%s' was moved meanwhile", sequence,
-             consume->group);
-    return WALRUS_OK;
-}
-
 /* Entries from items[from] on. Other workers of the group keep what they have. */
 static enum walrus_code give_back(struct consume *consume, size_t from, struct walrus_error *error)
 {
     const struct walrus_entries *entries = &consume->entries;
     uint64_t first = entries->items[from].sequence, last = entries->items[entries->count - 1].sequence;
+    enum walrus_code code = service_cursor_give_back(consume->cursor, first, last + 1 - first, error);
 
-    return unless_moved(consume, first, service_cursor_give_back(consume->cursor, first, last + 1 - first, error));
+    if (code != WALRUS_E_RANGE)
+        return code;
+    cli_note(consume->cli, "entry %" PRIu64 " was not given back: the cursor of group '%s' was moved", first,
+             consume->group);
+    return WALRUS_OK;
 }
 
 /* Writes the batch out; when that fails, gives back what has not left the process. */
@@ -210,7 +246,7 @@ static enum walrus_code deliver(struct consume *consume, struct walrus_error *er
     if (std_out.error == 0)
         complete = begun = entries->count;
     if (std_out.error == EINTR && begun > complete)
-        cli_note(consume->cli, "entry %" PRIu64 " was written in part: nobody took the rest",
+        cli_note(consume->cli, "entry %" PRIu64 " was written only in part: the reader did not take the rest",
                  entries->items[complete].sequence);
     consume->taken += complete;
     consume->seen_ns = entries->items[entries->count - 1].time_ns;
@@ -222,27 +258,47 @@ static enum walrus_code deliver(struct consume *consume, struct walrus_error *er
     return begun == entries->count ? WALRUS_OK : give_back(consume, begun, error);
 }
 
+/* Prints the entry and reads the answer. Without one, this entry is the last. */
+static enum outcome ask(struct consume *consume, const struct walrus_entry *entry, int *status)
+{
+    print_entry(&std_out, &consume->printer, entry);
+    if (!out_flush(&std_out))
+        return OUTCOME_INTERRUPTED;
+    enum ack_answer answer = ack_input_read(consume->cli, &consume->input);
+    if (answer == ANSWER_ACK || answer == ANSWER_NACK)
+        return answer == ANSWER_ACK ? OUTCOME_DONE : OUTCOME_FAILED;
+    if (answer == ANSWER_INVALID)
+        *status = CLI_DATA;
+    return cli_stop_signal() != 0 ? OUTCOME_INTERRUPTED : OUTCOME_ABANDONED;
+}
+
 /* Hands the entry that was taken on, and settles it. *status is not CLI_OK when that is the end. */
 static enum walrus_code settle(struct consume *consume, int *status, struct walrus_error *error)
 {
     const struct walrus_entry *entry = &consume->entries.items[0];
-    enum verdict verdict = VERDICT_GIVE_BACK_AND_END;
+    bool runs_jobs = consume->worker.command != NULL;
+    enum outcome outcome = runs_jobs ? worker_run(&consume->worker, &consume->holder, &consume->printer, entry, status)
+                                     : ask(consume, entry, status);
 
     consume->taken++;
     consume->printing.count -= consume->printing.count == UINT64_MAX ? 0 : 1;
-    if (consume->worker.command != NULL) {
-        verdict = worker_run(&consume->worker, &consume->printer, entry, status);
-    } else {
-        print_entry(&std_out, &consume->printer, entry);
-        if (out_flush(&std_out))
-            verdict = verdict_from_input(consume->cli, &consume->input, status);
-    }
-    if (verdict == VERDICT_GIVE_BACK_AND_END)
+    if (outcome == OUTCOME_ABANDONED || outcome == OUTCOME_INTERRUPTED)
         consume->printing.count = 0;
-    enum walrus_code code = verdict == VERDICT_ACKNOWLEDGE
-                                ? service_cursor_acknowledge(consume->cursor, entry->sequence, 1, error)
-                                : service_cursor_give_back(consume->cursor, entry->sequence, 1, error);
-    return unless_moved(consume, entry->sequence, code);
+    return holder_settle(&consume->holder, entry, outcome,
+                         runs_jobs ? consume->worker.why : "it has reached the limit of --max-deliveries", error);
+}
+
+static void note_missed(struct consume *consume)
+{
+    struct walrus_error error;
+    uint64_t missed = 0;
+
+    consume->missed_checked_ns = cli_clock_ns();
+    if (!consume->peek && service_cursor_missed(consume->cursor, &missed, &error) == WALRUS_OK && missed > 0)
+        cli_note(consume->cli,
+                 "group '%s' missed %" PRIu64 " %s of '%s', which retention or a trim removed before %s consumed",
+                 consume->group, missed, missed == 1 ? "entry" : "entries", service_topic_name(consume->topic),
+                 missed == 1 ? "it was" : "they were");
 }
 
 /* Nothing is there now. CLI_OK: look again. */
@@ -256,7 +312,7 @@ static int wait_for_more(struct consume *consume)
     if (service_topic_info(consume->topic, &info, &error) != WALRUS_OK)
         return cli_fail(consume->cli, &error, NULL);
     if (info.deleted)
-        return cli_error(consume->cli, CLI_NO_INPUT, "'%s' was deleted", service_topic_name(consume->topic));
+        return cli_error(consume->cli, CLI_NO_INPUT, "topic '%s' was deleted", service_topic_name(consume->topic));
     consume->seen_ns = info.appended_ns;
     if (!look_is_served(&consume->look))
         return ALONE;
@@ -277,6 +333,8 @@ static int consume_all(struct consume *consume)
 
     while (consume->printing.count > 0 && std_out.error == 0 && cli_stop_signal() == 0) {
         code = read_batch(consume, &error);
+        if (code == WALRUS_OK && cli_clock_ns() - consume->missed_checked_ns >= MISSED_CHECK_NS)
+            note_missed(consume);
         if (code == WALRUS_E_DAMAGED && consume->printing.skip_damage)
             code = skip_damage(consume, &error);
         else if (code == WALRUS_E_RANGE && consume->peek)
@@ -300,13 +358,15 @@ static int consume_all(struct consume *consume)
     return status != CLI_OK ? status : ended(consume);
 }
 
-static int take_consistency(const struct walrus_group_info *group, void *context)
+static enum walrus_code inherit_consistency(struct consume *consume, struct service *log, struct walrus_error *error)
 {
-    struct consume *consume = context;
+    struct walrus_group_info group;
+    enum walrus_code code = service_group_find(log, consume->group, &group, error);
 
-    if (strcmp(group->name, consume->group) == 0)
-        consume->consistency = group->consistency;
-    return 0;
+    if (code == WALRUS_OK)
+        consume->consistency = group.consistency;
+    /* Opening the cursor reports a missing group or an invalid name. */
+    return code == WALRUS_E_NOT_FOUND || code == WALRUS_E_INVALID ? WALRUS_OK : code;
 }
 
 static int open_cursor(struct consume *consume, struct service *log)
@@ -315,7 +375,7 @@ static int open_cursor(struct consume *consume, struct service *log)
     struct walrus_topic_info info;
     uint64_t sequence;
 
-    if ((!consume->has_consistency && service_group_list(log, take_consistency, consume, &error) != WALRUS_OK) ||
+    if ((!consume->has_consistency && inherit_consistency(consume, log, &error) != WALRUS_OK) ||
         service_topic_info(consume->topic, &info, &error) != WALRUS_OK)
         return cli_fail(consume->cli, &error, NULL);
     consume->printer = (struct entry_printer){.topic = service_topic_name(consume->topic),
@@ -343,17 +403,6 @@ static int open_cursor(struct consume *consume, struct service *log)
     return CLI_OK;
 }
 
-/* Without a daemon nobody else tells it. */
-static int note_overtaken(const struct walrus_cursor_info *cursor, void *context)
-{
-    const struct consume *consume = context;
-
-    if (strcmp(cursor->group, consume->group) == 0 && cursor->overtaken_entries > 0)
-        cli_note(consume->cli, "%" PRIu64 " entries were freed by retention before they were consumed",
-                 cursor->overtaken_entries);
-    return 0;
-}
-
 static int consume_topic(struct consume *consume)
 {
     struct service *log = consume->look.log;
@@ -362,13 +411,12 @@ static int consume_topic(struct consume *consume)
 
     if (status != CLI_OK)
         return status;
-    consume->worker.cli = consume->cli;
-    consume->worker.log = log;
     status = open_cursor(consume, log);
-    if (status == CLI_OK && !service_is_remote(log))
-        service_cursor_list(consume->topic, note_overtaken, consume, NULL);
-    if (status == CLI_OK)
+    if (status == CLI_OK) {
+        holder_begin(&consume->holder, log, consume->topic, consume->cursor);
         status = consume_all(consume);
+        note_missed(consume);
+    }
     if (service_cursor_close(consume->cursor, &error) != WALRUS_OK && (status == CLI_OK || !service_is_cut_off(log)))
         status = cli_fail(consume->cli, &error, NULL);
     consume->cursor = NULL;
@@ -410,11 +458,12 @@ static int look_again(struct consume *consume)
         if (code == WALRUS_OK)
             return CLI_OK;
         if (code == WALRUS_E_NOT_FOUND && consume->served && !consume->follow)
-            return cli_error(consume->cli, CLI_UNAVAILABLE, "no daemon serves the log");
+            return cli_error(consume->cli, CLI_UNAVAILABLE,
+                             "--served needs a daemon, but none serves the log; mount it, or add --follow to wait");
         if (code != WALRUS_E_BUSY && !(consume->served && consume->follow && may_come(code)))
             return cli_fail(consume->cli, &error, NULL);
         if (consume->served && !told)
-            cli_note(consume->cli, "%s: waiting for a daemon that does", error.message);
+            cli_note(consume->cli, "%s; waiting for a daemon", error.message);
         told = true;
     } while (out_idle(&std_out, ALONE_POLL_MS));
     return ended(consume);
@@ -444,7 +493,10 @@ static int run(struct consume *consume, struct cli *cli, int argc, char **argv)
     consume->printing.count = UINT64_MAX;
     consume->group = "default";
     consume->worker.backoff_ns = BACKOFF_DEFAULT_NS;
+    consume->worker.limits.kill_after_ns = KILL_AFTER_DEFAULT_NS;
     cli_parse(cli, argc, argv, consume);
+    consume->holder.cli = cli;
+    consume->holder.group = consume->group;
     cli_catch_signals();
     std_out.grace_ns = GRACE_NS;
     consume->look.cli = cli;
@@ -460,54 +512,58 @@ static int run_consume(struct cli *cli, int argc, char **argv)
 }
 
 static const struct argp_option consume_options[] = {
-    COUNT_OPTION("take N entries at most, and none beyond"),
+    COUNT_OPTION("consume at most N entries"),
     FORMAT_OPTION('f'),
-    {"end", 'e', NULL, 0, "end where there is nothing more (the default)", 0},
-    {"follow", CLI_KEY_FOLLOW, NULL, 0, "wait for more at the end; the log is free meanwhile", 0},
-    {"timeout", KEY_TIMEOUT, "S", 0, "wait, but end with code 124 after S seconds without a new entry", 0},
+    {"end", 'e', NULL, 0, "exit at the end of the topic (the default)", 0},
+    {"follow", CLI_KEY_FOLLOW, NULL, 0, "wait for new entries; other processes can use the log meanwhile", 0},
+    {"timeout", KEY_TIMEOUT, "TIME", 0, "like --follow, but exit with code 124 after TIME without a new entry", 0},
     {"served", KEY_SERVED, NULL, 0,
-     "only through the daemon that serves the log; with --follow wait for one, also when it is started anew (workers "
-     "would else end, and those that are started while it is down take the log for themselves)",
-     0},
-    CONSISTENCY_OPTION(
-        "strict: none is ever given twice, a kill may lose those on their way (at most once). at-least-once:N: none "
-        "is ever lost, a kill gives up to N again (default: as the group)"),
-    {"peek", 'p', NULL, 0, "show the next entries, leave the cursor where it is", 0},
+     "use the log only through its daemon; with --follow, wait for the daemon whenever it is down", 0},
+    CONSISTENCY_OPTION("strict: never deliver an entry twice, but a kill can lose entries. at-least-once:N: never lose "
+                       "an entry, but a kill can repeat up to N (default: the group's setting)"),
+    {"peek", 'p', NULL, 0, "print the next entries without moving the cursor", 0},
     {"ack", KEY_ACK, "auto|manual", 0,
-     "auto: what was printed is consumed (the default). manual: after each entry a line `ack` or `nack` is read "
-     "from standard input; its end gives back what is not acknowledged",
-     0},
-    {"exec", KEY_EXEC, "CMD", 0,
-     "run `sh -c CMD` for each entry, which is on its standard input as it would be printed, and acknowledge it "
-     "when CMD exits with 0; else give it back and end with code 69 (implies --ack=manual)",
-     0},
-    {"retries", KEY_RETRIES, "N", 0, "run CMD up to N times more for an entry for which it fails", 0},
-    {"backoff", KEY_BACKOFF, "TIME", 0,
-     "before the first retry; twice as long before each further one, up to 1m (default 1s)", 0},
-    {"dead-letter", KEY_DEAD_LETTER, "TOPIC", 0,
-     "append the entry to TOPIC when all attempts have failed, durably, acknowledge it, and go on (at least once: a "
-     "kill in between leaves it in both)",
+     "auto (the default): printing an entry consumes it. manual: after each entry, read a line `ack` or `nack` from "
+     "standard input; at the end of the input, give the entry back",
      0},
     SKIP_DAMAGE_OPTION,
     GROUP_OPTION,
+    {"exec", KEY_EXEC, "CMD", 0,
+     "run `sh -c CMD` for each entry, with the entry on its standard input. Exit code 0 acknowledges the entry. If the "
+     "job fails and there is no dead-letter topic, give the entry back and exit with code 69",
+     1},
+    {"retries", KEY_RETRIES, "N", 0, "run a failed job up to N more times", 1},
+    {"backoff", KEY_BACKOFF, "TIME", 0, "pause before the first retry (default 1s); it then doubles, up to 1m", 1},
+    {"job-timeout", KEY_JOB_TIMEOUT, "TIME", 0, "end a job that runs longer than TIME, and count it as failed", 1},
+    {"dead-letter", KEY_DEAD_LETTER, "TOPIC", 0, "move the entry of a failed job to TOPIC, and go on", 1},
+    {"max-deliveries", KEY_MAX_DELIVERIES, "N", 0,
+     "deliver an entry up to N times before it moves to the dead-letter topic; deliveries to workers that died count "
+     "too",
+     1},
+    {"stop-timeout", KEY_STOP_TIMEOUT, "TIME", 0,
+     "on SIGTERM, SIGINT or SIGHUP, let the running job go on for up to TIME (default: end it at once)", 1},
+    {"kill-after", KEY_KILL_AFTER, "TIME", 0, "send SIGKILL this long after asking a job to exit (default 5s)", 1},
     {0},
 };
 
 const struct command cmd_consume = {
     .name = "consume",
-    .summary = "take the next entries of a topic",
+    .summary = "print the next entries of a topic, or run a job for each",
     .parse = parse,
     .arguments = "TOPIC",
     .arguments_min = 1,
     .arguments_max = 1,
-    .doc = "Takes the next entries of a topic, all there are unless -n says less. Exit code 1 when there are "
-           "none.\v"
-           "What is taken moves the group's cursor; a failed write of the output gives back what was not written.\n"
-           "With --ack=manual an entry that was not acknowledged comes again, after a kill, too: to whoever asks "
-           "first, this process included after `nack`.\n"
-           "CMD has WALRUS_ENTRY_TOPIC, WALRUS_ENTRY_SEQUENCE and WALRUS_ENTRY_ATTEMPT (1, 2, ...) in its "
-           "environment. Several such processes of a group share the work beside a mount.\n"
-           "--json: one object per entry: sequence, offset, time_ns, length, and data (text) or base64.",
+    .doc =
+        "Prints the next entries of a topic and moves the group's cursor past them. Without -n, it consumes all "
+        "entries. The exit code is 1 if there are none.\v"
+        "If writing the output fails, the entries that were not written are given back.\n"
+        "With --exec or --ack=manual, an entry that is not acknowledged is delivered again, also after a kill. "
+        "While the log is mounted, several workers of one group share the entries.\n"
+        "A job finds WALRUS_ENTRY_TOPIC, WALRUS_ENTRY_SEQUENCE, WALRUS_ENTRY_DELIVERY (1, 2, ... across workers) and "
+        "WALRUS_ENTRY_ATTEMPT (1, 2, ... within one delivery) in its environment. The worker ends all processes of "
+        "a job before it gives the entry back.\n"
+        "--job-timeout, --max-deliveries and --dead-letter default to the settings of `walrus group config`.\n"
+        "--json: one object per entry: sequence, offset, time_ns, length, and data (text) or base64.",
     .options = consume_options,
     .run = run_consume,
 };
@@ -520,20 +576,20 @@ static int run_peek(struct cli *cli, int argc, char **argv)
 }
 
 static const struct argp_option peek_options[] = {
-    COUNT_OPTION("N entries at most"), FORMAT_OPTION('f'), SKIP_DAMAGE_OPTION, GROUP_OPTION, {0},
+    COUNT_OPTION("print at most N entries"), FORMAT_OPTION('f'), SKIP_DAMAGE_OPTION, GROUP_OPTION, {0},
 };
 
 const struct command cmd_peek = {
     .name = "peek",
-    .summary = "the next entries of a group, which stays where it is",
+    .summary = "print a group's next entries without consuming them",
     .parse = parse,
     .arguments = "TOPIC",
     .arguments_min = 1,
     .arguments_max = 1,
-    .doc = "Shows the next entries of a group, all there are unless -n says less, and leaves its cursor where it "
-           "is. Exit code 1 when there are none.\v"
-           "What others of the group have taken and not acknowledged is not the next entry; behind that one it is "
-           "shown.\n"
+    .doc = "Prints the entries that a group would get next, without moving its cursor. The exit code is 1 if there are "
+           "none.\v"
+           "The output starts at the first entry that no consumer holds. Later entries are printed even if they are "
+           "held or acknowledged.\n"
            "--json: one object per entry: sequence, offset, time_ns, length, and data (text) or base64.",
     .options = peek_options,
     .run = run_peek,

@@ -1,15 +1,17 @@
-/* walrus group ls|create|config|rm|describe - consumer groups: names in the log with a cursor on each topic they use.
- */
+/* walrus group ls|create|config|rm - consumer groups: names in the log with a cursor on each topic they use. */
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
+#include <utlist.h>
+
 #include "service/text/words.h"
 #include "tools/cli/cli.h"
 #include "tools/cli/output.h"
 #include "tools/cli/shared_options.h"
+#include "tools/queue/queue_options.h"
 
 struct groups {
     struct cli *cli;
@@ -18,34 +20,45 @@ struct groups {
     bool has_consistency;
     bool inherits; /* --consistency log */
     struct walrus_consistency consistency;
+    struct queue_options queue;
 };
 
-#define CONSISTENCY_HELP "strict, at-least-once:N, or log: as the log"
+static const struct argp_option group_options[] = {
+    CONSISTENCY_OPTION("strict, at-least-once:N, or log to follow the log's setting (the default for a new group)"),
+    {"job-timeout", KEY_JOB_TIMEOUT, "TIME", 0,
+     "a consumer loses an entry that it has not acknowledged within TIME; none turns this off", 0},
+    {"max-deliveries", KEY_MAX_DELIVERIES, "N", 0,
+     "move an entry to the dead-letter topic after N deliveries without an acknowledgement; none turns this off", 0},
+    {"dead-letter", KEY_DEAD_LETTER, "TOPIC", 0, "the dead-letter topic; an empty name removes it and the limit", 0},
+    {0},
+};
 
 static error_t parse(int key, char *argument, struct argp_state *state)
 {
     struct groups *groups = state->input;
 
     if (key != CLI_KEY_CONSISTENCY)
-        return ARGP_ERR_UNKNOWN;
+        return queue_options_parse(key, argument, state, &groups->queue);
     groups->has_consistency = true;
-    groups->inherits = strcmp(argument, "log") == 0;
+    groups->inherits = word_is(argument, strlen(argument), "log");
     if (!groups->inherits)
         shared_parse_consistency(argument, state, &groups->consistency);
     return 0;
 }
 
-static json_t *group_json(const struct walrus_group_info *group)
+static json_t *group_json(const struct walrus_group_info *group, const struct walrus_queue_settings *queue)
 {
     char consistency[TIME_TEXT_MAX];
 
-    return json_pack("{s:o, s:o, s:s, s:b, s:o}", "group", json_name(group->name), "id", json_u64(group->id),
-                     "consistency", walrus_consistency_text(&group->consistency, consistency), "consistency_inherited",
-                     (int)group->consistency_inherited, "created_ns",
-                     group->created_ns == 0 ? json_null() : json_u64(group->created_ns));
+    return json_pack("{s:o, s:o, s:s, s:b, s:o, s:o, s:o, s:o}", "group", json_name(group->name), "id",
+                     json_u64(group->id), "consistency", walrus_consistency_text(&group->consistency, consistency),
+                     "consistency_inherited", (int)group->consistency_inherited, "created_ns",
+                     group->created_ns == 0 ? json_null() : json_u64(group->created_ns), "job_timeout_ms",
+                     json_u64(queue->job_timeout_ms), "max_deliveries", json_u64(queue->max_deliveries), "dead_letter",
+                     queue->dead_letter[0] == '\0' ? json_null() : json_name(queue->dead_letter));
 }
 
-/* Goes on after one that fails. */
+/* If one cannot be deleted, the others still are. */
 static int for_each(struct service *log, void *args)
 {
     struct groups *groups = args;
@@ -62,25 +75,96 @@ static int for_each(struct service *log, void *args)
 
 /* ---- ls ---------------------------------------------------------------------------------------------------------- */
 
-static int ls_group(const struct walrus_group_info *group, void *context)
-{
-    const struct cli *cli = context;
-    char consistency[TIME_TEXT_MAX];
+struct listing {
+    const struct cli *cli;
+    struct service *log;
+    struct listed_group {
+        struct listed_group *prev, *next;
+        struct walrus_group_info info;
+        char name[];
+    } * groups;
+    bool out_of_memory;
+};
 
-    if (cli->json)
-        out_json(&std_out, group_json(group));
+/* A remote service takes no request from inside a visitor, so the settings are read afterwards. */
+static int collect_group(const struct walrus_group_info *info, void *context)
+{
+    struct listing *listing = context;
+    struct listed_group *group = malloc(sizeof(*group) + strlen(info->name) + 1);
+
+    listing->out_of_memory = group == NULL;
+    if (group == NULL)
+        return 1;
+    group->info = *info;
+    group->info.name = strcpy(group->name, info->name);
+    DL_APPEND(listing->groups, group);
+    return 0;
+}
+
+/* Exactly, in the largest unit that fits. */
+static void print_timeout(uint32_t ms)
+{
+    static const struct {
+        uint32_t ms;
+        const char *name;
+    } units[] = {{3600000, "h"}, {60000, "m"}, {1000, "s"}, {1, "ms"}};
+    size_t i = 0;
+
+    while (ms % units[i].ms != 0)
+        i++;
+    out_printf(&std_out, " job-timeout=%" PRIu32 "%s", ms / units[i].ms, units[i].name);
+}
+
+static void print_group(const struct walrus_group_info *group, const struct walrus_queue_settings *queue)
+{
+    char text[TIME_TEXT_MAX];
+
+    out_printf(&std_out, "%-24s %s%s", group->name, walrus_consistency_text(&group->consistency, text),
+               group->consistency_inherited ? " (log)" : "");
+    if (queue->job_timeout_ms > 0)
+        print_timeout(queue->job_timeout_ms);
+    if (queue->max_deliveries > 0)
+        out_printf(&std_out, " max-deliveries=%" PRIu32, queue->max_deliveries);
+    if (queue->dead_letter[0] != '\0')
+        out_printf(&std_out, " dead-letter=%s", queue->dead_letter);
+    out_text(&std_out, "\n");
+}
+
+static enum walrus_code ls_group(const struct listing *listing, const struct walrus_group_info *group,
+                                 struct walrus_error *error)
+{
+    struct walrus_queue_settings queue;
+    enum walrus_code code = service_group_get_queue(listing->log, group->name, &queue, error);
+
+    /* An old daemon has no such settings, and the group may have been deleted meanwhile. */
+    if (code == WALRUS_E_VERSION || code == WALRUS_E_NOT_FOUND)
+        queue = (struct walrus_queue_settings){0};
+    else if (code != WALRUS_OK)
+        return code;
+    if (listing->cli->json)
+        out_json(&std_out, group_json(group, &queue));
     else
-        out_printf(&std_out, "%-24s %s%s\n", group->name, walrus_consistency_text(&group->consistency, consistency),
-                   group->consistency_inherited ? " (log)" : "");
-    return std_out.error != 0;
+        print_group(group, &queue);
+    return WALRUS_OK;
 }
 
 static int list(struct service *log, void *args)
 {
-    const struct cli *cli = args;
+    struct listing listing = {.cli = args, .log = log};
     struct walrus_error error = {0};
+    enum walrus_code code = service_group_list(log, collect_group, &listing, &error);
 
-    return service_group_list(log, ls_group, args, &error) == WALRUS_OK ? CLI_OK : cli_fail(cli, &error, NULL);
+    if (code == WALRUS_OK && listing.out_of_memory)
+        code = service_fail_memory(&error, "list the groups");
+    while (listing.groups != NULL) {
+        struct listed_group *group = listing.groups;
+
+        if (code == WALRUS_OK && std_out.error == 0)
+            code = ls_group(&listing, &group->info, &error);
+        listing.groups = group->next;
+        free(group);
+    }
+    return code == WALRUS_OK ? CLI_OK : cli_fail(listing.cli, &error, NULL);
 }
 
 static int run_group_ls(struct cli *cli, int argc, char **argv)
@@ -92,18 +176,43 @@ static int run_group_ls(struct cli *cli, int argc, char **argv)
 const struct command cmd_group_ls = {
     .name = "group ls",
     .summary = "list consumer groups",
-    .doc = "Lists the consumer groups of a log with their read consistency.\v"
-           "--json: one object per group: group, id, consistency, consistency_inherited, created_ns.",
+    .doc = "Lists the consumer groups of a log with their settings.\v"
+           "--json: one object per group: group, id, consistency, consistency_inherited, created_ns, job_timeout_ms, "
+           "max_deliveries, dead_letter.",
     .run = run_group_ls,
 };
 
 /* ---- create, config, rm ------------------------------------------------------------------------------------------ */
 
+/* Works out the queue settings before anything is changed. For a new group (`existing` is NULL), the request only
+ * checks that the daemon supports them. */
+static enum walrus_code plan_queue(const struct groups *groups, struct service *log, const char *existing,
+                                   struct walrus_queue_settings *queue, struct walrus_error *error)
+{
+    if (!queue_options_any(&groups->queue))
+        return WALRUS_OK;
+    enum walrus_code code = service_group_get_queue(log, existing != NULL ? existing : "default", queue, error);
+    if (code != WALRUS_OK)
+        return code;
+    if (existing == NULL)
+        *queue = (struct walrus_queue_settings){0};
+    queue_options_apply(&groups->queue, queue);
+    if (queue->max_deliveries > 0 && queue->dead_letter[0] == '\0')
+        return service_fail(error, WALRUS_E_INVALID, EINVAL,
+                            "--max-deliveries needs a dead-letter topic; add --dead-letter TOPIC");
+    return WALRUS_OK;
+}
+
 static enum walrus_code create(struct groups *groups, struct service *log, const char *name, struct walrus_error *error)
 {
     const struct walrus_consistency *own = groups->has_consistency && !groups->inherits ? &groups->consistency : NULL;
-    enum walrus_code code = service_group_create(log, name, own, error);
+    struct walrus_queue_settings queue;
+    enum walrus_code code = plan_queue(groups, log, NULL, &queue, error);
 
+    if (code == WALRUS_OK)
+        code = service_group_create(log, name, own, error);
+    if (code == WALRUS_OK && queue_options_any(&groups->queue))
+        code = service_group_set_queue(log, name, &queue, error);
     if (code == WALRUS_OK && groups->cli->json)
         out_json(&std_out, json_pack("{s:o, s:b}", "group", json_name(name), "created", 1));
     return code;
@@ -117,27 +226,30 @@ static int run_group_create(struct cli *cli, int argc, char **argv)
     return cli_on_log(cli, true, for_each, &groups);
 }
 
-static const struct argp_option group_create_options[] = {CONSISTENCY_OPTION(CONSISTENCY_HELP " (default)"), {0}};
-
 const struct command cmd_group_create = {
     .name = "group create",
-    .summary = "make consumer groups",
+    .summary = "create consumer groups",
     .parse = parse,
     .arguments = "GROUP...",
     .arguments_min = 1,
     .arguments_max = COMMAND_ARGUMENTS_ANY,
-    .doc = "Makes consumer groups. One that exists is an error. A group starts at the first entry of each topic that "
-           "it uses; `cursor set` moves it.\v"
+    .doc = "Creates consumer groups. It is an error if one exists. A group starts at the first retained entry of each "
+           "topic; `walrus cursor set` moves it.\v"
            "--json: one object per group: group, created (true).",
-    .options = group_create_options,
+    .options = group_options,
     .run = run_group_create,
 };
 
 static enum walrus_code config(struct groups *groups, struct service *log, const char *name, struct walrus_error *error)
 {
-    if (!groups->has_consistency)
-        return WALRUS_OK;
-    return service_group_configure(log, name, groups->inherits ? NULL : &groups->consistency, error);
+    struct walrus_queue_settings queue;
+    enum walrus_code code = plan_queue(groups, log, name, &queue, error);
+
+    if (code == WALRUS_OK && groups->has_consistency)
+        code = service_group_configure(log, name, groups->inherits ? NULL : &groups->consistency, error);
+    if (code == WALRUS_OK && queue_options_any(&groups->queue))
+        code = service_group_set_queue(log, name, &queue, error);
+    return code;
 }
 
 static int run_group_config(struct cli *cli, int argc, char **argv)
@@ -148,17 +260,18 @@ static int run_group_config(struct cli *cli, int argc, char **argv)
     return cli_on_log(cli, false, for_each, &groups);
 }
 
-static const struct argp_option group_config_options[] = {CONSISTENCY_OPTION(CONSISTENCY_HELP), {0}};
-
 const struct command cmd_group_config = {
     .name = "group config",
-    .summary = "change the read consistency of groups",
+    .summary = "change the settings of groups",
     .parse = parse,
     .arguments = "GROUP...",
     .arguments_min = 1,
     .arguments_max = COMMAND_ARGUMENTS_ANY,
-    .doc = "Changes the read consistency of groups; `group ls` shows it.\v--json: nothing is printed.",
-    .options = group_config_options,
+    .doc = "Changes the given settings of groups and keeps the others. `walrus group ls` shows them.\v"
+           "The job timeout, the delivery limit and the dead-letter topic apply to consumers that acknowledge: "
+           "`walrus consume` with --exec or --ack=manual, and .consume/TOPIC opened for reading and writing.\n"
+           "--json: nothing is printed.",
+    .options = group_options,
     .run = run_group_config,
 };
 

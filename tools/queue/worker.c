@@ -6,125 +6,119 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mman.h>
 #include <unistd.h>
 
 #include "tools/cli/child.h"
 
 #define BACKOFF_MOST_NS ((uint64_t)60 * 1000000000u)
 
-enum attempt {
-    ATTEMPT_DONE,
-    ATTEMPT_FAILED,
-    ATTEMPT_IMPOSSIBLE, /* the reason has been printed, and *status set */
-};
-
-static void set_environment(const char *topic, uint64_t sequence, uint64_t attempt)
+static void set_number(const char *name, uint64_t value)
 {
     char number[24];
 
-    setenv("WALRUS_ENTRY_TOPIC", topic, 1);
-    snprintf(number, sizeof(number), "%" PRIu64, sequence);
-    setenv("WALRUS_ENTRY_SEQUENCE", number, 1);
-    snprintf(number, sizeof(number), "%" PRIu64, attempt);
-    setenv("WALRUS_ENTRY_ATTEMPT", number, 1);
+    snprintf(number, sizeof(number), "%" PRIu64, value);
+    setenv(name, number, 1);
 }
 
-static enum attempt run_once(const struct worker *worker, const struct entry_printer *printer,
-                             const struct walrus_entry *entry, char end[CHILD_END_MAX], int *status)
+static void set_environment(const struct holder *holder, const char *topic, uint64_t sequence)
 {
-    static struct out pipe_out;
-    char *arguments[] = {"/bin/sh", "-c", (char *)worker->command, NULL};
-    int wait_status;
-    int input;
-    pid_t child;
-    int failed = child_start(arguments, STDIN_FILENO, &child, &input);
+    uint32_t deliveries = holder_deliveries(holder, sequence);
 
-    if (failed != 0) {
-        *status = cli_error(worker->cli, CLI_UNAVAILABLE, "running sh: %s", strerror(failed));
-        return ATTEMPT_IMPOSSIBLE;
-    }
-    out_init(&pipe_out, input);
-    print_entry(&pipe_out, printer, entry);
-    out_flush(&pipe_out);
-    close(input);
-    wait_status = child_wait(child);
-    child_end_text(wait_status, end);
-    if (pipe_out.error != 0 && pipe_out.error != EPIPE && cli_stop_signal() == 0) {
-        *status = cli_error(worker->cli, CLI_IO, "handing entry %" PRIu64 " to the command: %s; it was given back",
-                            entry->sequence, strerror(pipe_out.error));
-        return ATTEMPT_IMPOSSIBLE;
-    }
-    return child_succeeded(wait_status) && (pipe_out.error == 0 || pipe_out.error == EPIPE) ? ATTEMPT_DONE
-                                                                                            : ATTEMPT_FAILED;
+    setenv("WALRUS_ENTRY_TOPIC", topic, 1);
+    set_number("WALRUS_ENTRY_SEQUENCE", sequence);
+    if (deliveries > 0)
+        set_number("WALRUS_ENTRY_DELIVERY", deliveries);
+    else
+        unsetenv("WALRUS_ENTRY_DELIVERY");
 }
 
-/* False when we are told to stop. */
-static bool back_off(uint64_t wait_ns)
+/* The input is a file in memory. With a pipe, a job that does not read would block the worker, and a worker that dies
+ * would leave the job half an entry. Returns 0 or an errno. */
+static int run_once(struct worker *worker, const struct cli *cli, const struct entry_printer *printer,
+                    const struct walrus_entry *entry, struct job_result *result)
+{
+    static struct out input;
+    int fd = memfd_create("walrus-entry", MFD_CLOEXEC);
+    int failure;
+
+    if (fd < 0)
+        return errno;
+    out_init(&input, fd);
+    print_entry(&input, printer, entry);
+    if (!out_flush(&input))
+        failure = input.error;
+    else if (lseek(fd, 0, SEEK_SET) != 0)
+        failure = errno;
+    else
+        failure = job_run(cli, &worker->guard, worker->command, fd, &worker->limits, result);
+    close(fd);
+    return failure;
+}
+
+static void explain(struct worker *worker, const struct job_result *result)
+{
+    char text[CHILD_END_MAX];
+
+    if (result->timed_out)
+        snprintf(worker->why, sizeof(worker->why), "the command did not finish within %s (--job-timeout)",
+                 duration_text(worker->limits.timeout_ns, text));
+    else
+        snprintf(worker->why, sizeof(worker->why), "the command %s", child_end_text(result->wait_status, text));
+}
+
+/* A stop signal ends the pause. */
+static void back_off(uint64_t wait_ns)
 {
     uint64_t until_ns = cli_clock_ns() + wait_ns;
     uint64_t now_ns;
 
     while (cli_stop_signal() == 0 && (now_ns = cli_clock_ns()) < until_ns)
         poll(NULL, 0, (int)((until_ns - now_ns) / 1000000u) + 1);
-    return cli_stop_signal() == 0;
 }
 
-/* Whoever reads the dead letters finds the payload as it was, so that it can be produced again. */
-static enum verdict bury(struct worker *worker, const struct entry_printer *printer, const struct walrus_entry *entry,
-                         const char *end, int *status)
-{
-    const struct walrus_topic_settings settings = {.attributes = cli_new_attributes(), .framing = printer->framing};
-    struct walrus_receipt receipt;
-    struct walrus_error error = {0};
-
-    if (worker->dead_topic == NULL) {
-        *status = cli_open_topic(worker->cli, worker->log, worker->dead_letter, WALRUS_CREATE | WALRUS_CREATE_PARENTS,
-                                 &settings, &worker->dead_topic);
-        if (*status != CLI_OK)
-            return VERDICT_GIVE_BACK_AND_END;
-    }
-    if (service_append(worker->dead_topic, entry->data, entry->length, WALRUS_DURABLE, &receipt, &error) != WALRUS_OK) {
-        *status = cli_fail(worker->cli, &error, NULL);
-        return VERDICT_GIVE_BACK_AND_END;
-    }
-    cli_note(worker->cli, "entry %" PRIu64 ": the command %s; it is entry %" PRIu64 " of '%s' now", entry->sequence,
-             end, receipt.sequence, worker->dead_letter);
-    return VERDICT_ACKNOWLEDGE;
-}
-
-enum verdict worker_run(struct worker *worker, const struct entry_printer *printer, const struct walrus_entry *entry,
-                        int *status)
+enum outcome worker_run(struct worker *worker, const struct holder *holder, const struct entry_printer *printer,
+                        const struct walrus_entry *entry, int *status)
 {
     uint64_t wait_ns = worker->backoff_ns;
-    char end[CHILD_END_MAX];
+    struct job_result result = {0};
     char wait[NUMBER_TEXT_MAX];
 
+    worker->limits.timeout_ns = (uint64_t)holder->rules.job_timeout_ms * 1000000u;
+    set_environment(holder, printer->topic, entry->sequence);
     for (uint64_t attempt = 1;; attempt++) {
-        enum attempt outcome;
-
-        set_environment(printer->topic, entry->sequence, attempt);
-        outcome = run_once(worker, printer, entry, end, status);
-        if (outcome == ATTEMPT_DONE)
-            return VERDICT_ACKNOWLEDGE;
-        if (outcome == ATTEMPT_IMPOSSIBLE)
-            return VERDICT_GIVE_BACK_AND_END;
-        if (cli_stop_signal() != 0 || attempt > worker->retries)
+        if (cli_stop_signal() != 0) {
+            snprintf(worker->why, sizeof(worker->why), "the worker was stopped");
+            return OUTCOME_INTERRUPTED;
+        }
+        set_number("WALRUS_ENTRY_ATTEMPT", attempt);
+        int failure = run_once(worker, holder->cli, printer, entry, &result);
+        if (failure != 0) {
+            snprintf(worker->why, sizeof(worker->why), "cannot start the command: %s", strerror(failure));
+            *status = CLI_UNAVAILABLE;
+            return OUTCOME_INTERRUPTED;
+        }
+        if (!result.timed_out && child_succeeded(result.wait_status))
+            return OUTCOME_DONE;
+        explain(worker, &result);
+        if (cli_stop_signal() != 0)
+            return result.stopped ? OUTCOME_INTERRUPTED : OUTCOME_ABANDONED;
+        if (attempt > worker->retries)
             break;
-        cli_note(worker->cli, "entry %" PRIu64 ": the command %s; again in %s (%" PRIu64 " of %" PRIu64 " retries)",
-                 entry->sequence, end, duration_text(wait_ns, wait), attempt, worker->retries);
-        if (!back_off(wait_ns))
-            break;
+        cli_note(holder->cli, "entry %" PRIu64 ": %s; retry %" PRIu64 " of %" PRIu64 " in %s", entry->sequence,
+                 worker->why, attempt, worker->retries, duration_text(wait_ns, wait));
+        back_off(wait_ns);
         wait_ns = wait_ns * 2 < BACKOFF_MOST_NS ? wait_ns * 2 : BACKOFF_MOST_NS;
     }
-    if (cli_stop_signal() == 0 && worker->dead_letter != NULL)
-        return bury(worker, printer, entry, end, status);
-    *status = cli_error(worker->cli, CLI_UNAVAILABLE, "entry %" PRIu64 " was given back: the command %s",
-                        entry->sequence, end);
-    return VERDICT_GIVE_BACK_AND_END;
+    if (holder->rules.max_deliveries > 0)
+        return OUTCOME_FAILED;
+    if (holder->rules.dead_letter[0] != '\0')
+        return OUTCOME_DEAD;
+    *status = CLI_UNAVAILABLE;
+    return OUTCOME_ABANDONED;
 }
 
 void worker_end(struct worker *worker)
 {
-    service_topic_close(worker->dead_topic);
-    worker->dead_topic = NULL;
+    job_guard_stop(&worker->guard);
 }

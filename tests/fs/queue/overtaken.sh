@@ -59,7 +59,7 @@ def large(topic, overtaken):
         return f'cat holds {peak_kib} KiB'
     if not overtaken and (process.returncode != 0 or shown != b''.join(entries)):
         return f'cat of a large entry: exit code {process.returncode}, {len(shown)} bytes, {said}'
-    if overtaken and (process.returncode != 66 or b'entry 1 was freed while it was shown' not in said):
+    if overtaken and (process.returncode != 66 or b'entry 1 was removed while it was being printed' not in said):
         return f'cat, overtaken in a large entry: exit code {process.returncode}, {said}'
 
 findings = [command('a', 'cat', 30000), command('b', 'cat -o 0:28000', 28000), command('c', 'cat -o 0:20000', 20000),

@@ -59,14 +59,14 @@ until_true four_jobs
 rm "$MNT/jobs" # ends the other workers, too
 wait $worker
 expect "went on" "124 1 1 2 3" "$? $(xargs <moved)"
-grep -q "entry 0 was not ours any more" message || fail "said: $(cat message)"
+grep -q "entry 0 is no longer held by this consumer" message || fail "said: $(cat message)"
 
 # --- what could not be passed on is not given back once the group was moved past it ---
 # The first entries that are taken are more than a pipe holds, so some of them are still unwritten whenever the group is moved.
 seq -f %01000g 3000 >>"$MNT/skipped"
 { "$WALRUS" consume skipped 2>message; echo $? >code; } | { head -c 1 >got; "$WALRUS" cursor set skipped end >/dev/null; }
 expect "moved for good" "3000 141" "$("$WALRUS" cursor get skipped) $(cat code)"
-grep -q "was not ours any more" message || fail "said: $(cat message)"
+grep -q "was not given back: the cursor of group 'default' was moved" message || fail "said: $(cat message)"
 
 # --- the topic is deleted: whoever waits for more of it learns that ---
 for command in "consume --follow" "tail -f"; do

@@ -18,7 +18,7 @@ offers() {
 
 # ---- commands
 offers "tail,top,topic,trim," t
-offers "config,create,info,ls,rm," topic ""
+offers "config,create,info,ls,purge,restore,rm," topic ""
 offers "ls," group l
 offers "batch,bench," -D "$tmp/none" b
 offers "describe," help group d
@@ -129,7 +129,7 @@ if command -v fish >/dev/null; then
         [ "$got" = "$1" ] || fail "fish: '$2' offers $got"
     }
     fish_offers "tail,top,topic,trim," "walrus t"
-    fish_offers "config,create,info,ls,rm," "walrus topic "
+    fish_offers "config,create,info,ls,purge,restore,rm," "walrus topic "
     fish_offers "logs/,order book,orders," "walrus cat "
     fish_offers "logs/nginx,logs/sshd," "walrus cat logs/"
     fish_offers "billing," "walrus consume -g billi"

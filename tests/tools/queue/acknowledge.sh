@@ -27,6 +27,11 @@ printf '2\n2\n2\n' >"$tmp/wanted"
 out_is "$tmp/wanted"
 expect 1 "$WALRUS" consume --ack=manual words <<<ack
 [ ! -s "$tmp/out" ] || fail "something after the end"
+for typed in 'ack' 'ACK\r\n' '\xef\xbb\xbfack\n' '\n\n  Ack \r' 'nack\r\n\r\nack'; do
+    expect 0 "$WALRUS" cursor set words start
+    printf '%b' "$typed" | expect 0 "$WALRUS" consume --ack=Manual -g @default words
+    next_is 1 words
+done
 new other
 expect 65 "$WALRUS" consume --ack=manual other <<<$'ack\nperhaps\nack'
 err_has "'perhaps'"
@@ -58,14 +63,14 @@ printf 'one\ntwo\nthree\n' | cmp - "$tmp/got" || fail "what the commands got"
 expect 1 "$WALRUS" consume --exec true command
 new fails
 expect 69 "$WALRUS" consume --exec '! grep -q two' fails
-err_has "entry 1 was given back: the command ended with code 1"
+err_has "entry 1 was given back: the command exited with code 1"
 next_is 1 fails
 expect 0 "$WALRUS" consume --exec 'read -r x; echo "$x" | tr a-z A-Z' -n 1 fails # reads, writes
 printf 'TWO\n' >"$tmp/wanted"
 out_is "$tmp/wanted"
 next_is 2 fails
 expect 69 "$WALRUS" consume --exec 'kill -9 $$' fails
-err_has "ended by signal 9"
+err_has "killed by signal 9"
 expect 0 "$WALRUS" consume --ack=manual --exec "cat >'$tmp/got'" -f '%o:%s' fails
 [ "$(cat "$tmp/got")" = 2:three ] || fail "-f with --exec: $(cat "$tmp/got")"
 seq 100000 | expect 0 "$WALRUS" produce --whole-file large

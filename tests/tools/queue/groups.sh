@@ -200,7 +200,7 @@ expect 64 "$WALRUS" topic config events --framing nul
 expect 64 "$WALRUS" topic config events --retention sometimes
 expect 0 "$WALRUS" topic config events sync=log retention=bytes:1G # as it prints them
 expect 64 "$WALRUS" topic config events syn=each
-err_has "'syn=each' is no setting"
+err_has "invalid setting 'syn=each'"
 expect 0 "$WALRUS" topic config events
 printf 'sync=every:200ms (log)\nretention=bytes:1073741824\nframing=line\n' >"$tmp/wanted"
 out_is "$tmp/wanted"

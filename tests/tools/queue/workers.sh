@@ -14,19 +14,19 @@ new tries
 expect 0 "$WALRUS" consume --exec "echo \$WALRUS_ENTRY_TOPIC \$WALRUS_ENTRY_SEQUENCE \$WALRUS_ENTRY_ATTEMPT >>'$tmp/attempts'
     [ \$WALRUS_ENTRY_SEQUENCE != 1 ] || [ \$WALRUS_ENTRY_ATTEMPT = 3 ]" --retries 2 --backoff 10ms tries
 printf 'tries %s\n' '0 1' '1 1' '1 2' '1 3' '2 1' | cmp - "$tmp/attempts" || fail "attempts: $(cat "$tmp/attempts")"
-err_has "entry 1: the command ended with code 1; again in 10ms (1 of 2 retries)"
-err_has "again in 20ms (2 of 2 retries)"
+err_has "entry 1: the command exited with code 1; retry 1 of 2 in 10ms"
+err_has "retry 2 of 2 in 20ms"
 [ -z "$(left tries)" ] || fail "left: $(left tries)"
 
 # ---- after the last retry it is given back
 new fails
 expect 69 "$WALRUS" consume --exec '! grep -q two' --retries 1 --backoff 1ms fails
-err_has "entry 1 was given back: the command ended with code 1"
+err_has "entry 1 was given back: the command exited with code 1"
 [ "$(left fails)" = "two three " ] || fail "left: $(left fails)"
 
 # ---- or goes to the dead letters, as it was, and durably; the others go on
 expect 0 "$WALRUS" consume --exec '! grep -q two' --retries 1 --backoff 1ms --dead-letter ns/dead fails
-err_has "it is entry 0 of 'ns/dead' now"
+err_has "entry 1 was moved to 'ns/dead': the command exited with code 1"
 [ -z "$(left fails)" ] || fail "left: $(left fails)"
 [ "$("$WALRUS" cat ns/dead)" = two ] || fail "the dead letter: $("$WALRUS" cat ns/dead)"
 printf 'a\nb\0c\0' | expect 0 "$WALRUS" produce -0 nul
@@ -34,7 +34,7 @@ expect 0 "$WALRUS" consume --exec false --dead-letter dead-nul nul
 "$WALRUS" cat dead-nul | cmp - <(printf 'a\nb\0c\0') || fail "dead letters of a topic of another framing"
 new all
 expect 0 "$WALRUS" consume --exec 'kill -9 $$' --dead-letter dead all
-err_has "was ended by signal 9"
+err_has "was killed by signal 9"
 [ "$("$WALRUS" cat dead | tr '\n' ' ')" = "one two three " ] || fail "three dead letters: $("$WALRUS" cat dead)"
 
 # ---- where they cannot go, the entry is given back
@@ -49,7 +49,7 @@ expect 64 "$WALRUS" consume --exec false --backoff never stays
 # ---- SIGTERM ends a pause at once, and gives the entry back
 "$WALRUS" consume --exec false --retries 5 --backoff 1h --dead-letter never stays 2>"$tmp/err" &
 consumer=$!
-until_true 10 grep -q 'again in' "$tmp/err" || fail "it does not pause"
+until_true 10 grep -q 'retry 1 of' "$tmp/err" || fail "it does not pause"
 kill -TERM "$consumer"
 wait "$consumer"
 [ $? = 143 ] || fail "not ended by SIGTERM"
@@ -60,9 +60,9 @@ expect 66 "$WALRUS" cat never
 expect 0 "$WALRUS" batch --json -- printf 'b\tone\nb\ttwo'
 json 'o == [{"batch": 1, "topic": "b", "entries": 2, "bytes": 6, "first_sequence": 0, "next_sequence": 2}]'
 expect 69 "$WALRUS" batch -- sh -c 'printf "b\tthree\n"; exit 3'
-err_has "the command ended with code 3; no entry"
+err_has "the command exited with code 3; no entry"
 expect 69 "$WALRUS" batch -- sh -c 'printf "b\tthree\n"; kill -9 $$'
-err_has "was ended by signal 9"
+err_has "was killed by signal 9"
 expect 65 "$WALRUS" batch -- printf 'b\tthree\nCOMMIT\n'
 err_has "COMMIT"
 expect 65 "$WALRUS" batch -- sh -c 'echo nonsense; yes "b	x"' # which is not waited for

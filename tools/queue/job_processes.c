@@ -1,0 +1,179 @@
+#include "tools/queue/job_processes.h"
+
+#include <dirent.h>
+#include <fcntl.h>
+#include <poll.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include <utlist.h>
+
+#define KILL_POLL_MS 5
+
+/* Fields of /proc/PID/stat, numbered as in proc(5). */
+enum { FIELD_PARENT = 4, FIELD_SESSION = 6, FIELD_THREADS = 20, FIELD_START = 22 };
+
+struct job_process {
+    struct job_process *next;
+    pid_t pid;
+    pid_t parent;
+    pid_t session;
+    unsigned long long start; /* tells this process from a later one with its pid */
+    bool running;
+};
+
+static bool read_process(pid_t pid, struct job_process *process)
+{
+    unsigned long long fields[FIELD_START + 1];
+    char text[1024];
+
+    snprintf(text, sizeof(text), "/proc/%d/stat", (int)pid);
+    int fd = open(text, O_RDONLY | O_CLOEXEC);
+    if (fd < 0)
+        return false;
+    ssize_t length = read(fd, text, sizeof(text) - 1);
+    close(fd);
+    text[length > 0 ? length : 0] = '\0';
+    char *at = strrchr(text, ')');
+    if (at == NULL || strlen(at) < 4)
+        return false;
+    char state = at[2];
+    at += 3;
+    for (int field = FIELD_PARENT; field <= FIELD_START; field++)
+        fields[field] = strtoull(at, &at, 10);
+    *process = (struct job_process){.pid = pid,
+                                    .parent = (pid_t)fields[FIELD_PARENT],
+                                    .session = (pid_t)fields[FIELD_SESSION],
+                                    .start = fields[FIELD_START],
+                                    .running = (state != 'Z' && state != 'X') || fields[FIELD_THREADS] > 1};
+    return true;
+}
+
+static bool has_mark(pid_t pid, const char *mark)
+{
+    char text[sizeof(JOB_MARK_VARIABLE) + sizeof(struct job_identity)];
+    char *variable = NULL;
+    size_t capacity = 0;
+    bool found = false;
+
+    snprintf(text, sizeof(text), "/proc/%d/environ", (int)pid);
+    FILE *environment = fopen(text, "re");
+    if (environment == NULL)
+        return false;
+    snprintf(text, sizeof(text), JOB_MARK_VARIABLE "=%s", mark);
+    while (!found && getdelim(&variable, &capacity, '\0', environment) > 0)
+        found = strcmp(variable, text) == 0;
+    free(variable);
+    fclose(environment);
+    return found;
+}
+
+static bool is_known(const struct job_processes *processes, pid_t pid)
+{
+    const struct job_process *process;
+
+    LL_SEARCH_SCALAR(processes->known, process, pid, pid);
+    return process != NULL;
+}
+
+static bool belongs(const struct job_processes *processes, const struct job_process *process)
+{
+    const struct job_identity *identity = &processes->identity;
+
+    return process->pid == identity->leader || (identity->own_session && process->session == identity->leader) ||
+           is_known(processes, process->parent) || is_known(processes, process->session) ||
+           has_mark(process->pid, identity->mark);
+}
+
+static void forget_exited(struct job_processes *processes)
+{
+    struct job_process **at = &processes->known;
+
+    while (*at != NULL) {
+        struct job_process *process = *at;
+        struct job_process now;
+
+        if (read_process(process->pid, &now) && now.running && now.start == process->start) {
+            at = &process->next;
+        } else {
+            *at = process->next;
+            free(process);
+        }
+    }
+}
+
+/* Returns whether it found a new process. */
+static bool find_more(struct job_processes *processes, DIR *proc, unsigned long long not_before)
+{
+    const struct dirent *name;
+    bool found = false;
+
+    rewinddir(proc);
+    while ((name = readdir(proc)) != NULL) {
+        pid_t pid = (pid_t)strtol(name->d_name, NULL, 10);
+        struct job_process process;
+
+        if (pid <= 0 || pid == getpid() || is_known(processes, pid) || !read_process(pid, &process) ||
+            !process.running || process.start < not_before || !belongs(processes, &process))
+            continue;
+        struct job_process *copy = malloc(sizeof(*copy));
+        if (copy != NULL) {
+            *copy = process;
+            LL_APPEND(processes->known, copy);
+            found = true;
+        }
+    }
+    return found;
+}
+
+/* Without /proc, only the leader and its process group can be reached, and a zombie looks like a running process. */
+static size_t signal_blindly(const struct job_identity *identity, int signal_number)
+{
+    if (identity->leader <= 0)
+        return 0;
+    bool reached = kill(identity->own_session ? -identity->leader : identity->leader, signal_number) == 0;
+    return reached && signal_number != SIGKILL;
+}
+
+size_t job_processes_signal(struct job_processes *processes, int signal_number)
+{
+    struct job_process self;
+    size_t count = 0;
+    char link[16] = "";
+
+    /* The /proc of another PID namespace would name other processes. */
+    if (readlink("/proc/self", link, sizeof(link) - 1) < 0 || strtol(link, NULL, 10) != getpid() ||
+        !read_process(getpid(), &self))
+        return signal_blindly(&processes->identity, signal_number);
+    DIR *proc = opendir("/proc");
+    if (proc == NULL)
+        return signal_blindly(&processes->identity, signal_number);
+    forget_exited(processes);
+    /* A child can be listed before its parent once pids have wrapped. A job that forks must not keep us here. */
+    if (find_more(processes, proc, self.start))
+        (void)find_more(processes, proc, self.start);
+    closedir(proc);
+    /* Oldest first: a shell must not see its child die and start the next command. */
+    for (const struct job_process *process = processes->known; process != NULL; process = process->next)
+        count += kill(process->pid, signal_number) == 0;
+    return count;
+}
+
+void job_processes_kill(struct job_processes *processes)
+{
+    while (job_processes_signal(processes, SIGKILL) > 0)
+        poll(NULL, 0, KILL_POLL_MS);
+}
+
+void job_processes_free(struct job_processes *processes)
+{
+    while (processes->known != NULL) {
+        struct job_process *process = processes->known;
+
+        processes->known = process->next;
+        free(process);
+    }
+}
