@@ -13,12 +13,15 @@
 #include <walrus/walrus.h>
 
 struct fs;
+struct handover;
+struct handover_record;
 struct node;
 struct open_file;
 struct request;
 
 struct consuming {
     struct consumer *consumer;     /* shared by all files of the group on this topic; constant */
+    char *group;                   /* constant */
     struct consumer_part *part;    /* the entry that leaves in pieces, if it needs an acknowledgement */
     bool delivers;                 /* the file took entries and keeps the consumer locked until it has replied */
     struct walrus_entries entries; /* the last ones that were taken */
@@ -42,6 +45,22 @@ int consuming_attach(struct fs *fs, struct open_file *file, const struct node *n
 int consuming_open(struct request *request, struct open_file *file, const struct node *node);
 void consuming_unlocking(struct open_file *file);
 void consuming_close(struct fs *fs, struct open_file *file);
+
+/* The hooks for a restart. They carry over the last entry, how much of it was returned, and the file's hold on it. */
+void consuming_save(struct open_file *file, struct handover *state);
+int consuming_restore(struct fs *fs, struct open_file *file, const struct node *node,
+                      const struct handover_record *record);
+
+/* Adds a line to .walrus/errors that the file's opener can see, also on a thread that runs no request. */
+__attribute__((format(printf, 4, 5))) void consuming_note(const struct fs *fs, const struct open_file *file,
+                                                          int error_number, const char *format, ...);
+
+/* Reports entries that retention or a trim removed before the group got them. Call it after a take. May wait. */
+void consuming_note_missed(const struct fs *fs, const struct open_file *file);
+
+/* Starts and stops noting the same for consumers outside the mount. consuming_listen() returns 0 or an errno. */
+int consuming_listen(struct fs *fs);
+void consuming_unlisten(struct fs *fs);
 
 /* Call before taking entries. Returns ENOMEM, and notes it, if the file's user is over the buffer limit; else 0. */
 int consuming_check_share(struct fs *fs, struct open_file *file);

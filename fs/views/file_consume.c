@@ -78,6 +78,7 @@ static enum walrus_code next_entries(struct request *request, struct open_file *
         if (code == WALRUS_OK && consuming->delivers) {
             nonblock_consumer_note(request, file, consuming->entries.items[0].sequence);
         }
+        consuming_note_missed(request->fs, file);
         return code;
     }
     const struct walrus_read_limits limits = {.max_bytes = request->size, .count_delimiters = true};
@@ -151,6 +152,8 @@ static int open_nonblock(struct request *request, struct open_file *file, const 
 const struct file_kind file_kind_nonblock = {
     .open_waits = true,
     .open = open_nonblock,
+    .save = consuming_save,
+    .restore = consuming_restore,
     .read = handle_nonblock_read,
     .sync = file_topic_sync,
     .unlocking = consuming_unlocking,
@@ -161,6 +164,8 @@ const struct file_kind file_kind_nonblock = {
 const struct file_kind file_kind_nonblock_peek = {
     .open_waits = true,
     .open = open_nonblock,
+    .save = consuming_save,
+    .restore = consuming_restore,
     .read = handle_nonblock_read,
     .sync = file_topic_sync,
     .unlocking = consuming_unlocking,

@@ -36,6 +36,13 @@ static int open_cursor(struct request *request, struct open_file *file, const st
     return status == 0 ? text_file_open(file, fill_cursor) : status;
 }
 
+static int restore_cursor(struct fs *fs, struct open_file *file, const struct node *node,
+                          const struct handover_record *record)
+{
+    int status = consuming_attach(fs, file, node);
+    return status == 0 ? text_file_restore(file, fill_cursor, record) : status;
+}
+
 static void close_cursor(struct fs *fs, struct open_file *file)
 {
     text_file_close(fs, file);
@@ -186,6 +193,8 @@ static bool write_cursor(struct request *request, bool may_wait)
 const struct file_kind file_kind_cursor = {
     .open_waits = true,
     .open = open_cursor,
+    .save = text_file_save,
+    .restore = restore_cursor,
     .read = text_file_read,
     .write = write_cursor,
     .sync = file_topic_sync,

@@ -36,6 +36,7 @@ static int peek_open(struct request *request, struct open_file *file, const stru
 const struct file_kind file_kind_peek = {
     .open_waits = true,
     .open = peek_open,
+    .restore = consuming_restore,
     .read = file_topic_read,
     .sync = file_topic_sync,
     .close_waits = open_file_close_waits,

@@ -3,7 +3,7 @@
  * it used (head -n1, read -r) seeks back or not, and either way takes no entry that it did not see.
  *
  * .consume opened for reading and writing takes entries without moving the durable cursor (held_entries.h): writing
- * `ack` acknowledges them, closing gives them back.
+ * `ack` acknowledges them; `nack` and closing give them back.
  *
  * The two differ in what happens when nothing is there: .drain ends; .consume waits (waiting.h), or with O_NONBLOCK
  * says EAGAIN. A topic that is deleted ends both, once its entries are read.
@@ -45,11 +45,11 @@ static bool holds_entries(const struct open_file *file)
     return file->kind == &file_kind_hold;
 }
 
-static enum walrus_code take_one(struct open_file *file, size_t size, bool may_wait, struct walrus_entries *entries,
-                                 struct walrus_error *error)
+static enum walrus_code take_one(struct fs *fs, struct open_file *file, size_t size, bool may_wait,
+                                 struct walrus_entries *entries, struct walrus_error *error)
 {
     if (holds_entries(file)) {
-        return held_entries_take(file, entries, error);
+        return held_entries_take(fs, file, entries, error);
     }
     const struct consumer_reader reader = {file, size, file->delimiter_length};
     consuming_end_delivery(file);
@@ -74,9 +74,12 @@ static int take_next(struct fs *fs, struct open_file *file, uint64_t offset, siz
         return status;
     }
     do {
-        enum walrus_code code = take_one(file, size, may_wait, next, &error);
+        enum walrus_code code = take_one(fs, file, size, may_wait, next, &error);
         if (code != WALRUS_OK) {
             return code == WALRUS_E_WOULD_BLOCK && !may_wait ? NOT_AT_HAND : fs_errno(fs, &error);
+        }
+        if (may_wait) {
+            consuming_note_missed(fs, file);
         }
         if (next->count == 0) {
             return status_at_end(file);
@@ -192,14 +195,23 @@ static struct waiting *make_waiting(struct fs *fs, struct service_topic *topic)
     return waiting_open(&fs->waitings, fs, topic, &fs->changers, serve);
 }
 
+static int join_waiting(struct open_file *file)
+{
+    file->waiting = consumer_waiting(file->consuming->consumer, make_waiting);
+    return file->waiting != NULL ? 0 : ENOMEM;
+}
+
 static int open_waiting(struct request *request, struct open_file *file, const struct node *node)
 {
     int status = consuming_open(request, file, node);
-    if (status == 0) {
-        file->waiting = consumer_waiting(file->consuming->consumer, make_waiting);
-        status = file->waiting != NULL ? 0 : ENOMEM;
-    }
-    return status;
+    return status == 0 ? join_waiting(file) : status;
+}
+
+static int restore_waiting(struct fs *fs, struct open_file *file, const struct node *node,
+                           const struct handover_record *record)
+{
+    int status = consuming_restore(fs, file, node, record);
+    return status == 0 ? join_waiting(file) : status;
 }
 
 /* An error is for the read to report. */
@@ -217,6 +229,8 @@ static bool ready(struct request *request, struct open_file *file)
 const struct file_kind file_kind_drain = {
     .open_waits = true,
     .open = consuming_open,
+    .save = consuming_save,
+    .restore = consuming_restore,
     .read = handle_read,
     .sync = file_topic_sync,
     .unlocking = consuming_unlocking,
@@ -227,6 +241,8 @@ const struct file_kind file_kind_drain = {
 const struct file_kind file_kind_take = {
     .open_waits = true,
     .open = open_waiting,
+    .save = consuming_save,
+    .restore = restore_waiting,
     .read = handle_read,
     .ready_waits = true,
     .ready = ready,
@@ -242,6 +258,19 @@ static int open_hold(struct request *request, struct open_file *file, const stru
     return status == 0 ? held_entries_open(request, file, node) : status;
 }
 
+static void save_hold(struct open_file *file, struct handover *state)
+{
+    consuming_save(file, state);
+    held_entries_save(file, state);
+}
+
+static int restore_hold(struct fs *fs, struct open_file *file, const struct node *node,
+                        const struct handover_record *record)
+{
+    int status = restore_waiting(fs, file, node, record);
+    return status == 0 ? held_entries_restore(fs, file, node, record) : status;
+}
+
 static void close_hold(struct fs *fs, struct open_file *file)
 {
     held_entries_close(file);
@@ -251,6 +280,8 @@ static void close_hold(struct fs *fs, struct open_file *file)
 const struct file_kind file_kind_hold = {
     .open_waits = true,
     .open = open_hold,
+    .save = save_hold,
+    .restore = restore_hold,
     .read = handle_read,
     .ready_waits = true,
     .ready = ready,

@@ -1,22 +1,38 @@
 #include "fs/views/held_entries.h"
 
 #include <errno.h>
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
+#include <time.h>
 
 #include "fs/state/entry_runs.h"
 #include "fs/state/fs_state.h"
 #include "fs/views/consuming.h"
+#include "fs/views/job_rules.h"
 #include "service/core/consumer.h"
+#include "service/core/handover.h"
 #include "fs/transport/request.h"
 #include "service/text/words.h"
 
 struct held_entries {
     struct service_cursor *cursor;
     struct entry_runs runs; /* in the order of taking, which is theirs but for what was given back by others */
+    uint64_t after_highest; /* no entry in `runs` has this sequence or a higher one */
+    uint64_t deadline_ms;   /* of the last entry that was taken, on the monotonic clock; 0: none */
+    bool lost_some;         /* before a restart; the next ack or nack reports it */
+    struct caller opener;
 };
 
-int held_entries_open(struct request *request, struct open_file *file, const struct node *node)
+static uint64_t monotonic_ms(void)
+{
+    struct timespec now;
+    clock_gettime(CLOCK_MONOTONIC, &now);
+    return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
+}
+
+static int open_cursor(struct fs *fs, struct open_file *file, const struct node *node)
 {
     struct walrus_error error;
     struct walrus_group_info group = {0};
@@ -28,12 +44,19 @@ int held_entries_open(struct request *request, struct open_file *file, const str
     enum walrus_code code = service_cursor_open(file->topic, node->group, NULL, &held->cursor, &error);
     /* As in consumer.c: the name must still stand for the group. */
     if (code == WALRUS_OK && node->group != NULL) {
-        code = service_group_find(request->fs->log, node->group, &group, &error);
+        code = service_group_find(fs->log, node->group, &group, &error);
     }
     if (code != WALRUS_OK) {
-        return fs_errno(request->fs, &error);
+        return fs_errno(fs, &error);
     }
     return group.id == node->group_id ? 0 : ENOENT;
+}
+
+int held_entries_open(struct request *request, struct open_file *file, const struct node *node)
+{
+    int status = open_cursor(request->fs, file, node);
+    struct held_entries *held = file->state;
+    return status == 0 ? caller_init(&held->opener, request->req) : status;
 }
 
 void held_entries_close(struct open_file *file)
@@ -45,25 +68,112 @@ void held_entries_close(struct open_file *file)
         (void)service_cursor_close(held->cursor, NULL);
         consumer_unlock(file->consuming->consumer);
         entry_runs_free(&held->runs, &file->share);
+        caller_fini(&held->opener);
         free(held);
     }
 }
 
-enum walrus_code held_entries_take(struct open_file *file, struct walrus_entries *entries, struct walrus_error *error)
+/* ---- taking ---- */
+
+static enum walrus_code read_rules(struct fs *fs, struct open_file *file, struct job_rules *rules,
+                                   struct walrus_error *error)
+{
+    const struct held_entries *held = file->state;
+    return job_rules_read(fs->log, file->consuming->group, service_topic_name(file->topic), &held->opener, rules,
+                          error);
+}
+
+static void note_moved(struct fs *fs, struct open_file *file, const struct job_rules *rules, uint64_t moved)
+{
+    if (moved > 0) {
+        consuming_note(fs, file, ECANCELED, "%s: group '%s' moved %" PRIu64 " %s to '%s' after %" PRIu32 " deliveries",
+                       service_topic_name(file->topic), file->consuming->group, moved, moved == 1 ? "entry" : "entries",
+                       rules->settings.dead_letter, rules->settings.max_deliveries);
+    }
+}
+
+/* An entry that has reached the limit is never delivered again, even if this user cannot move it. */
+static enum walrus_code check_forbidden_limit(struct fs *fs, struct open_file *file, const struct job_rules *rules,
+                                              uint64_t sequence, struct walrus_error *error)
 {
     struct held_entries *held = file->state;
-    if (!entry_runs_reserve(&held->runs, &file->share)) {
-        *error = (struct walrus_error){.code = WALRUS_E_NO_MEMORY,
-                                       .system_errno = ENOMEM,
-                                       .message = "cannot hold another unacknowledged entry: " BUDGET_REFUSAL};
-        return WALRUS_E_NO_MEMORY;
+    uint32_t deliveries = 0;
+    if (service_cursor_deliveries(held->cursor, sequence, &deliveries, error) != WALRUS_OK ||
+        deliveries <= rules->forbidden_limit) {
+        return WALRUS_OK;
     }
-    enum walrus_code code = consumer_take_held(file->consuming->consumer, file, held->cursor, entries, error);
-    if (code == WALRUS_OK && entries->count > 0) {
-        entry_runs_add(&held->runs, entries->items[0].sequence);
+    (void)service_cursor_release(held->cursor, sequence, 1, error);
+    (void)service_fail(error, WALRUS_E_INVALID, EACCES,
+                       "%s: entry %" PRIu64 " has reached the delivery limit, but uid %u may not write the dead-letter "
+                       "topic '%s'; create that topic and grant write access",
+                       service_topic_name(file->topic), sequence, (unsigned)held->opener.uid,
+                       rules->settings.dead_letter);
+    consuming_note(fs, file, EACCES, "%s", error->message);
+    return error->code;
+}
+
+static enum walrus_code take_locked(struct fs *fs, struct open_file *file, const struct job_rules *rules,
+                                    struct walrus_entries *entries, struct walrus_error *error)
+{
+    const struct walrus_read_limits one = {.max_entries = 1};
+    struct held_entries *held = file->state;
+    uint64_t moved = 0;
+    if (rules->settings.job_timeout_ms == 0 && rules->settings.max_deliveries == 0 && rules->forbidden_limit == 0) {
+        return service_cursor_take(held->cursor, &one, 0, 0, entries, error);
+    }
+    enum walrus_code code = service_cursor_take_jobs(held->cursor, &one, 0, &rules->settings, entries, &moved, error);
+    note_moved(fs, file, rules, moved);
+    if (code == WALRUS_E_NOT_TOPIC || code == WALRUS_E_NOT_NAMESPACE) {
+        consuming_note(fs, file, error->system_errno, "%s: cannot move an entry to the dead-letter topic: %s",
+                       service_topic_name(file->topic), error->message);
+    }
+    if (code == WALRUS_OK && entries->count > 0 && rules->forbidden_limit > 0) {
+        code = check_forbidden_limit(fs, file, rules, entries->items[0].sequence, error);
     }
     return code;
 }
+
+/* A file can take an entry again that it lost to the job timeout. */
+static void remember(struct held_entries *held, uint64_t sequence)
+{
+    for (size_t i = 0; sequence < held->after_highest && i < held->runs.count; i++) {
+        const struct entry_run *run = entry_runs_get(&held->runs, i);
+        if (sequence - run->first < run->count) {
+            return;
+        }
+    }
+    entry_runs_add(&held->runs, sequence);
+    if (sequence >= held->after_highest) {
+        held->after_highest = sequence + 1;
+    }
+}
+
+enum walrus_code held_entries_take(struct fs *fs, struct open_file *file, struct walrus_entries *entries,
+                                   struct walrus_error *error)
+{
+    struct held_entries *held = file->state;
+    struct job_rules rules;
+    if (!entry_runs_reserve(&held->runs, &file->share)) {
+        return service_fail(error, WALRUS_E_NO_MEMORY, ENOMEM,
+                            "cannot hold another unacknowledged entry: " BUDGET_REFUSAL);
+    }
+    enum walrus_code code = read_rules(fs, file, &rules, error);
+    if (code != WALRUS_OK) {
+        return code;
+    }
+    entries->count = 0;
+    if (consumer_lock_for(file->consuming->consumer, file)) {
+        code = take_locked(fs, file, &rules, entries, error);
+    }
+    consumer_unlock(file->consuming->consumer);
+    if (code == WALRUS_OK && entries->count > 0) {
+        remember(held, entries->items[0].sequence);
+        held->deadline_ms = rules.settings.job_timeout_ms > 0 ? monotonic_ms() + rules.settings.job_timeout_ms : 0;
+    }
+    return code;
+}
+
+/* ---- ack and nack ---- */
 
 typedef enum walrus_code settle_call(struct fs *fs, struct open_file *file, uint64_t first, uint64_t count,
                                      struct walrus_error *error);
@@ -80,8 +190,14 @@ static enum walrus_code reject(struct fs *fs, struct open_file *file, uint64_t f
                                struct walrus_error *error)
 {
     struct held_entries *held = file->state;
-    (void)fs;
-    return service_cursor_give_back(held->cursor, first, count, error);
+    struct job_rules rules;
+    uint64_t moved = 0;
+    enum walrus_code code = read_rules(fs, file, &rules, error);
+    if (code == WALRUS_OK) {
+        code = service_cursor_reject(held->cursor, first, count, &rules.settings, &moved, error);
+        note_moved(fs, file, &rules, moved);
+    }
+    return code;
 }
 
 /* Settles the entries of a run that are still held, and counts the others in *lost. */
@@ -151,13 +267,14 @@ static int take_word(struct request *request, struct open_file *file)
     if (!is_ack && !word_is(request->data, request->size, "nack")) {
         return refuse(request, EINVAL, "invalid command", "write ack or nack, one word for each write");
     }
-    if (held->runs.count == 0) {
+    if (held->runs.count == 0 && !held->lost_some) {
         return refuse(request, ENODATA, word, "no entry was read since the last ack or nack");
     }
     if (settle_all(request->fs, file, is_ack ? acknowledge : reject, &lost, &error) != WALRUS_OK) {
         return fs_errno(request->fs, &error);
     }
-    if (lost > 0) {
+    if (lost > 0 || held->lost_some) {
+        held->lost_some = false;
         return refuse(request, ERANGE, word,
                       "the cursor was moved or the job timeout passed, so this file no longer holds the entry");
     }
@@ -182,4 +299,99 @@ bool held_entries_write(struct request *request, bool may_wait)
         fuse_reply_err(request->req, status);
     }
     return true;
+}
+
+/* ---- restart ---- */
+
+/* A timeout or a moved cursor takes the older entries first, so the lost ones are at the start of the run. */
+static uint64_t count_lost(const struct held_entries *held, const struct entry_run *run)
+{
+    uint64_t low = 0;
+    uint64_t high = run->count;
+    while (low < high) {
+        uint64_t middle = low + (high - low) / 2;
+        struct walrus_error error;
+        uint32_t deliveries;
+        if (service_cursor_deliveries(held->cursor, run->first + middle, &deliveries, &error) == WALRUS_OK) {
+            high = middle;
+        } else {
+            low = middle + 1;
+        }
+    }
+    return low;
+}
+
+void held_entries_save(struct open_file *file, struct handover *state)
+{
+    const struct held_entries *held = file->state;
+    handover_put_number(state, "held_deadline_ms", held->deadline_ms);
+    handover_put_number(state, "held_lost_some", held->lost_some);
+    handover_put_number(state, "opener_gid", held->opener.gid);
+    handover_put_bytes(state, "opener_groups", held->opener.groups, (size_t)held->opener.group_count * sizeof(gid_t));
+    for (size_t i = 0; i < held->runs.count; i++) {
+        const struct entry_run *run = entry_runs_get(&held->runs, i);
+        uint64_t lost = count_lost(held, run);
+        handover_begin(state, "held_run");
+        handover_put_number(state, "first", run->first + lost);
+        handover_put_number(state, "count", run->count - lost);
+        handover_put_number(state, "lost", lost);
+    }
+}
+
+static int restore_opener(struct caller *opener, uid_t uid, const struct handover_record *record)
+{
+    size_t length = 0;
+    const void *groups = handover_bytes(record, "opener_groups", &length);
+    *opener = (struct caller){.uid = uid, .gid = (gid_t)handover_number(record, "opener_gid")};
+    if (length == 0) {
+        return 0;
+    }
+    opener->groups = malloc(length);
+    if (opener->groups == NULL) {
+        return ENOMEM;
+    }
+    memcpy(opener->groups, groups, length);
+    opener->group_count = (int)(length / sizeof(gid_t));
+    return 0;
+}
+
+static enum walrus_code claim(struct fs *fs, struct open_file *file, uint64_t first, uint64_t count,
+                              struct walrus_error *error)
+{
+    struct held_entries *held = file->state;
+    uint64_t now_ms = monotonic_ms();
+    uint64_t left_ms = held->deadline_ms > now_ms ? held->deadline_ms - now_ms : 1;
+    (void)fs;
+    enum walrus_code code =
+        service_cursor_claim(held->cursor, first, count, held->deadline_ms > 0 ? (uint32_t)left_ms : 0, error);
+    for (uint64_t i = 0; code == WALRUS_OK && i < count; i++) {
+        if (!entry_runs_reserve(&held->runs, &file->share)) {
+            return service_fail_memory(error, "restore the held entries");
+        }
+        remember(held, first + i);
+    }
+    return code;
+}
+
+int held_entries_restore(struct fs *fs, struct open_file *file, const struct node *node,
+                         const struct handover_record *record)
+{
+    struct walrus_error error;
+    int status = open_cursor(fs, file, node);
+    if (status != 0) {
+        return status;
+    }
+    struct held_entries *held = file->state;
+    uint64_t lost = handover_number(record, "held_lost_some");
+    held->deadline_ms = handover_number(record, "held_deadline_ms");
+    for (const struct handover_record *saved = handover_following(record, "held_run"); saved != NULL;
+         saved = handover_following(saved, "held_run")) {
+        struct entry_run run = {.first = handover_number(saved, "first"), .count = handover_number(saved, "count")};
+        lost += handover_number(saved, "lost");
+        if (settle_run(fs, file, &run, claim, &lost, &error) != WALRUS_OK) {
+            return fs_errno(fs, &error);
+        }
+    }
+    held->lost_some = lost > 0;
+    return restore_opener(&held->opener, file->uid, record);
 }
