@@ -2,14 +2,14 @@ walrus-completion(1)
 
 # NAME
 
-walrus-completion - completion for shells, and what this program tells of itself
+walrus-completion - shell completion, help and version
 
 # SYNOPSIS
 
 @usages@
 # DESCRIPTION
 
-What all commands have, exit codes and environment are in *walrus*(1).
+See *walrus*(1) for global options, exit codes and environment variables.
 
 @command completion@
 @command help@

@@ -2,14 +2,14 @@ walrus-consume(1)
 
 # NAME
 
-walrus-consume - take the entries of a topic, or look at them
+walrus-consume - consume or read the entries of a topic
 
 # SYNOPSIS
 
 @usages@
 # DESCRIPTION
 
-What all commands have, exit codes and environment are in *walrus*(1).
+See *walrus*(1) for global options, exit codes and environment variables.
 
 @command consume@
 @command peek@
@@ -23,6 +23,7 @@ $ walrus cat -o 2:+3 orders
 $ walrus tail -n 2 orders
 $ walrus peek -n 1 orders
 $ walrus consume -n 2 -f "%o %s\n" orders
+$ walrus consume -n 2 --exec cat --job-timeout 1m --max-deliveries 3 --dead-letter failed orders
 $ walrus consume --exec "grep -q ." --retries 3 --backoff 10ms --dead-letter failed orders
 ```
 

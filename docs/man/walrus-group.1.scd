@@ -2,14 +2,14 @@ walrus-group(1)
 
 # NAME
 
-walrus-group - consumer groups and where they stand
+walrus-group - manage consumer groups and their cursors
 
 # SYNOPSIS
 
 @usages@
 # DESCRIPTION
 
-What all commands have, exit codes and environment are in *walrus*(1).
+See *walrus*(1) for global options, exit codes and environment variables.
 
 @command group ls@
 @command group create@
@@ -24,6 +24,7 @@ What all commands have, exit codes and environment are in *walrus*(1).
 ```
 $ seq 10 | walrus produce orders
 $ walrus group create billing --consistency at-least-once:100
+$ walrus group config billing --job-timeout 5m --max-deliveries 3 --dead-letter failed
 $ walrus consume -g billing -n 4 orders
 $ walrus cursor get -g billing orders
 $ walrus cursor set -g billing orders -3
