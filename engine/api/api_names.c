@@ -182,14 +182,14 @@ enum walrus_code walrus_topic_info(struct walrus_topic *topic, struct walrus_top
     if (info->retention_inherited)
         info->settings.retention = log_retention(topic->log);
     pthread_mutex_lock(&topic->lock);
-    info->first_sequence = topic->first_sequence;
-    info->first_offset = topic->first_offset;
-    info->next_sequence = topic->visible_sequence;
-    info->next_offset = topic->visible_offset;
+    info->first_sequence = topic->first.sequence;
+    info->first_offset = topic->first.offset;
+    info->next_sequence = topic->visible.sequence;
+    info->next_offset = topic->visible.offset;
     info->durable_sequence = topic_durable_sequence_locked(topic);
-    info->appended_ns = topic->visible_ns;
-    info->block_count = topic->block_count;
-    info->block_bytes = topic->block_bytes;
+    info->appended_ns = topic->visible.time_ns;
+    info->block_count = topic->blocks.count;
+    info->block_bytes = topic->blocks.bytes;
     topic_faults_fill_locked(topic, info);
     info->gone_entries = gaps_entries_between(&topic->gaps, info->first_sequence, info->next_sequence);
     info->gone_bytes = gaps_bytes_between(&topic->gaps, info->first_offset, info->next_offset);

@@ -45,7 +45,7 @@ static enum walrus_code visit_topic(struct walrus_topic *topic, void *context, s
         due = since_ns != UNDO_HELD_NS && since_ns <= walk->horizon_ns;
     } else {
         expiry.sequence = retention_first_kept(topic, walk->now_ns, walk->horizon_ns);
-        due = expiry.sequence > atomic_load(&topic->first_sequence);
+        due = expiry.sequence > atomic_load(&topic->first.sequence);
     }
     walk->ended = due && walk->visit(&expiry, walk->context) != 0;
     return WALRUS_OK;

@@ -156,7 +156,7 @@ uint64_t learn_first(struct run *run, struct model_topic *topic)
 uint64_t first_to_stay(struct run *run, struct model_topic *topic)
 {
     pthread_mutex_lock(&topic->handle->lock);
-    uint64_t next = topic->handle->next_first_sequence;
+    uint64_t next = topic->handle->first.planned;
     pthread_mutex_unlock(&topic->handle->lock);
     uint64_t first = learn_first(run, topic);
     if (next > topic->first_high)
@@ -173,8 +173,8 @@ static bool has_too_much(const struct run *run, const struct model_topic *topic,
     struct walrus_topic *handle = topic->handle;
     bool all = limit > 0 && limit == topic->count && in_force(run, topic).mode == WALRUS_RETAIN_AGE;
     pthread_mutex_lock(&handle->lock);
-    bool too_much = (handle->block_count > 1 && handle->blocks[1]->first_sequence <= limit) ||
-                    (all && handle->first_sequence < limit);
+    bool too_much = (handle->blocks.count > 1 && handle->blocks.items[1]->first_sequence <= limit) ||
+                    (all && handle->first.sequence < limit);
     pthread_mutex_unlock(&handle->lock);
     return too_much;
 }

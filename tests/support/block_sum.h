@@ -10,9 +10,9 @@ static inline bool block_bytes_add_up(struct walrus_topic *topic)
 {
     uint64_t sum = 0;
     pthread_mutex_lock(&topic->lock);
-    for (size_t i = 0; i < topic->block_count; i++)
-        sum += topic->blocks[i]->bytes;
-    bool same = sum == topic->block_bytes;
+    for (size_t i = 0; i < topic->blocks.count; i++)
+        sum += topic->blocks.items[i]->bytes;
+    bool same = sum == topic->blocks.bytes;
     pthread_mutex_unlock(&topic->lock);
     return same;
 }

@@ -71,14 +71,15 @@ static uint64_t identity(const struct block *block)
 
 static void add_blocks_locked(struct capture *capture, struct walrus_topic *topic)
 {
-    size_t count = topic->block_count;
+    size_t count = topic->blocks.count;
     /* After a failed write the last blocks may have no entry that counts. */
-    while (!topic->tail && count > 0 && topic->blocks[count - 1]->first_sequence >= topic->next_sequence)
+    while (!topic->writer.tail && count > 0 &&
+           topic->blocks.items[count - 1]->first_sequence >= topic->writer.next_sequence)
         count--;
     for (size_t i = 0; i < count; i++) {
-        struct block *block = topic->blocks[i];
+        struct block *block = topic->blocks.items[i];
         bool last = i + 1 == count;
-        uint64_t end = block == topic->tail ? topic->tail_place : atomic_load(&block->end_place);
+        uint64_t end = block == topic->writer.tail ? topic->writer.tail_place : atomic_load(&block->end_place);
         atomic_fetch_add(&block->references, 1);
         capture->point->held[capture->point->held_count++] = (struct held_block){topic, block};
         capture->manifest.ranges[capture->manifest.range_count++] = (struct manifest_range){
@@ -86,7 +87,7 @@ static void add_blocks_locked(struct capture *capture, struct walrus_topic *topi
             .offset = block->segment_offset,
             .length = last ? max_u64(end, block->first_place) : block->bytes,
             .block = identity(block),
-            .successor = last ? 0 : identity(topic->blocks[i + 1]),
+            .successor = last ? 0 : identity(topic->blocks.items[i + 1]),
         };
     }
 }
@@ -96,13 +97,13 @@ static enum walrus_code add_topic(struct walrus_topic *topic, void *context, str
     struct capture *capture = context;
     pthread_mutex_lock(&topic->append_lock);
     pthread_mutex_lock(&topic->lock);
-    bool room = make_room(capture, topic->block_count);
+    bool room = make_room(capture, topic->blocks.count);
     if (room) {
         add_blocks_locked(capture, topic);
         topic_acquire(topic);
         capture->point->held[capture->point->held_count++] = (struct held_block){topic, NULL};
         capture->manifest.topics[capture->manifest.topic_count++] =
-            (struct manifest_topic){.id = topic->id, .next_sequence = topic->next_sequence};
+            (struct manifest_topic){.id = topic->id, .next_sequence = topic->writer.next_sequence};
     }
     pthread_mutex_unlock(&topic->lock);
     pthread_mutex_unlock(&topic->append_lock);

@@ -568,14 +568,14 @@ enum walrus_code inspection_lock(struct io *io, struct walrus_error *error)
 enum walrus_code inspection_begin(struct inspection *inspection, struct io *io, struct walrus_error *error)
 {
     *inspection = (struct inspection){.io = io};
-    struct walrus_log *log = calloc(1, sizeof(*log));
+    struct walrus_log *log = log_allocate();
     inspection->recovery = (struct recovery){.log = log, .read_only = true};
     recovery_init_windows(&inspection->recovery);
     if (!log)
         return error_set(error, WALRUS_E_NO_MEMORY, 0, "inspection: out of memory");
     log->io = io;
     segment_set_init(&log->segments, io, UINT64_MAX, &log->syncs, NULL);
-    enum walrus_code code = group_table_init(&log->groups, error);
+    enum walrus_code code = group_table_init(log_groups(log), error);
     if (code == WALRUS_OK) {
         inspection->log = log;
         return WALRUS_OK;
@@ -592,7 +592,7 @@ void inspection_end(struct inspection *inspection)
             topic_release(node->topic);
     }
     if (inspection->log) {
-        group_table_fini(&inspection->log->groups);
+        group_table_fini(log_groups(inspection->log));
         segment_set_fini(&inspection->log->segments);
     }
     free(inspection->payload);

@@ -18,7 +18,7 @@ static void apply(struct walrus_log *log, const struct acknowledged_record *reco
     struct cursor_key key = {record->topic_id, record->group_id};
     struct group_cursor *cursor = (struct group_cursor *)group_table_find_cursor(log_groups(log), key);
     if (!cursor || !atomic_load(&cursor->exists) || cursor->checkpoint.generation != record->generation ||
-        record->end > cursor->topic->next_sequence)
+        record->end > cursor->topic->writer.next_sequence)
         return;
     struct queue_record done = {.kind = QUEUE_DONE, .range = {record->first, record->end, 0}};
     if (!claims_apply(&cursor->claims, &done))

@@ -150,7 +150,7 @@ enum walrus_code cursor_fetch_locked(struct group_cursor *cursor, const struct w
             code = fetch_new(cursor, limits, entries, &run->after, error);
         }
         /* Retention may overtake the cursor at any moment. */
-    } while (code == WALRUS_E_RANGE && atomic_load(&cursor->topic->first_sequence) != cursor->settled_first);
+    } while (code == WALRUS_E_RANGE && atomic_load(&cursor->topic->first.sequence) != cursor->settled_first);
     run->fetched = code == WALRUS_OK && entries->count > 0;
     return code;
 }
@@ -267,7 +267,7 @@ static bool read_one_ahead(struct group_cursor *cursor, const struct walrus_read
 {
     if (cursor->ahead_next >= cursor->ahead.count || consistency->mode != WALRUS_AT_LEAST_ONCE ||
         cursor->claims.outstanding.root || !atomic_load_explicit(&cursor->exists, memory_order_relaxed) ||
-        atomic_load_explicit(&cursor->topic->first_sequence, memory_order_acquire) !=
+        atomic_load_explicit(&cursor->topic->first.sequence, memory_order_acquire) !=
             atomic_load_explicit(&cursor->settled_first, memory_order_relaxed))
         return false;
     const struct walrus_entry *next = &cursor->ahead.items[cursor->ahead_next];
@@ -392,7 +392,7 @@ enum walrus_code cursor_missed(struct walrus_cursor *handle, uint64_t *missed, s
 {
     struct group_cursor *cursor = handle->shared;
     /* In this order: settling counts the missed entries before it stores settled_first. */
-    if (atomic_load(&cursor->settled_first) == atomic_load(&cursor->topic->first_sequence) &&
+    if (atomic_load(&cursor->settled_first) == atomic_load(&cursor->topic->first.sequence) &&
         atomic_load(&cursor->queue.missed) == 0) {
         *missed = 0;
         return WALRUS_OK;

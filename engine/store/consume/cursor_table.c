@@ -164,7 +164,7 @@ enum walrus_code group_cursor_restore(struct walrus_topic *topic, struct group *
         return group_cursor_no_memory(topic, error);
     /* A cursor never points past durable data, so this bound only meets damage; better a repeat than a gap then. One
      * that stands before the topic's first entry stays there until it is settled, which counts what it missed. */
-    uint64_t sequence = min_u64(record->sequence, topic->next_sequence);
+    uint64_t sequence = min_u64(record->sequence, topic->writer.next_sequence);
     bool has_records = !lost && record->epoch != 0;
     if (has_records)
         cursor->checkpoint.stream =
@@ -181,7 +181,7 @@ enum walrus_code group_cursor_restore(struct walrus_topic *topic, struct group *
     group_cursor_set_exists_locked(cursor, false);
     if (lost)
         return WALRUS_OK;
-    cursor->opened_first = topic->first_sequence;
+    cursor->opened_first = topic->first.sequence;
     cursor->checkpoint.durable_offset = record->offset;
     cursor->checkpoint.checkpointed_ns = record->time_ns;
     cursor->claims.position.sequence = sequence;

@@ -73,7 +73,7 @@ enum walrus_code group_cursor_check_locked(const struct group_cursor *cursor, st
 /* What lies before the topic's beginning is handed out no more, and holds nothing back. */
 static uint64_t lowest_locked(const struct group_cursor *cursor, uint64_t first, uint64_t end)
 {
-    uint64_t begin = atomic_load_explicit(&cursor->topic->first_sequence, memory_order_acquire);
+    uint64_t begin = atomic_load_explicit(&cursor->topic->first.sequence, memory_order_acquire);
     uint64_t otherwise = cursor->claims.position.sequence;
     uint64_t lowest = outstanding_low_without(&cursor->claims.outstanding, 0, begin, otherwise);
     if (lowest >= first && lowest < end)
@@ -115,9 +115,9 @@ static struct cursor_place beginning_locked(const struct group_cursor *cursor, b
 {
     struct walrus_topic *topic = cursor->topic;
     pthread_mutex_lock(&topic->lock);
-    struct cursor_place first = {atomic_load(&topic->first_sequence), topic->first_offset};
-    if (!exists && topic->next_first_sequence > first.sequence)
-        first = (struct cursor_place){.sequence = topic->next_first_sequence};
+    struct cursor_place first = {atomic_load(&topic->first.sequence), topic->first.offset};
+    if (!exists && topic->first.planned > first.sequence)
+        first = (struct cursor_place){.sequence = topic->first.planned};
     pthread_mutex_unlock(&topic->lock);
     return first;
 }
@@ -135,7 +135,7 @@ static uint64_t overtake_locked(struct claims *claims, struct cursor_place begin
 
 void group_cursor_settle_locked(struct group_cursor *cursor)
 {
-    uint64_t first = atomic_load_explicit(&cursor->topic->first_sequence, memory_order_acquire);
+    uint64_t first = atomic_load_explicit(&cursor->topic->first.sequence, memory_order_acquire);
     bool exists = atomic_load_explicit(&cursor->exists, memory_order_relaxed);
     if (exists && first == atomic_load_explicit(&cursor->settled_first, memory_order_relaxed)) {
         pass_gap_locked(cursor);

@@ -14,7 +14,7 @@ static struct group_cursor *cursor_of(struct walrus_log *log, const struct queue
 
 static uint64_t topic_end(const struct queue_key *key, void *log)
 {
-    return cursor_of(log, key)->topic->next_sequence;
+    return cursor_of(log, key)->topic->writer.next_sequence;
 }
 
 static enum walrus_code has_copy(const struct queue_move *move, void *log, bool *found, struct walrus_error *error)

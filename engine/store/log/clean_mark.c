@@ -72,33 +72,37 @@ static void describe_locked(const struct walrus_topic *topic, struct mark_topic 
     *record = (struct mark_topic){
         .topic_id = topic->id,
         .framing = (uint8_t)topic->framing,
-        .first_sequence = topic->first_sequence,
-        .first_offset = topic->first_offset,
-        .end_sequence = topic->next_sequence,
-        .end_offset = topic->next_offset,
-        .end_ns = topic->visible_sequence == topic->next_sequence ? topic->visible_ns : topic->append_ns,
-        .next_block_index = topic->next_block_index,
+        .first_sequence = topic->first.sequence,
+        .first_offset = topic->first.offset,
+        .end_sequence = topic->writer.next_sequence,
+        .end_offset = topic->writer.next_offset,
+        .end_ns =
+            topic->visible.sequence == topic->writer.next_sequence ? topic->visible.time_ns : topic->writer.append_ns,
+        .next_block_index = topic->writer.next_block_index,
         .damaged = topic->damages > 0,
     };
     /* Where appending was given up after a failed write, the last block with entries is where they end. */
-    size_t last = topic->block_count;
-    while (!topic->tail && last > 0 && topic->blocks[last - 1]->first_sequence >= topic->next_sequence)
+    size_t last = topic->blocks.count;
+    while (!topic->writer.tail && last > 0 &&
+           topic->blocks.items[last - 1]->first_sequence >= topic->writer.next_sequence)
         last--;
-    const struct block *block = topic->tail ? topic->tail : last > 0 ? topic->blocks[last - 1] : NULL;
-    record->tail_open = topic->tail != NULL;
+    const struct block *block = topic->writer.tail ? topic->writer.tail
+                                : last > 0         ? topic->blocks.items[last - 1]
+                                                   : NULL;
+    record->tail_open = topic->writer.tail != NULL;
     if (block) {
         record->end_block_index = block->index;
-        record->end_place = topic->tail ? topic->tail_place : atomic_load(&block->end_place);
+        record->end_place = topic->writer.tail ? topic->writer.tail_place : atomic_load(&block->end_place);
     }
 }
 
 /* The place of the first block with an index above `index`. */
 static size_t block_above_locked(const struct walrus_topic *topic, uint64_t index)
 {
-    size_t low = 0, high = topic->block_count;
+    size_t low = 0, high = topic->blocks.count;
     while (low < high) {
         size_t middle = low + (high - low) / 2;
-        if (topic->blocks[middle]->index <= index)
+        if (topic->blocks.items[middle]->index <= index)
             low = middle + 1;
         else
             high = middle;
@@ -115,9 +119,9 @@ static bool add_blocks_locked(struct writer *writer, struct walrus_topic *topic,
                               uint64_t *next)
 {
     size_t i = begin ? 0 : block_above_locked(topic, *next);
-    size_t end = min_u64(topic->block_count, i + BLOCKS_A_TURN);
-    for (; i < end && topic->blocks[i]->first_sequence <= record->end_sequence; i++) {
-        const struct block *block = topic->blocks[i];
+    size_t end = min_u64(topic->blocks.count, i + BLOCKS_A_TURN);
+    for (; i < end && topic->blocks.items[i]->first_sequence <= record->end_sequence; i++) {
+        const struct block *block = topic->blocks.items[i];
         uint8_t *bytes = room(writer, MARK_BLOCK_BYTES);
         if (!bytes)
             return false;
@@ -135,7 +139,7 @@ static bool add_blocks_locked(struct writer *writer, struct walrus_topic *topic,
         record->block_count++;
         *next = block->index;
     }
-    if (i < end || i == topic->block_count)
+    if (i < end || i == topic->blocks.count)
         *next = UINT64_MAX;
     return true;
 }

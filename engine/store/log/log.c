@@ -120,7 +120,18 @@ enum walrus_code log_lock(struct io *io, bool create, uint32_t wait_ms, struct w
 
 struct walrus_log *log_allocate(void)
 {
-    return calloc(1, sizeof(struct walrus_log));
+    struct {
+        struct walrus_log log;
+        struct group_table groups;
+        struct cursor_worker cursor_worker;
+        struct read_ahead read_ahead;
+    } *whole = calloc(1, sizeof(*whole));
+    if (!whole)
+        return NULL;
+    whole->log.groups = &whole->groups;
+    whole->log.cursor_worker = &whole->cursor_worker;
+    whole->log.read_ahead = &whole->read_ahead;
+    return &whole->log;
 }
 
 static void detach_topic(struct walrus_topic *topic)
@@ -243,26 +254,27 @@ enum walrus_code log_open_replica_on(struct io *io, const struct walrus_options 
 static enum walrus_code mark_durable(struct walrus_topic *topic, void *context, struct walrus_error *error)
 {
     bool *marked = context;
-    struct block *tail = topic->tail;
-    if (!topic->appended || !tail || atomic_load(&topic->refuses) || sync_point_failed(&tail->segment->sync))
+    struct block *tail = topic->writer.tail;
+    if (!topic->writer.appended || !tail || atomic_load(&topic->refuses) || sync_point_failed(&tail->segment->sync))
         return WALRUS_OK;
     struct record_header header = {
-        .index = (uint32_t)(topic->next_sequence - tail->first_sequence),
-        .stream_offset = (uint32_t)(topic->next_offset - tail->first_offset),
+        .index = (uint32_t)(topic->writer.next_sequence - tail->first_sequence),
+        .stream_offset = (uint32_t)(topic->writer.next_offset - tail->first_offset),
         .kind = RECORD_DURABLE_MARK,
         .time_ns = clock_realtime_ns(),
     };
     uint8_t bytes[RECORD_HEADER_BYTES];
     /* The reserve at a block's end has room for one; a log opened and closed often may fill it, and then goes without.
      */
-    if (topic->tail_place + RECORD_HEADER_BYTES > tail->bytes)
+    if (topic->writer.tail_place + RECORD_HEADER_BYTES > tail->bytes)
         return WALRUS_OK;
     record_header_encode(&header, tail->seed, bytes);
-    int rc = io_full_write_bytes(tail->segment->file, bytes, sizeof(bytes), tail->segment_offset + topic->tail_place);
+    int rc =
+        io_full_write_bytes(tail->segment->file, bytes, sizeof(bytes), tail->segment_offset + topic->writer.tail_place);
     if (rc < 0)
         return error_system(error, rc, "mark the end of '%s'", topic->name);
     sync_point_note_write(&tail->segment->sync);
-    topic->tail_place += RECORD_HEADER_BYTES;
+    topic->writer.tail_place += RECORD_HEADER_BYTES;
     *marked = true;
     return WALRUS_OK;
 }

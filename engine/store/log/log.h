@@ -4,6 +4,8 @@
 #ifndef WALRUS_STORE_LOG_H
 #define WALRUS_STORE_LOG_H
 
+#include "store/consume/cursor_worker.h"
+#include "store/consume/group_table.h"
 #include "store/log/clean_mark.h"
 #include "store/retain/janitor.h"
 #include "store/state/log_state.h"

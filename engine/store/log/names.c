@@ -161,7 +161,7 @@ static enum walrus_code create_topic_locked(struct walrus_log *log, const char *
         topic_set_sync(made, settings->sync);
         made->retention = settings->retention;
     }
-    made->created_ns = made->visible_ns = made->append_ns = stamp_time_ns();
+    made->created_ns = made->visible.time_ns = made->writer.append_ns = stamp_time_ns();
     uint64_t ticket;
     code = create_locked(log, node, parent, &ticket, error);
     atomic_store(&made->catalog_ticket, ticket);
@@ -272,7 +272,7 @@ static enum walrus_code record_removal(struct walrus_log *log, const struct tabl
 static bool undo_has_room_for(struct walrus_topic *topic)
 {
     pthread_mutex_lock(&topic->lock);
-    uint64_t bytes = topic->block_bytes;
+    uint64_t bytes = topic->blocks.bytes;
     pthread_mutex_unlock(&topic->lock);
     return log_undo_is_on(topic->log) && (topic->log->is_replica || bytes <= atomic_load(&topic->log->undo.bytes_max));
 }

@@ -162,8 +162,8 @@ static enum walrus_code settle_tail(struct recovery *recovery, struct found_node
         return code;
     }
     if (tail == TAIL_OPEN) {
-        topic->tail = topic->blocks[topic->block_count - 1];
-        topic->tail_place = end->place;
+        topic->writer.tail = topic->blocks.items[topic->blocks.count - 1];
+        topic->writer.tail_place = end->place;
     } else if (tail == TAIL_TORN && !node->end.batch_uncommitted) {
         recovery_note(recovery, &recovery->log->findings.torn_tails,
                       "'%s': an unfinished tail behind entry %" PRIu64 " was dropped", topic->name, end->sequence);
@@ -173,21 +173,21 @@ static enum walrus_code settle_tail(struct recovery *recovery, struct found_node
 
 static void go_on_at(struct walrus_topic *topic, uint64_t sequence, uint64_t offset)
 {
-    topic->next_sequence = topic->visible_sequence = topic->recovered_sequence = sequence;
-    topic->next_offset = topic->visible_offset = max_u64(topic->next_offset, offset);
+    topic->writer.next_sequence = topic->visible.sequence = topic->recovered_sequence = sequence;
+    topic->writer.next_offset = topic->visible.offset = max_u64(topic->writer.next_offset, offset);
     atomic_store(&topic->durable_sequence, sequence);
-    topic->tail = NULL;
+    topic->writer.tail = NULL;
 }
 
 void recovery_raise_end(struct recovery *recovery, struct found_node *node, uint64_t sequence, uint64_t offset,
                         const char *why)
 {
     struct walrus_topic *topic = node->topic;
-    if (sequence <= topic->next_sequence)
+    if (sequence <= topic->writer.next_sequence)
         return;
     topic->damages++;
     recovery_note(recovery, &recovery->log->findings.damages, "'%s': %s %" PRIu64 ", behind its end at %" PRIu64,
-                  topic->name, why, sequence, topic->next_sequence);
+                  topic->name, why, sequence, topic->writer.next_sequence);
     go_on_at(topic, sequence, offset);
 }
 
@@ -200,7 +200,7 @@ static void take_over_gaps(struct recovery *recovery, struct found_node *node)
     struct walrus_position end = recovery_end(node);
     topic->gaps = node->gaps;
     node->gaps = (struct gap_list){0};
-    if (end.sequence > topic->next_sequence)
+    if (end.sequence > topic->writer.next_sequence)
         go_on_at(topic, end.sequence, end.offset);
     const struct entry_gap *last = &topic->gaps.items[topic->gaps.count - 1];
     recovery_raise_end(recovery, node, last->next_sequence, last->next_offset, "entries on record as gone end at");
@@ -209,34 +209,34 @@ static void take_over_gaps(struct recovery *recovery, struct found_node *node)
 /* While a topic is empty its framing may change: then the catalogue knows, and not a block that was made before. */
 static void settle_framing(struct walrus_topic *topic, uint8_t in_catalog)
 {
-    if (topic->next_sequence > 0 || topic->framing == in_catalog || in_catalog > WALRUS_FRAMING_NUL)
+    if (topic->writer.next_sequence > 0 || topic->framing == in_catalog || in_catalog > WALRUS_FRAMING_NUL)
         return;
     topic_set_framing(topic, (enum walrus_framing)in_catalog);
-    topic->tail = NULL;
+    topic->writer.tail = NULL;
 }
 
 static enum walrus_code attach_blocks(struct recovery *recovery, struct found_node *node, struct walrus_error *error)
 {
     struct walrus_topic *topic = node->topic;
     const struct topic_end *end = &node->end;
-    topic->visible_ns = topic->append_ns = end->last_ns;
+    topic->visible.time_ns = topic->writer.append_ns = end->last_ns;
     for (size_t i = 0; i < node->block_count + node->aside_count; i++) {
         const struct found_block *block = &node->blocks[i];
-        topic->next_block_index = max_u64(topic->next_block_index, block->index + 1);
-        topic->append_ns = max_u64(topic->append_ns, block->created_ns);
+        topic->writer.next_block_index = max_u64(topic->writer.next_block_index, block->index + 1);
+        topic->writer.append_ns = max_u64(topic->writer.append_ns, block->created_ns);
         if (i >= node->block_count)
             (void)recovery_release_block(recovery, block);
     }
     topic->damages = end->damages;
-    topic->first_sequence = node->begin.sequence;
-    topic->first_offset = node->begin.offset;
-    topic->next_sequence = topic->visible_sequence = end->at.sequence;
-    topic->next_offset = topic->visible_offset = end->at.offset;
-    if (topic->first_offset > topic->next_offset && topic->first_sequence <= topic->next_sequence) {
+    topic->first.sequence = node->begin.sequence;
+    topic->first.offset = node->begin.offset;
+    topic->writer.next_sequence = topic->visible.sequence = end->at.sequence;
+    topic->writer.next_offset = topic->visible.offset = end->at.offset;
+    if (topic->first.offset > topic->writer.next_offset && topic->first.sequence <= topic->writer.next_sequence) {
         /* Its checksum holds, so no disk did that; but what is read goes by a stream that has a length. */
         recovery_note(recovery, &recovery->log->findings.damages, "'%s': it is said to begin behind its end",
                       topic->name);
-        topic->first_offset = topic->next_offset;
+        topic->first.offset = topic->writer.next_offset;
     }
     topic->recovered_sequence = end->at.sequence;
     atomic_store(&topic->durable_sequence, end->at.sequence); /* true before the open returns: recovery.c, step 5 */
@@ -266,7 +266,7 @@ enum walrus_code recovery_attach(struct recovery *recovery, struct found_node *n
         take_over_gaps(recovery, node);
     if (code != WALRUS_OK || !marked)
         return code;
-    node->topic->next_block_index = max_u64(node->topic->next_block_index, marked->next_block_index);
+    node->topic->writer.next_block_index = max_u64(node->topic->writer.next_block_index, marked->next_block_index);
     recovery_raise_end(recovery, node, marked->end_sequence, marked->end_offset, "the clean mark has its end at");
     return WALRUS_OK;
 }

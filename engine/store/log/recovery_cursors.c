@@ -228,7 +228,7 @@ static void check_end(struct recovery *recovery, struct found_node *node)
 {
     struct walrus_topic *topic = node->topic;
     const struct found_cursor *farthest = recovery_farthest_cursor(node);
-    if (!farthest || farthest->record.sequence <= topic->next_sequence)
+    if (!farthest || farthest->record.sequence <= topic->writer.next_sequence)
         return;
     const struct cursor_record *record = &farthest->record;
     recovery_raise_end(recovery, node, record->sequence, record->offset,

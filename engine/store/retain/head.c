@@ -67,7 +67,7 @@ static struct cursor_record slot_record(const struct walrus_topic *topic, uint64
 static void put_back(struct walrus_log *log, struct walrus_topic *topic)
 {
     topic->head.generation += 2;
-    struct cursor_record record = slot_record(topic, topic->first_sequence, topic->first_offset);
+    struct cursor_record record = slot_record(topic, topic->first.sequence, topic->first.offset);
     (void)cursor_file_put_back(&log->cursors, topic->head.slot, &record);
 }
 
@@ -111,7 +111,7 @@ static void put_on_record(struct walrus_log *log, struct head_move *moves, size_
     for (size_t i = 0; i < move_count; i++) {
         struct walrus_topic *topic = moves[i].topic;
         if (is_under_way(&moves[i]) && !topic->head.on_record)
-            write_slot(log, &moves[i], topic->first_sequence, topic->first_offset, &slots);
+            write_slot(log, &moves[i], topic->first.sequence, topic->first.offset, &slots);
     }
     wait_for_slots(log, moves, move_count, false, slots);
     for (size_t i = 0; i < move_count; i++) {
@@ -158,7 +158,7 @@ void head_move_up(struct walrus_log *log, struct head_move *moves, size_t move_c
 {
     for (size_t i = 0; i < move_count; i++) {
         moves[i].code = WALRUS_OK;
-        moves[i].moves = moves[i].sequence >= moves[i].topic->first_sequence;
+        moves[i].moves = moves[i].sequence >= moves[i].topic->first.sequence;
         if (moves[i].moves)
             make_durable(&moves[i]);
     }

@@ -23,23 +23,23 @@ static uint64_t end_of_life_ns(uint64_t newest_ns, uint64_t limit_ms)
  */
 static uint64_t earliest_ns(const struct walrus_topic *topic, size_t block, uint64_t limit_ms)
 {
-    const struct block *first = topic->blocks[block];
+    const struct block *first = topic->blocks.items[block];
     return end_of_life_ns(first->newest_ns ? first->newest_ns : first->created_ns, limit_ms);
 }
 
 static uint64_t latest_ns(const struct walrus_topic *topic, size_t block, uint64_t limit_ms)
 {
-    const struct block *first = topic->blocks[block];
-    return end_of_life_ns(first->newest_ns ? first->newest_ns : topic->blocks[block + 1]->created_ns, limit_ms);
+    const struct block *first = topic->blocks.items[block];
+    return end_of_life_ns(first->newest_ns ? first->newest_ns : topic->blocks.items[block + 1]->created_ns, limit_ms);
 }
 
 /* The first block that stays; *unsure: whether that one stays is told only by its entries. */
 static size_t keep_by_age_locked(const struct walrus_topic *topic, uint64_t limit_ms, uint64_t now_ns, bool *unsure)
 {
     size_t keep = 0;
-    while (keep + 1 < topic->block_count && latest_ns(topic, keep, limit_ms) < now_ns)
+    while (keep + 1 < topic->blocks.count && latest_ns(topic, keep, limit_ms) < now_ns)
         keep++;
-    *unsure = keep + 1 < topic->block_count && topic->blocks[keep]->newest_ns == 0 &&
+    *unsure = keep + 1 < topic->blocks.count && topic->blocks.items[keep]->newest_ns == 0 &&
               earliest_ns(topic, keep, limit_ms) < now_ns;
     return keep;
 }
@@ -47,15 +47,15 @@ static size_t keep_by_age_locked(const struct walrus_topic *topic, uint64_t limi
 /* Time of the topic's newest entry. */
 static uint64_t newest_ns_locked(const struct walrus_topic *topic)
 {
-    return max_u64(topic->visible_ns, topic->blocks[topic->block_count - 1]->created_ns);
+    return max_u64(topic->visible.time_ns, topic->blocks.items[topic->blocks.count - 1]->created_ns);
 }
 
 /* When there is something to do, for the sake of time, in a topic that has entries. */
 static uint64_t due_by_age_locked(const struct walrus_topic *topic, uint64_t limit_ms)
 {
-    if (topic->block_count > 1)
+    if (topic->blocks.count > 1)
         return earliest_ns(topic, 0, limit_ms);
-    const struct block *tail = topic->blocks[0];
+    const struct block *tail = topic->blocks.items[0];
     return end_of_life_ns(atomic_load(&tail->closed) ? newest_ns_locked(topic) : tail->created_ns, limit_ms);
 }
 
@@ -69,20 +69,21 @@ static enum walrus_code end_with_empty_block(struct walrus_topic *topic, struct 
         return WALRUS_OK;
     pthread_mutex_lock(&topic->lock);
     /* Without its size: the next entries may be long in coming, so it is as small as a topic's first. */
-    const struct block last = {.index = topic->blocks[topic->block_count - 1]->index};
-    bool quiet = topic->next_sequence == topic->visible_sequence && retention_has_filled_tail_locked(topic);
+    const struct block last = {.index = topic->blocks.items[topic->blocks.count - 1]->index};
+    bool quiet = topic->writer.next_sequence == topic->visible.sequence && retention_has_filled_tail_locked(topic);
     pthread_mutex_unlock(&topic->lock);
     enum walrus_code code = WALRUS_OK;
     if (quiet) {
         struct block *block;
-        topic->must_not_wait = false;
-        code = topic_block_create(topic, 0, 0, &last, topic->next_sequence, topic->next_offset, NULL, &block, error);
+        topic->writer.must_not_wait = false;
+        code = topic_block_create(topic, 0, 0, &last, topic->writer.next_sequence, topic->writer.next_offset, NULL,
+                                  &block, error);
         if (code == WALRUS_OK) {
             sync_point_note_write(&block->segment->sync);
             code = topic_block_attach(topic, block, error);
             if (code == WALRUS_OK) {
-                topic->tail = block;
-                topic->tail_place = block->first_place;
+                topic->writer.tail = block;
+                topic->writer.tail_place = block->first_place;
             } else {
                 topic_block_withdraw(topic, block);
             }
@@ -100,10 +101,10 @@ static enum walrus_code age_tail(struct walrus_topic *topic, uint64_t now_ns, st
 {
     pthread_mutex_lock(&topic->lock);
     struct walrus_retention retention = retention_in_force_locked(topic);
-    bool old = retention.mode == WALRUS_RETAIN_AGE && retention_has_filled_tail_locked(topic) && !atomic_load(&topic->deleted) &&
-               !topic->log->catalog_damaged;
+    bool old = retention.mode == WALRUS_RETAIN_AGE && retention_has_filled_tail_locked(topic) &&
+               !atomic_load(&topic->deleted) && !topic->log->catalog_damaged;
     if (old) {
-        struct block *tail = topic->blocks[topic->block_count - 1];
+        struct block *tail = topic->blocks.items[topic->blocks.count - 1];
         if (end_of_life_ns(tail->created_ns, retention.limit) < now_ns)
             atomic_store(&tail->closed, true);
         old = end_of_life_ns(newest_ns_locked(topic), retention.limit) < now_ns && !atomic_load(&topic->refuses);
@@ -117,10 +118,10 @@ static enum walrus_code age_tail(struct walrus_topic *topic, uint64_t now_ns, st
 /* The last block that begins at or before the sequence. */
 static size_t keep_by_sequence_locked(const struct walrus_topic *topic, uint64_t sequence)
 {
-    size_t low = 0, high = topic->block_count;
+    size_t low = 0, high = topic->blocks.count;
     while (low < high) {
         size_t middle = low + (high - low) / 2;
-        if (topic->blocks[middle]->first_sequence <= sequence)
+        if (topic->blocks.items[middle]->first_sequence <= sequence)
             low = middle + 1;
         else
             high = middle;
@@ -131,11 +132,11 @@ static size_t keep_by_sequence_locked(const struct walrus_topic *topic, uint64_t
 /* The last block that has at least `bytes` of the stream from its beginning to the end. */
 static size_t keep_by_bytes_locked(const struct walrus_topic *topic, uint64_t bytes)
 {
-    size_t low = 0, high = topic->block_count;
+    size_t low = 0, high = topic->blocks.count;
     while (low < high) {
         size_t middle = low + (high - low) / 2;
-        uint64_t first = topic->blocks[middle]->first_offset;
-        if (first <= topic->visible_offset && topic->visible_offset - first >= bytes)
+        uint64_t first = topic->blocks.items[middle]->first_offset;
+        if (first <= topic->visible.offset && topic->visible.offset - first >= bytes)
             low = middle + 1;
         else
             high = middle;
@@ -156,21 +157,21 @@ static uint64_t by_the_clock_locked(struct walrus_topic *topic, uint64_t topic_n
 /* What may go at all: what readers see; of a topic whose sync failed only what is durable. */
 static uint64_t limit_locked(const struct walrus_topic *topic)
 {
-    uint64_t limit = topic->visible_sequence;
+    uint64_t limit = topic->visible.sequence;
     return atomic_load(&topic->refuses) ? min_u64(limit, atomic_load(&topic->durable_sequence)) : limit;
 }
 
 static size_t within_limit_locked(const struct walrus_topic *topic, size_t keep)
 {
     uint64_t limit = limit_locked(topic);
-    while (keep > 0 && topic->blocks[keep]->first_sequence > limit)
+    while (keep > 0 && topic->blocks.items[keep]->first_sequence > limit)
         keep--;
     return keep;
 }
 
 static bool may_free_locked(const struct walrus_topic *topic)
 {
-    return topic->block_count > 1 && !atomic_load(&topic->deleted) && !topic->log->catalog_damaged;
+    return topic->blocks.count > 1 && !atomic_load(&topic->deleted) && !topic->log->catalog_damaged;
 }
 
 static size_t consumed_blocks_locked(const struct walrus_topic *topic)
@@ -201,7 +202,7 @@ static size_t keep_locked(struct walrus_topic *topic, uint64_t now_ns, uint64_t 
     *unsure = false;
     if (account_locked(topic, clock_realtime_ns())) {
         /* What was trimmed is gone, whatever undo says. */
-        size_t trimmed = within_limit_locked(topic, keep_by_sequence_locked(topic, topic->first_sequence));
+        size_t trimmed = within_limit_locked(topic, keep_by_sequence_locked(topic, topic->first.sequence));
         return max_u64(undo_expired_locked(topic, horizon_ns), trimmed);
     }
     if (!may_free_locked(topic))
@@ -237,8 +238,8 @@ static size_t find_keep_locked(struct walrus_topic *topic, uint64_t now_ns, uint
         size_t keep = keep_locked(topic, now_ns, horizon_ns, &unsure);
         if (!unsure)
             return keep;
-        struct block *unknown = topic->blocks[keep];
-        uint64_t next_created_ns = topic->blocks[keep + 1]->created_ns;
+        struct block *unknown = topic->blocks.items[keep];
+        uint64_t next_created_ns = topic->blocks.items[keep + 1]->created_ns;
         atomic_fetch_add(&unknown->references, 1);
         pthread_mutex_unlock(&topic->lock);
         learn_newest(topic, unknown, next_created_ns);
@@ -251,7 +252,7 @@ static size_t find_keep_locked(struct walrus_topic *topic, uint64_t now_ns, uint
 static size_t replica_keep_locked(struct walrus_topic *topic)
 {
     (void)account_locked(topic, clock_realtime_ns());
-    return may_free_locked(topic) ? keep_by_sequence_locked(topic, topic->first_sequence) : 0;
+    return may_free_locked(topic) ? keep_by_sequence_locked(topic, topic->first.sequence) : 0;
 }
 
 bool retention_decide(struct walrus_topic *topic, uint64_t now_ns, uint64_t horizon_ns, struct head_move *move)
@@ -264,9 +265,9 @@ bool retention_decide(struct walrus_topic *topic, uint64_t now_ns, uint64_t hori
     pthread_mutex_lock(&topic->lock);
     size_t keep = topic->log->is_replica ? replica_keep_locked(topic) : find_keep_locked(topic, now_ns, horizon_ns);
     if (keep > 0) {
-        const struct block *first = topic->blocks[keep];
+        const struct block *first = topic->blocks.items[keep];
         *move = (struct head_move){.topic = topic, .sequence = first->first_sequence, .offset = first->first_offset};
-        topic->next_first_sequence = first->first_sequence;
+        topic->first.planned = first->first_sequence;
     }
     pthread_mutex_unlock(&topic->lock);
     return keep > 0;
@@ -276,10 +277,10 @@ uint64_t retention_first_kept(struct walrus_topic *topic, uint64_t now_ns, uint6
 {
     pthread_mutex_lock(&topic->lock);
     size_t keep = find_keep_locked(topic, now_ns, horizon_ns);
-    uint64_t sequence = keep > 0 ? topic->blocks[keep]->first_sequence : 0;
+    uint64_t sequence = keep > 0 ? topic->blocks.items[keep]->first_sequence : 0;
     struct walrus_retention retention = retention_in_force_locked(topic);
     if (retention.mode == WALRUS_RETAIN_AGE && !atomic_load(&topic->deleted) && !topic->log->catalog_damaged &&
-        end_of_life_ns(topic->visible_ns, retention.limit) < now_ns)
+        end_of_life_ns(topic->visible.time_ns, retention.limit) < now_ns)
         sequence = limit_locked(topic);
     pthread_mutex_unlock(&topic->lock);
     return sequence;
@@ -290,7 +291,7 @@ static uint64_t due_by_undo_locked(const struct walrus_topic *topic)
 {
     if (topic->undo.since_ns != 0)
         return undo_expiry_ns(topic->log, topic->undo.since_ns);
-    return topic->undo.block_count > 0 ? undo_expiry_ns(topic->log, topic->blocks[0]->consumed_ns) : UINT64_MAX;
+    return topic->undo.block_count > 0 ? undo_expiry_ns(topic->log, topic->blocks.items[0]->consumed_ns) : UINT64_MAX;
 }
 
 void retention_done(struct walrus_topic *topic, bool failed, uint64_t *look_ns)
@@ -300,15 +301,15 @@ void retention_done(struct walrus_topic *topic, bool failed, uint64_t *look_ns)
     struct walrus_retention retention = retention_in_force_locked(topic);
     bool filled = retention_has_filled_tail_locked(topic);
     bool frees = !atomic_load(&topic->deleted) && !topic->log->catalog_damaged;
-    bool may_go = frees && topic->block_count > 1;
+    bool may_go = frees && topic->blocks.count > 1;
     uint64_t full_offset = UINT64_MAX;
-    topic->next_first_sequence = 0;
+    topic->first.planned = 0;
     /* What is due and cannot go would have somebody look again at once, and for ever: after a failure time does. */
-    bool stuck =
-        failed || (atomic_load(&topic->refuses) && (!may_go || topic->blocks[1]->first_sequence > limit_locked(topic)));
+    bool stuck = failed || (atomic_load(&topic->refuses) &&
+                            (!may_go || topic->blocks.items[1]->first_sequence > limit_locked(topic)));
     if (may_go && !stuck && retention.mode == WALRUS_RETAIN_BYTES && !topic->log->is_replica &&
-        retention.limit < UINT64_MAX - topic->blocks[1]->first_offset)
-        full_offset = topic->blocks[1]->first_offset + retention.limit;
+        retention.limit < UINT64_MAX - topic->blocks.items[1]->first_offset)
+        full_offset = topic->blocks.items[1]->first_offset + retention.limit;
     if (frees && !stuck && retention.mode == WALRUS_RETAIN_AGE && (may_go || filled))
         *look_ns = by_the_clock_locked(topic, due_by_age_locked(topic, retention.limit));
     if (!topic->log->is_replica)
@@ -316,9 +317,9 @@ void retention_done(struct walrus_topic *topic, bool failed, uint64_t *look_ns)
     else if (may_go && *look_ns != UINT64_MAX) /* nothing can go before a trim, so there is no hurry */
         *look_ns = max_u64(*look_ns, end_of_life_ns(clock_realtime_ns(), retention.limit));
     /* Time begins to count with the next entry. */
-    topic->due_offset = filled ? full_offset : min_u64(full_offset, topic->visible_offset);
+    topic->due_offset = filled ? full_offset : min_u64(full_offset, topic->visible.offset);
     /* It grew meanwhile. What readers do not see yet cannot go either: it is looked at when they do. */
-    if (topic->visible_offset >= full_offset && topic->blocks[1]->first_sequence <= limit_locked(topic))
+    if (topic->visible.offset >= full_offset && topic->blocks.items[1]->first_sequence <= limit_locked(topic))
         janitor_note_topic(&topic->log->janitor, topic);
     pthread_mutex_unlock(&topic->lock);
 }

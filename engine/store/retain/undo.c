@@ -18,12 +18,12 @@ bool undo_applies_locked(const struct walrus_topic *topic)
 void undo_mark_locked(struct walrus_topic *topic, size_t count, uint64_t now_ns)
 {
     while (topic->undo.block_count > count)
-        (void)retention_unmark_locked(topic, topic->blocks[topic->undo.block_count - 1]);
+        (void)retention_unmark_locked(topic, topic->blocks.items[topic->undo.block_count - 1]);
     for (size_t i = topic->undo.block_count; i < count; i++) {
         /* Distinct times let a horizon fall between any two blocks. */
-        uint64_t before_ns = i > 0 ? topic->blocks[i - 1]->consumed_ns : UNDO_EXPIRED_NS;
-        topic->blocks[i]->consumed_ns = max_u64(min_u64(now_ns, INT64_MAX), before_ns + 1);
-        atomic_fetch_add(&topic->log->undo.consumed_bytes, topic->blocks[i]->bytes);
+        uint64_t before_ns = i > 0 ? topic->blocks.items[i - 1]->consumed_ns : UNDO_EXPIRED_NS;
+        topic->blocks.items[i]->consumed_ns = max_u64(min_u64(now_ns, INT64_MAX), before_ns + 1);
+        atomic_fetch_add(&topic->log->undo.consumed_bytes, topic->blocks.items[i]->bytes);
     }
     topic->undo.block_count = count;
 }
@@ -31,14 +31,15 @@ void undo_mark_locked(struct walrus_topic *topic, size_t count, uint64_t now_ns)
 size_t undo_expired_locked(const struct walrus_topic *topic, uint64_t horizon_ns)
 {
     uint64_t most = topic->log->options.topic_bytes_max;
-    uint64_t used = topic->block_bytes;
+    uint64_t used = topic->blocks.bytes;
     /* A replica cannot free anything in the middle of an append, so it keeps room ahead. */
     if (topic->log->is_replica)
         most -= most / 4;
     size_t count = 0;
-    while (count < topic->undo.block_count &&
-           (topic->blocks[count]->consumed_ns <= max_u64(horizon_ns, UNDO_EXPIRED_NS) || (most > 0 && used > most)))
-        used -= topic->blocks[count++]->bytes;
+    while (
+        count < topic->undo.block_count &&
+        (topic->blocks.items[count]->consumed_ns <= max_u64(horizon_ns, UNDO_EXPIRED_NS) || (most > 0 && used > most)))
+        used -= topic->blocks.items[count++]->bytes;
     return count;
 }
 
@@ -90,7 +91,7 @@ static enum walrus_code survey_topic(struct walrus_topic *topic, void *context, 
     if (topic->undo.since_ns != 0 && topic->undo.since_ns != UNDO_HELD_NS)
         added = survey_add(context, topic->undo.since_ns, topic->undo.bytes);
     for (size_t i = 0; added && i < topic->undo.block_count; i++)
-        added = survey_add(context, topic->blocks[i]->consumed_ns, topic->blocks[i]->bytes);
+        added = survey_add(context, topic->blocks.items[i]->consumed_ns, topic->blocks.items[i]->bytes);
     pthread_mutex_unlock(&topic->lock);
     return added ? WALRUS_OK : error_set(error, WALRUS_E_NO_MEMORY, 0, "out of memory");
 }

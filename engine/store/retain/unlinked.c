@@ -21,7 +21,7 @@ void unlinked_add_locked(struct walrus_topic *topic, bool held)
     undo_mark_locked(topic, 0, 0);
     topic->undo.since_ns = held ? UNDO_HELD_NS : min_u64(max_u64(topic->undo.deleted_ns, 1), INT64_MAX);
     /* An empty topic still takes memory, so the byte limit must bound their number too. */
-    topic->undo.bytes = max_u64(topic->block_bytes, BLOCK_ALIGNMENT);
+    topic->undo.bytes = max_u64(topic->blocks.bytes, BLOCK_ALIGNMENT);
     pthread_mutex_unlock(&topic->lock);
     atomic_fetch_add(held ? &log->undo.held_bytes : &log->undo.deleted_bytes, topic->undo.bytes);
     DL_APPEND2(log->names.unlinked, topic, undo.prev, undo.next);

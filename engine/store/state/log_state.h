@@ -11,9 +11,6 @@
 #include "base/error.h"
 #include "format/mark_record.h"
 #include "io/io.h"
-#include "store/consume/cursor_worker.h"
-#include "store/consume/group_table.h"
-#include "store/consume/read_ahead.h"
 #include "store/files/catalog.h"
 #include "store/files/cursor_file.h"
 #include "store/files/journal.h"
@@ -105,9 +102,9 @@ struct walrus_log {
     struct segment_set segments;
     struct cursor_file cursors;
     struct topic_table names;
-    struct group_table groups;
-    struct cursor_worker cursor_worker;
-    struct read_ahead read_ahead;
+    struct group_table *groups;
+    struct cursor_worker *cursor_worker;
+    struct read_ahead *read_ahead;
     struct flusher flusher;
     struct janitor janitor;
     struct batch_order batch_order;
@@ -127,17 +124,17 @@ struct walrus_log {
 
 static inline struct group_table *log_groups(const struct walrus_log *log)
 {
-    return (struct group_table *)(uintptr_t)&log->groups;
+    return log->groups;
 }
 
 static inline struct cursor_worker *log_cursor_worker(const struct walrus_log *log)
 {
-    return (struct cursor_worker *)(uintptr_t)&log->cursor_worker;
+    return log->cursor_worker;
 }
 
 static inline struct read_ahead *log_read_ahead(const struct walrus_log *log)
 {
-    return (struct read_ahead *)(uintptr_t)&log->read_ahead;
+    return log->read_ahead;
 }
 
 /* For whatever is about to change the log: the error, if it is open read-only. */

@@ -73,6 +73,51 @@ struct topic_name {
     char text[];
 };
 
+/* Where the next append goes. */
+struct topic_writer {
+    struct block *tail; /* where the next record goes; NULL: a new block first */
+    uint64_t tail_place;
+    uint64_t next_sequence;
+    uint64_t next_offset;
+    uint64_t next_block_index;
+    uint64_t room_bytes; /* for more blocks of the append that makes some (options.topic_bytes_max) */
+    bool must_not_wait;  /* what the append that has its turn was told (WALRUS_NONBLOCK) */
+    uint64_t append_ns;  /* time of the newest append, also of one that failed: times never go back within a topic */
+    struct durable_probe probe;
+    bool leaving;         /* its deletion has begun: it takes part in no more batches over several topics */
+    bool shared;          /* it took part in one since the log was opened */
+    uint64_t last_shared; /* number of the newest one that waited for its sync (batch_order.h), or 0 */
+    bool appended;        /* since open: a durable mark at close is worth its write */
+};
+
+/* The end of a topic, as readers see it. */
+struct topic_end_of_stream {
+    uint64_t sequence;
+    uint64_t offset;
+    uint64_t time_ns; /* of the last entry */
+};
+
+/* The first retained entry. Changed under trim_lock too (retain/head.h). */
+struct topic_first {
+    _Atomic uint64_t sequence; /* may be read without a lock */
+    uint64_t offset;
+    uint64_t planned; /* the sequence that retention is about to move to, or 0; no cursor is set before it */
+};
+
+struct topic_blocks {
+    struct block **items; /* by growing first_sequence */
+    size_t count;
+    size_t capacity;
+    uint64_t bytes; /* of all of them */
+};
+
+/* Segments with writes that the topic needs and that may not be durable. */
+struct topic_dirty {
+    struct dirty_segment *items; /* oldest first */
+    size_t count;
+    size_t capacity;
+};
+
 struct walrus_topic {
     struct walrus_log *log;
     uint64_t id;
@@ -103,41 +148,18 @@ struct walrus_topic {
     struct head head;
 
     pthread_mutex_t append_lock;
-    /* append_lock */
-    struct block *tail; /* where the next record goes; NULL: a new block first */
-    uint64_t tail_place;
-    uint64_t next_sequence;
-    uint64_t next_offset;
-    uint64_t next_block_index;
-    uint64_t room_bytes; /* for more blocks of the append that makes some (options.topic_bytes_max) */
-    bool must_not_wait;  /* what the append that has its turn was told (WALRUS_NONBLOCK) */
-    uint64_t append_ns;  /* time of the newest append, also of one that failed: times never go back within a topic */
-    struct durable_probe probe;
-    bool leaving;         /* its deletion has begun: it takes part in no more batches over several topics */
-    bool shared;          /* it took part in one since the log was opened */
-    uint64_t last_shared; /* number of the newest one that waited for its sync (batch_order.h), or 0 */
-    bool appended;        /* since open: a durable mark at close is worth its write */
+    struct topic_writer writer; /* append_lock */
 
     pthread_mutex_t lock;
     /* lock; never held over I/O */
-    struct block **blocks; /* by growing first_sequence */
-    size_t block_count;
-    size_t block_capacity;
-    uint64_t block_bytes;            /* of those in the list: kept as they come and go, so that asking costs no walk */
-    _Atomic uint64_t first_sequence; /* of the first retained entry; changed under trim_lock too (head.h), read anywhere
-                                      */
-    uint64_t first_offset;
-    uint64_t next_first_sequence; /* where retention is about to have it begin; no cursor is set to before that */
+    struct topic_blocks blocks;
+    struct topic_first first;
+    struct topic_end_of_stream visible; /* readers see the entries below */
+    struct topic_dirty dirty;
     uint64_t due_offset;          /* retention looks when the end of what readers see reaches it */
-    uint64_t visible_sequence;    /* readers see entries below */
-    uint64_t visible_offset;
-    uint64_t visible_ns;               /* time of the last of them */
     uint64_t slow_from_ns;             /* the topic's time when it began to go slowly (topic_now_locked()), */
     _Atomic uint64_t slow_since_ns;    /* and the monotonic clock's; 0: it does not. Read anywhere */
     _Atomic uint64_t durable_sequence; /* changed under the lock, read anywhere; entries below survive power loss */
-    struct dirty_segment *dirty;       /* by growing age of the segment in this topic */
-    size_t dirty_count;
-    size_t dirty_capacity;
     uint64_t blotted_from;        /* entries from here on were overwritten after a failed sync; UINT64_MAX: none */
     uint64_t damages;             /* that recovery met */
     uint64_t damages_read;        /* others, that reads have met since */

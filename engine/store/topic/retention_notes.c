@@ -9,7 +9,8 @@ struct walrus_retention retention_in_force_locked(const struct walrus_topic *top
 
 bool retention_has_filled_tail_locked(const struct walrus_topic *topic)
 {
-    return topic->block_count > 0 && topic->blocks[topic->block_count - 1]->first_sequence < topic->visible_sequence;
+    return topic->blocks.count > 0 &&
+           topic->blocks.items[topic->blocks.count - 1]->first_sequence < topic->visible.sequence;
 }
 
 void retention_note_growth_locked(struct walrus_topic *topic)
@@ -18,10 +19,10 @@ void retention_note_growth_locked(struct walrus_topic *topic)
         janitor_note_topic(&topic->log->janitor, topic);
         return;
     }
-    if (topic->block_count <= 1 && !retention_has_filled_tail_locked(topic))
+    if (topic->blocks.count <= 1 && !retention_has_filled_tail_locked(topic))
         return;
     enum walrus_retention_mode mode = retention_in_force_locked(topic).mode;
-    if (mode == WALRUS_RETAIN_AGE || (topic->block_count > 1 && mode != WALRUS_RETAIN_ALL))
+    if (mode == WALRUS_RETAIN_AGE || (topic->blocks.count > 1 && mode != WALRUS_RETAIN_ALL))
         janitor_note_topic(&topic->log->janitor, topic);
 }
 
@@ -35,7 +36,7 @@ void retention_note_settings(struct walrus_topic *topic)
 void retention_await_move(struct walrus_topic *topic)
 {
     pthread_mutex_lock(&topic->lock);
-    bool under_way = topic->next_first_sequence != 0;
+    bool under_way = topic->first.planned != 0;
     pthread_mutex_unlock(&topic->lock);
     if (!under_way)
         return;
@@ -46,7 +47,7 @@ void retention_await_move(struct walrus_topic *topic)
 void retention_note_progress(struct walrus_topic *topic)
 {
     pthread_mutex_lock(&topic->lock);
-    if (topic->block_count > 1 && retention_in_force_locked(topic).mode == WALRUS_RETAIN_CONSUMED)
+    if (topic->blocks.count > 1 && retention_in_force_locked(topic).mode == WALRUS_RETAIN_CONSUMED)
         janitor_note_topic(&topic->log->janitor, topic);
     pthread_mutex_unlock(&topic->lock);
 }
@@ -54,9 +55,9 @@ void retention_note_progress(struct walrus_topic *topic)
 bool retention_wants_none_locked(const struct walrus_topic *topic)
 {
     uint64_t consumed;
-    return atomic_load(&topic->first_sequence) >= topic->next_sequence ||
+    return atomic_load(&topic->first.sequence) >= topic->writer.next_sequence ||
            (retention_in_force_locked(topic).mode == WALRUS_RETAIN_CONSUMED &&
-            topic->log->hooks.consumed_locked(topic, &consumed) && consumed >= topic->next_sequence);
+            topic->log->hooks.consumed_locked(topic, &consumed) && consumed >= topic->writer.next_sequence);
 }
 
 bool retention_unmark_locked(struct walrus_topic *topic, struct block *block)
@@ -75,10 +76,10 @@ bool retention_expire_undo(struct walrus_topic *topic, uint64_t bytes)
     uint64_t found = 0;
     pthread_mutex_lock(&topic->lock);
     while (count < topic->undo.block_count && found < bytes)
-        found += topic->blocks[count++]->bytes;
+        found += topic->blocks.items[count++]->bytes;
     if (found >= bytes) {
         while (count > 0)
-            topic->blocks[--count]->consumed_ns = UNDO_EXPIRED_NS;
+            topic->blocks.items[--count]->consumed_ns = UNDO_EXPIRED_NS;
         janitor_note_topic(&topic->log->janitor, topic);
     }
     pthread_mutex_unlock(&topic->lock);

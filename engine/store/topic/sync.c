@@ -18,12 +18,12 @@
 static void forget_durable_locked(struct walrus_topic *topic)
 {
     size_t done = 0;
-    while (done < topic->dirty_count &&
-           sync_point_is_durable(&topic->dirty[done].segment->sync, topic->dirty[done].ticket))
+    while (done < topic->dirty.count &&
+           sync_point_is_durable(&topic->dirty.items[done].segment->sync, topic->dirty.items[done].ticket))
         done++;
     if (done > 0) {
-        topic->dirty_count -= done;
-        memmove(topic->dirty, topic->dirty + done, topic->dirty_count * sizeof(*topic->dirty));
+        topic->dirty.count -= done;
+        memmove(topic->dirty.items, topic->dirty.items + done, topic->dirty.count * sizeof(*topic->dirty.items));
     }
 }
 
@@ -63,7 +63,7 @@ static enum walrus_code make_durable(struct walrus_topic *topic, uint64_t sequen
 
     enum walrus_code code = sync_names(topic, error);
     pthread_mutex_lock(&topic->lock);
-    size_t count = topic->dirty_count;
+    size_t count = topic->dirty.count;
     if (count > DIRTY_ON_STACK) {
         dirty = malloc(count * sizeof(*dirty));
         if (!dirty) {
@@ -72,7 +72,7 @@ static enum walrus_code make_durable(struct walrus_topic *topic, uint64_t sequen
         }
     }
     if (count > 0)
-        memcpy(dirty, topic->dirty, count * sizeof(*dirty));
+        memcpy(dirty, topic->dirty.items, count * sizeof(*dirty));
     pthread_mutex_unlock(&topic->lock);
 
     /* Oldest first: an entry must not be durable while one before it is not. */
@@ -115,7 +115,7 @@ enum walrus_code topic_sync_all(struct walrus_topic *topic, struct walrus_error 
     /* A batch under way holds the append lock: its entries are not before this call, but waiting for it is simple and
      * right. */
     pthread_mutex_lock(&topic->append_lock);
-    uint64_t sequence = topic->next_sequence;
+    uint64_t sequence = topic->writer.next_sequence;
     pthread_mutex_unlock(&topic->append_lock);
     if (atomic_load(&topic->refuses) || atomic_load(&topic->log->syncs.broken))
         return error_set(error, WALRUS_E_REFUSED, 0, "sync of '%s': an earlier sync failed", topic->name);
@@ -125,24 +125,25 @@ enum walrus_code topic_sync_all(struct walrus_topic *topic, struct walrus_error 
 uint64_t topic_durable_sequence_locked(const struct walrus_topic *topic)
 {
     uint64_t told = atomic_load(&topic->durable_sequence);
-    if (told >= topic->visible_sequence || atomic_load(&topic->refuses) ||
+    if (told >= topic->visible.sequence || atomic_load(&topic->refuses) ||
         !sync_point_is_durable(&topic->log->catalog.sync, atomic_load(&topic->catalog_ticket)))
         return told;
     /* Writes are noted before, or as, their entries become visible. */
-    for (size_t i = 0; i < topic->dirty_count; i++)
-        if (!sync_point_is_durable(&topic->dirty[i].segment->sync, topic->dirty[i].ticket))
+    for (size_t i = 0; i < topic->dirty.count; i++)
+        if (!sync_point_is_durable(&topic->dirty.items[i].segment->sync, topic->dirty.items[i].ticket))
             return told;
-    return topic->visible_sequence;
+    return topic->visible.sequence;
 }
 
 void topic_probe_durable(struct walrus_topic *topic)
 {
-    struct durable_probe *probe = &topic->probe;
+    struct durable_probe *probe = &topic->writer.probe;
     if (!probe->segment || !sync_point_is_durable(&probe->segment->sync, probe->ticket))
         return;
     pthread_mutex_lock(&topic->lock);
     /* Only the newest segment says something about all entries, and only when no older one is outstanding. */
-    bool alone = topic->dirty_count == 0 || (topic->dirty_count == 1 && topic->dirty[0].segment == probe->segment);
+    bool alone =
+        topic->dirty.count == 0 || (topic->dirty.count == 1 && topic->dirty.items[0].segment == probe->segment);
     if (alone)
         topic->durable_sequence = max_u64(topic->durable_sequence, probe->sequence);
     else
@@ -171,8 +172,8 @@ static void lock_behind_batches(struct walrus_topic *topic, uint64_t batch)
 {
     struct batch_order *order = &topic->log->batch_order;
     pthread_mutex_lock(&topic->append_lock);
-    while (topic->last_shared < batch && !batch_order_is_settled(order, topic->last_shared)) {
-        uint64_t number = topic->last_shared;
+    while (topic->writer.last_shared < batch && !batch_order_is_settled(order, topic->writer.last_shared)) {
+        uint64_t number = topic->writer.last_shared;
         pthread_mutex_unlock(&topic->append_lock);
         batch_order_wait(order, number);
         pthread_mutex_lock(&topic->append_lock);
@@ -187,15 +188,15 @@ void append_blot_unacknowledged(struct walrus_topic *topic, uint64_t batch)
     struct block *block;
     uint64_t block_end;
     pthread_mutex_lock(&topic->lock);
-    uint64_t first = max_u64(topic->visible_sequence, topic->durable_sequence);
+    uint64_t first = max_u64(topic->visible.sequence, topic->durable_sequence);
     topic->blotted_from = min_u64(topic->blotted_from, first);
     pthread_mutex_unlock(&topic->lock);
-    if (first < topic->next_sequence && topic_find_block(topic, first, &block, &block_end)) {
+    if (first < topic->writer.next_sequence && topic_find_block(topic, first, &block, &block_end)) {
         uint64_t place;
         if (block_scan_find_index(block, (uint32_t)(first - block->first_sequence), &place) == 0)
             blot(block, place);
         topic_block_release(topic, block);
     }
-    topic->tail = NULL;
+    topic->writer.tail = NULL;
     pthread_mutex_unlock(&topic->append_lock);
 }

@@ -90,16 +90,16 @@ void topic_release(struct walrus_topic *topic)
     bool deleted = atomic_load(&topic->deleted);
     if (deleted && topic->head.has_slot)
         cursor_file_free_slot(&topic->log->cursors, topic->head.slot, topic->head.generation);
-    for (size_t i = 0; i < topic->block_count; i++) {
-        log_count_block(topic->log, topic->blocks[i]->bytes, false);
-        (void)retention_unmark_locked(topic, topic->blocks[i]); /* nobody else knows the topic */
+    for (size_t i = 0; i < topic->blocks.count; i++) {
+        log_count_block(topic->log, topic->blocks.items[i]->bytes, false);
+        (void)retention_unmark_locked(topic, topic->blocks.items[i]); /* nobody else knows the topic */
         if (deleted)
-            topic_block_release(topic, topic->blocks[i]);
+            topic_block_release(topic, topic->blocks.items[i]);
         else
-            free(topic->blocks[i]);
+            free(topic->blocks.items[i]);
     }
-    free(topic->blocks);
-    free(topic->dirty);
+    free(topic->blocks.items);
+    free(topic->dirty.items);
     topic_faults_free(topic->faults);
     gaps_free(&topic->gaps);
     pthread_mutex_destroy(&topic->lock);
@@ -138,11 +138,11 @@ static struct predecessor block_before(struct walrus_topic *topic, uint64_t sequ
 {
     struct predecessor before = {0};
     pthread_mutex_lock(&topic->lock);
-    size_t i = topic->block_count;
-    while (i > 0 && topic->blocks[i - 1]->first_sequence >= sequence)
+    size_t i = topic->blocks.count;
+    while (i > 0 && topic->blocks.items[i - 1]->first_sequence >= sequence)
         i--;
     if (i > 0) {
-        const struct block *last = topic->blocks[i - 1];
+        const struct block *last = topic->blocks.items[i - 1];
         uint64_t needed = atomic_load(&last->end_place) / BLOCK_GROWTH;
         before = (struct predecessor){true, last->index, atomic_load(&last->closed) ? needed : last->bytes};
     }
@@ -159,12 +159,12 @@ static uint64_t room_for_append(struct walrus_topic *topic, bool from_tail)
 {
     uint64_t most = topic->log->options.topic_bytes_max;
     pthread_mutex_lock(&topic->lock);
-    uint64_t used = topic->block_bytes;
-    size_t i = topic->block_count;
-    while (!from_tail && i > 0 && topic->blocks[i - 1]->first_sequence >= topic->next_sequence)
-        used -= topic->blocks[--i]->bytes;
+    uint64_t used = topic->blocks.bytes;
+    size_t i = topic->blocks.count;
+    while (!from_tail && i > 0 && topic->blocks.items[i - 1]->first_sequence >= topic->writer.next_sequence)
+        used -= topic->blocks.items[--i]->bytes;
     if (!from_tail && i > 0 && retention_wants_none_locked(topic))
-        used -= topic->blocks[i - 1]->bytes;
+        used -= topic->blocks.items[i - 1]->bytes;
     pthread_mutex_unlock(&topic->lock);
     return used < most ? most - used : 0;
 }
@@ -176,7 +176,7 @@ static enum walrus_code over_quota(const struct walrus_topic *topic, uint64_t ne
                                       "it needs %" PRIu64 " bytes, but only %" PRIu64 " of the topic's %" PRIu64
                                       " are left; consume or trim entries, or raise topic_bytes_max",
                                       need, room, topic->log->options.topic_bytes_max);
-    return log_quota_error(error, code, topic->next_sequence);
+    return log_quota_error(error, code, topic->writer.next_sequence);
 }
 
 enum walrus_code topic_check_quota(struct walrus_topic *topic, uint64_t need, uint64_t *block_bytes,
@@ -197,15 +197,15 @@ enum walrus_code topic_check_quota(struct walrus_topic *topic, uint64_t need, ui
 static enum walrus_code keep_to_limit(struct walrus_topic *topic, const struct block *previous, uint64_t least,
                                       uint64_t *bytes, struct walrus_error *error)
 {
-    if (!previous || previous == topic->tail)
-        topic->room_bytes = room_for_append(topic, previous != NULL);
+    if (!previous || previous == topic->writer.tail)
+        topic->writer.room_bytes = room_for_append(topic, previous != NULL);
     least = round_up(least, BLOCK_ALIGNMENT);
-    if (least > topic->room_bytes) {
-        if (retention_expire_undo(topic, least - topic->room_bytes) && topic->must_not_wait)
+    if (least > topic->writer.room_bytes) {
+        if (retention_expire_undo(topic, least - topic->writer.room_bytes) && topic->writer.must_not_wait)
             return error_set(error, WALRUS_E_WOULD_BLOCK, 0, "entries kept for undo must be freed first");
-        return over_quota(topic, least, topic->room_bytes, error);
+        return over_quota(topic, least, topic->writer.room_bytes, error);
     }
-    *bytes = min_u64(*bytes, topic->room_bytes / BLOCK_ALIGNMENT * BLOCK_ALIGNMENT);
+    *bytes = min_u64(*bytes, topic->writer.room_bytes / BLOCK_ALIGNMENT * BLOCK_ALIGNMENT);
     return WALRUS_OK;
 }
 
@@ -216,7 +216,7 @@ static enum walrus_code find_space(struct walrus_topic *topic, uint64_t least, u
     struct segment_set *segments = &topic->log->segments;
     bool synced = topic_sync_policy(topic).mode == WALRUS_SYNC_EACH;
     unsigned lane = synced ? SEGMENT_LANE_SYNCED : 1 + (unsigned)(topic->id % (SEGMENT_LANES - 1));
-    bool may_wait = !topic->must_not_wait;
+    bool may_wait = !topic->writer.must_not_wait;
     enum walrus_code code = segment_set_allocate(segments, lane, made->bytes, spare_bytes, may_wait, &made->segment,
                                                  &made->segment_offset, error);
     if (code == WALRUS_E_NO_SPACE && made->bytes > least) {
@@ -240,17 +240,17 @@ static void give_identity(struct walrus_topic *topic, struct block *made, const 
         .segment_offset = made->segment_offset,
         .block_bytes = made->bytes,
         .topic_id = topic->id,
-        .block_index = topic->next_block_index,
-        .previous_index = before->exists ? before->index : topic->next_block_index,
+        .block_index = topic->writer.next_block_index,
+        .previous_index = before->exists ? before->index : topic->writer.next_block_index,
         .first_sequence = sequence,
         .first_offset = offset,
         .durable_sequence = min_u64(topic->durable_sequence, sequence),
-        .created_ns = topic->append_ns,
+        .created_ns = topic->writer.append_ns,
         .salt = random_mix(atomic_fetch_add(&topic->log->salts, RANDOM_STEP)),
         .framing = (uint8_t)topic->framing,
         .name_bytes = (uint16_t)name_bytes,
     };
-    topic->next_block_index++;
+    topic->writer.next_block_index++;
     memcpy(header.name, name, name_bytes + 1);
     made->index = header.block_index;
     made->previous_index = header.previous_index;
@@ -288,7 +288,7 @@ enum walrus_code topic_block_create(struct walrus_topic *topic, uint64_t need, u
         free(made);
         return code;
     }
-    topic->room_bytes -= min_u64(made->bytes, topic->room_bytes);
+    topic->writer.room_bytes -= min_u64(made->bytes, topic->writer.room_bytes);
 
     uint8_t own_header[BLOCK_HEADER_MAX];
     uint8_t *bytes = header ? header : own_header;
@@ -319,7 +319,7 @@ void topic_block_withdraw(struct walrus_topic *topic, struct block *block)
         rc = sync_point_wait(&segment->sync, sync_point_note_write(&segment->sync));
     /* Should a crash bring its header back, entries that went on in the tail would count as superseded by it. */
     if (rc < 0)
-        topic->tail = NULL;
+        topic->writer.tail = NULL;
     topic_block_discard(topic, block);
 }
 
@@ -331,34 +331,34 @@ void topic_block_release(struct walrus_topic *topic, struct block *block)
 
 bool topic_tail_takes(const struct walrus_topic *topic, uint64_t need)
 {
-    const struct block *tail = topic->tail;
+    const struct block *tail = topic->writer.tail;
     return tail && !atomic_load_explicit(&tail->closed, memory_order_relaxed) &&
-           topic->tail_place + need + BLOCK_RESERVE_BYTES <= tail->bytes;
+           topic->writer.tail_place + need + BLOCK_RESERVE_BYTES <= tail->bytes;
 }
 
 static bool reserve_blocks_locked(struct walrus_topic *topic, size_t more)
 {
-    if (topic->block_count + more <= topic->block_capacity)
+    if (topic->blocks.count + more <= topic->blocks.capacity)
         return true;
-    size_t capacity = (topic->block_capacity ? topic->block_capacity * 2 : 1) + more - 1;
-    struct block **grown = realloc(topic->blocks, capacity * sizeof(struct block *));
+    size_t capacity = (topic->blocks.capacity ? topic->blocks.capacity * 2 : 1) + more - 1;
+    struct block **grown = realloc(topic->blocks.items, capacity * sizeof(struct block *));
     if (!grown)
         return false;
-    topic->blocks = grown;
-    topic->block_capacity = capacity;
+    topic->blocks.items = grown;
+    topic->blocks.capacity = capacity;
     return true;
 }
 
 static bool reserve_dirty_locked(struct walrus_topic *topic, size_t more)
 {
-    if (topic->dirty_count + more <= topic->dirty_capacity)
+    if (topic->dirty.count + more <= topic->dirty.capacity)
         return true;
-    size_t capacity = (topic->dirty_capacity ? topic->dirty_capacity * 2 : 2) + more - 1;
-    struct dirty_segment *grown = realloc(topic->dirty, capacity * sizeof(*grown));
+    size_t capacity = (topic->dirty.capacity ? topic->dirty.capacity * 2 : 2) + more - 1;
+    struct dirty_segment *grown = realloc(topic->dirty.items, capacity * sizeof(*grown));
     if (!grown)
         return false;
-    topic->dirty = grown;
-    topic->dirty_capacity = capacity;
+    topic->dirty.items = grown;
+    topic->dirty.capacity = capacity;
     return true;
 }
 
@@ -378,10 +378,10 @@ enum walrus_code topic_reserve(struct walrus_topic *topic, size_t more_blocks, s
  */
 static bool supersedes_last_locked(const struct walrus_topic *topic, uint64_t sequence)
 {
-    if (topic->block_count == 0)
+    if (topic->blocks.count == 0)
         return false;
-    uint64_t last = topic->blocks[topic->block_count - 1]->first_sequence;
-    return last >= sequence && (last == 0 || (last != topic->first_sequence && last != topic->next_first_sequence));
+    uint64_t last = topic->blocks.items[topic->blocks.count - 1]->first_sequence;
+    return last >= sequence && (last == 0 || (last != topic->first.sequence && last != topic->first.planned));
 }
 
 enum walrus_code topic_block_attach(struct walrus_topic *topic, struct block *block, struct walrus_error *error)
@@ -394,14 +394,14 @@ enum walrus_code topic_block_attach(struct walrus_topic *topic, struct block *bl
         return error_set(error, WALRUS_E_NO_MEMORY, 0, "block list: out of memory");
     }
     while (superseded_count < 8 && supersedes_last_locked(topic, block->first_sequence)) {
-        struct block *last = topic->blocks[--topic->block_count];
-        topic->block_bytes -= last->bytes;
+        struct block *last = topic->blocks.items[--topic->blocks.count];
+        topic->blocks.bytes -= last->bytes;
         log_count_block(topic->log, last->bytes, false);
         (void)retention_unmark_locked(topic, last);
         superseded[superseded_count++] = last;
     }
-    topic->blocks[topic->block_count++] = block;
-    topic->block_bytes += block->bytes;
+    topic->blocks.items[topic->blocks.count++] = block;
+    topic->blocks.bytes += block->bytes;
     log_count_block(topic->log, block->bytes, true);
     retention_note_growth_locked(topic);
     pthread_mutex_unlock(&topic->lock);
@@ -415,11 +415,11 @@ void topic_begin_at(struct walrus_topic *topic, uint64_t sequence, uint64_t offs
     struct block *gone = NULL, **next = &gone;
     size_t count = 0;
     pthread_mutex_lock(&topic->lock);
-    topic->first_sequence = sequence;
-    topic->first_offset = offset;
-    while (count + 1 < topic->block_count && topic->blocks[count + 1]->first_sequence <= sequence) {
-        struct block *block = topic->blocks[count++];
-        topic->block_bytes -= block->bytes;
+    topic->first.sequence = sequence;
+    topic->first.offset = offset;
+    while (count + 1 < topic->blocks.count && topic->blocks.items[count + 1]->first_sequence <= sequence) {
+        struct block *block = topic->blocks.items[count++];
+        topic->blocks.bytes -= block->bytes;
         log_count_block(topic->log, block->bytes, false);
         if (retention_unmark_locked(topic, block))
             atomic_fetch_add(&topic->log->undo.releases, 1);
@@ -427,9 +427,9 @@ void topic_begin_at(struct walrus_topic *topic, uint64_t sequence, uint64_t offs
         *next = block;
         next = &block->next_gone;
     }
-    topic->block_count -= count;
+    topic->blocks.count -= count;
     if (count > 0)
-        memmove(topic->blocks, topic->blocks + count, topic->block_count * sizeof(struct block *));
+        memmove(topic->blocks.items, topic->blocks.items + count, topic->blocks.count * sizeof(struct block *));
     pthread_mutex_unlock(&topic->lock);
     while (gone) { /* the oldest first: should a crash stop the clearing, what is left has no gaps */
         struct block *block = gone;
@@ -440,11 +440,11 @@ void topic_begin_at(struct walrus_topic *topic, uint64_t sequence, uint64_t offs
 
 void topic_publish_locked(struct walrus_topic *topic, const struct topic_end_of_stream *end)
 {
-    if (end->sequence > topic->visible_sequence) {
-        log_count_entries(topic->log, topic->id, end->sequence - topic->visible_sequence);
-        topic->visible_sequence = end->sequence;
-        topic->visible_offset = end->offset;
-        topic->visible_ns = end->time_ns;
+    if (end->sequence > topic->visible.sequence) {
+        log_count_entries(topic->log, topic->id, end->sequence - topic->visible.sequence);
+        topic->visible.sequence = end->sequence;
+        topic->visible.offset = end->offset;
+        topic->visible.time_ns = end->time_ns;
         if (end->offset >= topic->due_offset) {
             topic->due_offset = UINT64_MAX;
             retention_note_growth_locked(topic);
@@ -454,21 +454,21 @@ void topic_publish_locked(struct walrus_topic *topic, const struct topic_end_of_
 
 void topic_note_dirty_locked(struct walrus_topic *topic, struct segment *segment, uint64_t ticket)
 {
-    if (topic->dirty_count == 0 || topic->dirty[topic->dirty_count - 1].segment != segment)
-        topic->dirty[topic->dirty_count++] = (struct dirty_segment){.segment = segment};
-    topic->dirty[topic->dirty_count - 1].ticket = ticket;
+    if (topic->dirty.count == 0 || topic->dirty.items[topic->dirty.count - 1].segment != segment)
+        topic->dirty.items[topic->dirty.count++] = (struct dirty_segment){.segment = segment};
+    topic->dirty.items[topic->dirty.count - 1].ticket = ticket;
 }
 
 void topic_depend_locked(struct walrus_topic *topic, struct segment *segment, uint64_t ticket)
 {
     /* The last visit to the segment: who waits for a write of an earlier one must not stop there (sync.c). */
-    size_t i = topic->dirty_count;
-    while (i > 0 && topic->dirty[i - 1].segment != segment)
+    size_t i = topic->dirty.count;
+    while (i > 0 && topic->dirty.items[i - 1].segment != segment)
         i--;
     if (i == 0)
-        topic->dirty[topic->dirty_count++] = (struct dirty_segment){segment, ticket};
+        topic->dirty.items[topic->dirty.count++] = (struct dirty_segment){segment, ticket};
     else
-        topic->dirty[i - 1].ticket = max_u64(topic->dirty[i - 1].ticket, ticket);
+        topic->dirty.items[i - 1].ticket = max_u64(topic->dirty.items[i - 1].ticket, ticket);
 }
 
 enum walrus_code topic_note_write(struct walrus_topic *topic, struct segment *segment,
@@ -503,18 +503,18 @@ bool topic_find_block(struct walrus_topic *topic, uint64_t sequence, struct bloc
 {
     bool found = false;
     pthread_mutex_lock(&topic->lock);
-    size_t low = 0, high = topic->block_count; /* first block that begins behind `sequence` */
+    size_t low = 0, high = topic->blocks.count; /* first block that begins behind `sequence` */
     while (low < high) {
         size_t middle = low + (high - low) / 2;
-        if (topic->blocks[middle]->first_sequence <= sequence)
+        if (topic->blocks.items[middle]->first_sequence <= sequence)
             low = middle + 1;
         else
             high = middle;
     }
     if (low > 0) {
-        *block = topic->blocks[low - 1];
+        *block = topic->blocks.items[low - 1];
         atomic_fetch_add_explicit(&(*block)->references, 1, memory_order_relaxed);
-        *block_end = low < topic->block_count ? topic->blocks[low]->first_sequence : UINT64_MAX;
+        *block_end = low < topic->blocks.count ? topic->blocks.items[low]->first_sequence : UINT64_MAX;
         found = true;
     }
     pthread_mutex_unlock(&topic->lock);
@@ -524,7 +524,7 @@ bool topic_find_block(struct walrus_topic *topic, uint64_t sequence, struct bloc
 uint64_t topic_first_in_blocks(struct walrus_topic *topic)
 {
     pthread_mutex_lock(&topic->lock);
-    uint64_t first = topic->block_count > 0 ? topic->blocks[0]->first_sequence : UINT64_MAX;
+    uint64_t first = topic->blocks.count > 0 ? topic->blocks.items[0]->first_sequence : UINT64_MAX;
     pthread_mutex_unlock(&topic->lock);
     return first;
 }
@@ -532,16 +532,16 @@ uint64_t topic_first_in_blocks(struct walrus_topic *topic)
 bool topic_find_block_by_offset(struct walrus_topic *topic, uint64_t offset, struct block **block)
 {
     pthread_mutex_lock(&topic->lock);
-    size_t low = 0, high = topic->block_count;
+    size_t low = 0, high = topic->blocks.count;
     while (low < high) {
         size_t middle = low + (high - low) / 2;
-        if (topic->blocks[middle]->first_offset <= offset)
+        if (topic->blocks.items[middle]->first_offset <= offset)
             low = middle + 1;
         else
             high = middle;
     }
     if (low > 0) {
-        *block = topic->blocks[low - 1];
+        *block = topic->blocks.items[low - 1];
         atomic_fetch_add_explicit(&(*block)->references, 1, memory_order_relaxed);
     }
     pthread_mutex_unlock(&topic->lock);
@@ -552,22 +552,22 @@ bool topic_find_block_by_time(struct walrus_topic *topic, uint64_t time_ns, stru
                               struct topic_end_of_stream *end)
 {
     pthread_mutex_lock(&topic->lock);
-    size_t low = 0, high = topic->block_count;
+    size_t low = 0, high = topic->blocks.count;
     while (low < high) {
         size_t middle = low + (high - low) / 2;
-        if (topic->blocks[middle]->created_ns < time_ns)
+        if (topic->blocks.items[middle]->created_ns < time_ns)
             low = middle + 1;
         else
             high = middle;
     }
     if (low > 0) {
-        *block = topic->blocks[low - 1];
+        *block = topic->blocks.items[low - 1];
         atomic_fetch_add_explicit(&(*block)->references, 1, memory_order_relaxed);
-        *end = (struct topic_end_of_stream){.sequence = topic->visible_sequence, .offset = topic->visible_offset};
+        *end = (struct topic_end_of_stream){.sequence = topic->visible.sequence, .offset = topic->visible.offset};
     }
-    if (low > 0 && low < topic->block_count && topic->blocks[low]->first_sequence < end->sequence) {
-        end->sequence = topic->blocks[low]->first_sequence;
-        end->offset = topic->blocks[low]->first_offset;
+    if (low > 0 && low < topic->blocks.count && topic->blocks.items[low]->first_sequence < end->sequence) {
+        end->sequence = topic->blocks.items[low]->first_sequence;
+        end->offset = topic->blocks.items[low]->first_offset;
     }
     pthread_mutex_unlock(&topic->lock);
     return low > 0;
@@ -576,9 +576,9 @@ bool topic_find_block_by_time(struct walrus_topic *topic, uint64_t time_ns, stru
 void topic_view(struct walrus_topic *topic, struct topic_view *view)
 {
     pthread_mutex_lock(&topic->lock);
-    view->first_sequence = topic->first_sequence;
-    view->first_offset = topic->first_offset;
-    view->end_sequence = topic->visible_sequence;
-    view->end_offset = topic->visible_offset;
+    view->first_sequence = topic->first.sequence;
+    view->first_offset = topic->first.offset;
+    view->end_sequence = topic->visible.sequence;
+    view->end_offset = topic->visible.offset;
     pthread_mutex_unlock(&topic->lock);
 }

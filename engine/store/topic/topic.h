@@ -105,13 +105,6 @@ void topic_begin_at(struct walrus_topic *topic, uint64_t sequence, uint64_t offs
 /* Gives back what topic_find_block() handed out. The last one hands a block that has left the topic to the janitor. */
 void topic_block_release(struct walrus_topic *topic, struct block *block);
 
-/* The end of a topic, as readers see it. */
-struct topic_end_of_stream {
-    uint64_t sequence;
-    uint64_t offset;
-    uint64_t time_ns; /* of the last entry */
-};
-
 /*
  * Notes that entries of the topic were written to `segment`, with `written` nothing but these bytes (sync_point.h);
  * *ticket is what to wait for. With `visible`, readers see

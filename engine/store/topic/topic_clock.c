@@ -6,9 +6,9 @@
 
 uint64_t topic_now_locked(struct walrus_topic *topic, uint64_t clock_ns)
 {
-    uint64_t newest_ns = topic->visible_ns;
-    if (topic->block_count > 0)
-        newest_ns = max_u64(newest_ns, topic->blocks[topic->block_count - 1]->created_ns);
+    uint64_t newest_ns = topic->visible.time_ns;
+    if (topic->blocks.count > 0)
+        newest_ns = max_u64(newest_ns, topic->blocks.items[topic->blocks.count - 1]->created_ns);
     uint64_t since_ns = atomic_load(&topic->slow_since_ns);
     if (since_ns == 0 && clock_ns >= newest_ns)
         return clock_ns;
@@ -25,12 +25,13 @@ uint64_t topic_now_locked(struct walrus_topic *topic, uint64_t clock_ns)
 uint64_t topic_tick(struct walrus_topic *topic)
 {
     uint64_t now_ns = stamp_time_ns();
-    bool behind = now_ns < topic->append_ns || atomic_load_explicit(&topic->slow_since_ns, memory_order_relaxed) != 0;
+    bool behind =
+        now_ns < topic->writer.append_ns || atomic_load_explicit(&topic->slow_since_ns, memory_order_relaxed) != 0;
     if (behind && !stamp_has_time()) {
         pthread_mutex_lock(&topic->lock);
         now_ns = topic_now_locked(topic, now_ns);
         pthread_mutex_unlock(&topic->lock);
     }
-    topic->append_ns = max_u64(topic->append_ns, now_ns);
-    return topic->append_ns;
+    topic->writer.append_ns = max_u64(topic->writer.append_ns, now_ns);
+    return topic->writer.append_ns;
 }

@@ -76,7 +76,7 @@ static enum walrus_code change_locked(struct walrus_topic *topic, const struct w
     if (!node || node->topic != topic)
         return error_set(error, WALRUS_E_DELETED, 0, "configure '%s': the topic was deleted", topic->name);
     bool reframed = (which & WALRUS_SET_FRAMING) && settings->framing != topic->framing;
-    if (reframed && topic->next_sequence > 0)
+    if (reframed && topic->writer.next_sequence > 0)
         return error_set(error, WALRUS_E_NOT_EMPTY, 0, "configure '%s': its framing is fixed, since it has entries",
                          topic->name);
 
@@ -108,7 +108,7 @@ static enum walrus_code change_locked(struct walrus_topic *topic, const struct w
     pthread_mutex_unlock(&topic->lock);
     if (reframed) {
         topic_set_framing(topic, settings->framing);
-        topic->tail = NULL; /* a block without entries may be there, and says the old framing */
+        topic->writer.tail = NULL; /* a block without entries may be there, and says the old framing */
     }
     return WALRUS_OK;
 }

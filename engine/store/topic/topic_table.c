@@ -249,7 +249,7 @@ static enum walrus_code emit_gaps(const struct walrus_topic *topic, struct catal
         const struct entry_gap *gap = &topic->gaps.items[i];
         struct catalog_record record = {.type = CATALOG_ENTRIES_GONE, .node_id = topic->id, .gap = *gap};
         uint64_t ticket;
-        if (gap->next_sequence >= atomic_load(&topic->first_sequence))
+        if (gap->next_sequence >= atomic_load(&topic->first.sequence))
             code = catalog_append(into, &record, &ticket, error);
     }
     return code;

@@ -27,9 +27,9 @@ static bool depends_on_failed(struct walrus_topic *topic)
 {
     bool failed = false;
     pthread_mutex_lock(&topic->lock);
-    for (size_t i = 0; !failed && i < topic->dirty_count; i++) {
-        struct sync_point *sync = &topic->dirty[i].segment->sync;
-        failed = atomic_load(&sync->failed) != 0 && !sync_point_is_durable(sync, topic->dirty[i].ticket);
+    for (size_t i = 0; !failed && i < topic->dirty.count; i++) {
+        struct sync_point *sync = &topic->dirty.items[i].segment->sync;
+        failed = atomic_load(&sync->failed) != 0 && !sync_point_is_durable(sync, topic->dirty.items[i].ticket);
     }
     pthread_mutex_unlock(&topic->lock);
     return failed;
@@ -43,10 +43,10 @@ static enum walrus_code check_topic(struct walrus_topic *topic, struct walrus_er
         atomic_store(&topic->refuses, true);
     /* A block in a segment whose sync failed is not written any more. What the topic has in there that was never
      * durable may be lost already, so then the topic itself stops. */
-    if (topic->tail && sync_point_failed(&topic->tail->segment->sync)) {
-        if (topic->durable_sequence < topic->next_sequence)
+    if (topic->writer.tail && sync_point_failed(&topic->writer.tail->segment->sync)) {
+        if (topic->durable_sequence < topic->writer.next_sequence)
             atomic_store(&topic->refuses, true);
-        topic->tail = NULL;
+        topic->writer.tail = NULL;
     }
     /* So may be what it has in an earlier segment, and other topics' parts of a batch: without them a crash drops all
      * that follows, durable or not. */
@@ -123,9 +123,9 @@ enum walrus_code append_begin(struct walrus_topic *topic, unsigned flags, bool i
         return error_set(error, WALRUS_E_WOULD_BLOCK, 0, "append to '%s' would wait", topic->name);
     if (is_batch)
         atomic_store(&topic->batch_running, true);
-    topic->must_not_wait = (flags & WALRUS_NONBLOCK) != 0;
+    topic->writer.must_not_wait = (flags & WALRUS_NONBLOCK) != 0;
     enum walrus_code code = check_topic(topic, error);
-    turn->behind = topic->last_shared;
+    turn->behind = topic->writer.last_shared;
     if (code == WALRUS_OK && turn->behind != 0) {
         if (batch_order_is_settled(&topic->log->batch_order, turn->behind))
             turn->behind = 0;
@@ -150,9 +150,9 @@ void append_end(struct walrus_topic *topic, const struct append_turn *turn)
 
 void append_note_probe(struct walrus_topic *topic, const struct append_result *result)
 {
-    if (!topic->probe.segment)
-        topic->probe = (struct durable_probe){result->segment, result->ticket, result->end.sequence};
-    topic->appended = true;
+    if (!topic->writer.probe.segment)
+        topic->writer.probe = (struct durable_probe){result->segment, result->ticket, result->end.sequence};
+    topic->writer.appended = true;
 }
 
 static void tell(struct walrus_topic *topic)
@@ -208,7 +208,7 @@ void append_give_up_tail(struct walrus_topic *topic, struct block *block, uint64
     /* Best effort: what the failed write left there must not be taken for an entry if no later block says otherwise. */
     (void)io_full_write_bytes(block->segment->file, nothing, sizeof(nothing), block->segment_offset + place);
     sync_point_note_write(&block->segment->sync);
-    topic->tail = NULL;
+    topic->writer.tail = NULL;
 }
 
 /* Where an entry goes. A block that is made for it is written together with it, and in the topic only then. */
@@ -223,13 +223,13 @@ struct append_place {
 static enum walrus_code find_place(struct walrus_topic *topic, uint64_t need, struct append_place *at,
                                    struct walrus_error *error)
 {
-    at->block = topic->tail;
-    at->place = topic->tail_place;
+    at->block = topic->writer.tail;
+    at->place = topic->writer.tail_place;
     at->made = !topic_tail_takes(topic, need);
     if (!at->made)
         return WALRUS_OK;
-    enum walrus_code code = topic_block_create(topic, need, 0, NULL, topic->next_sequence, topic->next_offset,
-                                               at->block_header, &at->block, error);
+    enum walrus_code code = topic_block_create(topic, need, 0, NULL, topic->writer.next_sequence,
+                                               topic->writer.next_offset, at->block_header, &at->block, error);
     if (code == WALRUS_OK)
         at->place = at->block->first_place;
     return code;
@@ -277,7 +277,7 @@ static enum walrus_code adopt_record(struct walrus_topic *topic, struct append_p
         if (code != WALRUS_OK)
             return code;
         at->made = false;
-        topic->tail = at->block;
+        topic->writer.tail = at->block;
     }
     return topic_note_write(topic, at->block->segment, written, turn->wait_durable ? NULL : &result->end,
                             &result->ticket, error);
@@ -307,7 +307,7 @@ static enum walrus_code append_one(struct walrus_topic *topic, const void *data,
     uint64_t need = record_bytes(length);
     uint64_t time_ns = topic_tick(topic);
     if (announce)
-        code = announce(topic->next_sequence, time_ns, context, error);
+        code = announce(topic->writer.next_sequence, time_ns, context, error);
     if (code == WALRUS_OK)
         code = find_place(topic, need, &at, error);
     if (code != WALRUS_OK) {
@@ -319,10 +319,10 @@ static enum walrus_code append_one(struct walrus_topic *topic, const void *data,
     struct record_header header = {
         .payload_crc = payload_crc,
         .payload_bytes = (uint32_t)length,
-        .index = (uint32_t)(topic->next_sequence - block->first_sequence),
-        .stream_offset = (uint32_t)(topic->next_offset - block->first_offset),
+        .index = (uint32_t)(topic->writer.next_sequence - block->first_sequence),
+        .stream_offset = (uint32_t)(topic->writer.next_offset - block->first_offset),
         .kind = RECORD_ENTRY,
-        .durable_lag = record_lag_encode(topic->next_sequence, topic->durable_sequence),
+        .durable_lag = record_lag_encode(topic->writer.next_sequence, topic->durable_sequence),
         .time_ns = time_ns,
     };
     uint8_t bytes[RECORD_HEADER_BYTES];
@@ -330,7 +330,8 @@ static enum walrus_code append_one(struct walrus_topic *topic, const void *data,
 
     struct append_result result = {
         .segment = block->segment,
-        .end = {topic->next_sequence + 1, topic->next_offset + length + topic->delimiter_bytes, header.time_ns},
+        .end = {topic->writer.next_sequence + 1, topic->writer.next_offset + length + topic->delimiter_bytes,
+                header.time_ns},
     };
     if (turn.prewrite.piece_bytes > 0 && at.place + need > block->prewritten_end)
         prewrite_ahead(block, at.place, at.place + need, &turn.prewrite);
@@ -338,7 +339,7 @@ static enum walrus_code append_one(struct walrus_topic *topic, const void *data,
     if (rc < 0) {
         code = error_system(error, rc, "append to '%s': write at %" PRIu64 " of segment %" PRIu64, topic->name,
                             block->segment_offset + at.place, block->segment->id);
-        error_place(error, block->segment->id, block->segment_offset + at.place, topic->next_sequence);
+        error_place(error, block->segment->id, block->segment_offset + at.place, topic->writer.next_sequence);
     } else {
         const struct written_bytes written = {block->segment_offset + at.place,
                                               {{bytes, sizeof(bytes)}, {(void *)(uintptr_t)data, length}}};
@@ -350,10 +351,10 @@ static enum walrus_code append_one(struct walrus_topic *topic, const void *data,
         return code;
     }
 
-    struct walrus_receipt got = {.sequence = topic->next_sequence, .offset = topic->next_offset};
-    topic->tail_place = at.place + need;
-    topic->next_sequence = result.end.sequence;
-    topic->next_offset = result.end.offset;
+    struct walrus_receipt got = {.sequence = topic->writer.next_sequence, .offset = topic->writer.next_offset};
+    topic->writer.tail_place = at.place + need;
+    topic->writer.next_sequence = result.end.sequence;
+    topic->writer.next_offset = result.end.offset;
     code = append_finish(topic, &turn, &result, pending, error);
     if (code == WALRUS_OK && receipt)
         *receipt = got;

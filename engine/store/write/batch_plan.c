@@ -59,7 +59,7 @@ static bool tail_takes(const struct batch_plan *plan, const struct walrus_topic 
     if (!topic_tail_takes(topic, need))
         return false;
     /* A reader that knows no shared batches must find none in a file which does not say that it has some. */
-    return plan->part_count == 1 || topic->tail->segment->shared_batches;
+    return plan->part_count == 1 || topic->writer.tail->segment->shared_batches;
 }
 
 /* A run with room for a record of `need` bytes: the current one, the rest of the tail block, or a new block. */
@@ -74,7 +74,7 @@ static enum walrus_code ready_run(struct batch_plan *plan, struct batch_part *pa
             return WALRUS_OK;
         previous = run->block;
     } else if (tail_takes(plan, topic, need)) {
-        return begin_run(plan, part, topic->tail, false, topic->tail_place, error);
+        return begin_run(plan, part, topic->writer.tail, false, topic->writer.tail_place, error);
     }
     struct block *block = NULL;
     enum walrus_code code = topic_block_create(topic, need, part->remaining_bytes, previous, part->sequence,
@@ -178,8 +178,8 @@ static enum walrus_code size_plan(struct batch_plan *plan, struct walrus_error *
     size_t staged = 0;
     for (size_t p = 0; p < plan->part_count; p++) {
         struct batch_part *part = &plan->parts[p];
-        part->first_sequence = part->sequence = part->topic->next_sequence;
-        part->first_offset = part->offset = part->topic->next_offset;
+        part->first_sequence = part->sequence = part->topic->writer.next_sequence;
+        part->first_offset = part->offset = part->topic->writer.next_offset;
         part->remaining_bytes = mark;
         staged += mark;
         for (size_t i = 0; i < part->entry_count; i++) {
@@ -211,7 +211,7 @@ static enum walrus_code add_mark(struct batch_plan *plan, struct batch_part *par
                                                  .part_count = (uint32_t)plan->part_count,
                                                  .part = (uint32_t)number,
                                                  .next_topic_id = next->id,
-                                                 .next_sequence = next->next_sequence},
+                                                 .next_sequence = next->writer.next_sequence},
                          mark);
     return add_record(plan, part, RECORD_SHARED_COMMIT, mark, SHARED_COMMIT_BYTES, 0, error);
 }
@@ -274,7 +274,7 @@ enum walrus_code batch_lay_out(struct batch_plan *plan, struct walrus_error *err
     for (size_t p = 0; p < plan->part_count; p++)
         plan->time_ns = max_u64(plan->time_ns, topic_tick(plan->parts[p].topic));
     for (size_t p = 0; p < plan->part_count; p++)
-        plan->parts[p].topic->append_ns = plan->time_ns;
+        plan->parts[p].topic->writer.append_ns = plan->time_ns;
     plan->batch_id = plan->part_count > 1 ? random_id() : 0;
     enum walrus_code code = size_plan(plan, error);
     for (size_t p = 0; code == WALRUS_OK && p < plan->part_count; p++)
@@ -352,10 +352,10 @@ void batch_adopt(struct batch_plan *plan, struct batch_part *part)
         run->made = false;
     }
     struct batch_run *last = batch_last_run(plan, part);
-    topic->tail = last->block;
-    topic->tail_place = last->end_place;
-    topic->next_sequence = part->sequence;
-    topic->next_offset = part->offset;
+    topic->writer.tail = last->block;
+    topic->writer.tail_place = last->end_place;
+    topic->writer.next_sequence = part->sequence;
+    topic->writer.next_offset = part->offset;
 }
 
 void batch_withdraw(struct batch_plan *plan)
@@ -379,7 +379,7 @@ void batch_give_up(struct batch_plan *plan)
         /* The record after the last good one is in the first run, whichever block the failure was in. */
         if (!first->made)
             append_give_up_tail(part->topic, first->block, first->start_place);
-        part->topic->tail = NULL;
+        part->topic->writer.tail = NULL;
         for (size_t i = 0; i < part->run_count; i++) {
             if (first[i].made)
                 topic_block_withdraw(part->topic, first[i].block);

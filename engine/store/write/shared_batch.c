@@ -97,7 +97,7 @@ static enum walrus_code begin_all(struct shared_batch *batch, unsigned flags, st
     for (size_t p = 0; p < batch->part_count; p++) {
         struct batch_part *part = &batch->parts[p];
         enum walrus_code code = append_begin(part->topic, flags, true, &part->turn, error);
-        if (code == WALRUS_OK && part->topic->leaving) {
+        if (code == WALRUS_OK && part->topic->writer.leaving) {
             code =
                 error_set(error, WALRUS_E_DELETED, 0, "append to '%s': the topic is being deleted", part->topic->name);
             append_end(part->topic, &part->turn);
@@ -154,12 +154,12 @@ static enum walrus_code gather_needs(struct shared_batch *batch, const struct ba
     size_t most = plan->run_count;
     lock_all(batch);
     for (size_t p = 0; p < batch->part_count; p++)
-        most += batch->parts[p].topic->dirty_count;
+        most += batch->parts[p].topic->dirty.count;
     batch->needs = malloc(most * sizeof(*batch->needs));
     for (size_t p = 0; batch->needs && p < batch->part_count; p++) {
         struct walrus_topic *topic = batch->parts[p].topic;
-        for (size_t i = 0; i < topic->dirty_count; i++)
-            (void)add_need(batch, topic->dirty[i].segment, topic->dirty[i].ticket);
+        for (size_t i = 0; i < topic->dirty.count; i++)
+            (void)add_need(batch, topic->dirty.items[i].segment, topic->dirty.items[i].ticket);
         batch->catalog_ticket = max_u64(batch->catalog_ticket, atomic_load(&topic->catalog_ticket));
     }
     unlock_all(batch);
@@ -242,7 +242,7 @@ static enum walrus_code write_parts(struct shared_batch *batch, struct batch_pla
         return code;
     }
     for (size_t p = 0; p < batch->part_count; p++)
-        batch->parts[p].topic->shared = true;
+        batch->parts[p].topic->writer.shared = true;
     code = batch_write(plan, error);
     if (code != WALRUS_OK)
         give_up(batch, plan);
@@ -343,7 +343,7 @@ static enum walrus_code append_parts(struct shared_batch *batch, unsigned flags,
     if (wait)
         batch_order_enter(&batch->log->batch_order, &ticket);
     for (size_t p = 0; wait && p < batch->part_count; p++)
-        batch->parts[p].topic->last_shared = ticket.number;
+        batch->parts[p].topic->writer.last_shared = ticket.number;
     end_all(batch, batch->part_count);
 
     atomic_fetch_add(&batch->log->batches, 1);
@@ -401,9 +401,9 @@ enum walrus_code log_append_batch(struct walrus_log *log, const struct walrus_ba
 enum walrus_code topic_settle_batches(struct walrus_topic *topic, bool leaving, struct walrus_error *error)
 {
     pthread_mutex_lock(&topic->append_lock);
-    bool shared = topic->shared;
-    topic->leaving = topic->leaving || leaving;
-    uint64_t sequence = topic->next_sequence;
+    bool shared = topic->writer.shared;
+    topic->writer.leaving = topic->writer.leaving || leaving;
+    uint64_t sequence = topic->writer.next_sequence;
     pthread_mutex_unlock(&topic->append_lock);
     return shared ? topic_make_durable(topic, sequence, NULL, 0, error) : WALRUS_OK;
 }
@@ -411,6 +411,6 @@ enum walrus_code topic_settle_batches(struct walrus_topic *topic, bool leaving, 
 void topic_stays(struct walrus_topic *topic)
 {
     pthread_mutex_lock(&topic->append_lock);
-    topic->leaving = false;
+    topic->writer.leaving = false;
     pthread_mutex_unlock(&topic->append_lock);
 }

@@ -398,8 +398,8 @@ static void retain_from(struct walrus_topic *topic, uint64_t sequence)
     struct walrus_position position = {0};
     OK(walrus_seek_sequence(topic, sequence, &position, &failure));
     pthread_mutex_lock(&topic->lock);
-    topic->first_sequence = sequence;
-    topic->first_offset = position.offset;
+    topic->first.sequence = sequence;
+    topic->first.offset = position.offset;
     pthread_mutex_unlock(&topic->lock);
 }
 

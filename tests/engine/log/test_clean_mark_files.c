@@ -125,8 +125,8 @@ struct place {
 
 static struct place place_of_block(const struct walrus_topic *topic, size_t i)
 {
-    struct place place = {.offset = topic->blocks[i]->segment_offset};
-    segment_name(topic->blocks[i]->segment->id, place.file);
+    struct place place = {.offset = topic->blocks.items[i]->segment_offset};
+    segment_name(topic->blocks.items[i]->segment->id, place.file);
     return place;
 }
 
@@ -148,7 +148,7 @@ static void a_block_cleared_since_is_not_missed_when_the_next_is_lost(void **sta
     OK(quick_open(temp));
     struct walrus_topic *topic = existing(temp, "c");
     OK(walrus_append(topic, large, sizeof(large), 0, NULL, &failure));
-    assert_int_equal(topic->block_count, 2);
+    assert_int_equal(topic->blocks.count, 2);
     struct place old = place_of_block(topic, 0), lost = place_of_block(topic, 1);
     OK(walrus_topic_trim(topic, topic_entries[2], &failure));
     EVENTUALLY(is_cleared(temp, &old));

@@ -560,7 +560,7 @@ static void a_block_full_of_headers_is_not_read_for_each(void **state)
     assert_non_null(payload);
     append_keyed(topic, 10, 1);
     OK(walrus_append(topic, payload, size, WALRUS_DURABLE, NULL, &failure));
-    const struct block *block = topic->blocks[topic->block_count - 1];
+    const struct block *block = topic->blocks.items[topic->blocks.count - 1];
     uint32_t seed = block->seed;
     uint64_t begin = block->segment_offset + block->first_place,
              end = block->segment_offset + atomic_load(&block->end_place);

@@ -59,10 +59,12 @@ static uint64_t walk(struct block_scan *scan, const struct block *block, const s
 static void compare(struct walrus_topic *topic, uint64_t *seed, uint64_t first_ns, uint64_t last_ns)
 {
     struct scan_window window = {.bytes = malloc(SCAN_WINDOW_BYTES)};
-    for (size_t i = 0; i < topic->block_count; i++) {
-        const struct block *block = topic->blocks[i];
-        uint64_t next = i + 1 < topic->block_count ? topic->blocks[i + 1]->first_sequence : topic->next_sequence;
-        uint64_t end = i + 1 < topic->block_count ? topic->blocks[i + 1]->first_offset : topic->next_offset;
+    for (size_t i = 0; i < topic->blocks.count; i++) {
+        const struct block *block = topic->blocks.items[i];
+        uint64_t next =
+            i + 1 < topic->blocks.count ? topic->blocks.items[i + 1]->first_sequence : topic->writer.next_sequence;
+        uint64_t end =
+            i + 1 < topic->blocks.count ? topic->blocks.items[i + 1]->first_offset : topic->writer.next_offset;
         for (unsigned round = 0; round < 60; round++) {
             struct block_target target = {(enum block_key)(round % 3), 0};
             uint64_t low = target.key == BLOCK_BY_SEQUENCE ? block->first_sequence : block->first_offset;
@@ -92,10 +94,10 @@ static void narrowing_finds_what_walking_finds(void **state)
         temp_log_open(temp);
         struct walrus_topic *topic = line_topic(temp, "t");
         fill(topic, &seed, 600);
-        uint64_t first_ns = topic->blocks[0]->created_ns, last_ns = topic->append_ns;
+        uint64_t first_ns = topic->blocks.items[0]->created_ns, last_ns = topic->writer.append_ns;
         compare(topic, &seed, first_ns, last_ns);
         for (unsigned damage = 0; damage < 60; damage++) {
-            const struct block *block = topic->blocks[random_next(&seed) % topic->block_count];
+            const struct block *block = topic->blocks.items[random_next(&seed) % topic->blocks.count];
             char name[SEGMENT_NAME_BYTES];
             uint8_t junk[700];
             size_t size = random_next(&seed) % 3 ? 1 : random_next(&seed) % sizeof(junk);
@@ -124,7 +126,7 @@ static void a_copy_of_the_block_misleads_nobody(void **state)
     struct walrus_topic *topic = line_topic(temp, "t");
     append_keyed(topic, 300000, 1); /* so that the next block is large */
     append_keyed(topic, 500, 100);
-    const struct block *block = topic->blocks[topic->block_count - 1];
+    const struct block *block = topic->blocks.items[topic->blocks.count - 1];
     char name[SEGMENT_NAME_BYTES];
     segment_name(block->segment->id, name);
     file_read(temp, name, copy, sizeof(copy), block->segment_offset + block->first_place);

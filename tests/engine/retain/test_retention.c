@@ -251,7 +251,7 @@ static void times_never_go_back(void **state)
     struct walrus_topic *topic = line_topic(temp, "t");
     struct walrus_slice slices[5] = {{"a", 1}, {"b", 1}, {"c", 1}, {"d", 1}, {"e", 1}};
     OK(walrus_append(topic, "z", 1, 0, NULL, &failure));
-    uint64_t ahead_ns = topic->append_ns += UINT64_C(3600000000000);
+    uint64_t ahead_ns = topic->writer.append_ns += UINT64_C(3600000000000);
     OK(walrus_append(topic, "z", 1, 0, NULL, &failure));
     OK(walrus_append_batch(topic, slices, 5, 0, NULL, &failure));
     topic = reopen(temp, topic);

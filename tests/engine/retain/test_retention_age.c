@@ -196,11 +196,11 @@ static void no_later_entry_keeps_an_old_one(void **state)
                 assert_true(info_of(topic).block_count <= 4);
                 assert_true(info_of(topic).block_bytes <= 64 << 10);
             }
-            topic->append_ns += steps[s] * MINUTE_NS;
+            topic->writer.append_ns += steps[s] * MINUTE_NS;
         }
-        uint64_t clock_ns = topic->append_ns;
+        uint64_t clock_ns = topic->writer.append_ns;
         topic = reopen(temp, topic);
-        topic->append_ns = clock_ns;
+        topic->writer.append_ns = clock_ns;
     }
     assert_keyed(topic, info_of(topic).first_sequence, count);
     walrus_topic_close(topic);
@@ -216,7 +216,7 @@ static void the_newest_entry_of_a_block_decides(void **state)
     struct walrus_topic *topic = line_topic(temp, "t");
     append_keyed(topic, 1000, 3); /* all that there is room for */
     uint64_t written_ns = appended_ns(topic);
-    topic->append_ns += 50 * MINUTE_NS;
+    topic->writer.append_ns += 50 * MINUTE_NS;
     append_keyed(topic, 1000, 1);
     assert_int_equal(first_at(temp, topic, written_ns + 59 * MINUTE_NS), 0);
     assert_int_equal(first_at(temp, topic, written_ns + 61 * MINUTE_NS), 3);
