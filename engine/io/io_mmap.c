@@ -10,6 +10,8 @@
  *  - a large write is a system call in any case, since that spares the pages a fault and a filling with zeros each.
  * A write behind the end of a file that shrank is an error: it would grow the file again around what was lost.
  *
+ * For a file that is filling fast, a thread faults the pages in ahead of the writer (populator.h).
+ *
  * A file is mapped once, far beyond its end; where that does not reach, by a longer mapping beside the first, since
  * others may be copying. Pages count as resident memory while they are mapped: once more than MAPPED_BYTES_MAX of a
  * log were touched, all its mappings let go of theirs, which costs nothing but a fault when one is touched again.
@@ -26,11 +28,14 @@
 #include <unistd.h>
 
 #include "io/io_sigbus.h"
+#include "io/populator.h"
 
 #define MAP_STEP_BYTES ((uint64_t)1 << (sizeof(size_t) > 4 ? 30 : 24))
 #define MAPPED_BYTES_MAX ((uint64_t)256 << 20)
 #define CHUNK_BYTES ((uint64_t)64 << 10) /* what a fault maps at most around the page that is touched */
 #define WRITE_CALL_BYTES ((size_t)32 << 10)
+#define PREFETCH_BYTES ((size_t)2 << 10)
+#define CACHE_LINE_BYTES 64u
 #define ZEROS_AHEAD_BYTES ((size_t)256 << 10)
 
 struct mapping {
@@ -48,6 +53,7 @@ struct mapped_io {
     _Atomic uint64_t touched_chunks; /* of all files, since the mappings last let go */
     pthread_mutex_t lock;
     struct mapped_file *files; /* lock */
+    struct populator populator;
 };
 
 struct mapped_file {
@@ -58,6 +64,7 @@ struct mapped_file {
     _Atomic uint64_t size;               /* as last looked at: the file may have changed since */
     _Atomic(struct mapping *) mapping;   /* the longest; changed under the lock */
     struct mapped_file *next, *previous; /* io->lock */
+    struct populated_file populated;
 };
 
 static struct mapped_file *of(struct io_file *file)
@@ -145,7 +152,7 @@ static int map_views(struct mapping *mapping, const struct mapped_file *file)
     if (view == MAP_FAILED)
         return errno;
     mapping->write_base = view;
-    (void)madvise(view, length, MADV_RANDOM);
+    populator_advise(view, length);
     return 0;
 }
 
@@ -217,6 +224,16 @@ static ssize_t mapped_read(struct io_file *base, void *buffer, size_t size, uint
     return io_fd_ops.read(base, buffer, size, offset);
 }
 
+/*
+ * A populated page is in another processor's cache, or in none, and the writer's next lock waits until its stores have
+ * arrived. So fetch the lines that later writes will fill. A prefetch never faults, wherever it points.
+ */
+static void prefetch_next(const uint8_t *written, size_t size)
+{
+    for (size_t at = 0; at < size && at < PREFETCH_BYTES; at += CACHE_LINE_BYTES)
+        __builtin_prefetch((const void *)((uintptr_t)written + PREFETCH_BYTES + at), 1);
+}
+
 static ssize_t mapped_write(struct io_file *base, const struct iovec *iov, int iov_count, uint64_t offset)
 {
     struct mapped_file *file = of(base);
@@ -237,19 +254,57 @@ static ssize_t mapped_write(struct io_file *base, const struct iovec *iov, int i
             return -EIO;
         return io_fd_ops.write(base, iov, iov_count, offset);
     }
+    prefetch_next(to, size);
     return (ssize_t)size;
+}
+
+/* A forked child has no populating thread, and its copy of that thread's lock may be held for ever. */
+static bool has_populator(const struct mapped_file *file)
+{
+    return !file->read_only && !io_fd_is_parents(&file->fd);
+}
+
+static bool mapped_expect_writes(struct io_file *base, uint64_t offset, uint64_t length)
+{
+    struct mapped_file *file = of(base);
+    const struct mapping *mapping = atomic_load_explicit(&file->mapping, memory_order_acquire);
+    return mapping && has_populator(file) &&
+           populator_expect(&file->io->populator, &file->populated, mapping->write_base, mapping->length, offset,
+                            length);
 }
 
 static int mapped_allocate(struct io_file *base, uint64_t offset, uint64_t length)
 {
+    struct mapped_file *file = of(base);
     int rc = io_fd_ops.allocate(base, offset, length);
-    if (rc == 0)
-        (void)inside(of(base), 0, 0, true);
+    if (rc == 0) {
+        (void)inside(file, 0, 0, true);
+        populator_note_reserved(&file->io->populator, &file->populated, offset, length);
+    }
     return rc;
+}
+
+static void note_freed(struct mapped_file *file, uint64_t offset, uint64_t length)
+{
+    if (has_populator(file))
+        populator_note_freed(&file->io->populator, &file->populated, offset, length);
+}
+
+static int mapped_punch(struct io_file *base, uint64_t offset, uint64_t length)
+{
+    note_freed(of(base), offset, length);
+    return io_fd_ops.punch(base, offset, length);
+}
+
+static int mapped_unreserve(struct io_file *base, uint64_t offset, uint64_t length)
+{
+    note_freed(of(base), offset, length);
+    return io_fd_ops.unreserve(base, offset, length);
 }
 
 static int mapped_truncate(struct io_file *base, uint64_t size)
 {
+    note_freed(of(base), size, UINT64_MAX);
     int rc = io_fd_ops.truncate(base, size);
     (void)inside(of(base), 0, 0, true);
     return rc;
@@ -269,6 +324,8 @@ static void mapped_close(struct io_file *base)
 {
     struct mapped_file *file = of(base);
     struct mapped_io *io = file->io;
+    if (has_populator(file))
+        populator_remove(&io->populator, &file->populated);
     pthread_mutex_lock(&io->lock);
     if (file->next)
         file->next->previous = file->previous;
@@ -304,6 +361,7 @@ static int mapped_open(struct io *base, const char *name, unsigned flags, struct
     opened->fd.fd = fd;
     opened->fd.births = io->fd.births;
     opened->io = io;
+    opened->populated.fd = fd;
     opened->read_only = flags & IO_READ_ONLY;
     pthread_mutex_lock(&io->lock);
     opened->next = io->files;
@@ -317,7 +375,10 @@ static int mapped_open(struct io *base, const char *name, unsigned flags, struct
 
 static void mapped_destroy(struct io *base)
 {
-    pthread_mutex_destroy(&((struct mapped_io *)base)->lock);
+    struct mapped_io *io = (struct mapped_io *)base;
+    if (io->fd.births == lock_file_births)
+        populator_fini(&io->populator);
+    pthread_mutex_destroy(&io->lock);
     io_fd_ops.destroy(base);
     sigbus_release();
 }
@@ -344,13 +405,17 @@ int io_mmap_open(const char *directory, const char *key, bool create, struct io 
     made->file_ops.close = mapped_close;
     made->file_ops.read = mapped_read;
     made->file_ops.write = mapped_write;
+    made->file_ops.expect_writes = mapped_expect_writes;
     made->file_ops.allocate = mapped_allocate;
+    made->file_ops.punch = mapped_punch;
+    made->file_ops.unreserve = mapped_unreserve;
     made->file_ops.truncate = mapped_truncate;
     made->file_ops.drop_cache = mapped_drop_cache;
     made->fd.io.ops = &made->io_ops;
     made->fd.io.zeros_ahead_bytes = ZEROS_AHEAD_BYTES;
     snprintf(made->fd.io.uring_reason, sizeof(made->fd.io.uring_reason), "the mmap backend has no use for it");
     pthread_mutex_init(&made->lock, NULL);
+    populator_init(&made->populator);
     *io = &made->fd.io;
     return 0;
 }
