@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
 """Records demo.sh as a terminal session (asciicast v2), line by line as it is typed, with what each line prints.
 
-record.py             makes demo.cast, which `asciinema play` shows, and of it demo.svg, the picture in README (by termtosvg, a Debian
-                      package). walrusfs and walrus are found in PATH; needs /dev/fuse.
-record.py --check     runs the lines and compares what they print with what demo.cast has, and the lines with demo.svg: for the tests
+record.py             writes demo.cast, for `asciinema play`, and demo.svg, a still picture of the whole session.
+                      It needs /dev/fuse, and walrusfs and walrus in PATH.
+record.py --check     runs the lines and compares their output with demo.cast and demo.svg.
 """
 import html
 import json
@@ -48,9 +48,23 @@ def run_all():
     return done
 
 
+def picture(session):
+    """The picture has no animation, so every viewer shows all of it."""
+    rows = []
+    for line, printed, _ in session:
+        rows += [("#8b949e", line)] if line.startswith("#") else [("#e6edf3", "$ " + line)]
+        rows += [("#7ee787", row) for row in printed.splitlines()]
+    width, height = 40 + round(8.5 * max(len(row) for _, row in rows)), 30 + 20 * len(rows)
+    texts = "".join(f'<text x="20" y="{30 + 20 * number}" fill="{color}">{html.escape(row)}</text>\n'
+                    for number, (color, row) in enumerate(rows))
+    return (f'<svg xmlns="http://www.w3.org/2000/svg" width="{width}" height="{height}" viewBox="0 0 {width} {height}"'
+            ' font-family="DejaVu Sans Mono, Menlo, Consolas, monospace" font-size="14" xml:space="preserve">\n'
+            f'<rect width="{width}" height="{height}" rx="8" fill="#0d1117"/>\n{texts}</svg>\n')
+
+
 def record():
-    at, events = 0.5, []
-    for line, printed, seconds in run_all():
+    at, events, session = 0.5, [], run_all()
+    for line, printed, seconds in session:
         events.append((at, "$ "))
         for key in line:
             at += KEY_SECONDS
@@ -65,8 +79,7 @@ def record():
         for when, text in events:
             if text:
                 file.write(json.dumps([round(when, 3), "o", text]) + "\n")
-    subprocess.run(["termtosvg", "render", HERE / "demo.cast", HERE / "demo.svg", "-t", "window_frame", "-m", "100", "-D", "5000"],
-                   check=True)
+    (HERE / "demo.svg").write_text(picture(session))
 
 
 def shown(text):
@@ -77,14 +90,13 @@ def shown(text):
 def check():
     header, *events = (HERE / "demo.cast").read_text().splitlines()
     recorded = "".join(json.loads(event)[2] for event in events).replace("\r\n", "\n")
-    now = "".join(f"$ {line}\n{printed}" for line, printed, _ in run_all())
+    session = run_all()
+    now = "".join(f"$ {line}\n{printed}" for line, printed, _ in session)
     assert json.loads(header)["version"] == 2
     if shown(now) != shown(recorded):
         sys.exit(f"the recording shows\n{shown(recorded)}\nand now comes\n{shown(now)}")
-    picture = html.unescape(re.sub(r"<[^>]*>", "", (HERE / "demo.svg").read_text())).replace("\N{NO-BREAK SPACE}", " ")
-    missing = [line for line in lines() if line not in picture]
-    if missing:
-        sys.exit(f"demo.svg does not show {missing}")
+    if (HERE / "demo.svg").read_text() != picture(session):
+        sys.exit("demo.svg is out of date; run record.py")
 
 
 if not os.access("/dev/fuse", os.W_OK):
