@@ -15,31 +15,68 @@
 #include "service/text/text.h"
 
 #define PREFIX "user.walrus."
-#define LIST_BYTES_MAX 65536 /* XATTR_LIST_MAX: what the kernel takes; names that do not fit are left out */
-#define NAME_BYTES_MAX 255   /* XATTR_NAME_MAX: of one name; longer ones likewise */
+#define TRUNCATED PREFIX "truncated" /* listed last if the list is not complete */
+#define LIST_BYTES_MAX 65536         /* XATTR_LIST_MAX: what the kernel takes */
+#define NAME_BYTES_MAX 255           /* XATTR_NAME_MAX: of one name */
 
-/* The figures of the topic that the request's node stands for; none for what is not a topic. 0 or an errno. */
-static int figures_of_request(struct request *request, struct text *figures)
+/* Opens the topic that the request's node stands for; *topic is NULL for what is not a topic. 0 or an errno. */
+static int open_topic_of(struct request *request, struct service_topic **topic)
 {
     struct fs *fs = request->fs;
     struct node *node = node_table_find(&fs->nodes, request->node_id);
+    struct walrus_error error;
+    *topic = NULL;
     if (node == NULL) {
         return ESTALE;
     }
     if (node->view != VIEW_TOPICS || node->kind != WALRUS_NODE_TOPIC) {
         return 0;
     }
-    struct service_topic *topic = NULL;
-    struct walrus_topic_info info;
-    struct walrus_error error;
-    if (service_topic_open(fs->log, node->name, 0, NULL, &topic, &error) != WALRUS_OK) {
+    if (service_topic_open(fs->log, node->name, 0, NULL, topic, &error) != WALRUS_OK) {
         return error.code == WALRUS_E_NOT_FOUND ? ESTALE : fs_errno(fs, &error);
     }
     /* The kernel has checked the mode of the topic that was looked up, not of one that has its name since. */
-    bool is_another = service_topic_info(topic, &info, &error) != WALRUS_OK || info.id != node->id;
-    int status = is_another ? ESTALE : figures_of_topic(topic, figures, &error);
-    service_topic_close(topic);
-    return status;
+    return service_topic_id(*topic) == node->id ? 0 : ESTALE;
+}
+
+/* Adds the names that the kernel takes, and counts the others. 0 or an errno. */
+static int list_names(struct service_topic *topic, struct text *names, size_t *omitted)
+{
+    struct text figures = {0};
+    struct walrus_error error;
+    const char *key;
+    const char *value;
+    size_t key_length;
+    size_t value_length;
+    size_t at = 0;
+    bool full = false;
+    int status = figures_of_topic(topic, &figures, &error);
+    *omitted = 0;
+    while (status == 0 && figures_next(&figures, &at, &key, &key_length, &value, &value_length)) {
+        full = full || names->length + sizeof PREFIX + key_length + sizeof TRUNCATED > LIST_BYTES_MAX;
+        if (full || sizeof PREFIX - 1 + key_length > NAME_BYTES_MAX) {
+            ++*omitted;
+        } else {
+            text_append(names, PREFIX, sizeof PREFIX - 1);
+            text_append(names, key, key_length);
+            text_append(names, "", 1);
+        }
+    }
+    if (*omitted > 0) {
+        text_append(names, TRUNCATED, sizeof TRUNCATED);
+    }
+    text_free(&figures);
+    return status == 0 && names->failed ? ENOMEM : status;
+}
+
+static int describe_truncation(struct service_topic *topic, struct text *value)
+{
+    struct text names = {0};
+    size_t omitted;
+    int status = list_names(topic, &names, &omitted);
+    text_free(&names);
+    text_printf(value, "%zu attributes are omitted because of the kernel's limits; .stat shows all", omitted);
+    return status == 0 && omitted == 0 ? ENODATA : status;
 }
 
 /* Answers with bytes, or with how many there are when the caller asks for that. */
@@ -63,25 +100,24 @@ static bool handle_getxattr(struct request *request, bool may_wait)
     if (!may_wait) {
         return false;
     }
-    const char *wanted = request->name + sizeof PREFIX - 1;
-    size_t wanted_length = strlen(wanted);
-    const char *key = NULL;
-    const char *value = NULL;
-    size_t key_length = 0;
-    size_t value_length = 0;
-    size_t at = 0;
-    struct text figures = {0};
-    int status = figures_of_request(request, &figures);
-    bool found = false;
-    while (status == 0 && !found && figures_next(&figures, &at, &key, &key_length, &value, &value_length)) {
-        found = key_length == wanted_length && memcmp(key, wanted, key_length) == 0;
+    struct service_topic *topic;
+    struct walrus_error error;
+    struct text value = {0};
+    int status = open_topic_of(request, &topic);
+    if (status == 0 && topic == NULL) {
+        status = ENODATA;
+    } else if (status == 0 && strcmp(request->name, TRUNCATED) == 0) {
+        status = describe_truncation(topic, &value);
+    } else if (status == 0) {
+        status = figures_value(topic, request->name + sizeof PREFIX - 1, &value, &error);
     }
-    if (found) {
-        reply_bytes(request, value, value_length);
+    service_topic_close(topic);
+    if (status == 0 && !value.failed) {
+        reply_bytes(request, value.bytes, value.length);
     } else {
-        fuse_reply_err(request->req, status != 0 ? status : ENODATA);
+        fuse_reply_err(request->req, status != 0 ? status : ENOMEM);
     }
-    text_free(&figures);
+    text_free(&value);
     return true;
 }
 
@@ -99,32 +135,20 @@ static bool handle_listxattr(struct request *request, bool may_wait)
     if (!may_wait) {
         return false;
     }
-    struct text figures = {0};
+    struct service_topic *topic;
     struct text names = {0};
-    const char *key;
-    const char *value;
-    size_t key_length;
-    size_t value_length;
-    size_t at = 0;
-    int status = figures_of_request(request, &figures);
-    while (status == 0 && figures_next(&figures, &at, &key, &key_length, &value, &value_length) &&
-           names.length + sizeof PREFIX + key_length <= LIST_BYTES_MAX) {
-        if (sizeof PREFIX - 1 + key_length <= NAME_BYTES_MAX) {
-            text_append(&names, PREFIX, sizeof PREFIX - 1);
-            text_append(&names, key, key_length);
-            text_append(&names, "", 1);
-        }
+    size_t omitted;
+    int status = open_topic_of(request, &topic);
+    if (status == 0 && topic != NULL) {
+        status = list_names(topic, &names, &omitted);
     }
-    if (status == 0 && names.failed) {
-        status = ENOMEM;
-    }
+    service_topic_close(topic);
     if (status == 0) {
         reply_bytes(request, names.bytes, names.length);
     } else {
         fuse_reply_err(request->req, status);
     }
     text_free(&names);
-    text_free(&figures);
     return true;
 }
 

@@ -80,5 +80,72 @@ expect "scp consumes nothing" 0 "$(cat .cursor/work)"
 head -n 1 .drain/work >/dev/null
 "$WORK/somereader" if=work iflag=nonblock of=/dev/null status=none
 expect "another program consumes" 5 "$(cat .cursor/work)"
+
+# A deleted topic comes back with its cursor, also under another name while the kernel still knows the old one.
+seq 10 >>kept
+head -n 1 .drain/kept >/dev/null
+exec 7<kept
+rm kept
+echo other >kept
+walrus topic restore kept --as back >/dev/null || fail "restore"
+expect "restored" "10 1 other" "$(wc -l <back) $(cat .cursor/back) $(cat kept)"
+exec 7<&-
+expect "undo in force" "undo=1d undo_bytes=1073741824" "$(grep '^undo' .walrus/options | xargs)"
+
+# chmod and chown through two nodes of one topic do not undo each other.
+if [ "$(id -u)" = 0 ]; then
+    python3 - <<'PY' || fail "chmod beside chown"
+import os
+from concurrent.futures import ThreadPoolExecutor
+
+def change(set_value, get_value):
+    fd = os.open('shared', os.O_WRONLY | os.O_CREAT | os.O_APPEND)
+    for value in range(1, 300):
+        set_value(fd, value)
+        assert get_value(os.fstat(fd)) == value
+
+with ThreadPoolExecutor() as pool:
+    for job in (pool.submit(change, os.fchmod, lambda st: st.st_mode & 0o777),
+                pool.submit(change, lambda fd, uid: os.fchown(fd, uid, -1), lambda st: st.st_uid)):
+        job.result()
+PY
+fi
+
+# getfattr says when the kernel's limits leave attributes out.
+long=$(printf 'g%.0s' {1..200})
+expect "a complete list" "" "$(getfattr -d work | grep truncated)"
+for n in {1..60}; do
+    mkdir ".cursor/@$long$n" && echo begin >".cursor/@$long$n/work"
+done
+getfattr -d work >"$WORK/listed" || fail "getfattr with many groups"
+omitted=$(sed -n 's/^user.walrus.truncated="\([0-9]*\) .*/\1/p' "$WORK/listed")
+expect "listed and omitted" "$(grep -c '^group' .stat/work)" "$(($(grep -c '^user.walrus.group' "$WORK/listed") + ${omitted:-0}))"
 cd / || exit 99
+stop
+
+# A commit of one small entry is an io_uring submission, unless batch_io=auto.
+submissions() { awk '/^SqTail/ { sum += $2 } END { print sum + 0 }' /proc/"$DAEMON"/fdinfo/* 2>/dev/null; }
+for choice in uring auto; do
+    start -o "batch_io=$choice,sync=none,transport=plain"
+    if ! grep -q '^io_uring=no' "$MNT/.walrus/options"; then
+        printf 'ring\ta\nCOMMIT\n' >"$MNT/.batch"
+        before=$(submissions)
+        printf 'ring\ta\nCOMMIT\n' >"$MNT/.batch"
+        used=auto
+        [ "$(submissions)" -gt "$before" ] && used=uring
+        expect "batch_io=$choice" "$choice" "$used"
+    fi
+    stop
+done
+
+# A daemon that cannot read its callers' names says so once.
+if unshare --pid --fork true 2>/dev/null; then
+    printf '#!/bin/sh\nexec unshare --pid --fork --kill-child "%s" "$@"\n' "$(command -v "$WALRUSFS")" >"$WORK/apart"
+    chmod +x "$WORK/apart"
+    WALRUSFS=$WORK/apart start
+    for n in 1 2; do
+        dd if="$MNT/work" iflag=nonblock of=/dev/null status=none
+    done
+    expect "notes on names" 1 "$(grep -v times= "$MNT/.walrus/errors" | grep -c "cannot read callers' names")"
+fi
 finish
