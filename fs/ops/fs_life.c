@@ -2,6 +2,7 @@
 
 #include "fs/state/notify_process.h"
 #include "fs/state/open_files.h"
+#include "fs/views/consuming.h"
 #include "fs/views/notifier.h"
 #include "fs/views/view.h"
 
@@ -59,7 +60,10 @@ int fs_start(struct fs *fs)
 {
     int status = start_workers(fs);
     if (status == 0) {
-        status = notifier_start(fs, &fs->notifier);
+        status = consuming_listen(fs);
+        if (status == 0 && (status = notifier_start(fs, &fs->notifier)) != 0) {
+            consuming_unlisten(fs);
+        }
         if (status != 0) {
             stop_workers(fs);
         }
@@ -71,6 +75,7 @@ void fs_stop(struct fs *fs)
 {
     notifier_stop(fs->notifier);
     stop_workers(fs);
+    consuming_unlisten(fs);
 }
 
 void fs_abandon(struct fs *fs)

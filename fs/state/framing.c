@@ -184,7 +184,13 @@ void framing_abandon(struct framing *framing)
 void framing_refuse(struct framing *framing, const void *data, size_t length, int status)
 {
     const uint8_t *bytes = data;
-    if (framing->mode == WALRUS_FRAMING_WRITE || length == 0) {
+    if (framing->mode == WALRUS_FRAMING_WRITE) {
+        return;
+    }
+    if (length == 0) {
+        if (framing->refusal.status == 0) {
+            framing->refusal = (struct framing_refusal){.status = status, .hash = hash_of(bytes, 0)};
+        }
         return;
     }
     /* A write that was refused before its prepare may be the second refused one in a row. */

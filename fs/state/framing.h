@@ -71,7 +71,10 @@ void framing_commit(struct framing *framing);
 /* The prepared entries were not appended: everything is as before the prepare. */
 void framing_abandon(struct framing *framing);
 
-/* After an abandoned or failed prepare: the caller of write(2) is told `status` for these bytes. */
+/*
+ * After an abandoned or failed prepare: the caller of write(2) is told `status` for these bytes. With length 0, the
+ * refused bytes belonged elsewhere: any next write continues the line, but a close does not end it.
+ */
 void framing_refuse(struct framing *framing, const void *data, size_t length, int status);
 
 /*

@@ -136,10 +136,7 @@ static int prepare(const struct request *request, struct open_file *file)
     struct appending *appending = file->state;
     open_file_update_framing(file);
     appending->framing.mode = file->framing;
-    int status = check_position(request, file);
-    if (status == 0) {
-        status = check_whole(request, file);
-    }
+    int status = check_whole(request, file);
     if (status != 0) {
         return status;
     }
@@ -196,7 +193,8 @@ static bool handle_write(struct request *request, bool may_wait)
     if (!open_file_lock(file, may_wait)) {
         return false;
     }
-    int status = prepare(request, file);
+    int misplaced = check_position(request, file);
+    int status = misplaced != 0 ? misplaced : prepare(request, file);
     if (status == 0) {
         /* O_SYNC, O_DSYNC and RWF_DSYNC all arrive as O_DSYNC. */
         unsigned flags =
@@ -211,7 +209,7 @@ static bool handle_write(struct request *request, bool may_wait)
     if (status == 0) {
         atomic_store(&appending->write_end, (uint64_t)request->offset + request->size);
     } else {
-        framing_refuse(&appending->framing, request->data, request->size, status);
+        framing_refuse(&appending->framing, request->data, misplaced != 0 ? 0 : request->size, status);
     }
     appending->last_writer = request->file_info.lock_owner;
     if (appending->framing.dropped_bytes > 0 && !appending->framing.skips) {
