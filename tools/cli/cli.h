@@ -9,7 +9,7 @@
 #include <stdint.h>
 #include <sys/types.h>
 
-#include "service/control/client.h"
+#include "service/control/remote.h"
 #include "tools/cli/command.h"
 
 enum cli_exit {

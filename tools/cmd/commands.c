@@ -35,6 +35,7 @@ const struct command *const commands[] = {
     &cmd_metrics,
     &cmd_mount,
     &cmd_umount,
+    &cmd_restart,
     &cmd_serve,
     &cmd_cluster_status,
     &cmd_cluster_remove,

@@ -34,6 +34,7 @@ extern const struct command cmd_top;
 extern const struct command cmd_metrics;
 extern const struct command cmd_mount;
 extern const struct command cmd_umount;
+extern const struct command cmd_restart;
 extern const struct command cmd_bench_writes;
 extern const struct command cmd_bench_reads;
 extern const struct command cmd_bench_batch;

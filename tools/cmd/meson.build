@@ -7,6 +7,7 @@ tool_sources += files(
   'cmd_metrics.c',
   'cmd_mount.c',
   'cmd_produce.c',
+  'cmd_restart.c',
   'cmd_stat.c',
   'cmd_tail.c',
   'cmd_topic.c',

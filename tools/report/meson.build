@@ -7,7 +7,6 @@ tool_sources += files(
   'snapshot.c',
   'top_rows.c',
   'topics.c',
-  'verdict.c',
 )
 if curses.found()
   tool_sources += files('top_screen.c', 'top_terminal.c')

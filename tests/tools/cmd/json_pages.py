@@ -15,7 +15,8 @@ import tempfile
 sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../import"))
 from crate_writer import HEADER, Crate
 
-NOTHING = {"mount", "umount", "help", "completion", "group config", "metrics", "top"}
+NOTHING = {"mount", "umount", "help", "completion", "group config", "metrics", "top", "restart", "serve",
+           "cluster remove", "cluster transfer", "cluster key", "cluster down"}
 # Only a mount can delete a topic so that it can be restored.
 MOUNTS = "WALRUSFS" in os.environ and os.access("/dev/fuse", os.W_OK)
 UNSEEN = set() if MOUNTS else {"topic restore", "deleted topic"}
