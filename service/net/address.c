@@ -86,6 +86,21 @@ enum walrus_code address_listen(const char *address, int *fd, bool *is_loopback,
     return code;
 }
 
+bool address_is_bound(int fd, const char *address)
+{
+    struct sockaddr_storage bound;
+    socklen_t length = sizeof bound;
+    enum walrus_code code;
+    bool same = false;
+    struct addrinfo *found =
+        getsockname(fd, (struct sockaddr *)&bound, &length) == 0 ? resolve(address, &code, NULL) : NULL;
+    for (const struct addrinfo *one = found; one != NULL && !same; one = one->ai_next)
+        same = one->ai_addrlen == length && memcmp(one->ai_addr, &bound, length) == 0;
+    if (found != NULL)
+        freeaddrinfo(found);
+    return same;
+}
+
 /* Returns 0 or an errno. On Linux the send timeout also limits connect(). */
 static int connect_one(const struct addrinfo *to, uint32_t timeout_ms, int *fd)
 {

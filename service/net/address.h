@@ -17,6 +17,9 @@ enum walrus_code address_check(const char *address, struct walrus_error *error);
 /* Opens a listening socket. `*is_loopback` says whether only this machine can reach it. */
 enum walrus_code address_listen(const char *address, int *fd, bool *is_loopback, struct walrus_error *error);
 
+/* True if the socket is bound to one of the addresses that `address` resolves to. */
+bool address_is_bound(int fd, const char *address);
+
 /* Connects to the first address of the name that answers within `timeout_ms`. */
 enum walrus_code address_connect(const char *address, uint32_t timeout_ms, int *fd, struct walrus_error *error);
 
