@@ -29,8 +29,7 @@ static enum walrus_code read_rules(struct holder *holder, struct walrus_error *e
         return code;
     queue_options_apply(&holder->options, rules);
     if (holder->old_daemon && rules->max_deliveries > 0)
-        return service_fail(error, WALRUS_E_VERSION, ENOSYS,
-                            "the running daemon is too old for --max-deliveries; unmount the log and mount it again");
+        return code;
     if (rules->max_deliveries > 0 && rules->dead_letter[0] == '\0')
         return service_fail(error, WALRUS_E_INVALID, EINVAL,
                             "--max-deliveries needs --dead-letter, because group '%s' has no dead-letter topic",
