@@ -7,6 +7,7 @@ mount_tests += {
   'jobs': [files('jobs.sh'), 'fs'],
   'overtaken': [files('overtaken.sh'), 'asan'],
   'queue': [files('queue.sh'), 'fs'],
+  'restart consumers': [files('restart.sh'), 'fs'],
   'waiting': [files('waiting.sh'), 'fs', 'fs'],
 }
 

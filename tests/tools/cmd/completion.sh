@@ -20,7 +20,7 @@ offers() {
 offers "tail,top,topic,trim," t
 offers "config,create,info,ls,purge,restore,rm," topic ""
 offers "ls," group l
-offers "batch,bench," -D "$tmp/none" b
+offers "backup,batch,bench," -D "$tmp/none" b
 offers "describe," help group d
 out=$("$WALRUS" complete-words 1 walrus "" | cut -f1 | sort)
 [ "$out" = "$("$WALRUS" help | sed -n 's/^  \([a-z]*\) .*/\1/p' | sort -u)" ] || fail "not the commands of help: $out"
