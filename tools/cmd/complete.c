@@ -51,7 +51,7 @@ static const char *const value_words[][2] = {
 
 static bool is_end(const struct argp_option *option)
 {
-    return option->name == NULL && option->key == 0;
+    return option->name == NULL && option->key == 0 && option->doc == NULL; /* else it is a heading */
 }
 
 /* Calls visit for the options that may stand here, until it returns true. */
@@ -293,7 +293,7 @@ static void offer_kind(const struct line *line, struct offer *offer, const char 
         offer_names(line, offer, kind);
     else if (strcmp(kind, "FILE") == 0)
         out_text(&std_out, "\tfiles\n");
-    else if (strcmp(kind, "DIR") == 0 || strcmp(kind, "MOUNTPOINT") == 0)
+    else if (strcmp(kind, "DIR") == 0 || strcmp(kind, "DIRECTORY") == 0 || strcmp(kind, "MOUNTPOINT") == 0)
         out_text(&std_out, "\tdirectories\n");
     else if (strcmp(kind, "COMMAND") == 0)
         offer_command_words(line->first_argument, offer);

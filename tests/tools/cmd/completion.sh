@@ -28,7 +28,7 @@ out=$("$WALRUS" complete-words 1 walrus "" | cut -f1 | sort)
 # Whatever option a command's own help tells is offered, for each command.
 while read -r command; do
     # shellcheck disable=SC2086
-    "$WALRUS" $command --help | grep -oE '^ +(-[a-zA-Z0-9?], +)?--[a-z0-9-]+' | grep -oE -- '--[a-z0-9-]+' | sort -u >"$tmp/wanted"
+    "$WALRUS" $command --help | grep -oE '^ {2,6}(-[a-zA-Z0-9?], +)?--[a-z0-9-]+(=[A-Z]+, --[a-z-]+|, --[a-z-]+)?' | grep -oE -- '--[a-z0-9-]+' | sort -u >"$tmp/wanted"
     # shellcheck disable=SC2086
     "$WALRUS" complete-words "$(($(wc -w <<<"$command") + 1))" walrus $command -- 2>/dev/null | cut -f1 | tr -d = | sort -u >"$tmp/got"
     cmp -s "$tmp/wanted" "$tmp/got" || fail "options of $command: $(diff "$tmp/wanted" "$tmp/got" | tr '\n' ' ')"
