@@ -20,8 +20,9 @@ static enum walrus_code check_count(const struct walrus_log *log, size_t entry_c
 {
     uint32_t most = log->options.batch_entries_max;
     if (entry_count > most)
-        return error_set(error, WALRUS_E_TOO_MANY, 0, "a batch of %zu entries is over the limit of %u", entry_count,
-                         most);
+        return error_set(error, WALRUS_E_TOO_MANY, 0,
+                         "a batch of %zu entries is over the limit of %u; split it, or raise batch_entries_max",
+                         entry_count, most);
     return WALRUS_OK;
 }
 
@@ -29,20 +30,20 @@ static enum walrus_code check_list(const void *entries, size_t entry_count, stru
 {
     return entries || entry_count == 0
                ? WALRUS_OK
-               : error_set(error, WALRUS_E_INVALID, 0, "no list of %zu entries given", entry_count);
+               : error_set(error, WALRUS_E_INVALID, 0, "the list of %zu entries is NULL", entry_count);
 }
 
 static enum walrus_code check_bytes(uint64_t bytes, struct walrus_error *error)
 {
     if (bytes > WALRUS_BATCH_BYTES_MAX)
-        return error_set(error, WALRUS_E_TOO_LARGE, EFBIG, "a batch of more than 10 GiB");
+        return error_set(error, WALRUS_E_TOO_LARGE, EFBIG, "the batch is over the limit of 10 GiB; split it");
     return WALRUS_OK;
 }
 
 static enum walrus_code check_entry(const void *data, size_t length, struct walrus_error *error)
 {
     if (!data && length > 0)
-        return error_set(error, WALRUS_E_INVALID, 0, "no data given for %zu bytes", length);
+        return error_set(error, WALRUS_E_INVALID, 0, "the data of an entry of %zu bytes is NULL", length);
     if (length > WALRUS_ENTRY_MAX)
         return error_set(error, WALRUS_E_TOO_LARGE, EMSGSIZE, "an entry of %zu bytes is over the limit of 1 GiB",
                          length);
@@ -123,7 +124,7 @@ enum walrus_code walrus_append_start(struct walrus_topic *topic, const struct wa
                                      struct walrus_error *error)
 {
     if (!pending)
-        return error_set(error, WALRUS_E_INVALID, 0, "no place given for what is pending");
+        return error_set(error, WALRUS_E_INVALID, 0, "the argument 'pending' is NULL");
     struct walrus_pending got = {0};
     enum walrus_code code = append_entries(topic, entries, entry_count, flags, &got, receipt, error);
     if (code == WALRUS_OK)
@@ -135,7 +136,7 @@ enum walrus_code walrus_append_complete(struct walrus_topic *topic, const struct
                                         struct walrus_error *error)
 {
     if (!pending)
-        return error_set(error, WALRUS_E_INVALID, 0, "nothing pending given");
+        return error_set(error, WALRUS_E_INVALID, 0, "the argument 'pending' is NULL");
     if (!pending->waits)
         return WALRUS_OK;
     struct walrus_error own;
@@ -148,7 +149,7 @@ static enum walrus_code check_topic_of(const struct walrus_log *log, const struc
     if (!topic)
         return error_set(error, WALRUS_E_INVALID, 0, "entry %zu of the batch has no topic", i);
     if (topic->log != log)
-        return error_set(error, WALRUS_E_INVALID, 0, "entry %zu of the batch: topic '%s' is of another log", i,
+        return error_set(error, WALRUS_E_INVALID, 0, "entry %zu of the batch: topic '%s' belongs to another log", i,
                          topic->name);
     return WALRUS_OK;
 }

@@ -14,22 +14,24 @@ enum walrus_code api_check_options(const struct walrus_options *options, struct 
 static inline enum walrus_code api_check_flags(unsigned flags, unsigned known, struct walrus_error *error)
 {
     if ((flags & ~known) != 0)
-        return error_set(error, WALRUS_E_INVALID, 0, "flags %#x, which this call does not have", flags & ~known);
+        return error_set(error, WALRUS_E_INVALID, 0, "this call does not accept the flags %#x", flags & ~known);
     return WALRUS_OK;
 }
 
 static inline enum walrus_code api_check_name(const char *name, struct walrus_error *error)
 {
     if (!name)
-        return error_set(error, WALRUS_E_INVALID, 0, "no name given");
+        return error_set(error, WALRUS_E_INVALID, 0, "the name, or the pointer for the result, is NULL");
     switch (name_check(name)) {
     case NAME_OK:
         return WALRUS_OK;
     case NAME_TOO_LONG:
-        return error_set(error, WALRUS_E_NAME_TOO_LONG, 0, "name '%.40s...' is too long", name);
+        return error_set(error, WALRUS_E_NAME_TOO_LONG, 0,
+                         "name '%.40s...' is too long (the limit is 1023 bytes, and 255 between slashes)", name);
     default:
         return error_set(error, WALRUS_E_INVALID, 0,
-                         "'%s' is not a valid name (components without '/', control characters, leading '.' or '@')",
+                         "'%s' is not a valid name: a part between slashes must not be empty, start with '.' or '@', "
+                         "or contain control characters",
                          name);
     }
 }
@@ -38,7 +40,8 @@ static inline enum walrus_code api_check_attributes(const struct walrus_attribut
                                                     struct walrus_error *error)
 {
     if (attributes->mode > 07777)
-        return error_set(error, WALRUS_E_INVALID, 0, "mode %#o has more than permission bits", attributes->mode);
+        return error_set(error, WALRUS_E_INVALID, 0, "invalid mode %#o (only the permission bits 07777 are allowed)",
+                         attributes->mode);
     return WALRUS_OK;
 }
 
@@ -47,7 +50,8 @@ static inline enum walrus_code api_check_sync(const struct walrus_sync_policy *s
 {
     if (sync->mode > WALRUS_SYNC_NONE || (sync->mode == WALRUS_SYNC_INHERIT && !may_inherit) ||
         (sync->mode == WALRUS_SYNC_EVERY && (sync->interval_ms == 0 || sync->interval_ms > 3600000)))
-        return error_set(error, WALRUS_E_INVALID, 0, "sync policy out of range");
+        return error_set(error, WALRUS_E_INVALID, 0,
+                         "invalid sync policy (unknown mode, or an interval outside 1 ms to 1 hour)");
     return WALRUS_OK;
 }
 
@@ -57,7 +61,7 @@ static inline enum walrus_code api_check_retention(const struct walrus_retention
     bool limited = retention->mode == WALRUS_RETAIN_BYTES || retention->mode == WALRUS_RETAIN_AGE;
     if (retention->mode > WALRUS_RETAIN_DEFAULT || (retention->mode == WALRUS_RETAIN_INHERIT && !may_inherit) ||
         (limited && retention->limit == 0))
-        return error_set(error, WALRUS_E_INVALID, 0, "retention out of range");
+        return error_set(error, WALRUS_E_INVALID, 0, "invalid retention (unknown mode, or a limit of 0)");
     return WALRUS_OK;
 }
 
@@ -66,7 +70,7 @@ static inline enum walrus_code api_check_consistency(const struct walrus_consist
 {
     if (consistency->mode > WALRUS_AT_LEAST_ONCE ||
         (consistency->mode == WALRUS_AT_LEAST_ONCE && consistency->interval_entries == 0))
-        return error_set(error, WALRUS_E_INVALID, 0, "read consistency out of range");
+        return error_set(error, WALRUS_E_INVALID, 0, "invalid read consistency (unknown mode, or an interval of 0)");
     return WALRUS_OK;
 }
 

@@ -26,14 +26,19 @@
 static enum walrus_code check_place(const char *data_dir, const char *key, struct walrus_error *error)
 {
     if (!data_dir || data_dir[0] == '\0')
-        return error_set(error, WALRUS_E_INVALID, 0, "no data directory given");
+        return error_set(error, WALRUS_E_INVALID, 0, "the data directory is empty or NULL");
     enum name_verdict verdict = key ? name_check_component(key, strlen(key)) : NAME_OK;
     if (verdict == NAME_TOO_LONG)
-        return error_set(error, WALRUS_E_NAME_TOO_LONG, 0, "instance key '%.40s...' is too long", key);
+        return error_set(error, WALRUS_E_NAME_TOO_LONG, 0,
+                         "instance key '%.40s...' is too long (the limit is 255 bytes)", key);
     if (verdict != NAME_OK)
-        return error_set(error, WALRUS_E_INVALID, 0, "instance key '%s' is not a valid name", key);
+        return error_set(error, WALRUS_E_INVALID, 0,
+                         "instance key '%s' is not a valid name: it must not be empty, start with '.' or '@', or "
+                         "contain '/' or control characters",
+                         key);
     if (key && file_name_is_of_log(key))
-        return error_set(error, WALRUS_E_INVALID, 0, "instance key '%s': files of a log have such names", key);
+        return error_set(error, WALRUS_E_INVALID, 0,
+                         "instance key '%s' is reserved for a file of the log; choose another key", key);
     return WALRUS_OK;
 }
 
@@ -49,18 +54,19 @@ enum walrus_code api_check_options(const struct walrus_options *options, struct 
     if (code != WALRUS_OK)
         return code;
     if (options->backend > WALRUS_BACKEND_MMAP)
-        return error_set(error, WALRUS_E_INVALID, 0, "unknown backend");
+        return error_set(error, WALRUS_E_INVALID, 0,
+                         "invalid backend (expected WALRUS_BACKEND_FD or WALRUS_BACKEND_MMAP)");
     if (options->access > WALRUS_READ_WRITE_IF_POSSIBLE)
-        return error_set(error, WALRUS_E_INVALID, 0, "unknown access");
+        return error_set(error, WALRUS_E_INVALID, 0, "invalid access mode (see enum walrus_access)");
     if (options->batch_entries_max == 0)
-        return error_set(error, WALRUS_E_INVALID, 0, "batch_entries_max is 0");
+        return error_set(error, WALRUS_E_INVALID, 0, "batch_entries_max must be at least 1");
     if (options->segment_bytes < 65536 || options->segment_bytes > (uint64_t)1 << 40)
-        return error_set(error, WALRUS_E_INVALID, 0, "segment_bytes is outside 64 KiB .. 1 TiB");
+        return error_set(error, WALRUS_E_INVALID, 0, "segment_bytes must be from 64 KiB to 1 TiB");
     uint32_t block = options->block_bytes_max;
     if (block < BLOCK_ALIGNMENT || block > 1u << 30 || (block & (block - 1)) != 0)
-        return error_set(error, WALRUS_E_INVALID, 0, "block_bytes_max is not a power of two from 4 KiB to 1 GiB");
+        return error_set(error, WALRUS_E_INVALID, 0, "block_bytes_max must be a power of two from 4 KiB to 1 GiB");
     if (options->journal_bytes > (uint64_t)1 << 30)
-        return error_set(error, WALRUS_E_INVALID, 0, "journal_bytes is above 1 GiB");
+        return error_set(error, WALRUS_E_INVALID, 0, "journal_bytes must be at most 1 GiB");
     return WALRUS_OK;
 }
 
@@ -68,7 +74,7 @@ static enum walrus_code open_failed(int rc, bool create, struct walrus_error *er
 {
     if (rc == -ENOENT)
         return error_set(error, WALRUS_E_NOT_FOUND, ENOENT, "%s",
-                         create ? "the directory above it does not exist" : "no such directory");
+                         create ? "its parent directory does not exist; create that first" : "no such directory");
     return error_system(error, rc, "open directory");
 }
 
@@ -86,8 +92,9 @@ static enum walrus_code prefix_log(const char *what, const char *data_dir, const
     if (code == WALRUS_E_READ_ONLY && is_of_cluster(data_dir, key))
         error_set(error, code, EROFS, "this log is a replica of a cluster node; change it through a running node");
     else if (code == WALRUS_E_READ_ONLY) /* a snapshot, most often */
-        error_set(error, code, EROFS,
-                  "its file system is read-only, and this writes to a log: take a copy, or an overlay above it");
+        error_set(
+            error, code, EROFS,
+            "its file system is read-only, but this operation writes; use a copy of the log, or an overlay mount");
     return error_prefix(error, code, "%s log '%s%s%s'", what, data_dir ? data_dir : "", key ? "/" : "", key ? key : "");
 }
 
@@ -98,13 +105,14 @@ static enum walrus_code keep_others_out(struct io *io, const char *data_dir, con
     unsigned mode = 0;
     int rc = io_fd_keep_others_out(io, make, &mode);
     if (rc != -EPERM)
-        return rc < 0 ? error_system(error, rc, "look at the directory") : WALRUS_OK;
+        return rc < 0 ? error_system(error, rc, "check the directory's permissions") : WALRUS_OK;
     if (mode & S_ISVTX)
         return error_set(error, WALRUS_E_PERMISSION, EPERM,
-                         "everybody may make files in this directory (mode %04o): use a directory of its own", mode);
+                         "any user can create files in this directory (mode %04o); give the log a directory of its own",
+                         mode);
     return error_set(error, WALRUS_E_PERMISSION, EPERM,
-                     "everybody may delete files in this directory (mode %04o): chmod go-w '%s%s%s'", mode, data_dir,
-                     key ? "/" : "", key ? key : "");
+                     "any user can delete files in this directory (mode %04o); run: chmod go-w '%s%s%s'", mode,
+                     data_dir, key ? "/" : "", key ? key : "");
 }
 
 static enum walrus_code open_log(const struct walrus_options *options, bool is_replica, struct walrus_log **log,
@@ -148,7 +156,7 @@ static enum walrus_code open_checked(const struct walrus_options *options, bool 
                                      struct walrus_error *error)
 {
     if (!options || !log)
-        return error_set(error, WALRUS_E_INVALID, 0, "no options or no place for the log given");
+        return error_set(error, WALRUS_E_INVALID, 0, "the options or the pointer for the log are NULL");
     enum walrus_code code = api_check_options(options, error);
     bool may_fall_back = options->access == WALRUS_READ_WRITE_IF_POSSIBLE;
     if (code == WALRUS_OK)
@@ -229,7 +237,7 @@ enum walrus_code walrus_inspect_names(const char *data_dir, const char *instance
 {
     struct io *io = NULL;
     if (!visit)
-        return error_set(error, WALRUS_E_INVALID, 0, "no visitor given");
+        return error_set(error, WALRUS_E_INVALID, 0, "the visit function is NULL");
     enum walrus_code code = open_files(data_dir, instance_key, &io, error);
     if (code == WALRUS_OK) {
         code = inspect_names_on(io, visit, context, error);

@@ -21,7 +21,7 @@ enum walrus_code walrus_lookup(struct walrus_log *log, const char *name, struct 
                                struct walrus_error *error)
 {
     if (!name || !node)
-        return error_set(error, WALRUS_E_INVALID, 0, "no name given");
+        return error_set(error, WALRUS_E_INVALID, 0, "the name, or the pointer for the result, is NULL");
     return names_lookup(log, name, node, error);
 }
 
@@ -30,7 +30,7 @@ enum walrus_code walrus_list(struct walrus_log *log, const char *name_space,
                              struct walrus_error *error)
 {
     if (!name_space || !visit)
-        return error_set(error, WALRUS_E_INVALID, 0, "no namespace given");
+        return error_set(error, WALRUS_E_INVALID, 0, "the namespace or the visit function is NULL");
     return names_list(log, name_space, visit, context, error);
 }
 
@@ -38,7 +38,7 @@ enum walrus_code walrus_list_topics(struct walrus_log *log, int (*visit)(const s
                                     void *context, struct walrus_error *error)
 {
     if (!visit)
-        return error_set(error, WALRUS_E_INVALID, 0, "no visitor given");
+        return error_set(error, WALRUS_E_INVALID, 0, "the visit function is NULL");
     return names_list(log, NULL, visit, context, error);
 }
 
@@ -81,7 +81,7 @@ enum walrus_code walrus_change_attributes(struct walrus_log *log, const char *na
                                           struct walrus_error *error)
 {
     if (!name || !attributes)
-        return error_set(error, WALRUS_E_INVALID, 0, "no name or no attributes given");
+        return error_set(error, WALRUS_E_INVALID, 0, "the name or the attributes are NULL");
     enum walrus_code code = api_check_flags(which, ALL_ATTRIBUTES, error);
     if (code == WALRUS_OK && (which & WALRUS_SET_MODE))
         code = api_check_attributes(attributes, error);
@@ -97,7 +97,7 @@ static enum walrus_code check_settings(const struct walrus_topic_settings *setti
 {
     enum walrus_code code = WALRUS_OK;
     if ((which & WALRUS_SET_FRAMING) && settings->framing > WALRUS_FRAMING_NUL)
-        code = error_set(error, WALRUS_E_INVALID, 0, "framing out of range");
+        code = error_set(error, WALRUS_E_INVALID, 0, "invalid framing (see enum walrus_framing)");
     if (code == WALRUS_OK && (which & WALRUS_SET_SYNC))
         code = api_check_sync(&settings->sync, true, error);
     if (code == WALRUS_OK && (which & WALRUS_SET_RETENTION) && settings->retention.mode == WALRUS_RETAIN_DEFAULT)
@@ -125,7 +125,7 @@ enum walrus_code walrus_topic_open(struct walrus_log *log, const char *name, uns
     if (code == WALRUS_OK && settings)
         code = api_check_attributes(&settings->attributes, error);
     if (code == WALRUS_OK && !topic)
-        code = error_set(error, WALRUS_E_INVALID, 0, "no place for the topic given");
+        code = error_set(error, WALRUS_E_INVALID, 0, "the pointer for the topic is NULL");
     if (code != WALRUS_OK)
         return code;
     struct room_wanted wanted = {0};
@@ -140,7 +140,7 @@ enum walrus_code walrus_topic_configure(struct walrus_topic *topic, const struct
                                         unsigned which, struct walrus_error *error)
 {
     if (!settings || (which & ~ALL_SETTINGS) != 0)
-        return error_set(error, WALRUS_E_INVALID, 0, "no settings given, or some that are not known");
+        return error_set(error, WALRUS_E_INVALID, 0, "the settings are NULL, or 'which' has unknown bits");
     enum walrus_code code = check_settings(settings, which, error);
     if (code == WALRUS_OK)
         code = log_check_writable(topic->log, error);

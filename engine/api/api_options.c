@@ -240,7 +240,7 @@ void walrus_options_defaults(struct walrus_options *options)
 enum walrus_code walrus_options_init(struct walrus_options *options, struct walrus_error *error)
 {
     if (!options)
-        return error_set(error, WALRUS_E_INVALID, 0, "no options given");
+        return error_set(error, WALRUS_E_INVALID, 0, "the options are NULL");
     struct walrus_options filled;
     walrus_options_defaults(&filled);
     const char *value = getenv("WALRUS_DATA_DIR");

@@ -45,7 +45,8 @@ enum walrus_code walrus_read_entries(struct walrus_topic *topic, struct walrus_p
                                      struct walrus_error *error)
 {
     if (!position || !limits || !entries)
-        return entries_outcome(entries, error_set(error, WALRUS_E_INVALID, 0, "no position, limits or entries given"));
+        return entries_outcome(
+            entries, error_set(error, WALRUS_E_INVALID, 0, "the position, the limits or the entries are NULL"));
     struct walrus_read_limits bounded = *limits;
     if (bounded.max_bytes == 0)
         bounded.max_entries = 1;
@@ -69,7 +70,7 @@ static enum walrus_code read_stream(struct walrus_topic *topic, struct walrus_po
                                     void *buffer, size_t size, bool cached, size_t *got, struct walrus_error *error)
 {
     if (!position || !got || (!buffer && size > 0))
-        return error_set(error, WALRUS_E_INVALID, 0, "no position, buffer or place for the count given");
+        return error_set(error, WALRUS_E_INVALID, 0, "the position, the buffer or the pointer for the count is NULL");
     struct walrus_error own;
     PROBE3(read_begin, topic->id, topic->name, PROBE_READ_STREAM);
     enum walrus_code code = topic_read_stream(topic, position, offset, buffer, size, cached, got, &own);

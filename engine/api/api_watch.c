@@ -10,7 +10,7 @@ enum walrus_code walrus_watch_create(struct walrus_topic *topic, void (*wake)(vo
                                      struct walrus_watch **watch, struct walrus_error *error)
 {
     if (!topic || !wake || !watch)
-        return error_set(error, WALRUS_E_INVALID, 0, "no topic, function or place for the watch given");
+        return error_set(error, WALRUS_E_INVALID, 0, "the topic, the function or the pointer for the watch is NULL");
     struct walrus_watch *made = malloc(sizeof(*made));
     if (!made || !watch_add(made, topic, wake, context)) {
         free(made);

@@ -129,13 +129,13 @@ static const char *own_words(int system_errno)
 {
     switch (system_errno) {
     case EISDIR:
-        return "a directory is in its place, and has to be moved away";
+        return "it is a directory; move it out of the log's directory";
     case ELOOP:
-        return "a symbolic link is in its place, and has to be moved away";
+        return "it is a symbolic link; move it out of the log's directory";
     case EMLINK:
-        return "a file with a second name (a hard link) is in its place: put a copy there";
+        return "it has a second name (a hard link); replace it with a copy";
     case EMEDIUMTYPE:
-        return "what is in its place is no regular file, and has to be moved away";
+        return "it is not a regular file; move it out of the log's directory";
     default:
         return NULL;
     }
@@ -177,6 +177,15 @@ enum walrus_code error_pass(struct walrus_error *error, enum walrus_code code, c
     if (error && code != WALRUS_OK)
         *error = *own;
     return code;
+}
+
+void error_advise(struct walrus_error *error, const char *advice)
+{
+    if (!error)
+        return;
+    char text[TEXT_MAX];
+    snprintf(text, sizeof(text), "%s; %s", error->message, advice);
+    error_fit(error->message, sizeof(error->message), text);
 }
 
 void error_place(struct walrus_error *error, uint64_t segment, uint64_t segment_offset, uint64_t sequence)

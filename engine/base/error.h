@@ -32,6 +32,9 @@ enum walrus_code error_pass(struct walrus_error *error, enum walrus_code code, c
 /* Copies a message. One that is too long loses its middle, a long name's: what failed is said first, and why last. */
 void error_fit(char *to, size_t size, const char *text);
 
+/* Appends "; advice" to the message. */
+void error_advise(struct walrus_error *error, const char *advice);
+
 /* Says where; WALRUS_NOWHERE for what is unknown. */
 void error_place(struct walrus_error *error, uint64_t segment, uint64_t segment_offset, uint64_t sequence);
 

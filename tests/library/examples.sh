@@ -83,7 +83,7 @@ example_raii() {
     [ -x "$build_dir/example-raii" ] || return # without a C++ compiler
     same raii "$(printf '0: hello\n1: world\n2: the end\nnot found: no topic %sthere/is/no/such/topic%s' "'" "'")" \
         "$(example raii "$log" greetings hello world)"
-    same 'raii, an exception' "raii: open log '$scratch/none/log': the directory above it does not exist" \
+    same 'raii, an exception' "raii: open log '$scratch/none/log': its parent directory does not exist; create that first" \
         "$(example raii "$scratch/none/log" t x 2>&1)"
 }
 

@@ -17,7 +17,7 @@
 #include "store/consume/queue_file.h"
 #include "store/log/clean_mark.h"
 
-#define COSTS_NO_DATA "; this costs no data: an open walks the log instead"
+#define COSTS_NO_DATA "; no data is lost: the next open scans the log instead"
 
 struct mark_walk {
     struct inspection *inspection;
@@ -62,21 +62,21 @@ static bool inspect_head(struct mark_walk *walk)
     enum file_header_verdict verdict = file_header_decode(walk->bytes, FILE_MARK, &header);
     if (verdict == FILE_HEADER_VERSION) {
         walk->holds = false;
-        show(walk, WALRUS_VERDICT_UNKNOWN, 0, FILE_HEADER_BYTES, NULL, 0, "clean mark of a newer version");
+        show(walk, WALRUS_VERDICT_UNKNOWN, 0, FILE_HEADER_BYTES, NULL, 0, "clean mark written by a newer version");
         return false;
     }
     if (verdict != FILE_HEADER_OK || header.log_id != walk->log_id)
         show_damage(walk, 0, FILE_HEADER_BYTES, "file header of the clean mark" COSTS_NO_DATA);
     if (!mark_state_decode(walk->bytes + MARK_STATE_PLACE, walk->log_id, &state))
         show(walk, WALRUS_VERDICT_TORN, MARK_STATE_PLACE, MARK_STATE_BYTES, NULL, 0,
-             "state of the clean mark: taken for `in use`");
+             "state of the clean mark (treated as `in use`)");
     if (!mark_summary_decode(walk->bytes + MARK_SUMMARY_PLACE, walk->log_id, &walk->summary)) {
         show_damage(walk, MARK_SUMMARY_PLACE, MARK_SUMMARY_BYTES, "summary of the clean mark" COSTS_NO_DATA);
         return false;
     }
     if (walk->size != MARK_BODY_PLACE + walk->summary.body_bytes) {
         show_damage(walk, min_u64(walk->size, MARK_BODY_PLACE + walk->summary.body_bytes), 0,
-                    "the clean mark is longer or shorter than it says" COSTS_NO_DATA);
+                    "the clean mark has the wrong length" COSTS_NO_DATA);
         return walk->size > MARK_BODY_PLACE + walk->summary.body_bytes;
     }
     return true;
@@ -166,7 +166,7 @@ static void show_lost_block(struct mark_walk *walk, const struct found_node *nod
     struct segment *segment = segment_set_find(&walk->inspection->log->segments, said->segment_id);
     if (has_header(walk, segment, said->segment_offset)) {
         show(walk, WALRUS_VERDICT_MISSING, at, MARK_BLOCK_BYTES, node, said->first_sequence,
-             "the clean mark says otherwise of a block than its header");
+             "the clean mark and a block header disagree");
         return;
     }
     segment_name(said->segment_id, file);
@@ -180,7 +180,7 @@ static void show_lost_block(struct mark_walk *walk, const struct found_node *nod
                                .topic_name = node->record.name,
                                .block_index = said->index,
                                .sequence = said->first_sequence};
-    inspection_note(&item, "the header of a block that the clean mark names is not there");
+    inspection_note(&item, "the header of a block listed in the clean mark is missing");
     inspection_show(walk->inspection, &item);
 }
 
@@ -225,12 +225,13 @@ static void compare_end(struct mark_walk *walk, const struct found_node *node, c
     char note[160];
     uint64_t end = max_u64(recovery_end(node).sequence, node->begin.sequence);
     if (end < topic->end_sequence) {
-        snprintf(note, sizeof(note), "by the clean mark entries %" PRIu64 " to %" PRIu64 " were durable; not found",
-                 end, topic->end_sequence - 1);
+        snprintf(note, sizeof(note),
+                 "entries %" PRIu64 " to %" PRIu64 " are missing; the clean mark says they were durable", end,
+                 topic->end_sequence - 1);
         show(walk, WALRUS_VERDICT_MISSING, at, MARK_TOPIC_BYTES, node, end, note);
     } else if (walk->clean && end > topic->end_sequence) {
         snprintf(note, sizeof(note),
-                 "the clean mark is of another time: nothing is said to follow entry %" PRIu64 ", and entries do",
+                 "the clean mark is out of date: the topic continues after its recorded end, entry %" PRIu64,
                  topic->end_sequence);
         show(walk, WALRUS_VERDICT_DAMAGED, at, MARK_TOPIC_BYTES, node, topic->end_sequence, note);
     }
@@ -256,7 +257,7 @@ static void compare_segments(struct mark_walk *walk)
                                    .file_offset = size,
                                    .file_bytes = said->size - size,
                                    .segment = said->segment_id};
-        inspection_note(&item, "the file is cut off: by the clean mark it had %" PRIu64 " bytes", said->size);
+        inspection_note(&item, "the file is truncated: the clean mark says it had %" PRIu64 " bytes", said->size);
         inspection_show(walk->inspection, &item);
     }
 }
@@ -269,7 +270,7 @@ static void compare_names(struct mark_walk *walk)
         if (node->topic && !node->deleted && node->block_count > 0 && !node->end.empty &&
             node->end.at.sequence > node->begin.sequence && !recovery_marked_topic(recovery, node->id))
             show(walk, WALRUS_VERDICT_DAMAGED, MARK_SUMMARY_PLACE, MARK_SUMMARY_BYTES, node, node->begin.sequence,
-                 "the clean mark is of another time: it does not know the topic");
+                 "the clean mark is out of date: it does not list the topic");
     }
 }
 
@@ -286,13 +287,14 @@ static void compare_catalog(struct mark_walk *walk)
                                .segment = WALRUS_NOWHERE};
     bool same_file = walk->clean || inspection->catalog_durable > 0;
     if (same_file && inspection->catalog_end < walk->summary.catalog_bytes) {
-        inspection_note(&item, "by the clean mark the catalogue went on up to %" PRIu64, walk->summary.catalog_bytes);
+        inspection_note(&item, "the clean mark says the catalog continued to byte %" PRIu64,
+                        walk->summary.catalog_bytes);
         inspection_show(walk->inspection, &item);
     } else if (walk->clean && (inspection->catalog_end > walk->summary.catalog_bytes ||
                                inspection->catalog_number != walk->summary.catalog_number)) {
         snprintf(note, sizeof(note),
-                 "the clean mark is of another time: the catalogue ends at %" PRIu64 " with record %" PRIu64
-                 " by it, and ends at %" PRIu64 " with record %" PRIu64,
+                 "the clean mark is out of date: it has the catalog end at %" PRIu64 " with record %" PRIu64
+                 ", not at %" PRIu64 " with record %" PRIu64,
                  walk->summary.catalog_bytes, walk->summary.catalog_number - 1, inspection->catalog_end,
                  inspection->catalog_number - 1);
         show(walk, WALRUS_VERDICT_DAMAGED, MARK_SUMMARY_PLACE, MARK_SUMMARY_BYTES, NULL, 0, note);
@@ -312,7 +314,7 @@ static void compare_topics(struct mark_walk *walk)
         if (walk->clean && (!node || !node->is_topic)) {
             struct found_node unknown = {.id = topic.topic_id, .record.name = NULL};
             show(walk, WALRUS_VERDICT_MISSING, at, MARK_TOPIC_BYTES, &unknown, topic.first_sequence,
-                 "the clean mark knows a topic that is not there");
+                 "the clean mark lists a topic that does not exist");
         }
         if (node && node->topic && !node->deleted && !node->begin.lost) {
             compare_end(walk, node, &topic, at);
@@ -339,7 +341,7 @@ static void inspect_bytes(struct mark_walk *walk)
         return;
     }
     show_damage(walk, MARK_BODY_PLACE, walk->summary.body_bytes,
-                "the clean mark names something twice, or blocks where none can be" COSTS_NO_DATA);
+                "the clean mark has duplicate records or impossible block positions" COSTS_NO_DATA);
 }
 
 enum walrus_code inspection_load_witness(struct inspection *inspection, struct walrus_error *error)

@@ -45,15 +45,24 @@ enum walrus_code inspection_read_file(struct inspection *inspection, const char 
 static const char *record_kind_name(enum catalog_record_type type)
 {
     static const char *const names[] = {
-        [CATALOG_TOPIC_CREATED] = "topic created",          [CATALOG_TOPIC_DELETED] = "topic deleted",
-        [CATALOG_NAMESPACE_CREATED] = "namespace created",  [CATALOG_NAMESPACE_REMOVED] = "namespace removed",
-        [CATALOG_CHANGED] = "attributes changed",           [CATALOG_SEGMENT_CREATED] = "segment file made",
-        [CATALOG_SEGMENT_REMOVED] = "segment file removed", [CATALOG_CURSORS_CREATED] = "cursor file made",
-        [CATALOG_JOURNAL_CREATED] = "journal made",         [CATALOG_NAMES_WRITTEN] = "names written anew",
-        [CATALOG_GROUP_CREATED] = "group created",          [CATALOG_GROUP_DELETED] = "group deleted",
-        [CATALOG_GROUP_CHANGED] = "group changed",          [CATALOG_LOG_CHANGED] = "log changed",
-        [CATALOG_TOPIC_TRIMMED] = "topic trimmed",          [CATALOG_ENTRIES_GONE] = "entries gone",
-        [CATALOG_UNDO_CHANGED] = "undo changed",            [CATALOG_TOPIC_UNLINKED] = "topic unlinked",
+        [CATALOG_TOPIC_CREATED] = "topic created",
+        [CATALOG_TOPIC_DELETED] = "topic deleted",
+        [CATALOG_NAMESPACE_CREATED] = "namespace created",
+        [CATALOG_NAMESPACE_REMOVED] = "namespace removed",
+        [CATALOG_CHANGED] = "attributes changed",
+        [CATALOG_SEGMENT_CREATED] = "segment file created",
+        [CATALOG_SEGMENT_REMOVED] = "segment file removed",
+        [CATALOG_CURSORS_CREATED] = "cursor file created",
+        [CATALOG_JOURNAL_CREATED] = "journal created",
+        [CATALOG_NAMES_WRITTEN] = "catalog rewritten",
+        [CATALOG_GROUP_CREATED] = "group created",
+        [CATALOG_GROUP_DELETED] = "group deleted",
+        [CATALOG_GROUP_CHANGED] = "group changed",
+        [CATALOG_LOG_CHANGED] = "log changed",
+        [CATALOG_TOPIC_TRIMMED] = "topic trimmed",
+        [CATALOG_ENTRIES_GONE] = "entries gone",
+        [CATALOG_UNDO_CHANGED] = "undo changed",
+        [CATALOG_TOPIC_UNLINKED] = "topic unlinked",
         [CATALOG_TOPIC_RESTORED] = "topic restored",
     };
     return (size_t)type < sizeof(names) / sizeof(names[0]) && names[type] ? names[type] : NULL;
@@ -95,7 +104,7 @@ static void show_record(struct inspection *inspection, const struct catalog_reco
         inspection_note(&item, "%s", kind ? kind : "record of an unknown type");
     }
     if (misplaced)
-        inspection_note(&item, "a record in the wrong place: its number is not above that of the one before");
+        inspection_note(&item, "a record in the wrong place: its number is out of order");
     inspection_show(inspection, &item);
 }
 
@@ -107,7 +116,7 @@ static void show_catalog_gap(struct inspection *inspection, uint64_t from, uint6
                                .file_bytes = to - from,
                                .segment = WALRUS_NOWHERE,
                                .verdict = verdict};
-    inspection_note(&item, "no valid catalogue record");
+    inspection_note(&item, "no valid catalog record");
     inspection_show(inspection, &item);
 }
 
@@ -120,7 +129,7 @@ static void show_other_records(struct inspection *inspection)
                                .file_offset = FILE_HEADER_BYTES,
                                .file_bytes = inspection->catalog_durable - FILE_HEADER_BYTES,
                                .segment = WALRUS_NOWHERE};
-    inspection_note(&item, "not the records that the clean mark tells of: some are lost");
+    inspection_note(&item, "the records do not match the clean mark: some are lost");
     inspection_show(inspection, &item);
 }
 
@@ -152,7 +161,7 @@ enum walrus_code inspect_catalog(struct inspection *inspection, struct walrus_er
         bool has_catalog, has_others = false;
         (void)log_look_for_files(inspection->io, &has_catalog, &has_others);
         return has_others
-                   ? error_set(error, WALRUS_E_DAMAGED, 0, "%s is missing though other files of a log are there",
+                   ? error_set(error, WALRUS_E_DAMAGED, 0, "%s is missing, but other files of a log exist",
                                CATALOG_NAME)
                    : error_set(error, WALRUS_E_NOT_FOUND, 0, "there is no log in this directory (no %s)", CATALOG_NAME);
     }
@@ -162,8 +171,10 @@ enum walrus_code inspect_catalog(struct inspection *inspection, struct walrus_er
     if (verdict != FILE_HEADER_OK) {
         free(bytes);
         return verdict == FILE_HEADER_VERSION
-                   ? error_set(error, WALRUS_E_VERSION, 0, "%s: made by a newer version", CATALOG_NAME)
-                   : error_set(error, WALRUS_E_DAMAGED, 0, "%s: damaged file header", CATALOG_NAME);
+                   ? error_set(error, WALRUS_E_VERSION, 0,
+                               "%s was written by a newer version of walrus; upgrade to use this log", CATALOG_NAME)
+                   : error_set(error, WALRUS_E_DAMAGED, 0, "%s: damaged file header; run `walrus check --repair`",
+                               CATALOG_NAME);
     }
     struct mark_summary said;
     if (!inspection->unlocked && recovery_peek_mark(inspection->io, &said))
@@ -219,7 +230,7 @@ static void note_cursor(struct inspection *inspection, struct walrus_item *item,
     struct group *group = is_head ? NULL : group_table_find_id(log_groups(inspection->log), record->group_id);
     const char *state = content->state == CURSOR_SLOT_MENDED ? "; one bit of it is wrong"
                         : content->state == CURSOR_SLOT_OLD
-                            ? "; the other copy, perhaps the newer one, is damaged: entries may be handed out again"
+                            ? "; the other copy is damaged and may be newer: entries may be delivered again"
                         : content->torn ? "; the other copy is not valid"
                                         : "";
     item->verdict = content->state != CURSOR_SLOT_VALID ? WALRUS_VERDICT_DAMAGED
@@ -240,19 +251,18 @@ static void note_lost(struct inspection *inspection, struct walrus_item *item, c
     item->verdict = WALRUS_VERDICT_DAMAGED;
     if (group)
         inspection_note(item,
-                        "neither copy of the cursor is valid; by what it seems to say, of group %.*s: keeps its "
-                        "topic's entries from being freed as consumed",
+                        "neither copy of the cursor is valid; it seems to belong to group %.*s; consumed entries of "
+                        "its topic are not freed",
                         60, group->name);
     else if (owned)
-        inspection_note(item, "neither copy is valid; by what it seems to say, the topic's first retained entry");
+        inspection_note(item, "neither copy is valid; it seems to hold the topic's first retained entry");
     else
         inspection_note(item,
-                        "neither copy of the cursor is valid, and it may be of any topic: keeps entries from being "
-                        "freed as consumed");
+                        "neither copy of the cursor is valid and its topic is unknown; consumed entries are not freed");
     if (noted) {
         item->verdict = WALRUS_VERDICT_GONE;
-        inspection_note(item, "cursors were lost, and nobody has given them up: keeps entries from being freed as "
-                              "consumed");
+        inspection_note(item,
+                        "cursors were lost; consumed entries are not freed until you run `walrus cursor rm --damaged`");
     }
     if (group)
         group_release(group);
@@ -267,7 +277,8 @@ static void show_older_slots(struct inspection *inspection)
                                .file_offset = CURSOR_FILE_FIRST_SLOT,
                                .file_bytes = inspection->recovery.mark.state.cursors.slots * CURSOR_SLOT_BYTES,
                                .segment = WALRUS_NOWHERE};
-    inspection_note(&item, "not as the log was closed with: some may be older, and entries handed out again");
+    inspection_note(&item,
+                    "changed since the log was closed: some cursors may be older, so entries may be delivered again");
     inspection_show(inspection, &item);
 }
 
@@ -295,10 +306,9 @@ static enum walrus_code show_slot(struct inspection *inspection, uint64_t slot, 
                                .offset = cursor.record.offset,
                                .time_ns = cursor.record.time_ns};
     if (of_lost_group)
-        inspection_note(&item,
-                        "a cursor of group number %" PRIu64 ", whose record in the catalogue is lost: keeps "
-                        "entries from being freed as consumed",
-                        content->record.group_id);
+        inspection_note(
+            &item, "a cursor of group number %" PRIu64 ", whose catalog record is lost; consumed entries are not freed",
+            content->record.group_id);
     else if (is_lost)
         note_lost(inspection, &item, &cursor, used, content->noted);
     else
@@ -322,9 +332,9 @@ static void inspect_cursor_header(struct inspection *inspection, const uint8_t *
     inspection_note(&item, "damaged file header");
     if (verdict == FILE_HEADER_VERSION) {
         item.verdict = WALRUS_VERDICT_UNKNOWN;
-        inspection_note(&item, "made by a newer version");
+        inspection_note(&item, "written by a newer version");
     } else if (verdict == FILE_HEADER_OK && header.log_id != inspection->log->log_id) {
-        inspection_note(&item, "file header of another log");
+        inspection_note(&item, "file header from another log");
     } else if (verdict == FILE_HEADER_OK || (!inspection->recovery.cursors_on_record && file_header_is_torn(bytes))) {
         return; /* torn: what a crash leaves before the file counts */
     }

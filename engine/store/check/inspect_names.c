@@ -129,7 +129,8 @@ static enum walrus_code read_file(struct names *names, struct io_file *file, uin
     if (rc == 0)
         rc = io_read_padded(file, piece, FILE_HEADER_BYTES, 0);
     if (rc == 0 && file_header_decode(piece, FILE_CATALOG, &header) != FILE_HEADER_OK)
-        return error_set(error, WALRUS_E_DAMAGED, 0, "%s: damaged file header, or of a newer version", CATALOG_NAME);
+        return error_set(error, WALRUS_E_DAMAGED, 0, "%s: the file header is damaged or was written by a newer version",
+                         CATALOG_NAME);
     while (rc == 0 && at < size) {
         size_t taken, piece_bytes = min_u64(PIECE_BYTES, size - at);
         rc = io_read_padded(file, piece, piece_bytes, at);

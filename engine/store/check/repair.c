@@ -110,8 +110,8 @@ static enum walrus_code plan(struct repair *repair, struct walrus_error *error)
     struct inspection *inspection = repair->inspection;
     enum walrus_code code = inspection_gather(inspection, error);
     if (code == WALRUS_OK && inspection->summary.unknown > 0)
-        code =
-            error_set(error, WALRUS_E_VERSION, 0, "something in it was made by a newer version; nothing was touched");
+        code = error_set(error, WALRUS_E_VERSION, 0,
+                         "part of it was written by a newer version of walrus; nothing was changed");
     if (code == WALRUS_OK)
         code = repair_plan_blocks(repair, error);
     if (code == WALRUS_OK)
@@ -154,7 +154,7 @@ static enum walrus_code lengthen_file(struct repair *repair, const struct repair
     }
     if (rc == 0)
         rc = repair->io->ops->sync_directory(repair->io);
-    return rc < 0 ? error_system(error, rc, "lengthen %s", step->file) : WALRUS_OK;
+    return rc < 0 ? error_system(error, rc, "extend %s", step->file) : WALRUS_OK;
 }
 
 static enum walrus_code move_file(struct repair *repair, const struct repair_step *step, struct walrus_error *error)
@@ -179,7 +179,7 @@ static enum walrus_code make_missing_journal(struct repair *repair, struct walru
 {
     const struct recovery *recovery = &repair->inspection->recovery;
     int rc = recovery->journal_on_record && !recovery->journal.there ? journal_make_empty(repair->io) : 0;
-    return rc < 0 ? error_system(error, rc, "make %s", JOURNAL_NAME) : WALRUS_OK;
+    return rc < 0 ? error_system(error, rc, "create %s", JOURNAL_NAME) : WALRUS_OK;
 }
 
 static enum walrus_code carry_out(struct repair *repair, struct walrus_error *error)
@@ -268,7 +268,7 @@ enum walrus_code repair_on(struct io *io, unsigned flags, int (*visit)(const str
     for (unsigned round = 0; again && round < ROUNDS_MAX; round++)
         code = go_round(&repair, &again, error);
     if (code == WALRUS_OK && again)
-        code = error_set(error, WALRUS_E_DAMAGED, 0, "there is still something to repair after %u rounds", ROUNDS_MAX);
+        code = error_set(error, WALRUS_E_DAMAGED, 0, "damage remains after %u rounds of repair", ROUNDS_MAX);
     if (code == WALRUS_OK && !repair.summary.looked_on)
         code = inspect_on(io, INSPECT_LOCK_HELD, NULL, NULL, &repair.summary.after, error);
     if (repair.changed)

@@ -87,7 +87,7 @@ static void plan_header(struct repair *repair, const struct found_node *node, co
     step->shown.file_bytes = size;
     repair_set_topic(repair, step, node->record.name);
     repair_set_bytes(repair, step, block->segment_offset, bytes, size);
-    repair_note(step, "header of block %" PRIu64 ", damaged: written anew from the clean mark", block->index);
+    repair_note(step, "damaged header of block %" PRIu64 ": rebuilt from the clean mark", block->index);
 }
 
 /* Whether all that the mark knows of the block was trimmed. Where the topic went on in it since, there may be more. */
@@ -226,7 +226,7 @@ static void plan_file_header(struct repair *repair, const char *file, uint64_t s
         return;
     step->shown.file_bytes = sizeof(bytes);
     repair_set_bytes(repair, step, 0, bytes, sizeof(bytes));
-    repair_note(step, "file header, damaged: written anew; the blocks prove by themselves that they belong here");
+    repair_note(step, "damaged file header: rebuilt; the block headers show that the file belongs to this log");
 }
 
 static void plan_bad_place(struct repair *repair, const struct bad_place *bad)
@@ -249,7 +249,7 @@ static void plan_bad_place(struct repair *repair, const struct bad_place *bad)
     step->shown.file_offset = bad->segment_offset;
     step->shown.file_bytes = next_block_behind(&repair->inspection->recovery, bad, size) - bad->segment_offset;
     repair_set_bytes(repair, step, bad->segment_offset, zeros, sizeof(zeros));
-    repair_note(step, "damaged block header: cleared; all up to the next block is kept here");
+    repair_note(step, "damaged block header: cleared; the bytes up to the next block are saved with the report");
 }
 
 enum walrus_code repair_plan_blocks(struct repair *repair, struct walrus_error *error)

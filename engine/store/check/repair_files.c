@@ -156,7 +156,7 @@ static void plan_new_catalog(struct repair *repair, const struct listed *listed,
     }
     repair_set_bytes(repair, step, 0, bytes, size);
     step->creates = true;
-    repair_note(step, "the catalogue is missing: made anew; topics are known by their blocks, groups are lost");
+    repair_note(step, "the catalog is missing: recreated; topics are recovered from their blocks, and groups are lost");
     free(bytes);
 }
 
@@ -175,7 +175,7 @@ static void plan_catalog(struct repair *repair, const struct listed *listed, uin
     if (step) {
         step->shown.file_bytes = FILE_HEADER_BYTES;
         repair_set_bytes(repair, step, 0, bytes, sizeof(bytes));
-        repair_note(step, "file header of the catalogue, damaged: written anew with the id that the other files have");
+        repair_note(step, "damaged file header of the catalog: rebuilt with the log id of the other files");
     }
 }
 
@@ -315,7 +315,7 @@ static void plan_wrong_header(struct repair *repair, const char *name, uint64_t 
         return;
     step->shown.file_bytes = sizeof(bytes);
     repair_set_bytes(repair, step, 0, bytes, sizeof(bytes));
-    repair_note(step, "file header of another file, and what is behind it is this one's: written anew");
+    repair_note(step, "the file header belongs to another file, but the contents are right: header rebuilt");
 }
 
 static void plan_move(struct repair *repair, const char *from, const char *to, const char *why)
@@ -324,7 +324,7 @@ static void plan_move(struct repair *repair, const char *from, const char *to, c
     if (!step)
         return;
     snprintf(step->to, sizeof(step->to), "%s", to);
-    repair_note(step, "%s: gets the name %s", why, to);
+    repair_note(step, "%s: renamed to %s", why, to);
 }
 
 static bool is_taken(struct repair *repair, const char *name)
@@ -375,7 +375,7 @@ static void plan_departure(struct repair *repair, const char *name, const struct
     snprintf(to, sizeof(to), BETWEEN "%s", claim->name);
     if (claim->foreign || is_taken(repair, to))
         aside_name(repair, name, to);
-    plan_move(repair, name, to, claim->foreign ? "a file of another log" : "a file with another one's name");
+    plan_move(repair, name, to, claim->foreign ? "a file from another log" : "a file with the wrong name");
 }
 
 static struct claim *list_claims(struct repair *repair, const struct listed *listed, uint64_t log_id)
@@ -412,7 +412,7 @@ static void plan_meeting(struct repair *repair, const struct listed *listed, con
         }
     }
     aside_name(repair, to, aside);
-    plan_move(repair, from, aside, "a copy of a file that is there");
+    plan_move(repair, from, aside, "a duplicate of an existing file");
 }
 
 /* Files on their way arrive, if their name is free. */
@@ -424,7 +424,7 @@ static void plan_arrivals(struct repair *repair, const struct listed *listed, ui
         if (has_file(listed, to))
             plan_meeting(repair, listed, claims, from, to);
         else
-            plan_move(repair, from, to, "a file that had another one's name");
+            plan_move(repair, from, to, "a file that had the wrong name");
     }
     free(claims);
 }
@@ -458,7 +458,7 @@ enum walrus_code repair_plan_files(struct repair *repair, struct walrus_error *e
         code = error_set(error, WALRUS_E_NOT_FOUND, 0, "there is no log in this directory (no %s)", CATALOG_NAME);
     if (code == WALRUS_OK && log_id == 0)
         code = error_set(error, WALRUS_E_DAMAGED, 0,
-                         "no file has a valid header, so nothing tells which log this is; nothing was touched");
+                         "no file has a valid header, so the log cannot be identified; nothing was changed");
     else if (code == WALRUS_OK && listed.between_count > 0)
         plan_arrivals(repair, &listed, log_id);
     else if (code == WALRUS_OK)

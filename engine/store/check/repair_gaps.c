@@ -71,7 +71,7 @@ static void plan_clear(struct gap_walk *walk, uint64_t place)
     step->shown.file_bytes = sizeof(zeros);
     repair_set_topic(walk->repair, step, walk->node->record.name);
     repair_set_bytes(walk->repair, step, step->shown.file_offset, zeros, sizeof(zeros));
-    repair_note(step, "damaged, in a batch without its mark that nothing tells of: cleared");
+    repair_note(step, "damaged record in an uncommitted batch: cleared");
 }
 
 /* Whether the place belongs to a batch that does not count, before which the topic ends. */
@@ -110,7 +110,7 @@ static int step_over(struct gap_walk *walk, size_t i, uint64_t limit, uint64_t *
     if (found > 0 && block->first_sequence + header.index > limit)
         found = 0;
     if (!found && limit == UINT64_MAX) {
-        plan_gap(walk, from, node->end.walked.place - from, walk->sequence, walk->offset, "damaged, the last record");
+        plan_gap(walk, from, node->end.walked.place - from, walk->sequence, walk->offset, "the last record is damaged");
         return 0;
     }
     uint64_t sequence = found > 0 ? block->first_sequence + header.index : limit;
@@ -132,7 +132,7 @@ static int walk_block(struct gap_walk *walk, size_t i)
     walk->block = block;
     segment_name(block->segment->id, walk->file);
     if (block->first_sequence > walk->sequence)
-        plan_gap(walk, 0, 0, block->first_sequence, block->first_offset, "the block that they were in is lost");
+        plan_gap(walk, 0, 0, block->first_sequence, block->first_offset, "their block is lost");
     walk->sequence = block->first_sequence;
     walk->offset = block->first_offset;
     recovery_scan(&walk->repair->inspection->recovery, &walk->scan, block);
@@ -155,7 +155,7 @@ static int walk_block(struct gap_walk *walk, size_t i)
         if (is_last(walk, i) && walk->sequence >= node->end.walked.sequence && place >= node->end.walked.place) {
             /* What proves it may go with the clean mark. */
             if (node->end.batch_unmarked)
-                plan_gap(walk, place, 0, walk->sequence, walk->offset, "the last batch counts without it");
+                plan_gap(walk, place, 0, walk->sequence, walk->offset, "the last batch is kept without it");
             return 0;
         }
         if (rc == 0 && is_behind_end(walk, i, place) && walk->sequence >= node->horizon) {
@@ -189,17 +189,17 @@ static void plan_lost_end(struct gap_walk *walk)
     if (node->gaps.count > 0 && node->gaps.items[node->gaps.count - 1].next_sequence > to) {
         to = node->gaps.items[node->gaps.count - 1].next_sequence;
         to_offset = node->gaps.items[node->gaps.count - 1].next_offset;
-        why = "not found, and entries behind them are gone, too";
+        why = "missing, and later entries are gone too";
     }
     if (farthest && farthest->record.sequence > to) {
         to = farthest->record.sequence;
         to_offset = max_u64(to_offset, farthest->record.offset);
-        why = "a cursor stands behind them, and they are not there";
+        why = "missing, although a cursor has passed them";
     }
     if (node->marked && node->marked->record.end_sequence > to) {
         to = node->marked->record.end_sequence;
         to_offset = max_u64(to_offset, node->marked->record.end_offset);
-        why = "by the clean mark they were durable, and they are not there";
+        why = "missing, although the clean mark says they were durable";
     }
     if (node->lost_part_end > to) {
         to = node->lost_part_end;

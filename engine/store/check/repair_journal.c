@@ -46,9 +46,8 @@ static void plan_room(struct repair *repair, const struct recovery *recovery, ui
     if (!step)
         return;
     step->grows_to = end;
-    repair_note(step,
-                "%s, and the journal has bytes of it: %s, so that they find their place; what else was in it is gone",
-                file ? "the file is cut off" : "the file is missing", file ? "lengthened" : "made anew");
+    repair_note(step, "%s, but the journal has data for it: %s to take that data; its other contents are gone",
+                file ? "the file is truncated" : "the file is missing", file ? "lengthened" : "recreated");
 }
 
 enum walrus_code repair_plan_room(struct repair *repair, struct walrus_error *error)
@@ -78,7 +77,7 @@ void repair_plan_journal(struct repair *repair, const struct journal_damage *dam
                                    ? repair_plan(repair, WALRUS_REPAIR_FILE_GONE, JOURNAL_NAME)
                                    : NULL;
     if (gone)
-        repair_note(gone, "the file is missing; what was made durable last may have been in it only");
+        repair_note(gone, "the file is missing; the most recently synced entries may be lost");
     struct repair_step *step = damage->what ? repair_plan(repair, WALRUS_REPAIR_FILE_MOVED, JOURNAL_NAME) : NULL;
     if (step)
         repair_note(step, "damaged at %" PRIu64 ": %s; it is kept as %s", damage->at, damage->what,

@@ -17,8 +17,8 @@
 /* ---- the catalogue ---- */
 
 #define KEEPS_ALL                                                                                                      \
-    ": retention is `all` from now on, of the log and of each topic, and nothing is freed as consumed until "          \
-    "`walrus cursor rm --damaged`"
+    "; retention is now `all` everywhere, and consumed entries are not freed until you run `walrus cursor rm "         \
+    "--damaged`"
 
 /* What is lost may have been that everything is to be kept: for a topic, for the log, or for a group. */
 static void plan_retention(struct repair *repair)
@@ -78,7 +78,7 @@ static void plan_missing_files(struct repair *repair)
         segment_name(id, file);
         struct repair_step *step = repair_plan(repair, WALRUS_REPAIR_FILE_GONE, file);
         if (step)
-            repair_note(step, "the file is missing; what was in it is gone");
+            repair_note(step, "the file is missing; its entries are gone");
         repair_add_record(repair, &(struct catalog_record){
                                       .type = CATALOG_SEGMENT_REMOVED, .node_id = id, .time_ns = clock_realtime_ns()});
     }
@@ -94,8 +94,7 @@ static bool plan_lost_end(struct repair *repair)
         inspection->catalog_number >= said->catalog_number)
         return false;
     plan_catalog_gap(repair, inspection->catalog_end, said->catalog_bytes,
-                     "the last catalogue records, of which the clean mark tells, do not hold: what they said is lost, "
-                     "and may have been what to keep" KEEPS_ALL);
+                     "the last catalog records are invalid, so settings may be lost" KEEPS_ALL);
     return true;
 }
 
@@ -113,17 +112,14 @@ enum walrus_code repair_plan_catalog(struct repair *repair, struct walrus_error 
         if (taken > 0 && gap &&
             (gap < repair->inspection->catalog_durable ||
              !catalog_gap_is_lost(bytes, gap, at, repair->inspection->log->log_id))) {
-            plan_catalog_gap(
-                repair, gap, at,
-                "no valid catalogue record: what it said is lost, and may have been what to keep" KEEPS_ALL);
+            plan_catalog_gap(repair, gap, at, "no valid catalog record, so settings may be lost" KEEPS_ALL);
             retention_lost = true;
         }
         if (taken > 0 && record.number <= last) {
             /* What was cut off at either end of the piece that moved looks like a torn write. */
             plan_catalog_gap(repair, at, at + taken,
-                             retention_lost ? "a catalogue record in the wrong place"
-                                            : "a catalogue record in the wrong place; others may have been lost with "
-                                              "that, and have said what to keep" KEEPS_ALL);
+                             retention_lost ? "a catalog record in the wrong place"
+                                            : "a catalog record in the wrong place, so settings may be lost" KEEPS_ALL);
             retention_lost = true;
         }
         last = taken > 0 ? max_u64(last, record.number) : last;
@@ -134,8 +130,7 @@ enum walrus_code repair_plan_catalog(struct repair *repair, struct walrus_error 
     retention_lost |= plan_lost_end(repair);
     if (!retention_lost && code == WALRUS_OK && repair->inspection->catalog_durable > 0) {
         plan_catalog_gap(repair, FILE_HEADER_BYTES, repair->inspection->catalog_durable - FILE_HEADER_BYTES,
-                         "the catalogue's records are not those that the clean mark tells of; what is lost may have "
-                         "said what to keep" KEEPS_ALL);
+                         "the catalog does not match the clean mark, so settings may be lost" KEEPS_ALL);
         retention_lost = true;
     }
     if (retention_lost && code == WALRUS_OK)
@@ -301,8 +296,8 @@ static void plan_lost_cursor(struct repair *repair, const struct found_node *nod
     if (!step)
         return;
     repair_set_topic(repair, step, node->record.name);
-    repair_note(step, "%s, damaged: set to the first entry that is there, %" PRIu64,
-                is_head ? "where the topic begins" : "a group's cursor", record.sequence);
+    repair_note(step, "%s is damaged: set to the first existing entry, %" PRIu64,
+                is_head ? "the topic's first sequence" : "a group's cursor", record.sequence);
 }
 
 /* The loss is noted, in one slot for all: nothing is freed as consumed until somebody gives it up. */
@@ -312,8 +307,8 @@ static void plan_unowned(struct repair *repair, uint64_t slot, bool noted)
     memset(bytes, noted ? 0 : 0xff, sizeof(bytes));
     struct repair_step *step = plan_slot(repair, slot, bytes);
     if (step)
-        repair_note(step, "a cursor of which nothing tells whose it was: its loss is noted, and nothing is freed as "
-                          "consumed until `walrus cursor rm --damaged`");
+        repair_note(step, "a cursor of an unknown group is lost; consumed entries are not freed until you run `walrus "
+                          "cursor rm --damaged`");
 }
 
 static void plan_slot_anew(struct repair *repair, uint64_t slot, const struct cursor_slot *content)
@@ -327,10 +322,9 @@ static void plan_slot_anew(struct repair *repair, uint64_t slot, const struct cu
         return;
     if (node)
         repair_set_topic(repair, step, node->record.name);
-    repair_note(step,
-                content->state == CURSOR_SLOT_MENDED
-                    ? "one bit of a cursor was wrong"
-                    : "one copy of a cursor was damaged, and perhaps the newer one: entries may be handed out again");
+    repair_note(step, content->state == CURSOR_SLOT_MENDED
+                          ? "one bit of a cursor was wrong"
+                          : "one copy of a cursor was damaged and may have been newer: entries may be delivered again");
 }
 
 static const struct found_cursor *lost_cursor_in(const struct recovery *recovery, uint64_t slot,
@@ -364,11 +358,12 @@ static void plan_cursor_header(struct repair *repair, bool missing)
     step->creates = missing;
     repair_set_bytes(repair, step, 0, bytes, missing ? sizeof(bytes) : FILE_HEADER_BYTES);
     if (missing)
-        repair_note(step, "the cursor file is missing: made anew, without cursors; nothing is freed as consumed until "
+        repair_note(step, "the cursor file is missing: recreated empty; consumed entries are not freed until you run "
                           "`walrus cursor rm --damaged`");
     else
-        repair_note(step, "file header of the cursors, damaged: written anew; the slots prove by themselves that they "
-                          "belong here");
+        repair_note(
+            step,
+            "damaged file header of the cursor file: rebuilt; the slots' checksums show that they belong to this log");
 }
 
 static bool has_note(const uint8_t *bytes, uint64_t slot_count)
@@ -505,8 +500,8 @@ enum walrus_code repair_plan_mark(struct repair *repair, struct walrus_error *er
     repair->removes_mark = true;
     if (step) {
         step->shown.file_bytes = size;
-        repair_note(step, "the clean mark, %s: removed, which costs no data",
-                    wrong ? "damaged or of another time" : "of before the repair");
+        repair_note(step, "the clean mark is %s: removed, which loses no data",
+                    wrong ? "damaged or out of date" : "older than this repair");
     }
     return WALRUS_OK;
 }

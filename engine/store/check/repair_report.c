@@ -37,9 +37,9 @@ static enum walrus_code write_head(struct repair_report *report, struct walrus_e
     gmtime_r(&now, &parts);
     strftime(when, sizeof(when), "%Y-%m-%dT%H:%M:%SZ", &parts);
     int size = snprintf(text, sizeof(text),
-                        "# walrus repair, %s: what was dropped. The bytes of each line stand in repair-%" PRIu64
-                        ".bytes, from the place in the last but one column on.\n"
-                        "# topic\tfile\toffset\tlength\tfirst sequence\tnext sequence\tplace in .bytes\treason\n",
+                        "# walrus repair, %s: what was dropped. The dropped bytes are saved in repair-%" PRIu64
+                        ".bytes, at the offset in the column 'place in .bytes'.\n# topic\tfile\toffset\tlength\tfirst "
+                        "sequence\tnext sequence\tplace in .bytes\treason\n",
                         when, report->number);
     return write_text(report, text, (size_t)size, error);
 }
@@ -88,7 +88,7 @@ static enum walrus_code keep_bytes(struct repair *repair, const struct repair_st
     free(buffer);
     if (file)
         file->ops->close(file);
-    return rc < 0 ? error_system(error, rc, "keep what is dropped of %s", step->file) : WALRUS_OK;
+    return rc < 0 ? error_system(error, rc, "save the dropped bytes of %s", step->file) : WALRUS_OK;
 }
 
 enum walrus_code repair_report_add(struct repair *repair, const struct repair_step *step, struct walrus_error *error)

@@ -255,7 +255,8 @@ catalog_open(struct catalog *catalog, struct io *io, struct sync_figures *figure
     (void)file->ops->drop_cache(file, 0, 0);
     rc = file->ops->size(file, &size);
     if (rc == 0 && size > CATALOG_BYTES_MAX)
-        code = error_set(error, WALRUS_E_DAMAGED, 0, "%s: %" PRIu64 " bytes cannot be", CATALOG_NAME, size);
+        code = error_set(error, WALRUS_E_DAMAGED, 0, "%s is damaged: its size of %" PRIu64 " bytes is impossible",
+                         CATALOG_NAME, size);
     if (rc == 0 && code == WALRUS_OK) {
         size = round_up(max_u64(size, FILE_HEADER_BYTES), 8); /* the last record may lack what only fills it up */
         bytes = malloc(size);
@@ -279,10 +280,12 @@ catalog_open(struct catalog *catalog, struct io *io, struct sync_figures *figure
             file = code == WALRUS_OK ? file : NULL;
             break;
         case FILE_HEADER_VERSION:
-            code = error_set(error, WALRUS_E_VERSION, 0, "%s: made by a newer version", CATALOG_NAME);
+            code = error_set(error, WALRUS_E_VERSION, 0,
+                             "%s was written by a newer version of walrus; upgrade to use this log", CATALOG_NAME);
             break;
         default:
-            code = error_set(error, WALRUS_E_DAMAGED, 0, "%s: damaged file header", CATALOG_NAME);
+            code = error_set(error, WALRUS_E_DAMAGED, 0, "%s: damaged file header; run `walrus check --repair`",
+                             CATALOG_NAME);
             break;
         }
     }
@@ -310,7 +313,7 @@ enum walrus_code catalog_clear_tail(struct catalog *catalog, struct walrus_error
         at += part;
     }
     if (rc < 0)
-        return error_system(error, rc, "clear the tail of %s", CATALOG_NAME);
+        return error_system(error, rc, "clear the end of %s", CATALOG_NAME);
     enum walrus_code code = catalog_wait(catalog, sync_point_note_write(&catalog->sync), error);
     if (code != WALRUS_OK)
         return code;
@@ -358,7 +361,8 @@ enum walrus_code catalog_append(struct catalog *catalog, struct catalog_record *
     if (rc < 0) {
         pthread_mutex_unlock(&catalog->lock);
         return error_set(error, WALRUS_E_REFUSED, 0,
-                         "%s: an earlier sync failed; no names change until the log is reopened", CATALOG_NAME);
+                         "%s: an earlier sync failed; check the disk, then reopen the log to change names or settings",
+                         CATALOG_NAME);
     }
     record->number = catalog->next_number;
     size_t size = catalog_record_encode(record, catalog->log_id, bytes);

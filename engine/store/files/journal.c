@@ -295,7 +295,7 @@ enum walrus_code journal_clear(struct journal *journal, struct walrus_error *err
         return WALRUS_OK;
     int rc = settle_others_locked(journal, NULL);
     if (rc < 0)
-        return error_system(error, rc, "sync what the journal holds");
+        return error_system(error, rc, "sync the segment files that the journal covers");
     rc = file->ops->truncate(file, 0);
     if (rc == 0)
         rc = sync_figures_note_error(journal->figures, file->ops->sync(file));

@@ -117,10 +117,13 @@ static enum walrus_code no_room(struct walrus_error *error, int rc, uint64_t byt
     enum walrus_code code;
     if (rc == -EFBIG) /* who can do with less is to ask again */
         code = error_set(error, WALRUS_E_NO_SPACE, EFBIG,
-                         "reserve %" PRIu64 " bytes in segment %" PRIu64 ": files may not be so large here", bytes, id);
+                         "reserve %" PRIu64 " bytes in segment %" PRIu64 ": over the file size limit (see ulimit -f)",
+                         bytes, id);
     else
         code = error_system(error, rc, "reserve %" PRIu64 " bytes in segment %" PRIu64 "%s", bytes, id,
-                            rc == -ENOSPC && spare_bytes > 0 ? " beside free_bytes_min" : "");
+                            rc == -ENOSPC && spare_bytes > 0 ? " while keeping free_bytes_min free" : "");
+    if (io_lacks_room(rc))
+        error_advise(error, "free some disk space, or trim or remove topics");
     error_place(error, id, WALRUS_NOWHERE, WALRUS_NOWHERE);
     return code;
 }
@@ -290,7 +293,7 @@ static enum walrus_code choose_at_once_locked(struct segment_set *set, unsigned 
 {
     struct segment *active = set->active[lane];
     if (!active || active->unclean_end || !has_room_locked(set, active, bytes))
-        return error_set(error, WALRUS_E_WOULD_BLOCK, 0, "a segment file has to be made");
+        return error_set(error, WALRUS_E_WOULD_BLOCK, 0, "a segment file must be created first");
     *segment = active;
     return WALRUS_OK;
 }
@@ -346,7 +349,7 @@ enum walrus_code segment_set_allocate(struct segment_set *set, unsigned lane, ui
     if (may_wait)
         pthread_mutex_lock(&set->lock);
     else if (pthread_mutex_trylock(&set->lock) != 0)
-        return error_set(error, WALRUS_E_WOULD_BLOCK, 0, "a segment file is being made");
+        return error_set(error, WALRUS_E_WOULD_BLOCK, 0, "another thread is creating a segment file");
     enum walrus_code code = find_room_locked(set, lane, bytes, spare_bytes, may_wait, &chosen, error);
     if (code == WALRUS_E_NO_SPACE && give_reserved_back_locked(set))
         code = find_room_locked(set, lane, bytes, spare_bytes, may_wait, &chosen, error);

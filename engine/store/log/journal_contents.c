@@ -89,7 +89,7 @@ static int add_frames(struct journal_contents *contents, const struct journal_id
             continue;
         }
         if (mended)
-            note_damage(contents, "a frame had one wrong bit, which is put right", at, false);
+            note_damage(contents, "a frame had one wrong bit, which was corrected", at, false);
         uint64_t *left_out = end < JOURNAL_FIRST_FRAME + JOURNAL_FRAME_MAX ? &left_out_in_front : &left_out_behind;
         if (last != 0 && frame.number != last + 1 && *left_out == 0)
             *left_out = end;
@@ -100,7 +100,7 @@ static int add_frames(struct journal_contents *contents, const struct journal_id
     bool may_be_full = end + JOURNAL_FRAME_MAX > size;
     uint64_t damaged_at = left_out_in_front != 0 && !may_be_full ? left_out_in_front : left_out_behind;
     if (damaged_at != 0)
-        note_damage(contents, "a frame does not hold; entries that it held may be lost", damaged_at, true);
+        note_damage(contents, "a frame is invalid; its entries may be lost", damaged_at, true);
     return rc;
 }
 
@@ -134,11 +134,11 @@ static int add_without_header(struct journal_contents *contents, struct io *io, 
         journal.journal_id = journal_frame_journal_id(contents->bytes + at);
         if (!journal_frame_decode(contents->bytes + at, size - at, &journal, &frame))
             continue;
-        note_damage(contents, "its header does not hold; its frames prove themselves", 0, false);
+        note_damage(contents, "its header is invalid, but its frames are valid", 0, false);
         contents->log_id = journal.log_id;
         return add_frames(contents, &journal, size);
     }
-    note_damage(contents, "neither its header nor a frame holds; entries that it held may be lost", 0, true);
+    note_damage(contents, "its header and frames are invalid; its entries may be lost", 0, true);
     return 0;
 }
 
@@ -164,7 +164,7 @@ static int read_file(struct journal_contents *contents, struct io *io, struct io
     }
     contents->log_id = header.log_id;
     if (size < header.file_bytes)
-        note_damage(contents, "it was cut off; entries that it held may be lost", size, true);
+        note_damage(contents, "it was truncated; its entries may be lost", size, true);
     return add_frames(contents, &(struct journal_identity){header.log_id, header.file_id}, size);
 }
 

@@ -150,8 +150,9 @@ enum walrus_code journal_replay(struct io *io, struct journal_damage *damage, bo
     if (rc == 0 && holds_something && !SABOTAGED(journal_kept))
         rc = take_away(io, damage->what != NULL);
     if (rc == -ENOTSUP)
-        return error_set(error, WALRUS_E_VERSION, 0, "%s: made by a newer version", JOURNAL_NAME);
-    return rc < 0 ? error_system(error, rc, "put what the journal holds into its places") : WALRUS_OK;
+        return error_set(error, WALRUS_E_VERSION, 0,
+                         "%s was written by a newer version of walrus; upgrade to use this log", JOURNAL_NAME);
+    return rc < 0 ? error_system(error, rc, "replay the journal") : WALRUS_OK;
 }
 
 /* ---- in memory ---- */

@@ -52,8 +52,10 @@ static enum walrus_code ready_directory(struct io *io, bool create, struct walru
     if (has_catalog)
         return WALRUS_OK;
     if (has_others)
-        return error_set(error, WALRUS_E_DAMAGED, 0,
-                         "%s is missing though other files of a log are there: nothing was touched", CATALOG_NAME);
+        return error_set(
+            error, WALRUS_E_DAMAGED, 0,
+            "%s is missing, but other files of a log exist; nothing was changed; run `walrus check --repair`",
+            CATALOG_NAME);
     if (!create)
         return error_set(error, WALRUS_E_NOT_FOUND, 0, "there is no log in this directory");
     return catalog_create(io, random_id(), error);
@@ -99,7 +101,8 @@ static enum walrus_code check_free(struct io *io, struct walrus_error *error)
     if (found.name[0] == '\0')
         return WALRUS_OK;
     return error_set(error, WALRUS_E_NOT_EMPTY, 0,
-                     "no log is there but other files are ('%s'): give a new log a directory of its own", found.name);
+                     "the directory has no log but has other files ('%s'); give a new log a directory of its own",
+                     found.name);
 }
 
 enum walrus_code log_lock(struct io *io, bool create, uint32_t wait_ms, struct walrus_error *error)
@@ -272,7 +275,7 @@ static enum walrus_code mark_durable(struct walrus_topic *topic, void *context, 
     int rc =
         io_full_write_bytes(tail->segment->file, bytes, sizeof(bytes), tail->segment_offset + topic->writer.tail_place);
     if (rc < 0)
-        return error_system(error, rc, "mark the end of '%s'", topic->name);
+        return error_system(error, rc, "write the end mark of '%s'", topic->name);
     sync_point_note_write(&tail->segment->sync);
     topic->writer.tail_place += RECORD_HEADER_BYTES;
     *marked = true;

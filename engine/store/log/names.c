@@ -429,7 +429,7 @@ enum walrus_code names_set_attributes(struct walrus_log *log, const char *name,
     pthread_mutex_lock(&log->names.lock);
     struct table_node *node = table_find(&log->names, name, strlen(name));
     if (!node) {
-        code = error_set(error, WALRUS_E_NOT_FOUND, 0, "no '%s'", name);
+        code = error_set(error, WALRUS_E_NOT_FOUND, 0, "no topic or namespace '%s'", name);
     } else {
         struct walrus_attributes *target = node->topic ? &node->topic->attributes : &node->attributes;
         struct walrus_attributes before = *target;
@@ -468,7 +468,7 @@ enum walrus_code names_lookup(struct walrus_log *log, const char *name, struct w
         describe(node, false, out);
         out->name = NULL;
     } else {
-        code = error_set(error, WALRUS_E_NOT_FOUND, 0, "no '%s'", name);
+        code = error_set(error, WALRUS_E_NOT_FOUND, 0, "no topic or namespace '%s'", name);
     }
     pthread_mutex_unlock(&log->names.lock);
     return code;

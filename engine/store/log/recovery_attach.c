@@ -166,7 +166,7 @@ static enum walrus_code settle_tail(struct recovery *recovery, struct found_node
         topic->writer.tail_place = end->place;
     } else if (tail == TAIL_TORN && !node->end.batch_uncommitted) {
         recovery_note(recovery, &recovery->log->findings.torn_tails,
-                      "'%s': an unfinished tail behind entry %" PRIu64 " was dropped", topic->name, end->sequence);
+                      "'%s': an unfinished write at entry %" PRIu64 " was dropped", topic->name, end->sequence);
     }
     return WALRUS_OK;
 }
@@ -186,7 +186,7 @@ void recovery_raise_end(struct recovery *recovery, struct found_node *node, uint
     if (sequence <= topic->writer.next_sequence)
         return;
     topic->damages++;
-    recovery_note(recovery, &recovery->log->findings.damages, "'%s': %s %" PRIu64 ", behind its end at %" PRIu64,
+    recovery_note(recovery, &recovery->log->findings.damages, "'%s': %s %" PRIu64 ", past its end at %" PRIu64,
                   topic->name, why, sequence, topic->writer.next_sequence);
     go_on_at(topic, sequence, offset);
 }
@@ -203,7 +203,8 @@ static void take_over_gaps(struct recovery *recovery, struct found_node *node)
     if (end.sequence > topic->writer.next_sequence)
         go_on_at(topic, end.sequence, end.offset);
     const struct entry_gap *last = &topic->gaps.items[topic->gaps.count - 1];
-    recovery_raise_end(recovery, node, last->next_sequence, last->next_offset, "entries on record as gone end at");
+    recovery_raise_end(recovery, node, last->next_sequence, last->next_offset,
+                       "the entries that a repair gave up end at");
 }
 
 /* While a topic is empty its framing may change: then the catalogue knows, and not a block that was made before. */
@@ -234,7 +235,7 @@ static enum walrus_code attach_blocks(struct recovery *recovery, struct found_no
     topic->writer.next_offset = topic->visible.offset = end->at.offset;
     if (topic->first.offset > topic->writer.next_offset && topic->first.sequence <= topic->writer.next_sequence) {
         /* Its checksum holds, so no disk did that; but what is read goes by a stream that has a length. */
-        recovery_note(recovery, &recovery->log->findings.damages, "'%s': it is said to begin behind its end",
+        recovery_note(recovery, &recovery->log->findings.damages, "'%s': its stored first offset is past its end",
                       topic->name);
         topic->first.offset = topic->writer.next_offset;
     }
@@ -249,7 +250,7 @@ static enum walrus_code attach_blocks(struct recovery *recovery, struct found_no
     }
     if (end->batch_uncommitted)
         recovery_note(recovery, &recovery->log->findings.batches_dropped,
-                      "'%s': an unfinished batch behind entry %" PRIu64 " was dropped", topic->name, end->at.sequence);
+                      "'%s': an unfinished batch at entry %" PRIu64 " was dropped", topic->name, end->at.sequence);
     enum walrus_code code = add_blocks(node, error);
     if (code == WALRUS_OK)
         code = settle_tail(recovery, node, error);

@@ -141,7 +141,7 @@ static void meet_lost_begin(struct walk *walk)
     struct found_node *node = walk->node;
     walk->damages++;
     recovery_note(walk->recovery, &walk->recovery->log->findings.damages,
-                  "'%s': where it begins is lost; what was trimmed may be there again", walk->topic->name);
+                  "'%s': its first sequence is lost; trimmed entries may reappear", walk->topic->name);
     if (node->block_count > 0 && walk_block(walk, 0)->first_sequence > node->begin.sequence) {
         node->begin.sequence = walk_block(walk, 0)->first_sequence;
         node->begin.offset = walk_block(walk, 0)->first_offset;

@@ -378,11 +378,11 @@ static enum walrus_code find_in_segment(struct recovery *recovery, const struct 
     bool closed = segment->closed;
     int rc = segment->file->ops->size(segment->file, &walk.size);
     if (rc < 0)
-        return error_system(error, rc, "size of segment %" PRIu64, segment->id);
+        return error_system(error, rc, "get the size of segment %" PRIu64, segment->id);
     if (said && walk.size < said->record.size) {
         walk.cut_off = true;
         segment->holds_damage = true; /* nothing new is put where something was, and the file is kept */
-        note_bad_place(recovery, segment, walk.size, "the file was cut off");
+        note_bad_place(recovery, segment, walk.size, "the file was truncated");
     }
     enum walrus_code code;
     if (recovery->mark.clean) {
@@ -429,7 +429,8 @@ static enum walrus_code open_segment(struct recovery *recovery, uint64_t id, str
         return error_system(error, rc, "read %s", name);
     switch (file_header_decode(bytes, FILE_SEGMENT, &header)) {
     case FILE_HEADER_VERSION:
-        return error_set(error, WALRUS_E_VERSION, 0, "%s: made by a newer version", name);
+        return error_set(error, WALRUS_E_VERSION, 0,
+                         "%s was written by a newer version of walrus; upgrade to use this log", name);
     case FILE_HEADER_OK:
         segment->shared_batches = (header.incompatible & FORMAT_SHARED_BATCHES) != 0;
         if (header.incompatible & FORMAT_JOURNAL)
@@ -438,7 +439,7 @@ static enum walrus_code open_segment(struct recovery *recovery, uint64_t id, str
         segment->closed = !segment->shared_batches;
         if (header.log_id == log->log_id && header.file_id == id)
             break;
-        note_bad_place(recovery, segment, 0, "a file header of another log or segment");
+        note_bad_place(recovery, segment, 0, "a file header from another log or segment");
         segment->closed = true;
         opened->foreign = true;
         break;

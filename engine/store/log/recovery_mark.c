@@ -210,7 +210,7 @@ static enum walrus_code remove_mark(struct recovery *recovery, struct walrus_err
     int rc = io->ops->unlink(io, MARK_NAME);
     if (rc == 0 || rc == -ENOENT)
         rc = io->ops->sync_directory(io);
-    return rc < 0 ? error_system(error, rc, "remove %s, which cannot be used", MARK_NAME) : WALRUS_OK;
+    return rc < 0 ? error_system(error, rc, "remove the unusable file %s", MARK_NAME) : WALRUS_OK;
 }
 
 /* Nothing is wrong with the mark, and it is not to go: another time it can be opened. */
@@ -264,9 +264,9 @@ enum walrus_code recovery_load_mark(struct recovery *recovery, struct walrus_err
     if (rc == -ENOMEM)
         return error_set(error, WALRUS_E_NO_MEMORY, 0, "%s: out of memory", MARK_NAME);
     if (rc == -EACCES)
-        recovery_note(recovery, &unreadable, "%s: not permitted to read it, so everything was read", MARK_NAME);
+        recovery_note(recovery, &unreadable, "%s: permission denied, so the whole log was scanned", MARK_NAME);
     else if (mark->damaged)
-        recovery_note(recovery, &log->findings.damages, "%s: damaged, so everything was read", MARK_NAME);
+        recovery_note(recovery, &log->findings.damages, "%s: damaged, so the whole log was scanned", MARK_NAME);
     return remove_mark(recovery, error);
 }
 
@@ -345,11 +345,11 @@ static void look_at_catalog_end(struct recovery *recovery)
         return;
     if (recovery->mark.clean && log->catalog.end > said->catalog_bytes && !log->catalog_damaged)
         recovery_note(recovery, &log->findings.damages,
-                      "catalogue: it ends at %" PRIu64 ", and ended at %" PRIu64 " when the log was closed",
+                      "catalog: it ends at %" PRIu64 ", but ended at %" PRIu64 " when the log was closed",
                       log->catalog.end, said->catalog_bytes);
     if (log->catalog.end >= said->catalog_bytes || log->catalog.next_number >= said->catalog_number)
         return;
-    recovery_note(recovery, &log->findings.damages, "catalogue: its last records are lost, from %" PRIu64 " on",
+    recovery_note(recovery, &log->findings.damages, "catalog: its last records are lost, from byte %" PRIu64 " on",
                   log->catalog.end);
     log->catalog_damaged = true;
     log->options.retention = (struct walrus_retention){.mode = WALRUS_RETAIN_ALL};

@@ -116,7 +116,7 @@ static enum walrus_code take_group(struct recovery *recovery, const struct catal
         group_table_take_record(log_groups(recovery->log), record, &recovery->dead_records, &odd, error);
     if (code == WALRUS_OK && odd)
         recovery_note(recovery, &recovery->log->findings.damages,
-                      "catalogue: record %" PRIu64 " makes a group that cannot be, or should be gone", record->number);
+                      "catalog: record %" PRIu64 " creates an invalid or duplicate group", record->number);
     return code;
 }
 
@@ -219,7 +219,7 @@ enum walrus_code recovery_take_record(const struct catalog_record *record, void 
     case CATALOG_TOPIC_CREATED:
     case CATALOG_NAMESPACE_CREATED:
         if (name_check(record->name) != NAME_OK) {
-            recovery_note(recovery, &recovery->log->findings.damages, "catalogue: record %" PRIu64 " has no valid name",
+            recovery_note(recovery, &recovery->log->findings.damages, "catalog: record %" PRIu64 " has an invalid name",
                           record->number);
             break;
         }
@@ -272,7 +272,8 @@ static enum walrus_code find_topic(struct recovery *recovery, struct found_node 
     struct walrus_log *log = recovery->log;
     if (!node->has_created) {
         /* The blocks survived a crash that the catalogue's record did not: the topic is there, so it keeps its name. */
-        recovery_note(recovery, &log->findings.adopted, "topic '%s' was found by its blocks", node->record.name);
+        recovery_note(recovery, &log->findings.adopted,
+                      "topic '%s' was not in the catalog and was recovered from its blocks", node->record.name);
         log->names.has_unrecorded = true;
     }
     uint8_t framing = node->record.framing <= WALRUS_FRAMING_NUL ? node->record.framing : 0;
@@ -303,8 +304,9 @@ static void settle_name(struct recovery *recovery, struct found_node *node)
     struct walrus_topic *earlier = topic_table_settle_name(&recovery->log->names, node->topic);
     if (!earlier) {
         recovery_note(recovery, &recovery->log->findings.damages,
-                      "a namespace and a topic are named '%s'; topic %" PRIu64 " is left aside", node->record.name,
-                      node->id);
+                      "a namespace and a topic are both named '%s'; topic %" PRIu64
+                      " is hidden, and its blocks are kept",
+                      node->record.name, node->id);
         earlier = node->topic; /* not marked deleted: its blocks stay where they are */
     } else if ((recovery->log->catalog.features & FORMAT_UNLINKED) ||
                !recovery_find_node(recovery, earlier->id)->has_created) {
@@ -486,10 +488,10 @@ static enum walrus_code settle_journal(struct recovery *recovery, struct walrus_
     if (!recovery->journal_on_record || recovery->journal.there)
         return WALRUS_OK;
     if (!recovery->mark.clean)
-        recovery_note(recovery, &log->findings.damages,
-                      "%s is missing: what was made durable last may have been in it only", JOURNAL_NAME);
+        recovery_note(recovery, &log->findings.damages, "%s is missing: the most recently synced entries may be lost",
+                      JOURNAL_NAME);
     int rc = journal_make_empty(log->io);
-    return rc < 0 && !io_lacks_room(rc) ? error_system(error, rc, "make %s", JOURNAL_NAME) : WALRUS_OK;
+    return rc < 0 && !io_lacks_room(rc) ? error_system(error, rc, "create %s", JOURNAL_NAME) : WALRUS_OK;
 }
 
 static enum walrus_code open_files(struct recovery *recovery, struct walrus_error *error)
@@ -507,7 +509,7 @@ static enum walrus_code open_files(struct recovery *recovery, struct walrus_erro
     log->segments.log_id = log->journal.log_id = log->log_id;
     log->catalog_damaged = contents.damages > 0;
     if (contents.damages > 0)
-        recovery_note(recovery, &log->findings.damages, "catalogue: damaged at %" PRIu64, contents.damage_place);
+        recovery_note(recovery, &log->findings.damages, "catalog: damaged at %" PRIu64, contents.damage_place);
     settle_retention(recovery);
     cursor_file_init(&log->cursors, log->io, log->log_id, &log->syncs);
     log_keep_record(log);

@@ -80,8 +80,9 @@ void read_leave(struct walrus_topic *topic, struct entry_place *at)
 static enum walrus_code out_of_range(struct walrus_topic *topic, uint64_t sequence, const struct topic_view *view,
                                      struct walrus_error *error)
 {
-    return error_set(error, WALRUS_E_RANGE, 0, "read of '%s': entry %" PRIu64 " is outside %" PRIu64 "..%" PRIu64,
-                     topic->name, sequence, view->first_sequence, view->end_sequence);
+    return error_set(error, WALRUS_E_RANGE, 0,
+                     "read of '%s': entry %" PRIu64 " is outside the retained range %" PRIu64 "..%" PRIu64, topic->name,
+                     sequence, view->first_sequence, view->end_sequence);
 }
 
 /* No block holds the entry. */
@@ -188,7 +189,7 @@ static enum walrus_code parse_chunk(struct reading *reading, size_t buffer_offse
     struct walrus_entries *entries = reading->entries;
     struct block *block = reading->at.block;
     uint64_t limit = min_u64(reading->view.end_sequence, reading->at.block_end);
-    const char *damage = reading->at.misplaced ? "another entry stands in its place" : NULL;
+    const char *damage = reading->at.misplaced ? "a different entry is in its place" : NULL;
     size_t at = 0;
     *need = 0;
     while (!damage && reading->sequence < limit && !reading->full) {
@@ -199,7 +200,7 @@ static enum walrus_code parse_chunk(struct reading *reading, size_t buffer_offse
             break;
         }
         if (!record_header_decode(bytes, block->seed, &header)) {
-            damage = "its header's checksum does not hold";
+            damage = "its header has a wrong checksum";
             break;
         }
         uint64_t total = record_total_bytes(&header);
@@ -209,7 +210,7 @@ static enum walrus_code parse_chunk(struct reading *reading, size_t buffer_offse
             continue;
         }
         if (block->first_sequence + header.index != reading->sequence) {
-            damage = "another entry stands in its place";
+            damage = "a different entry is in its place";
             break;
         }
         if (!read_limits_allow(reading->limits, topic->delimiter_bytes, entries, header.payload_bytes)) {
@@ -223,7 +224,7 @@ static enum walrus_code parse_chunk(struct reading *reading, size_t buffer_offse
         size_t extension = (size_t)header.extension_words * 8;
         if (!SABOTAGED(payloads_unchecked) &&
             crc32c(0, bytes + RECORD_HEADER_BYTES, extension + header.payload_bytes) != header.payload_crc) {
-            damage = "its payload's checksum does not hold";
+            damage = "its payload has a wrong checksum";
             break;
         }
         reading->offset = block->first_offset + header.stream_offset;

@@ -51,7 +51,7 @@ static int read_bytes(const struct streaming *streaming, void *buffer, size_t si
 
 static enum walrus_code would_block(struct walrus_topic *topic, struct walrus_error *error)
 {
-    return error_set(error, WALRUS_E_WOULD_BLOCK, 0, "read of '%s': it is not in memory", topic->name);
+    return error_set(error, WALRUS_E_WOULD_BLOCK, 0, "read of '%s': the data is not in the page cache", topic->name);
 }
 
 static enum walrus_code failed(const struct streaming *streaming, uint64_t place, int rc, struct walrus_error *error)
@@ -92,7 +92,7 @@ static enum walrus_code deliver_large(struct streaming *streaming, const struct 
         if (rc < 0)
             return read_failed(topic, block, place, sequence, rc, error);
         if (rc == 0)
-            return read_damaged(topic, block, place, sequence, "its payload's checksum does not hold", error);
+            return read_damaged(topic, block, place, sequence, "its payload has a wrong checksum", error);
         streaming->position->hint_verified = sequence + 1;
     }
     uint64_t skip = streaming->offset - start;
@@ -166,7 +166,7 @@ static enum walrus_code stream_chunk(struct streaming *streaming, struct walrus_
             return WALRUS_OK; /* the next chunk begins here */
         if (size < RECORD_HEADER_BYTES || !record_header_decode(bytes, block->seed, &header))
             return read_damaged(topic, block, streaming->at.place, position->sequence,
-                                "its header's checksum does not hold", error);
+                                "its header has a wrong checksum", error);
         uint64_t total = record_total_bytes(&header);
         if (header.kind != RECORD_ENTRY) {
             streaming->at.place += total;
@@ -175,7 +175,7 @@ static enum walrus_code stream_chunk(struct streaming *streaming, struct walrus_
         }
         if (block->first_sequence + header.index != position->sequence)
             return read_damaged(topic, block, streaming->at.place, position->sequence,
-                                "another entry stands in its place", error);
+                                "a different entry is in its place", error);
         uint64_t start = block->first_offset + header.stream_offset;
         uint64_t entry_end = start + header.payload_bytes + topic->delimiter_bytes;
         if (total > size - at) {
@@ -189,7 +189,7 @@ static enum walrus_code stream_chunk(struct streaming *streaming, struct walrus_
             const uint8_t *payload = bytes + RECORD_HEADER_BYTES + extension;
             if (crc32c(0, bytes + RECORD_HEADER_BYTES, extension + header.payload_bytes) != header.payload_crc)
                 return read_damaged(topic, block, streaming->at.place, position->sequence,
-                                    "its payload's checksum does not hold", error);
+                                    "its payload has a wrong checksum", error);
             deliver(streaming, payload, start, header.payload_bytes);
         }
         deliver(streaming, &topic->delimiter, start + header.payload_bytes, topic->delimiter_bytes);
@@ -236,8 +236,8 @@ static enum walrus_code overtaken(struct walrus_topic *topic, uint64_t offset, c
                                   struct walrus_error *error)
 {
     return error_set(error, WALRUS_E_RANGE, 0,
-                     "read of '%s': offset %" PRIu64 " is before the first retained, %" PRIu64, topic->name, offset,
-                     view->first_offset);
+                     "read of '%s': offset %" PRIu64 " has been freed; the first retained offset is %" PRIu64,
+                     topic->name, offset, view->first_offset);
 }
 
 /* False: the offset lies where entries are gone. A read ends before such a place. */
@@ -269,8 +269,8 @@ enum walrus_code topic_read_stream(struct walrus_topic *topic, struct walrus_pos
     if (offset < streaming.view.first_offset)
         return overtaken(topic, offset, &streaming.view, error);
     if (topic->gaps.count > 0 && !pass_gap(&streaming))
-        return error_set(error, WALRUS_E_RANGE, 0, "read of '%s': what was at offset %" PRIu64 " is gone", topic->name,
-                         offset);
+        return error_set(error, WALRUS_E_RANGE, 0,
+                         "read of '%s': the entry at offset %" PRIu64 " was damaged and is gone", topic->name, offset);
     streaming.left = (size_t)min_u64(size, offset < streaming.view.end_offset ? streaming.view.end_offset - offset : 0);
     if (streaming.left == 0) {
         *got = 0;

@@ -62,8 +62,9 @@ static struct walrus_position position_behind(const struct walrus_topic *topic, 
 static enum walrus_code out_of_range(struct walrus_topic *topic, const char *what, uint64_t value, uint64_t first,
                                      uint64_t end, struct walrus_error *error)
 {
-    return error_set(error, WALRUS_E_RANGE, 0, "seek in '%s': %s %" PRIu64 " is outside %" PRIu64 "..%" PRIu64,
-                     topic->name, what, value, first, end);
+    return error_set(error, WALRUS_E_RANGE, 0,
+                     "seek in '%s': %s %" PRIu64 " is outside the retained range %" PRIu64 "..%" PRIu64, topic->name,
+                     what, value, first, end);
 }
 
 /* The disk failed where the block was searched. */

@@ -177,7 +177,8 @@ enum walrus_code topic_trim(struct walrus_topic *topic, uint64_t sequence, struc
     pthread_mutex_lock(&topic->trim_lock);
     topic_view(topic, &view);
     if (sequence > view.end_sequence)
-        code = error_set(error, WALRUS_E_RANGE, 0, "entry %" PRIu64 " is behind the end, %" PRIu64, sequence,
+        code = error_set(error, WALRUS_E_RANGE, 0,
+                         "entry %" PRIu64 " is past the end of the topic (the next sequence is %" PRIu64 ")", sequence,
                          view.end_sequence);
     else if (sequence > view.first_sequence)
         code = topic_seek_sequence(topic, sequence, &position, error);

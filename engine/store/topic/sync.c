@@ -41,7 +41,7 @@ static enum walrus_code sync_names(struct walrus_topic *topic, struct walrus_err
     if (rc == 0)
         return WALRUS_OK;
     atomic_store(&topic->refuses, true);
-    return error_system(error, rc, "sync of '%s': catalogue", topic->name);
+    return error_system(error, rc, "sync of '%s': catalog", topic->name);
 }
 
 void topic_set_durable_locked(struct walrus_topic *topic, uint64_t sequence)
@@ -52,7 +52,8 @@ void topic_set_durable_locked(struct walrus_topic *topic, uint64_t sequence)
 
 enum walrus_code sync_was_late(struct walrus_topic *topic, struct walrus_error *error)
 {
-    return error_set(error, WALRUS_E_IO, 0, "sync of '%s': a sync of later entries failed first", topic->name);
+    return error_set(error, WALRUS_E_IO, 0,
+                     "sync of '%s': the entries were discarded because another sync of the topic failed", topic->name);
 }
 
 static enum walrus_code make_durable(struct walrus_topic *topic, uint64_t sequence, struct segment *segment,
@@ -118,7 +119,8 @@ enum walrus_code topic_sync_all(struct walrus_topic *topic, struct walrus_error 
     uint64_t sequence = topic->writer.next_sequence;
     pthread_mutex_unlock(&topic->append_lock);
     if (atomic_load(&topic->refuses) || atomic_load(&topic->log->syncs.broken))
-        return error_set(error, WALRUS_E_REFUSED, 0, "sync of '%s': an earlier sync failed", topic->name);
+        return error_set(error, WALRUS_E_REFUSED, 0,
+                         "sync of '%s': an earlier sync failed; check the disk, then reopen the log", topic->name);
     return topic_make_durable(topic, sequence, NULL, 0, error);
 }
 

@@ -77,7 +77,8 @@ static enum walrus_code change_locked(struct walrus_topic *topic, const struct w
         return error_set(error, WALRUS_E_DELETED, 0, "configure '%s': the topic was deleted", topic->name);
     bool reframed = (which & WALRUS_SET_FRAMING) && settings->framing != topic->framing;
     if (reframed && topic->writer.next_sequence > 0)
-        return error_set(error, WALRUS_E_NOT_EMPTY, 0, "configure '%s': its framing is fixed, since it has entries",
+        return error_set(error, WALRUS_E_NOT_EMPTY, 0,
+                         "configure '%s': the framing cannot change once a topic has had entries; create a new topic",
                          topic->name);
 
     struct catalog_record record;

@@ -165,7 +165,8 @@ static enum walrus_code insert(struct topic_table *table, struct table_node *nod
     if (!parent || !table_add(table, parent, node)) {
         enum walrus_code code = parent
                                     ? error_set(error, WALRUS_E_NO_MEMORY, 0, "names: out of memory")
-                                    : error_set(error, WALRUS_E_DAMAGED, 0, "name '%s' lies below a topic", node->name);
+                                    : error_set(error, WALRUS_E_DAMAGED, 0,
+                                                "'%s' is inside a name that is a topic, not a namespace", node->name);
         free(node);
         return code;
     }

@@ -54,8 +54,7 @@ static enum walrus_code check_topic(struct walrus_topic *topic, struct walrus_er
         atomic_store(&topic->refuses, true);
     if (atomic_load(&topic->refuses))
         return error_set(error, WALRUS_E_REFUSED, 0,
-                         "append to '%s': an earlier sync failed; the topic takes no appends until the log is reopened",
-                         topic->name);
+                         "append to '%s': an earlier sync failed; check the disk, then reopen the log", topic->name);
     return log_check_writable(topic->log, error);
 }
 

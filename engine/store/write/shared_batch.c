@@ -269,7 +269,7 @@ static enum walrus_code wait_durable(struct shared_batch *batch, struct walrus_e
 {
     int rc = sync_point_wait(&batch->log->catalog.sync, batch->catalog_ticket);
     if (rc < 0)
-        return error_system(error, rc, "sync of a batch: catalogue");
+        return error_system(error, rc, "sync of a batch: catalog");
     for (size_t i = 0; i < batch->need_count; i++) {
         const struct segment *segment = batch->needs[i].segment;
         rc = sync_point_wait(&batch->needs[i].segment->sync, batch->needs[i].ticket);

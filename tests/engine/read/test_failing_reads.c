@@ -159,14 +159,14 @@ static void another_entry_is_not_the_one(void **state)
     assert_int_equal(entries.count, 5);
     FAILS(WALRUS_E_DAMAGED, walrus_read_entries(topic, &position, &(struct walrus_read_limits){0}, &entries, &failure));
     assert_int_equal(failure.sequence, 5);
-    assert_non_null(strstr(failure.message, "another entry"));
+    assert_non_null(strstr(failure.message, "a different entry"));
 
     OK(walrus_read_stream(topic, &streamed, 0, buffer, sizeof(buffer), &got, &failure));
     assert_int_equal(got, 5 * (LENGTH + 1));
     FAILS(WALRUS_E_DAMAGED, walrus_read_stream(topic, &streamed, got, buffer, sizeof(buffer), &got, &failure));
     assert_int_equal(got, 5 * (LENGTH + 1)); /* as it was */
     assert_int_equal(failure.sequence, 5);
-    assert_non_null(strstr(failure.message, "another entry"));
+    assert_non_null(strstr(failure.message, "a different entry"));
     uint64_t behind = 6 * (LENGTH + 1);
     OK(walrus_read_stream(topic, &streamed, behind, buffer, sizeof(buffer), &got, &failure));
     assert_int_equal(got, 3 * (LENGTH + 1));
