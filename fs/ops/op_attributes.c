@@ -34,7 +34,7 @@ static void reply_attributes(struct request *request, const struct node *node)
     struct stat st;
     int status = attributes_of_request(request, node, &st);
     if (status == 0) {
-        fuse_reply_attr(request->req, &st, attributes_timeout(node));
+        fuse_reply_attr(request->req, &st, attributes_timeout(request->fs, node));
     } else {
         fuse_reply_err(request->req, status);
     }

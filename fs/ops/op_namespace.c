@@ -23,8 +23,8 @@ static void reply_node(struct request *request, struct node *node, const struct 
     }
     struct fuse_entry_param entry = {.ino = node->node_id,
                                      .attr = *st,
-                                     .attr_timeout = attributes_lookup_timeout(node),
-                                     .entry_timeout = attributes_timeout(node)};
+                                     .attr_timeout = attributes_lookup_timeout(request->fs, node),
+                                     .entry_timeout = attributes_timeout(request->fs, node)};
     if (fuse_reply_entry(request->req, &entry) != 0) {
         node_table_forget(&request->fs->nodes, entry.ino, 1);
     }

@@ -227,10 +227,12 @@ bool framing_holds_entry(const struct framing *framing)
     return framing->held_length > 0 && framing->refusal.status == 0;
 }
 
-void framing_fail_committed(struct framing *framing, bool continued_a_line)
+void framing_fail_committed(struct framing *framing, const void *data, size_t length, int status, bool continued_a_line)
 {
-    framing->skips = framing->skips || continued_a_line || framing->held_length > 0;
     framing_drop_held(framing);
+    framing_refuse(framing, data, length, status);
+    /* The start of that line was overwritten, so a repeat cannot continue it. */
+    framing->skips = continued_a_line;
 }
 
 void framing_drop_held(struct framing *framing)

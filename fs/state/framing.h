@@ -87,8 +87,9 @@ int framing_end_refused(struct framing *framing);
 /* Whether bytes are held that may become an entry. */
 bool framing_holds_entry(const struct framing *framing);
 
-/* A committed write has failed after all: drops the lines that it had a part in. */
-void framing_fail_committed(struct framing *framing, bool continued_a_line);
+/* framing_refuse() for the last committed write, which has failed after all. */
+void framing_fail_committed(struct framing *framing, const void *data, size_t length, int status,
+                            bool continued_a_line);
 
 /* Forgets the held partial entry. */
 void framing_drop_held(struct framing *framing);

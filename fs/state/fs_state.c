@@ -60,6 +60,7 @@ static bool is_worth_noting(enum walrus_code code)
     case WALRUS_E_REFUSED:
     case WALRUS_E_READ_ONLY:
     case WALRUS_E_PERMISSION:
+    case WALRUS_E_TIMED_OUT:
         return true;
     default:
         return false;

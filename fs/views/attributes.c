@@ -183,14 +183,18 @@ int attributes_find(struct fs *fs, const struct node *parent, const char *name, 
     return status == EINVAL ? ENOENT : status;
 }
 
-double attributes_timeout(const struct node *node)
+double attributes_timeout(const struct fs *fs, const struct node *node)
 {
-    return node->kind == WALRUS_NODE_NAMESPACE && node->view == VIEW_TOPICS ? NAMESPACE_TIMEOUT_S : 0;
+    if (node->kind != WALRUS_NODE_NAMESPACE || node->view != VIEW_TOPICS) {
+        return 0;
+    }
+    /* In a cluster, a change may be acknowledged before this node has applied it. Only the root is always there. */
+    return view_is_root(node) || !service_lookups_wait(fs->log) ? NAMESPACE_TIMEOUT_S : 0;
 }
 
-double attributes_lookup_timeout(const struct node *node)
+double attributes_lookup_timeout(const struct fs *fs, const struct node *node)
 {
-    double timeout = attributes_timeout(node);
+    double timeout = attributes_timeout(fs, node);
     return timeout == 0 && atomic_load(&node->open_count) == 0 ? LOOKUP_TIMEOUT_S : timeout;
 }
 

@@ -29,14 +29,14 @@ int attributes_find(struct fs *fs, const struct node *parent, const char *name, 
  * moment. Of a namespace, only its times may change without the kernel knowing (a client of the socket makes a topic);
  * so they may be late, and a path through it costs no requests.
  */
-double attributes_timeout(const struct node *node);
+double attributes_timeout(const struct fs *fs, const struct node *node);
 
 /*
  * The same for the attributes that come with a lookup. They serve the call that looks (its check of permissions,
  * stat(2)), which then needs no GETATTR: so the shortest time that there is. But the kernel shows them to fstat(2)
  * meanwhile, too, so none where the file is open; and who opens it withdraws what the kernel was told before.
  */
-double attributes_lookup_timeout(const struct node *node);
+double attributes_lookup_timeout(const struct fs *fs, const struct node *node);
 void attributes_withdraw(struct fs *fs, uint64_t node_id);
 
 /* A node's attributes. 0 or an errno; ESTALE when the name is gone or stands for something else. */

@@ -146,7 +146,7 @@ static int prepare(const struct request *request, struct open_file *file)
     } else if (status == EMSGSIZE) {
         fs_note_refusal(request, status, "the line exceeds the limit of 1 GiB per entry; split it");
     }
-    appending->continued_a_line = appending->framing.held_length > 0;
+    appending->continued_a_line = appending->framing.held_length > 0 || appending->framing.skips;
     return status;
 }
 
@@ -178,7 +178,7 @@ static void complete_write(struct request *request)
     if (service_append_complete(file->topic, &request->pending, &error) != WALRUS_OK) {
         status = fs_errno(request->fs, &error);
         open_file_lock(file, true);
-        framing_fail_committed(&appending->framing, appending->continued_a_line);
+        framing_fail_committed(&appending->framing, request->data, request->size, status, appending->continued_a_line);
         atomic_store(&appending->write_end, (uint64_t)request->offset); /* the kernel's position stays, too */
         open_file_unlock(file);
     }

@@ -213,9 +213,6 @@ bool file_topic_read_or(struct request *request, bool may_wait, void (*at_end)(s
         return true;
     }
     if (rest.bytes == 0) {
-        if (!may_wait && service_lookups_wait(request->fs->log)) {
-            return false; /* another member of the cluster may have acknowledged more */
-        }
         note_read(file, (uint64_t)request->offset, true);
         at_end(request);
         return true;

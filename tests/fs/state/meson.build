@@ -3,6 +3,7 @@ mount_tests += {
   'locks': [files('locks.sh'), 'fs', 'fs'],
   'long_lines': [files('long_lines.sh'), 'asan'],
   'responsive': [files('responsive.sh'), 'long', 'by-hand'],
+  'restart_state': [files('restart_state.sh'), 'fs'],
   'told': [files('told.sh'), 'fs', 'fs'],
   'writers': [files('writers.sh'), 'fs', 'fs'],
 }

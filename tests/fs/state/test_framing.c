@@ -191,7 +191,7 @@ static void test_entry_limit(void **state)
     free(piece);
 }
 
-/* Each step is a write, a write that is refused (after "!"), or fsync ("="). A close follows them. */
+/* Each step is a write, one that is refused at once ("!") or after its commit ("?"), or fsync ("="). Then a close. */
 static void check_refusals(const char *const *steps, const char *wanted)
 {
     struct framing framing;
@@ -206,6 +206,11 @@ static void check_refusals(const char *const *steps, const char *wanted)
                 take(&output, &framing);
                 framing_commit(&framing);
             }
+        } else if (step[0] == '?') {
+            struct output lost = {0};
+            bool continues = framing.held_length > 0;
+            write_piece(&framing, &lost, step + 1, strlen(step + 1), 0);
+            framing_fail_committed(&framing, step + 1, strlen(step + 1), EIO, continues);
         } else if (step[0] == '!') {
             write_piece(&framing, &output, step + 1, strlen(step + 1), 1);
             framing_refuse(&framing, step + 1, strlen(step + 1), ENOSPC);
@@ -232,6 +237,10 @@ static void test_refused_lines(void **state)
     REFUSALS("one|four|", "one\ntw", "!o\nthr", "!ee\nfo", "ee\nfo", "ur\n");
     REFUSALS("one|next|", "one\ntw", "!o\n", "next\n");
     REFUSALS("one|next|", "one\ntw", "!o\nthr", "=", "next\n");
+    REFUSALS("one|two|", "?one\ntw", "one\ntw", "o\n");
+    REFUSALS("next|", "?one\ntw", "o\nnext\n");
+    REFUSALS("next|", "o", "?ne\n", "next\n");
+    REFUSALS("two|", "o", "?ne\ntwo\n", "ne\ntwo\n");
     REFUSALS("next|", "!star", "t and", "=", "next");
     REFUSALS("next|", "long", "!er", "!er", "\nnext\n");
 }
