@@ -169,7 +169,7 @@ slot=$(slot_of events)
 damage $((slot + 32)) 8
 damage $((slot + 96)) 8
 expect 65 "$WALRUS" check
-out_has "of group default: keeps its topic's entries"
+out_has "it seems to belong to group default"
 expect 0 "$WALRUS" group describe default
 grep -qE '^events .* damaged: the position is lost' "$tmp/out" || fail "the damage is not told"
 expect 0 "$WALRUS" cursor set events 2
@@ -178,7 +178,7 @@ json '[c["damaged"] for c in o if c["topic"] == "events"] == [False]'
 expect 0 "$WALRUS" check
 damage "$slot" 128
 expect 65 "$WALRUS" check
-out_has "it may be of any topic"
+out_has "its topic is unknown"
 expect 0 "$WALRUS" stat
 out_has "1 damaged, topic unknown"
 expect 64 "$WALRUS" cursor rm --damaged events
