@@ -46,4 +46,7 @@ endif
 if get_option('mount') and get_option('tools')
   subdir('fs')
   subdir('docs')
+  if have_cluster
+    subdir('cluster')
+  endif
 endif

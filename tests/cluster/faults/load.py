@@ -1,0 +1,133 @@
+"""Writers, readers and consumers on the mounts of a cluster, which record what they see.
+
+Each is a process of its own, because a request to a suspended node blocks its caller.
+"""
+import contextlib
+import itertools
+import multiprocessing
+import os
+import pickle
+import random
+import time
+import zlib
+
+from history import Delivery, Read, Write
+from nodes import PATIENCE_SECONDS, expect, wait_until
+
+TOPICS = ("lines", "left", "right", "jobs")
+CHURN = "churn"  # large entries under a byte limit, which cause snapshots and free space
+GROUP = "workers"
+APPEND = os.O_WRONLY | os.O_APPEND
+
+
+@contextlib.contextmanager
+def opened(path, flags):
+    """Never creates a file, so nothing lands below the mount point of a node that is down."""
+    descriptor = os.open(path, flags)
+    try:
+        yield descriptor
+    finally:
+        with contextlib.suppress(OSError):
+            os.close(descriptor)
+
+
+def timed_write(descriptor, text):
+    start = time.monotonic()
+    try:
+        ok = os.write(descriptor, text.encode()) == len(text)
+    except OSError:
+        ok = False
+    return start, time.monotonic(), ok
+
+
+def write_lines(mount, names, record):
+    topic = random.choice(("lines", "lines", "jobs"))
+    with opened(mount / topic, APPEND) as descriptor:
+        for name in itertools.islice(names, 4):
+            outcome = timed_write(descriptor, f"{name} {'x' * random.randrange(100)}\n")
+            record(Write(topic, [name], *outcome))
+            if not outcome[-1]:
+                break
+
+
+def write_batch(mount, names, record):
+    ids = list(itertools.islice(names, random.randint(1, 8)))
+    with opened(mount / ".batch", os.O_WRONLY) as descriptor:
+        outcome = timed_write(descriptor, "".join(f"left\t{n}\nright\t{n}\n" for n in ids) + "COMMIT\n")
+    record(Write("left", ids, *outcome))
+    record(Write("right", ids, *outcome))
+
+
+def write_churn(mount, names, _record):
+    size = 600_000 if random.random() < 0.03 else 20_000  # the large ones span several Raft entries
+    with opened(mount / CHURN, APPEND) as descriptor:
+        os.write(descriptor, f"{next(names)} {'y' * random.randrange(size)}\n".encode())
+
+
+def read_tail(mount, _names, record):
+    topic = random.choice(TOPICS)
+    with opened(mount / topic, os.O_RDONLY) as descriptor:
+        offset = max(0, os.fstat(descriptor).st_size - 4000)
+        seen = os.pread(descriptor, 8000, offset)
+    if seen:
+        record(Read(topic, offset, len(seen), zlib.crc32(seen)))
+
+
+def consume(mount, _names, record):
+    with opened(mount / ".consume" / f"@{GROUP}" / "jobs", os.O_RDWR | os.O_NONBLOCK) as descriptor:
+        for _ in range(8):
+            start = time.monotonic()
+            name = os.read(descriptor, 4096).split(b" ")[0].decode()
+            end = time.monotonic()
+            time.sleep(random.random() / 100)
+            ack = timed_write(descriptor, "ack\n") if random.random() < 0.95 else (0, 0, None)
+            record(Delivery(name, start, end, *ack))
+            if not ack[-1]:
+                break
+
+
+def client(actions, mount, name, stop, path):
+    random.seed()
+    names = (f"{name}-{number}" for number in itertools.count())
+    parent = os.getppid()
+    with open(path, "wb") as events:
+        while not stop.is_set() and os.getppid() == parent:
+            with contextlib.suppress(OSError):
+                random.choice(actions)(mount, names, lambda event: pickle.dump(event, events))
+            time.sleep(random.random() / 25)
+
+
+class Load:
+    def __init__(self, cluster):
+        first = cluster.nodes[0]
+        for topic in TOPICS:
+            first.walrus("topic", "create", topic, "--retention", "all")
+        first.walrus("topic", "create", CHURN, "--retention", "bytes:256K")
+        first.walrus("group", "create", GROUP)
+        self.cluster, self.stop, self.clients = cluster, multiprocessing.Event(), []
+        for node in cluster.nodes:
+            self.add(node)
+
+    def add(self, node):
+        for actions in ([write_lines, write_batch], [write_lines, write_churn], [consume, consume, read_tail]):
+            name = f"c{len(self.clients)}"
+            path = self.cluster.root / f"events-{name}"
+            process = multiprocessing.Process(target=client, args=(actions, node.mount, name, self.stop, path),
+                                              daemon=True)
+            process.start()
+            self.cluster.callback(process.kill)
+            self.clients.append((process, path))
+
+    def finish(self):
+        """Stops the clients and returns their events."""
+        cursor = self.cluster.nodes[0].mount / ".cursor" / f"@{GROUP}" / "jobs"
+        wait_until(lambda: int(cursor.read_text()) > 10, "the consumers have done some jobs")
+        self.stop.set()
+        events = []
+        for process, path in self.clients:
+            process.join(PATIENCE_SECONDS)
+            expect(process.exitcode == 0, f"a client hangs or has failed: {process.exitcode}")
+            with open(path, "rb") as file:
+                while file.peek(1):
+                    events.append(pickle.load(file))
+        return events

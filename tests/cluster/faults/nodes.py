@@ -1,0 +1,238 @@
+"""Cluster nodes as real processes, for tests. WALRUS names the program.
+
+A node runs on loopback, or in a network namespace of its own with its data on a loop-mounted file system.
+"""
+import contextlib
+import fcntl
+import json
+import os
+import pathlib
+import shutil
+import signal
+import socket
+import struct
+import subprocess
+import tempfile
+import time
+
+PATIENCE_SECONDS = 90
+WALRUS = os.environ.get("WALRUS", "walrus")
+SHUTDOWN_IOCTL = 0x8004587D
+WITHOUT_LOG_FLUSH = 2
+
+
+class Finding(Exception):
+    """walrus broke a promise."""
+
+
+def expect(holds, otherwise):
+    if not holds:
+        raise Finding(otherwise)
+
+
+def run(*command, accepted=(0,), **options):
+    done = subprocess.run([str(word) for word in command], capture_output=True, text=True, timeout=PATIENCE_SECONDS,
+                          **options)
+    if done.returncode not in accepted:
+        raise RuntimeError(f"{' '.join(map(str, command))}: {done.stderr.strip()}")
+    return done.stdout
+
+
+def wait_until(condition, what):
+    end = time.monotonic() + PATIENCE_SECONDS
+    while not (result := condition()):
+        expect(time.monotonic() < end, f"gave up waiting until {what}")
+        time.sleep(0.02)
+    return result
+
+
+class Client:
+    """A client of the TCP protocol."""
+
+    def __init__(self, node):
+        self.socket = socket.create_connection(("127.0.0.1", node.port), timeout=PATIENCE_SECONDS)
+        self.replies = self.socket.makefile("rb")
+
+    def send(self, *requests):
+        self.socket.sendall(b"".join(struct.pack("<I", len(r.encode())) + r.encode() for r in requests))
+        return [self.replies.read(struct.unpack("<I", self.replies.read(4))[0]).decode() for _ in requests]
+
+    def ask(self, request):
+        return self.send(request)[0]
+
+
+class Node:
+    def __init__(self, cluster, number, name):
+        self.cluster, self.id = cluster, number
+        self.disk = cluster.root / f"disk-{name}"
+        self.data = self.disk / "data"
+        self.mount = cluster.root / f"mnt-{name}"
+        self.log = cluster.root / f"log-{name}"
+        self.host, self.enter = "127.0.0.1", []
+        self.port, self.raft_port = cluster.reserve_port(), cluster.reserve_port()
+        self.join = None
+        self.process = None
+        self.disk.mkdir()
+        self.mount.mkdir()
+
+    @property
+    def address(self):
+        return f"{self.host}:{self.raft_port}"
+
+    def messages(self):
+        return self.log.read_text(errors="replace")
+
+    def is_running(self):
+        return self.process is not None and self.process.poll() is None
+
+    def launch(self, *flags):
+        command = [*self.enter, WALRUS, "serve", "--node-id", self.id, "-D", self.data, "--mount", self.mount, "--port",
+                   self.port, "--raft-host", self.host, "--raft-port", self.raft_port, *self.cluster.flags, *flags]
+        command += ["--join", self.join] if self.join else []
+        with open(self.log, "a") as log:
+            self.log_start = log.tell()
+            self.process = subprocess.Popen([str(word) for word in command], stderr=log, stdin=subprocess.DEVNULL,
+                                            env=os.environ | self.cluster.environment)
+
+    def messages_of_this_run(self):
+        with open(self.log, errors="replace") as log:
+            log.seek(self.log_start)
+            return log.read()
+
+    def await_mount(self):
+        wait_until(lambda: not self.is_running() or "serving" in self.messages_of_this_run(), f"node {self.id} serves")
+        expect(self.is_running(), f"node {self.id} did not start: {self.messages_of_this_run()}")
+
+    def start(self, *flags):
+        self.launch(*flags)
+        self.await_mount()
+
+    def refusal(self, *flags):
+        """Starts the node, which must exit with an error, and returns what it said."""
+        self.launch(*flags)
+        wait_until(lambda: not self.is_running() or "serving" in self.messages_of_this_run(), "the node decides")
+        expect(self.process.poll() not in (None, 0), f"node {self.id} was not refused: {self.messages_of_this_run()}")
+        return self.messages_of_this_run()
+
+    def kill(self):
+        if self.process is not None:
+            self.process.kill()
+            self.process.wait()
+        subprocess.run(["fusermount3", "-uzq", self.mount], stderr=subprocess.DEVNULL)
+
+    def stop(self):
+        self.process.send_signal(signal.SIGTERM)
+        code = self.process.wait(PATIENCE_SECONDS)
+        expect(code == 0, f"node {self.id} exited with {code}: {self.messages_of_this_run()[-2000:]}")
+
+    def walrus(self, *words, **options):
+        return run(WALRUS, "-D", self.data, *words, **options)
+
+    def status(self):
+        return json.loads(self.walrus("cluster", "status", "--json"))
+
+    def mount_disk(self):
+        run("mount", "-o", "loop,errors=remount-ro,noinit_itable", f"{self.disk}.img", self.disk)
+
+    def cut_power(self):
+        """Drops everything that the file system has not synced. restore_power() must follow."""
+        directory = os.open(self.disk, os.O_RDONLY)
+        fcntl.ioctl(directory, SHUTDOWN_IOCTL, struct.pack("I", WITHOUT_LOG_FLUSH))
+        os.close(directory)
+
+    def restore_power(self):
+        self.kill()
+        wait_until(lambda: subprocess.run(["umount", self.disk], stderr=subprocess.DEVNULL).returncode == 0,
+                   "the disk is free")
+        self.mount_disk()
+
+    def block(self, *others):
+        """Drops the connections that the others open to this node. Those in the other direction go on."""
+        rules = "".join(f"ip saddr {other.host} tcp dport {self.raft_port} drop; " for other in others)
+        run(*self.enter, "nft", "-f", "-", input="flush ruleset\ntable ip partition { chain input { "
+            f"type filter hook input priority 0; {rules}}}; }}\n")
+
+
+class Cluster(contextlib.ExitStack):
+    """Leaves no process, mount or file behind. With `isolated` it needs root, and peers use TLS."""
+
+    def __init__(self, *flags, isolated=False, **environment):
+        super().__init__()
+        self.root = pathlib.Path(tempfile.mkdtemp(prefix="walrus-cluster-"))
+        self.callback(shutil.rmtree, self.root)
+        self.flags, self.environment, self.isolated = list(flags), environment, isolated
+        self.nodes = []
+        self.names = 0
+        self.switch = None
+
+    def __exit__(self, kind, error, trace):
+        for node in self.nodes if error else []:
+            print(f"-- node {node.id}:", *node.messages().splitlines()[-25:], sep="\n")
+        return super().__exit__(kind, error, trace)
+
+    def reserve_port(self):
+        """A bound socket keeps the port from everyone except a server that also asks to reuse it."""
+        holder = self.enter_context(socket.socket())
+        holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        holder.bind(("127.0.0.1", 0))
+        return holder.getsockname()[1]
+
+    def key(self, name="key"):
+        if not (self.root / name).exists():
+            run(WALRUS, "cluster", "key", self.root / name)
+        return self.root / name
+
+    def namespace(self):
+        """Returns the process that keeps a new network namespace, and the words that enter it."""
+        keeper = subprocess.Popen(["unshare", "--net", "sh", "-c", "echo; read -r _"], stdin=subprocess.PIPE,
+                                  stdout=subprocess.PIPE)
+        self.callback(keeper.wait)
+        self.callback(keeper.kill)
+        expect(keeper.stdout.readline(), "cannot create a network namespace")
+        return keeper, ["nsenter", f"--net=/proc/{keeper.pid}/ns/net"]
+
+    def isolate(self, node):
+        if self.switch is None:
+            self.switch = self.namespace()[1]
+            run(*self.switch, "ip", "link", "add", "switch", "up", "type", "bridge")
+            self.flags += ["--cluster-key", self.key()]
+        keeper, node.enter = self.namespace()
+        node.host, port = f"10.77.0.{self.names}", f"port{self.names}"
+        run(*self.switch, "ip", "link", "add", port, "up", "master", "switch", "type", "veth", "peer", "name", "eth0",
+            "netns", keeper.pid)
+        run(*node.enter, "ip", "-batch", "-",
+            input=f"link set lo up\naddress add {node.host}/24 dev eth0\nlink set eth0 up\n")
+        with open(f"{node.disk}.img", "w") as image:
+            image.truncate(1 << 30)
+        run("mkfs.ext4", "-q", "-F", "-b", "4096", "-m", "0", "-E", "nodiscard", f"{node.disk}.img")
+        node.mount_disk()
+        self.callback(subprocess.run, ["umount", "-l", node.disk])
+
+    def prepare(self, number):
+        """A node that is not started and not counted as a member yet."""
+        self.names += 1
+        node = Node(self, number, self.names)
+        node.join = self.nodes[0].address if self.nodes else None
+        if self.isolated:
+            self.isolate(node)
+        self.callback(node.kill)
+        return node
+
+    def add(self, *numbers):
+        for number in numbers:
+            self.nodes.append(self.prepare(number))
+            self.nodes[-1].start()
+        self.await_voters()
+        return self.nodes[-len(numbers):]
+
+    def await_voters(self):
+        def all_vote():
+            members = self.nodes[-1].status()["nodes"]
+            return len(members) == len(self.nodes) and all(m["voter"] and m["role"] != "learner" for m in members)
+        wait_until(all_vote, "every node votes")
+
+    def leader(self):
+        def known():
+            leader = next(node for node in self.nodes if node.is_running()).status()["leader"]
+            return next((node for node in self.nodes if node.id == leader and node.is_running()), None)
+        return wait_until(known, "there is a leader")

@@ -1,0 +1,72 @@
+"""The checks that follow a run of clients on a cluster."""
+import json
+import os
+
+from history import Delivery, Write, check_history, ids_of
+from load import APPEND, CHURN, GROUP, TOPICS, opened
+from nodes import WALRUS, expect, run, wait_until
+
+
+def settle(cluster):
+    """Waits until every node takes a write, and checks that the other nodes show it at once."""
+    def append(node, line):
+        try:
+            with opened(node.mount / "probe", APPEND) as descriptor:
+                return os.write(descriptor, line) == len(line)
+        except OSError:
+            expect(node.is_running(), f"node {node.id} has exited: {node.messages_of_this_run()[-2000:]}")
+            return False
+
+    for node in cluster.nodes:
+        line = f"{os.urandom(8).hex()}\n".encode()
+        wait_until(lambda: append(node, line), f"node {node.id} takes a write")
+    for node in cluster.nodes:
+        warnings = node.messages_of_this_run().count("does not answer")
+        seen = line in (node.mount / "probe").read_bytes()
+        expect(seen or is_or_was_stale(node, warnings), f"node {node.id} does not show an acknowledged write")
+
+
+def is_or_was_stale(node, warnings_before):
+    own = next(member for member in node.status()["nodes"] if member["id"] == node.id)
+    return own["stale"] or node.messages_of_this_run().count("does not answer") > warnings_before
+
+
+def state_of(node):
+    """What must be the same on every node. `.records` includes the sequences and times of the entries."""
+    client = os.path.join(os.path.dirname(WALRUS), "client", "walrus-cli") if os.path.dirname(WALRUS) else "walrus-cli"
+    state = {topic: (node.mount / ".records" / topic).read_bytes() for topic in (*TOPICS, CHURN)}
+    state["waiting"] = (node.mount / ".cursor" / f"@{GROUP}" / "jobs").read_bytes()
+    segments = json.loads(run(*node.enter, client, "--addr", f"127.0.0.1:{node.port}", "state", "lines"))
+    del segments["leader_node"], segments["segment_leaders"][str(segments["current_segment"])]
+    return state | {"segments": segments}
+
+
+def judge(cluster, events, segment_entries):
+    """Checks the history and the replicas, stops the nodes, and returns a summary."""
+    def equal_state():  # retention may still be trimming
+        states = [state_of(node) for node in cluster.nodes]
+        return states[0] if all(state == states[0] for state in states) else None
+
+    settle(cluster)
+    segments = wait_until(equal_state, "the replicas are equal")["segments"]
+    first = cluster.nodes[0]
+    contents = {topic: (first.mount / topic).read_bytes() for topic in TOPICS}
+    sealed = contents["lines"].count(b"\n") // segment_entries
+    expect(list(segments["sealed_segments"].values()) == [segment_entries] * sealed and
+           segments["last_sealed_entry_offset"] == sealed * segment_entries, f"wrong sealed counts: {segments}")
+    waiting = []
+
+    def drained():  # a node gives back what its previous run held when its first command arrives
+        waiting.extend(ids_of(first.walrus("consume", "--group", GROUP, "jobs", accepted=(0, 1)).encode()))
+        return int((first.mount / ".cursor" / f"@{GROUP}" / "jobs").read_text()) == contents["jobs"].count(b"\n")
+    wait_until(drained, "the group has finished")
+    check_history(events, contents, set(waiting))
+    for node in cluster.nodes:
+        node.stop()
+    for node in cluster.nodes:
+        expect(node.walrus("check").startswith("clean"), f"the log of node {node.id} is not clean")
+    writes = [event for event in events if isinstance(event, Write)]
+    acks = sum(isinstance(event, Delivery) and bool(event.acked) for event in events)
+    expect(any(write.ok for write in writes) and acks > 0, "the clients got nothing done")
+    return (f"{sum(write.ok for write in writes)} writes acknowledged, {sum(not write.ok for write in writes)} failed, "
+            f"{acks} jobs done, {sealed} segments sealed")
