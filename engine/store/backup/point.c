@@ -79,7 +79,7 @@ static void add_blocks_locked(struct capture *capture, struct walrus_topic *topi
     for (size_t i = 0; i < count; i++) {
         struct block *block = topic->blocks.items[i];
         bool last = i + 1 == count;
-        uint64_t end = block == topic->writer.tail ? topic->writer.tail_place : atomic_load(&block->end_place);
+        uint64_t end = last && topic->writer.tail ? topic->writer.tail_place : atomic_load(&block->end_place);
         atomic_fetch_add(&block->references, 1);
         capture->point->held[capture->point->held_count++] = (struct held_block){topic, block};
         capture->manifest.ranges[capture->manifest.range_count++] = (struct manifest_range){

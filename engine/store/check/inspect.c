@@ -125,7 +125,7 @@ static void show_lost_between(struct inspection *inspection, const struct placed
         return;
     show_gap(inspection, placed, file, place, 0, sequence,
              gaps_at(&node->gaps, sequence) ? WALRUS_VERDICT_GONE : WALRUS_VERDICT_DAMAGED,
-             "a block between this one and the topic's next is lost");
+             "the block after this one is lost");
 }
 
 static enum walrus_verdict verdict_of_entry(const struct placed_block *placed, uint64_t sequence)
@@ -200,13 +200,13 @@ static int show_record(struct inspection *inspection, const struct placed_block 
     if (!is_entry)
         describe_mark(&item, scan, place, header);
     else if (item.verdict == WALRUS_VERDICT_SUPERSEDED)
-        inspection_note(&item, "failed append; a later block has this sequence");
+        inspection_note(&item, "failed append; a later block reuses this sequence");
     else if (item.verdict == WALRUS_VERDICT_UNCOMMITTED)
         inspection_note(&item, "%s",
                         placed->node->cut_sequence == UINT64_MAX ? "batch without its commit mark"
-                                                                 : "batch over several topics that is not whole");
+                                                                 : "incomplete batch over several topics");
     else if (item.verdict == WALRUS_VERDICT_TORN)
-        inspection_note(&item, "behind a torn tail");
+        inspection_note(&item, "after a torn tail");
     if (is_entry && inspection->visit) {
         int rc = load_payload(inspection, scan, place, header);
         if (rc < 0)
@@ -305,13 +305,13 @@ static enum walrus_code inspect_block(struct inspection *inspection, const struc
     if (block->trimmed)
         item.verdict = WALRUS_VERDICT_TRIMMED;
     inspection_note(&item, "%s",
-                    deleted             ? "of a deleted topic, not freed yet"
-                    : block->superseded ? "given up"
+                    deleted             ? "belongs to a deleted topic, not freed yet"
+                    : block->superseded ? "replaced by a later block"
                     : block->trimmed    ? "before the first retained entry, not freed yet"
                                         : "");
     if (block->mended && item.verdict == WALRUS_VERDICT_OK) {
         item.verdict = WALRUS_VERDICT_DAMAGED;
-        inspection_note(&item, "one bit of its header was wrong; read as if it were right");
+        inspection_note(&item, "one bit of its header is wrong and was corrected for reading");
     }
     inspection_show(inspection, &item);
     if (deleted || block->trimmed)
@@ -351,9 +351,9 @@ static void check_cursors(struct inspection *inspection, const struct found_node
                                .topic_id = node->id,
                                .topic_name = node->record.name,
                                .sequence = end};
-    inspection_note(&item, "entries %" PRIu64 " to %" PRIu64 " were %s and are not there", end,
+    inspection_note(&item, "entries %" PRIu64 " to %" PRIu64 " were %s but are missing", end,
                     farthest->record.sequence - 1,
-                    farthest->record.group_id == CURSOR_GROUP_RETAINED ? "there, and trimmed," : "consumed");
+                    farthest->record.group_id == CURSOR_GROUP_RETAINED ? "trimmed" : "consumed");
     inspection_show(inspection, &item);
 }
 
@@ -382,7 +382,7 @@ static void show_lost_begin(struct inspection *inspection, const struct found_no
                                .topic_id = node->id,
                                .topic_name = node->record.name,
                                .sequence = node->begin.sequence};
-    inspection_note(&item, "where the topic begins is lost; what was trimmed may be there again");
+    inspection_note(&item, "the topic's first sequence is lost; trimmed entries may reappear");
     inspection_show(inspection, &item);
 }
 
@@ -401,7 +401,7 @@ static void check_end(struct inspection *inspection, const struct found_node *no
                                .topic_id = node->id,
                                .topic_name = node->record.name,
                                .sequence = end};
-    inspection_note(&item, "entries %" PRIu64 " to %" PRIu64 " stood before entries that are on record as gone", end,
+    inspection_note(&item, "entries %" PRIu64 " to %" PRIu64 " are missing, before entries that a repair gave up", end,
                     last->first_sequence - 1);
     inspection_show(inspection, &item);
 }
@@ -461,7 +461,7 @@ static void show_bad_places(struct inspection *inspection, const struct segment 
                                    .segment = segment->id};
         inspection_note(&item, "%s",
                         bad->segment_offset == 0 ? "damaged file header"
-                                                 : "damaged block header: its block is not found");
+                                                 : "damaged block header: its entries cannot be found");
         inspection_show(inspection, &item);
     }
 }
@@ -510,7 +510,8 @@ enum walrus_code inspection_read_journal(struct inspection *inspection, struct w
     struct journal_contents *journal = &inspection->recovery.journal;
     int rc = inspection->unlocked ? 0 : journal_contents_read(inspection->io, journal);
     if (rc == -ENOTSUP)
-        return error_set(error, WALRUS_E_VERSION, 0, "%s: made by a newer version", JOURNAL_NAME);
+        return error_set(error, WALRUS_E_VERSION, 0,
+                         "%s was written by a newer version of walrus; upgrade to use this log", JOURNAL_NAME);
     if (rc < 0)
         return error_system(error, rc, "read %s", JOURNAL_NAME);
     if (journal->damage.what) {

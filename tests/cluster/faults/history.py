@@ -21,7 +21,8 @@ def check_writes(topic, writes, content):
     """Every acknowledged write is there once, whole and in real-time order, and nothing else is there but failures."""
     ids = ids_of(content)
     place = {name: index for index, name in enumerate(ids)}
-    expect(len(place) == len(ids), f"{topic}: duplicates {[n for n, c in collections.Counter(ids).items() if c > 1][:5]}")
+    repeated = [name for name, count in collections.Counter(ids).items() if count > 1]
+    expect(not repeated, f"{topic}: duplicates {repeated[:5]}")
     unknown = set(ids) - {name for write in writes for name in write.ids}
     expect(not unknown, f"{topic}: entries that nobody wrote: {sorted(unknown)[:5]}")
     present = []

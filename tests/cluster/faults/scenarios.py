@@ -19,7 +19,8 @@ FLAGS = ["--election-timeout", "400ms", "--write-timeout", "60s"]
 
 
 def drain(client, topic):
-    return [reply[3:] for reply in itertools.takewhile(lambda r: r != "EMPTY", iter(lambda: client.ask(f"GET {topic}"), 0))]
+    replies = iter(lambda: client.ask(f"GET {topic}"), "EMPTY")
+    return [reply.removeprefix("OK ") for reply in itertools.islice(replies, 10_000)]
 
 
 class Reference(unittest.TestCase):
@@ -110,7 +111,8 @@ class Reference(unittest.TestCase):
     def test_6_many_topics(self):
         clients = self.clients()
         for i in range(40):
-            self.assertEqual(clients[i % 3].send(f"REGISTER many{i}", f"PUT many{i} a{i}", f"PUT many{i} b{i}"), ["OK"] * 3)
+            replies = clients[i % 3].send(f"REGISTER many{i}", f"PUT many{i} a{i}", f"PUT many{i} b{i}")
+            self.assertEqual(replies, ["OK"] * 3)
         for i in range(40):
             self.assertEqual(drain(clients[(i + 1) % 3], f"many{i}"), [f"a{i}", f"b{i}"])
 
@@ -165,11 +167,12 @@ class Members(unittest.TestCase):
                 for _ in range(300):
                     self.assertEqual(client.ask("PUT t " + "x" * 60_000), "OK")
                 slow.process.send_signal(signal.SIGCONT)
-                self.assertEqual(consumer.write(b"ack\n") if slow.walrus("cat", "t") else 0, 4)
+                slow.walrus("topic", "info", "t")  # waits until the node has caught up
+                self.assertEqual(consumer.write(b"ack\n"), 4)
                 self.assertIn("copying from", slow.messages())
                 self.assertEqual(b"fir" + reader.readall(), (two.mount / "t").read_bytes())
             self.assertEqual((two.mount / ".cursor" / "t").read_text(), "1\n")
-            wait_until(lambda: client.ask("PUT t " + "x" * 60_000) and follower.poll() is not None, "the follower wakes")
+            wait_until(lambda: client.ask("PUT t " + "x" * 60_000) and follower.poll() is not None, "head has a line")
             self.assertEqual(follower.stdout.read(), b"x" * 60_000 + b"\n")
 
     def test_the_entries_of_a_dead_node_come_back(self):
@@ -218,8 +221,9 @@ class Refusals(unittest.TestCase):
             node = cluster.prepare(1)
             node.enter = cluster.namespace()[1]
             run(*node.enter, "ip", "link", "set", "lo", "up")
-            for flags in (["--client-host", "0.0.0.0"], ["--raft-host", "0.0.0.0", "--raft-advertise-host", "localhost"]):
-                self.assertRegex(node.refusal(*flags), "--cluster-key.*--insecure")
+            for flag in ("--client-host", "--raft-host"):
+                said = node.refusal(flag, "0.0.0.0", "--raft-advertise-host", "localhost")
+                self.assertRegex(said, "--cluster-key.*--insecure")
             node.start("--client-host", "0.0.0.0", "--insecure")
             node.stop()
 
