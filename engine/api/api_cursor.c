@@ -5,6 +5,7 @@
 
 #include "api/api_check.h"
 #include "api/api_consume.h"
+#include "api/api_room.h"
 #include "base/error.h"
 #include "base/probes.h"
 #include "store/consume/acknowledge.h"
@@ -165,6 +166,9 @@ enum walrus_code walrus_cursor_give_back(struct walrus_cursor *cursor, uint64_t 
 
 /* ---- work queues ---- */
 
+/* How much of what undo keeps is freed at a time when a move finds no space. */
+#define DEAD_LETTER_ROOM_BYTES 65536u
+
 /* Checks the caller's settings, or gets the group's into `stored`. Sets *max_deliveries to the limit in force. */
 static enum walrus_code resolve_settings(const struct walrus_cursor *cursor,
                                          const struct walrus_queue_settings **settings,
@@ -201,7 +205,8 @@ static enum walrus_code move_exhausted(struct walrus_cursor *cursor, const struc
 {
     struct walrus_topic *target = NULL;
     enum walrus_code code = open_dead_letter(cursor->shared->topic, dead_letter, &target, error);
-    if (code == WALRUS_OK)
+    struct room_wanted wanted = {.bytes = DEAD_LETTER_ROOM_BYTES};
+    for (bool tries = code == WALRUS_OK; tries; tries = api_retry(target->log, &wanted, &code, error))
         code = dead_letter_move_exhausted(cursor, jobs, target, moved, error);
     walrus_topic_close(target);
     return code;
@@ -258,8 +263,14 @@ enum walrus_code walrus_cursor_reject(struct walrus_cursor *cursor, uint64_t seq
     enum walrus_code code = resolve_settings(cursor, &settings, &stored, &jobs.max_deliveries, error);
     if (code == WALRUS_OK)
         code = walrus_cursor_give_back(cursor, sequence, count, error);
-    if (code == WALRUS_OK && jobs.max_deliveries > 0 && dead_letter_is_due(cursor, &jobs))
-        (void)move_exhausted(cursor, &jobs, settings->dead_letter, &moved, NULL);
+    if (code == WALRUS_OK && jobs.max_deliveries > 0 && dead_letter_is_due(cursor, &jobs)) {
+        struct walrus_error own;
+        enum walrus_code move_code = move_exhausted(cursor, &jobs, settings->dead_letter, &moved, &own);
+        /* The other replicas may have moved the entry, so a replica must not hide its failure. */
+        if (cursor->shared->topic->log->is_replica && move_code != WALRUS_E_NOT_TOPIC &&
+            move_code != WALRUS_E_NOT_NAMESPACE)
+            code = error_pass(error, move_code, &own);
+    }
     if (code == WALRUS_OK && dead_letters)
         *dead_letters = moved;
     return code;
@@ -292,7 +303,8 @@ enum walrus_code walrus_cursor_dead_letter(struct walrus_cursor *cursor, uint64_
     if (code != WALRUS_OK)
         return code;
     code = open_dead_letter(topic, dead_letter, &target, &own);
-    if (code == WALRUS_OK)
+    struct room_wanted wanted = {.bytes = DEAD_LETTER_ROOM_BYTES};
+    for (bool tries = code == WALRUS_OK; tries; tries = api_retry(topic->log, &wanted, &code, &own))
         code = dead_letter_move_held(cursor, sequence, target, &own);
     walrus_topic_close(target);
     return topic_note_fault(topic, code, &own, error);

@@ -112,7 +112,7 @@ static struct model_topic *ready_topic(struct script *script, struct model_topic
 struct model_topic *script_some_topic(struct script *script)
 {
     struct random_source *random = &script->random;
-    size_t index = random_below(random, random_percent(random, 70) ? 2 : MODEL_TOPICS);
+    size_t index = random_below(random, random_percent(random, script->plan->queue ? 95 : 70) ? 2 : MODEL_TOPICS);
     return ready_topic(script, &script->model.topics[index]);
 }
 
@@ -481,7 +481,6 @@ static void power_cut(struct script *script)
     script->after_cut = true;
     if (!script_open_log(script))
         return;
-    script->after_cut = false;
     script_note(script, "look at", "the recovered log");
     expect_from_model(&expected, &script->model);
     if (!verify_log(script->log, &expected, false, &seen, &finding)) {
@@ -494,14 +493,26 @@ static void power_cut(struct script *script)
         struct model_topic *topic = &script->model.topics[i];
         model_topic_recovered(&script->model, topic, seen.topics[i].exists, seen.topics[i].first, seen.topics[i].count,
                               seen.topics[i].mode, seen.topics[i].sync);
-        for (size_t g = 0; g < MODEL_GROUPS; g++)
+        for (size_t g = 0; g < MODEL_GROUPS; g++) {
             model_cursor_recovered(topic, &topic->cursors[g], seen.topics[i].cursors[g].exists,
                                    seen.topics[i].cursors[g].sequence);
+            script_adopt_claims(script, &topic->cursors[g], &seen.topics[i].cursors[g]);
+        }
     }
+    script->after_cut = false;
     for (size_t g = 0; g < MODEL_GROUPS; g++)
         script->model.groups[g] = (struct model_group){script->model.groups[g].name, seen.groups[g], false};
     for (size_t i = 0; i < MODEL_NAMESPACES; i++)
         script->model.namespaces[i].exists = script->model.namespaces[i].durable = seen.namespaces[i];
+}
+
+static void queue_call(struct script *script)
+{
+    static void (*const calls[])(struct script *) = {
+        append_batch,       append_batch,       script_take,        script_take_jobs, script_take_jobs,
+        script_take_jobs,   script_acknowledge, script_acknowledge, script_acknowledge, script_acknowledge,
+        script_dead_letter, script_dead_letter, script_give_back,   script_release};
+    calls[random_below(&script->random, sizeof calls / sizeof *calls)](script);
 }
 
 void script_call(struct script *script)
@@ -529,6 +540,10 @@ void script_call(struct script *script)
                  {2, script_give_back},
                  {2, script_close_cursor}};
     script->calls++;
+    if (script->plan->queue && random_percent(&script->random, 75)) {
+        queue_call(script);
+        return;
+    }
     if (script->visits->options.journal_bytes > 0 && random_percent(&script->together, 40)) {
         append_together(script);
         return;

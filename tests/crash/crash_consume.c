@@ -55,7 +55,7 @@ static bool some_grip(struct script *script, struct grip *grip)
     grip->topic = script_some_topic(script);
     if (!grip->topic)
         return false;
-    size_t group = random_percent(random, 50) ? 0 : random_below(random, MODEL_GROUPS);
+    size_t group = random_percent(random, script->plan->queue ? 85 : 50) ? 0 : random_below(random, MODEL_GROUPS);
     grip->cursor = &grip->topic->cursors[group];
     if (!script->model.groups[group].exists)
         return false;
@@ -155,7 +155,7 @@ void script_set_cursor(struct script *script)
     }
     grip.cursor->exists = true;
     grip.cursor->next = target;
-    grip.cursor->taken_count = 0;
+    grip.cursor->taken_count = grip.cursor->moved_count = 0;
     model_cursor_persisted(grip.cursor);
 }
 
@@ -176,10 +176,13 @@ static uint64_t next_to_take(const struct grip *grip, uint64_t *end, size_t *at)
            cursor->taken[last + 1].sequence == cursor->taken[last].sequence + 1)
         last++;
     *end = cursor->taken[last].sequence + 1;
+    if (cursor->reopened && *end == cursor->next)
+        *end = grip->topic->count;
     return cursor->taken[*at].sequence;
 }
 
-void script_take(struct script *script)
+/* `settings` NULL: a plain take. */
+static void take(struct script *script, const struct walrus_queue_settings *settings)
 {
     struct grip grip;
     struct walrus_entries entries = {0};
@@ -191,8 +194,11 @@ void script_take(struct script *script)
     struct walrus_read_limits limits = some_limits(script);
     script_note(script, "take from", grip.topic->name);
     grip.cursor->may_exist = true;
-    if (walrus_cursor_take(grip.cursor->handle, &limits, 0, 0, &entries, &error) != WALRUS_OK) {
+    struct walrus_cursor *handle = grip.cursor->handle;
+    if ((settings ? walrus_cursor_take_jobs(handle, &limits, 0, settings, &entries, NULL, &error)
+                  : walrus_cursor_take(handle, &limits, 0, 0, &entries, &error)) != WALRUS_OK) {
         script_give_up(script, &error);
+        walrus_entries_free(&entries);
         return;
     }
     uint64_t first = next_to_take(&grip, &end, &at);
@@ -205,8 +211,36 @@ void script_take(struct script *script)
             grip.cursor->taken[grip.cursor->taken_count++] = (struct model_taken){grip.cursor->next++, false};
             at = grip.cursor->taken_count;
         }
+        struct model_taken *taken = &grip.cursor->taken[at - 1];
+        if (settings && walrus_cursor_deliveries(handle, taken->sequence, &taken->written, &error) != WALRUS_OK)
+            script_unexpected(script, &error);
+        if (settings && settings->max_deliveries > 0)
+            taken->synced = taken->written;
     }
     walrus_entries_free(&entries);
+}
+
+void script_take(struct script *script)
+{
+    take(script, NULL);
+}
+
+void script_take_jobs(struct script *script)
+{
+    /* No script reaches the limit. It makes the counts durable. */
+    static const struct walrus_queue_settings settings[] = {{0}, {.max_deliveries = 1000, .dead_letter = "unused"}};
+    take(script, &settings[random_below(&script->random, 2)]);
+}
+
+void script_adopt_claims(struct script *script, struct model_cursor *cursor, const struct seen_cursor *seen)
+{
+    script->over |= seen->waiting_count > MODEL_TAKEN_ROOM;
+    if (script->over || !seen->exists)
+        return;
+    memcpy(cursor->taken, seen->waiting, sizeof cursor->taken);
+    cursor->taken_count = seen->waiting_count;
+    cursor->next = seen->next;
+    cursor->reopened = true;
 }
 
 /* Some entries that the handle holds and that stand together. */
@@ -215,8 +249,10 @@ static bool some_held(struct script *script, struct grip *grip, size_t *at, size
     if (!some_grip(script, grip) || grip->cursor->taken_count == 0)
         return false;
     const struct model_cursor *cursor = grip->cursor;
-    *at = random_percent(&script->random, 60) ? 0 : random_below(&script->random, cursor->taken_count);
-    uint64_t most = 1 + random_below(&script->random, 8);
+    *at = random_percent(&script->random, script->plan->queue ? 20 : 60)
+              ? 0
+              : random_below(&script->random, cursor->taken_count);
+    uint64_t most = 1 + random_below(&script->random, script->plan->queue ? 2 : 8);
     for (*count = 0; *at + *count < cursor->taken_count && *count < most; ++*count) {
         const struct model_taken *taken = &cursor->taken[*at + *count];
         if (taken->given_back || taken->sequence != cursor->taken[*at].sequence + *count)
@@ -254,6 +290,48 @@ void script_give_back(struct script *script)
     }
     for (size_t i = at; i < at + count; i++)
         grip.cursor->taken[i].given_back = true;
+}
+
+void script_release(struct script *script)
+{
+    struct grip grip;
+    struct walrus_error error = {0};
+    size_t at, count;
+    if (!some_held(script, &grip, &at, &count))
+        return;
+    struct model_taken *taken = &grip.cursor->taken[at];
+    script_note(script, "release to", grip.topic->name);
+    taken->written -= taken->written > 0;
+    taken->synced = taken->synced < taken->written ? taken->synced : taken->written;
+    if (walrus_cursor_release(grip.cursor->handle, taken->sequence, 1, &error) != WALRUS_OK)
+        script_give_up(script, &error);
+    taken->given_back = true;
+}
+
+void script_dead_letter(struct script *script)
+{
+    struct grip grip;
+    struct walrus_error error = {0};
+    size_t at, count;
+    if (!some_held(script, &grip, &at, &count) || grip.cursor->moved_count == MODEL_MOVED)
+        return;
+    struct model_topic *target = script_some_topic(script);
+    if (!target || target == grip.topic || target->doubtful_count > 0)
+        return;
+    uint64_t sequence = grip.cursor->taken[at].sequence;
+    const struct model_entry *entry = &grip.topic->entries[sequence];
+    script_note(script, "move a dead letter from", grip.topic->name);
+    memcpy(model_add_pending(&script->model, target, entry->length, true)->bytes, entry->bytes, entry->length);
+    model_cursor_acknowledging(grip.cursor, at, 1);
+    grip.cursor->to = target;
+    if (walrus_cursor_dead_letter(grip.cursor->handle, sequence, target->name, &error) != WALRUS_OK) {
+        script_give_up(script, &error);
+        return;
+    }
+    grip.cursor->to = NULL;
+    grip.cursor->moved[grip.cursor->moved_count++] = sequence;
+    model_pending_succeeded(&script->model, target, true);
+    model_cursor_acknowledged(grip.cursor, at, 1);
 }
 
 /* ---- groups ---- */

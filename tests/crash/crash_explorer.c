@@ -2,13 +2,15 @@
  * crash_explorer.c - runs small random workloads on a disk that loses power at every operation, and checks that what
  * the engine acknowledged is there afterwards.
  *
- *   crash_explorer [--states N] [--seconds T] [--seed S] [--crashes N] [--faults PERCENT] [--atomic-sectors]
+ *   crash_explorer [--states N] [--seconds T] [--seed S] [--crashes N] [--faults PERCENT] [--atomic-sectors] [--queue]
  *   crash_explorer --break sync|sync-first|sync-retry|dirsync|reorder|commit-mark|sync-order|cursor-before-data|
  *                          shared-ring|shared-sync|clean-state-kept|mark-before-sync|blocks-before-head|group|taken|
- *                          journal-sync|journal-reused|journal-kept|read-errors [...]
+ *                          journal-sync|journal-reused|journal-kept|read-errors|gaps|move|counts [...]
  *   crash_explorer --script S [--operation K] [--crash C] [--kill]     one script, as a finding names it
  *
- * To repeat a finding add the --break, --faults and --atomic-sectors of its run. --keep DIR puts the log of the state
+ * With --queue most calls take, acknowledge and move jobs.
+ * To repeat a finding add the --break, --faults, --queue and --atomic-sectors of its run.
+ * --keep DIR puts the log of the state
  * that --crash names into an empty directory, for a look with `walrus`.
  *
  * Exit status 1: a finding (with --break: none, so the explorer would miss that bug), 2: usage.
@@ -57,6 +59,9 @@ static bool break_something(struct script_plan *plan, const char *what)
         {"journal-kept", &store_sabotage.journal_kept},
         {"cursor-before-data", &store_sabotage.cursor_before_data},
         {"read-errors", &store_sabotage.errors_are_nothing},
+        {"gaps", &store_sabotage.gaps_unsynced},
+        {"move", &store_sabotage.move_unannounced},
+        {"counts", &store_sabotage.counts_unwritten},
 #endif
     };
     for (size_t i = 0; i < sizeof ways / sizeof ways[0]; i++) {
@@ -90,7 +95,8 @@ int main(int argc, char **argv)
         {"script", required_argument, NULL, 'S'}, {"operation", required_argument, NULL, 'O'},
         {"crash", required_argument, NULL, 'C'},  {"verbose", no_argument, NULL, 'v'},
         {"kill", no_argument, NULL, 'k'},         {"atomic-sectors", no_argument, NULL, 'a'},
-        {"keep", required_argument, NULL, 'K'},   {NULL, 0, NULL, 0},
+        {"keep", required_argument, NULL, 'K'},   {"queue", no_argument, NULL, 'q'},
+        {NULL, 0, NULL, 0},
     };
     struct script_plan plan = {.crashes_per_operation = 4, .fault_percent = 15, .states_max = 100000};
     struct crash_visits visits = {0};
@@ -137,6 +143,9 @@ int main(int argc, char **argv)
             break;
         case 'K':
             visits.keep = optarg;
+            break;
+        case 'q':
+            plan.queue = true;
             break;
         case 'k':
             plan.only_kill = true;

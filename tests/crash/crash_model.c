@@ -229,6 +229,7 @@ void model_all_durable(struct model *model, bool closed)
             struct model_cursor *cursor = &topic->cursors[g];
             model_cursor_persisted(cursor);
             if (is_done_out_of_turn(cursor)) {
+                cursor->reopened = true;
                 for (size_t t = 0; t < cursor->taken_count; t++)
                     cursor->taken[t].given_back = true;
                 continue;
@@ -284,10 +285,13 @@ void model_cursor_acknowledging(struct model_cursor *cursor, size_t at, size_t c
     struct model_cursor after = *cursor;
     remove_taken(&after, at, count);
     cursor->high = model_cursor_low(&after);
+    cursor->ending = cursor->taken[at].sequence;
+    cursor->ending_end = cursor->ending + count;
 }
 
 void model_cursor_acknowledged(struct model_cursor *cursor, size_t at, size_t count)
 {
+    cursor->ending = cursor->ending_end = 0;
     remove_taken(cursor, at, count);
     raise_low(cursor, model_cursor_low(cursor));
 }

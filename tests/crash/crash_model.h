@@ -23,13 +23,16 @@ struct model_entry {
 #define MODEL_TOPICS 6
 #define MODEL_NAMESPACES 4
 #define MODEL_GROUPS 3
-#define MODEL_TAKEN 40
+#define MODEL_TAKEN 40      /* a script takes no more */
+#define MODEL_TAKEN_ROOM 128 /* a power cut may bring back more */
+#define MODEL_MOVED 8
 #define MODEL_MODES 16
 
 /* An entry that was taken and not acknowledged. */
 struct model_taken {
     uint64_t sequence;
     bool given_back;
+    uint32_t written, synced; /* deliveries that a kill, and a power cut, must not undo */
 };
 
 /* The cursor of a group on a topic: where it is to the live log, and what a crash may leave. */
@@ -37,12 +40,17 @@ struct model_cursor {
     bool exists;                           /* it was made, durably */
     bool may_exist;                        /* or is being made */
     uint64_t next;                         /* the next entry that was never handed out */
-    struct model_taken taken[MODEL_TAKEN]; /* by growing sequence, all of them retained */
+    struct model_taken taken[MODEL_TAKEN_ROOM]; /* by growing sequence, all of them retained */
     size_t taken_count;
     uint64_t low, high; /* bounds of the durable position */
     uint64_t set_to;    /* in flight: it may be exactly here, or UINT64_MAX */
     uint32_t interval;  /* at_least_once(n) of its handle; 0: strictly_at_once */
     struct walrus_cursor *handle;
+    bool reopened;                /* what was given back just below `next` may count as new */
+    uint64_t ending, ending_end;  /* in flight: these entries are being acknowledged or moved */
+    const struct model_topic *to; /* in flight: `ending` is being moved to the end of this topic */
+    uint64_t moved[MODEL_MOVED];  /* to a dead-letter topic: they are finished, whatever the interval */
+    size_t moved_count;
 };
 
 struct model_group {
@@ -97,6 +105,7 @@ struct model {
     struct model_shared *shared;             /* by model_entry.shared; the first is not used */
     size_t shared_count;
     uint64_t next_key;     /* of payloads: never the same twice, so that a wrong entry is always seen */
+    bool disk_may_fill;    /* acknowledgements out of order and delivery counts are not promised then */
     const char *in_flight; /* the call, for messages */
 };
 

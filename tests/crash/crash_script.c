@@ -98,6 +98,12 @@ static void choose_options(struct script *script)
     options->mark_bytes = random_percent(random, 70) ? random_between(random, 4, 200) << 10 : 0;
 }
 
+static int some_errno(struct script *script)
+{
+    script->model.disk_may_fill = !random_percent(&script->random, 50);
+    return script->model.disk_may_fill ? ENOSPC : EIO;
+}
+
 static void arm_fault(struct script *script, uint64_t within)
 {
     static const enum memory_disk_kind kinds[] = {
@@ -108,11 +114,12 @@ static void arm_fault(struct script *script, uint64_t within)
     struct random_source *random = &script->random;
     script->may_fail = true;
     if (random_percent(random, 25)) {
+        script->model.disk_may_fill = true;
         memory_disk_knobs(script->disk)->capacity_bytes = random_between(random, 20, 200) << 10;
         return;
     }
     memory_disk_fail(script->disk, kinds[random_below(random, sizeof kinds / sizeof *kinds)],
-                     1 + random_below(random, within), random_percent(random, 50) ? EIO : ENOSPC,
+                     1 + random_below(random, within), some_errno(script),
                      modes[random_below(random, 3)]);
 }
 

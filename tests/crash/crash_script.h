@@ -24,6 +24,7 @@ struct script_plan {
     bool lies_sync;
     bool lies_directory_sync;
     bool reorders;
+    bool queue;   /* most calls are those of a work queue */
     bool verbose; /* name every call on stderr */
 };
 
@@ -72,6 +73,11 @@ void script_peek(struct script *script);
 void script_take(struct script *script);
 void script_acknowledge(struct script *script);
 void script_give_back(struct script *script);
+void script_take_jobs(struct script *script);
+void script_release(struct script *script);
+void script_dead_letter(struct script *script);
+/* After a power cut, the model goes on with the entries that wait above the cursor. */
+void script_adopt_claims(struct script *script, struct model_cursor *cursor, const struct seen_cursor *seen);
 void script_close_cursor(struct script *script);
 /* All of the topic. False: over. */
 bool script_close_cursors(struct script *script, struct model_topic *topic);

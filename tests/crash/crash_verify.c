@@ -5,6 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cursor_state.h"
+
 void finding_set(struct finding *finding, const char *format, ...)
 {
     if (finding->found)
@@ -32,8 +34,8 @@ void expect_from_model(struct expected_log *expected, const struct model *model)
         out->max_count = topic->count + topic->doubtful_count + topic->pending_count;
         for (size_t g = 0; g < MODEL_GROUPS; g++) {
             const struct model_cursor *cursor = &topic->cursors[g];
-            out->cursors[g] =
-                (struct expected_cursor){cursor->may_exist, cursor->exists, cursor->low, cursor->high, cursor->set_to};
+            out->cursors[g] = (struct expected_cursor){cursor->may_exist, cursor->exists, cursor->low,
+                                                       cursor->high,      cursor->set_to, cursor};
             out->must_exist |= topic->exists && !topic->deleting && cursor->low > 0;
         }
         out->modes = topic->modes;
@@ -46,6 +48,7 @@ void expect_from_model(struct expected_log *expected, const struct model *model)
         expected->groups[g].may_exist = model->groups[g].exists || model->groups[g].changing;
         expected->groups[g].must_exist = model->groups[g].exists && !model->groups[g].changing;
     }
+    expected->model = model;
     expected->shared = model->shared;
     expected->shared_count = model->shared_count;
     for (size_t i = 0; i < MODEL_NAMESPACES; i++) {
@@ -67,6 +70,7 @@ void expect_from_model(struct expected_log *expected, const struct model *model)
 void expect_after_kill(struct expected_log *expected, const struct model *model)
 {
     expect_from_model(expected, model);
+    expected->after_kill = true;
     for (size_t i = 0; i < MODEL_TOPICS; i++) {
         expected->topics[i].min_count = model->topics[i].count;
         expected->topics[i].must_exist = model->topics[i].exists && !model->topics[i].deleting;
@@ -77,6 +81,7 @@ void expect_after_kill(struct expected_log *expected, const struct model *model)
 
 void expect_what_was_seen(struct expected_log *expected, const struct seen_log *seen)
 {
+    expected->model = NULL;
     for (size_t i = 0; i < MODEL_TOPICS; i++) {
         struct expected_topic *topic = &expected->topics[i];
         topic->may_exist = topic->must_exist = seen->topics[i].exists;
@@ -86,6 +91,7 @@ void expect_what_was_seen(struct expected_log *expected, const struct seen_log *
             bool exists = seen->topics[i].cursors[g].exists;
             uint64_t sequence = exists ? seen->topics[i].cursors[g].sequence : 0;
             topic->cursors[g] = (struct expected_cursor){exists, exists, sequence, sequence, UINT64_MAX};
+            topic->cursors[g].seen = &seen->topics[i].cursors[g];
         }
         topic->modes = &seen->topics[i].mode;
         topic->mode_count = 1;
@@ -240,10 +246,79 @@ static void verify_peek(struct walrus_cursor *cursor, const struct expected_topi
     walrus_entries_free(&entries);
 }
 
-static bool verify_cursor(struct walrus_topic *handle, const struct expected_topic *topic, const char *group,
-                          const struct expected_cursor *wanted, uint64_t first, size_t count, uint64_t *at,
-                          struct finding *finding)
+static void see_claims(struct walrus_cursor *cursor, struct seen_cursor *seen)
 {
+    seen->next = cursor_state_position(cursor);
+    for (uint64_t sequence = seen->sequence; sequence < seen->next; sequence++) {
+        struct entry_state state = cursor_state_of(cursor, sequence);
+        if (!state.finished && seen->waiting_count++ < MODEL_TAKEN_ROOM)
+            seen->waiting[seen->waiting_count - 1] =
+                (struct model_taken){sequence, true, state.deliveries, state.deliveries};
+    }
+}
+
+static const struct model_taken *find_taken(const struct model_taken *list, size_t count, uint64_t sequence)
+{
+    for (size_t i = 0; i < count && i < MODEL_TAKEN_ROOM; i++)
+        if (list[i].sequence == sequence)
+            return &list[i];
+    return NULL;
+}
+
+static bool is_finished(const struct seen_cursor *seen, uint64_t sequence)
+{
+    return sequence < seen->next && !find_taken(seen->waiting, seen->waiting_count, sequence);
+}
+
+/* What is wrong with an entry at or above the cursor's position, or NULL. Counts in *repeated what may come again. */
+static const char *judge_entry(const struct expected_log *expected, const struct model_cursor *model, uint64_t sequence,
+                               struct entry_state state, uint64_t *repeated)
+{
+    const struct model_taken *taken = find_taken(model->taken, model->taken_count, sequence);
+    bool is_open = taken || sequence >= model->next;
+    if (state.finished)
+        return is_open && (sequence < model->ending || sequence >= model->ending_end) ? "is LOST" : NULL;
+    if (model->set_to != UINT64_MAX)
+        return NULL;
+    for (size_t i = 0; i < model->moved_count; i++)
+        if (model->moved[i] == sequence)
+            return "CAME BACK from the dead-letter topic";
+    if (expected->model->disk_may_fill)
+        return NULL;
+    if (!is_open && ++*repeated > model->interval)
+        return "CAME BACK, and more than the interval allows";
+    if (taken && state.deliveries < (expected->after_kill ? taken->written : taken->synced))
+        return "has lost DELIVERIES";
+    return NULL;
+}
+
+static void verify_claims(struct walrus_cursor *cursor, const struct expected_log *expected,
+                          const struct expected_cursor *wanted, size_t count, const struct seen_cursor *seen,
+                          const char *name, struct finding *finding)
+{
+    uint64_t repeated = 0;
+    bool was_set = seen->sequence == wanted->set_to && (seen->sequence < wanted->low || seen->sequence > wanted->high);
+    if (seen->next > count)
+        finding_set(finding, "topic %s: a cursor has handed out entries past the end", name);
+    for (uint64_t sequence = seen->sequence; sequence < count; sequence++) {
+        struct entry_state state = cursor_state_of(cursor, sequence);
+        const char *wrong = NULL;
+        if (wanted->model && !was_set)
+            wrong = judge_entry(expected, wanted->model, sequence, state, &repeated);
+        else if (state.finished != (wanted->seen && is_finished(wanted->seen, sequence)))
+            wrong = state.finished ? "is LOST" : "CAME BACK";
+        if (wrong)
+            finding_set(finding, "topic %s: entry %llu above the cursor %s", name, (unsigned long long)sequence, wrong);
+    }
+}
+
+static bool verify_cursor(struct walrus_topic *handle, const struct expected_log *expected,
+                          const struct expected_topic *topic, size_t g, uint64_t first, size_t count,
+                          struct seen_cursor *seen, struct finding *finding)
+{
+    const struct expected_cursor *wanted = &topic->cursors[g];
+    const char *group = expected->groups[g].name;
+    uint64_t *at = &seen->sequence;
     uint64_t low = wanted->low > first ? wanted->low : first;
     uint64_t high = wanted->high > first ? wanted->high : first;
     struct walrus_cursor *cursor = NULL;
@@ -262,6 +337,10 @@ static bool verify_cursor(struct walrus_topic *handle, const struct expected_top
                     (unsigned long long)*at, (unsigned long long)low, (unsigned long long)high);
     else
         verify_peek(cursor, topic, count, *at, finding);
+    if (!finding->found) {
+        see_claims(cursor, seen);
+        verify_claims(cursor, expected, wanted, count, seen, topic->name, finding);
+    }
     if (walrus_cursor_close(cursor, &error) != WALRUS_OK)
         finding_set(finding, "topic %s: close cursor of %s: %s", topic->name, group, why(&error));
     return !finding->found;
@@ -286,8 +365,7 @@ static bool verify_cursors(struct walrus_topic *handle, const struct expected_lo
         else if (!notes.there[g] && cursor->must_exist)
             finding_set(finding, "topic %s: the cursor of %s is LOST", topic->name, group);
         else
-            verify_cursor(handle, topic, group, cursor, first, count, &seen->topics[index].cursors[g].sequence,
-                          finding);
+            verify_cursor(handle, expected, topic, g, first, count, &seen->topics[index].cursors[g], finding);
     }
     return !finding->found;
 }
@@ -377,6 +455,24 @@ static bool verify_shared(const struct expected_log *expected, const struct seen
     return !finding->found;
 }
 
+/* A move that was under way: the copy and the acknowledgement, or neither. */
+static bool verify_moves(const struct model *model, const struct seen_log *seen, struct finding *finding)
+{
+    for (size_t t = 0; model && t < MODEL_TOPICS; t++) {
+        for (size_t g = 0; g < MODEL_GROUPS; g++) {
+            const struct model_cursor *cursor = &model->topics[t].cursors[g];
+            const struct seen_cursor *found = &seen->topics[t].cursors[g];
+            if (!cursor->to)
+                continue;
+            bool copied = seen->topics[cursor->to - model->topics].count > cursor->to->count;
+            if (copied != (found->exists && is_finished(found, cursor->ending)))
+                finding_set(finding, "TORN MOVE from %s to %s: the entry is in %s", model->topics[t].name,
+                            cursor->to->name, copied ? "both" : "neither");
+        }
+    }
+    return !finding->found;
+}
+
 static bool verify_namespaces(struct walrus_log *log, const struct expected_log *expected, struct seen_log *seen,
                               struct finding *finding)
 {
@@ -453,5 +549,6 @@ bool verify_log(struct walrus_log *log, const struct expected_log *expected, boo
         else if (listing.there[i])
             verify_topic(log, expected, i, with_stream, seen, finding);
     }
-    return !finding->found && verify_shared(expected, seen, finding) && verify_namespaces(log, expected, seen, finding);
+    return !finding->found && verify_shared(expected, seen, finding) && verify_moves(expected->model, seen, finding) &&
+           verify_namespaces(log, expected, seen, finding);
 }

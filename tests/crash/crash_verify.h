@@ -6,6 +6,14 @@
 
 #include "crash_model.h"
 
+struct seen_cursor {
+    bool exists;
+    uint64_t sequence;
+    uint64_t next; /* the first entry that was never handed out */
+    struct model_taken waiting[MODEL_TAKEN_ROOM]; /* the unfinished entries below it */
+    size_t waiting_count;                         /* may be more than there is room for */
+};
+
 struct expected_topic {
     const char *name;
     bool may_exist;
@@ -21,6 +29,9 @@ struct expected_topic {
         uint64_t low;
         uint64_t high;
         uint64_t set_to; /* or exactly here; UINT64_MAX: nowhere else */
+        /* The entries above its position: as the model allows, or else as they were seen, or else none finished. */
+        const struct model_cursor *model;
+        const struct seen_cursor *seen;
     } cursors[MODEL_GROUPS];
     const uint32_t *modes;
     size_t mode_count; /* 0: any */
@@ -41,6 +52,8 @@ struct expected_log {
     } groups[MODEL_GROUPS];
     const struct model_shared *shared; /* the first is not used */
     size_t shared_count;
+    const struct model *model; /* NULL: only what was seen counts */
+    bool after_kill;
     bool may_be_unsynced; /* not all that is there is known to be durable: the log was not just recovered */
 };
 
@@ -49,10 +62,7 @@ struct seen_log {
         bool exists;
         uint64_t first;
         size_t count;
-        struct {
-            bool exists;
-            uint64_t sequence;
-        } cursors[MODEL_GROUPS];
+        struct seen_cursor cursors[MODEL_GROUPS];
         uint32_t mode;
         enum walrus_sync_mode sync;
     } topics[MODEL_TOPICS];

@@ -14,6 +14,7 @@ foreach script : [['15544375650761950244', '15'], ['13299793395653529934', '15']
   test('crash states, script ' + script[0], crash_explorer, args: ['--script', script[0], '--faults', script[1]], suite: 'crash', timeout: 60)
 endforeach
 test('crash states, some', crash_explorer, args: ['--states', '4000', '--seed', '2'], suite: 'property', timeout: 120)
+test('crash states of a work queue', crash_explorer, args: ['--queue', '--states', '8000', '--seed', '1'], suite: 'crash', timeout: 300)
 
 sabotaged_store = static_library('walrus-store-sabotaged', store_sources, c_args: ['-DWALRUS_SABOTAGE'],
   include_directories: test_includes, dependencies: [threads])
@@ -23,6 +24,10 @@ sabotaged_explorer = executable('crash_explorer_sabotaged', crash_sources, suppo
 foreach broken : ['sync', 'sync-first', 'dirsync', 'commit-mark', 'sync-order', 'reorder', 'shared-ring', 'shared-sync', 'clean-state-kept',
     'mark-before-sync', 'group', 'taken', 'read-errors']
   test('crash states, control, broken ' + broken, sabotaged_explorer, args: ['--break', broken], suite: 'crash', timeout: 60)
+endforeach
+foreach broken : ['gaps', 'move', 'counts']
+  test('crash states, control, broken ' + broken, sabotaged_explorer, args: ['--queue', '--break', broken, '--seed', '1'], suite: 'crash',
+    timeout: 120)
 endforeach
 # These show in few scripts: by seeds that come to one soon.
 foreach broken : [['sync-retry', '4'], ['cursor-before-data', '3'], ['blocks-before-head', '9'], ['journal-sync', '1'], ['journal-reused', '1'], ['journal-kept', '13']]

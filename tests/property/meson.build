@@ -1,6 +1,7 @@
 # Random operations against a model in memory, on every backend, with closes, kills and power cuts.
-model_test = executable('model_test', 'model.c', 'model_consume.c', 'model_groups.c', 'model_read.c', 'model_retain.c',
-  'model_session.c', 'model_test.c', 'model_write.c', include_directories: test_includes, link_with: support,
+model_sources = files('model.c', 'model_consume.c', 'model_groups.c', 'model_queue.c', 'model_read.c', 'model_retain.c',
+  'model_session.c', 'model_test.c', 'model_write.c')
+model_test = executable('model_test', model_sources, include_directories: test_includes, link_with: support,
   dependencies: [walrus_dep])
 foreach backend : ['fd', 'fd-no-uring', 'mmap', 'memory']
   test('model on ' + backend, model_test, args: ['--ops', '5000', '--backend', backend], suite: 'property', timeout: 180)
@@ -10,3 +11,11 @@ if get_option('b_sanitize') == 'none'
   test('model with jitter', model_test, args: ['--ops', '10000', '--backend', 'fd'], env: {'LD_PRELOAD': jitter.full_path()},
     depends: jitter, suite: 'long', timeout: 180)
 endif
+
+# Against an engine with one guarantee broken, the model must find the difference.
+sabotaged_model = executable('model_test_sabotaged', model_sources, support_sources, api_sources, c_args: ['-DWALRUS_SABOTAGE'],
+  include_directories: test_includes, link_with: [sabotaged_store, format, io, base], dependencies: [threads, uring, isal])
+foreach broken : [['gaps', 'CAME BACK'], ['counts', 'lost deliveries']]
+  test('model, control, broken ' + broken[0], bash, suite: 'crash', timeout: 120,
+    args: ['-c', '"$0" --backend memory --ops 200000 --seed 2 --break "$1" | grep "$2"', sabotaged_model] + broken)
+endforeach

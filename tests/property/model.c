@@ -118,7 +118,7 @@ void model_cursor_forget(struct model_cursor *cursor)
 {
     cursor->exists = cursor->overtaken_unsure = false;
     cursor->position = cursor->overtaken = cursor->durable = 0;
-    cursor->taken_count = 0;
+    cursor->taken_count = cursor->promise_count = 0;
 }
 
 uint64_t model_held(const struct model_cursor *cursor)

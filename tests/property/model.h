@@ -29,6 +29,7 @@
 #define SHARED_MAX 2000u
 #define BATCH_MAX 300u
 #define NOBODY HANDLES
+#define PROMISES_MAX 64u
 
 /* One entry. */
 struct place {
@@ -44,6 +45,13 @@ struct taken {
     uint64_t sequence;
     unsigned holder; /* NOBODY: given back */
     bool available;  /* given back, or the lease has ended */
+    uint32_t deliveries;
+    uint32_t written, synced; /* of those: what a kill, and a power cut, must not undo */
+};
+
+/* Entries whose acknowledgement is durable. */
+struct promise {
+    uint64_t first, end;
 };
 
 struct handle {
@@ -60,6 +68,8 @@ struct model_cursor {
     uint64_t durable;      /* it is at least there, as far as was seen */
     size_t taken_count;
     struct taken taken[TAKEN_MAX]; /* by growing sequence */
+    struct promise promises[PROMISES_MAX]; /* the newest ones */
+    size_t promise_count;
     struct handle handles[HANDLES];
 };
 
@@ -94,7 +104,7 @@ struct model_shared {
 
 struct tally {
     uint64_t appended, batches, shared, compared, consumed, taken, acknowledged, given_back, trims, freed, deletes,
-        groups, closes, kills, cuts;
+        groups, closes, kills, cuts, dead_letters;
 };
 
 enum ending { ENDS_CLOSED, ENDS_KILLED, ENDS_CUT };
@@ -197,6 +207,7 @@ void consume(struct run *run);
 void take(struct run *run);
 void acknowledge(struct run *run);
 void give_back(struct run *run);
+void dead_letter(struct run *run);
 void set_cursor(struct run *run);
 void delete_cursor(struct run *run);
 void close_a_handle(struct run *run);
@@ -209,6 +220,14 @@ void check_groups(struct run *run);
 void check_info(struct run *run);
 void check_topic_info(struct run *run, struct model_topic *topic);
 void close_topic(struct run *run, struct model_topic *topic);
+
+/* ---- the work queue (model_queue.c) ---- */
+
+void model_promise_done(struct model_cursor *cursor, uint64_t first, uint64_t count);
+/* Compares what an ending has left of a cursor that now stands `at`, and makes the model go on from that. */
+void recover_cursor(struct run *run, struct model_topic *topic, unsigned group, uint64_t at);
+/* Moves a held entry to some topic. False: it was refused, and rightly. */
+bool move_to_dead_letters(struct run *run, struct model_topic *topic, struct walrus_cursor *handle, uint64_t sequence);
 
 /* ---- sessions (model_session.c) ---- */
 

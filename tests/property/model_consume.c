@@ -306,6 +306,23 @@ static void let_leases_end(struct run *run, const struct grip *grip)
     walrus_entries_free(&entries);
 }
 
+static void check_deliveries(struct run *run, const struct grip *grip, const struct taken *taken)
+{
+    struct walrus_error error = {0};
+    uint32_t deliveries;
+    must(run, walrus_cursor_deliveries(grip->handle->cursor, taken->sequence, &deliveries, &error), &error,
+         "deliveries");
+    if (deliveries != taken->deliveries)
+        differ(run, "%s, group '%s': entry %" PRIu64 " has %u deliveries, not %u", name_of(run, grip->topic),
+               group_names[grip->group], taken->sequence, deliveries, taken->deliveries);
+}
+
+static void let_go(struct taken *taken)
+{
+    taken->holder = NOBODY;
+    taken->available = true;
+}
+
 void take(struct run *run)
 {
     struct grip grip;
@@ -320,7 +337,15 @@ void take(struct run *run)
     uint32_t lease_ms = random_percent(&run->random, 10) ? (random_percent(&run->random, 10) ? 1 : 3600000) : 0;
     uint64_t before = grip.topic->first;
     note_limit(run, grip.topic);
-    enum walrus_code code = walrus_cursor_take(grip.handle->cursor, &limits, flags, lease_ms, &entries, &error);
+    /* No entry reaches the limit. It makes the counts durable. */
+    static const struct walrus_queue_settings settings[] = {{0},
+                                                            {.max_deliveries = UINT32_MAX, .dead_letter = "unused"}};
+    const struct walrus_queue_settings *jobs =
+        lease_ms == 0 && random_percent(&run->random, 30) ? &settings[random_below(&run->random, 2)] : NULL;
+    bool limited = jobs && jobs->max_deliveries > 0;
+    enum walrus_code code =
+        jobs ? walrus_cursor_take_jobs(grip.handle->cursor, &limits, flags, jobs, &entries, NULL, &error)
+             : walrus_cursor_take(grip.handle->cursor, &limits, flags, lease_ms, &entries, &error);
     if (code == WALRUS_E_WOULD_BLOCK && (flags & WALRUS_NONBLOCK)) {
         walrus_entries_free(&entries);
         return;
@@ -331,12 +356,17 @@ void take(struct run *run)
     if (!handout.again) {
         handout.waiting = grip.cursor->taken_count;
         for (size_t i = 0; i < entries.count; i++)
-            grip.cursor->taken[grip.cursor->taken_count++].sequence = grip.cursor->position++;
+            grip.cursor->taken[grip.cursor->taken_count++] = (struct taken){.sequence = grip.cursor->position++};
     }
     for (size_t i = 0; i < entries.count; i++) {
         struct taken *taken = &grip.cursor->taken[handout.waiting + i];
         taken->holder = grip.number;
         taken->available = lease_ms == 1;
+        taken->deliveries++;
+        taken->written = jobs ? taken->deliveries : taken->written;
+        taken->synced = limited ? taken->deliveries : taken->synced;
+        if (lease_ms != 1)
+            check_deliveries(run, &grip, taken);
     }
     if (lease_ms == 1)
         let_leases_end(run, &grip);
@@ -399,6 +429,8 @@ void acknowledge(struct run *run)
     uint64_t sequence = grip.cursor->taken[at].sequence;
     must(run, walrus_cursor_acknowledge(grip.handle->cursor, sequence, count, &error), &error, "acknowledge");
     remove_taken(grip.cursor, at, count);
+    if (interval_of(run, &grip) == 0)
+        model_promise_done(grip.cursor, sequence, count);
     run->tally.acknowledged += count;
     check_lag(run, &grip, model_low(grip.cursor, grip.topic->first), UINT64_MAX);
 }
@@ -413,8 +445,22 @@ void give_back(struct run *run)
     uint64_t sequence = grip.cursor->taken[at].sequence;
     must(run, walrus_cursor_give_back(grip.handle->cursor, sequence, count, &error), &error, "give back");
     for (size_t i = at; i < at + count; i++)
-        grip.cursor->taken[i] = (struct taken){grip.cursor->taken[i].sequence, NOBODY, true};
+        let_go(&grip.cursor->taken[i]);
     run->tally.given_back += count;
+    check_cursors(run, grip.topic);
+}
+
+void dead_letter(struct run *run)
+{
+    struct grip grip;
+    size_t at, count;
+    if (!some_grip(run, &grip) || !some_held(run, &grip, &at, &count))
+        return;
+    uint64_t sequence = grip.cursor->taken[at].sequence;
+    if (!move_to_dead_letters(run, grip.topic, grip.handle->cursor, sequence))
+        return;
+    remove_taken(grip.cursor, at, 1);
+    model_promise_done(grip.cursor, sequence, 1);
     check_cursors(run, grip.topic);
 }
 
@@ -431,7 +477,7 @@ void close_handle(struct run *run, struct model_topic *topic, unsigned group, un
     handle->cursor = NULL;
     for (size_t i = 0; i < cursor->taken_count; i++) {
         if (cursor->taken[i].holder == number)
-            cursor->taken[i] = (struct taken){cursor->taken[i].sequence, NOBODY, true};
+            let_go(&cursor->taken[i]);
     }
     if (!cursor->exists) {
         cursor->position = 0;

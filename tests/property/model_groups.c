@@ -67,7 +67,7 @@ void set_cursor(struct run *run)
     model_settle(cursor, before);
     cursor->exists = true;
     cursor->position = target;
-    cursor->taken_count = 0;
+    cursor->taken_count = cursor->promise_count = 0;
     cursor->durable = 0;
     if (back)
         lower_limit(run, topic, target > topic->first ? target : topic->first);

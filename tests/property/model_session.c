@@ -135,19 +135,6 @@ static int note_position(const struct walrus_cursor_info *info, void *context)
     return 0;
 }
 
-/* A log that was closed knows what is done with: the rest comes again. (Where retention has freed that since, the
- * cursor stands further on than it is durable.) */
-static void keep_what_is_done(struct model_cursor *cursor, uint64_t first)
-{
-    model_settle(cursor, first);
-    while (cursor->taken_count > 0 && cursor->taken[cursor->taken_count - 1].sequence + 1 == cursor->position) {
-        cursor->taken_count--;
-        cursor->position--; /* as if it were new */
-    }
-    cursor->overtaken = 0;
-}
-
-/* After a cut what was taken is new again, from the durable cursor on. */
 static void compare_cursors(struct run *run, struct model_topic *topic)
 {
     uint64_t positions[GROUPS];
@@ -168,13 +155,7 @@ static void compare_cursors(struct run *run, struct model_topic *topic)
         if (positions[g] < low || positions[g] > high || positions[g] > topic->count)
             differ(run, "%s, group '%s': the cursor is at %" PRIu64 ", not in %" PRIu64 "..%" PRIu64,
                    name_of(run, topic), group_names[g], positions[g], low, high);
-        if (run->ended == ENDS_CLOSED) {
-            keep_what_is_done(cursor, first);
-        } else {
-            model_cursor_forget(cursor);
-            cursor->exists = true;
-            cursor->position = cursor->durable = positions[g];
-        }
+        recover_cursor(run, topic, g, positions[g]);
         cursor->overtaken_unsure = true;
     }
 }

@@ -2,7 +2,7 @@
  * model_test.c - random calls on a log, each compared with a model in memory, on every backend, with closes, kills and
  * (on the simulated disk) power cuts in between.
  *
- *   model_test [--ops N] [--seed S] [--backend fd|fd-no-uring|mmap|memory] [--dir PARENT]
+ *   model_test [--ops N] [--seed S] [--backend fd|fd-no-uring|mmap|memory] [--dir PARENT] [--break gaps|counts]
  *
  * Without --backend all are run, each with the same seed. Exit status 1: a difference; the seed is printed. On the
  * simulated disk an even seed repeats a run exactly; an odd one leaves a say to the clock and to a thread that makes
@@ -15,6 +15,7 @@
 
 #include "support/keep_memory.h"
 #include "model.h"
+#include "store/files/sabotage.h"
 
 static void one_call(struct run *run)
 {
@@ -22,7 +23,7 @@ static void one_call(struct run *run)
         unsigned share;
         void (*call)(struct run *run);
         const char *name;
-    } calls[] = {{300, append_one, "append_one"},
+    } calls[] = {{280, append_one, "append_one"},
                  {70, append_batch, "append_batch"},
                  {40, append_shared, "append_shared"},
                  {70, seek_and_read, "seek_and_read"},
@@ -33,6 +34,7 @@ static void one_call(struct run *run)
                  {60, take, "take"},
                  {60, acknowledge, "acknowledge"},
                  {20, give_back, "give_back"},
+                 {20, dead_letter, "dead_letter"},
                  {25, set_cursor, "set_cursor"},
                  {4, delete_cursor, "delete_cursor"},
                  {12, close_a_handle, "close_a_handle"},
@@ -60,11 +62,11 @@ static void report(const struct run *run)
     printf("%-11s %" PRIu64 " operations, seed %" PRIu64 ": no difference; %" PRIu64 " closes, %" PRIu64
            " kills, %" PRIu64 " power cuts; appended %" PRIu64 " (%" PRIu64 " batches, %" PRIu64
            " over topics), compared %" PRIu64 ", consumed %" PRIu64 ", taken %" PRIu64 ", acknowledged %" PRIu64
-           ", given back %" PRIu64 ", freed %" PRIu64 ", %" PRIu64 " trims, %" PRIu64 " topics deleted, %" PRIu64
-           " groups made\n",
+           ", given back %" PRIu64 ", dead letters %" PRIu64 ", freed %" PRIu64 ", %" PRIu64 " trims, %" PRIu64
+           " topics deleted, %" PRIu64 " groups made\n",
            run->backend, run->op, run->seed, tally->closes, tally->kills, tally->cuts, tally->appended, tally->batches,
            tally->shared, tally->compared, tally->consumed, tally->taken, tally->acknowledged, tally->given_back,
-           tally->freed, tally->trims, tally->deletes, tally->groups);
+           tally->dead_letters, tally->freed, tally->trims, tally->deletes, tally->groups);
 }
 
 static void run_backend(const char *backend, uint64_t seed, uint64_t ops, const char *parent)
@@ -78,6 +80,17 @@ static void run_backend(const char *backend, uint64_t seed, uint64_t ops, const 
     finish_sessions(run);
 }
 
+/* Only a build with the switches of sabotage.h can break anything. */
+static bool break_something(const char *what)
+{
+#ifdef WALRUS_SABOTAGE
+    store_sabotage.gaps_unsynced = strcmp(what, "gaps") == 0;
+    store_sabotage.counts_unwritten = strcmp(what, "counts") == 0;
+#endif
+    (void)what;
+    return SABOTAGED(gaps_unsynced) || SABOTAGED(counts_unwritten);
+}
+
 int main(int argc, char **argv)
 {
     static const struct option options[] = {
@@ -85,6 +98,7 @@ int main(int argc, char **argv)
         {"seed", required_argument, NULL, 's'},
         {"backend", required_argument, NULL, 'b'},
         {"dir", required_argument, NULL, 'd'},
+        {"break", required_argument, NULL, 'B'},
         {NULL, 0, NULL, 0},
     };
     static const char *const backends[] = {"fd", "fd-no-uring", "mmap", "memory"};
@@ -108,6 +122,10 @@ int main(int argc, char **argv)
             break;
         case 'd':
             parent = optarg;
+            break;
+        case 'B':
+            if (!break_something(optarg))
+                return 2;
             break;
         default:
             return 2;

@@ -14,13 +14,6 @@
 /* For recovery, when all topics have their cursors. */
 enum walrus_code acknowledged_file_load(struct walrus_log *log, struct walrus_error *error);
 
-struct recovery;
-enum walrus_code acknowledged_file_take(struct recovery *recovery, struct walrus_error *error);
-static inline void acknowledged_file_write(struct walrus_log *log)
-{
-    (void)log;
-}
-
 /* For who only looks: fails where an open could not take away what has the file's name, a directory. */
 struct io;
 enum walrus_code acknowledged_file_check(struct io *io, struct walrus_error *error);

@@ -52,9 +52,18 @@ static struct cursor_record next_record(struct group_cursor *cursor, struct curs
 enum walrus_code checkpoint_ready_data(struct group_cursor *cursor, uint64_t sequence, struct walrus_error *error)
 {
     struct walrus_topic *topic = cursor->topic;
-    if (atomic_load(&topic->durable_sequence) >= sequence || SABOTAGED(cursor_before_data))
+    if (atomic_load(&topic->durable_sequence) >= sequence || topic->log->is_replica || SABOTAGED(cursor_before_data))
         return WALRUS_OK;
     return topic_make_durable(topic, sequence, NULL, 0, error);
+}
+
+static enum walrus_code write_slot(struct group_cursor *cursor, const struct cursor_record *record,
+                                   struct walrus_error *error)
+{
+    struct walrus_log *log = log_of(cursor);
+    uint64_t ticket;
+    return log->is_replica ? cursor_file_put(&log->cursors, cursor->slot, record, &ticket, error)
+                           : cursor_file_write(&log->cursors, cursor->slot, record, error);
 }
 
 static enum walrus_code ready_slot(struct group_cursor *cursor, struct walrus_error *error)
@@ -146,7 +155,7 @@ enum walrus_code checkpoint_switch_locked(struct group_cursor *cursor, struct cu
     if (code == WALRUS_OK) {
         struct cursor_record record = next_record(cursor, place);
         record.epoch = queue_stream_epoch(stream);
-        code = cursor_file_write(&log->cursors, cursor->slot, &record, error);
+        code = write_slot(cursor, &record, error);
         if (code == WALRUS_OK && stream != cursor->checkpoint.stream) {
             queue_stream_close(&log_groups(log)->queue, cursor->checkpoint.stream);
             cursor->checkpoint.stream = stream;
@@ -167,6 +176,9 @@ enum walrus_code checkpoint_switch_locked(struct group_cursor *cursor, struct cu
 enum walrus_code checkpoint_low_locked(struct group_cursor *cursor, struct walrus_error *error)
 {
     checkpoint_notice_locked(cursor);
+    /* The slot is about to pass what was trimmed, so that has to be counted as missed first. */
+    if (cursor->claims.outstanding.root)
+        group_cursor_settle_locked(cursor);
     struct cursor_place low = group_cursor_low_locked(cursor);
     if (cursor->checkpoint.put_back_due && !atomic_load(&cursor->topic->deleted) &&
         !atomic_load(&cursor->group->deleted))
@@ -183,7 +195,7 @@ enum walrus_code checkpoint_erase_locked(struct group_cursor *cursor, struct wal
     struct cursor_file *file = &log_of(cursor)->cursors;
     struct cursor_record record = next_record(cursor, (struct cursor_place){0});
     record.topic_id = 0;
-    enum walrus_code code = cursor_file_write(file, cursor->slot, &record, error);
+    enum walrus_code code = write_slot(cursor, &record, error);
     if (code != WALRUS_OK) {
         put_back_locked(cursor, true, atomic_load(&cursor->durable_sequence));
         return error_prefix(error, code, "delete the cursor of '%s'", cursor->topic->name);
@@ -298,7 +310,7 @@ void checkpoint_many(struct group_cursor **cursors, size_t count)
 void checkpoint_early_locked(struct group_cursor *cursor, const struct walrus_consistency *consistency)
 {
     if (consistency->mode != WALRUS_AT_LEAST_ONCE || consistency->interval_entries < AHEAD_INTERVAL_MIN ||
-        !atomic_load_explicit(&cursor->exists, memory_order_relaxed))
+        log_of(cursor)->is_replica ||        !atomic_load_explicit(&cursor->exists, memory_order_relaxed))
         return;
     checkpoint_notice_locked(cursor);
     struct cursor_place low = group_cursor_low_locked(cursor);

@@ -5,6 +5,8 @@
  * A slot has two copies. The durable one is left alone until a newer one is durable: whatever goes wrong, and however
  * often it is tried again, only the other is written.
  *
+ * A replica waits for no sync: after a crash it is restored from a snapshot.
+ *
  * What can fail: making the data durable, a slot (disk full), the write, the sync. The cursor is then durable where it
  * was; the place that failed is overwritten with where it still is, as far as the disk lets us, since nothing behind
  * it was handed out. After a failed sync of the cursor file no cursor becomes durable until the log is opened anew.

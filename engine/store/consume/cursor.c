@@ -81,6 +81,27 @@ static enum walrus_code serve_ahead(struct group_cursor *cursor, const struct wa
     return WALRUS_OK;
 }
 
+/* A read that meets a failure returns the entries before it. The other replicas return more, so here that is an error.
+ */
+static enum walrus_code read_completely(struct walrus_topic *topic, const struct walrus_read_limits *limits,
+                                       struct walrus_position *position, struct walrus_entries *entries,
+                                       struct walrus_error *error)
+{
+    enum walrus_code code = topic_read_entries(topic, position, limits, entries, error);
+    if (!topic->log->is_replica || code != WALRUS_OK || entries->count == 0 ||
+        !read_limits_allow(limits, topic->delimiter_bytes, entries, 0))
+        return code;
+    struct walrus_entries next = {0};
+    struct walrus_position after = *position;
+    code = topic_read_entries(topic, &after, &(struct walrus_read_limits){.max_entries = 1}, &next, error);
+    if (code == WALRUS_OK && next.count > 0 && next.items[0].sequence == position->sequence &&
+        read_limits_allow(limits, topic->delimiter_bytes, entries, next.items[0].length))
+        code =
+            error_set(error, WALRUS_E_IO, 0, "reading '%s' failed at entry %" PRIu64, topic->name, position->sequence);
+    walrus_entries_free(&next);
+    return code;
+}
+
 /* The next new entries, and where the cursor stands behind them. */
 static enum walrus_code fetch_new(struct group_cursor *cursor, const struct walrus_read_limits *limits,
                                   struct walrus_entries *entries, struct walrus_position *after,
@@ -113,7 +134,7 @@ static enum walrus_code fetch_new(struct group_cursor *cursor, const struct walr
         return serve_ahead(cursor, limits, entries, after, error);
     if (cursor->piece && read_ahead_take(log_read_ahead(cursor->topic->log), cursor->piece, limits, after, entries))
         return WALRUS_OK;
-    return topic_read_entries(cursor->topic, after, limits, entries, error);
+    return read_completely(cursor->topic, limits, after, entries, error);
 }
 
 /* Entries that were given back, as far as they stand one behind the other. */
@@ -130,7 +151,7 @@ static enum walrus_code fetch_again(struct group_cursor *cursor, const struct ou
     run->first = range->first;
     run->after = (struct walrus_position){.sequence = range->first,
                                           .offset = range->first_offset == OFFSET_UNKNOWN ? 0 : range->first_offset};
-    return topic_read_entries(cursor->topic, &run->after, &bounded, entries, error);
+    return read_completely(cursor->topic, &bounded, &run->after, entries, error);
 }
 
 enum walrus_code cursor_fetch_locked(struct group_cursor *cursor, const struct walrus_read_limits *limits,
@@ -236,8 +257,9 @@ static enum walrus_code read_locked(struct walrus_cursor *handle, const struct w
     if (code == WALRUS_OK) {
         struct checkpoint_step step = {.consistency = *consistency, .nonblock = (flags & WALRUS_NONBLOCK) != 0};
         step_of_run(cursor, run, &step);
-        if (waits_each_time(run, consistency) && !step.nonblock && !is_small(cursor, limits) &&
-            limits->max_bytes <= NEXT_BYTES_MAX)
+        /* How much the thread reads depends on when it runs. */
+        if (waits_each_time(run, consistency) && !step.nonblock && !cursor->topic->log->is_replica &&
+            !is_small(cursor, limits) && limits->max_bytes <= NEXT_BYTES_MAX)
             ask_for_next(cursor, limits, run);
         code = checkpoint_step_locked(cursor, &step, again, error);
     }
@@ -336,6 +358,10 @@ static enum walrus_code skip_locked(struct group_cursor *cursor, uint64_t *skipp
         after = (struct walrus_position){.sequence = range->first};
     uint64_t first = after.sequence;
     enum walrus_code code = topic_skip_damage(cursor->topic, &after, skipped_entries, error);
+    if (code == WALRUS_OK && after.sequence != first && cursor->topic->log->is_replica)
+        return error_set(error, WALRUS_E_DAMAGED, 0,
+                         "entry %" PRIu64 " of '%s' is damaged on this replica only; replace the replica", first,
+                         cursor->topic->name);
     if (code == WALRUS_OK && after.sequence == first && !range) {
         /* Only a mark was damaged: the next read begins behind it. */
         cursor->claims.position = after;

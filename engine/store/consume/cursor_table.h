@@ -25,4 +25,13 @@ enum walrus_code cursors_delete(struct walrus_topic *topic, const char *group, s
 enum walrus_code cursors_delete_group(struct walrus_log *log, const char *group, struct walrus_error *error);
 enum walrus_code cursors_forget_damaged(struct walrus_log *log, uint64_t *forgotten, struct walrus_error *error);
 
+/* Ends all cursors of a topic that nobody refers to any more; the slots of a deleted topic become free. */
+void group_cursors_destroy(struct walrus_topic *topic);
+
+/* The topic is about to be deleted, and its cursors with it: group_note_stood(). */
+void cursors_note_stood(struct walrus_topic *topic);
+
+/* Persists every cursor of a topic that has moved. For the end of a log, when no handle is open. */
+enum walrus_code cursors_persist(struct walrus_topic *topic, struct walrus_error *error);
+
 #endif

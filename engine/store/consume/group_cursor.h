@@ -151,9 +151,6 @@ uint64_t group_cursor_clock_ns(const struct walrus_log *log);
 /* What to add to a time of that clock, modulo 2^64, to get nanoseconds since the epoch. */
 uint64_t group_cursor_clock_offset_ns(const struct walrus_log *log);
 
-/* Ends all cursors of a topic that nobody refers to any more; the slots of a deleted topic become free. */
-void group_cursors_destroy(struct walrus_topic *topic);
-
 /* WALRUS_E_DELETED when the group is no more. Needs the lock. */
 enum walrus_code group_cursor_check_locked(const struct group_cursor *cursor, struct walrus_error *error);
 
@@ -181,11 +178,5 @@ void group_cursor_unlock(struct group_cursor *cursor);
  * Needs the topic's lock, and stays true as long as the caller holds it.
  */
 bool topic_consumed_locked(const struct walrus_topic *topic, uint64_t *sequence);
-
-/* The topic is about to be deleted, and its cursors with it: group_note_stood(). */
-void cursors_note_stood(struct walrus_topic *topic);
-
-/* Persists every cursor of a topic that has moved. For the end of a log, when no handle is open. */
-enum walrus_code cursors_persist(struct walrus_topic *topic, struct walrus_error *error);
 
 #endif

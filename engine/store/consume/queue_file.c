@@ -309,7 +309,7 @@ static int append(struct queue_file *file, const struct queue_stream *stream, co
         ticket = sync_point_note_write(&file->sync);
     }
     pthread_mutex_unlock(&file->lock);
-    if (rc == 0 && sync)
+    if (rc == 0 && sync && !file->skips_syncs)
         rc = sync_point_wait(&file->sync, ticket);
     if (rc != 0 && begun)
         (void)write_zeros(file->file, *place, *place + bytes);
@@ -327,6 +327,14 @@ enum walrus_code queue_file_append(struct queue_file *file, const struct queue_s
     if (rc == 0 && records->count > 0)
         rc = append(file, stream, records->items, records->count, sync, &place);
     return rc == 0 ? WALRUS_OK : error_system(error, rc, "write %s", QUEUE_FILE_NAME);
+}
+
+enum walrus_code queue_file_sync(struct queue_file *file, struct walrus_error *error)
+{
+    pthread_rwlock_rdlock(&file->replace_lock);
+    int rc = file->file ? sync_point_wait_all(&file->sync) : 0;
+    pthread_rwlock_unlock(&file->replace_lock);
+    return rc == 0 ? WALRUS_OK : error_system(error, rc, "sync %s", QUEUE_FILE_NAME);
 }
 
 /* ---- moves ---- */
@@ -348,8 +356,9 @@ void queue_file_commit_move(struct queue_file *file, const struct queue_stream *
                             uint64_t place)
 {
     pthread_rwlock_rdlock(&file->replace_lock);
-    if (write_moved(file, &stream->key, sequence, place) == 0 &&
-        sync_point_wait(&file->sync, sync_point_note_write(&file->sync)) == 0)
+    int rc = write_moved(file, &stream->key, sequence, place);
+    uint64_t ticket = sync_point_note_write(&file->sync);
+    if (rc == 0 && (file->skips_syncs || sync_point_wait(&file->sync, ticket) == 0))
         atomic_fetch_sub(&file->moves, 1);
     pthread_rwlock_unlock(&file->replace_lock);
 }

@@ -31,6 +31,7 @@ struct queue_file {
     struct io *io;
     uint64_t log_id;
     struct sync_figures *figures;
+    bool skips_syncs;              /* on a replica: records are synced only when the log is closed */
     pthread_rwlock_t replace_lock; /* shared from a write until its sync, exclusive to replace the file */
     struct io_file *file;          /* replace_lock; NULL until there is one */
     struct sync_point sync;
@@ -45,6 +46,9 @@ struct queue_file {
 
 void queue_file_init(struct queue_file *file);
 void queue_file_fini(struct queue_file *file);
+
+/* Makes all records durable. */
+enum walrus_code queue_file_sync(struct queue_file *file, struct walrus_error *error);
 
 /* Starts a stream. key.epoch 0 picks an unused epoch. `floor` is the cursor's durable sequence. NULL: out of memory. */
 struct queue_stream *queue_stream_open(struct queue_file *file, struct queue_key key, uint64_t floor);

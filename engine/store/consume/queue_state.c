@@ -192,11 +192,9 @@ enum walrus_code queue_state_save_all_locked(struct group_cursor *cursor, struct
         return WALRUS_OK;
     if (cursor->queue.claims_changed)
         claims_list_done(&cursor->claims, atomic_load(&cursor->durable_sequence), UINT64_MAX, &records);
-    else if (cursor->checkpoint.stream ? !cursor->queue.totals_changed : !has_totals(totals_of(cursor)))
-        return WALRUS_OK;
-    /* The sync also covers the counts that were only written. */
-    cursor->queue.totals_changed = true;
-    return store_done(cursor, &records, error);
+    enum walrus_code code = store_done(cursor, &records, error);
+    /* Also for the records that were only written. */
+    return code == WALRUS_OK ? unless_full(queue_file_sync(file_of(cursor), error)) : code;
 }
 
 /* ---- new epochs ---- */

@@ -198,7 +198,8 @@ static enum walrus_code check_version(struct cursor_file *file, struct walrus_er
     if (rc < 0)
         return error_system(error, rc, "read %s", CURSOR_FILE_NAME);
     if (file_header_decode(bytes, FILE_CURSORS, &header) == FILE_HEADER_VERSION)
-        return error_set(error, WALRUS_E_VERSION, 0, "%s: made by a newer version", CURSOR_FILE_NAME);
+        return error_set(error, WALRUS_E_VERSION, 0,
+                         "%s was written by a newer version of walrus; upgrade to use this log", CURSOR_FILE_NAME);
     return WALRUS_OK;
 }
 
@@ -238,7 +239,8 @@ enum walrus_code cursor_file_load(struct cursor_file *file, const struct mark_st
         return error_system(error, rc, "size of %s", CURSOR_FILE_NAME);
     uint64_t slot_count = cursor_slots_in(size);
     if (slot_count > CURSOR_SLOTS_MAX)
-        return error_set(error, WALRUS_E_DAMAGED, 0, "%s: %" PRIu64 " bytes cannot be", CURSOR_FILE_NAME, size);
+        return error_set(error, WALRUS_E_DAMAGED, 0, "%s is damaged: its size of %" PRIu64 " bytes is impossible",
+                         CURSOR_FILE_NAME, size);
     enum walrus_code code = check_version(file, error);
     slot_count = max_u64(slot_count, mark->cursors.slots);
     file->changed = cursor_witness_misses(&mark->cursors, size);

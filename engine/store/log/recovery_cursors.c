@@ -10,7 +10,6 @@
 
 #include "base/bytes.h"
 #include "base/error.h"
-#include "store/consume/acknowledged_file.h"
 #include "store/consume/cursor_table.h"
 #include "store/consume/queue_load.h"
 #include "store/log/recovery.h"
@@ -263,7 +262,7 @@ enum walrus_code recovery_restore_cursors(struct recovery *recovery, struct foun
     return code;
 }
 
-enum walrus_code acknowledged_file_take(struct recovery *recovery, struct walrus_error *error)
+enum walrus_code recovery_load_queues(struct recovery *recovery, struct walrus_error *error)
 {
     uint64_t invalid = 0;
     enum walrus_code code = queue_load(recovery->log, &invalid, error);

@@ -11,5 +11,10 @@ on_backends += {
   'damaged_cursors': [files('test_damaged_cursors.c'), ['unit']],
   'group_cursors': [files('test_group_cursors.c'), ['unit', 'threads']],
   'groups': [files('test_groups.c'), ['unit', 'threads']],
+  'work_queue': [files('test_work_queue.c'), ['unit', 'threads']],
   'kept': [files('test_kept.c'), ['unit', 'threads']],
+}
+on_memory += {
+  'queue_file': files('test_queue_file.c'),
+  'replica_consumers': files('test_replica_consumers.c'),
 }

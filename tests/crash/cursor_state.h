@@ -1,0 +1,33 @@
+/* cursor_state.h - looks at the entries of a cursor without taking them, which would change what comes next. */
+#ifndef WALRUS_TESTS_CURSOR_STATE_H
+#define WALRUS_TESTS_CURSOR_STATE_H
+
+#include "store/consume/group_cursor.h"
+
+struct entry_state {
+    bool finished;
+    uint32_t deliveries;
+};
+
+/* The first entry that was never handed out. */
+static inline uint64_t cursor_state_position(struct walrus_cursor *handle)
+{
+    pthread_mutex_lock(&handle->shared->lock);
+    uint64_t position = handle->shared->claims.position.sequence;
+    pthread_mutex_unlock(&handle->shared->lock);
+    return position;
+}
+
+static inline struct entry_state cursor_state_of(struct walrus_cursor *handle, uint64_t sequence)
+{
+    const struct claims *claims = &handle->shared->claims;
+    pthread_mutex_lock(&handle->shared->lock);
+    const struct outstanding_range *range = outstanding_from(&claims->outstanding, sequence);
+    bool outstanding = range && range->first <= sequence;
+    struct entry_state state = {!outstanding && sequence < claims->position.sequence,
+                                outstanding ? range->deliveries : 0};
+    pthread_mutex_unlock(&handle->shared->lock);
+    return state;
+}
+
+#endif

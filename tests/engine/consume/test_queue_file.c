@@ -1,0 +1,244 @@
+/* test_queue_file.c - the queue file stays small, and neither damage nor a failing disk makes it lose an entry. */
+#include "queueing.h"
+
+#include "format/file_header.h"
+
+static uint64_t lag_of(struct jobs jobs)
+{
+    return state_of(jobs.topic).lag_entries;
+}
+
+/* Goes on with what a power cut leaves now. */
+static struct jobs cut_power(struct temp_log *temp, struct jobs jobs)
+{
+    struct memory_disk *left = memory_disk_crash_as(temp->disk, 1, MEMORY_CRASH_LOSES_ALL);
+    (void)walrus_cursor_close(jobs.cursor, NULL);
+    walrus_topic_close(jobs.topic);
+    (void)walrus_close(temp->log, NULL);
+    memory_disk_destroy(temp->disk);
+    temp->log = NULL;
+    temp->disk = left;
+    return open_jobs(temp, 0);
+}
+
+static void consuming_in_order_needs_no_file(void **state)
+{
+    struct temp_log *temp = *state;
+    struct jobs jobs = open_jobs(temp, 400);
+    struct walrus_consistency lazy = at_least_once(50);
+    take_expect(jobs.cursor, 2, 0, 0, 2);
+    acknowledge(jobs.cursor, 0, 2);
+    close_cursor(jobs.cursor);
+    /* Nor do workers that take turns under at-least-once. */
+    jobs.cursor = open_cursor(jobs.topic, &lazy);
+    for (uint64_t at = 2; at < 400; at += 2) {
+        take_expect(jobs.cursor, 2, 0, at, 2);
+        acknowledge(jobs.cursor, at + 1, 1);
+        acknowledge(jobs.cursor, at, 1);
+    }
+    close_jobs(temp, jobs);
+    assert_false(file_exists(temp, QUEUE_FILE_NAME));
+}
+
+struct cuts {
+    struct temp_log *temp;
+    uint64_t unfinished; /* before the acknowledgement that is under way */
+    unsigned count;
+};
+
+/* Cuts the power at each operation, from the start of a compaction to the end of the call. */
+static void cut_in_compaction(struct memory_disk *disk, enum memory_disk_kind kind, void *context)
+{
+    struct cuts *cuts = context;
+    if (kind != MEMORY_DISK_SYNC_DIRECTORY && !file_exists(cuts->temp, QUEUE_FILE_NEW_NAME))
+        return;
+    for (unsigned mode = 0; mode < MEMORY_CRASH_MODES; mode++) {
+        struct temp_log crashed = {.options = cuts->temp->options};
+        crashed.disk = memory_disk_crash_as(disk, ++cuts->count, mode);
+        struct jobs jobs = open_jobs(&crashed, 0);
+        assert_in_range(lag_of(jobs), cuts->unfinished - 1, cuts->unfinished);
+        take_job(jobs.cursor, &no_settings, 0, 2);
+        close_jobs(&crashed, jobs);
+        memory_disk_destroy(crashed.disk);
+    }
+}
+
+static void memory_and_disk_grow_with_the_gaps(void **state)
+{
+    enum { JOBS = 3000, HUNG_EVERY = 1000 };
+    struct temp_log *temp = *state;
+    NEEDS_FAULTS(temp);
+    struct jobs jobs = open_jobs(temp, JOBS);
+    struct cuts cuts = {.temp = temp, .unfinished = JOBS};
+    OK(walrus_topic_sync(jobs.topic, &failure));
+    take_job(jobs.cursor, &(struct walrus_queue_settings){.max_deliveries = 9, .dead_letter = "dead"}, 0, 1);
+    memory_disk_knobs(temp->disk)->on_operation = cut_in_compaction;
+    memory_disk_knobs(temp->disk)->on_operation_context = &cuts;
+    for (uint64_t job = 1; job < JOBS; job++) {
+        take_expect(jobs.cursor, 1, 0, job, 1);
+        if (job % HUNG_EVERY == 0)
+            continue;
+        acknowledge(jobs.cursor, job, 1);
+        cuts.unfinished--;
+    }
+    memory_disk_knobs(temp->disk)->on_operation = NULL;
+    assert_true(cuts.count > 0);
+    assert_int_equal(jobs.cursor->shared->claims.outstanding.range_count, JOBS / HUNG_EVERY);
+    assert_true(file_size(temp, QUEUE_FILE_NAME) <= 65536);
+    jobs = cut_power(temp, jobs);
+    assert_int_equal(lag_of(jobs), JOBS / HUNG_EVERY);
+    close_jobs(temp, jobs);
+}
+
+/* Leaves entries 1, 3 and 5 of 6 acknowledged, in three records. */
+static void make_gaps(struct jobs jobs)
+{
+    take_expect(jobs.cursor, 6, 0, 0, 6);
+    for (uint64_t job = 1; job < 6; job += 2)
+        acknowledge(jobs.cursor, job, 1);
+}
+
+/* Takes everything, and returns the sequences as bits. */
+static unsigned take_rest(struct jobs jobs)
+{
+    struct walrus_entries entries = {0};
+    unsigned taken = 0;
+    do {
+        OK(walrus_cursor_take(jobs.cursor, &one, 0, 0, &entries, &failure));
+        taken |= entries.count > 0 ? 1u << entries.items[0].sequence : 0;
+    } while (entries.count > 0);
+    walrus_entries_free(&entries);
+    return taken;
+}
+
+static void damage_is_reported_and_only_repeats_entries(void **state)
+{
+    struct temp_log *temp = *state;
+    struct image image;
+    struct jobs jobs = open_jobs(temp, 6);
+    make_gaps(jobs);
+    close_jobs(temp, jobs);
+    image_take(temp, &image);
+    for (uint64_t at = 0; at < FILE_HEADER_BYTES + 3 * QUEUE_RECORD_BYTES; at += 23) {
+        image_put(temp, &image);
+        file_flip(temp, QUEUE_FILE_NAME, at, (unsigned)(at % 8));
+        for (unsigned opens = 0; opens < 2; opens++) {
+            jobs = open_jobs(temp, 0);
+            assert_int_equal(log_info_of(temp).recovered_damages, opens == 0);
+            assert_int_equal(take_rest(jobs) & 0x15, 0x15);
+            close_jobs(temp, jobs);
+        }
+    }
+    image_put(temp, &image);
+    file_remove(temp, QUEUE_FILE_NAME);
+    jobs = open_jobs(temp, 0);
+    assert_int_equal(take_rest(jobs), 0x3f);
+    close_jobs(temp, jobs);
+    image_free(&image);
+}
+
+/* The topic loses its last entries, and new ones get their sequences. */
+static void counts_do_not_pass_to_other_entries(void **state)
+{
+    struct temp_log *temp = *state;
+    NEEDS_FAULTS(temp);
+    struct jobs jobs = open_jobs(temp, 1);
+    struct walrus_entries entries = {0};
+    OK(walrus_topic_sync(jobs.topic, &failure));
+    append_keyed(jobs.topic, 10, 2);
+    OK(walrus_cursor_take_jobs(jobs.cursor, &(struct walrus_read_limits){.max_bytes = SIZE_MAX}, 0, &no_settings,
+                               &entries, NULL, &failure));
+    walrus_entries_free(&entries);
+    jobs = cut_power(temp, jobs);
+    assert_int_equal(info_of(jobs.topic).next_sequence, 1);
+    append_keyed(jobs.topic, 10, 2);
+    close_jobs(temp, jobs);
+    jobs = open_jobs(temp, 0);
+    take_job(jobs.cursor, &no_settings, 0, 2);
+    take_job(jobs.cursor, &no_settings, 1, 1);
+    close_jobs(temp, jobs);
+}
+
+static void a_kept_entry_that_is_given_back_survives(void **state)
+{
+    struct temp_log *temp = *state;
+    NEEDS_FAULTS(temp);
+    struct jobs jobs = open_jobs(temp, 4);
+    struct walrus_cursor *reader = open_cursor(jobs.topic, &strict);
+    struct walrus_consistency lazy = at_least_once(50);
+    struct walrus_cursor *worker = open_cursor(jobs.topic, &lazy);
+    struct walrus_entries entries = {0};
+    take_expect(jobs.cursor, 1, 0, 0, 1);
+    take_expect(worker, 1, 0, 1, 1);
+    OK(walrus_cursor_read(reader, &one, WALRUS_KEEP, &entries, &failure));
+    take_expect(worker, 1, 0, 3, 1);
+    acknowledge(worker, 1, 1);
+    acknowledge(worker, 3, 1);
+    close_cursor(worker); /* records 1 to 3 as finished */
+    OK(walrus_cursor_give_back(reader, 2, 1, &failure));
+    close_cursor(reader);
+    jobs = cut_power(temp, jobs);
+    assert_int_equal(take_rest(jobs), 0x5);
+    walrus_entries_free(&entries);
+    close_jobs(temp, jobs);
+}
+
+static void a_full_disk_can_be_drained(void **state)
+{
+    struct temp_log *temp = *state;
+    NEEDS_FAULTS(temp);
+    struct jobs jobs = open_jobs(temp, 7);
+    OK(walrus_cursor_set(jobs.cursor, 0, &failure));
+    temp_limit_disk(temp, memory_disk_used_bytes(temp->disk));
+    make_gaps(jobs);
+    take_job(jobs.cursor, &no_settings, 6, 1);
+    assert_false(file_exists(temp, QUEUE_FILE_NAME));
+    temp_limit_disk(temp, 0);
+    acknowledge(jobs.cursor, 6, 1);
+    jobs = cut_power(temp, jobs);
+    assert_int_equal(take_rest(jobs), 0x15);
+    close_jobs(temp, jobs);
+}
+
+/* A call that fails leaves the entry with its holder, and a crash then leaves it in exactly one topic. */
+static void every_operation_of_a_move_fails(void **state)
+{
+    struct temp_log *temp = *state;
+    NEEDS_FAULTS(temp);
+    for (unsigned way = 0; way < 4; way++) {
+        for (uint64_t nth = 1, hits = 1; hits > 0; nth++) {
+            uint32_t deliveries;
+            struct jobs jobs = open_jobs(temp, 2);
+            take_expect(jobs.cursor, 2, 0, 0, 2);
+            OK(walrus_topic_sync(jobs.topic, &failure));
+            memory_disk_fail(temp->disk, MEMORY_DISK_ANY, nth, way % 2 ? ENOSPC : EIO,
+                             way < 2 ? MEMORY_FAULT_ONCE : MEMORY_FAULT_FOR_GOOD);
+            bool moved = walrus_cursor_dead_letter(jobs.cursor, 1, "dead", NULL) == WALRUS_OK;
+            hits = memory_disk_fault_hits(temp->disk, MEMORY_DISK_ANY);
+            assert_int_equal(walrus_cursor_deliveries(jobs.cursor, 1, &deliveries, NULL),
+                             moved ? WALRUS_E_RANGE : WALRUS_OK);
+            jobs = cut_power(temp, jobs);
+            struct walrus_topic *dead = line_topic(temp, "dead");
+            uint64_t copies = info_of(dead).next_sequence;
+            assert_in_range(copies, moved, 1);
+            assert_int_equal(take_rest(jobs), copies ? 0x1 : 0x3);
+            walrus_topic_close(dead);
+            close_jobs(temp, jobs);
+            temp_log_erase(temp);
+        }
+    }
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        LOG_TEST(consuming_in_order_needs_no_file),
+        LOG_TEST(memory_and_disk_grow_with_the_gaps),
+        LOG_TEST(damage_is_reported_and_only_repeats_entries),
+        LOG_TEST(counts_do_not_pass_to_other_entries),
+        LOG_TEST(a_kept_entry_that_is_given_back_survives),
+        LOG_TEST(a_full_disk_can_be_drained),
+        LOG_TEST(every_operation_of_a_move_fails),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,254 @@
+/*
+ * test_replica_consumers.c - two replicas that get the same stamped calls give the same results.
+ *
+ * The second replica has other block sizes, is asked for statistics and peeks at other times, and is now and then
+ * replaced by a copy of its files and an exported state.
+ */
+#include "queueing.h"
+
+#include <walrus/walrus_replica.h>
+
+#define HANDLES 4u
+#define STEPS 6000u
+#define MS UINT64_C(1000000)
+
+struct replica {
+    struct walrus_options options;
+    struct memory_disk *disk;
+    struct walrus_log *log;
+    struct walrus_topic *topic;
+    struct walrus_cursor *handles[HANDLES];
+    uint64_t last_first[HANDLES], last_count[HANDLES]; /* what each handle got last */
+    struct walrus_entries entries;
+};
+
+/* Everything that a caller sees of one call. */
+struct result {
+    uint64_t code, first, count, number;
+};
+
+enum call { APPEND, READ, TAKE, TAKE_JOBS, ACKNOWLEDGE, GIVE_BACK, REJECT, RELEASE, MOVE, RARE, CALLS };
+
+static void open_handle(struct replica *replica, size_t index)
+{
+    const struct walrus_consistency consistencies[HANDLES] = {strict, at_least_once(7), at_least_once(70), strict};
+    replica->handles[index] = open_cursor(replica->topic, &consistencies[index]);
+    walrus_cursor_set_holder(replica->handles[index], 100 + index);
+}
+
+static void open_replica(struct replica *replica)
+{
+    OK(log_open_replica_on(memory_disk_open(replica->disk), &replica->options, &replica->log, &failure));
+    OK(walrus_topic_open(replica->log, "jobs", WALRUS_CREATE, NULL, &replica->topic, &failure));
+    for (size_t i = 0; i < HANDLES; i++)
+        open_handle(replica, i);
+}
+
+static void close_replica(struct replica *replica)
+{
+    for (size_t i = 0; i < HANDLES; i++)
+        close_cursor(replica->handles[i]);
+    walrus_topic_close(replica->topic);
+    OK(walrus_close(replica->log, &failure));
+    memory_disk_destroy(replica->disk);
+}
+
+static void restore_from_snapshot(struct replica *replica)
+{
+    void *bytes = NULL;
+    size_t size = 0;
+    OK(walrus_sync(replica->log, &failure));
+    OK(walrus_consumers_export(replica->log, &bytes, &size, &failure));
+    struct memory_disk *copy = memory_disk_clone(replica->disk);
+    close_replica(replica);
+    replica->disk = copy;
+    open_replica(replica);
+    FAILS(WALRUS_E_DAMAGED, walrus_consumers_import(replica->log, bytes, size - 1, &failure));
+    OK(walrus_consumers_import(replica->log, bytes, size, &failure));
+    free(bytes);
+}
+
+static enum walrus_code rare_call(struct replica *replica, size_t index, uint64_t random, uint64_t *number)
+{
+    struct walrus_topic_info info = info_of(replica->topic);
+    uint64_t somewhere = info.first_sequence + random_next(&random) % (info.next_sequence - info.first_sequence + 1);
+    uint64_t kind = random_next(&random) % 20;
+    if (kind < 1)
+        return walrus_cursor_set(replica->handles[index], somewhere, NULL);
+    if (kind < 4)
+        return walrus_topic_trim(replica->topic, somewhere, NULL);
+    if (kind < 8)
+        return walrus_cursor_claim(replica->handles[index], somewhere, 1, 5, NULL);
+    if (kind < 12)
+        return walrus_cursor_missed(replica->handles[index], number, NULL);
+    if (kind < 16)
+        return walrus_consumers_expire(replica->log, NULL);
+    close_cursor(replica->handles[index]);
+    open_handle(replica, index);
+    return WALRUS_OK;
+}
+
+static struct result apply(struct replica *replica, uint64_t random)
+{
+    static const struct walrus_queue_settings settings = {.job_timeout_ms = 20, .max_deliveries = 3, "dead"};
+    size_t index = random_next(&random) % HANDLES;
+    struct walrus_cursor *handle = replica->handles[index];
+    struct walrus_read_limits limits = {.max_bytes = random_next(&random) % 12000};
+    uint64_t first = replica->last_first[index] + random_next(&random) % (replica->last_count[index] + 1) / 2;
+    uint64_t count = 1 + random_next(&random) % 2, choice = random_next(&random);
+    struct walrus_entries *entries = &replica->entries;
+    struct result result = {0};
+    entries->count = 0;
+    switch (random_next(&random) % CALLS) {
+    case APPEND:
+        append_keyed(replica->topic, 500 + choice % 3000, choice % 50 == 0 ? 150 : 4);
+        break;
+    case READ:
+        result.code = walrus_cursor_read(handle, &limits, choice % 2 ? WALRUS_KEEP : 0, entries, NULL);
+        break;
+    case TAKE:
+        result.code = walrus_cursor_take(handle, &limits, 0, choice % 2 ? 10 : 0, entries, NULL);
+        break;
+    case TAKE_JOBS:
+        result.code = walrus_cursor_take_jobs(handle, &limits, 0, &settings, entries, &result.number, NULL);
+        break;
+    case ACKNOWLEDGE:
+        result.code = walrus_cursor_acknowledge(handle, first, count, NULL);
+        break;
+    case GIVE_BACK:
+        result.code = walrus_cursor_give_back(handle, first, count, NULL);
+        break;
+    case REJECT:
+        result.code = walrus_cursor_reject(handle, first, count, &settings, &result.number, NULL);
+        break;
+    case RELEASE:
+        result.code = walrus_cursor_release(handle, first, count, NULL);
+        break;
+    case MOVE:
+        result.code = walrus_cursor_dead_letter(handle, first, "dead", NULL);
+        break;
+    default:
+        result.code = rare_call(replica, index, choice, &result.number);
+        break;
+    }
+    if (entries->count > 0) {
+        result.first = replica->last_first[index] = entries->items[0].sequence;
+        result.count = replica->last_count[index] = entries->count;
+    }
+    return result;
+}
+
+/* What only one node's clients do, and later than the last change. */
+static void look(struct replica *replica, uint64_t later_ns)
+{
+    struct walrus_stamp stamp = {.time_ns = later_ns};
+    const struct walrus_stamp *before = walrus_stamp_use(&stamp);
+    (void)state_of(replica->topic);
+    OK(walrus_cursor_read(replica->handles[0], &one, WALRUS_PEEK, &replica->entries, &failure));
+    walrus_stamp_use(before);
+}
+
+static void assert_same_state(struct replica replicas[2])
+{
+    void *bytes[2] = {NULL, NULL};
+    size_t sizes[2] = {0, 0};
+    for (size_t i = 0; i < 2; i++)
+        OK(walrus_consumers_export(replicas[i].log, &bytes[i], &sizes[i], &failure));
+    assert_int_equal(sizes[0], sizes[1]);
+    assert_memory_equal(bytes[0], bytes[1], sizes[0]);
+    free(bytes[0]);
+    free(bytes[1]);
+}
+
+static void replicas_agree(void **state)
+{
+    struct temp_log *temp = *state;
+    struct replica replicas[2];
+    struct walrus_stamp stamp = {.time_ns = 1000 * MS};
+    uint64_t random = random_seed("replicas_agree");
+    walrus_stamp_use(&stamp);
+    for (size_t i = 0; i < 2; i++) {
+        replicas[i] = (struct replica){.options = temp->options, .disk = memory_disk_create()};
+        replicas[i].options.block_bytes_max = i == 0 ? 1u << 20 : 4096;
+        open_replica(&replicas[i]);
+    }
+    for (unsigned step = 0; step < STEPS; step++) {
+        uint64_t call = random_next(&random);
+        stamp.time_ns += random_next(&random) % (2 * MS);
+        struct result results[2] = {apply(&replicas[0], call), apply(&replicas[1], call)};
+        assert_memory_equal(&results[0], &results[1], sizeof(results[0]));
+        if (random_next(&random) % 4 == 0)
+            look(&replicas[1], stamp.time_ns + 100 * MS);
+        if (random_next(&random) % 200 == 0)
+            restore_from_snapshot(&replicas[1]);
+        if (random_next(&random) % 50 == 0)
+            assert_same_state(replicas);
+    }
+    assert_true(queue_of(replicas[1].topic).dead_letters > 0);
+    for (size_t i = 0; i < 2; i++) {
+        close_replica(&replicas[i]);
+        walrus_entries_free(&replicas[i].entries);
+    }
+    walrus_stamp_use(NULL);
+}
+
+static void only_a_stamp_ends_a_job(void **state)
+{
+    struct temp_log *temp = *state;
+    struct replica replica = {.options = temp->options, .disk = memory_disk_create()};
+    struct walrus_stamp stamp = {.time_ns = 1000 * MS};
+    walrus_stamp_use(&stamp);
+    open_replica(&replica);
+    append_keyed(replica.topic, 10, 1);
+    assert_int_equal(walrus_consumers_next_deadline(replica.log), UINT64_MAX);
+    take_job(replica.handles[0], &(struct walrus_queue_settings){.job_timeout_ms = 5}, 0, 1);
+    restore_from_snapshot(&replica);
+    assert_int_equal(walrus_consumers_next_deadline(replica.log), 1005 * MS);
+    stamp.time_ns = 1004 * MS;
+    OK(walrus_consumers_expire(replica.log, &failure));
+    assert_int_equal(queue_of(replica.topic).oldest_age_ns, 4 * MS);
+    stamp.time_ns = 1005 * MS;
+    assert_int_equal(queue_of(replica.topic).in_flight, 1);
+    OK(walrus_consumers_expire(replica.log, &failure));
+    assert_int_equal(queue_of(replica.topic).in_flight, 0);
+    assert_int_equal(walrus_consumers_next_deadline(replica.log), UINT64_MAX);
+    close_replica(&replica);
+    walrus_stamp_use(NULL);
+}
+
+/* The other replicas hand out all five entries, and move the dead letter. */
+static void a_local_failure_is_never_hidden(void **state)
+{
+    static const struct walrus_queue_settings once = {.max_deliveries = 1, .dead_letter = "dead"};
+    struct temp_log *temp = *state;
+    struct replica replica = {.options = temp->options, .disk = memory_disk_create()};
+    struct walrus_read_limits all = {.max_bytes = SIZE_MAX};
+    replica.options.block_bytes_max = 4096;
+    open_replica(&replica);
+    append_keyed(replica.topic, 1 << 20, 5);
+    for (uint64_t nth = 1, hits = 1; hits > 0; nth++) {
+        uint64_t before = memory_disk_fault_hits(replica.disk, MEMORY_DISK_ANY);
+        memory_disk_fail(replica.disk, MEMORY_DISK_ANY, nth, EIO, MEMORY_FAULT_FOR_GOOD);
+        if (walrus_cursor_read(replica.handles[0], &all, WALRUS_PEEK, &replica.entries, NULL) == WALRUS_OK)
+            assert_int_equal(replica.entries.count, 5);
+        hits = memory_disk_fault_hits(replica.disk, MEMORY_DISK_ANY) - before;
+        memory_disk_clear_faults(replica.disk);
+    }
+    take_expect(replica.handles[0], 1, 0, 0, 1);
+    uint64_t syncs = memory_disk_operations(replica.disk, MEMORY_DISK_SYNC);
+    acknowledge(replica.handles[0], 0, 1);
+    assert_int_equal(memory_disk_operations(replica.disk, MEMORY_DISK_SYNC), syncs);
+    take_job(replica.handles[0], &once, 1, 1);
+    memory_disk_fail(replica.disk, MEMORY_DISK_ANY_CHANGE, 1, ENOSPC, MEMORY_FAULT_FOR_GOOD);
+    FAILS(WALRUS_E_NO_SPACE, walrus_cursor_reject(replica.handles[0], 1, 1, &once, NULL, &failure));
+    memory_disk_clear_faults(replica.disk);
+    walrus_entries_free(&replica.entries);
+    close_replica(&replica);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {LOG_TEST(replicas_agree), LOG_TEST(only_a_stamp_ends_a_job),
+                                       LOG_TEST(a_local_failure_is_never_hidden)};
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

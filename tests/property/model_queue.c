@@ -1,0 +1,90 @@
+/* model_queue.c - what the work queue adds to the model: durable acknowledgements, delivery counts, dead letters. */
+#include "model.h"
+
+#include "../crash/cursor_state.h"
+
+void model_promise_done(struct model_cursor *cursor, uint64_t first, uint64_t count)
+{
+    cursor->promises[cursor->promise_count++ % PROMISES_MAX] = (struct promise){first, first + count};
+}
+
+static bool is_promised(const struct model_cursor *cursor, uint64_t sequence)
+{
+    for (size_t i = 0; i < cursor->promise_count && i < PROMISES_MAX; i++)
+        if (sequence >= cursor->promises[i].first && sequence < cursor->promises[i].end)
+            return true;
+    return false;
+}
+
+/* `taken` is the model's note of the entry, or NULL. */
+static void compare_entry(struct run *run, const struct model_topic *topic, unsigned group, uint64_t sequence,
+                          const struct taken *taken, struct entry_state found)
+{
+    const struct model_cursor *cursor = &topic->cursors[group];
+    bool finished = !taken && sequence < cursor->position;
+    const char *wrong = NULL;
+    if (found.finished && !finished)
+        wrong = "is LOST: nobody finished it";
+    else if (!found.finished && finished && (run->ended == ENDS_CLOSED || is_promised(cursor, sequence)))
+        wrong = "CAME BACK though its acknowledgement was durable";
+    else if (taken && found.deliveries < (run->ended == ENDS_CUT ? taken->synced : taken->written))
+        wrong = "has lost deliveries";
+    else if (taken && run->ended != ENDS_CUT && found.deliveries > taken->deliveries)
+        wrong = "has more deliveries than it had";
+    if (wrong)
+        differ(run, "%s, group '%s': entry %" PRIu64 " %s", name_of(run, topic), group_names[group], sequence, wrong);
+}
+
+void recover_cursor(struct run *run, struct model_topic *topic, unsigned group, uint64_t at)
+{
+    struct model_cursor *cursor = &topic->cursors[group], found = {.exists = true};
+    struct walrus_error error = {0};
+    struct walrus_cursor *handle = NULL;
+    bool fits = true;
+    size_t next = 0;
+    must(run, walrus_cursor_open(topic->handle, group_names[group], NULL, &handle, &error), &error, "open cursor");
+    found.position = cursor_state_position(handle);
+    uint64_t end = found.position > cursor->position ? found.position : cursor->position;
+    for (uint64_t sequence = at; sequence < end && sequence < topic->count; sequence++) {
+        struct entry_state state = cursor_state_of(handle, sequence);
+        while (next < cursor->taken_count && cursor->taken[next].sequence < sequence)
+            next++;
+        bool is_taken = next < cursor->taken_count && cursor->taken[next].sequence == sequence;
+        if (sequence >= first_now(run, topic))
+            compare_entry(run, topic, group, sequence, is_taken ? &cursor->taken[next] : NULL, state);
+        if (state.finished || sequence >= found.position)
+            continue;
+        fits = fits && found.taken_count < TAKEN_MAX;
+        if (fits)
+            found.taken[found.taken_count++] =
+                (struct taken){sequence, NOBODY, true, state.deliveries, state.deliveries, state.deliveries};
+    }
+    if (!fits) {
+        /* Too many entries come again for the model's list. */
+        must(run, walrus_cursor_set(handle, topic->count, &error), &error, "set cursor");
+        found = (struct model_cursor){.exists = true, .position = topic->count};
+    }
+    must(run, walrus_cursor_close(handle, &error), &error, "close cursor");
+    *cursor = found;
+    note_limit(run, topic);
+}
+
+bool move_to_dead_letters(struct run *run, struct model_topic *topic, struct walrus_cursor *handle, uint64_t sequence)
+{
+    struct model_topic *target = some_topic(run);
+    struct walrus_error error = {0};
+    uint64_t from_ns = now_ns();
+    if (target->count + 4 * BATCH_MAX > PLACES_MAX)
+        return false;
+    enum walrus_code code = walrus_cursor_dead_letter(handle, sequence, name_of(run, target), &error);
+    if (target == topic && code != WALRUS_E_INVALID)
+        differ(run, "%s: a move to the topic itself is %s", name_of(run, topic), walrus_code_name(code));
+    if (target == topic || (code == WALRUS_E_RANGE && learn_first(run, topic) > sequence))
+        return false;
+    must(run, code, &error, "dead letter");
+    model_add(target, topic->places[sequence].length, topic->places[sequence].key, 0, from_ns, now_ns());
+    target->durable = target->count;
+    target->name_durable = true;
+    run->tally.dead_letters++;
+    return true;
+}
