@@ -21,6 +21,17 @@ const struct extension *extension_next(const struct fs_options *options, const s
     return NULL;
 }
 
+void extension_add_metrics(struct text *text, void *context)
+{
+    struct server *server = context;
+    for (const struct extension *extension = extension_next(server->options, NULL); extension != NULL;
+         extension = extension_next(server->options, extension)) {
+        if (extension->add_metrics != NULL) {
+            extension->add_metrics(server, text);
+        }
+    }
+}
+
 bool extension_has_option(const char *name)
 {
     for (const struct extension *const *at = extensions; *at != NULL; at++) {

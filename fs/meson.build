@@ -39,11 +39,16 @@ endif
 fusermount = find_program('fusermount3', required: false)
 installed_paths = {
   'walrusfs': prefix / get_option('bindir') / 'walrusfs',
+  'walrus': prefix / get_option('bindir') / 'walrus',
   'fusermount3': fusermount.found() ? fusermount.full_path() : '/usr/bin/fusermount3',
 }
 mount_helper = configure_file(input: 'mount.walrusfs.in', output: 'mount.walrusfs', configuration: installed_paths,
   install: true, install_dir: helper_dir, install_mode: 'rwxr-xr-x')
 systemd_unit = configure_file(input: 'walrusfs@.service.in', output: 'walrusfs@.service', configuration: installed_paths,
   install: true, install_dir: prefix / 'lib/systemd/system')
+if get_option('tools')
+  configure_file(input: 'walrus-node@.service.in', output: 'walrus-node@.service', configuration: installed_paths,
+    install: true, install_dir: prefix / 'lib/systemd/system')
+endif
 
 install_data('../docs/prometheus/walrus.rules.yml', install_dir: get_option('datadir') / 'walrus/prometheus')

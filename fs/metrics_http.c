@@ -6,7 +6,6 @@
 #include <sysexits.h>
 #include <unistd.h>
 
-#include "fs/process/listener.h"
 #include "fs/process/report.h"
 
 void metrics_http_finish(struct metrics_http *metrics)
@@ -24,7 +23,8 @@ void metrics_http_finish(struct metrics_http *metrics)
 #include "fs/extension.h"
 #include "fs/state/access.h"
 #include "fs/views/log_report.h"
-#include "service/text/text.h"
+#include "service/net/address.h"
+#include "service/text/prometheus.h"
 
 #define CONNECTIONS_MAX 64U
 #define IDLE_SECONDS 10U
@@ -34,19 +34,20 @@ void metrics_http_finish(struct metrics_http *metrics)
 
 static unsigned render_metrics(const struct metrics_http *metrics, struct text *text)
 {
-    struct server *server = metrics->server;
     const struct caller root = {.uid = 0};
-    int status = metrics->fs != NULL ? log_report_metrics(metrics->fs, &root, text) : ENOSYS;
+    struct walrus_error error;
+    int status = 0;
+    if (metrics->fs != NULL) {
+        status = log_report_metrics(metrics->fs, &root, text);
+    } else if (prometheus_add_all(text, metrics->server->service, NULL, &error) == WALRUS_OK) {
+        extension_add_metrics(text, metrics->server);
+    } else {
+        status = error.system_errno != 0 ? error.system_errno : EIO;
+    }
     if (status != 0) {
         text_clear(text);
         text_printf(text, "cannot collect the metrics: %s\n", strerror(status));
         return MHD_HTTP_INTERNAL_SERVER_ERROR;
-    }
-    for (const struct extension *extension = extension_next(server->options, NULL); extension != NULL;
-         extension = extension_next(server->options, extension)) {
-        if (extension->add_metrics != NULL) {
-            extension->add_metrics(server, text);
-        }
     }
     return MHD_HTTP_OK;
 }
@@ -123,11 +124,17 @@ static enum MHD_Result answer(void *context, struct MHD_Connection *connection, 
 
 int metrics_http_prepare(struct metrics_http *metrics, const char *address)
 {
-    if (address == NULL) {
-        metrics_http_finish(metrics);
+    struct walrus_error error;
+    bool is_loopback;
+    if (address != NULL && metrics->fd >= 0 && address_is_bound(metrics->fd, address)) {
         return 0;
     }
-    return listener_open("-o metrics", address, &metrics->fd);
+    metrics_http_finish(metrics);
+    if (address == NULL || address_listen(address, &metrics->fd, &is_loopback, &error) == WALRUS_OK) {
+        return 0;
+    }
+    report("-o metrics: %s", error.message);
+    return error.code == WALRUS_E_INVALID ? EX_USAGE : EX_UNAVAILABLE;
 }
 
 bool metrics_http_start(struct metrics_http *metrics, struct server *server, struct fs *fs)

@@ -7,6 +7,7 @@
 #include <sysexits.h>
 #include <unistd.h>
 
+#include "fs/extension.h"
 #include "fs/ops/fs_handover.h"
 #include "fs/ops/fs_life.h"
 #include "fs/process/report.h"
@@ -81,6 +82,8 @@ int mounted_open(struct mounted *mounted)
                       .started_ns = server->started_ns,
                       .log_created_ns = created_ns(server->directory_fd, server->started_ns),
                       .sandbox = server->sandbox,
+                      .add_metrics = extension_add_metrics,
+                      .add_metrics_context = server,
                       .errors = &mounted->errors};
     mounted->reclaim = (struct reclaim){.has_thread = false};
     fs->session = mounter_create_session(server->options, &fs_operations, fs);

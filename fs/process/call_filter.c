@@ -62,9 +62,9 @@ static int refuse_sockets(scmp_filter_ctx filter, enum scmp_compare comparison, 
 
 static int allow_only_network_sockets(scmp_filter_ctx filter)
 {
-    int status = refuse_sockets(filter, SCMP_CMP_GT, AF_NETLINK);
-    for (unsigned family = 0; family < AF_NETLINK && status == 0; family++) {
-        if (family != AF_UNIX && family != AF_INET && family != AF_INET6) {
+    int status = refuse_sockets(filter, SCMP_CMP_GT, AF_INET6);
+    for (unsigned family = 0; family < AF_INET6 && status == 0; family++) {
+        if (family != AF_UNIX && family != AF_INET) {
             status = refuse_sockets(filter, SCMP_CMP_EQ, family);
         }
     }

@@ -12,7 +12,7 @@
 #include <stdbool.h>
 
 /* To be called before the first thread is started, with no_new_privs set. 0 or an errno; ENOPKG: built without
- * libseccomp. `connects` allows IPv4, IPv6 and, for resolving names, netlink sockets. */
+ * libseccomp. `connects` allows IPv4 and IPv6 sockets. */
 int call_filter_start(bool connects);
 
 #endif

@@ -4,7 +4,6 @@ fs_sources += files(
   'confinement.c',
   'daemon.c',
   'guard.c',
-  'listener.c',
   'mounter.c',
   'mountpoint.c',
   'notify.c',

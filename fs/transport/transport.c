@@ -231,13 +231,7 @@ int transport_run(struct transport *transport)
 {
     int status = loop_run(&transport->loop);
     int failure = atomic_load(&transport->group.failure);
-    if (failure != 0) {
-        report("FUSE-over-io_uring: the kernel refused a ring entry: %s; mount again, if necessary with -o "
-               "transport=plain",
-               strerror(failure));
-        return failure;
-    }
-    return status;
+    return failure != 0 ? failure : status;
 }
 
 void transport_interrupt(struct transport *transport)

@@ -11,6 +11,7 @@
 
 #include <utlist.h>
 
+#include "fs/process/report.h"
 #include "fs/transport/uring_nudge.h"
 
 #define SQ_ENTRIES 64
@@ -359,7 +360,12 @@ static void fail_if_refused(struct uring_group *group, const struct ring_entry *
     bool disconnected = status == ENOTCONN || status == ECONNABORTED || status == ECANCELED || status == ENODEV;
     bool refused = status == EOPNOTSUPP || (entry->commit_id == 0 && !disconnected);
     int none = 0;
-    if (refused && atomic_compare_exchange_strong(&group->failure, &none, status) && host->on_failure != NULL) {
+    if (!refused || !atomic_compare_exchange_strong(&group->failure, &none, status)) {
+        return;
+    }
+    report("FUSE-over-io_uring: the kernel refused a ring entry: %s; mount again, if necessary with -o transport=plain",
+           strerror(status));
+    if (host->on_failure != NULL) {
         host->on_failure(host->context);
     }
 }
