@@ -55,6 +55,7 @@ cleanup() {
     [ -n "$MNT" ] && fusermount3 -u -z -q "$MNT" 2>/dev/null
     [ -n "$DAEMON" ] && kill -9 "$DAEMON" 2>/dev/null
     wait 2>/dev/null
+    [ -n "$MNT" ] && chattr -i "$MNT" 2>/dev/null # -o guard
     [ -n "$WORK" ] && rm -rf -- "$WORK"
 }
 

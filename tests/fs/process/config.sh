@@ -118,11 +118,11 @@ done
 DAEMON=
 fusermount3 -u "$MNT"
 
-# The file that docs/running.md shows.
+# The file that docs/configuration.md shows.
 if [ "$(id -u)" = 0 ]; then
-    sed -n '/^# \/etc\/walrus\/walrusfs.conf/,/^```/{/^```/d;p}' "$(dirname "$0")/../../../docs/running.md" >"$WORK/conf"
-    "$WALRUSFS" "$DATA" "$MNT" -o "config=$WORK/conf" || fail "the configuration of running.md"
-    expect "a setting of running.md" "each age:7d" "$(setting sync) $(setting retention)"
+    sed -n '/^# \/etc\/walrus\/walrusfs.conf/,/^```/{/^```/d;p}' "$(dirname "$0")/../../../docs/configuration.md" >"$WORK/conf"
+    "$WALRUSFS" "$DATA" "$MNT" -o "config=$WORK/conf" || fail "the configuration of configuration.md"
+    expect "a setting of configuration.md" "each age:7d" "$(setting sync) $(setting retention)"
     fusermount3 -u "$MNT"
 fi
 

@@ -21,7 +21,7 @@ rush() {
 
 seq -f '%099g' 40000 >"$WORK/lines"
 bytes=$(stat -c %s "$WORK/lines")
-start -o sync=none
+start -o sync=none,undo=1s # a deleted topic stays in memory while it can be restored
 # The request that the loop receives into, what a ring keeps of its entries, and the heap: 1 MiB each.
 allowed=$(($(status_of RssAnon) + 2048 + 1024 * $(threads_named 'walrus-uring.*' | wc -l)))
 is_small() { [ "$(status_of RssAnon)" -le $allowed ] && [ "$(worker_count)" -eq 3 ]; }

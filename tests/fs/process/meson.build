@@ -1,7 +1,9 @@
 mount_tests += {
   'config': [files('config.sh'), 'asan'],
   'crash': [files('crash.sh'), 'asan', 'threads'],
+  'guard': [files('guard.sh'), 'asan'],
   'hostile': [files('hostile.sh'), 'asan'],
+  'options': [files('options.sh'), 'asan'],
   'owner': [files('owner.sh'), 'asan'],
   'service': [files('service.sh'), 'asan'],
   'start_stop': [files('start_stop.sh'), 'asan'],
@@ -24,3 +26,12 @@ test('mount confinement unit', executable('test_confinement', 'test_confinement.
   dependencies: [fs_dep, cmocka]), suite: 'unit', timeout: 120)
 test('mount workers unit', executable('test_workers', 'test_workers.c', include_directories: test_includes,
   dependencies: [fs_dep, cmocka]), suite: ['unit', 'threads'], timeout: 120)
+test('mount restart', python, args: ['-B', files('restart.py')], env: fs_environment, depends: [walrusfs, walrus_tool], suite: 'fs', timeout: 180)
+if microhttpd.found()
+  test('mount metrics over HTTP', python, args: ['-B', files('metrics_http.py')], env: fs_environment, depends: [walrusfs, walrus_tool],
+    suite: 'asan', timeout: 180)
+  if have_cluster
+    test('mount node unit', python, args: ['-B', files('node_unit.py')], env: fs_environment, depends: [walrusfs, walrus_tool],
+      suite: 'long', timeout: 180)
+  endif
+endif

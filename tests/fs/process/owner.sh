@@ -21,7 +21,7 @@ all_is_the_owners() {
 # Where only others may write, nothing is said of a directory that there is not.
 message=$(setpriv --reuid=4244 --regid=4343 --clear-groups "$WORK/bin/walrus" -D "$DATA" produce t </dev/null 2>&1)
 expect "exit code of who may make no log there" 77 $?
-[[ $message == *"you may not make it there"* ]] || fail "where no log can be made: $message"
+[[ $message == *"you cannot create the log there"* ]] || fail "where no log can be made: $message"
 owner group create g || fail "the owner cannot make a log"
 
 # ---- the command line: segment files, the mark, cursors, what is acknowledged out of turn, repairs
@@ -53,7 +53,7 @@ for backend in fd mmap; do
     chmod 700 "$DATA"
     message=$(setpriv --reuid=4244 --regid=4343 --clear-groups "$WORK/bin/walrus" umount "$MNT" 2>&1)
     expect "exit code of who may not unmount" 77 $?
-    [[ $message == *"was mounted by the user 0"* ]] || fail "who may not unmount: $message"
+    [[ $message == *"only root and user 0"* ]] || fail "who may not unmount: $message"
 
     # The socket of a daemon that could not give it away.
     chown 0:0 "$DATA/control.sock" && chmod 600 "$DATA/control.sock"

@@ -67,8 +67,8 @@ static void keep_the_network_and_try(void)
     }
     REQUIRE(status == 0);
     REQUIRE(open_socket(AF_INET) == 0);
-    REQUIRE(open_socket(AF_NETLINK) == 0);
-    REQUIRE(open_socket(AF_KEY) == EPERM);
+    REQUIRE(open_socket(AF_NETLINK) == EPERM);
+    REQUIRE(open_socket(AF_X25) == EPERM);
     REQUIRE(open_socket(AF_ALG) == EPERM);
     REQUIRE(exec_nothing() == EPERM);
     _exit(0);

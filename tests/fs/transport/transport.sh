@@ -49,6 +49,8 @@ none_in_iowait 1 || others_wait=yes
 with_uring start_here
 [[ $(through) == "io_uring, "* ]] || fail "switched on: $(through)"
 works uring
+refused "mount with -o transport=plain" "${WALRUS:?}" restart "$MNT"
+works refused
 # Waiting for requests is not waiting for a disk: top would show 100 % iowait. Linux 6.14 cannot be told so.
 if [ $others_wait = no ] && [ "$(printf '6.15\n%s\n' "$(uname -r)" | sort -V | head -n1)" = 6.15 ]; then
     none_in_iowait 30 || fail "an idle mount counts as iowait"
@@ -137,6 +139,7 @@ cat >"$WORK/broken.c" <<'C'
 #include <errno.h>
 #include <liburing.h>
 #include <stdatomic.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -146,11 +149,13 @@ static int is(const char *how)
     return wanted != NULL && strcmp(wanted, how) == 0;
 }
 static atomic_int rings;
+static _Thread_local struct io_uring *own_ring;
 int io_uring_queue_init_params(unsigned entries, struct io_uring *ring, struct io_uring_params *p)
 {
     int (*real)(unsigned, struct io_uring *, struct io_uring_params *) = dlsym(RTLD_NEXT, "io_uring_queue_init_params");
     if ((p->flags & IORING_SETUP_SQE128) != 0) {
         int number = atomic_fetch_add(&rings, 1);
+        own_ring = ring;
         if (is("setup") || (is("setup-second") && number == 1)) {
             return -EPERM;
         }
@@ -183,6 +188,27 @@ int io_uring_submit(struct io_uring *ring)
     }
     return real(ring);
 }
+/* The daemon registers all entries but the first of each CPU through this call. */
+int io_uring_enter2(unsigned fd, unsigned count, unsigned wanted, unsigned flags, sigset_t *mask, size_t size)
+{
+    int (*real)(unsigned, unsigned, unsigned, unsigned, sigset_t *, size_t) = dlsym(RTLD_NEXT, "io_uring_enter2");
+    for (unsigned i = 0; own_ring != NULL && is("refused-later") && i < *own_ring->sq.kring_entries; i++) {
+        struct io_uring_sqe *sqe = &own_ring->sq.sqes[i << 1];
+        if (sqe->opcode == IORING_OP_URING_CMD && sqe->cmd_op == 1) {
+            sqe->len = 1;
+        }
+    }
+    return real(fd, count, wanted, flags, mask, size);
+}
+/* libfuse 3.18 starts its own rings if it sees the offer: bit 9 of the fifth word of INIT, after the header. */
+void fuse_session_process_buf(void *session, const struct { size_t size; int flags; unsigned *words; } *buffer)
+{
+    void (*real)(void *, const void *) = dlsym(RTLD_NEXT, "fuse_session_process_buf");
+    if (buffer->words[1] == 26 && is("offer")) {
+        dprintf(2, "libfuse sees the offer: %s\n", (buffer->words[14] & 1u << 9) != 0 ? "yes" : "no");
+    }
+    real(session, buffer);
+}
 C
 if cc -shared -fPIC -O1 -o "$WORK/broken.so" "$WORK/broken.c" 2>"$WORK/cc"; then
     for how in setup setup-second enter refused refused-second lost lost-second; do
@@ -212,6 +238,17 @@ if cc -shared -fPIC -O1 -o "$WORK/broken.so" "$WORK/broken.c" 2>"$WORK/cc"; then
         grep -q "registered" "$WORK/message" || fail "late: $(cat "$WORK/message")"
         mountpoint -q "$MNT" && fail "late: a mount was left"
     fi
+    export BREAK=refused-later
+    LD_PRELOAD="$WORK/broken.so" with_uring timeout 60 "$WALRUSFS" -f "$DATA" "$MNT" 2>"$WORK/message"
+    expect "exit code after an entry was refused later" 71 $?
+    grep -q "refused a ring entry" "$WORK/message" || fail "refused later: $(cat "$WORK/message")"
+    mountpoint -q "$MNT" && fail "refused later: a mount was left"
+    export BREAK=offer
+    for transport in uring plain; do
+        LD_PRELOAD="$WORK/broken.so" with_uring start_here -o "transport=$transport"
+        expect "transport=$transport" "libfuse sees the offer: no" "$(grep "sees the offer" "$WORK/stderr" | tail -n1)"
+        stop
+    done
     unset BREAK
 else
     echo "note: cannot build against liburing: $(head -n1 "$WORK/cc")" >&2

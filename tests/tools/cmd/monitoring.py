@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The dashboard asks for what `walrus metrics` prints, and the recipes of docs/monitoring.md give that to Prometheus.
+"""The dashboard asks for what `walrus metrics` prints, and the recipe of docs/monitoring.md gives that to Prometheus.
 
 monitoring.py DASHBOARD PAGE      WALRUS is the program
 """
@@ -7,13 +7,9 @@ import json
 import os
 import pathlib
 import re
-import shutil
-import socket
 import subprocess
 import sys
 import tempfile
-import time
-import urllib.request
 
 WALRUS = os.path.abspath(os.environ["WALRUS"])
 NAME = re.compile(r"\bwalrus_\w+")
@@ -78,44 +74,6 @@ def metrics_of(text):
     return found
 
 
-def serve(script, folder, environment):
-    """The recipe, whose last line listens, on a port that is free; what it answers."""
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        port = probe.getsockname()[1]
-    *before, listen = script.replace("9464", str(port)).splitlines()
-    server = subprocess.Popen(["bash", "-euc", "\n".join([*before, f"exec {listen}"])], cwd=folder, env=environment)
-    try:
-        for _ in range(600):
-            try:
-                with urllib.request.urlopen(f"http://127.0.0.1:{port}/metrics", timeout=30) as answer:
-                    return answer.headers["Content-Type"], answer.read().decode()
-            except ConnectionRefusedError:
-                time.sleep(0.05)
-            except OSError as error:
-                if not isinstance(getattr(error, "reason", None), ConnectionRefusedError):
-                    raise
-                time.sleep(0.05)
-        return None, ""
-    finally:
-        server.terminate()
-        server.wait()
-
-
-def check_units(page, folder, environment):
-    """The units are such that systemd understands; its own program listens as the socket unit would."""
-    units = re.findall(r"^```ini\n# /etc/systemd/system/(\S+)\n(.*?)^```", page, re.M | re.S)
-    script = re.search(r"^ExecStart=(\S+)$", units[1][1], re.M)[1]
-    for name, text in units:
-        pathlib.Path(folder, name).write_text(text.replace(script, f"{folder}/serve-metrics"))
-    run = subprocess.run(["systemd-analyze", "--man=no", "verify", *(f"{folder}/{name}" for name, _ in units)], capture_output=True, text=True)
-    found = [line for line in run.stderr.splitlines() if "walrus-metrics" in line]
-    if run.returncode != 0 or found:
-        return [f"systemd-analyze: {run.returncode}, {run.stderr}"]
-    kind, answer = serve("systemd-socket-activate -l 127.0.0.1:9464 --accept --inetd ./serve-metrics", folder, environment)
-    return [] if kind == "text/plain; version=0.0.4" and metrics_of(answer) else [f"by systemd came {kind}, {answer[:200]}"]
-
-
 def main():
     dashboard = json.loads(pathlib.Path(sys.argv[1]).read_text())
     page = pathlib.Path(sys.argv[2]).read_text()
@@ -145,14 +103,6 @@ def main():
         run(["bash", "-euc", recipes[0]])
         if metrics_of(pathlib.Path(folder, "textfiles/walrus.prom").read_text()).keys() != printed.keys():
             found.append("the textfile has other metrics")
-        if shutil.which("socat"):
-            kind, answer = serve(recipes[1], folder, environment)
-            if kind != "text/plain; version=0.0.4" or metrics_of(answer).keys() != printed.keys():
-                found.append(f"over HTTP came {kind}, {answer[:200]}")
-            if shutil.which("systemd-socket-activate"):
-                found += check_units(page, folder, environment)
-        else:
-            print("note: no socat", file=sys.stderr)
     print("\n".join(found) or "ok")
     return bool(found)
 
