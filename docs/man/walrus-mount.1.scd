@@ -2,17 +2,18 @@ walrus-mount(1)
 
 # NAME
 
-walrus-mount - mount a log, and unmount it
+walrus-mount - mount a log, unmount it, or restart its daemon
 
 # SYNOPSIS
 
 @usages@
 # DESCRIPTION
 
-What all commands have, exit codes and environment are in *walrus*(1).
+*walrus*(1) describes the common options, the exit codes and the environment. *walrusfs*(8) lists the mount options.
 
 @command mount@
 @command umount@
+@command restart@
 # EXAMPLES
 
 ```
@@ -25,4 +26,4 @@ $ walrus umount mnt
 
 # SEE ALSO
 
-*walrus*(1)
+*walrus*(1), *walrusfs*(8)

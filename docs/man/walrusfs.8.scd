@@ -8,96 +8,136 @@ walrusfs - mount a message log: each topic is a file
 
 *walrusfs* [_DATADIR_] _MOUNTPOINT_ [*-o* _OPTION_[,_OPTION_...]] [*-f*] [*-d*]
 
+*walrusfs* *--no-mount* [_DATADIR_] [*-o* _OPTION_[,_OPTION_...]] [*-f*]
+
 *mount* *-t* *walrusfs* _DATADIR_ _MOUNTPOINT_
 
 # DESCRIPTION
 
-Serves the log in _DATADIR_ (made if it is missing; default *$WALRUS\_DATA\_DIR*, else wal\_files) as a file system: a topic is a file, to
-which lines are appended, and from which they are read or consumed. It returns when the mount answers. *fusermount3 -u* _MOUNTPOINT_,
-SIGTERM and SIGINT unmount, and lose nothing; SIGHUP reads the configuration file again.
+Mounts the log in _DATADIR_ and returns when the mount is ready. Each topic is a file, and each line is an entry.
+_DATADIR_ is created if it is missing. It defaults to *$WALRUS\_DATA\_DIR*, else wal\_files.
 
-A directory is a namespace of topics. Beside them the root has control names, which are not listed: _.consume_, _.drain_, _.peek_,
-_.cursor_ (each with _@GROUP_/ below it for a group), _.follow_, _.records_, _.config_, _.stat_, _.batch_, and _.walrus_ with _version_,
-_options_, _stats.json_, _metrics_ and _errors_.
+*walrus umount*, SIGTERM and SIGINT unmount and lose nothing. SIGHUP reloads the configuration file. *walrus restart*
+replaces the daemon while the mount stays up.
 
 # OPTIONS
 
+A _SIZE_ is like 64K or 1.5GiB, and a _TIME_ like 500ms or 7d. Put a value that contains a comma in double quotes.
+
 *-f*, *--foreground*
-	Stays in the foreground.
+	Stay in the foreground.
 
 *-d*, *--debug*
-	Prints every request; implies *-f*.
+	Print every request. Implies *-f*.
+
+*--no-mount*
+	Serve the log to *walrus*(1) without mounting it.
 
 *-h*, *--help*; *-V*, *--version*
-	All options, also those of libfuse; the version.
+	Show the help or the version.
 
 *-o sync*=_POLICY_
-	each, none, every:Nms (default every:200ms, or *$WALRUS\_FSYNC*); *sync* alone: each.
+	When appends reach the disk: each, none or every:_TIME_ (default every:200ms). *sync* alone means each.
 
 *-o consistency*=_MODE_
-	strict or at-least-once:N: how cursors are persisted (default strict).
+	When cursors reach the disk: strict (default) or at-least-once:_N_.
 
-*-o retention*=_WHAT_
-	consumed, all, bytes:N[KMGT], age:N(s|m|h|d): what topics without a setting of their own keep; stored in the log.
+*-o retention*=_RULE_
+	What topics without a setting of their own keep: default, consumed, all, bytes:_SIZE_ or age:_TIME_. By default an
+	entry is freed after every group has consumed it and the undo time is over. Stored in the log.
 
-*-o backend*=_HOW_
-	fd or mmap.
+*-o undo*=_TIME_
+	Keep consumed entries and deleted topics this long (default 24h; 0 turns it off). Stored in the log.
 
-*-o nonblock*=_WHAT_
-	consume, peek or off: what opening a topic with O\_NONBLOCK for reading does (default consume).
+*-o undo\_bytes*=_SIZE_
+	Keep at most this much for undo (default 1G). Stored in the log.
 
-*-o transport*=_HOW_
-	auto, uring or plain: how requests come from the kernel.
+*-o key*=_NAME_
+	Use the separate log in _DATADIR_/_NAME_. The names of a log's own files, such as catalog, are not allowed.
 
-*-o no_colocation*
-	A thread that one caller keeps busy does not run as SCHED\_IDLE, by which the two stay on one CPU and are several times as fast
-	on an idle machine. It does so only where the mount is made with CAP\_SYS\_NICE or *ulimit -e 20*.
-
-*-o no_busy_poll*
-	The thread that reads /dev/fuse does not look for the next request for up to 0.1 ms before it sleeps. That makes callers who
-	come back at once up to three times as fast, and takes a CPU for as long as they do.
-
-*-o sandbox*=_HOW_
-	*try* (default), *on* or *off*: whether the daemon gives up, before it reads the log, root's capabilities, system calls that it
-	does not need, and writing to files outside of _DATADIR_, and sets no_new_privs. With *on* it does not start without. _MOUNTPOINT_/.walrus/options says what holds.
-
-*-o showctl*
-	Lists the control names in the root directory, where *grep -r* then consumes.
-
-*-o key*=_INSTANCE_
-	The log of this instance, in a sub-directory of _DATADIR_. No name that a log's own files have, as _catalog_ or _journal_.
-
-*-o no\_uring*
-	Writes batches without io\_uring.
-
-*-o batch\_bytes*=_N_
-	Most bytes that one open _.batch_ may stage, and one user keep unfinished beside 32 MiB (default 1073741824).
-
-*-o topics\_max*=_N_
-	How many topics and directories may be made; 0: any number (default 1000000).
-
-*-o topic\_bytes\_max*=_N_
-	Most bytes of the disk that one topic may take: what needs more fails with EDQUOT until some are freed. 0 (default): any number.
-
-*-o free\_bytes\_min*=_N_
-	Bytes of the file system that appends leave free: what would need them fails with ENOSPC. 0 (default): none.
+*-o guard*
+	Keep the bare mount point unwritable while nothing is mounted, until a mount without this option.
 
 *-o ro*
-	Nothing that is asked for changes the log: no writing, no consuming, no moving of cursors. Also mounts a log that cannot be
-	written, on a snapshot or a full btrfs.
+	Refuse writing, consuming and moving cursors. This also mounts a log on a read-only or full file system.
 
 *-o remount*
-	Makes a mount that is there read-only (with *ro*) or writable; the rest stays as it is. Needs root.
+	Make an existing mount read-only (with *ro*) or writable. Needs root.
+
+*-o allow\_other*, *allow\_root*, *auto\_unmount*, *noexec*, *nosuid*, *nodev*, *noatime*
+	See *mount.fuse3*(8). With libfuse 3.14, *auto\_unmount* works only if root started the daemon.
+
+*-o nonblock*=_ACTION_
+	What reading a topic with O\_NONBLOCK does: consume (default), peek or off.
+
+*-o showctl*
+	List the control directories in the root. *grep -r* on the mount then consumes entries.
+
+*-o batch\_bytes*=_SIZE_
+	The largest batch (default 1G). One user may buffer this much plus 32M.
+
+*-o topics\_max*=_N_
+	The most topics and directories (default 1000000; 0 means no limit).
+
+*-o topic\_bytes\_max*=_SIZE_
+	The most disk space for one topic. Further appends fail with EDQUOT. The default, 0, means no limit.
+
+*-o free\_bytes\_min*=_SIZE_
+	Disk space that appends must leave free. Otherwise they fail with ENOSPC. The default is 0.
 
 *-o config*=_FILE_
-	Reads options from _FILE_; none: reads no file. See *walrusfs*(5).
+	Read options from _FILE_, or from no file if it is *none*. The default is /etc/walrus/walrusfs.conf.
 
-*-o allow\_other*, *allow\_root*, *auto\_unmount*, ...
-	As *mount.fuse3*(8). On Debian 12 *auto\_unmount* works only for a daemon that root has started.
+*-o metrics*=_HOST_:_PORT_
+	Serve /metrics and /healthz over HTTP, without authentication.
+
+*-o sandbox*=_MODE_
+	Drop unneeded rights before reading the log: try (default), on (or refuse to start) or off.
+
+*-o transport*=_KIND_
+	How requests arrive: auto (default), uring or plain (/dev/fuse). uring needs Linux 6.14 with
+	/sys/module/fuse/parameters/enable\_uring set to Y; auto then uses it. *walrus restart* needs plain.
+
+*-o backend*=_KIND_
+	How the log's files are accessed: fd (default) or mmap.
+
+*-o batch\_io*=_KIND_
+	How _.batch_ commits are written: uring (default), or auto, which uses io\_uring only where it is faster.
+
+*-o no\_uring*
+	Never use io\_uring for the log's files.
+
+*-o no_colocation*
+	Never lower a thread's priority to share a busy caller's CPU.
+
+*-o no_busy_poll*
+	Never spin while waiting for the next request.
 
 # EXIT STATUS
 
-0 ok; 64 usage; 65 damaged data; 66 no such directory; 69 cannot mount; 74 I/O; 75 another process holds the log; 77 permission.
+*0*
+	The mount is ready, or with *-f* it ended normally.
+
+*64*
+	An option is invalid, the two directories contain each other, or _DATADIR_ holds other files and no log.
+
+*65*
+	The log is damaged or from a newer version.
+
+*66*, *73*
+	A directory is missing, or cannot be created.
+
+*69*
+	The mount is not possible, the mount point is in use, or the address of *-o metrics* is not available.
+
+*71*, *74*
+	The system or the disk reported an error.
+
+*75*
+	Another process has the log open.
+
+*77*
+	Permission was denied, or the file system is read-only and *-o ro* was not given.
 
 # EXAMPLES
 
@@ -109,7 +149,7 @@ $ cat mnt/.drain/orders
 $ printf 'a\tone\nb\ttwo\nCOMMIT\n' > mnt/.batch
 $ mkdir mnt/.consume/@billing
 $ cat mnt/.drain/@billing/orders
-$ fusermount3 -u mnt
+$ walrus umount mnt
 ```
 
 # SEE ALSO
