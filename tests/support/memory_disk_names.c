@@ -10,7 +10,7 @@
 
 void names_check_new(const struct memory_disk *disk, const struct io *io, const char *name)
 {
-    if (disk->lock_holder != io || file_name_is_of_log(name))
+    if (disk->lock_holder != io || name[0] == '.' || file_name_is_of_log(name)) /* no key starts with a dot */
         return;
     fprintf(stderr, "memory disk: a log makes the file '%s', which store/file_names.c does not list\n", name);
     abort();

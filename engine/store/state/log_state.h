@@ -56,7 +56,7 @@ struct topic_table {
     /* lock */
     struct table_node *nodes; /* hash by whole name; "" is the root */
     uint64_t topic_count;
-    uint64_t namespace_count; /* the root apart */
+    uint64_t namespace_count;      /* the root apart */
     struct walrus_topic *unlinked; /* restorable topics, oldest first (retain/unlinked.h) */
     uint64_t unlinked_count;
     uint64_t next_id;

@@ -156,15 +156,15 @@ struct walrus_topic {
     struct topic_first first;
     struct topic_end_of_stream visible; /* readers see the entries below */
     struct topic_dirty dirty;
-    uint64_t due_offset;          /* retention looks when the end of what readers see reaches it */
+    uint64_t due_offset;               /* retention looks when the end of what readers see reaches it */
     uint64_t slow_from_ns;             /* the topic's time when it began to go slowly (topic_now_locked()), */
     _Atomic uint64_t slow_since_ns;    /* and the monotonic clock's; 0: it does not. Read anywhere */
     _Atomic uint64_t durable_sequence; /* changed under the lock, read anywhere; entries below survive power loss */
-    uint64_t blotted_from;        /* entries from here on were overwritten after a failed sync; UINT64_MAX: none */
-    uint64_t damages;             /* that recovery met */
-    uint64_t damages_read;        /* others, that reads have met since */
-    struct topic_faults *faults;  /* NULL: nothing went wrong yet */
-    struct group_cursor *cursors; /* one for each group that handles are or were open for; owned by the topic */
+    uint64_t blotted_from;             /* entries from here on were overwritten after a failed sync; UINT64_MAX: none */
+    uint64_t damages;                  /* that recovery met */
+    uint64_t damages_read;             /* others, that reads have met since */
+    struct topic_faults *faults;       /* NULL: nothing went wrong yet */
+    struct group_cursor *cursors;      /* one for each group that handles are or were open for; owned by the topic */
 
     struct topic_undo undo;
     struct janitor_note janitor;

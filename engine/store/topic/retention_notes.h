@@ -28,7 +28,8 @@ bool retention_wants_none_locked(const struct walrus_topic *topic);
 /* The block is not kept for undo any more. Returns whether it was. Needs the topic's lock. */
 bool retention_unmark_locked(struct walrus_topic *topic, struct block *block);
 
-/* Has the janitor free the oldest `bytes` that undo keeps of the topic. Returns false, and frees none, if it has less. */
+/* Has the janitor free the oldest `bytes` that undo keeps of the topic. Returns false, and frees none, if it has less.
+ */
 bool retention_expire_undo(struct walrus_topic *topic, uint64_t bytes);
 
 #endif

@@ -171,10 +171,8 @@ static void only_a_replica_writes_to_a_cluster_directory(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        LOG_TEST(a_stamp_supplies_time_ids_and_owner),
-        LOG_TEST(a_failed_creation_uses_no_id),
-        LOG_TEST(a_replica_frees_only_what_it_is_told_to),
-        LOG_TEST(a_replica_reports_quotas_but_refuses_nothing),
+        LOG_TEST(a_stamp_supplies_time_ids_and_owner),          LOG_TEST(a_failed_creation_uses_no_id),
+        LOG_TEST(a_replica_frees_only_what_it_is_told_to),      LOG_TEST(a_replica_reports_quotas_but_refuses_nothing),
         LOG_TEST(only_a_replica_writes_to_a_cluster_directory),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

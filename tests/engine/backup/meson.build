@@ -1,0 +1,12 @@
+backup_test = executable('test_backup', 'test_backup.c', include_directories: test_includes, link_with: temp_log,
+  dependencies: [walrus_dep, cmocka])
+foreach backend : ['fd', 'mmap']
+  test('backup on ' + backend, backup_test, env: {'WALRUS_TEST_BACKEND': backend},
+    suite: ['unit', 'threads', 'on-' + backend], timeout: 180)
+endforeach
+
+test('backup crash', executable('test_backup_crash', 'test_backup_crash.c', '../../../engine/api/api_backup.c',
+  c_args: ['-Dio_fd_open=simulated_open', '-Dio_fd_keep_others_out=simulated_keep_others_out',
+    '-Dwalrus_open_replica=simulated_open_replica'],
+  include_directories: test_includes, link_with: temp_log, dependencies: [walrus_dep, cmocka]),
+  env: {'WALRUS_TEST_BACKEND': 'fd'}, suite: 'unit', timeout: 180)
