@@ -10,7 +10,6 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "service/control/control_server.h"
 #include "service/control/control_session.h"
 
 static struct service *service_of(const struct control_session *session)

@@ -1,6 +1,5 @@
 /* control_calls_list.c - what the control socket does for a request: what topics, groups and cursors there are. */
 #include "service/control/control_rows.h"
-#include "service/control/control_server.h"
 #include "service/control/control_session.h"
 
 #define PART_BYTES ((size_t)256 << 10) /* a long list is sent in parts of about this size */
@@ -79,11 +78,14 @@ static enum walrus_code report_topics(struct control_session *session, const str
     enum walrus_code code = WALRUS_OK;
     const struct service_report_reader reader = {report_topic, report_cursor, session, report};
     struct control_reader names = request->names;
+    bool may_wait = service_thread_may_wait(true);
     while (names.left > 0 && code == WALRUS_OK) {
         char *name = (char *)control_get_text(&names);
         code = service_topic_reports(session->server->service, &name, 1, &reader, error);
         control_put_number(&session->reply, 0); /* ends the cursors, or stands for a topic that is not there */
+        (void)service_thread_may_wait(false);   /* one barrier serves all names */
     }
+    (void)service_thread_may_wait(may_wait);
     return code;
 }
 

@@ -8,7 +8,6 @@
 #include <string.h>
 
 #include "service/core/consumer.h"
-#include "service/control/control_server.h"
 #include "service/control/control_session.h"
 
 /* Copying many small ones costs less than having the kernel gather them; a single one, which may be large, is sent from

@@ -5,7 +5,6 @@
 #include <stdlib.h>
 
 #include "service/control/control_rows.h"
-#include "service/control/control_server.h"
 #include "service/core/mutation_codec.h"
 
 #define REPLY_PART_BYTES ((size_t)1 << 20)

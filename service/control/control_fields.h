@@ -1,8 +1,8 @@
-/* control_fields.h - macros for the tables that describe a struct on the control socket. Define STRUCT before each. */
+/* control_fields.h - macros for the struct tables of control_message.h. Define STRUCT before each table. */
 #ifndef WALRUS_SERVICE_CONTROL_FIELDS_H
 #define WALRUS_SERVICE_CONTROL_FIELDS_H
 
-#include "service/control/control_message.h"
+#include <stddef.h>
 
 #define FIELD(type, field, kind)                                                                                       \
     {                                                                                                                  \

@@ -3,8 +3,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "service/control/control_server.h"
-
 #define HANDLE_RECORD "control.handle"
 #define HELD_RECORD "control.held"
 

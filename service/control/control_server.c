@@ -21,23 +21,8 @@
 
 #define SERVER_RECORD "control"
 #define LISTEN_BACKLOG 64
-#define LARGE_BYTES_MAX ((size_t)2 * CONTROL_BODY_MAX)
 #define STACK_BYTES ((size_t)512 << 10)
 #define LAST_REPLY_SECONDS 2 /* for a client to take the reply to its last request */
-
-bool control_server_reserve(struct control_server *server, size_t bytes)
-{
-    if (atomic_fetch_add(&server->large_bytes, bytes) + bytes <= LARGE_BYTES_MAX) {
-        return true;
-    }
-    atomic_fetch_sub(&server->large_bytes, bytes);
-    return false;
-}
-
-void control_server_release(struct control_server *server, size_t bytes)
-{
-    atomic_fetch_sub(&server->large_bytes, bytes);
-}
 
 /* ---- the socket -------------------------------------------------------------------------------------------------- */
 
@@ -331,7 +316,11 @@ int control_server_take_over(struct control_server *server, struct service *serv
         server->owner = st.st_uid;
         server->owners_group = st.st_gid;
         server->listen_fd = state != NULL ? handover_fd(handover_first(state, SERVER_RECORD), "socket") : -1;
-        status = server->listen_fd >= 0 ? 0 : open_socket(server);
+        if (server->listen_fd < 0) {
+            status = open_socket(server);
+        } else if (listen(server->listen_fd, LISTEN_BACKLOG) != 0) { /* again, so that SO_PEERCRED names this process */
+            status = errno;
+        }
     }
     if (status == 0) {
         server->stop_fd = eventfd(0, EFD_CLOEXEC);

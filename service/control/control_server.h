@@ -8,42 +8,12 @@
 #ifndef WALRUSFS_CONTROL_SERVER_H
 #define WALRUSFS_CONTROL_SERVER_H
 
-#include <pthread.h>
-#include <stdatomic.h>
-#include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <sys/types.h>
-
-#include "service/core/service.h"
+#include "service/control/control_state.h"
 
 /* At once; fewer where the process may have few descriptors, of which the log needs its share. */
 #define CONTROL_CLIENTS_MAX 256u
 
-struct consumer_table;
-struct control_session;
 struct handover;
-
-struct control_server {
-    struct service *service;          /* constant while it runs, as all up to the mutex */
-    struct consumer_table *consumers; /* of the mount that reads for the same groups; NULL: there is none */
-    atomic_bool read_only;            /* may change; calls that change something are refused */
-    unsigned clients_max;
-    int directory_fd; /* of the log's directory; ours */
-    uid_t owner;      /* of that directory */
-    gid_t owners_group;
-    int listen_fd;
-    int stop_fd;      /* an eventfd that ends the accepting thread */
-    pthread_t thread; /* accepts */
-    bool running;
-    atomic_bool handing_over; /* set before stop_fd is signalled */
-    pthread_mutex_t mutex;
-    pthread_cond_t gone;              /* a session has ended */
-    struct control_session *sessions; /* guarded by mutex, as the next */
-    unsigned session_count;
-    struct control_session *stopped; /* guarded by mutex: sessions that wait to be handed over */
-    atomic_size_t large_bytes; /* memory of large messages, of all clients */
-};
 
 /*
  * Makes the socket in `directory` and serves `service` until control_server_stop(); with `read_only` only what changes
@@ -71,11 +41,5 @@ void control_server_hand_over(struct control_server *server, struct handover *st
  */
 int control_server_take_over(struct control_server *server, struct service *service, struct consumer_table *consumers,
                              const char *directory, bool read_only, const struct handover *state);
-
-/* ---- for control_session.c --------------------------------------------------------------------------------------- */
-
-/* Takes from the memory that all clients share for messages over 1 MiB. False: others have it. */
-bool control_server_reserve(struct control_server *server, size_t bytes);
-void control_server_release(struct control_server *server, size_t bytes);
 
 #endif

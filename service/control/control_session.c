@@ -9,10 +9,10 @@
 #include <unistd.h>
 
 #include "service/core/consumer.h"
-#include "service/control/control_server.h"
 
 #define SMALL_BODY_BYTES ((size_t)1 << 20) /* kept from request to request; more is shared by all clients */
 #define READ_KEPT_BYTES ((size_t)2 * CONTROL_READ_BYTES_MAX) /* of memory for what a read returns */
+#define LARGE_BYTES_MAX ((size_t)2 * CONTROL_BODY_MAX) /* of all clients together */
 #define FIRST_BODY_BYTES ((size_t)16 << 10)
 
 enum walrus_code control_fail_read_only(struct walrus_error *error)
@@ -107,15 +107,29 @@ static bool receive(int fd, uint8_t *bytes, size_t length)
     return true;
 }
 
+static bool reserve_large(struct control_server *server, size_t bytes)
+{
+    if (atomic_fetch_add(&server->large_bytes, bytes) + bytes <= LARGE_BYTES_MAX) {
+        return true;
+    }
+    atomic_fetch_sub(&server->large_bytes, bytes);
+    return false;
+}
+
+static void release_large(struct control_server *server, size_t bytes)
+{
+    atomic_fetch_sub(&server->large_bytes, bytes);
+}
+
 static bool grow_body(struct control_session *session, size_t capacity)
 {
     size_t reserve = capacity > SMALL_BODY_BYTES ? capacity - session->body_reserved : 0;
-    if (reserve > 0 && !control_server_reserve(session->server, reserve)) {
+    if (reserve > 0 && !reserve_large(session->server, reserve)) {
         return false;
     }
     uint8_t *body = realloc(session->body, capacity);
     if (body == NULL) {
-        control_server_release(session->server, reserve);
+        release_large(session->server, reserve);
         return false;
     }
     session->body = body;
@@ -131,7 +145,7 @@ static void shrink(struct control_session *session)
         free(session->body);
         session->body = NULL;
         session->body_capacity = 0;
-        control_server_release(session->server, session->body_reserved);
+        release_large(session->server, session->body_reserved);
         session->body_reserved = 0;
     }
     if (session->reply.capacity > READ_KEPT_BYTES) {
@@ -395,7 +409,7 @@ void control_session_end(struct control_session *session)
 {
     service_caller_end(&session->caller);
     close_handles(session);
-    control_server_release(session->server, session->body_reserved);
+    release_large(session->server, session->body_reserved);
     free(session->body);
     control_writer_fini(&session->reply);
     walrus_entries_free(&session->entries);

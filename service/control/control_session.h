@@ -10,10 +10,10 @@
 #include <sys/uio.h>
 
 #include "service/control/control_request.h"
+#include "service/control/control_state.h"
 #include "service/core/backend.h"
 
 struct consumer;
-struct control_server;
 
 /* A topic or cursor that the client has open: number i + 1 is handles[i]. Free while both pointers are NULL. */
 struct control_handle {

@@ -94,7 +94,7 @@ static enum walrus_code change_topic(struct service *service, struct mutation *m
 
 static enum walrus_code apply_to_topic(struct service *service, struct mutation *mutation)
 {
-    struct walrus_topic *topic;
+    struct walrus_topic *topic = NULL;
     enum walrus_code code = find_topic(service, mutation->topic, &topic, mutation->result.error);
     if (code != WALRUS_OK)
         return code;

@@ -28,7 +28,7 @@
 struct fs;
 struct open_file;
 struct waiting;
-struct consumer;      /* entry of the table; see consumer.c */
+struct consumer;      /* entry of the table; see consumer_state.h */
 struct consumer_part; /* an entry that leaves in pieces; likewise */
 
 /* An answer to a reader that may still be on its way. With `entry` NULL it has arrived. */
@@ -139,12 +139,6 @@ void consumer_end_part(struct consumer_part *part, bool answered);
 void consumer_abandon_part(struct consumer_part *part);
 enum walrus_code consumer_restore_part(struct consumer *consumer, uint64_t sequence, struct consumer_part **part,
                                        struct walrus_error *error);
-
-/* As consumer_take_one(), through a cursor handle of the holder's own, which is to acknowledge it
- * (service_cursor_take()). */
-enum walrus_code consumer_take_held(struct consumer *consumer, const struct open_file *holder,
-                                    struct service_cursor *cursor, struct walrus_entries *entries,
-                                    struct walrus_error *error);
 
 /*
  * Takes all entries that the reader has room for. If the first one alone is too large (*too_large), it has to leave in

@@ -63,7 +63,7 @@ static struct named *find_or_add(struct named **index, const char *name)
 
 static void drop(struct named **index, struct named *node)
 {
-    HASH_DEL(*index, node);
+    HASH_DEL(*index, node); // NOLINT(clang-analyzer-unix.Malloc): it assumes a first node that has a predecessor
     free(node);
 }
 

@@ -25,9 +25,4 @@ enum walrus_code local_wrap_topic(struct service *service, struct walrus_topic *
 /* Names a directory on the log's file system, for service_space_info(). Call it once, before the service is used. */
 void local_set_directory(struct service *service, const char *directory);
 
-/* Two entries of local_reads, from local_query.c. */
-enum walrus_code local_query(struct service *service, struct query *query, struct walrus_error *error);
-enum walrus_code local_topic_reports(struct service *service, char *const *names, size_t count,
-                                     const struct service_report_reader *reader, struct walrus_error *error);
-
 #endif

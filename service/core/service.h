@@ -17,18 +17,13 @@
 #include <walrus/walrus.h>
 #include <walrus/walrus_undo.h>
 
+#include "service/core/failure.h"
+
 struct mutation;
 struct service;
 struct service_cursor;
 struct service_topic;
 struct service_watch;
-
-/* Fills `error`, which may be NULL, and returns `code`. */
-__attribute__((format(printf, 4, 5))) enum walrus_code service_fail(struct walrus_error *error, enum walrus_code code,
-                                                                    int system_errno, const char *format, ...);
-
-/* service_fail() for a failed allocation. `action` completes "cannot ...". */
-enum walrus_code service_fail_memory(struct walrus_error *error, const char *action);
 
 /* ---- log --------------------------------------------------------------------------------------------------------- */
 

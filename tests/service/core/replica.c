@@ -239,7 +239,8 @@ static char *sort_lines(char *text, size_t length)
     char *rest = NULL;
     char *end = sorted;
     size_t count = 0;
-    assert_true(lines != NULL && sorted != NULL);
+    if (lines == NULL || sorted == NULL)
+        abort();
     for (char *line = strtok_r(text, "\n", &rest); line != NULL; line = strtok_r(NULL, "\n", &rest))
         lines[count++] = line;
     qsort((void *)lines, count, sizeof *lines, compare_lines);
