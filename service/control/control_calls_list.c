@@ -6,7 +6,9 @@
 
 int control_list_item(struct control_session *session, const struct control_table *table, const void *item)
 {
-    if (session->reply.used >= PART_BYTES && !control_session_send_part(session)) {
+    /* A replica cannot replace its log during a listing, so there it must not wait for the client. */
+    if (session->reply.used >= PART_BYTES && !service_lookups_wait(session->server->service) &&
+        !control_session_send_part(session)) {
         return 1;
     }
     control_put_struct(&session->reply, table, item);
