@@ -24,6 +24,7 @@ const char *const serve_option_names[] = {"serve",
                                           "election-timeout",
                                           "write-timeout",
                                           "claim-timeout",
+                                          "recover",
                                           "raft-log-bytes",
                                           NULL};
 
@@ -110,6 +111,12 @@ static enum walrus_code read_cluster(const struct fs_options *options, uint64_t 
         return service_fail(error, WALRUS_E_INVALID, EINVAL,
                             "peers cannot connect to %s; give this machine's address as --raft-advertise-host",
                             advertised);
+    const char *recover = options_extra(options, "recover");
+    if (recover != NULL &&
+        (cluster->node_id == 0 || strlen(recover) != 16 || strspn(recover, "0123456789abcdefABCDEF") != 16))
+        return service_fail(error, WALRUS_E_INVALID, EINVAL,
+                            "--recover needs --node-id, and the cluster's id as 'walrus cluster status' shows it");
+    cluster->recover_from = recover != NULL ? strtoull(recover, NULL, 16) : 0;
     return read_seeds(options, cluster, error);
 }
 

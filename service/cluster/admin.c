@@ -161,9 +161,10 @@ static enum walrus_code on_transfer(const struct walrus_slice *argument, struct 
 
 static json_t *describe_self(const struct shard_view *view)
 {
-    return json_pack("{s:s, s:I, s:I, s:I, s:b, s:I, s:I}", "role", role_name(view->role), "term",
-                     (json_int_t)view->term, "commit_index", (json_int_t)view->commit_index, "applied_index",
-                     (json_int_t)view->applied_index, "stale", view->stale, "catch_up_bytes",
+    return json_pack("{s:I, s:s, s:I, s:I, s:I, s:b, s:I, s:I}", "change_index", (json_int_t)view->change_index, "role",
+                     role_name(view->role), "term", (json_int_t)view->term, "commit_index",
+                     (json_int_t)view->commit_index, "applied_index", (json_int_t)view->applied_index, "stale",
+                     view->stale, "catch_up_bytes",
                      (json_int_t)(view->fetch_total_bytes > 0 ? view->fetch_done_bytes : 0), "catch_up_total_bytes",
                      (json_int_t)view->fetch_total_bytes);
 }
@@ -207,15 +208,17 @@ static json_t *describe_members(struct shard *shard, const struct shard_view *vi
     size_t i = 0;
     for (unsigned member = 0; member < view->member_count; member++) {
         node = ask_member(shard, view, &view->members[member]);
-        json_int_t index = json_integer_value(json_object_get(node, "commit_index"));
+        json_int_t index = json_integer_value(json_object_get(node, "change_index"));
+        (void)json_object_del(node, "change_index");
         committed = index > committed ? index : committed;
         (void)json_array_append_new(nodes, node);
     }
     json_array_foreach(nodes, i, node)
     {
         const json_t *applied = json_object_get(node, "applied_index");
+        json_int_t lag = committed - json_integer_value(applied);
         if (applied != NULL)
-            (void)json_object_set_new(node, "lag", json_integer(committed - json_integer_value(applied)));
+            (void)json_object_set_new(node, "lag", json_integer(lag > 0 ? lag : 0));
     }
     return nodes;
 }

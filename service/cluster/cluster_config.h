@@ -22,6 +22,8 @@ struct cluster_config {
     /* A new node joins the cluster through one of these members. Without any, it founds a cluster. */
     const char *seeds[CLUSTER_SEEDS_MAX];
     unsigned seed_count;
+    /* If the node belongs to the cluster with this id, it leaves and founds a new one with its data. 0: never. */
+    uint64_t recover_from;
     uint64_t segment_entries; /* counts only when the cluster is founded; 0: the default */
     uint64_t election_timeout_ms;
     uint64_t write_timeout_ms;

@@ -161,6 +161,11 @@ static enum walrus_code check_seeds(struct shard *shard, struct walrus_error *er
 enum walrus_code enroll_load(struct shard *shard, bool *founds, struct walrus_error *error)
 {
     const struct cluster_config *config = &shard->config;
+    if (config->recover_from != 0 && shard->identity.cluster_id == 0)
+        return service_fail(error, WALRUS_E_NOT_FOUND, ENOENT, "cannot recover: '%s' holds no cluster node",
+                            config->log.data_dir);
+    if (config->recover_from != 0 && config->recover_from != shard->identity.cluster_id)
+        say(SAY_WARN, "ignoring --recover: this node belongs to cluster %016" PRIx64, shard->identity.cluster_id);
     enum walrus_code code = shard->identity.cluster_id == 0 ? begin(shard, error) : check_seeds(shard, error);
     /* In this order, a log never takes offline writes once there is an image to go back to. */
     if (code == WALRUS_OK)
@@ -176,6 +181,15 @@ enum walrus_code enroll_load(struct shard *shard, bool *founds, struct walrus_er
         say(SAY_WARN, "ignoring the segment size %" PRIu64 ": the cluster was founded with %" PRIu64,
             config->segment_entries, shard->machine.segments.size);
     return WALRUS_OK;
+}
+
+enum walrus_code enroll_refound(struct shard *shard, struct walrus_error *error)
+{
+    say(SAY_WARN, "recovering: this node leaves cluster %016" PRIx64 " and founds a new one with its data",
+        shard->identity.cluster_id);
+    shard->identity.cluster_id = random_id();
+    shard->identity.joined = true;
+    return node_files_write_identity(&shard->files, &shard->identity, error);
 }
 
 static enum walrus_code ask_to_join(struct shard *shard, const char *seed, struct walrus_error *error)

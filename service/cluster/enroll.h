@@ -10,6 +10,9 @@ enum walrus_code enroll_identify(struct shard *shard, struct origin *origin, str
 /* Loads the state machine and stores the identity. `*founds` says whether Raft must begin a new group. */
 enum walrus_code enroll_load(struct shard *shard, bool *founds, struct walrus_error *error);
 
+/* After Raft has made this node the only member: gives the cluster a new id, which shuts the old members out. */
+enum walrus_code enroll_refound(struct shard *shard, struct walrus_error *error);
+
 /* With Raft running, asks to become a member, unless the node has been one before. */
 enum walrus_code enroll_join(struct shard *shard, struct walrus_error *error);
 

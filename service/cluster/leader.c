@@ -256,6 +256,9 @@ uint64_t leader_work(struct raft_node *node, uint64_t now_ms)
     if (leadership->successor != 0 || leadership->transferring)
         return UINT64_MAX;
     uint64_t index_before = raft_last_index(&node->raft);
+    /* After a recovery the image can be ahead of the Raft log, and the state machine would skip those indexes. */
+    for (uint64_t index = index_before; index < node->shard->stored_index; index++)
+        submit_barrier(node);
     if (!leadership->settled && now_ms >= leadership->settle_at_ms) {
         leadership->settle_at_ms = now_ms + node->raft.election_timeout;
         submit_barrier(node);

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <sys/eventfd.h>
 
+#include "service/cluster/enroll.h"
 #include "service/cluster/leader.h"
 #include "service/cluster/raft_hooks.h"
 #include "service/net/clock.h"
@@ -183,13 +184,14 @@ static void *run(void *argument)
     return NULL;
 }
 
-static int bootstrap(struct raft_node *node)
+/* Makes this node the only member, with raft_bootstrap() or raft_recover(). */
+static int stand_alone(struct raft_node *node, int (*configure)(struct raft *, const struct raft_configuration *))
 {
     struct raft_configuration members;
     raft_configuration_init(&members);
     int status = raft_configuration_add(&members, node->raft.id, node->shard->config.address, RAFT_VOTER);
     if (status == 0)
-        status = raft_bootstrap(&node->raft, &members);
+        status = configure(&node->raft, &members);
     raft_configuration_close(&members);
     return status == RAFT_CANTBOOTSTRAP ? 0 : status;
 }
@@ -219,7 +221,12 @@ static int start_raft(struct raft_loop *loop, bool founds)
     raft_set_install_snapshot_timeout(&node->raft, 2 * election_ms);
     raft_set_pre_vote(&node->raft, true);
     raft_set_snapshot_threshold(&node->raft, RAFT_ENTRIES_MAX);
-    status = founds ? bootstrap(node) : 0;
+    status = founds ? stand_alone(node, raft_bootstrap) : 0;
+    if (status == 0 && config->recover_from == node->shard->identity.cluster_id) {
+        status = stand_alone(node, raft_recover);
+        if (status == 0 && enroll_refound(node->shard, NULL) != WALRUS_OK)
+            status = RAFT_IOERR;
+    }
     return status == 0 ? raft_start(&node->raft) : status;
 }
 

@@ -39,6 +39,7 @@ void shard_view(struct shard *shard, struct shard_view *view)
     pthread_mutex_lock(&shard->mutex);
     *view = shard->view;
     pthread_mutex_unlock(&shard->mutex);
+    view->change_index = shard->machine.applied_index;
     view->stale = outbox_is_stalled(shard->outbox);
     view->fetch_done_bytes = shard->fetch_done_bytes;
     view->fetch_total_bytes = shard->fetch_total_bytes;

@@ -27,6 +27,7 @@ struct shard_view {
     uint64_t last_index;
     uint64_t commit_index;
     uint64_t applied_index;
+    uint64_t change_index;   /* of the last applied entry that was not libraft's own */
     uint64_t applied_term;   /* of the last applied entry, */
     uint64_t applied_leader; /* and the node that proposed it */
     uint64_t snapshot_index;

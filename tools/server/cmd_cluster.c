@@ -78,10 +78,10 @@ static void print_status(const json_t *status)
     for (size_t i = 0; i < json_array_size(nodes); i++)
         print_node(json_array_get(nodes, i));
     if (json_array_size(topics) > 0)
-        out_printf(&std_out, "\n%15s %12s  %s\n", "SEALED SEGMENTS", "OPEN ENTRIES", "TOPIC");
+        out_printf(&std_out, "\n%15s  %12s  %s\n", "SEALED SEGMENTS", "OPEN ENTRIES", "TOPIC");
     for (size_t i = 0; i < json_array_size(topics); i++) {
         const json_t *topic = json_array_get(topics, i);
-        out_printf(&std_out, "%15lld %12lld  %s\n", number_of(topic, "sealed_segments"),
+        out_printf(&std_out, "%15lld  %12lld  %s\n", number_of(topic, "sealed_segments"),
                    number_of(topic, "open_entries"), text_of(topic, "topic"));
     }
 }

@@ -35,6 +35,8 @@ static const struct argp_option serve_options[] = {
      0},
     {"claim-timeout", KEY_PASSED + 13, "TIME", 0, "give back the entries that a silent node holds (default: 30s)", 0},
     {"raft-log-bytes", KEY_PASSED + 14, "SIZE", 0, "Raft log to keep in memory for slow peers (default: 24M)", 0},
+    {"recover", KEY_PASSED + 17, "CLUSTER", 0,
+     "leave this cluster, which has lost its majority for good, and found a new one with the data", 0},
     {NULL, 0, NULL, 0, "Security:", 3},
     {"cluster-key", KEY_PASSED + 15, "FILE", 0,
      "use TLS with this key, for peers and for a client port beyond loopback", 0},

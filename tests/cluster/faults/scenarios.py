@@ -175,6 +175,34 @@ class Members(unittest.TestCase):
             wait_until(lambda: client.ask("PUT t " + "x" * 60_000) and follower.poll() is not None, "head has a line")
             self.assertEqual(follower.stdout.read(), b"x" * 60_000 + b"\n")
 
+    def test_a_survivor_founds_a_new_cluster(self):
+        with Cluster(*FLAGS, "--raft-log-bytes", "4K") as cluster:
+            lost, stays, survivor = cluster.add(1, 2, 3)
+            lost.walrus("cluster", "transfer", 2)
+            client, payloads = Client(survivor), [f"m{i}" for i in range(200)]
+            self.assertEqual({client.ask(r) for r in ["REGISTER t"] + [f"PUT t {p}" for p in payloads]}, {"OK"})
+            old_id = survivor.status()["cluster"]
+            for node in (survivor, stays, lost):
+                node.kill()
+            survivor.start("--recover", old_id)
+            self.assertEqual(Client(survivor).send("PUT t last", "GET t"), ["OK", "OK m0"])
+            stays.join = survivor.address
+            self.assertIn("another cluster", stays.refusal())
+            cluster.nodes = [survivor]
+            fresh, = cluster.add(1)
+            survivor.stop()
+            survivor.start("--recover", old_id)
+            self.assertEqual(drain(Client(fresh), "t"), payloads[1:] + ["last"])
+            self.assertEqual(len(survivor.status()["nodes"]), 2)
+
+    def test_an_entry_larger_than_the_raft_log(self):
+        with Cluster(*FLAGS, "--raft-log-bytes", "512K") as cluster:
+            nodes = cluster.add(1, 2, 3)
+            payload = os.urandom(6 << 20).hex()
+            nodes[1].walrus("produce", "t", input=payload + "\n")
+            for node in nodes:
+                self.assertTrue((node.mount / "t").read_text() == payload + "\n")
+
     def test_the_entries_of_a_dead_node_come_back(self):
         with Cluster(*FLAGS, "--claim-timeout", "500ms") as cluster:
             one, _, dying = cluster.add(1, 2, 3)
