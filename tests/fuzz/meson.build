@@ -11,6 +11,7 @@ fuzzers = {
   'batch': [files('fuzz_batch.c'), []],
   'control': [files('fuzz_control.c', '../fault/corrupt_sample.c', '../fault/sample_standing.c'), []],
   'request': [files('fuzz_request.c'), []],
+  'manifest': [files('fuzz_manifest.c'), []],
   'mutation': [files('fuzz_mutation.c'), []],
   'text': [files('fuzz_text.c'), []],
 }

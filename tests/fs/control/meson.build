@@ -1,4 +1,5 @@
 mount_tests += {
+  'backup': [files('backup.sh'), 'asan'],
   'socket': [files('socket.sh'), 'asan'],
   'ways': [files('ways.sh'), 'asan'],
 }
