@@ -44,7 +44,8 @@ def command(walrus, name):
     doc, rest = body.split("\n\n", 1)
     out = ["## " + escape("walrus " + name), "", paragraph(doc), ""]
     options, _, after = rest.partition("Mandatory or optional arguments")
-    for block in re.split(r"\n(?= {2,8}-)", "\n" + options.split(" Global options:")[0]):
+    options = re.sub(r"^ \w[\w ]*:$", "", options.split(" Global options:")[0], flags=re.M)
+    for block in re.split(r"\n(?= {2,8}-)", "\n" + options):
         if not block.strip():
             continue
         words, _, meaning = block.strip().partition("  ")

@@ -6,7 +6,6 @@ service_sources += files(
   'figure_tables.c',
   'figures.c',
   'json.c',
-  'metrics.c',
   'mount_table.c',
   'offset_text.c',
   'prometheus.c',

@@ -37,6 +37,8 @@ const struct command *const commands[] = {
     &cmd_umount,
     &cmd_restart,
     &cmd_serve,
+    &cmd_cluster_up,
+    &cmd_cluster_down,
     &cmd_cluster_status,
     &cmd_cluster_remove,
     &cmd_cluster_transfer,

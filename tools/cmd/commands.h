@@ -35,6 +35,8 @@ extern const struct command cmd_metrics;
 extern const struct command cmd_mount;
 extern const struct command cmd_umount;
 extern const struct command cmd_restart;
+extern const struct command cmd_cluster_up;
+extern const struct command cmd_cluster_down;
 extern const struct command cmd_bench_writes;
 extern const struct command cmd_bench_reads;
 extern const struct command cmd_bench_batch;

@@ -20,6 +20,8 @@ NOTHING = {"mount", "umount", "help", "completion", "group config", "metrics", "
 # Only a mount can delete a topic so that it can be restored.
 MOUNTS = "WALRUSFS" in os.environ and os.access("/dev/fuse", os.W_OK)
 UNSEEN = set() if MOUNTS else {"topic restore", "deleted topic"}
+CLUSTERS = MOUNTS and "WALRUS_TEST_CLUSTER" in os.environ
+UNSEEN |= set() if CLUSTERS else {"cluster up", "cluster status", "local node", "cluster", "node", "cluster topic"}
 TYPES = {"string": str, "integer": int, "number": (int, float), "boolean": bool, "null": type(None)}
 
 
@@ -114,6 +116,15 @@ def run_undo(runner):
     runner.run("topic restore", "t", "-D", data)
 
 
+def run_cluster(runner):
+    try:
+        runner.run("cluster up", "cluster")
+        runner.run("produce", "t", "-D", "cluster/data1", stdin=b"entry\n")
+        runner.run("cluster status", "-D", "cluster/data1")
+    finally:
+        runner.run("cluster down", "cluster")
+
+
 def run_all(runner):
     run = runner.run
     run("version")
@@ -122,6 +133,8 @@ def run_all(runner):
     run("topic purge", "--all")
     if MOUNTS:
         run_undo(runner)
+    if CLUSTERS:
+        run_cluster(runner)
     run("produce", "t", stdin=b"one\ntwo\n\xff\xfe\nfour\n")
     run("produce", "--sync", "bad", stdin=b"first\nspoil me\nlast\n")
     run("batch", stdin=b"t\tfive\nu\tsix\n")
@@ -144,6 +157,7 @@ def run_all(runner):
     run("cursor rm", "--damaged")
     run("trim", "t", "1")
     run("stat")
+    run("backup", "copy")
     run("stat", "--watch=50ms", "-n", "2")
     run("dump", "--payload")
     run("group rm", "g")
@@ -194,7 +208,7 @@ def compare(page, runner):
                 seen.setdefault(name, set()).update(thing)
     for name, fields in objects.items():
         missing = [key for key in fields if key not in seen.get(name, set())]
-        if name in ("error", "cursor", "consumer", "mount side", "imported", "left out"):  # within others, whose types were compared; wants a mount
+        if name in ("error", "cursor", "consumer", "node", "cluster topic", "mount side", "imported", "left out"):  # within others, whose types were compared; wants a mount
             continue
         if missing and name not in UNSEEN:
             found.append(f"no '{name}' was seen with {missing}")

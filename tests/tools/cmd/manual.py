@@ -67,6 +67,10 @@ def run_examples(page, programs, folder):
     if "mnt" in " ".join(lines) and not ("walrusfs" in programs and os.access("/dev/fuse", os.W_OK)):
         print(f"note: {page.name}: no mount here, so its examples were not run", file=sys.stderr)
         return []
+    clustered = "cluster up" in " ".join(lines)
+    if clustered and "WALRUS_TEST_CLUSTER" not in os.environ:
+        print(f"note: {page.name}: built without clusters, so its examples were not run", file=sys.stderr)
+        return []
     bin_dir = pathlib.Path(folder, "bin")
     bin_dir.mkdir()
     for name, program in programs.items():
@@ -78,6 +82,8 @@ def run_examples(page, programs, folder):
         run = subprocess.run(["bash", "-c", "trap 'echo failed at line $shown >&2' ERR\n" + script], cwd=folder, env=environment,
                              capture_output=True, text=True, timeout=60)
     finally:
+        if clustered:
+            subprocess.run([programs["walrus"], "cluster", "down", "demo"], cwd=folder, capture_output=True)
         subprocess.run(["fusermount3", "-u", "-z", "-q", os.path.join(folder, "mnt")], stderr=subprocess.DEVNULL)
         for lock in pathlib.Path(folder).glob("*/lock"):  # an unmount returns while the daemon still writes its last files
             subprocess.run(["flock", "--wait", "60", lock, "true"], check=True)

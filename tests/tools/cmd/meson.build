@@ -6,18 +6,30 @@ tool_tests += {
   'completion': [files('completion.sh'), 'long'],
 }
 
-test('tools json pages', python, args: [files('json_pages.py'), walrus_tool, files('../../../docs/json.md'), '--self'], env: tool_environment,
-  suite: 'long', timeout: 120)
-
 test('tools monitoring', python, args: [files('monitoring.py', '../../../docs/grafana/walrus.json', '../../../docs/monitoring.md')], env: tool_environment,
   depends: walrus_tool, suite: 'tools', timeout: 120)
 
 manual_environment = environment()
 manual_environment.set('WALRUS', walrus_tool.full_path())
+mounting_programs = [walrus_tool]
 manual_depends = [walrus_tool, manual_pages]
 if get_option('mount')
   manual_environment.set('WALRUSFS', walrusfs.full_path())
   manual_depends += walrusfs
+  mounting_programs += walrusfs
+  if have_cluster
+    manual_environment.set('WALRUS_TEST_CLUSTER', '1')
+  endif
 endif
 test('tools manual', python, args: [files('manual.py'), meson.project_source_root() / 'docs' / 'man', manual_pages],
   env: manual_environment, depends: manual_depends, suite: 'long', timeout: 120)
+
+test('tools json pages', python, args: [files('json_pages.py'), walrus_tool, files('../../../docs/json.md'), '--self'], env: manual_environment,
+  depends: mounting_programs, suite: 'long', timeout: 120)
+
+if get_option('mount')
+  foreach name, suite : {'restore': 'tools', 'statistics': 'tools'} + (have_cluster ? {'cluster_up': 'long'} : {})
+    test('tools ' + name.replace('_', ' '), bash, args: files(name + '.sh'), env: manual_environment, depends: mounting_programs,
+      suite: suite, timeout: 300)
+  endforeach
+endif

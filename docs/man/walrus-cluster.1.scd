@@ -1,0 +1,36 @@
+walrus-cluster(1)
+
+# NAME
+
+walrus-cluster - start, inspect and change a cluster
+
+# SYNOPSIS
+
+@usages@
+# DESCRIPTION
+
+A cluster keeps the same topics on several nodes, and accepts writes while a majority of them is running. Each node is
+one *walrus-serve*(1). *status*, *remove* and *transfer* ask the node that runs in the data directory (*-D*).
+
+See *walrus*(1) for global options, exit codes and environment variables.
+
+@command cluster up@
+@command cluster down@
+@command cluster status@
+@command cluster remove@
+@command cluster transfer@
+@command cluster key@
+# EXAMPLES
+
+```
+$ walrus cluster up demo
+$ echo hello >>demo/mnt1/orders
+$ cat demo/mnt2/orders
+$ walrus cluster transfer -D demo/data1 2
+$ walrus cluster status -D demo/data3
+$ walrus cluster down demo
+```
+
+# SEE ALSO
+
+*walrus*(1), *walrus-serve*(1), *walrus-backup*(1)

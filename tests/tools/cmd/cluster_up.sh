@@ -1,0 +1,60 @@
+#!/bin/bash
+# walrus cluster up and down: start, restart a node, resume, replace a node, and fail to start.
+# shellcheck source=tests/fs/lib.sh
+. "$(dirname "$0")/../../fs/lib.sh"
+: "${WALRUS:=walrus}"
+setup
+cd "$WORK" || exit 99
+dir="it's a,cluster"
+trap '{ "$WALRUS" cluster down "$dir"; "$WALRUS" cluster down other; } >/dev/null 2>&1; cleanup' EXIT
+
+up() { "$WALRUS" cluster up "$@" "$dir" -- --election-timeout=500ms; }
+pids() { up --json | jq .pid | xargs; }
+mounts() { grep -cF "$WORK/" /proc/self/mounts; }
+code_of() { "$WALRUS" "$@" >/dev/null 2>said; echo $?; }
+
+expect "down without a cluster" 66 "$(code_of cluster down "$WORK")"
+expect "an invalid option" 64 "$(code_of cluster up "$dir" -- --election-timeout=soon)"
+grep -q soon said || fail "the node's message is not shown: $(cat said)"
+
+# The command substitution returns only if no node keeps the pipe open. The printed examples work as they stand.
+shown=$(up) || fail "up"
+expect "mounts" 3 "$(mounts)"
+expect "examples" hello "$(bash -c "$(grep -E '^  (echo|cat) ' <<<"$shown")")"
+ports=$(cat "$dir/ports")
+read -r first second third < <(pids)
+expect "a second up starts nothing" "$first $second $third" "$(pids)"
+
+kill -9 "$second"
+flock "$dir/data2/lock" true
+read -r same_first new_second same_third < <(pids)
+expect "the other nodes stay" "$first $third" "$same_first $same_third"
+echo again >>"$dir/mnt2/orders"
+
+kill -9 "$new_second"
+"$WALRUS" cluster down "$dir" >/dev/null || fail "down"
+expect "mounts after down, a dead one included" 0 "$(mounts)"
+for node in 1 2 3; do
+    flock -n "$dir/data$node/lock" true || fail "node $node still runs"
+done
+expect "a second down" 0 "$(code_of cluster down "$dir")"
+
+up >/dev/null || fail "resume"
+expect "ports" "$ports" "$(cat "$dir/ports")"
+expect "entries after resuming" "hello again" "$(xargs <"$dir/mnt3/orders")"
+
+# A former founder without its data must not found a second cluster. The others stay up, so it can be replaced.
+"$WALRUS" umount "$dir/mnt1"
+rm -r "$dir/data1"
+expect "a node without its data" 69 "$(code_of cluster up "$dir")"
+grep -q "cluster remove 1" said || fail "no advice: $(cat said)"
+"$WALRUS" cluster remove -D "$dir/data2" 1 >/dev/null || fail "remove"
+up >/dev/null || fail "up after the removal"
+expect "entries on the replaced node" "hello again" "$(xargs <"$dir/mnt1/orders")"
+
+# A new cluster that cannot start leaves nothing running.
+mkdir other && cp "$dir/ports" other/
+expect "ports in use" 69 "$(code_of cluster up other)"
+grep -q "in use" said || fail "the cause is not shown: $(cat said)"
+expect "after a failed start" "stopped 0" "$("$WALRUS" cluster down other | cut -d' ' -f1,2)"
+finish

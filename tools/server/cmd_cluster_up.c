@@ -1,0 +1,330 @@
+/* walrus cluster up and down - three nodes with three mounts on this machine, for trying out and testing. */
+#include <errno.h>
+#include <fcntl.h>
+#include <spawn.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <sys/statvfs.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "service/cluster/cluster_config.h"
+#include "service/text/mount_table.h"
+#include "service/text/text.h"
+#include "tools/cli/child.h"
+#include "tools/cli/output.h"
+#include "tools/server/local_nodes.h"
+
+#define LOOK_MS 50
+#define TIMEOUT_DEFAULT_NS (UINT64_C(120) * 1000000000u)
+#define SHOWN_LOG_BYTES 2048
+#define OWN_ARGUMENTS 12
+
+enum { KEY_TIMEOUT = CLI_KEY_PRIVATE };
+
+struct up {
+    struct cli *cli;
+    uint64_t timeout_ns;
+    struct local_nodes local;
+    pid_t started[LOCAL_NODES]; /* children of this command that have not exited */
+    off_t log_start[LOCAL_NODES];
+};
+
+static error_t parse(int key, char *argument, struct argp_state *state)
+{
+    struct up *up = state->input;
+    const struct cli *cli = up->cli;
+    if (key == KEY_TIMEOUT && !cli_parse_duration_ns(argument, &up->timeout_ns)) {
+        argp_error(state, "invalid value '%s' for --timeout: expected a duration such as 30s or 5m", argument);
+    }
+    if (key == ARGP_KEY_END && cli->argument_count > 1 && cli->quoted_from > 1) {
+        argp_error(state, "unexpected argument '%s'; options for `walrus serve` go after --", cli->arguments[1]);
+    }
+    return key == KEY_TIMEOUT || key == ARGP_KEY_END ? 0 : ARGP_ERR_UNKNOWN;
+}
+
+/* ---- starting ---- */
+
+/*
+ * In a new cluster node 1 is the founder and the others join it. Later each node names both others, so that a node
+ * whose data was deleted never founds a second cluster.
+ */
+static int start_node(struct up *up, unsigned index, bool is_new)
+{
+    const struct local_node *node = &up->local.nodes[index];
+    unsigned extra = up->cli->argument_count - 1;
+    char words[5][48];
+    char **argv = calloc(OWN_ARGUMENTS + extra + 1, sizeof *argv);
+    if (argv == NULL) {
+        return cli_error(up->cli, CLI_UNAVAILABLE, "out of memory");
+    }
+    (void)snprintf(words[0], sizeof words[0], "--node-id=%u", node->id);
+    (void)snprintf(words[1], sizeof words[1], "--raft-port=%u", node->raft_port);
+    (void)snprintf(words[2], sizeof words[2], "--client-port=%u", node->client_port);
+    (void)snprintf(words[3], sizeof words[3], "--join=127.0.0.1:%u", up->local.nodes[index == 0 ? 1 : 0].raft_port);
+    (void)snprintf(words[4], sizeof words[4], "--initial-peer=127.0.0.1:%u",
+                   up->local.nodes[index == 2 ? 1 : 2].raft_port);
+    const char *own[] = {"walrus", "serve",  "-D",     node->data_dir, "--mount", node->mount,
+                         words[0], words[1], words[2], words[3],       words[4]};
+    _Static_assert(sizeof own / sizeof own[0] <= OWN_ARGUMENTS, "room for all");
+    size_t count = sizeof own / sizeof own[0];
+    if (is_new) {
+        count -= index == 0 ? 2 : 1;
+    }
+    memcpy(argv, own, count * sizeof *argv);
+    memcpy(argv + count, up->cli->arguments + 1, extra * sizeof *argv);
+
+    struct stat log;
+    up->log_start[index] = stat(node->log_file, &log) == 0 ? log.st_size : 0;
+    pid_t child = local_node_start(node, argv);
+    int status = child > 0 ? CLI_OK
+                           : cli_error(up->cli, CLI_IO, "cannot start node %u with its messages in '%s': %s", node->id,
+                                       node->log_file, strerror(errno));
+    up->started[index] = child > 0 ? child : 0;
+    free(argv);
+    return status;
+}
+
+static void show_messages(const struct up *up, unsigned index)
+{
+    char text[SHOWN_LOG_BYTES];
+    int fd = open(up->local.nodes[index].log_file, O_RDONLY | O_CLOEXEC);
+    if (fd < 0) {
+        return;
+    }
+    off_t from = lseek(fd, 0, SEEK_END) - (off_t)sizeof text;
+    ssize_t length = pread(fd, text, sizeof text, from > up->log_start[index] ? from : up->log_start[index]);
+    (void)fwrite(text, 1, length > 0 ? (size_t)length : 0, stderr);
+    close(fd);
+}
+
+static int check_children(struct up *up)
+{
+    for (unsigned i = 0; i < LOCAL_NODES; i++) {
+        char end[CHILD_END_MAX];
+        int wait_status;
+        if (up->started[i] == 0 || waitpid(up->started[i], &wait_status, WNOHANG) <= 0) {
+            continue;
+        }
+        up->started[i] = 0;
+        cli_note(up->cli, "node %u %s; its last messages in '%s' are:", i + 1, child_end_text(wait_status, end),
+                 up->local.nodes[i].log_file);
+        show_messages(up, i);
+        return WIFEXITED(wait_status) && WEXITSTATUS(wait_status) == CLI_USAGE ? CLI_USAGE : CLI_UNAVAILABLE;
+    }
+    return CLI_OK;
+}
+
+/* ---- waiting ---- */
+
+static bool sees_whole_cluster(const json_t *status)
+{
+    const json_t *nodes = json_object_get(status, "nodes");
+    unsigned ready = 0;
+    for (size_t i = 0; i < json_array_size(nodes); i++) {
+        const json_t *node = json_array_get(nodes, i);
+        ready += json_integer_value(json_object_get(node, "id")) <= LOCAL_NODES &&
+                 json_is_true(json_object_get(node, "voter")) && json_is_false(json_object_get(node, "stale"));
+    }
+    return json_is_integer(json_object_get(status, "leader")) && ready == LOCAL_NODES;
+}
+
+static bool is_ready(const struct local_node *node)
+{
+    struct walrus_options options;
+    struct walrus_error error;
+    struct service *service = NULL;
+    struct service_reply reply = {0};
+    struct mount_entry mount;
+    struct statvfs space;
+    json_t *status = NULL;
+    walrus_options_defaults(&options);
+    options.data_dir = node->data_dir;
+    if (service_open_served(&options, &service, &error) == WALRUS_OK &&
+        service_request(service, CLUSTER_STATUS_REQUEST, NULL, &reply, &error) == WALRUS_OK) {
+        status = json_loadb(reply.data, reply.length, 0, NULL);
+    }
+    bool ready = sees_whole_cluster(status) && mount_table_find(node->mount, &mount) && mount.is_walrus &&
+                 statvfs(node->mount, &space) == 0; /* fails on the dead mount of a killed node */
+    json_decref(status);
+    free(reply.data);
+    (void)service_close(service, NULL);
+    return ready;
+}
+
+static int wait_until_ready(struct up *up)
+{
+    uint64_t deadline_ns = cli_clock_ns() + up->timeout_ns;
+    for (unsigned ready = 0; ready < LOCAL_NODES;) {
+        int status = check_children(up);
+        if (status != CLI_OK) {
+            return status;
+        }
+        if (is_ready(&up->local.nodes[ready])) {
+            ready++;
+        } else if (cli_clock_ns() < deadline_ns) {
+            usleep(LOOK_MS * 1000);
+        } else {
+            return cli_error(up->cli, CLI_TIMEOUT,
+                             "the cluster is not ready yet, and its nodes keep running; see the node*.log files in "
+                             "'%s', run this command again, or stop them with `walrus cluster down`",
+                             up->local.directory);
+        }
+    }
+    return CLI_OK;
+}
+
+/* ---- reporting ---- */
+
+static void print_json(const struct local_node *node)
+{
+    out_json(&std_out,
+             json_pack("{s:i, s:i, s:o, s:o, s:i, s:i}", "node", (int)node->id, "pid", (int)local_node_process(node),
+                       "data_dir", json_name(node->data_dir), "mount", json_name(node->mount), "client_port",
+                       (int)node->client_port, "raft_port", (int)node->raft_port));
+}
+
+/* The examples are meant to be pasted into a shell. */
+static void add_shell_word(struct text *text, const char *word, size_t length)
+{
+    bool plain = strspn(word, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-+./") >= length;
+    text_printf(text, "%s%s", word[0] == '-' ? "./" : "", plain ? "" : "'");
+    for (size_t i = 0; i < length; i++) {
+        text_append(text, word[i] == '\'' ? "'\\''" : word + i, word[i] == '\'' ? 4 : 1);
+    }
+    text_append(text, plain ? "" : "'", plain ? 1 : 2);
+}
+
+static void print_for_people(const struct up *up)
+{
+    const char *typed = up->cli->arguments[0];
+    size_t length = strlen(typed);
+    struct text word = {0};
+    while (length > 1 && typed[length - 1] == '/') {
+        length--;
+    }
+    add_shell_word(&word, typed, length);
+    const char *directory = word.failed ? "DIR" : word.bytes;
+    out_printf(&std_out, "The cluster is running.\n\n%-5s %-8s %-16s %s\n", "NODE", "PID", "CLIENTS", "MOUNT");
+    for (const struct local_node *node = up->local.nodes; node < up->local.nodes + LOCAL_NODES; node++) {
+        out_printf(&std_out, "%-5u %-8d 127.0.0.1:%-6u %s/mnt%u\n", node->id, (int)local_node_process(node),
+                   node->client_port, directory, node->id);
+    }
+    out_printf(&std_out,
+               "\nTry:\n  echo hello >>%s/mnt1/orders\n  cat %s/mnt2/orders\n  walrus cluster status -D %s/data3\n  "
+               "walrus cluster down %s\n",
+               directory, directory, directory, directory);
+    text_free(&word);
+}
+
+static int run_up(struct cli *cli, int argc, char **argv)
+{
+    static struct up up = {.timeout_ns = TIMEOUT_DEFAULT_NS};
+    const struct local_node *nodes = up.local.nodes;
+    up.cli = cli;
+    cli_parse(cli, argc, argv, &up);
+    int status = local_nodes_open(&up.local, cli, cli->arguments[0], true);
+    bool is_open = status == CLI_OK;
+    bool is_new = is_open && !local_node_has_data(&nodes[1]) && !local_node_has_data(&nodes[2]);
+    for (unsigned i = 0; status == CLI_OK && i < LOCAL_NODES; i++) {
+        status = local_node_process(&nodes[i]) == 0 ? start_node(&up, i, is_new) : CLI_OK;
+    }
+    if (status == CLI_OK) {
+        status = wait_until_ready(&up);
+    }
+    if (status != CLI_OK && status != CLI_TIMEOUT && is_new) {
+        (void)local_nodes_stop(&up.local, up.started);
+    } else if (status != CLI_OK && status != CLI_TIMEOUT && is_open) {
+        cli_note(
+            cli,
+            "the other nodes were not stopped; fix the cause and run this command again, or run `walrus cluster down`");
+    }
+    for (unsigned i = 0; status == CLI_OK && cli->json && i < LOCAL_NODES; i++) {
+        print_json(&nodes[i]);
+    }
+    if (status == CLI_OK && !cli->json) {
+        print_for_people(&up);
+    }
+    local_nodes_close(&up.local);
+    return status;
+}
+
+static const struct argp_option up_options[] = {
+    {"timeout", KEY_TIMEOUT, "TIME", 0, "exit with code 124 if the cluster is not ready after TIME (default: 2m)", 0},
+    {0},
+};
+
+const struct command cmd_cluster_up = {
+    .name = "cluster up",
+    .summary = "start a cluster of three nodes on this machine",
+    .parse = parse,
+    .arguments = "DIR [-- SERVE_OPTION...]",
+    .arguments_min = 1,
+    .arguments_max = COMMAND_ARGUMENTS_ANY,
+    .doc = "Starts three nodes in the background and waits until they form a cluster. Node N keeps its data in "
+           "DIR/dataN, is mounted on DIR/mntN, and writes its messages to DIR/nodeN.log. Run the command again to "
+           "resume the cluster, or to start only the nodes that are down.\v"
+           "The nodes use free ports on 127.0.0.1, which are saved in DIR/ports. Every local user can connect to them. "
+           "Options after -- go to `walrus serve` for each node that is started; they are not saved. One machine gives "
+           "no protection against losing that machine, so use this for trying out and testing.\n"
+           "--json prints one object per node: node, pid, data_dir, mount, client_port, raft_port.",
+    .options = up_options,
+    .run = run_up,
+};
+
+/* ---- stopping ---- */
+
+/* A node that was killed leaves a dead mount. */
+static int detach_mount(const struct cli *cli, const struct local_node *node)
+{
+    struct mount_entry mount;
+    if (!mount_table_find(node->mount, &mount) || !mount.is_walrus || strcmp(mount.source, node->data_dir) != 0) {
+        return CLI_OK;
+    }
+    const char *argv[] = {"fusermount3", "-uz", "--", node->mount, NULL};
+    pid_t child;
+    int failed = posix_spawnp(&child, argv[0], NULL, NULL, (char *const *)argv, environ);
+    if (failed != 0) {
+        return cli_error(cli, CLI_UNAVAILABLE, "cannot run fusermount3 to unmount '%s': %s", node->mount,
+                         strerror(failed));
+    }
+    return child_succeeded(child_wait(child)) ? CLI_OK : CLI_UNAVAILABLE;
+}
+
+static int run_down(struct cli *cli, int argc, char **argv)
+{
+    static struct local_nodes local;
+    pid_t processes[LOCAL_NODES];
+    unsigned running = 0;
+    cli_parse(cli, argc, argv, NULL);
+    int status = local_nodes_open(&local, cli, cli->arguments[0], false);
+    for (unsigned i = 0; status == CLI_OK && i < LOCAL_NODES; i++) {
+        processes[i] = local_node_process(&local.nodes[i]);
+        running += processes[i] > 0;
+    }
+    if (status == CLI_OK) {
+        status = local_nodes_stop(&local, processes);
+    }
+    for (unsigned i = 0; status == CLI_OK && i < LOCAL_NODES; i++) {
+        status = detach_mount(cli, &local.nodes[i]);
+    }
+    if (status == CLI_OK && !cli->json) {
+        out_printf(&std_out, "stopped %u of %d nodes%s; the data stays in %s\n", running, LOCAL_NODES,
+                   running < LOCAL_NODES ? " (the rest were not running)" : "", cli->arguments[0]);
+    }
+    local_nodes_close(&local);
+    return status;
+}
+
+const struct command cmd_cluster_down = {
+    .name = "cluster down",
+    .summary = "stop the nodes that `cluster up` started",
+    .arguments = "DIR",
+    .arguments_min = 1,
+    .arguments_max = 1,
+    .doc = "Stops and unmounts the nodes in DIR, and waits until they have exited. Their data stays, so `walrus "
+           "cluster up DIR` resumes the cluster.",
+    .run = run_down,
+};
