@@ -110,7 +110,7 @@ size_t catalog_record_encode(const struct catalog_record *record, uint64_t log_i
         p = put_u64(p, FIELD_GAP_NEXT_SEQUENCE, record->gap.next_sequence);
         p = put_u64(p, FIELD_GAP_NEXT_OFFSET, record->gap.next_offset);
     }
-    if (record->type == CATALOG_UNDO_CHANGED) {
+    if (record->has_undo) {
         p = put_u64(p, FIELD_UNDO_MS, record->undo_ms);
         p = put_u64(p, FIELD_UNDO_BYTES, record->undo_bytes);
     }
@@ -188,6 +188,7 @@ static void take(struct catalog_record *record, uint16_t tag, const uint8_t *val
         record->max_deliveries = size == 4 ? load_le32(value) : record->max_deliveries;
         break;
     case FIELD_UNDO_MS:
+        record->has_undo = record->has_undo || size == 8;
         record->undo_ms = size == 8 ? load_le64(value) : record->undo_ms;
         break;
     case FIELD_UNDO_BYTES:

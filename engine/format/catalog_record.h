@@ -31,7 +31,6 @@ enum catalog_record_type {
     CATALOG_NAMES_WRITTEN = 14,   /* node_id: what has an id up to this one, and is not on record, is gone, durably */
     CATALOG_TOPIC_TRIMMED = 16,   /* a slot of the cursor file says where the topic begins */
     CATALOG_ENTRIES_GONE = 17,    /* of a topic: `gap` */
-    CATALOG_UNDO_CHANGED = 18,    /* the log's undo settings */
     CATALOG_TOPIC_UNLINKED = 19,  /* it has no name but can be restored; mode, uid and gid are for its namespaces */
     CATALOG_TOPIC_RESTORED = 20,  /* under `name` */
 };
@@ -63,6 +62,7 @@ struct catalog_record {
     uint32_t max_deliveries; /* groups; 0: no limit */
     uint8_t has_stood; /* groups: 1: on a topic that it may stand on no more, so that it is not a new one */
     uint8_t held;      /* unlinked: 1 if the topic never expires */
+    bool has_undo;     /* log changed: false leaves the undo settings as they are */
     uint64_t undo_ms;
     uint64_t undo_bytes;
     struct entry_gap gap;

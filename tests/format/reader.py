@@ -24,7 +24,7 @@ FRAME_HEADER, FRAME_MAX, RANGE_HEADER, BLOT = 32, 1 << 17, 16, b"\xff" * 32
 TOPIC_CREATED, TOPIC_DELETED, TOPIC_TRIMMED, GROUP_CREATED, GROUP_DELETED, GROUP_CHANGED = 1, 2, 16, 9, 10, 11
 ENTRIES_GONE, GONE_FIELDS = 17, (12, 13, 14, 15)
 LOG_CHANGED = 12
-UNDO_CHANGED, TOPIC_UNLINKED, TOPIC_RESTORED, UNDO_FIELDS = 18, 19, 20, (19, 20)
+TOPIC_UNLINKED, TOPIC_RESTORED, UNDO_FIELDS = 19, 20, (19, 20)
 SEGMENT_MADE, SEGMENT_REMOVED, CURSORS_MADE, JOURNAL_MADE, NAMES_WRITTEN = 6, 7, 8, 13, 14
 FIELD_NAME, FIELD_RETENTION, FIELD_RETENTION_LIMIT, FIELD_CONSISTENCY, FIELD_INTERVAL = 1, 8, 9, 10, 11
 DEFAULT_GROUP, GROUP_HEAD = 0, 2**64 - 1
@@ -728,8 +728,6 @@ class Log:
         elif kind == TOPIC_RESTORED and node in self.topics:
             self.unlinked.discard(node)
             self.topics[node].name = fields[FIELD_NAME].decode(errors="surrogateescape")
-        elif kind == UNDO_CHANGED:
-            self.undo = [struct.unpack("<Q", fields[field])[0] for field in UNDO_FIELDS]
         elif kind == SEGMENT_MADE:
             self.made.add(node)
         elif kind == SEGMENT_REMOVED:
@@ -750,6 +748,8 @@ class Log:
         elif kind == GROUP_DELETED:
             self.groups.pop(node, None)
         elif kind == LOG_CHANGED:
+            if UNDO_FIELDS[0] in fields:
+                self.undo = [struct.unpack("<Q", fields[field])[0] for field in UNDO_FIELDS]
             limit = struct.unpack("<Q", fields.get(FIELD_RETENTION_LIMIT, bytes(8)))[0]
             kind_of = fields.get(FIELD_RETENTION, b"\0")[0]
             unit = next(unit for unit, ms in AGES_MS.items() if ms == 1 or limit and limit % ms == 0)

@@ -61,7 +61,6 @@ static const char *record_kind_name(enum catalog_record_type type)
         [CATALOG_LOG_CHANGED] = "log changed",
         [CATALOG_TOPIC_TRIMMED] = "topic trimmed",
         [CATALOG_ENTRIES_GONE] = "entries gone",
-        [CATALOG_UNDO_CHANGED] = "undo changed",
         [CATALOG_TOPIC_UNLINKED] = "topic unlinked",
         [CATALOG_TOPIC_RESTORED] = "topic restored",
     };
@@ -96,8 +95,8 @@ static void show_record(struct inspection *inspection, const struct catalog_reco
                         has_dead_letter ? ", dead-letter topic " : "", has_dead_letter ? record->name : "");
         if (group)
             group_release(group);
-    } else if (record->type == CATALOG_UNDO_CHANGED) {
-        inspection_note(&item, "%s: %" PRIu64 " ms, %" PRIu64 " bytes", kind, record->undo_ms, record->undo_bytes);
+    } else if (record->has_undo) {
+        inspection_note(&item, "%s: undo %" PRIu64 " ms, %" PRIu64 " bytes", kind, record->undo_ms, record->undo_bytes);
     } else {
         item.topic_id = record->node_id;
         item.topic_name = record->name[0] ? record->name : NULL;

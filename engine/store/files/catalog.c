@@ -123,7 +123,6 @@ static uint64_t room_left_by(enum catalog_record_type type)
         return 0;
     case CATALOG_CHANGED:
     case CATALOG_LOG_CHANGED:
-    case CATALOG_UNDO_CHANGED:
     case CATALOG_TOPIC_RESTORED:
     case CATALOG_GROUP_CHANGED:
         return ROOM_FOR_FREEING;

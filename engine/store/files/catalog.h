@@ -69,8 +69,8 @@ uint64_t catalog_changed_before(const uint8_t *bytes, uint64_t size, const struc
 static inline bool catalog_record_changes(const struct catalog_record *record)
 {
     return record->type == CATALOG_CHANGED || record->type == CATALOG_GROUP_CHANGED ||
-           record->type == CATALOG_LOG_CHANGED || record->type == CATALOG_UNDO_CHANGED ||
-           record->type == CATALOG_TOPIC_UNLINKED || record->type == CATALOG_TOPIC_RESTORED;
+           record->type == CATALOG_LOG_CHANGED || record->type == CATALOG_TOPIC_UNLINKED ||
+           record->type == CATALOG_TOPIC_RESTORED;
 }
 
 /* Makes the catalogue of a new log under its final name, durably. */

@@ -185,10 +185,8 @@ enum walrus_code recovery_take_record(const struct catalog_record *record, void 
         return WALRUS_OK;
     case CATALOG_LOG_CHANGED:
         recovery->stored_retention = (struct walrus_retention){record->retention_mode, record->retention_limit};
-        recovery->dead_records++;
-        return WALRUS_OK;
-    case CATALOG_UNDO_CHANGED:
-        log_take_undo(recovery->log, &(struct walrus_undo_settings){record->undo_ms, record->undo_bytes});
+        if (record->has_undo)
+            log_take_undo(recovery->log, &(struct walrus_undo_settings){record->undo_ms, record->undo_bytes});
         recovery->dead_records++;
         return WALRUS_OK;
     case CATALOG_GROUP_CREATED:
@@ -447,11 +445,10 @@ static enum walrus_code emit_names(struct catalog *into, void *context, struct w
         of_log.retention_mode = WALRUS_RETAIN_ALL;
         (void)topic_table_each(&recovery->log->names, keep_all, NULL, error);
     }
-    if (code == WALRUS_OK && of_log.retention_mode != WALRUS_RETAIN_INHERIT)
+    if (recovery->log->undo.configured)
+        log_record_undo(&of_log, recovery->log->undo.time_ms, recovery->log->undo.bytes_max);
+    if (code == WALRUS_OK && (of_log.retention_mode != WALRUS_RETAIN_INHERIT || of_log.has_undo))
         code = catalog_append(into, &of_log, &ticket, error);
-    struct catalog_record of_undo = log_undo_record(recovery->log->undo.time_ms, recovery->log->undo.bytes_max);
-    if (code == WALRUS_OK && recovery->log->undo.configured)
-        code = catalog_append(into, &of_undo, &ticket, error);
     if (code == WALRUS_OK)
         code = topic_table_emit(&recovery->log->names, into, highest_id, error);
     if (code == WALRUS_OK)

@@ -87,10 +87,11 @@ enum walrus_code log_configure(struct walrus_log *log, const struct walrus_sync_
     return code;
 }
 
-struct catalog_record log_undo_record(uint64_t time_ms, uint64_t bytes)
+void log_record_undo(struct catalog_record *record, uint64_t time_ms, uint64_t bytes)
 {
-    return (struct catalog_record){
-        .type = CATALOG_UNDO_CHANGED, .time_ns = clock_realtime_ns(), .undo_ms = time_ms, .undo_bytes = bytes};
+    record->has_undo = true;
+    record->undo_ms = time_ms;
+    record->undo_bytes = bytes;
 }
 
 void log_take_undo(struct walrus_log *log, const struct walrus_undo_settings *settings)
@@ -103,7 +104,8 @@ void log_take_undo(struct walrus_log *log, const struct walrus_undo_settings *se
 static enum walrus_code change_undo(struct walrus_log *log, const struct walrus_undo_settings *settings,
                                     struct walrus_error *error)
 {
-    struct catalog_record record = log_undo_record(settings->time_ms, settings->bytes);
+    struct catalog_record record = log_settings_record(&log->settings.retention);
+    log_record_undo(&record, settings->time_ms, settings->bytes);
     uint64_t ticket;
     enum walrus_code code = catalog_append(&log->catalog, &record, &ticket, error);
     if (code == WALRUS_OK)

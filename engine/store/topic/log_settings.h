@@ -21,6 +21,7 @@ enum walrus_code log_configure_undo(struct walrus_log *log, const struct walrus_
                                     struct walrus_error *error);
 /* Puts the settings in force without storing them. */
 void log_take_undo(struct walrus_log *log, const struct walrus_undo_settings *settings);
-struct catalog_record log_undo_record(uint64_t time_ms, uint64_t bytes);
+/* Adds undo settings to a record of log_settings_record(). */
+void log_record_undo(struct catalog_record *record, uint64_t time_ms, uint64_t bytes);
 
 #endif
