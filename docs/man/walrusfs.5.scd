@@ -2,11 +2,12 @@ walrusfs(5)
 
 # NAME
 
-walrusfs - configuration of the mount, and its files
+walrusfs - files and configuration of a mounted log
 
 # DESCRIPTION
 
-@markdown running.md@
+@markdown mount.md@
+@markdown configuration.md@
 # SEE ALSO
 
 *walrusfs*(8), *walrus*(1)

@@ -222,7 +222,7 @@ static int create_in(struct request *request, const struct node *parent, char na
     if (view_find(parent, request->name) != VIEW_NONE) {
         return EPERM;
     }
-    int status = name_join(parent, request->name, name);
+    int status = name_join_new(request->fs, parent, request->name, name);
     if (status == 0) {
         status = attributes_for_new(request, parent, false, &settings.attributes);
     }

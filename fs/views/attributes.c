@@ -1,6 +1,7 @@
 #include "fs/views/attributes.h"
 
 #include <errno.h>
+#include <stdio.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -27,6 +28,28 @@ int name_join(const struct node *parent, const char *name, char joined[WALRUS_NA
     }
     memcpy(joined + parent_length + slash_length, name, length + 1);
     return walrus_name_is_valid(joined) ? 0 : EINVAL;
+}
+
+static void note_bad_name(const struct fs *fs, const char *name, int status)
+{
+    char text[ERROR_TEXT_BYTES];
+    if (status == ENAMETOOLONG) {
+        snprintf(text, sizeof text, "name '%.60s' is too long (the limits are %u bytes per part and %u in all)", name,
+                 WALRUS_NAME_COMPONENT_MAX, WALRUS_NAME_MAX);
+    } else {
+        snprintf(text, sizeof text,
+                 "invalid name '%.60s' (it cannot start with '.' or '@', or have control characters)", name);
+    }
+    fs_note_error(fs, status, text);
+}
+
+int name_join_new(const struct fs *fs, const struct node *parent, const char *name, char joined[WALRUS_NAME_MAX + 1])
+{
+    int status = name_join(parent, name, joined);
+    if (status != 0) {
+        note_bad_name(fs, name, status);
+    }
+    return status;
 }
 
 static struct timespec timespec_of(uint64_t time_ns)
@@ -178,6 +201,9 @@ int attributes_find(struct fs *fs, const struct node *parent, const char *name, 
         status = find_group(fs, place, st);
     } else {
         status = name_join(parent, name, joined);
+        if (status == ENAMETOOLONG) {
+            note_bad_name(fs, name, status); /* the kernel looks a name up before it creates it, and stops here */
+        }
         status = status == 0 ? find_in_tree(fs, place, st) : status;
     }
     return status == EINVAL ? ENOENT : status;

@@ -17,6 +17,9 @@ struct request;
 /* The topic or namespace `name` in `parent`. 0, ENAMETOOLONG, or EINVAL for what the engine does not take as a name. */
 int name_join(const struct node *parent, const char *name, char joined[WALRUS_NAME_MAX + 1]);
 
+/* The same for a name that is to be created. A refusal is explained in .walrus/errors. */
+int name_join_new(const struct fs *fs, const struct node *parent, const char *name, char joined[WALRUS_NAME_MAX + 1]);
+
 /*
  * What `name` in the directory `parent` stands for now, and its attributes. `joined` receives the name that `place`
  * points to. 0 or an errno; ENOENT also for what cannot be a name.

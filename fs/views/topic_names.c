@@ -89,7 +89,7 @@ static int make_namespace(struct request *request, const struct node *parent, co
     char joined[WALRUS_NAME_MAX + 1];
     struct walrus_attributes attributes;
     struct walrus_error error;
-    int status = name_join(parent, name, joined);
+    int status = name_join_new(request->fs, parent, name, joined);
     if (status == 0) {
         status = attributes_for_new(request, parent, true, &attributes);
     }
@@ -105,7 +105,7 @@ static int make_topic(struct request *request, const struct node *parent, const 
     struct walrus_topic_settings settings = {0};
     struct service_topic *topic = NULL;
     struct walrus_error error;
-    int status = name_join(parent, name, joined);
+    int status = name_join_new(request->fs, parent, name, joined);
     if (status == 0) {
         status = attributes_for_new(request, parent, false, &settings.attributes);
     }

@@ -152,7 +152,7 @@ refused "Disk quota exceeded" sh -c 'printf "three\tx\nCOMMIT\n" | dd of=.batch 
 message=$("$WALRUS" -D "$DATA" topic create three 2>&1) && fail "a topic through the control socket"
 [[ $message == *"raise the limit"*topics_max* ]] || fail "the hint at the limit: $message"
 [ ! -e three ] || fail "made in spite of it"
-noted EDQUOT "as many as it may"
+noted EDQUOT "raise topics_max"
 echo y >>one/two || fail "an append at the limit"
 rm one/two
 touch three || fail "room again"

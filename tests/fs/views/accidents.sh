@@ -71,6 +71,11 @@ printf 'a\033[2J\302\233\tx\n' >"$WORK/text"
 refused "Invalid argument" dd if="$WORK/text" of=.batch status=none
 noted 'a\\x1[bB]\[2J\\x[cC]2\\x9[bB]'
 
+refused "File name too long" mkdir "$(printf 'n%.0s' {1..256})"
+noted "ENAMETOOLONG .*255 .*1023"
+refused "Invalid argument" touch .hidden
+noted "EINVAL .*invalid name '.hidden'"
+
 # scp is known to open with O_NONBLOCK out of habit. Other programs consume.
 seq 5 >>work
 cp "$(command -v dd)" "$WORK/scp"
@@ -98,11 +103,13 @@ if [ "$(id -u)" = 0 ]; then
 import os
 from concurrent.futures import ThreadPoolExecutor
 
+fds = [os.open('shared', os.O_WRONLY | os.O_CREAT | os.O_APPEND) for _ in range(2)]
+
 def change(set_value, get_value):
-    fd = os.open('shared', os.O_WRONLY | os.O_CREAT | os.O_APPEND)
-    for value in range(1, 300):
-        set_value(fd, value)
-        assert get_value(os.fstat(fd)) == value
+    fd = fds.pop()
+    for count in range(500):
+        set_value(fd, count % 512)
+        assert get_value(os.fstat(fd)) == count % 512
 
 with ThreadPoolExecutor() as pool:
     for job in (pool.submit(change, os.fchmod, lambda st: st.st_mode & 0o777),

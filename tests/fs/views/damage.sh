@@ -47,7 +47,7 @@ cd / && stop
 place=$("$WALRUS" -D "$DATA" dump --json | jq -r 'select(.kind == "catalog" and .note == "topic created") | .file_offset' | head -n1)
 printf '\377' | dd of="$DATA/catalog" bs=1 seek=$((place + 20)) conv=notrunc status=none
 start
-grep -q "catalogue: damaged at" "$WORK/stderr" || fail "the start says nothing: $(cat "$WORK/stderr")"
-grep -qE " EBADMSG uid=[0-9]+ recovery: catalogue: damaged at [0-9]+$" "$MNT/.walrus/errors" ||
+grep -q "catalog: damaged at" "$WORK/stderr" || fail "the start says nothing: $(cat "$WORK/stderr")"
+grep -qE " EBADMSG uid=[0-9]+ recovery: catalog: damaged at [0-9]+$" "$MNT/.walrus/errors" ||
     fail "found at the opening: $(cat "$MNT/.walrus/errors")"
 finish

@@ -172,7 +172,7 @@ echo framing=nul >.config/settings || fail "the same framing"
 cat .config/settings >.config/settings || fail "what it shows, it takes"
 echo sync=log >.config/settings
 expect "as the log" "yes" "$(figure sync_inherited settings)"
-expect "reasons" "configure 'settings': its framing is fixed, since it has entries" \
+expect "reasons" "configure 'settings': the framing cannot change once a topic has had entries; create a new topic" \
     "$(sed -n 's/^last_error ENOTEMPTY //p' .stat/settings)"
 
 # Those who wait for entries likewise.
