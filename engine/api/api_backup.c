@@ -56,9 +56,10 @@ static enum walrus_code describe(const char *directory, struct walrus_slice *man
     options.data_dir = directory;
     options.create = false;
     /* A replica frees nothing by itself. */
-    enum walrus_code code = walrus_open_replica(&options, &log, error);
+    struct walrus_error own;
+    enum walrus_code code = walrus_open_replica(&options, &log, &own);
     if (code != WALRUS_OK)
-        return code == WALRUS_E_NOT_FOUND ? WALRUS_OK : code;
+        return code == WALRUS_E_NOT_FOUND ? WALRUS_OK : error_pass(error, code, &own);
     code = walrus_point_create(log, &point, error);
     if (code == WALRUS_OK) {
         struct walrus_slice held = walrus_point_manifest(point);
@@ -88,6 +89,24 @@ static enum walrus_code check_earlier(const struct manifest *present, const stru
     return WALRUS_OK;
 }
 
+/* A copy that was put to use has entries of its own, however far the source has come since. */
+static enum walrus_code check_unused(struct io *io, const struct manifest *present, const char *directory,
+                                     struct walrus_error *error)
+{
+    struct manifest given;
+    uint8_t *bytes = NULL;
+    uint64_t size = 0;
+    int rc = rollback_read_file(io, ROLLBACK_DONE_NAME, &bytes, &size);
+    if (rc < 0)
+        return rc == -ENOENT ? WALRUS_OK : error_system(error, rc, "read %s", ROLLBACK_DONE_NAME);
+    enum walrus_code code = rollback_decode((struct walrus_slice){bytes, size}, &given, error);
+    if (code == WALRUS_OK)
+        code = check_earlier(present, &given, directory, error);
+    manifest_free(&given);
+    free(bytes);
+    return code;
+}
+
 static enum walrus_code replace(struct io *io, const struct walrus_copy *copy, const struct manifest *wanted,
                                 struct walrus_slice earlier, struct walrus_error *error)
 {
@@ -95,6 +114,8 @@ static enum walrus_code replace(struct io *io, const struct walrus_copy *copy, c
     enum walrus_code code = earlier.data ? rollback_decode(earlier, &present, error) : WALRUS_OK;
     if (code == WALRUS_OK && earlier.data)
         code = check_earlier(&present, wanted, copy->destination, error);
+    if (code == WALRUS_OK && earlier.data)
+        code = check_unused(io, &present, copy->destination, error);
     if (code == WALRUS_OK)
         code = log_lock(io, true, LOCK_WAIT_MS, error);
     /* Until the next decision, an open takes back whatever the transfer has written in place. */
@@ -102,10 +123,11 @@ static enum walrus_code replace(struct io *io, const struct walrus_copy *copy, c
         code = rollback_decide(io, earlier, error);
     if (code == WALRUS_OK) {
         code = transfer_point(io, copy, wanted, &present, true, error);
-        if (code == WALRUS_OK)
-            code = rollback_decide(io, copy->manifest, error);
-        enum walrus_code finished = rollback_finish(io, code == WALRUS_OK ? error : NULL);
-        code = code != WALRUS_OK ? code : finished;
+        if (code != WALRUS_OK)
+            (void)rollback_finish(io, NULL);
+        /* A decision that failed may be visible but not durable, so nothing may act on it now. */
+        else if ((code = rollback_decide(io, copy->manifest, error)) == WALRUS_OK)
+            code = rollback_finish(io, error);
     }
     manifest_free(&present);
     return code;

@@ -11,6 +11,7 @@ plain_tests = {}
 on_backends = {}
 on_memory = {}
 on_files = {}
+subdir('backup')
 subdir('base')
 subdir('check')
 subdir('consume')

@@ -183,7 +183,10 @@ static int restore_small_file(struct io *io, const struct manifest *manifest, co
 
 static enum walrus_code restore(struct io *io, const struct manifest *manifest, struct walrus_error *error)
 {
-    int rc = remove_unwanted(io, &(struct sweep){.manifest = manifest, .point_id = manifest->point_id});
+    /* The process that decided may have died before its decision was durable. */
+    int rc = io->ops->sync_directory(io);
+    if (rc == 0)
+        rc = remove_unwanted(io, &(struct sweep){.manifest = manifest, .point_id = manifest->point_id});
     for (size_t i = 0; rc == 0 && i < manifest->segment_count; i++) {
         enum walrus_code code = restore_segment(io, manifest, &manifest->segments[i], error);
         if (code != WALRUS_OK)
@@ -199,7 +202,7 @@ static enum walrus_code restore(struct io *io, const struct manifest *manifest, 
     if (rc == 0)
         rc = io->ops->sync_directory(io);
     if (rc == 0)
-        rc = io->ops->unlink(io, ROLLBACK_NAME);
+        rc = io->ops->rename(io, ROLLBACK_NAME, ROLLBACK_DONE_NAME);
     if (rc == 0)
         rc = io->ops->sync_directory(io);
     return rc < 0 ? error_system(error, rc, "restore the point") : WALRUS_OK;

@@ -2,7 +2,7 @@
  * rollback.h - gives the files of a closed log the state that a manifest describes.
  *
  * The manifest is first stored as the file `.rollback`. Renaming it into place is the one step that decides. Every
- * later step can be repeated, and the file is removed last. Any open that finds the file completes the work.
+ * later step can be repeated, and the file is renamed last. Any open that finds the file completes the work.
  */
 #ifndef WALRUS_STORE_ROLLBACK_H
 #define WALRUS_STORE_ROLLBACK_H
@@ -15,6 +15,7 @@
 /* These names start with a dot, so no instance key can be one of them. */
 #define ROLLBACK_NAME ".rollback"
 #define ROLLBACK_NEW_NAME ".rollback.new"
+#define ROLLBACK_DONE_NAME ".point" /* the manifest of the last completed rollback */
 #define INCOMING_PREFIX ".incoming-"
 #define INCOMING_NAME_BYTES 48U
 
