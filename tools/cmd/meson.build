@@ -19,4 +19,3 @@ tool_sources += files(
   'complete.c',
 )
 tool_sources += files(curses.found() ? 'cmd_top.c' : 'cmd_top_missing.c')
-tool_sources += files('../server/cmd_cluster_up.c', '../server/local_nodes.c')

@@ -70,10 +70,10 @@ static int run_backup(struct cli *cli, int argc, char **argv)
 const struct command cmd_backup = {
     .name = "backup",
     .summary = "copy a log at one consistent point, while it is in use",
-    .arguments = "DIRECTORY",
+    .arguments = "DIR",
     .arguments_min = 1,
     .arguments_max = 1,
-    .doc = "Copies the log to DIRECTORY, with whole batches, cursors and settings. The log may be mounted or belong to "
+    .doc = "Copies the log to DIR, with whole batches, cursors and settings. The log may be mounted or belong to "
            "a running cluster node. The copy is an ordinary log. A later backup to the same directory copies only what "
            "is new, and an interrupted one leaves the previous backup intact.\v"
            "--json: one object: destination, bytes, copied_bytes.",
