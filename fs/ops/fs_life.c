@@ -12,7 +12,7 @@
 
 void fs_prepare(struct fs *fs)
 {
-    notify_process_start(fs->options->mountpoint);
+    notify_process_start(fs->options->mountpoint, fs->options->sandbox);
 }
 
 int fs_init(struct fs *fs)

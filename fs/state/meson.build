@@ -12,6 +12,7 @@ fs_sources += files(
   'node_table.c',
   'nonblock_consumer.c',
   'notify_process.c',
+  'notify_sandbox.c',
   'open_file.c',
   'open_files.c',
   'replay.c',

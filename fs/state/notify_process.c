@@ -12,6 +12,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "fs/state/notify_sandbox.h"
+
 /* The child belongs to the process. It outlives the mount's state when a failed restart rebuilds that. */
 static struct {
     int fd;
@@ -19,13 +21,13 @@ static struct {
     int start_errno;
 } child = {.fd = -1, .start_errno = ESRCH};
 
-/* Follows no symbolic link below the mount point, because the daemon that answers has fewer rights than this process.
+/* Follows no symbolic link below the mount point, because the daemon that answers lacks CAP_FOWNER.
  */
 static int touch(const char *directory, uint64_t node_id)
 {
     const struct timespec only_mtime[2] = {{.tv_nsec = UTIME_OMIT}, {.tv_nsec = UTIME_NOW}};
     char name[24];
-    int fd = open(directory, O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+    int fd = open(directory, NOTIFY_OPEN_FLAGS);
     if (fd < 0) {
         return errno;
     }
@@ -35,7 +37,7 @@ static int touch(const char *directory, uint64_t node_id)
     return status;
 }
 
-static _Noreturn void serve(const char *mountpoint, int socket_fd)
+static _Noreturn void serve(const char *mountpoint, int socket_fd, enum sandbox_choice sandbox)
 {
     char directory[PATH_MAX + sizeof "/.walrus"];
     uint64_t node_id;
@@ -50,6 +52,9 @@ static _Noreturn void serve(const char *mountpoint, int socket_fd)
         _exit(1);
     }
     closefrom(STDIN_FILENO + 1);
+    if (sandbox != SANDBOX_OFF && notify_sandbox_enter() != 0 && sandbox == SANDBOX_ON) {
+        _exit(1);
+    }
     while (recv(STDIN_FILENO, &node_id, sizeof node_id, 0) == sizeof node_id) {
         int status = touch(directory, node_id);
         (void)send(STDIN_FILENO, &status, sizeof status, MSG_NOSIGNAL);
@@ -57,7 +62,7 @@ static _Noreturn void serve(const char *mountpoint, int socket_fd)
     _exit(0);
 }
 
-void notify_process_start(const char *mountpoint)
+void notify_process_start(const char *mountpoint, enum sandbox_choice sandbox)
 {
     int ends[2];
     if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, ends) != 0) {
@@ -66,7 +71,7 @@ void notify_process_start(const char *mountpoint)
     }
     pid_t pid = fork();
     if (pid == 0) {
-        serve(mountpoint, ends[1]);
+        serve(mountpoint, ends[1], sandbox);
     }
     if (pid < 0) {
         child.start_errno = errno;

@@ -4,7 +4,7 @@
  * FUSE has no message for inotify events, but setting the mtime of a file raises one. The child does that through the
  * hidden name .walrus/<node id>, which only the child can look up. It cannot be a thread of the daemon, for two
  * reasons. The sandbox drops the right to set the times of other users' files. And a thread that waits for its own
- * mount would keep a killed daemon alive.
+ * mount would keep a killed daemon alive. The child has a sandbox of its own (notify_sandbox.h).
  */
 #ifndef WALRUSFS_NOTIFY_PROCESS_H
 #define WALRUSFS_NOTIFY_PROCESS_H
@@ -13,8 +13,10 @@
 #include <stdint.h>
 #include <sys/types.h>
 
+#include "fs/process/sandbox.h"
+
 /* Once per process, while it has one thread and before the sandbox. The child exits when this process does. */
-void notify_process_start(const char *mountpoint);
+void notify_process_start(const char *mountpoint, enum sandbox_choice sandbox);
 
 /* Whether a request with this pid comes from the child. */
 bool notify_process_is(pid_t pid);

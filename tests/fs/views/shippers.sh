@@ -51,6 +51,14 @@ hears(watches['trimmed'], 'trimmed')
 assert not os.path.exists('.walrus/2'), 'only the notifying process may find nodes by number'
 PY
 
+# The process that raised those events has at most CAP_FOWNER and one capability for searching directories.
+status=/proc/$(pgrep -P "$DAEMON" walrus-notify)/status
+expect "no new privileges" 1 "$(awk '/^NoNewPrivs/ { print $2 }' "$status")"
+[[ $(awk '/^CapPrm/ { print $2 }' "$status") =~ ^0+[08ac]$ ]] || fail "capabilities: $(grep ^Cap "$status")"
+if grep -q '^sandbox_in_force=.*, system calls' .walrus/options; then
+    expect "a filter of system calls" 2 "$(awk '/^Seccomp:/ { print $2 }' "$status")"
+fi
+
 python3 - "$WALRUS" "$DATA" <<'PY' || fail ".absolute"
 import errno, os, subprocess, sys
 

@@ -1,0 +1,79 @@
+#include "fs/state/notify_sandbox.h"
+
+#include <errno.h>
+#include <linux/capability.h>
+#include <stddef.h>
+#include <sys/prctl.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+#ifdef WALRUSFS_SECCOMP
+#include <seccomp.h>
+
+/* The calls for memory and signals are for the C library and the sanitizers. */
+static const int always_allowed[] = {SCMP_SYS(utimensat),      SCMP_SYS(close),       SCMP_SYS(exit_group),
+                                     SCMP_SYS(mmap),           SCMP_SYS(munmap),      SCMP_SYS(madvise),
+                                     SCMP_SYS(futex),          SCMP_SYS(sigaltstack), SCMP_SYS(rt_sigreturn),
+                                     SCMP_SYS(rt_sigprocmask), SCMP_SYS(getpid),      SCMP_SYS(gettid)};
+
+static int add_rules(scmp_filter_ctx filter)
+{
+    const struct scmp_arg_cmp on_socket = SCMP_A0(SCMP_CMP_EQ, STDIN_FILENO);
+    const struct scmp_arg_cmp path_only = SCMP_A2(SCMP_CMP_MASKED_EQ, NOTIFY_OPEN_FLAGS, NOTIFY_OPEN_FLAGS);
+    int status = seccomp_rule_add_array(filter, SCMP_ACT_ALLOW, SCMP_SYS(openat), 1, &path_only);
+    if (status == 0) {
+        status = seccomp_rule_add_array(filter, SCMP_ACT_ALLOW, SCMP_SYS(recvfrom), 1, &on_socket);
+    }
+    if (status == 0) {
+        status = seccomp_rule_add_array(filter, SCMP_ACT_ALLOW, SCMP_SYS(sendto), 1, &on_socket);
+    }
+    for (size_t i = 0; i < sizeof always_allowed / sizeof always_allowed[0] && status == 0; i++) {
+        status = seccomp_rule_add(filter, SCMP_ACT_ALLOW, always_allowed[i], 0);
+    }
+    return -status;
+}
+
+static int filter_calls(void)
+{
+    scmp_filter_ctx filter = seccomp_init(SCMP_ACT_ERRNO(EPERM));
+    if (filter == NULL) {
+        return ENOMEM;
+    }
+    int status = add_rules(filter);
+    if (status == 0) {
+        status = -seccomp_load(filter);
+    }
+    seccomp_release(filter);
+    return status;
+}
+#else
+static int filter_calls(void)
+{
+    return 0;
+}
+#endif
+
+static int drop_capabilities(void)
+{
+    struct __user_cap_header_struct header = {.version = _LINUX_CAPABILITY_VERSION_3};
+    struct __user_cap_data_struct held[2] = {{0}};
+    if (syscall(SYS_capget, &header, held) != 0) {
+        return errno;
+    }
+    /* The systemd units grant only the wider of the two capabilities that allow searching. */
+    __u32 search = (held[0].permitted & CAP_TO_MASK(CAP_DAC_READ_SEARCH)) != 0 ? CAP_TO_MASK(CAP_DAC_READ_SEARCH)
+                                                                               : CAP_TO_MASK(CAP_DAC_OVERRIDE);
+    __u32 kept = held[0].permitted & (CAP_TO_MASK(CAP_FOWNER) | search);
+    struct __user_cap_data_struct wanted[2] = {{.effective = kept, .permitted = kept}};
+    return syscall(SYS_capset, &header, wanted) == 0 ? 0 : errno;
+}
+
+int notify_sandbox_enter(void)
+{
+    int status = drop_capabilities();
+    if (prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) != 0 && status == 0) {
+        status = errno;
+    }
+    int filter_status = filter_calls();
+    return status != 0 ? status : filter_status;
+}

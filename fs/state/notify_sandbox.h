@@ -1,0 +1,19 @@
+/*
+ * notify_sandbox.h - confines the process of notify_process.h, which takes its input from the sandboxed daemon.
+ */
+#ifndef WALRUSFS_NOTIFY_SANDBOX_H
+#define WALRUSFS_NOTIFY_SANDBOX_H
+
+#include <fcntl.h>
+
+/* The only flags with which the confined process can open anything. Such a descriptor can neither read nor write. */
+#define NOTIFY_OPEN_FLAGS (O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC)
+
+/*
+ * Sets no_new_privs, and keeps only CAP_FOWNER and the right to search directories. With libseccomp, all system calls
+ * fail with EPERM except those that find a file, set its times, or use descriptor 0. Returns 0 or the first errno,
+ * after taking every step that works.
+ */
+int notify_sandbox_enter(void);
+
+#endif
