@@ -19,6 +19,7 @@ _libexec/walrus/walrus-bench_, which *walrus* runs. Each works in a temporary di
 @command bench reference@
 @command bench limits@
 @command bench mount@
+@command bench cluster@
 @command bench open@
 @command bench topics@
 @command bench scale@

@@ -18,11 +18,11 @@ FOLDERS = {
     "engine": ["include/walrus", "base", "format", "io", "store/files", "store/block", "store/state", "store/topic",
                "store/read", "store/write", "store/consume", "store/retain", "store/log", "store/check", "store/backup",
                "api"],
-    "service": ["core", "text", "control", "net", "cluster", "tcp"],
+    "service": ["core", "text", "control", "net", "replica", "cluster", "tcp"],
     "fs": ["process", "transport", "state", "views", "ops", ""],
-    "tools": ["cli", "report", "queue", "cmd", "server", "client", "import",
+    "tools": ["cli", "report", "queue", "server", "cmd", "client", "import",
               "bench/common", "bench/compare", "bench/reference", "bench/limits", "bench/scale",
-              "bench/mounts", "bench/all", "bench", ""],
+              "bench/mounts", "bench/cluster", "bench/all", "bench", ""],
 }
 # What a block may include of the others.
 SEES = {

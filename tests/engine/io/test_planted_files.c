@@ -160,7 +160,7 @@ static void planted_log_files_stop_the_open(void **state)
 
 static void assert_named(const char *name, int how)
 {
-    if (!strstr(failure.message, name) || !strstr(failure.message, "in its place"))
+    if (!strstr(failure.message, name) || !(strstr(failure.message, "move it") || strstr(failure.message, "a copy")))
         fail_msg("%s, planted %d: %s", name, how, failure.message);
 }
 

@@ -37,7 +37,7 @@ static const char *take_message(struct wire *wire, char answer[PEER_ANSWER_BYTES
             return NULL;
         }
         if (strcmp(line, "PING") == 0) {
-            if (!wire_putf(wire, "PONG\r\n") || !wire_send(wire)) {
+            if (!wire_queuef(wire, "PONG\r\n") || !wire_send(wire)) {
                 snprintf(answer, PEER_ANSWER_BYTES, "%s", strerror(errno));
                 return NULL;
             }
@@ -59,12 +59,12 @@ static const char *take_message(struct wire *wire, char answer[PEER_ANSWER_BYTES
 }
 
 /* Asks the server's JetStream interface; the answer is JSON. NULL: the reason is in `answer`. */
-static json_t *ask(struct wire *wire, unsigned reply_to, const char *subject, const char *body,
-                   char answer[PEER_ANSWER_BYTES])
+json_t *peer_nats_ask(struct wire *wire, unsigned reply_to, const char *subject, const char *body,
+                      char answer[PEER_ANSWER_BYTES])
 {
     json_t *object = NULL;
 
-    if (!wire_putf(wire, "PUB $JS.API.%s _INBOX.%u %zu\r\n%s\r\n", subject, reply_to, strlen(body), body) ||
+    if (!wire_queuef(wire, "PUB $JS.API.%s _INBOX.%u %zu\r\n%s\r\n", subject, reply_to, strlen(body), body) ||
         !wire_send(wire))
         snprintf(answer, PEER_ANSWER_BYTES, "%s", strerror(errno));
     else if (take_message(wire, answer) != NULL)
@@ -136,12 +136,22 @@ static void clean_up(struct bench *bench)
     bench_remove_tree(path);
 }
 
+struct wire *peer_nats_connect(uint16_t port, unsigned inbox)
+{
+    struct wire *wire = wire_connect_loopback(port);
+
+    if (wire != NULL &&
+        wire_queuef(wire, "CONNECT {\"verbose\":false,\"pedantic\":false}\r\nSUB _INBOX.%u 1\r\n", inbox) &&
+        wire_send(wire))
+        return wire;
+    wire_close(wire);
+    return NULL;
+}
+
 static int greet(struct bench *bench, struct bench_load *load, uint16_t port)
 {
-    load->wire = wire_connect_loopback(port);
-    if (load->wire == NULL ||
-        !wire_putf(load->wire, "CONNECT {\"verbose\":false,\"pedantic\":false}\r\nSUB _INBOX.%u 1\r\n", load->index) ||
-        !wire_send(load->wire))
+    load->wire = peer_nats_connect(port, load->index);
+    if (load->wire == NULL)
         return cli_error(bench->cli, CLI_UNAVAILABLE, "cannot talk to nats-server on port %u: %s", port,
                          strerror(errno));
     return CLI_OK;
@@ -158,7 +168,7 @@ static int make_stream(struct bench *bench, unsigned topic)
     snprintf(body, sizeof(body),
              "{\"name\":\"topic-%u\",\"subjects\":[\"topic-%u\"],\"storage\":\"file\",\"retention\":\"limits\"}", topic,
              topic);
-    made = ask(bench->loads[0].wire, 0, subject, body, answer);
+    made = peer_nats_ask(bench->loads[0].wire, 0, subject, body, answer);
     if (made == NULL)
         return cli_error(bench->cli, CLI_UNAVAILABLE, "nats-server did not create a stream: %s", answer);
     json_decref(made);
@@ -216,7 +226,7 @@ static int finish(struct bench *bench)
         json_t *info;
 
         snprintf(subject, sizeof(subject), "STREAM.INFO.topic-%u", i);
-        info = ask(bench->loads[0].wire, 0, subject, "", answer);
+        info = peer_nats_ask(bench->loads[0].wire, 0, subject, "", answer);
         if (info == NULL)
             status = cli_error(bench->cli, CLI_IO, "nats-server did not report the length of topic-%u: %s", i, answer);
         held += (uint64_t)json_integer_value(json_object_get(json_object_get(info, "state"), "messages"));
@@ -232,8 +242,8 @@ static bool put_publish(struct bench_load *load, size_t length)
 {
     struct wire *wire = load->wire;
 
-    return wire_putf(wire, "PUB topic-%u _INBOX.%u %zu\r\n", peer_topic(load), load->index, length) &&
-           wire_put(wire, load->payload, length) && wire_put(wire, "\r\n", 2);
+    return wire_queuef(wire, "PUB topic-%u _INBOX.%u %zu\r\n", peer_topic(load), load->index, length) &&
+           wire_queue(wire, load->payload, length) && wire_queue(wire, "\r\n", 2);
 }
 
 /* That it was stored: {"stream":"topic-0","seq":1}. */

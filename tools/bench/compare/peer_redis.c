@@ -28,9 +28,9 @@ static bool put_xadd(struct bench_load *load, size_t length)
     char name[32];
     int name_length = snprintf(name, sizeof(name), "topic-%u", peer_topic(load));
 
-    return wire_putf(wire, "*5\r\n$4\r\nXADD\r\n$%d\r\n%s\r\n$1\r\n*\r\n$1\r\np\r\n$%zu\r\n", name_length, name,
-                     length) &&
-           wire_put(wire, load->payload, length) && wire_put(wire, "\r\n", 2);
+    return wire_queuef(wire, "*5\r\n$4\r\nXADD\r\n$%d\r\n%s\r\n$1\r\n*\r\n$1\r\np\r\n$%zu\r\n", name_length, name,
+                       length) &&
+           wire_queue(wire, load->payload, length) && wire_queue(wire, "\r\n", 2);
 }
 
 /* One reply to XADD, the new entry's name. NULL, or what is wrong. */
@@ -63,7 +63,7 @@ static struct wire *connect_when_up(const char *socket)
         char *line;
 
         wire = wire_connect_unix(socket);
-        if (wire != NULL && wire_putf(wire, "*1\r\n$4\r\nPING\r\n") && wire_send(wire) &&
+        if (wire != NULL && wire_queuef(wire, "*1\r\n$4\r\nPING\r\n") && wire_send(wire) &&
             (line = wire_line(wire)) != NULL && strcmp(line, "+PONG") == 0)
             return wire;
         wire_close(wire);
@@ -159,7 +159,7 @@ static int finish(struct bench *bench)
         char *line = NULL;
         uint64_t entries;
 
-        if (wire_putf(wire, "*2\r\n$4\r\nXLEN\r\n$%d\r\n%s\r\n", length, name) && wire_send(wire))
+        if (wire_queuef(wire, "*2\r\n$4\r\nXLEN\r\n$%d\r\n%s\r\n", length, name) && wire_send(wire))
             line = wire_line(wire);
         if (line == NULL || line[0] != ':' || !cli_parse_u64(line + 1, &entries))
             status = cli_error(bench->cli, CLI_IO, "Redis did not report the length of %s: %s", name,

@@ -39,6 +39,13 @@ static inline unsigned peer_topic(const struct bench_load *load)
 
 #define PEER_ANSWER_BYTES 4096u
 
+/* A connection whose answers come to the inbox with that number. NULL: errno. */
+struct wire *peer_nats_connect(uint16_t port, unsigned inbox);
+
+/* Calls JetStream's API. Returns its answer, or NULL with the reason in `answer`. */
+json_t *peer_nats_ask(struct wire *wire, unsigned reply_to, const char *subject, const char *body,
+                      char answer[PEER_ANSWER_BYTES]);
+
 /* A peer that is asked over a connection, load->wire. */
 struct peer_protocol {
     const char *name;

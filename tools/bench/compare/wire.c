@@ -134,7 +134,7 @@ void wire_close(struct wire *wire)
     free(wire);
 }
 
-bool wire_put(struct wire *wire, const void *data, size_t length)
+bool wire_queue(struct wire *wire, const void *data, size_t length)
 {
     if (wire->put_room - wire->put_used < length) {
         size_t room = (wire->put_used + length) * 2;
@@ -150,7 +150,7 @@ bool wire_put(struct wire *wire, const void *data, size_t length)
     return true;
 }
 
-bool wire_putf(struct wire *wire, const char *format, ...)
+bool wire_queuef(struct wire *wire, const char *format, ...)
 {
     char text[1024];
     va_list arguments;
@@ -163,7 +163,7 @@ bool wire_putf(struct wire *wire, const char *format, ...)
         errno = EMSGSIZE;
         return false;
     }
-    return wire_put(wire, text, (size_t)length);
+    return wire_queue(wire, text, (size_t)length);
 }
 
 bool wire_send(struct wire *wire)
@@ -223,6 +223,17 @@ char *wire_line(struct wire *wire)
         if (!fill(wire))
             return NULL;
     }
+}
+
+bool wire_read(struct wire *wire, void *data, size_t length)
+{
+    while (wire->end - wire->begin < length) {
+        if (!fill(wire))
+            return false;
+    }
+    memcpy(data, wire->buffer + wire->begin, length);
+    wire->begin += length;
+    return true;
 }
 
 bool wire_take(struct wire *wire, size_t length, char *data, size_t size)

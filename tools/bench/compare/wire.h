@@ -39,8 +39,8 @@ struct wire *wire_connect_loopback(uint16_t port);
 void wire_close(struct wire *wire);
 
 /* Queues bytes; false when out of memory. wire_send() sends all that is queued; false: errno. */
-bool wire_put(struct wire *wire, const void *data, size_t length);
-bool wire_putf(struct wire *wire, const char *format, ...) __attribute__((format(printf, 2, 3)));
+bool wire_queue(struct wire *wire, const void *data, size_t length);
+bool wire_queuef(struct wire *wire, const char *format, ...) __attribute__((format(printf, 2, 3)));
 bool wire_send(struct wire *wire);
 
 /* The next line without its CR LF, NUL-terminated, good until the next call; NULL: the end, a line that is too long
@@ -49,5 +49,7 @@ char *wire_line(struct wire *wire);
 /* Takes `length` bytes and the CR LF behind them, as far as `size` - 1 of them into `data` with a NUL; data may be
  * NULL. false: errno. */
 bool wire_take(struct wire *wire, size_t length, char *data, size_t size);
+/* Takes exactly `length` bytes. false: errno. */
+bool wire_read(struct wire *wire, void *data, size_t length);
 
 #endif

@@ -1,0 +1,20 @@
+#!/bin/bash
+# `walrus bench cluster` runs every row and leaves nothing behind. The rates themselves are not judged.
+# shellcheck disable=SC2154
+. "$(dirname "$0")/../lib.sh"
+mkdir "$tmp/bench"
+few=(--runs=1 --duration=100ms --bytes=2M --dir="$tmp/bench" --json)
+
+expect 0 "$WALRUS" bench cluster "${few[@]}" --no-nats
+json '[row.get("side") or row["what"] for row in o] == ["walrus batches", "bare libraft loop", "walrus PUT, pipelined",
+    "bare libraft loop", "walrus PUT", "bare libraft loop", "failover", "peak memory, replicating", "peak memory, catching up"]'
+json 'all(row.get("entries_per_second", row.get("value")) > 0 for row in o)'
+if command -v nats-server >/dev/null; then
+    expect 0 "$WALRUS" bench cluster "${few[@]}" pipelined
+    json 'o[2]["side"].startswith("NATS") and o[2]["ratio"] > 0'
+fi
+expect 64 "$WALRUS" bench cluster nonsense
+expect 69 "$WALRUS" bench cluster "${few[@]}" --election-timeout=1ms --no-nats failover
+err_has "a server exited"
+[ -z "$(ls -A "$tmp/bench")" ] || fail "bench cluster left $(ls "$tmp/bench")"
+finish

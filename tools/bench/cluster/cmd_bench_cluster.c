@@ -1,0 +1,252 @@
+/* walrus bench cluster: its options, and its rows in turn. */
+#include <stdlib.h>
+
+#include "tools/bench/cluster/sides.h"
+#include "tools/bench/compare/peers.h"
+#include "tools/cli/bench_program.h"
+
+#define THREADS 4u
+#define MIB ((double)(1u << 20))
+
+struct cluster_bench {
+    struct bench bench;
+    struct bench_options options;
+    struct servers servers;
+    uint64_t memory_bytes;
+    bool with_nats;
+};
+
+/* ---- rates ---- */
+
+static int compare(struct cluster_bench *cluster, const char *name, struct bench_side ours, bool many, bool with_nats)
+{
+    struct bench_scenario *scenario = calloc(1, sizeof(*scenario));
+
+    if (scenario == NULL)
+        return cli_error(cluster->bench.cli, CLI_UNAVAILABLE, "out of memory");
+    scenario->name = name;
+    scenario->latency_of = many ? "batch, window or Raft entry" : "entry";
+    scenario->duration_ns = cluster->options.write_duration_ns;
+    scenario->sides[scenario->side_count++] = ours;
+    (void)bare_raft_side(many, &scenario->sides[scenario->side_count++]);
+    if (with_nats)
+        scenario->sides[scenario->side_count++] = nats_replicas_side(&cluster->bench, many);
+    int status = bench_scenario_run(&cluster->bench, scenario);
+    free(scenario);
+    return status;
+}
+
+static int run_batches(struct cluster_bench *cluster)
+{
+    return compare(cluster, "cluster, batches", nodes_side_batches(), true, false);
+}
+
+static int run_pipelined(struct cluster_bench *cluster)
+{
+    return compare(cluster, "cluster, pipelined", nodes_side_puts(true), true, cluster->with_nats);
+}
+
+static int run_single(struct cluster_bench *cluster)
+{
+    return compare(cluster, "cluster, one at a time", nodes_side_puts(false), false, cluster->with_nats);
+}
+
+/* ---- other results ---- */
+
+static void report(const struct cluster_bench *cluster, const char *what, double value, const char *unit,
+                   const char *detail)
+{
+    if (cluster->bench.cli->json)
+        out_json(&std_out,
+                 json_pack("{s:s, s:f, s:s, s:s}", "what", what, "value", value, "unit", unit, "detail", detail));
+    else
+        out_printf(&std_out, "%-28s %10.2f %-18s %s\n", what, value, unit, detail);
+    out_flush(&std_out);
+}
+
+static int run_failover(struct cluster_bench *cluster)
+{
+    double seconds[BENCH_RUNS_MAX];
+    double low, high;
+    char detail[96];
+
+    for (unsigned run = 0; run < cluster->options.runs; run++) {
+        int status = nodes_measure_failover(&cluster->bench, &seconds[run]);
+
+        if (status != CLI_OK)
+            return status;
+    }
+    double median = bench_median(seconds, cluster->options.runs, &low, &high);
+    snprintf(detail, sizeof(detail), "%.2f s (%.2f .. %.2f)", median, low, high);
+    report(cluster, "failover", median * 1000 / (double)cluster->servers.election_ms, "election timeouts", detail);
+    return CLI_OK;
+}
+
+static int run_memory(struct cluster_bench *cluster)
+{
+    uint64_t mean_bytes = (cluster->options.min_bytes + cluster->options.max_bytes) / 2;
+    struct nodes_memory memory;
+    char detail[96];
+
+    cluster->bench.limit_per_thread = cluster->memory_bytes / mean_bytes / THREADS + 1;
+    int status = nodes_measure_memory(&cluster->bench, &memory);
+    if (status != CLI_OK)
+        return status;
+    snprintf(detail, sizeof(detail), "%.0f MiB of payloads", (double)memory.payload_bytes / MIB);
+    report(cluster, "peak memory, replicating", (double)memory.replicating_bytes / MIB, "MiB", detail);
+    snprintf(detail, sizeof(detail), "a new node caught up in %.1f s", memory.catch_up_s);
+    report(cluster, "peak memory, catching up", (double)memory.joining_bytes / MIB, "MiB", detail);
+    return CLI_OK;
+}
+
+/* ---- the rows ---- */
+
+static const struct row {
+    const char *name;
+    unsigned threads;
+    int (*run)(struct cluster_bench *cluster);
+} rows[] = {
+    {"batches", THREADS, run_batches}, {"pipelined", THREADS, run_pipelined}, {"single", 1, run_single},
+    {"failover", 1, run_failover},     {"memory", THREADS, run_memory},
+};
+#define ROW_COUNT (sizeof(rows) / sizeof(rows[0]))
+
+static const struct row *find_row(const char *name)
+{
+    for (size_t i = 0; i < ROW_COUNT; i++) {
+        if (strcmp(rows[i].name, name) == 0)
+            return &rows[i];
+    }
+    return NULL;
+}
+
+static int run_row(struct cluster_bench *cluster, const struct row *row)
+{
+    struct bench *bench = &cluster->bench;
+
+    bench->threads = row->threads;
+    bench->limit_per_thread = UINT64_MAX;
+    int status = bench_allocate(bench);
+    /* The text protocol carries only text. */
+    for (unsigned i = 0; status == CLI_OK && i < bench->threads; i++) {
+        for (uint64_t at = 0; at < cluster->options.max_bytes; at++)
+            bench->loads[i].payload[at] = (uint8_t)('a' + bench->loads[i].payload[at] % 26);
+    }
+    if (status == CLI_OK)
+        status = row->run(cluster);
+    bench_release(bench);
+    return status;
+}
+
+/* ---- the command line ---- */
+
+enum { KEY_RUNS = CLI_KEY_PRIVATE, KEY_DURATION, KEY_BYTES, KEY_ELECTION, KEY_NO_NATS };
+
+static error_t parse(int key, char *argument, struct argp_state *state)
+{
+    struct cluster_bench *cluster = state->input;
+    uint64_t number = 0;
+    bool valid = true;
+
+    switch (key) {
+    case KEY_RUNS:
+        valid = cli_parse_u64(argument, &number) && number > 0 && number <= BENCH_RUNS_MAX;
+        cluster->options.runs = (unsigned)number;
+        break;
+    case KEY_DURATION:
+        valid = cli_parse_duration_ns(argument, &number) && number > 0;
+        cluster->options.write_duration_ns = number;
+        break;
+    case KEY_BYTES:
+        valid = cli_parse_bytes(argument, &cluster->memory_bytes);
+        break;
+    case KEY_ELECTION:
+        valid = cli_parse_duration_ns(argument, &number) && number >= 1000000;
+        cluster->servers.election_ms = number / 1000000;
+        break;
+    case KEY_NO_NATS:
+        cluster->with_nats = false;
+        break;
+    case BENCH_KEY_DIR:
+        cluster->options.dir = argument;
+        break;
+    case ARGP_KEY_END:
+        for (unsigned i = 0; i < cluster->bench.cli->argument_count; i++) {
+            if (find_row(cluster->bench.cli->arguments[i]) == NULL)
+                argp_error(state, "unknown row '%s'; --help lists the rows", cluster->bench.cli->arguments[i]);
+        }
+        break;
+    default:
+        return ARGP_ERR_UNKNOWN;
+    }
+    if (!valid)
+        bench_reject(state, key, argument);
+    return 0;
+}
+
+static int run_bench_cluster(struct cli *cli, int argc, char **argv)
+{
+    static struct cluster_bench cluster = {
+        .bench = {.options = &cluster.options,
+                  .context = &cluster.servers,
+                  .topic_count = 1,
+                  .sync.mode = WALRUS_SYNC_EACH},
+        .options =
+            {.write_duration_ns = 2000000000u, .min_bytes = 500, .max_bytes = 1024, .batch_entries = 256, .runs = 3},
+        .servers.election_ms = 1000,
+        .memory_bytes = (uint64_t)1 << 30,
+        .with_nats = true,
+    };
+    struct bench_side unused;
+
+    cluster.bench.cli = cli;
+    cli_parse(cli, argc, argv, &cluster);
+    if (!bare_raft_side(false, &unused))
+        return cli_error(cli, CLI_UNAVAILABLE, "this walrus was built without clusters; build it with raft 0.22.1");
+    if (cluster.with_nats && !peer_nats_is_there()) {
+        cli_note(cli, "nats is not installed (apt-get install nats-server); skipping it");
+        cluster.with_nats = false;
+    }
+    int status = bench_directory_make(cli, cluster.options.dir, cluster.bench.dir);
+    if (status != CLI_OK)
+        return status;
+    unsetenv("WALRUS_INSTANCE_KEY");
+    cli_catch_signals();
+    for (size_t i = 0; status == CLI_OK && i < (cli->argument_count > 0 ? cli->argument_count : ROW_COUNT); i++)
+        status = run_row(&cluster, cli->argument_count > 0 ? find_row(cli->arguments[i]) : &rows[i]);
+    bench_remove_tree(cluster.bench.dir);
+    return status;
+}
+
+static const struct argp_option bench_cluster_options[] = {
+    {"runs", KEY_RUNS, "N", 0, "runs of each side, 1 to 101 (default 3)", 0},
+    {"duration", KEY_DURATION, "TIME", 0, "length of a run (default 2s)", 0},
+    {"bytes", KEY_BYTES, "BYTES", 0, "data for the row memory; it needs four times as much disk (default 1G)", 0},
+    {"election-timeout", KEY_ELECTION, "TIME", 0, "election timeout of the walrus nodes (default 1s)", 0},
+    {"no-nats", KEY_NO_NATS, NULL, 0, "do not measure NATS, even if it is installed", 0},
+    BENCH_DIR_OPTION,
+    {0},
+};
+
+const struct command cmd_bench_cluster = {
+    .name = "bench cluster",
+    .summary = BENCH_CLUSTER_SUMMARY,
+    .parse = parse,
+    .arguments = "[ROW...]",
+    .arguments_max = COMMAND_ARGUMENTS_ANY,
+    .doc =
+        "Starts three walrus nodes on 127.0.0.1 and appends entries of 500 to 1024 bytes on the leader. It compares "
+        "the "
+        "rates with a bare libraft loop, and with a NATS JetStream stream of three replicas if nats-server is "
+        "installed. Afterwards every walrus node must hold as many entries as were acknowledged.\v"
+        "The rows, all by default: batches (four clients of the control socket, 256 entries each); pipelined (four TCP "
+        "clients with 256 PUTs in flight each); single (one PUT at a time); failover (the time from killing the leader "
+        "until a write succeeds); memory (the peak of any node while replicating, and while a new node catches up).\n\n"
+        "The libraft loop has no client and stores only its Raft log. It packs the payloads into entries of 256 KiB "
+        "and "
+        "keeps four in flight. walrus and the loop sync before they acknowledge; NATS does not.\n\n"
+        "--json: for rates, one object per side, as bench writes prints; for failover and memory, one object per "
+        "result: what, value, unit, detail.",
+    .options = bench_cluster_options,
+    .run = run_bench_cluster,
+};

@@ -1,0 +1,125 @@
+#include "tools/bench/cluster/servers.h"
+
+#include <errno.h>
+#include <netinet/in.h>
+#include <sys/socket.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "tools/bench/compare/wire.h"
+
+/* Returns a socket that keeps the port taken, or -1. */
+static int pick_port(uint16_t *port)
+{
+    struct sockaddr_in address = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+    socklen_t size = sizeof(address);
+    int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+
+    if (fd < 0)
+        return -1;
+    if (bind(fd, (struct sockaddr *)&address, size) != 0 || getsockname(fd, (struct sockaddr *)&address, &size) != 0) {
+        close(fd);
+        return -1;
+    }
+    *port = ntohs(address.sin_port);
+    return fd;
+}
+
+static bool pick_ports(struct servers *servers)
+{
+    int sockets[2 * SERVERS_MAX];
+    bool picked = true;
+
+    for (unsigned i = 0; i < 2 * SERVERS_MAX; i++) {
+        struct server *server = &servers->list[i / 2];
+
+        sockets[i] = pick_port(i % 2 == 0 ? &server->client_port : &server->peer_port);
+        picked = picked && sockets[i] >= 0;
+    }
+    for (unsigned i = 0; i < 2 * SERVERS_MAX; i++) {
+        if (sockets[i] >= 0)
+            close(sockets[i]);
+    }
+    return picked;
+}
+
+int servers_begin(struct bench *bench)
+{
+    struct servers *servers = bench->context;
+
+    snprintf(servers->dir, sizeof(servers->dir), "%s/servers", bench->dir);
+    bool created = mkdir(servers->dir, 0700) == 0;
+    for (unsigned i = 0; created && i < SERVERS_MAX; i++) {
+        struct server *server = &servers->list[i];
+
+        snprintf(server->dir, sizeof(server->dir), "%s/%u", servers->dir, i + 1);
+        snprintf(server->log_path, sizeof(server->log_path), "%s/%u.log", servers->dir, i + 1);
+        created = mkdir(server->dir, 0700) == 0;
+    }
+    if (!created)
+        return cli_error(bench->cli, CLI_IO, "cannot create directories in %s: %s", bench->dir, strerror(errno));
+    if (!pick_ports(servers))
+        return cli_error(bench->cli, CLI_UNAVAILABLE, "cannot get a port on 127.0.0.1: %s", strerror(errno));
+    return CLI_OK;
+}
+
+int server_start(struct bench *bench, struct server *server, const char *const *argv)
+{
+    int error = wire_start((char *const *)argv, server->log_path, &server->pid);
+
+    return error == 0 ? CLI_OK
+                      : cli_error(bench->cli, CLI_UNAVAILABLE, "cannot start %s: %s", argv[0], strerror(error));
+}
+
+void server_kill(struct server *server)
+{
+    wire_stop(server->pid);
+    server->pid = 0;
+}
+
+int servers_end(struct bench *bench, int status)
+{
+    struct servers *servers = bench->context;
+
+    for (unsigned i = 0; i < bench->threads; i++) {
+        wire_close(bench->loads[i].wire);
+        bench->loads[i].wire = NULL;
+    }
+    for (unsigned i = 0; i < SERVERS_MAX; i++)
+        server_kill(&servers->list[i]);
+    bench_remove_tree(servers->dir);
+    return status;
+}
+
+static int report_exit(const struct bench *bench, const char *what, const struct server *server)
+{
+    char last[512] = "it gave no reason";
+    FILE *log = fopen(server->log_path, "re");
+
+    if (log != NULL) {
+        while (fgets(last, sizeof(last), log) != NULL)
+            last[strcspn(last, "\n")] = '\0';
+        fclose(log);
+    }
+    return cli_error(bench->cli, CLI_UNAVAILABLE, "a server exited while waiting for %s: %s", what, last);
+}
+
+int servers_await(struct bench *bench, const char *what, unsigned limit_s,
+                  bool (*is_done)(struct bench *bench, void *argument), void *argument)
+{
+    struct servers *servers = bench->context;
+    uint64_t end_ns = cli_clock_ns() + (uint64_t)limit_s * 1000000000u;
+
+    while (!is_done(bench, argument)) {
+        if (cli_stop_signal() != 0)
+            return CLI_TIMEOUT;
+        for (unsigned i = 0; i < SERVERS_MAX; i++) {
+            if (servers->list[i].pid > 0 && wire_has_ended(servers->list[i].pid))
+                return report_exit(bench, what, &servers->list[i]);
+        }
+        if (cli_clock_ns() > end_ns)
+            return cli_error(bench->cli, CLI_UNAVAILABLE, "gave up waiting for %s after %u seconds", what, limit_s);
+        usleep(5000);
+    }
+    return CLI_OK;
+}

@@ -1,0 +1,46 @@
+/* servers.h - the processes of one side of `walrus bench cluster`, with their directories and ports on loopback. */
+#ifndef WALRUS_BENCH_SERVERS_H
+#define WALRUS_BENCH_SERVERS_H
+
+#include "tools/bench/compare/bench.h"
+
+#define REPLICAS 3u
+#define SERVERS_MAX (REPLICAS + 1) /* one more joins late */
+
+struct server {
+    pid_t pid; /* 0: not running */
+    uint16_t client_port;
+    uint16_t peer_port;
+    char dir[BENCH_PATH_BYTES + 32];
+    char log_path[BENCH_PATH_BYTES + 32];
+};
+
+/* bench->context of every side. */
+struct servers {
+    struct server list[SERVERS_MAX];
+    char dir[BENCH_PATH_BYTES + 16];
+    uint64_t election_ms; /* of walrus */
+    void *side;           /* the running side's own state */
+};
+
+/* Picks free ports and creates the directories. Returns an exit code, having printed the reason. */
+int servers_begin(struct bench *bench);
+
+/* Closes the loads' connections, kills the servers and removes their files. Returns `status`. */
+int servers_end(struct bench *bench, int status);
+
+/* Starts a program as this server. Returns an exit code, having printed the reason. */
+int server_start(struct bench *bench, struct server *server, const char *const *argv);
+
+void server_kill(struct server *server);
+
+/*
+ * Calls `is_done` until it returns true. Fails with a message about `what` if that takes longer than `limit_s` or a
+ * server exits, and without a message if a signal asks to stop. Returns an exit code.
+ */
+int servers_await(struct bench *bench, const char *what, unsigned limit_s,
+                  bool (*is_done)(struct bench *bench, void *argument), void *argument);
+
+#define SERVERS_START_S 60u
+
+#endif
