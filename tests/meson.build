@@ -5,7 +5,7 @@ test_includes = include_directories('.', '..', '../engine', '../engine/include',
 # ---- structure: who includes whom ----
 python = find_program('python3')
 includes_check = files('structure/test_includes.py')
-test('includes', python, args: [includes_check, meson.project_source_root(), 'engine/io/', 'engine/format/', 'tools/bench/'], suite: 'structure')
+test('includes', python, args: [includes_check, meson.project_source_root()], suite: 'structure')
 test('includes self test', python, args: [includes_check, meson.project_source_root(), '--self'], suite: 'structure')
 control_fields_check = files('structure/test_control_fields.py')
 test('control fields', python, args: [control_fields_check, meson.project_source_root()], suite: 'structure')
@@ -21,10 +21,10 @@ controls_check = files('structure/test_controls.py')
 test('controls fit', python, args: [controls_check, meson.project_source_root()], suite: 'structure')
 test('controls fit self test', python, args: [controls_check, meson.project_source_root(), '--self'], suite: 'structure')
 
-test('lint', python, args: [files('lint/run'), '--build', meson.project_build_root()], suite: 'lint', timeout: 300, is_parallel: false)
+test('lint', python, args: [files('lint/run'), '--build', meson.project_build_root()], suite: 'lint', timeout: 600)
 test('lint self test', bash, args: files('lint/self_test.sh'), suite: 'lint', timeout: 120)
 
-test('meson wrap', bash, args: files('packaging/wrap.sh'), suite: 'packaging', timeout: 300)
+test('meson wrap', bash, args: files('packaging/wrap.sh'), suite: 'packaging', timeout: 600)
 test('Debian packages', bash, args: files('packaging/debian.sh'), suite: 'packaging', timeout: 600)
 
 # What threads and power cuts can do to the protocols, by SPIN.

@@ -54,6 +54,23 @@ walrus -D "$DATA" check >/dev/null || fail "walrus check"
 
 walrus bench mount --runs=1 --size=100k --dir="$WORK" drain >/dev/null || fail "the installed benchmarks"
 
+for file in bin/walrus-cli share/walrus/prometheus/walrus.rules.yml share/man/man1/walrus-serve.1.gz; do
+    [ -s "$root/usr/$file" ] || fail "no package has $file"
+done
+expect "units" 2 "$(find "$root" -name 'walrusfs@.service' -o -name 'walrus-node@.service' | wc -l)"
+walrus bench cluster --runs=1 --duration=10ms --no-nats --dir="$WORK" single >/dev/null || fail "the installed cluster"
+
+# The real `walrus restart --all` would reach every mount on this machine, so a stand-in records the call and fails.
+dpkg-deb -I walrusfs_*.deb postinst | grep -q 'walrus restart' || fail "the package has no postinst"
+mkdir stand-in
+printf '#!/bin/sh\necho "$*"\nexit 69\n' >stand-in/walrus
+chmod +x stand-in/walrus
+postinst() {
+    PATH=$WORK/stand-in /bin/sh "$top/debian/walrusfs.postinst" configure "$1" 2>/dev/null || echo failed
+}
+expect "first installation" "" "$(postinst '')"
+expect "upgrade" "restart --all" "$(postinst 0.3.0)"
+
 export AUTOPKGTEST_TMP=$WORK/autopkgtest
 mkdir "$AUTOPKGTEST_TMP"
 libdir=$(dirname "$root"/usr/lib/*/libwalrus.so)

@@ -146,9 +146,26 @@ expect 64 "$WALRUS" bench all nonsense
 expect 74 "$WALRUS" bench all --output "$tmp/no/such/place"
 left_over "bench all"
 
-# ---- the script that makes README's pictures
+# ---- the scripts that draw the pictures and print the targets
 bench_dir=$(cd "$(dirname "$0")/../../../tools/bench" && pwd)
 expect 66 bash "$bench_dir/pictures" -w "$tmp/none"
 expect 64 bash "$bench_dir/pictures" -x
+# A stand-in for walrus, with known rates.
+cat >"$tmp/known" <<'KNOWN'
+#!/bin/bash
+rate=300
+[[ $* != *backend=fd* ]] || rate=100
+echo "{\"side\": \"walrus\", \"entries_per_second\": $rate}"
+[[ $* != *peer=none* ]] || exit 0
+ratio=0.7
+for side in "populated mapping" "memcpy + pwrite" "a plain file" "the barest server"; do
+    echo "{\"side\": \"$side\", \"ratio\": $ratio, \"ratio_low\": 0.1, \"ratio_high\": 9}"
+done
+KNOWN
+chmod +x "$tmp/known"
+expect 0 bash "$bench_dir/targets" -w "$tmp/known"
+[ "$(grep -ow 'met\|missed' "$tmp/out" | xargs)" = "missed missed met met missed" ] || fail "targets: $(cat "$tmp/out")"
+out_has "3.00 ( 3.00 ..  3.00)"
+expect 74 bash "$bench_dir/targets" -w /bin/false mmap
 
 finish
