@@ -97,7 +97,7 @@ static int run_version(struct cli *cli, int argc, char **argv)
 const struct command cmd_version = {
     .name = "version",
     .summary = "print the version",
-    .doc = "Prints the version.\v--json: one object: version.",
+    .doc = "Prints the version.\v--json prints one object: version.",
     .run = run_version,
 };
 

@@ -1,5 +1,6 @@
 #include "service/text/offset_text.h"
 
+#include <ctype.h>
 #include <errno.h>
 #include <stdbool.h>
 #include <stdlib.h>
@@ -74,6 +75,15 @@ static const char *parse_word(char *word, size_t length, struct offset *offset)
 const char *offset_from_text(const void *bytes, size_t length, struct offset *offset)
 {
     char word[OFFSET_TEXT_MAX + 1];
+    const char *comment = length > 0 ? memchr(bytes, '#', length) : NULL;
+    /* Only a comment on the last line is dropped, so that a second position cannot go unnoticed. */
+    size_t comment_length = comment != NULL ? length - (size_t)(comment - (const char *)bytes) : 0;
+    size_t trimmed = comment_length;
+    (void)word_trim(comment, &trimmed);
+    if (comment != NULL && comment != bytes && isblank((unsigned char)comment[-1]) &&
+        memchr(comment, '\n', trimmed) == NULL) {
+        length -= comment_length;
+    }
     const char *start = word_trim(bytes, &length);
     if (length >= 2 && (start[0] == '"' || start[0] == '\'') && start[length - 1] == start[0]) {
         start++;

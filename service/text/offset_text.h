@@ -28,8 +28,8 @@ struct offset {
 #define OFFSET_TEXT_MAX 96
 
 /*
- * Parses one position, in any letter case. A byte order mark, white space and quotes around it are ignored. Returns
- * NULL on success, or else a constant phrase that says why the text is invalid.
+ * Parses one position, in any letter case. A byte order mark, white space, quotes and a # comment are ignored.
+ * Returns NULL on success, or else a constant phrase that says why the text is invalid.
  */
 const char *offset_from_text(const void *bytes, size_t length, struct offset *offset);
 

@@ -75,6 +75,7 @@ static void test_as_typed(void **state)
 {
     (void)state;
     expect("\xef\xbb\xbf END \r\n", OFFSET_END, 0, "");
+    expect("begin # rewind\r\n", OFFSET_START, 0, "");
     expect("Now", OFFSET_AGO, 0, "");
     expect("-1.5h", OFFSET_AGO, 5400 * NS_PER_SECOND, "");
     expect("\"17\"", OFFSET_SEQUENCE, 17, "");
@@ -152,6 +153,7 @@ static void test_nonsense(void **state)
     (void)state;
     static const char *const words[] = {"",
                                         "x",
+                                        "5 # one\n7",
                                         "+",
                                         "@",
                                         "2026-13-01",

@@ -21,7 +21,7 @@ NOTHING = {"mount", "umount", "help", "completion", "group config", "metrics", "
 MOUNTS = "WALRUSFS" in os.environ and os.access("/dev/fuse", os.W_OK)
 UNSEEN = set() if MOUNTS else {"topic restore", "deleted topic"}
 CLUSTERS = MOUNTS and "WALRUS_TEST_CLUSTER" in os.environ
-UNSEEN |= set() if CLUSTERS else {"cluster up", "cluster status", "local node", "cluster", "node", "cluster topic"}
+UNSEEN |= set() if CLUSTERS else {"cluster up", "cluster status", "bench cluster", "local node", "cluster", "node", "cluster topic"}
 TYPES = {"string": str, "integer": int, "number": (int, float), "boolean": bool, "null": type(None)}
 
 
@@ -123,6 +123,8 @@ def run_cluster(runner):
         runner.run("cluster status", "-D", "cluster/data1")
     finally:
         runner.run("cluster down", "cluster")
+    runner.run("bench cluster", "--runs=1", "--duration=10ms", "--bytes=1M", "--no-nats", "--dir", runner.folder,
+               "single", "memory")
 
 
 def run_all(runner):
