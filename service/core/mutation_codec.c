@@ -77,8 +77,9 @@ static uint64_t load_number(const struct mutation *mutation, const struct number
     return *place;
 }
 
-/* False if the number does not fit the field. */
-static bool store_number(struct mutation *mutation, const struct number_field *field, uint64_t number)
+/* False if the number does not fit the field. If this is inlined, GCC 12 warns of stores that cannot happen. */
+__attribute__((noinline)) static bool store_number(struct mutation *mutation, const struct number_field *field,
+                                                   uint64_t number)
 {
     uint8_t *place = (uint8_t *)mutation + field->offset;
     uint32_t narrow = (uint32_t)number;
