@@ -1,4 +1,5 @@
 /* walrus group ls|create|config|rm - consumer groups: names in the log with a cursor on each topic they use. */
+#include <ctype.h>
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
@@ -33,7 +34,7 @@ static const struct argp_option group_options[] = {
     {0},
 };
 
-static error_t parse(int key, char *argument, struct argp_state *state)
+static error_t parse_option(int key, char *argument, struct argp_state *state)
 {
     struct groups *groups = state->input;
 
@@ -43,6 +44,38 @@ static error_t parse(int key, char *argument, struct argp_state *state)
     groups->inherits = word_is(argument, strlen(argument), "log");
     if (!groups->inherits)
         shared_parse_consistency(argument, state, &groups->consistency);
+    return 0;
+}
+
+/* Takes an argument such as max-deliveries=3, the form that `group ls` prints, as the option of that name. */
+static bool parse_setting(char *argument, struct argp_state *state)
+{
+    for (const struct argp_option *option = group_options; option->name != NULL; option++) {
+        size_t i = 0;
+
+        while (option->name[i] != '\0' &&
+               option->name[i] == (argument[i] == '_' ? '-' : tolower((unsigned char)argument[i])))
+            i++;
+        if (option->name[i] == '\0' && argument[i] == '=')
+            return parse_option(option->key, argument + i + 1, state) == 0;
+    }
+    return false;
+}
+
+static error_t parse(int key, char *argument, struct argp_state *state)
+{
+    struct cli *cli = ((struct groups *)state->input)->cli;
+    unsigned names = 0;
+
+    if (key != ARGP_KEY_END)
+        return parse_option(key, argument, state);
+    for (unsigned i = 0; i < cli->argument_count; i++) {
+        if (!parse_setting(cli->arguments[i], state))
+            cli->arguments[names++] = cli->arguments[i];
+    }
+    cli->argument_count = names;
+    if (names == 0)
+        argp_error(state, "missing GROUP");
     return 0;
 }
 
@@ -58,7 +91,7 @@ static json_t *group_json(const struct walrus_group_info *group, const struct wa
                      queue->dead_letter[0] == '\0' ? json_null() : json_name(queue->dead_letter));
 }
 
-/* If one cannot be deleted, the others still are. */
+/* Goes on after one that fails. */
 static int for_each(struct service *log, void *args)
 {
     struct groups *groups = args;
@@ -243,8 +276,11 @@ const struct command cmd_group_create = {
 static enum walrus_code config(struct groups *groups, struct service *log, const char *name, struct walrus_error *error)
 {
     struct walrus_queue_settings queue;
-    enum walrus_code code = plan_queue(groups, log, name, &queue, error);
+    struct walrus_group_info info;
+    enum walrus_code code = service_group_find(log, name, &info, error);
 
+    if (code == WALRUS_OK)
+        code = plan_queue(groups, log, name, &queue, error);
     if (code == WALRUS_OK && groups->has_consistency)
         code = service_group_configure(log, name, groups->inherits ? NULL : &groups->consistency, error);
     if (code == WALRUS_OK && queue_options_any(&groups->queue))
@@ -268,6 +304,7 @@ const struct command cmd_group_config = {
     .arguments_min = 1,
     .arguments_max = COMMAND_ARGUMENTS_ANY,
     .doc = "Changes the given settings of groups and keeps the others. `walrus group ls` shows them.\v"
+           "An argument such as max-deliveries=3 means the same as the option.\n"
            "The job timeout, the delivery limit and the dead-letter topic apply to consumers that acknowledge: "
            "`walrus consume` with --exec or --ack=manual, and .consume/TOPIC opened for reading and writing.\n"
            "--json: nothing is printed.",
@@ -298,7 +335,7 @@ const struct command cmd_group_rm = {
     .arguments = "GROUP...",
     .arguments_min = 1,
     .arguments_max = COMMAND_ARGUMENTS_ANY,
-    .doc = "Deletes groups with their cursors on all topics. Goes on after one that fails.\v"
+    .doc = "Deletes groups with their cursors on all topics. If one cannot be deleted, the others still are.\v"
            "--json: one object per deleted group: group, removed (true).",
     .run = run_group_rm,
 };

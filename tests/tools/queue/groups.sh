@@ -221,6 +221,13 @@ expect 0 "${many[@]}" group describe
 expect 66 "${many[@]}" group describe --json @g300 nobody g1
 json '[c["group"] for c in o] == ["g300", "g1"]'
 expect 0 "${many[@]}" group config @g1 --consistency strict
+expect 0 "${many[@]}" group config g2 max-deliveries=2 Dead_Letter=dead
+expect 0 "${many[@]}" group create job-timeout=90s timed
+expect 0 "${many[@]}" group ls
+out_has "max-deliveries=2 dead-letter=dead"
+out_has "job-timeout=90s"
+expect 66 "${many[@]}" group config g2 max-delivery=3
+expect 64 "${many[@]}" group config job-timeout=1s
 expect 0 "${many[@]}" group rm @g1
 
 # ---- the log's own: what one opener has named, the next goes by
