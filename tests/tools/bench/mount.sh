@@ -12,6 +12,7 @@ for line in open(sys.argv[1]):
     assert row['per_second'] > 0 and row['ratio'] > 0, row
 PY
 expect "rows of the CSV file" 32 "$(wc -l <"$WORK/csv")"
+expect "walrus alone" 3 "$("$WALRUS" --json bench mount --peer=none --runs=1 --duration=10ms --size=1M --dir="$WORK" write each10x1 | wc -l)"
 expect "left over" "" "$(ls -d "$WORK"/walrus-bench-* 2>/dev/null)"
 "$WALRUS" bench mount --walrusfs=/nosuch/walrusfs --runs=1 --dir="$WORK" write >/dev/null 2>"$WORK/message"
 expect "no daemon" 69 $?

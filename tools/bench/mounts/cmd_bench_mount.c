@@ -62,6 +62,7 @@ struct mount_bench {
     uint64_t touch_bytes;
     const char *parent;
     const char *transport;
+    bool alone; /* only the sides of walrus */
     char walrus[PATH_BYTES];
     char walrusfs[PATH_BYTES];
     char null[PATH_BYTES];
@@ -467,9 +468,20 @@ static uint64_t count_sides(const struct mount_bench *bench)
     return count;
 }
 
+/* The sides of walrus come first in each row. */
+static void drop_peers(void)
+{
+    for (size_t i = 0; i < sizeof(all_rows) / sizeof(all_rows[0]); i++) {
+        while (all_rows[i].sides[all_rows[i].side_count - 1].server != SERVER_WALRUS)
+            all_rows[i].side_count--;
+    }
+}
+
 static int run_rows(struct mount_bench *bench)
 {
     int status = make_input(bench);
+    if (bench->alone)
+        drop_peers();
     progress_begin(&bench->progress, "mount", false, count_sides(bench));
     for (size_t i = 0; i < sizeof(all_rows) / sizeof(all_rows[0]) && status == CLI_OK; i++) {
         struct mount_row *row = &all_rows[i];
@@ -492,7 +504,7 @@ static int run_rows(struct mount_bench *bench)
 
 /* ---- the command line ---- */
 
-enum { KEY_RUNS = CLI_KEY_PRIVATE, KEY_DURATION, KEY_SIZE, KEY_TRANSPORT, KEY_WALRUSFS };
+enum { KEY_RUNS = CLI_KEY_PRIVATE, KEY_DURATION, KEY_SIZE, KEY_TRANSPORT, KEY_WALRUSFS, KEY_PEER };
 
 static bool is_row(const char *name)
 {
@@ -543,6 +555,11 @@ static error_t parse(int key, char *argument, struct argp_state *state)
             if (!is_row(bench->cli->arguments[i]))
                 argp_error(state, "unknown row '%s'; --help lists the rows", bench->cli->arguments[i]);
         }
+        return 0;
+    case KEY_PEER:
+        bench->alone = strcmp(argument, "none") == 0;
+        if (!bench->alone && strcmp(argument, "all") != 0)
+            bench_reject(state, key, argument);
         return 0;
     case KEY_WALRUSFS:
         snprintf(bench->walrusfs, sizeof(bench->walrusfs), "%s", argument);
@@ -603,6 +620,7 @@ static const struct argp_option bench_mount_options[] = {
     BENCH_CSV_OPTION("write the results as CSV: group,name,unit,value,low,high"),
     BENCH_PLOT_OPTION,
     {"transport", KEY_TRANSPORT, "auto|uring|plain", 0, "the FUSE transport (default auto)", 0},
+    {"peer", KEY_PEER, "all|none", 0, "none: measure only walrus, for example to compare two daemons (default all)", 0},
     {"walrusfs", KEY_WALRUSFS, "FILE", 0, "the daemon to measure (default: the one that belongs to this walrus)", 0},
     {0},
 };
