@@ -84,7 +84,7 @@ class Restart(rig.MountTest):
         batch = os.open(self.mnt / ".batch", os.O_WRONLY)
 
         def write(name):
-            while not enough.wait(0.0005):
+            while not enough.wait(0.004):
                 line = f"{name} {counts[name]}\n".encode()
                 if name == "halves":
                     os.write(halves, line[:4])

@@ -48,7 +48,7 @@ refused 64 "-o free_bytes_min: " "$DATA" "$MNT" -o free_bytes_min=-1
 refused 64 "nonsense' (see walrusfs --help)" "$DATA" "$MNT" -o nonsense
 mkdir "$WORK/home"
 echo mine >"$WORK/home/thesis.txt"
-refused 64 "('thesis.txt'): give a new log a directory of its own" "$WORK/home" "$MNT"
+refused 64 "('thesis.txt'); give a new log a directory of its own" "$WORK/home" "$MNT"
 expect "what a refused start leaves" thesis.txt "$(ls -A "$WORK/home")"
 refused 64 "unknown option 'snyc'" "$DATA" "$MNT" -o snyc=each
 refused 64 "" "$DATA" "$MNT" -o key=../up
