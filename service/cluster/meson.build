@@ -11,6 +11,7 @@ if have_cluster
     'peer.c',
     'peer_message.c',
     'peer_server.c',
+    'raft_files.c',
     'raft_hooks.c',
     'raft_loop.c',
     'raft_transport.c',

@@ -156,6 +156,22 @@ enum walrus_code node_files_write_identity(const struct node_files *files, const
     return code;
 }
 
+uint64_t node_files_read_truncation(const struct node_files *files)
+{
+    struct wire bytes = {0};
+    bool found = read_file(files, "truncation", &bytes, NULL) == WALRUS_OK;
+    uint64_t index = found ? wire_number(&(struct wire_reader){.at = bytes.bytes, .left = bytes.length}) : 0;
+    wire_free(&bytes);
+    return index;
+}
+
+enum walrus_code node_files_write_truncation(const struct node_files *files, uint64_t index, struct walrus_error *error)
+{
+    uint8_t number[8];
+    wire_store64(number, index);
+    return write_file(files, "truncation", &(struct wire){.bytes = number, .length = sizeof number}, error);
+}
+
 enum walrus_code node_files_read_image(const struct node_files *files, struct wire *bytes, struct walrus_error *error)
 {
     return read_file(files, "image", bytes, error);

@@ -43,6 +43,11 @@ enum walrus_code node_files_read_identity(const struct node_files *files, struct
 enum walrus_code node_files_write_identity(const struct node_files *files, const struct identity *identity,
                                            struct walrus_error *error);
 
+/* The index at which the Raft log was last truncated, or 0. */
+uint64_t node_files_read_truncation(const struct node_files *files);
+enum walrus_code node_files_write_truncation(const struct node_files *files, uint64_t index,
+                                             struct walrus_error *error);
+
 enum walrus_code node_files_read_image(const struct node_files *files, struct wire *bytes, struct walrus_error *error);
 enum walrus_code node_files_write_image(const struct node_files *files, const struct wire *bytes,
                                         struct walrus_error *error);

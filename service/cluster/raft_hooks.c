@@ -1,11 +1,10 @@
 #include "service/cluster/raft_hooks.h"
 
-#include <dirent.h>
 #include <inttypes.h>
 #include <stdio.h>
-#include <unistd.h>
 
 #include "service/cluster/fetch.h"
+#include "service/cluster/raft_files.h"
 #include "service/net/clock.h"
 #include "service/net/say.h"
 
@@ -240,22 +239,28 @@ static int start_io(struct raft_io *io, unsigned tick_ms, raft_io_tick_cb tick, 
     return node->unguarded.start(io, tick_ms, tick, on_receive);
 }
 
-/* ---- loading ---- */
+/* ---- the files ---- */
 
-/* Closed segments are named FIRST-LAST. */
-static int remove_closed_segments(const char *path)
+/*
+ * Guard: a crash during a truncation fails every later load. The index is stored first, so that the next start can tell
+ * such a gap from a file that was lost. libraft calls this before every append, mostly with nothing to remove.
+ */
+static int truncate_log(struct raft_io *io, raft_index index)
 {
-    DIR *directory = opendir(path);
-    bool failed = directory == NULL;
-    for (const struct dirent *entry; !failed && (entry = readdir(directory)) != NULL;) {
-        const char *name = entry->d_name;
-        if (strlen(name) == 33 && strspn(name, "0123456789") == 16 && name[16] == '-')
-            failed = unlinkat(dirfd(directory), name, 0) != 0;
-    }
-    failed = failed || fsync(dirfd(directory)) != 0;
-    if (directory != NULL)
-        closedir(directory);
-    return failed ? RAFT_IOERR : 0;
+    struct raft_node *node = node_of(io);
+    /* On a full disk the truncation must go on: it can only be left unguarded. */
+    if (index < node->append_index)
+        (void)node_files_write_truncation(&node->shard->files, index, NULL);
+    node->append_index = index;
+    return node->unguarded.truncate(io, index);
+}
+
+static int append_entries(struct raft_io *io, struct raft_io_append *request, const struct raft_entry entries[],
+                          unsigned count, raft_io_append_cb appended)
+{
+    struct raft_node *node = node_of(io);
+    node->append_index += count;
+    return node->unguarded.append(io, request, entries, count, appended);
 }
 
 /*
@@ -269,8 +274,10 @@ static int load(struct raft_io *io, raft_term *term, raft_id *vote, struct raft_
     int status = node->unguarded.load(io, term, vote, snapshot, start_index, entries, count);
     if (status == RAFT_CORRUPT && strstr(io->errmsg, "behind last snapshot") != NULL)
         status = node->unguarded.load(io, term, vote, snapshot, start_index, entries, count);
-    if (status == 0 && *snapshot != NULL && *count == 0)
-        status = remove_closed_segments(node->shard->files.raft_path);
+    if (status == 0 && *snapshot != NULL && *count == 0 && raft_files_remove_from(node->shard->files.raft_path, 0) != 0)
+        status = RAFT_IOERR;
+    if (status == 0)
+        node->append_index = *start_index + *count;
     return status;
 }
 
@@ -279,6 +286,8 @@ void raft_hooks_install(struct raft_node *node)
     node->unguarded = node->io;
     node->io.start = start_io;
     node->io.load = load;
+    node->io.truncate = truncate_log;
+    node->io.append = append_entries;
     node->io.snapshot_put = put_snapshot;
     node->fsm = (struct raft_fsm){.version = 2,
                                   .data = node,

@@ -8,6 +8,7 @@
 
 #include "service/cluster/enroll.h"
 #include "service/cluster/leader.h"
+#include "service/cluster/raft_files.h"
 #include "service/cluster/raft_hooks.h"
 #include "service/net/clock.h"
 #include "service/net/say.h"
@@ -201,6 +202,9 @@ static int start_raft(struct raft_loop *loop, bool founds)
     struct raft_node *node = &loop->node;
     const struct cluster_config *config = &node->shard->config;
     unsigned election_ms = (unsigned)config->election_timeout_ms;
+    uint64_t truncation = node_files_read_truncation(&node->shard->files);
+    if (truncation != 0 && raft_files_finish_truncation(node->shard->files.raft_path, truncation) != 0)
+        return RAFT_IOERR;
     int status = raft_uv_init(&node->io, &node->loop, node->shard->files.raft_path, &node->transport.uv);
     loop->has_io = status == 0;
     if (status != 0)

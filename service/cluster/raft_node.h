@@ -60,6 +60,7 @@ struct raft_node {
     struct raft_fsm fsm;
     struct raft raft;
 
+    uint64_t append_index;       /* of the next entry on disk */
     uint64_t log_bytes;          /* of all entries applied in this run */
     uint64_t log_entries;        /* likewise */
     uint32_t *entry_bytes;       /* of the last RAFT_ENTRIES_MAX of them */

@@ -168,6 +168,7 @@ class Cluster(contextlib.ExitStack):
     def __exit__(self, kind, error, trace):
         for node in self.nodes if error else []:
             print(f"-- node {node.id}:", *node.messages().splitlines()[-25:], sep="\n")
+            print(*sorted(path.name for path in node.data.glob(".shard-1/raft/*")))
         return super().__exit__(kind, error, trace)
 
     def reserve_port(self):

@@ -195,6 +195,50 @@ class Members(unittest.TestCase):
             self.assertEqual(drain(Client(fresh), "t"), payloads[1:] + ["last"])
             self.assertEqual(len(survivor.status()["nodes"]), 2)
 
+    def test_a_node_starts_after_a_crash_in_a_truncation(self):
+        with Cluster("--election-timeout", "400ms", "--write-timeout", "1s") as cluster:
+            deposed, *others = cluster.add(1, 2, 3)
+            raft = deposed.data / ".shard-1" / "raft"
+            client = Client(deposed)
+            wait_until(lambda: client.ask("REGISTER t") == "OK", "the topic exists")
+
+            def has_uncommitted_entries():
+                deposed.walrus("cluster", "transfer", 1, accepted=range(256))
+                client.ask("STATE t")
+                for node in others:
+                    node.kill()
+                client.ask("PUT t uncommitted")
+                own = deposed.status()["nodes"][0]
+                if json.loads(client.ask("METRICS"))["last_log_index"] > own["commit_index"]:
+                    return True
+                for node in others:
+                    node.start()
+            wait_until(has_uncommitted_entries, "the leader has entries that no other node has")
+            deposed.stop()
+            before = {path.name: path.read_bytes() for path in raft.glob("0*")}
+            for node in others:
+                node.launch()
+            for node in others:
+                node.await_mount()
+            wait_until(lambda: Client(others[0]).ask("PUT t kept") == "OK", "the others have a leader")
+            deposed.start()
+            wait_until(lambda: not all((raft / name).exists() for name in before), "the log is truncated")
+            for node in cluster.nodes:  # so that no leader remembers what this node has acknowledged since
+                node.kill()
+            # The state between the truncation's two steps: the shorter copy exists, and so does the original.
+            for path in [*raft.glob("open-*"), *raft.glob("snapshot-*")]:
+                path.unlink()
+            for path in raft.glob("0*"):
+                if path.name[:16] not in {name[:16] for name in before}:
+                    path.unlink()
+            for name, content in before.items():
+                (raft / name).write_bytes(content)
+            for node in others:
+                node.launch()
+            deposed.start()
+            wait_until(lambda: "kept" in (deposed.mount / "t").read_text(), "the node has caught up")
+            self.assertNotIn("uncommitted", (deposed.mount / "t").read_text())
+
     def test_an_entry_larger_than_the_raft_log(self):
         with Cluster(*FLAGS, "--raft-log-bytes", "512K") as cluster:
             nodes = cluster.add(1, 2, 3)
