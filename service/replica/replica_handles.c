@@ -273,7 +273,10 @@ static enum walrus_code answer(struct service *service, struct query *query, str
 static enum walrus_code topic_info(struct service_topic *topic, struct walrus_topic_info *info,
                                    struct walrus_error *error)
 {
-    return WITH_LOG(topic->service, topic, error, local_reads.topic_info(topic, info, error));
+    enum walrus_code code = WITH_LOG(topic->service, topic, error, local_reads.topic_info(topic, info, error));
+    if (code == WALRUS_OK) /* what is applied is durable in the Raft log */
+        info->durable_sequence = info->next_sequence;
+    return code;
 }
 
 static enum walrus_code group_find(struct service *service, const char *group, struct walrus_group_info *info,
@@ -305,10 +308,25 @@ static enum walrus_code cursor_list(struct service_topic *topic, service_cursor_
     return WITH_LOG(topic->service, topic, error, local_reads.cursor_list(topic, visit, context, error));
 }
 
+static void report_as_durable(const char *name, const struct walrus_topic_info *info, void *context)
+{
+    const struct service_report_reader *reader = context;
+    struct walrus_topic_info durable = *info;
+    durable.durable_sequence = durable.next_sequence;
+    reader->topic(name, &durable, reader->context);
+}
+
+static int pass_report(const struct service_cursor_report *report, void *reader)
+{
+    return service_give_report(reader, report);
+}
+
 static enum walrus_code topic_reports(struct service *service, char *const *names, size_t count,
                                       const struct service_report_reader *reader, struct walrus_error *error)
 {
-    return WITH_LOG(service, NULL, error, local_reads.topic_reports(service, names, count, reader, error));
+    const struct service_report_reader own = {
+        .topic = report_as_durable, .report = pass_report, .context = (void *)reader};
+    return WITH_LOG(service, NULL, error, local_reads.topic_reports(service, names, count, &own, error));
 }
 
 const struct service_reads replica_reads = {

@@ -181,8 +181,12 @@ static enum walrus_code get(struct text_session *session, struct kept_topic *kep
 {
     const struct walrus_read_limits one = {0};
     struct walrus_entries *entries = &session->entries;
-    enum walrus_code code =
-        kept->cursor != NULL ? WALRUS_OK : service_cursor_open(kept->topic, NULL, NULL, &kept->cursor, error);
+    struct walrus_topic_info info;
+    enum walrus_code code = service_topic_info(kept->topic, &info, error);
+    if (code == WALRUS_OK && info.deleted) /* its cursor would go on reading what was there */
+        return WALRUS_E_DELETED;
+    if (code == WALRUS_OK && kept->cursor == NULL)
+        code = service_cursor_open(kept->topic, NULL, NULL, &kept->cursor, error);
     if (code == WALRUS_OK)
         code = service_cursor_read(kept->cursor, &one, 0, entries, error);
     if (code == WALRUS_OK && entries->count == 0)
