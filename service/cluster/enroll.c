@@ -141,6 +141,20 @@ static enum walrus_code load_image(struct shard *shard, struct walrus_error *err
     return code;
 }
 
+/* An earlier machine with this node id may have had a clock that ran ahead. */
+static enum walrus_code pass_earlier_epoch(struct shard *shard, struct walrus_error *error)
+{
+    for (size_t i = 0; i < shard->machine.session_count; i++) {
+        const struct origin *earlier = &shard->machine.sessions[i].origin;
+        if (earlier->node != shard->config.node_id || earlier->epoch < shard->identity.epoch)
+            continue;
+        shard->identity.epoch = earlier->epoch + 1;
+        outbox_set_epoch(shard->outbox, shard->identity.epoch);
+        return node_files_write_identity(&shard->files, &shard->identity, error);
+    }
+    return WALRUS_OK;
+}
+
 /* A node with the data of another cluster would otherwise wait for its own peers without a word. */
 static enum walrus_code check_seeds(struct shard *shard, struct walrus_error *error)
 {
@@ -174,6 +188,8 @@ enum walrus_code enroll_load(struct shard *shard, bool *founds, struct walrus_er
         code = node_files_write_identity(&shard->files, &shard->identity, error);
     if (code == WALRUS_OK)
         code = load_image(shard, error);
+    if (code == WALRUS_OK)
+        code = pass_earlier_epoch(shard, error);
     if (code != WALRUS_OK)
         return code;
     *founds = shard->identity.is_founder && shard->stored_index == 0;

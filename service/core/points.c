@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <pthread.h>
+#include <stdatomic.h>
 #include <stdlib.h>
 
 #include <utlist.h>
@@ -16,9 +17,13 @@ struct held_point {
 
 struct points {
     pthread_rwlock_t log_lock; /* prefers readers, so they can nest */
-    pthread_mutex_t mutex;     /* guards the list */
+    pthread_mutex_t turnstile; /* held while a replacement waits, so that steady reads cannot starve it */
+    atomic_bool replacing;
+    pthread_mutex_t mutex; /* guards the list */
     struct held_point *held;
 };
+
+static _Thread_local unsigned nesting;
 
 struct points *points_create(void)
 {
@@ -26,6 +31,7 @@ struct points *points_create(void)
     if (points != NULL) {
         pthread_rwlock_init(&points->log_lock, NULL);
         pthread_mutex_init(&points->mutex, NULL);
+        pthread_mutex_init(&points->turnstile, NULL);
     }
     return points;
 }
@@ -36,22 +42,33 @@ void points_destroy(struct points *points)
         return;
     pthread_rwlock_destroy(&points->log_lock);
     pthread_mutex_destroy(&points->mutex);
+    pthread_mutex_destroy(&points->turnstile);
     free(points);
 }
 
 void points_use_log(struct points *points)
 {
+    if (nesting++ == 0 && points->replacing) {
+        pthread_mutex_lock(&points->turnstile);
+        pthread_mutex_unlock(&points->turnstile);
+    }
     pthread_rwlock_rdlock(&points->log_lock);
 }
 
 void points_leave_log(struct points *points)
 {
     pthread_rwlock_unlock(&points->log_lock);
+    nesting--;
 }
 
 void points_replace_log(struct points *points)
 {
+    nesting++;
+    pthread_mutex_lock(&points->turnstile);
+    points->replacing = true;
     pthread_rwlock_wrlock(&points->log_lock);
+    points->replacing = false;
+    pthread_mutex_unlock(&points->turnstile);
     for (struct held_point *held = points->held; held != NULL; held = held->next) {
         walrus_point_release(held->point);
         held->point = NULL;

@@ -99,6 +99,11 @@ const struct origin *outbox_origin(const struct outbox *outbox)
     return &outbox->config.origin;
 }
 
+void outbox_set_epoch(struct outbox *outbox, uint64_t epoch)
+{
+    outbox->config.origin.epoch = epoch;
+}
+
 struct proposal *proposal_create(enum command_type type, size_t size)
 {
     struct proposal *proposal = calloc(1, sizeof *proposal);

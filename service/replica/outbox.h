@@ -29,6 +29,9 @@ struct outbox *outbox_create(const struct outbox_config *config);
 void outbox_destroy(struct outbox *outbox);
 const struct origin *outbox_origin(const struct outbox *outbox);
 
+/* Only before the first command. */
+void outbox_set_epoch(struct outbox *outbox, uint64_t epoch);
+
 /* A command under construction. Fill `size` bytes at proposal_body(), then pass it to outbox_add(). NULL: no memory. */
 struct proposal *proposal_create(enum command_type type, size_t size);
 uint8_t *proposal_body(struct proposal *proposal);
