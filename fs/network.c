@@ -15,6 +15,7 @@
 #include "service/net/clock.h"
 #include "service/net/say.h"
 #include "service/replica/segments.h"
+#include "service/text/prometheus.h"
 
 /* A daemon serves one log, so it has one of these. */
 static struct network {
@@ -137,15 +138,10 @@ static void *configure_log(void *argument)
     return NULL;
 }
 
-static void add_gauge(struct text *text, const char *name, const char *help)
-{
-    text_printf(text, "# HELP walrus_cluster_%s %s\n# TYPE walrus_cluster_%s gauge\n", name, help, name);
-}
-
 static void add_value(struct text *text, const char *name, const char *help, uint64_t value)
 {
-    add_gauge(text, name, help);
-    text_printf(text, "walrus_cluster_%s %" PRIu64 "\n", name, value);
+    prometheus_add_head(text, name, help);
+    text_printf(text, "%s %" PRIu64 "\n", name, value);
 }
 
 static void add_metrics(struct server *server, struct text *text)
@@ -158,14 +154,15 @@ static void add_metrics(struct server *server, struct text *text)
     uint64_t slowest = view.applied_index;
     for (unsigned i = 0; view.role == ROLE_LEADER && i < view.member_count; i++)
         slowest = view.members[i].match_index < slowest ? view.members[i].match_index : slowest;
-    add_gauge(text, "role", "1 for the role that this node has.");
+    prometheus_add_head(text, "walrus_cluster_role", "1 for the role that this node has.");
     for (enum node_role role = ROLE_LEARNER; role <= ROLE_LEADER; role++)
         text_printf(text, "walrus_cluster_role{role=\"%s\"} %d\n", role_name(role), view.role == role);
-    add_value(text, "term", "The current Raft term.", view.term);
-    add_value(text, "has_leader", "1 if this node knows a leader.", view.leader != 0);
-    add_value(text, "stale", "1 if this node has no majority, so that its reads may be out of date.", view.stale);
-    add_value(text, "nodes", "Members of the cluster.", view.member_count);
-    add_value(text, "replication_lag_entries",
+    add_value(text, "walrus_cluster_term", "The current Raft term.", view.term);
+    add_value(text, "walrus_cluster_has_leader", "1 if this node knows a leader.", view.leader != 0);
+    add_value(text, "walrus_cluster_stale", "1 if this node has no majority, so that its reads may be out of date.",
+              view.stale);
+    add_value(text, "walrus_cluster_nodes", "Members of the cluster.", view.member_count);
+    add_value(text, "walrus_cluster_replication_lag_entries",
               "Committed Raft entries that this node has not applied; on the leader, that the slowest node lacks.",
               view.commit_index > slowest ? view.commit_index - slowest : 0);
 }

@@ -333,8 +333,7 @@ static bool note_mount(const struct mount_entry *mount, void *context)
     return false;
 }
 
-/* Whether the directory lies, or would be made, in a mount; then *log_dir is the log that is mounted there. */
-static bool is_in_mount(const char *dir, char log_dir[PATH_MAX])
+bool cli_is_in_mount(const char *dir, char log_dir[PATH_MAX])
 {
     struct enclosing_mount found = {.log_dir = log_dir};
     char copy[PATH_MAX];
@@ -353,7 +352,7 @@ int cli_options(const struct cli *cli, struct walrus_options *options)
 
     if (cli_read_options(cli, options, &error) != WALRUS_OK)
         return cli_fail(cli, &error, "correct or unset that environment variable");
-    if (!is_in_mount(options->data_dir, mounted))
+    if (!cli_is_in_mount(options->data_dir, mounted))
         return CLI_OK;
     cli_error(cli, 0, "'%s' is inside a walrus mount, so it cannot be a data directory", options->data_dir);
     fprintf(stderr, "  hint: to use the mounted log, give -D %s (and -k KEY if it was mounted with a key)\n", mounted);

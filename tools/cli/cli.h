@@ -5,6 +5,7 @@
 #define WALRUS_TOOLS_CLI_H
 
 #include <argp.h>
+#include <limits.h>
 #include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
@@ -66,6 +67,9 @@ int cli_fail_group(const struct cli *cli, const struct walrus_error *error);
 
 /* The same for a log that cannot be opened or looked at: where there is none, the hint is how to name one. */
 int cli_fail_log(const struct cli *cli, const struct walrus_error *error, const char *hint);
+
+/* True if the directory is, or would be created, inside a mount. `log_dir` is then the log that is mounted there. */
+bool cli_is_in_mount(const char *dir, char log_dir[PATH_MAX]);
 
 /* The library's defaults, the environment, then -D and -k. */
 enum walrus_code cli_read_options(const struct cli *cli, struct walrus_options *options, struct walrus_error *error);

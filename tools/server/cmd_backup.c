@@ -1,5 +1,9 @@
 /* walrus backup - copies a log at one consistent point. */
 #include <errno.h>
+#include <libgen.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
 
 #include "service/core/backup.h"
 #include "tools/cli/output.h"
@@ -59,11 +63,45 @@ static int copy_log(struct service *log, void *context)
                                            : error.message);
 }
 
+static bool is_inside_log(const char *destination, const struct walrus_options *options)
+{
+    char typed[PATH_MAX];
+    char log[PATH_MAX];
+    char parent[PATH_MAX];
+    (void)snprintf(typed, sizeof typed, "%s/%s", options->data_dir,
+                   options->instance_key != NULL ? options->instance_key : "");
+    if (realpath(typed, log) == NULL)
+        return false;
+    if (realpath(destination, typed) == NULL)
+        (void)snprintf(typed, sizeof typed, "%s", destination);
+    if (realpath(dirname(typed), parent) == NULL)
+        return false;
+    size_t length = strlen(log);
+    return strncmp(parent, log, length) == 0 && (parent[length] == '\0' || parent[length] == '/');
+}
+
+static int check_destination(const struct backup *backup)
+{
+    const char *destination = backup->cli->arguments[0];
+    char mounted[PATH_MAX];
+    const char *problem = NULL;
+    if (cli_is_in_mount(destination, mounted))
+        problem = "it is inside a walrus mount, where every file is a topic";
+    else if (is_inside_log(destination, &backup->options))
+        problem = "it is inside the log's own directory";
+    if (problem == NULL)
+        return CLI_OK;
+    return cli_error(backup->cli, CLI_USAGE, "cannot back up to '%s': %s; choose a directory outside of it",
+                     destination, problem);
+}
+
 static int run_backup(struct cli *cli, int argc, char **argv)
 {
     struct backup backup = {.cli = cli};
     cli_parse(cli, argc, argv, &backup);
     int status = cli_options(cli, &backup.options);
+    if (status == CLI_OK)
+        status = check_destination(&backup);
     return status == CLI_OK ? cli_on_log(cli, false, copy_log, &backup) : status;
 }
 
