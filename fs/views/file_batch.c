@@ -72,8 +72,8 @@ static void note_dropped(struct fs *fs, const struct batch_session *session)
     char text[ERROR_TEXT_BYTES];
     if (parser->entry_count > 0 && !fs->abandoning) {
         const char *cause = batch_parser_missed_commit(parser);
-        snprintf(text, sizeof text, ".batch: closed without COMMIT, %zu entries dropped%s%s", parser->entry_count,
-                 cause != NULL ? "; " : "", cause != NULL ? cause : "");
+        snprintf(text, sizeof text, ".batch: closed without COMMIT, %zu %s dropped%s%s", parser->entry_count,
+                 parser->entry_count == 1 ? "entry" : "entries", cause != NULL ? "; " : "", cause != NULL ? cause : "");
         error_list_add(fs->errors, fs_now_ns(), 0, session->caller.uid, ECANCELED, text);
     }
 }

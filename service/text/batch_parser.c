@@ -265,6 +265,11 @@ static bool take_head(struct batch_parser *parser, const uint8_t **at, const uin
             return fail(parser, EINVAL, "no TAB or '=<length>' within %zu bytes; a line must start with a topic name",
                         parser->head_length);
         }
+        /* No name has a zero byte, and nearly all text in UTF-16 does. */
+        if (byte == '\0' && parser->head_length >= 2 &&
+            (memcmp(parser->head, "\xff\xfe", 2) == 0 || memcmp(parser->head, "\xfe\xff", 2) == 0)) {
+            return fail(parser, EINVAL, "the text is UTF-16; save it as UTF-8");
+        }
         parser->head[parser->head_length++] = (char)byte;
         /* Each of several files that are concatenated may start with a byte order mark. */
         if (parser->entry_count == 0 && word_bom_length(parser->head, parser->head_length) > 0) {

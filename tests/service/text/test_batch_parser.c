@@ -158,6 +158,8 @@ static void test_text_as_editors_save_it(void **state)
     CHECK("a\tb\nCOMMIT # done\nAbort\n", "commit a: [62]\nabort 0\n");
     CHECK("\xef\xbb\xbfx\tb\nCOMMIT\n\xef\xbb\xbfx\tc\nCOMMIT\n", "commit x: [62]\ncommit x: [63]\n");
     CHECK("a =1 \r\nb\r\nCOMMIT\r\n", "commit a: [62]\n");
+    CHECK("\xff\xfex\0\t\0", "error 22 line 1: the text is UTF-16; save it as UTF-8\n");
+    CHECK("\xfe\xff\0x\0\t", "error 22 line 1: the text is UTF-16; save it as UTF-8\n");
     /* Payloads and names stay as they are. */
     CHECK("a\t\xef\xbb\xbf # \r\nCOMMIT\r\n", "commit a: [efbbbf2023200d]\n");
     CHECK("#a\tb\n#a =1\nc\ncommit =1\nd\nCOMMIT\n", "commit #a: [62] [63] commit: [64]\n");
