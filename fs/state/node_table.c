@@ -28,6 +28,7 @@ struct node_entry {
     uint64_t write_opens;  /* ever */
     uint64_t last_lookup_ns;
     pid_t last_caller;
+    bool awaits_open; /* no open for writing has followed the last lookup */
     bool stored;
     struct node_entry *prev; /* in its file's list */
     struct node_entry *next;
@@ -220,6 +221,7 @@ struct node *node_table_look_up(struct node_table *table, const struct node_plac
         entry->lookup_count++;
         entry->last_lookup_ns = looked_up_ns;
         entry->last_caller = caller;
+        entry->awaits_open = true;
     }
     pthread_mutex_unlock(&table->mutex);
     return entry != NULL ? &entry->node : NULL;
@@ -290,6 +292,7 @@ bool node_table_copy_names(struct node_table *table, uint64_t node_id, struct no
 static void add_writer_locked(struct node_entry *entry)
 {
     entry->write_opens++;
+    entry->awaits_open = false;
     if (entry->writer_count++ == 0) {
         DL_DELETE(entry->node.file->entries, entry);
         DL_APPEND(entry->node.file->entries, entry);
@@ -367,12 +370,15 @@ static struct node_file *find_file_locked(struct node_table *table, unsigned vie
     return file;
 }
 
-void node_table_find_watchable(struct node_table *table, unsigned view, uint64_t topic_id, struct node_ids *ids)
+void node_table_find_watchable(struct node_table *table, unsigned view, uint64_t topic_id, bool settled,
+                               struct node_ids *ids)
 {
+    uint64_t now_ns = table->clock_ns();
     pthread_mutex_lock(&table->mutex);
     const struct node_file *file = find_file_locked(table, view, topic_id);
     for (const struct node_entry *entry = file != NULL ? file->entries : NULL; entry != NULL; entry = entry->next) {
-        if (entry->lookup_count > entry->write_opens) {
+        bool opening = settled && entry->awaits_open && now_ns < entry->last_lookup_ns + ABOUT_TO_OPEN_NS;
+        if (entry->lookup_count > entry->write_opens + (opening ? 1 : 0)) {
             (void)node_ids_add(ids, entry->node.node_id);
         }
     }

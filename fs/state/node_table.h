@@ -115,9 +115,11 @@ uint64_t *node_table_list(struct node_table *table, size_t *count);
 
 /*
  * Adds the nodes of a topic in a view on which somebody may have an inotify watch. Adding a watch takes a lookup, so a
- * node is left out if each of its lookups led to an open for writing.
+ * node is left out if each of its lookups led to an open for writing. With `settled`, a lookup of the last few
+ * milliseconds is taken to lead to one.
  */
-void node_table_find_watchable(struct node_table *table, unsigned view, uint64_t topic_id, struct node_ids *ids);
+void node_table_find_watchable(struct node_table *table, unsigned view, uint64_t topic_id, bool settled,
+                               struct node_ids *ids);
 
 /* Adds the nodes of a namespace in VIEW_TOPICS. With id 0 it searches all nodes for the name. */
 void node_table_find_namespace(struct node_table *table, uint64_t id, const char *name, struct node_ids *ids);

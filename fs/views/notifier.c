@@ -96,13 +96,13 @@ static bool wait_for(const struct notifier *notifier, int fd, int timeout_ms)
     return events[0].revents == 0;
 }
 
-static void find_watchable(struct fs *fs, const struct node_ids *topics, struct node_ids *nodes)
+static void find_watchable(struct fs *fs, const struct node_ids *topics, bool settled, struct node_ids *nodes)
 {
     const struct view *view;
     nodes->count = 0;
     for (unsigned number = 0; (view = view_by_number(number)) != NULL; number++) {
         for (size_t i = 0; i < topics->count && view->size != NULL; i++) {
-            node_table_find_watchable(&fs->nodes, number, topics->items[i], nodes);
+            node_table_find_watchable(&fs->nodes, number, topics->items[i], settled, nodes);
         }
     }
 }
@@ -141,10 +141,11 @@ static bool tell_watchers(struct notifier *notifier, const struct node_ids *topi
 {
     struct node_ids nodes = {0};
     bool goes_on = true;
-    find_watchable(notifier->fs, topics, &nodes);
+    find_watchable(notifier->fs, topics, false, &nodes);
     keep_pinned(notifier->fs, &nodes);
     if (nodes.count > 0) {
         goes_on = wait_for(notifier, -1, CLOSE_MS);
+        find_watchable(notifier->fs, topics, true, &nodes); /* a watch that saw the append is older by now */
         keep_pinned(notifier->fs, &nodes);
     }
     for (size_t i = 0; i < nodes.count && goes_on; i++) {

@@ -178,9 +178,43 @@ static void test_a_trimmed_topic_has_a_further_node(void **state)
     node_table_fini(&table);
 }
 
+static size_t watchable(struct node_table *table, bool settled)
+{
+    struct node_ids ids = {0};
+    node_table_find_watchable(table, VIEW_TOPICS, 7, settled, &ids);
+    free(ids.items);
+    return ids.count;
+}
+
+static uint64_t stopped_clock(void)
+{
+    return 1;
+}
+
+static void test_writers_are_not_watchers(void **state)
+{
+    (void)state;
+    const struct node_place place = {.kind = WALRUS_NODE_TOPIC, .id = 7, .name = "t"};
+    struct node_table table;
+    assert_int_equal(node_table_init(&table), 0);
+    table.clock_ns = stopped_clock;
+    for (size_t watches = 0; watches < 2; watches++) {
+        uint64_t node_id = node_table_look_up(&table, &place, 1)->node_id;
+        assert_int_equal(watchable(&table, false), 1);
+        assert_int_equal(watchable(&table, true), watches);
+        node_table_add_opener(&table, node_id, true);
+        node_table_remove_opener(&table, node_id, true);
+        assert_int_equal(watchable(&table, false), watches);
+        assert_int_equal(watchable(&table, true), watches);
+        assert_non_null(node_table_look_up(&table, &place, 1)); /* as inotify_add_watch(2) does */
+    }
+    node_table_fini(&table);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_writers_are_not_watchers),
         cmocka_unit_test(test_writers_have_nodes_of_their_own),
         cmocka_unit_test(test_a_trimmed_topic_has_a_further_node),
         cmocka_unit_test(test_one_node_for_one_after_the_other),
