@@ -4,7 +4,7 @@
 . "$(dirname "$0")/../../fs/lib.sh"
 : "${WALRUS:=walrus}"
 setup
-start
+start -o sync=none
 echo entry >>"$MNT/t"
 ln -s "$DATA" "$WORK/link"
 
