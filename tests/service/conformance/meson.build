@@ -2,5 +2,5 @@
 conformance = static_library('test-conformance', 'conformance.c', 'cases_consume.c', 'cases_log.c', 'queued_backend.c',
   include_directories: test_includes, dependencies: [service_dep, cmocka])
 test('service conformance', executable('test_conformance', 'test_conformance.c', link_with: conformance,
-  link_whole: control_rig, include_directories: test_includes, dependencies: [service_dep, cmocka]),
+  include_directories: test_includes, dependencies: [service_dep, cmocka]),
   suite: ['unit', 'threads'], timeout: 120)
