@@ -12,9 +12,15 @@ fuzzers = {
   'control': [files('fuzz_control.c', '../fault/corrupt_sample.c', '../fault/sample_standing.c'), []],
   'request': [files('fuzz_request.c'), []],
   'manifest': [files('fuzz_manifest.c'), []],
+  'tcp': [files('fuzz_tcp.c', '../fault/corrupt_sample.c', '../fault/sample_standing.c'), []],
+  'chunks': [files('fuzz_machine.c'), []],
+  'image': [files('fuzz_machine.c'), ['-DFUZZ_IMAGE']],
   'mutation': [files('fuzz_mutation.c'), []],
   'text': [files('fuzz_text.c'), []],
 }
+if have_cluster
+  fuzzers += {'peer': [files('fuzz_peer.c'), []]}
+endif
 fuzz_driver = get_option('fuzz') ? [] : files('replay.c')
 foreach name, parts : fuzzers
   fuzzer = executable('fuzz_' + name, parts[0], fuzz_driver, c_args: parts[1], include_directories: test_includes,
