@@ -2,3 +2,7 @@ subdir('text')
 subdir('control')
 subdir('conformance')
 subdir('core')
+subdir('replica')
+if get_option('mount') and get_option('tools')
+  subdir('tcp')
+endif

@@ -1,0 +1,12 @@
+tcp_environment = {
+  'WALRUS': walrus_tool.full_path(),
+  'WALRUS_CLI': walrus_cli.full_path(),
+  'WALRUS_HAS_CLUSTER': have_cluster ? '1' : '0',
+}
+test('tcp protocol', python, args: files('test_protocol.py'), env: tcp_environment,
+  depends: [walrusfs, walrus_tool, walrus_cli], suite: 'tools', timeout: 300)
+
+if have_cluster
+  test('tcp tls', executable('test_tls', 'test_tls.c', link_whole: control_rig, include_directories: test_includes,
+    dependencies: [service_dep, cmocka]), args: walrus_cli, suite: ['unit', 'threads'], timeout: 120)
+endif
