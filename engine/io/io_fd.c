@@ -463,8 +463,9 @@ static int fd_lock(struct io *io, uint32_t wait_ms, char *holder, size_t holder_
     }
     write_holder(self);
     if (self->uring_defers && self->rings)
-        snprintf(io->uring_reason, sizeof(io->uring_reason),
-                 "writes only of batches over several blocks, since others would be slower on this file system");
+        snprintf(
+            io->uring_reason, sizeof(io->uring_reason),
+            "used for .batch and for batches that span blocks; other writes are faster without it on this file system");
     return 0;
 }
 

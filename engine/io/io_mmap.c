@@ -413,7 +413,7 @@ int io_mmap_open(const char *directory, const char *key, bool create, struct io 
     made->file_ops.drop_cache = mapped_drop_cache;
     made->fd.io.ops = &made->io_ops;
     made->fd.io.zeros_ahead_bytes = ZEROS_AHEAD_BYTES;
-    snprintf(made->fd.io.uring_reason, sizeof(made->fd.io.uring_reason), "the mmap backend has no use for it");
+    snprintf(made->fd.io.uring_reason, sizeof(made->fd.io.uring_reason), "the mmap backend does not use it");
     pthread_mutex_init(&made->lock, NULL);
     populator_init(&made->populator);
     *io = &made->fd.io;

@@ -459,7 +459,7 @@ static void report_text(const struct import *import)
         cli_note(import->cli, "%s at %" PRIu64 ", %" PRIu64 " bytes%s%s: %s", crate->files[damage->file].name,
                  damage->offset, damage->bytes, damage->topic == CRATE_NO_TOPIC ? "" : ", topic ",
                  damage->topic == CRATE_NO_TOPIC ? "" : crate->topics[damage->topic].name,
-                 crate_damage_text(damage->kind));
+                 crate_damage_message(damage->kind));
     }
     if (crate->index_damaged)
         cli_note(import->cli,

@@ -165,6 +165,18 @@ const char *crate_damage_text(enum crate_damage_kind kind)
     return "?";
 }
 
+const char *crate_damage_message(enum crate_damage_kind kind)
+{
+    static const char *const messages[] = {
+        [CRATE_DAMAGED_ENTRY] = "entry has a wrong checksum; skipped",
+        [CRATE_DAMAGED_HEADER] = "invalid entry header; skipped",
+        [CRATE_DAMAGED_ZEROS] = "zeros between entries; skipped",
+        [CRATE_UNFINISHED] = "unfinished write at the end of the topic; skipped",
+    };
+
+    return messages[kind];
+}
+
 static bool is_log_file(const char *name)
 {
     return name[0] != '\0' && strspn(name, "0123456789") == strlen(name);

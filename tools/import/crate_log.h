@@ -118,7 +118,9 @@ bool crate_block_read(struct crate_log *log, const struct crate_block *block,
                       bool (*visit)(const uint8_t *data, size_t length, uint64_t end, void *context), void *context,
                       struct crate_error *error);
 
+/* The first is a value in the JSON report and must not change; the second is for people. */
 const char *crate_damage_text(enum crate_damage_kind kind);
+const char *crate_damage_message(enum crate_damage_kind kind);
 
 /* ---- for crate_scan.c and crate_index.c */
 

@@ -26,33 +26,11 @@
 #include "tools/bench/common/bars.h"
 #include "tools/bench/compare/bench.h"
 #include "tools/bench/common/gnuplot.h"
+#include "tools/bench/mounts/mount_rows.h"
 
 #define PATH_BYTES 4352
 #define LINE_BYTES 100u
 #define MOUNT_WAIT_MS 10000
-
-enum server { SERVER_WALRUS, SERVER_BARE, SERVER_NULL, SERVER_LIBFUSE, SERVER_LIBFUSE_THREADS, SERVER_NONE };
-
-struct mount_side {
-    const char *name;
-    enum server server;
-    const char *options; /* of walrusfs */
-    unsigned threads;    /* that write; one file each unless `one_file` */
-    bool one_file;
-    const char *script; /* instead of the row's */
-    double rates[BENCH_RUNS_MAX];
-};
-
-struct mount_row {
-    const char *name;
-    const char *title;  /* in the picture */
-    const char *what;   /* that is counted */
-    const char *script; /* for bash, see run_script(); NULL: threads write 64 bytes a time */
-    const char *before; /* another one, on each side, before the clock starts; or NULL */
-    uint64_t count;     /* done by the script; 0: the lines of the input. With `before`, no more than those */
-    struct mount_side sides[5];
-    unsigned side_count;
-};
 
 struct mount_bench {
     struct cli *cli;
@@ -79,93 +57,6 @@ struct mount_bench {
     struct progress progress;
     uint64_t done; /* sides of runs */
     struct bars bars;
-};
-
-#define WRITES(label, words, count, single)                                                                            \
-    {                                                                                                                  \
-        .name = label, .title = words, .what = "writes", .side_count = 5,                                              \
-        .sides = {{"walrus", SERVER_WALRUS, "sync=none", count, single},                                               \
-                  {"a mount that counts, same transport", SERVER_NULL, NULL, count, single},                           \
-                  {"the same, libfuse's loop", SERVER_LIBFUSE, NULL, count, single},                                   \
-                  {"the same, libfuse's threads", SERVER_LIBFUSE_THREADS, NULL, count, single},                        \
-                  {"plain files", SERVER_NONE, NULL, count, single}},                                                  \
-    }
-
-#define FILL "cat \"$IN\" >>\"$F\""
-
-#define BAREST "the barest server, on the caller's CPU"
-
-#define COUNTS                                                                                                         \
-    {                                                                                                                  \
-        .name = "a mount that counts, same transport", .server = SERVER_NULL                                           \
-    }
-
-#define SHELL(label, words, counted, first, text, number)                                                              \
-    {                                                                                                                  \
-        .name = label, .title = words, .what = counted, .before = first, .script = text, .count = number,              \
-        .side_count = 4,                                                                                               \
-        .sides = {{.name = "walrus", .server = SERVER_WALRUS, .options = "sync=none"},                                 \
-                  {.name = "a plain file", .server = SERVER_NONE},                                                     \
-                  COUNTS,                                                                                              \
-                  {.name = BAREST, .server = SERVER_BARE}},                                                            \
-    }
-
-static struct mount_row all_rows[] = {
-    WRITES("write", "One program calls write() for each line", 1, true),
-    WRITES("write10", "Ten threads write to ten topics", 10, false),
-    WRITES("write10x1", "Ten threads write to one topic", 10, true),
-    SHELL("cat-in", "Append a large file: cat file >>topic", "lines", NULL, FILL, 0),
-    SHELL("cat-out", "Read a topic: cat topic", "lines", FILL, "cat \"$F\" >/dev/null", 0),
-    /* As awk reads; sed and others that use stdio take twice as much. */
-    SHELL("read-4k", "Read a topic 4 KiB at a time", "lines", FILL,
-          "dd if=\"$F\" of=/dev/null bs=4K count=$((COUNT * 100 / 4096 + 1)) status=none", 200000),
-    SHELL("echo", "Open the topic for each line: echo line >>topic", "lines", NULL,
-          "for ((i = 0; i < 10000; i++)); do echo a line of some length >>\"$F\"; done", 10000),
-    SHELL("descriptor", "A shell loop echoes lines to an open topic", "lines", NULL,
-          "for ((i = 0; i < 50000; i++)); do echo a line of some length; done >>\"$F\"", 50000),
-    {.name = "colocation",
-     .title = "One writer, with and without the options that shorten its wait",
-     .what = "writes",
-     .side_count = 3,
-     .sides = {{"walrus, 1 writer", SERVER_WALRUS, "sync=none", 1, true},
-               {"the same with -o no_colocation", SERVER_WALRUS, "sync=none,no_colocation", 1, true},
-               {"and with -o no_busy_poll", SERVER_WALRUS, "sync=none,no_colocation,no_busy_poll", 1, true}}},
-    /* One entry a read(2), and a cursor that is durable every thousand. */
-    {.name = "drain",
-     .title = "Consume one entry per read(): cat .drain/topic",
-     .what = "lines",
-     .before = "head -n 100000 \"$IN\" >>\"$F\" && if [ -d \"$DATA\" ]; then \"$WALRUS\" -D \"$DATA\" group create "
-               "g --consistency at-least-once:1000; fi",
-     .count = 100000,
-     .side_count = 4,
-     .sides = {{.name = "walrus, cat .drain",
-                .server = SERVER_WALRUS,
-                .options = "sync=none",
-                .script = "cat \"$DIR/.drain/@g/t0\" >/dev/null"},
-               {.name = "a plain file, a line a read (dd)",
-                .server = SERVER_NONE,
-                .script = "dd if=\"$F\" of=/dev/null bs=100 status=none"},
-               {.name = "a mount that counts: a line a read",
-                .server = SERVER_NULL,
-                .script = "cat \"$DIR/lines\" >/dev/null"},
-               {.name = BAREST, .server = SERVER_BARE, .script = "cat \"$DIR/lines\" >/dev/null"}}},
-    {.name = "consume",
-     .title = "Consume with the walrus command",
-     .what = "lines",
-     .before = "head -n 1000000 \"$IN\" >>\"$F\"",
-     .count = 1000000,
-     .side_count = 2,
-     .sides = {{.name = "walrus consume, beside the mount",
-                .server = SERVER_WALRUS,
-                .options = "sync=none",
-                .script = "\"$WALRUS\" -D \"$DATA\" consume t0 >/dev/null"},
-               {.name = "a plain file, cat", .server = SERVER_NONE, .script = "cat \"$F\" >/dev/null"}}},
-    {.name = "each10x1",
-     .title = "Every write is synced to disk",
-     .what = "writes",
-     .side_count = 2,
-     .sides = {{"walrus, sync each, 10 writers of a topic", SERVER_WALRUS, "sync=each", 10, true},
-               {"walrus, sync each, 1 writer", SERVER_WALRUS, "sync=each", 1, true}}},
 };
 
 static double seconds_now(void)
@@ -463,7 +354,7 @@ static bool is_wanted(const struct mount_bench *bench, const char *name)
 static uint64_t count_sides(const struct mount_bench *bench)
 {
     uint64_t count = 0;
-    for (size_t i = 0; i < sizeof(all_rows) / sizeof(all_rows[0]); i++)
+    for (size_t i = 0; i < row_count; i++)
         count += is_wanted(bench, all_rows[i].name) ? (uint64_t)all_rows[i].side_count * bench->runs : 0;
     return count;
 }
@@ -471,7 +362,7 @@ static uint64_t count_sides(const struct mount_bench *bench)
 /* The sides of walrus come first in each row. */
 static void drop_peers(void)
 {
-    for (size_t i = 0; i < sizeof(all_rows) / sizeof(all_rows[0]); i++) {
+    for (size_t i = 0; i < row_count; i++) {
         while (all_rows[i].sides[all_rows[i].side_count - 1].server != SERVER_WALRUS)
             all_rows[i].side_count--;
     }
@@ -483,7 +374,7 @@ static int run_rows(struct mount_bench *bench)
     if (bench->alone)
         drop_peers();
     progress_begin(&bench->progress, "mount", false, count_sides(bench));
-    for (size_t i = 0; i < sizeof(all_rows) / sizeof(all_rows[0]) && status == CLI_OK; i++) {
+    for (size_t i = 0; i < row_count && status == CLI_OK; i++) {
         struct mount_row *row = &all_rows[i];
         if (!is_wanted(bench, row->name))
             continue;
@@ -508,7 +399,7 @@ enum { KEY_RUNS = CLI_KEY_PRIVATE, KEY_DURATION, KEY_SIZE, KEY_TRANSPORT, KEY_WA
 
 static bool is_row(const char *name)
 {
-    for (size_t i = 0; i < sizeof(all_rows) / sizeof(all_rows[0]); i++) {
+    for (size_t i = 0; i < row_count; i++) {
         if (strcmp(all_rows[i].name, name) == 0)
             return true;
     }

@@ -1,0 +1,90 @@
+#include "tools/bench/mounts/mount_rows.h"
+
+#define WRITES(label, words, count, single)                                                                            \
+    {                                                                                                                  \
+        .name = (label), .title = (words), .what = "writes", .side_count = 5,                                          \
+        .sides = {{"walrus", SERVER_WALRUS, "sync=none", count, single},                                               \
+                  {"a mount that counts, same transport", SERVER_NULL, NULL, count, single},                           \
+                  {"the same, libfuse's loop", SERVER_LIBFUSE, NULL, count, single},                                   \
+                  {"the same, libfuse's threads", SERVER_LIBFUSE_THREADS, NULL, count, single},                        \
+                  {"plain files", SERVER_NONE, NULL, count, single}},                                                  \
+    }
+
+#define FILL "cat \"$IN\" >>\"$F\""
+
+#define BAREST "the barest server, on the caller's CPU"
+
+#define COUNTS                                                                                                         \
+    {                                                                                                                  \
+        .name = "a mount that counts, same transport", .server = SERVER_NULL                                           \
+    }
+
+#define SHELL(label, words, counted, first, text, number)                                                              \
+    {                                                                                                                  \
+        .name = (label), .title = (words), .what = (counted), .before = (first), .script = (text), .count = (number),  \
+        .side_count = 4,                                                                                               \
+        .sides = {{.name = "walrus", .server = SERVER_WALRUS, .options = "sync=none"},                                 \
+                  {.name = "a plain file", .server = SERVER_NONE},                                                     \
+                  COUNTS,                                                                                              \
+                  {.name = BAREST, .server = SERVER_BARE}},                                                            \
+    }
+
+struct mount_row all_rows[] = {
+    WRITES("write", "One program calls write() for each line", 1, true),
+    WRITES("write10", "Ten threads write to ten topics", 10, false),
+    WRITES("write10x1", "Ten threads write to one topic", 10, true),
+    SHELL("cat-in", "Append a large file: cat file >>topic", "lines", NULL, FILL, 0),
+    SHELL("cat-out", "Read a topic: cat topic", "lines", FILL, "cat \"$F\" >/dev/null", 0),
+    /* As awk reads; sed and others that use stdio take twice as much. */
+    SHELL("read-4k", "Read a topic 4 KiB at a time", "lines", FILL,
+          "dd if=\"$F\" of=/dev/null bs=4K count=$((COUNT * 100 / 4096 + 1)) status=none", 200000),
+    SHELL("echo", "Open the topic for each line: echo line >>topic", "lines", NULL,
+          "for ((i = 0; i < 10000; i++)); do echo a line of some length >>\"$F\"; done", 10000),
+    SHELL("descriptor", "A shell loop echoes lines to an open topic", "lines", NULL,
+          "for ((i = 0; i < 50000; i++)); do echo a line of some length; done >>\"$F\"", 50000),
+    {.name = "colocation",
+     .title = "One writer, with and without the options that shorten its wait",
+     .what = "writes",
+     .side_count = 3,
+     .sides = {{"walrus, 1 writer", SERVER_WALRUS, "sync=none", 1, true},
+               {"the same with -o no_colocation", SERVER_WALRUS, "sync=none,no_colocation", 1, true},
+               {"and with -o no_busy_poll", SERVER_WALRUS, "sync=none,no_colocation,no_busy_poll", 1, true}}},
+    /* One entry a read(2), and a cursor that is durable every thousand. */
+    {.name = "drain",
+     .title = "Consume one entry per read(): cat .drain/topic",
+     .what = "lines",
+     .before = "head -n 100000 \"$IN\" >>\"$F\" && if [ -d \"$DATA\" ]; then \"$WALRUS\" -D \"$DATA\" group create "
+               "g --consistency at-least-once:1000; fi",
+     .count = 100000,
+     .side_count = 4,
+     .sides = {{.name = "walrus, cat .drain",
+                .server = SERVER_WALRUS,
+                .options = "sync=none",
+                .script = "cat \"$DIR/.drain/@g/t0\" >/dev/null"},
+               {.name = "a plain file, a line a read (dd)",
+                .server = SERVER_NONE,
+                .script = "dd if=\"$F\" of=/dev/null bs=100 status=none"},
+               {.name = "a mount that counts: a line a read",
+                .server = SERVER_NULL,
+                .script = "cat \"$DIR/lines\" >/dev/null"},
+               {.name = BAREST, .server = SERVER_BARE, .script = "cat \"$DIR/lines\" >/dev/null"}}},
+    {.name = "consume",
+     .title = "Consume with the walrus command",
+     .what = "lines",
+     .before = "head -n 1000000 \"$IN\" >>\"$F\"",
+     .count = 1000000,
+     .side_count = 2,
+     .sides = {{.name = "walrus consume, beside the mount",
+                .server = SERVER_WALRUS,
+                .options = "sync=none",
+                .script = "\"$WALRUS\" -D \"$DATA\" consume t0 >/dev/null"},
+               {.name = "a plain file, cat", .server = SERVER_NONE, .script = "cat \"$F\" >/dev/null"}}},
+    {.name = "each10x1",
+     .title = "Every write is synced to disk",
+     .what = "writes",
+     .side_count = 2,
+     .sides = {{"walrus, sync each, 10 writers of a topic", SERVER_WALRUS, "sync=each", 10, true},
+               {"walrus, sync each, 1 writer", SERVER_WALRUS, "sync=each", 1, true}}},
+};
+
+const size_t row_count = sizeof(all_rows) / sizeof(all_rows[0]);

@@ -1,0 +1,34 @@
+/* mount_rows.h - the work that `walrus bench mount` measures, and what it compares. */
+#ifndef WALRUS_BENCH_MOUNT_ROWS_H
+#define WALRUS_BENCH_MOUNT_ROWS_H
+
+#include "tools/bench/common/bench_common.h"
+
+enum server { SERVER_WALRUS, SERVER_BARE, SERVER_NULL, SERVER_LIBFUSE, SERVER_LIBFUSE_THREADS, SERVER_NONE };
+
+struct mount_side {
+    const char *name;
+    enum server server;
+    const char *options; /* of walrusfs */
+    unsigned threads;    /* that write; one file each unless `one_file` */
+    bool one_file;
+    const char *script; /* instead of the row's */
+    double rates[BENCH_RUNS_MAX];
+};
+
+struct mount_row {
+    const char *name;
+    const char *title;  /* in the picture */
+    const char *what;   /* that is counted */
+    const char *script; /* for bash, see run_script(); NULL: threads write 64 bytes a time */
+    const char *before; /* another one, on each side, before the clock starts; or NULL */
+    uint64_t count;     /* done by the script; 0: the lines of the input. With `before`, no more than those */
+    struct mount_side sides[5];
+    unsigned side_count;
+};
+
+/* A run stores its rates here. */
+extern struct mount_row all_rows[];
+extern const size_t row_count;
+
+#endif
