@@ -148,6 +148,10 @@ def main():
     if not can_isolate():
         print("skipped: needs root, loop devices, network namespaces, ip and nft")
         return 77
+    # Another process that copied our mounts would keep a file system alive across its power cut.
+    if "WALRUS_OWN_MOUNTS" not in os.environ:
+        os.environ["WALRUS_OWN_MOUNTS"] = "1"
+        os.execvp("unshare", ["unshare", "--mount", sys.executable, *sys.argv])
     print(f"seed {arguments.seed}", flush=True)
     random.seed(arguments.seed)
     signal.signal(signal.SIGTERM, lambda *_: sys.exit("terminated"))

@@ -144,6 +144,7 @@ class Node:
         self.kill()
         wait_until(lambda: subprocess.run(["umount", self.disk], stderr=subprocess.DEVNULL).returncode == 0,
                    "the disk is free")
+        wait_until(lambda: not run("losetup", "-j", f"{self.disk}.img"), "the loop device is detached")
         self.mount_disk()
 
     def block(self, *others):
