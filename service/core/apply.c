@@ -75,6 +75,9 @@ static enum walrus_code change_topic(struct service *service, struct mutation *m
         if (mutation->pending != NULL)
             return walrus_append_start(topic, mutation->slices, mutation->count, mutation->flags, mutation->pending,
                                        mutation->result.receipts, error);
+        if (mutation->count == 1 && mutation->slices != NULL)
+            return walrus_append(topic, mutation->slices->data, mutation->slices->length, mutation->flags,
+                                 mutation->result.receipts, error);
         return walrus_append_batch(topic, mutation->slices, mutation->count, mutation->flags, mutation->result.receipts,
                                    error);
     case MUTATION_TOPIC_CONFIGURE:
@@ -309,7 +312,8 @@ static enum walrus_code execute_unless_paused(struct service *service, struct mu
     return code;
 }
 
-enum walrus_code mutation_apply(struct service *service, struct mutation *mutation)
+/* Flattened: with the kernel's defenses against speculation, each frame that spans a system call costs about 30 ns. */
+__attribute__((flatten)) enum walrus_code mutation_apply(struct service *service, struct mutation *mutation)
 {
     uint64_t affected = 0;
     enum walrus_code code = execute_unless_paused(service, mutation, &affected);

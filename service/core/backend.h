@@ -91,8 +91,9 @@ enum barrier_reason {
 
 struct service_backend {
     const struct service_reads *reads;
-    /* submit() always calls mutation_apply() on the caller's thread. Other back ends get checked mutations. */
+    /* Submitting is mutation_apply() on the caller's thread, and submit() is not used. */
     bool applies_inline;
+    /* Gets mutations that have passed mutation_check(). */
     enum submit_outcome (*submit)(struct service *service, struct mutation *mutation);
     /*
      * Waits until every acknowledged change is applied here. A failure fails the read. Not called on a thread that has

@@ -398,12 +398,7 @@ const struct service_reads local_reads = {
     .query = local_query,
 };
 
-static enum submit_outcome submit(struct service *service, struct mutation *mutation)
-{
-    return mutation_apply(service, mutation) == WALRUS_E_WOULD_BLOCK ? SUBMIT_WOULD_WAIT : SUBMIT_DONE;
-}
-
-static const struct service_backend local_backend = {.reads = &local_reads, .applies_inline = true, .submit = submit};
+static const struct service_backend local_backend = {.reads = &local_reads, .applies_inline = true};
 
 void local_set_directory(struct service *service, const char *directory)
 {

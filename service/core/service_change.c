@@ -5,6 +5,8 @@
 #include <semaphore.h>
 #include <stdlib.h>
 
+#include "service/core/local.h"
+
 /* ---- submitting -------------------------------------------------------------------------------------------------- */
 
 /* A mutation that a back end may complete on another thread. */
@@ -63,8 +65,7 @@ enum walrus_code service_submit(struct service *service, struct mutation *mutati
     if (!service->backend->applies_inline)
         return submit_and_wait(service, mutation, error);
     mutation->result.error = error;
-    (void)service->backend->submit(service, mutation);
-    return mutation->result.code;
+    return mutation_apply(service, mutation);
 }
 
 enum walrus_code service_submit_held(struct service_cursor *cursor, struct mutation *mutation,
@@ -301,8 +302,10 @@ enum walrus_code service_topic_purge(struct service *service, const char *name, 
 
 /* ---- appending --------------------------------------------------------------------------------------------------- */
 
-enum walrus_code service_append(struct service_topic *topic, const void *data, size_t length, unsigned flags,
-                                struct walrus_receipt *receipt, struct walrus_error *error)
+/* Flattened for the same reason as mutation_apply(). */
+__attribute__((flatten)) enum walrus_code service_append(struct service_topic *topic, const void *data, size_t length,
+                                                         unsigned flags, struct walrus_receipt *receipt,
+                                                         struct walrus_error *error)
 {
     return service_append_batch(topic, &(struct walrus_slice){.data = data, .length = length}, 1, flags, receipt,
                                 error);

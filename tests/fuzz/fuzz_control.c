@@ -29,16 +29,9 @@ static struct memory_disk *make_disk(void)
     return disk;
 }
 
-static enum submit_outcome apply_at_once(struct service *service, struct mutation *mutation)
-{
-    (void)mutation_apply(service, mutation);
-    return SUBMIT_DONE;
-}
-
 static struct service *open_service(struct memory_disk *disk)
 {
-    static const struct service_backend backend = {
-        .reads = &local_reads, .applies_inline = true, .submit = apply_at_once};
+    static const struct service_backend backend = {.reads = &local_reads, .applies_inline = true};
     struct walrus_log *log = NULL;
     struct service *service = NULL;
     struct walrus_error error;

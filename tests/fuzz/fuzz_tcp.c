@@ -5,12 +5,6 @@
 #include "service/tcp/text_protocol.h"
 #include "service/tcp/utf8.h"
 
-static enum submit_outcome apply_at_once(struct service *service, struct mutation *mutation)
-{
-    (void)mutation_apply(service, mutation);
-    return SUBMIT_DONE;
-}
-
 static void report_state(void *context, uint64_t topic_id, uint64_t next_sequence, struct wire *json)
 {
     char text[60];
@@ -29,8 +23,7 @@ static void report_metrics(void *context, struct wire *json)
 /* Serves the input on a new log, as if it arrived `step` bytes at a time. */
 static struct wire serve(const uint8_t *data, size_t size, size_t step)
 {
-    static const struct service_backend backend = {
-        .reads = &local_reads, .applies_inline = true, .submit = apply_at_once};
+    static const struct service_backend backend = {.reads = &local_reads, .applies_inline = true};
     static const struct text_reports reports = {report_state, report_metrics, NULL};
     struct memory_disk *disk = memory_disk_create();
     struct walrus_log *log = NULL;
