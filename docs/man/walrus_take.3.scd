@@ -2,28 +2,40 @@ walrus_take(3)
 
 # NAME
 
-walrus\_cursor\_take, walrus\_cursor\_acknowledge, walrus\_cursor\_give\_back - consume in two steps: take, then acknowledge or give back
+walrus\_cursor\_take, walrus\_cursor\_acknowledge, walrus\_cursor\_give\_back, walrus\_cursor\_take\_jobs,
+walrus\_cursor\_deliveries, walrus\_cursor\_reject, walrus\_cursor\_release, walrus\_cursor\_dead\_letter,
+walrus\_cursor\_claim, walrus\_group\_set\_queue, walrus\_group\_get\_queue, walrus\_consumers\_next\_deadline,
+walrus\_consumers\_expire, walrus\_cursor\_set\_holder, walrus\_consumers\_export, walrus\_consumers\_import - run a
+work queue
 
 # SYNOPSIS
 
-@synopsis walrus_cursor_take walrus_cursor_acknowledge walrus_cursor_give_back@
+@synopsis walrus_cursor_take walrus_cursor_acknowledge walrus_cursor_give_back walrus_cursor_take_jobs walrus_cursor_deliveries walrus_cursor_reject walrus_cursor_release walrus_cursor_dead_letter walrus_cursor_claim walrus_group_set_queue walrus_group_get_queue walrus_consumers_next_deadline walrus_consumers_expire walrus_cursor_set_holder walrus_consumers_export walrus_consumers_import@
 # DESCRIPTION
 
-@functions walrus_cursor_take walrus_cursor_acknowledge walrus_cursor_give_back@
+@functions walrus_cursor_take walrus_cursor_acknowledge walrus_cursor_give_back walrus_cursor_take_jobs walrus_cursor_deliveries walrus_cursor_reject walrus_cursor_release walrus_cursor_dead_letter walrus_cursor_claim walrus_group_set_queue walrus_group_get_queue walrus_consumers_next_deadline walrus_consumers_expire walrus_cursor_set_holder walrus_consumers_export walrus_consumers_import@
+# TYPES
+
+@types walrus_queue_settings@
 # RETURN VALUE
 
-Calls that return an *enum walrus\_code* return WALRUS\_OK, or what went wrong, which the *struct walrus\_error* then says in words; it may
-be NULL. On failure, outputs are as they were. Every call is thread-safe unless it says otherwise. See *walrus\_error*(3).
+A call that returns *enum walrus\_code* returns WALRUS\_OK on success. On failure it fills *struct walrus\_error*, which
+may be NULL; see *walrus\_error*(3). All calls are thread-safe.
 
 # EXAMPLES
 
 ```
-limits.max_entries = 1;
-walrus_cursor_take(cursor, &limits, 0, 30000, &entries, &error);
-if (entries.count > 0)
-    walrus_cursor_acknowledge(cursor, entries.items[0].sequence, 1, &error);
+struct walrus_queue_settings queue = {.job_timeout_ms = 30000, .max_deliveries = 3, .dead_letter = "failed"};
+walrus_cursor_take_jobs(cursor, &limits, 0, &queue, &entries, NULL, &error);
+if (entries.count > 0) {
+    const struct walrus_entry *job = &entries.items[0];
+    if (fwrite(job->data, 1, job->length, stdout) == job->length && fflush(stdout) == 0)
+        walrus_cursor_acknowledge(cursor, job->sequence, 1, &error);
+    else
+        walrus_cursor_reject(cursor, job->sequence, 1, &queue, NULL, &error);
+}
 ```
 
 # SEE ALSO
 
-*libwalrus*(3)
+*libwalrus*(3), *walrus\_cursor*(3)

@@ -50,7 +50,8 @@ enum walrus_code walrus_cursor_read(struct walrus_cursor *cursor, const struct w
                                     unsigned flags, struct walrus_entries *entries, struct walrus_error *error)
 {
     if (!limits || !entries)
-        return entries_outcome(entries, error_set(error, WALRUS_E_INVALID, 0, "no limits or entries given"));
+        return entries_outcome(entries,
+                               error_set(error, WALRUS_E_INVALID, 0, "'limits' and 'entries' must not be NULL"));
     enum walrus_code code =
         api_check_flags(flags, (unsigned)WALRUS_PEEK | WALRUS_NONBLOCK | WALRUS_AT_HAND | WALRUS_KEEP, error);
     if (code == WALRUS_OK && !(flags & WALRUS_PEEK))
@@ -109,7 +110,7 @@ enum walrus_code walrus_cursor_list(struct walrus_topic *topic,
                                     struct walrus_error *error)
 {
     if (!visit)
-        return error_set(error, WALRUS_E_INVALID, 0, "no visitor given");
+        return error_set(error, WALRUS_E_INVALID, 0, "'visit' must not be NULL");
     return cursors_list(topic, visit_plain, &(struct plain_visitor){visit, context}, error);
 }
 
@@ -130,9 +131,11 @@ enum walrus_code walrus_cursor_take(struct walrus_cursor *cursor, const struct w
                                     unsigned flags, uint32_t lease_ms, struct walrus_entries *entries,
                                     struct walrus_error *error)
 {
-    if (!limits || !entries || (flags & ~(unsigned)WALRUS_NONBLOCK) != 0)
-        return entries_outcome(entries, error_set(error, WALRUS_E_INVALID, 0,
-                                                  "no limits or entries given, or flags that taking does not have"));
+    if (!limits || !entries)
+        return entries_outcome(entries,
+                               error_set(error, WALRUS_E_INVALID, 0, "'limits' and 'entries' must not be NULL"));
+    if (api_check_flags(flags, WALRUS_NONBLOCK, error) != WALRUS_OK)
+        return entries_outcome(entries, WALRUS_E_INVALID);
     struct walrus_error own;
     struct walrus_topic *topic = cursor->shared->topic;
     enum walrus_code code = log_check_writable(topic->log, error);
@@ -223,7 +226,8 @@ enum walrus_code walrus_cursor_take_jobs(struct walrus_cursor *cursor, const str
     uint64_t unwanted, *moved = dead_letters ? dead_letters : &unwanted;
     *moved = 0;
     if (!limits || !entries)
-        return entries_outcome(entries, error_set(error, WALRUS_E_INVALID, 0, "no limits or entries given"));
+        return entries_outcome(entries,
+                               error_set(error, WALRUS_E_INVALID, 0, "'limits' and 'entries' must not be NULL"));
     enum walrus_code code = api_check_flags(flags, WALRUS_NONBLOCK, error);
     if (code == WALRUS_OK)
         code = resolve_settings(cursor, &settings, &stored, &terms.max_deliveries, error);
@@ -335,7 +339,7 @@ enum walrus_code walrus_cursor_list_queues(struct walrus_topic *topic,
                                            void *context, struct walrus_error *error)
 {
     if (!visit)
-        return error_set(error, WALRUS_E_INVALID, 0, "no visitor given");
+        return error_set(error, WALRUS_E_INVALID, 0, "'visit' must not be NULL");
     return cursors_list(topic, visit, context, error);
 }
 

@@ -12,15 +12,18 @@
 static enum walrus_code check_name(const char *group, struct walrus_error *error)
 {
     if (!group)
-        return error_set(error, WALRUS_E_INVALID, 0, "no group given");
+        return error_set(error, WALRUS_E_INVALID, 0, "'group' must not be NULL");
     switch (name_check_component(group, strlen(group))) {
     case NAME_OK:
         return WALRUS_OK;
     case NAME_TOO_LONG:
-        return error_set(error, WALRUS_E_NAME_TOO_LONG, 0, "the group's name '%.40s...' is too long", group);
+        return error_set(error, WALRUS_E_NAME_TOO_LONG, 0, "group name '%.40s...' is longer than %u bytes", group,
+                         WALRUS_NAME_COMPONENT_MAX);
     default:
         return error_set(error, WALRUS_E_INVALID, 0,
-                         "'%s' is not a valid name of a group (no '/', control characters, leading '.' or '@')", group);
+                         "invalid group name '%s': it must not be empty, contain '/' or control characters, or start "
+                         "with '.' or '@'",
+                         group);
     }
 }
 
@@ -77,7 +80,7 @@ enum walrus_code walrus_group_delete(struct walrus_log *log, const char *group, 
 {
     enum walrus_code code = check_name(group, error);
     if (code == WALRUS_OK && strcmp(group, DEFAULT_GROUP_NAME) == 0)
-        return error_set(error, WALRUS_E_INVALID, 0, "the group '%s' is always there: delete its cursors instead",
+        return error_set(error, WALRUS_E_INVALID, 0, "cannot delete the group '%s'; delete its cursors instead",
                          DEFAULT_GROUP_NAME);
     if (code == WALRUS_OK)
         code = log_check_writable(log, error);
@@ -96,6 +99,6 @@ enum walrus_code walrus_group_list(struct walrus_log *log,
                                    struct walrus_error *error)
 {
     if (!visit)
-        return error_set(error, WALRUS_E_INVALID, 0, "no visitor given");
+        return error_set(error, WALRUS_E_INVALID, 0, "'visit' must not be NULL");
     return groups_list(log, visit, context, error);
 }

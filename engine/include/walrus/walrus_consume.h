@@ -1,11 +1,10 @@
 /*
- * walrus_consume.h - consuming: groups, their cursors, and acknowledgement. Part of walrus.h, which includes it.
+ * walrus_consume.h - groups, cursors, acknowledgements and work queues. walrus.h includes it.
  *
- * A group is a name in the log; on each topic it consumes from it has a cursor, a persisted position. Each entry goes
- * to one consumer of a group. The group "default" always exists. A cursor comes into being, at the first retained
- * entry, when it is first read through, set, or taken from; from then on retention WALRUS_RETAIN_CONSUMED keeps what it
- * has not passed. Before that it keeps all that is there for as long as a handle is open. What retention has
- * begun to free is not for a new cursor: it may begin a moment ahead of the topic's first_sequence.
+ * A group is a named set of consumers, and each entry goes to one consumer of a group. The group "default" always
+ * exists. A group has a cursor, a stored position, on each topic that it consumes. The first read, take or set creates
+ * the cursor at the first retained entry, or just after the entries that retention is freeing at that moment.
+ * WALRUS_RETAIN_CONSUMED keeps every entry that a cursor has not passed. An open handle without a cursor keeps all.
  */
 #ifndef WALRUS_CONSUME_H
 #define WALRUS_CONSUME_H
@@ -20,34 +19,34 @@ extern "C" {
 
 struct walrus_group_info {
     const char *name; /* valid during the call that hands it out */
-    uint64_t id;      /* unique in the log for ever; 0: default */
+    uint64_t id;      /* never reused in the log; 0: "default" */
     struct walrus_consistency consistency;
-    bool consistency_inherited; /* it is the log's */
+    bool consistency_inherited; /* from the log */
     uint64_t created_ns;
 };
 
 /*
- * Makes a group; durable on return. The name is one component of a topic name. `consistency` NULL: the log's.
- * WALRUS_E_EXISTS for a group that is there, "default" included.
+ * Creates a group; durable on return. The name follows the rules for one component of a topic name. With `consistency`
+ * NULL the group uses the log's. WALRUS_E_EXISTS if the group exists, as "default" always does.
  */
 enum walrus_code walrus_group_create(struct walrus_log *log, const char *group,
                                      const struct walrus_consistency *consistency, struct walrus_error *error);
 
-/* Gives the group, "default" too, a consistency of its own (NULL: the log's); durable on return. */
+/* Sets the consistency of a group, which may be "default" (NULL: use the log's); durable on return. */
 enum walrus_code walrus_group_configure(struct walrus_log *log, const char *group,
                                         const struct walrus_consistency *consistency, struct walrus_error *error);
 
 /*
- * Removes the group with its cursors on all topics; durable on return. Handles that are open fail with WALRUS_E_DELETED
- * from then on. "default" is WALRUS_E_INVALID: delete its cursors instead.
+ * Deletes a group and its cursors on all topics; durable on return. Its open handles then fail with WALRUS_E_DELETED.
+ * WALRUS_E_INVALID for "default": delete its cursors instead.
  */
 enum walrus_code walrus_group_delete(struct walrus_log *log, const char *group, struct walrus_error *error);
 
-/* Figures of one group; info->name is NULL here. WALRUS_E_NOT_FOUND for a group that was not made. */
+/* Describes one group; info->name is NULL here. WALRUS_E_NOT_FOUND if the group does not exist. */
 enum walrus_code walrus_group_find(struct walrus_log *log, const char *group, struct walrus_group_info *info,
                                    struct walrus_error *error);
 
-/* Calls visit for each group, "default" first, on a snapshot: visit may call the library. Non-zero ends the walk. */
+/* Calls visit for each group, "default" first. visit may call the library, and a non-zero return ends the walk. */
 enum walrus_code walrus_group_list(struct walrus_log *log,
                                    int (*visit)(const struct walrus_group_info *group, void *context), void *context,
                                    struct walrus_error *error);
@@ -55,125 +54,123 @@ enum walrus_code walrus_group_list(struct walrus_log *log,
 /* ---- cursors ----------------------------------------------------------------------------------------------------- */
 
 /*
- * Opens a handle on the cursor of a group (NULL: "default") on a topic. WALRUS_E_NOT_FOUND for a group that was not
- * made, "" too: a slip of the finger must not consume. Handles of one group share its cursor: each entry goes to
- * exactly one of them. `consistency` NULL: the group's; else this handle's.
+ * Opens a handle on the cursor of a group (NULL: "default"). All handles of a group share the cursor, and each entry
+ * goes to one of them. With `consistency` NULL the handle uses the group's. WALRUS_E_NOT_FOUND if the group does not
+ * exist. That includes "", so a mistyped name consumes nothing.
  */
 enum walrus_code walrus_cursor_open(struct walrus_topic *topic, const char *group,
                                     const struct walrus_consistency *consistency, struct walrus_cursor **cursor,
                                     struct walrus_error *error);
 
-/*
- * Gives back what the handle has taken and not acknowledged, and persists the cursor (at-least-once) when anything was
- * read. The handle is gone even on failure. NULL is allowed.
- */
+/* Gives back what the handle holds, makes the cursor durable and frees the handle, even on failure. NULL is allowed. */
 enum walrus_code walrus_cursor_close(struct walrus_cursor *cursor, struct walrus_error *error);
 
 enum walrus_cursor_flags {
-    WALRUS_PEEK = 1 << 0, /* hand out, but leave the cursor where it is */
-    /* WALRUS_NONBLOCK (1 << 1) is understood too: WALRUS_E_WOULD_BLOCK instead of waiting for a sync or another reader.
-     * At least once, a later call gets on. Strictly at once each read has to wait, and so has the first one of a group
-     * on a topic: leave those to a thread that may.
-     * What follows is for walrus_cursor_read() of one entry: only if it can be handed out at once, because it has been
-     * read already and nothing has to be made durable first; else, and at the end, WALRUS_E_WOULD_BLOCK. What is larger
-     * than max_bytes (0: no limit) is not at hand either. */
+    WALRUS_PEEK = 1 << 0, /* return entries without moving the cursor */
+    /* WALRUS_NONBLOCK (1 << 1) returns WALRUS_E_WOULD_BLOCK instead of waiting for a sync or another reader. With
+     * at-least-once, a later call succeeds. Every strict read has to wait, and so does the first read of a group on a
+     * topic: make those calls without the flag.
+     * WALRUS_AT_HAND is for reading one entry. The read succeeds only if the entry is already in memory, needs no sync
+     * and fits max_bytes (0: no limit). Otherwise, and at the end of the topic, it returns WALRUS_E_WOULD_BLOCK. */
     WALRUS_AT_HAND = 1 << 2,
-    /* For walrus_cursor_read(): what it hands out is retained until the handle reads again or is closed, or somebody
-     * moves the cursor. Until then walrus_cursor_give_back() can give a part of it back, once: for programs that find
-     * that they cannot pass it on. Until it is handed out again the durable cursor stands before it, and a crash hands
-     * out again what others read behind it, strictly-at-once or not. */
+    /* For programs that may fail to pass entries on. The entries of the read are retained until the handle reads again
+     * or is closed, or the cursor is set. Until then, one call of walrus_cursor_give_back() can return some of them.
+     * The durable cursor then stays before those, and a crash may repeat later reads, even strict ones. */
     WALRUS_KEEP = 1 << 3
 };
 
 /*
- * Reads the next entries and, without WALRUS_PEEK, checkpoints the cursor past them as the consistency says. Success
- * with count 0: nothing there. WALRUS_E_DAMAGED: the next entry is damaged; walrus_cursor_skip_damage() goes past it.
- * If the checkpoint fails, nothing is handed out and the cursor has not moved.
+ * Reads the next entries and, without WALRUS_PEEK, moves the cursor past them as durably as the consistency demands.
+ * At the end of the topic it succeeds with no entries. If the cursor cannot be made durable, the call returns no
+ * entries and the cursor stays. WALRUS_E_DAMAGED if the next entry is damaged; see walrus_cursor_skip_damage().
  *
- * What a read handed out counts as done with when the group's next read comes, through whichever handle. So at least
- * once holds for one reader after the other; several at a time that must lose nothing in a crash use
- * walrus_cursor_take().
+ * The entries count as processed when any handle of the group reads again. So at-least-once holds for one reader at a
+ * time. Concurrent consumers that must lose nothing in a crash use walrus_cursor_take().
  *
- * While entries of the group are taken and not acknowledged, its durable cursor stays before them, and a crash hands
- * out again what was read behind them, strictly-at-once or not. Don't mix the two ways in one group.
+ * Do not mix reading and taking in one group. While an entry is taken and not acknowledged, a crash may repeat the
+ * entries that were read after it, even by strict reads.
  */
 enum walrus_code walrus_cursor_read(struct walrus_cursor *cursor, const struct walrus_read_limits *limits,
                                     unsigned flags, struct walrus_entries *entries, struct walrus_error *error);
 
 /*
- * Moves a cursor that stands before a damaged entry behind it, to the next valid one or the end; durable on return.
- * `*skipped_entries` (may be NULL) says how many entries that took; 0: the next entry is not damaged.
+ * Moves the cursor past damaged entries to the next valid one or the end; durable on return. `*skipped_entries` (may be
+ * NULL) is their number, 0 if the next entry is not damaged. A replica skips nothing and returns WALRUS_E_DAMAGED.
  */
 enum walrus_code walrus_cursor_skip_damage(struct walrus_cursor *cursor, uint64_t *skipped_entries,
                                            struct walrus_error *error);
 
-/* The sequence of the entry that the group gets next: the first that was given back, else the first that was not handed
- * out yet. What handles hold at the moment may lie before it. */
+/*
+ * Gets the sequence of the group's next entry: the first that was given back, or else the first that was never handed
+ * out. Handles may hold earlier entries.
+ */
 enum walrus_code walrus_cursor_get(struct walrus_cursor *cursor, uint64_t *sequence, struct walrus_error *error);
 
 /*
- * Moves the cursor; durable on return. WALRUS_E_RANGE outside first_sequence .. next_sequence. What handles have taken
- * is theirs no more: acknowledging it is WALRUS_E_RANGE. For an offset, a time, the begin or the end, seek first.
+ * Moves the cursor; durable on return. Every entry from `sequence` on is delivered again, and handles lose the entries
+ * that they hold. WALRUS_E_RANGE outside first_sequence .. next_sequence. For an offset or a time, seek first.
  */
 enum walrus_code walrus_cursor_set(struct walrus_cursor *cursor, uint64_t sequence, struct walrus_error *error);
 
 struct walrus_cursor_info {
     const char *group;          /* valid during the call that hands it out */
     uint64_t sequence;          /* as walrus_cursor_get() */
-    uint64_t durable_sequence;  /* where a crash would leave the cursor */
-    uint64_t lag_entries;       /* entries that are not acknowledged yet: durable or not, up to the topic's end */
-    uint64_t lag_bytes;         /* of the stream, likewise */
-    uint64_t taken_entries;     /* handed out by walrus_cursor_take() and neither acknowledged nor given back */
-    uint64_t overtaken_entries; /* that retention or trimming freed before the group came to them, since open */
-    uint64_t checkpointed_ns;   /* time of the durable cursor */
+    uint64_t durable_sequence;  /* a crash repeats no entry below it */
+    uint64_t lag_entries;       /* entries that are not acknowledged, up to the topic's end */
+    uint64_t lag_bytes;         /* their bytes in the stream */
+    uint64_t taken_entries;     /* taken, and neither acknowledged nor given back */
+    uint64_t overtaken_entries; /* removed by retention or a trim before the group consumed them, since the open */
+    uint64_t checkpointed_ns;   /* when the cursor was last made durable */
     uint32_t handle_count;      /* open now */
-    bool damaged;               /* where the group stood is not known: see below */
+    bool damaged;               /* the position is lost: see walrus_cursors_forget_damaged() */
     struct walrus_consistency consistency;
 };
 
-/* Calls visit for each cursor that exists on the topic, on a snapshot. A non-zero return ends the walk. */
+/* Calls visit for each cursor of the topic. visit may call the library, and a non-zero return ends the walk. */
 enum walrus_code walrus_cursor_list(struct walrus_topic *topic,
                                     int (*visit)(const struct walrus_cursor_info *cursor, void *context), void *context,
                                     struct walrus_error *error);
 
 /*
- * Forgets the cursor of a group on a topic, which then holds nothing back any more; durable on return. WALRUS_E_BUSY
- * while handles are open, WALRUS_E_NOT_FOUND when there is none.
+ * Deletes the cursor of a group on a topic, so that it no longer holds back retention; durable on return.
+ * WALRUS_E_BUSY while handles are open, WALRUS_E_NOT_FOUND if there is no such cursor.
  */
 enum walrus_code walrus_cursor_delete(struct walrus_topic *topic, const char *group, struct walrus_error *error);
 
 /*
- * Damaged cursors. Where a group stood is gone then, and what it had not read yet must not go with it: retention
- * WALRUS_RETAIN_CONSUMED frees nothing of the topic until the group has a cursor there again (it was set, or the group
- * has begun anew at the first retained entry), or it was deleted, or the group was. walrus_cursor_list() shows such a
- * cursor as `damaged`. Where it cannot even be told whose a damaged cursor was (walrus_log_info's damaged_cursors),
- * nothing is freed as consumed in the whole log, until this call gives up, durably, what these said. `*forgotten` (may
- * be NULL): how many there were.
+ * Durably gives up the damaged cursors whose topic or group is unknown (damaged_cursors in walrus_log_info). While
+ * there are any, WALRUS_RETAIN_CONSUMED frees nothing in the whole log. `*forgotten` (may be NULL) is their number.
+ *
+ * A damaged cursor whose owner is known holds back only its topic, and walrus_cursor_list() shows it as `damaged`. To
+ * clear it, set or delete the cursor, delete the group, or consume again, which starts at the first retained entry.
  */
 enum walrus_code walrus_cursors_forget_damaged(struct walrus_log *log, uint64_t *forgotten, struct walrus_error *error);
 
 /* ---- acknowledgement apart from reading -------------------------------------------------------------------------- */
 
 /*
- * Takes the next entries without moving the durable cursor: they are this handle's until it acknowledges them, gives
- * them back, or is closed, and no other consumer of the group gets them meanwhile. With lease_ms > 0 others may have
- * them after that time; acknowledging them later is WALRUS_E_RANGE, for those that went to somebody else. What was
- * given back is handed out first, in order of sequence. A crash gives back all that is not durably acknowledged.
+ * Takes the next entries. The handle holds them until it acknowledges them, gives them back or is closed, and no other
+ * consumer of the group gets them meanwhile. Entries that were given back come first, in order of sequence. A crash
+ * gives back every entry whose acknowledgement is not durable.
+ *
+ * With lease_ms > 0, other consumers can take the entries after that time. Once one has, acknowledging them through
+ * this handle is WALRUS_E_RANGE.
  */
 enum walrus_code walrus_cursor_take(struct walrus_cursor *cursor, const struct walrus_read_limits *limits,
                                     unsigned flags, uint32_t lease_ms, struct walrus_entries *entries,
                                     struct walrus_error *error);
 
 /*
- * Acknowledges `count` entries from `sequence` on, all of which this handle must hold, else WALRUS_E_RANGE with nothing
- * done. Acknowledgements become durable in any order: at once (strictly-at-once), or every n acknowledgements and at
- * close (at-least-once). If that fails, the entries are still held. On a full disk an acknowledgement out of order
- * succeeds and becomes durable once there is space.
+ * Acknowledges `count` entries from `sequence` on. WALRUS_E_RANGE, with nothing done, unless the handle holds them all.
+ * Acknowledgements become durable in any order: at once (strict), or every n acknowledgements and at close
+ * (at-least-once). If that fails, the handle still holds the entries.
+ *
+ * On a full disk an acknowledgement out of order succeeds, and becomes durable with a later one or at close.
  */
 enum walrus_code walrus_cursor_acknowledge(struct walrus_cursor *cursor, uint64_t sequence, uint64_t count,
                                            struct walrus_error *error);
 
-/* Gives `count` entries from `sequence` on back, to be handed out again; as above. */
+/* Gives back `count` entries from `sequence` on, to be delivered again. WALRUS_E_RANGE unless the handle holds them. */
 enum walrus_code walrus_cursor_give_back(struct walrus_cursor *cursor, uint64_t sequence, uint64_t count,
                                          struct walrus_error *error);
 
@@ -288,10 +285,12 @@ enum walrus_code walrus_cursor_find(struct walrus_topic *topic, const char *grou
 /* ---- consumers of a replica -------------------------------------------------------------------------------------- */
 
 /*
- * On a replica, leases and job timeouts end only against the stamped time of a call. Take, read, acknowledge, give back
- * and the other calls that change a cursor first end that cursor's leases. Peeking, walrus_cursor_get() and the
- * statistics never do. This call returns the earliest deadline of the log in nanoseconds since the epoch, or UINT64_MAX
- * if there is none. It may be too early, never too late.
+ * Returns the earliest end of a lease or job timeout in nanoseconds since the epoch, or UINT64_MAX if there is none.
+ * The time may be too early, never too late.
+ *
+ * On a replica, leases end only against the stamped time of a call that takes, reads, acknowledges or gives back, or of
+ * walrus_consumers_expire(). Peeking and the statistics end none. The results of WALRUS_NONBLOCK and WALRUS_AT_HAND
+ * differ between replicas, and all replicas need the same options.consistency.
  */
 uint64_t walrus_consumers_next_deadline(struct walrus_log *log);
 

@@ -124,7 +124,8 @@ static enum walrus_code claim_locked(struct group_cursor *cursor, uint64_t seque
         group_cursor_set_exists_locked(cursor, true);
     } else if (sequence < atomic_load(&cursor->durable_sequence)) {
         if (sequence < max_u64(topic->first.sequence, topic->first.planned))
-            code = error_set(error, WALRUS_E_RANGE, 0, "entry %" PRIu64 " is not retained any more", sequence);
+            code =
+                error_set(error, WALRUS_E_RANGE, 0, "entry %" PRIu64 " was removed by retention or a trim", sequence);
         else
             atomic_store(&cursor->durable_sequence, sequence);
     }
@@ -170,7 +171,7 @@ enum walrus_code checkpoint_switch_locked(struct group_cursor *cursor, struct cu
         return WALRUS_OK;
     atomic_store(&cursor->durable_sequence, durable_before);
     group_cursor_set_exists_locked(cursor, existed);
-    return error_prefix(error, code, "checkpoint the cursor of '%s' at %" PRIu64, cursor->topic->name, place.sequence);
+    return error_prefix(error, code, "save the cursor of '%s' at %" PRIu64, cursor->topic->name, place.sequence);
 }
 
 enum walrus_code checkpoint_low_locked(struct group_cursor *cursor, struct walrus_error *error)
@@ -329,10 +330,10 @@ static enum walrus_code leave_to_worker_locked(struct group_cursor *cursor, cons
         enum walrus_code failed = cursor->checkpoint.ahead_code;
         cursor->checkpoint.ahead_code = WALRUS_OK;
         if (failed != WALRUS_OK)
-            return error_set(error, failed, 0, "reading '%s': its cursor could not be made durable", name);
+            return error_set(error, failed, 0, "cannot read '%s': saving its cursor failed", name);
         ask_locked(cursor, step->before);
     }
-    return error_set(error, WALRUS_E_WOULD_BLOCK, 0, "reading '%s' would wait for its checkpoint", name);
+    return error_set(error, WALRUS_E_WOULD_BLOCK, 0, "reading '%s' would wait for its cursor to be saved", name);
 }
 
 /* Whether the step has to wait until the cursor is durable at `place`. */

@@ -37,7 +37,8 @@ enum walrus_code cursor_lock(struct walrus_cursor *handle, unsigned flags, struc
     struct group_cursor *cursor = handle->shared;
     if (flags & WALRUS_NONBLOCK) {
         if (pthread_mutex_trylock(&cursor->lock) != 0)
-            return error_set(error, WALRUS_E_WOULD_BLOCK, 0, "another reader of '%s' is at it", cursor->topic->name);
+            return error_set(error, WALRUS_E_WOULD_BLOCK, 0, "another consumer is using the cursor of '%s'; try again",
+                             cursor->topic->name);
     } else {
         pthread_mutex_lock(&cursor->lock);
     }
@@ -335,7 +336,8 @@ enum walrus_code cursor_read(struct walrus_cursor *handle, const struct walrus_r
     bool again = bounded.max_entries != 1 || (flags & (WALRUS_PEEK | WALRUS_KEEP)) != 0 ||
                  !read_one_ahead(handle->shared, &bounded, &consistency, entries);
     if (again && at_hand) {
-        code = error_set(error, WALRUS_E_WOULD_BLOCK, 0, "the next entry of '%s' is not at hand",
+        code = error_set(error, WALRUS_E_WOULD_BLOCK, 0,
+                         "the next entry of '%s' is not in memory; read without WALRUS_AT_HAND",
                          handle->shared->topic->name);
         again = false;
     }
@@ -445,7 +447,7 @@ enum walrus_code cursor_set(struct walrus_cursor *handle, uint64_t sequence, str
     group_cursor_settle_locked(cursor);
     if (to.sequence < cursor->settled_first)
         code = error_set(error, WALRUS_E_RANGE, 0,
-                         "set the cursor of '%s' to %" PRIu64 ": the first retained entry is %" PRIu64,
+                         "cannot set the cursor of '%s' to %" PRIu64 ": the first remaining sequence is %" PRIu64,
                          cursor->topic->name, to.sequence, atomic_load(&cursor->settled_first));
     else
         code = queue_state_reset_locked(cursor, (struct cursor_place){to.sequence, to.offset}, error);

@@ -244,7 +244,8 @@ static enum walrus_code check_unused(struct walrus_topic *topic, const struct gr
     pthread_mutex_lock(&topic->lock);
     bool used = cursor->handle_count > 0;
     pthread_mutex_unlock(&topic->lock);
-    return used ? error_set(error, WALRUS_E_BUSY, 0, "the cursor of group '%s' on '%s' is in use", cursor->group->name,
+    return used ? error_set(error, WALRUS_E_BUSY, 0,
+                            "the cursor of group '%s' on '%s' is in use; stop its consumers first", cursor->group->name,
                             topic->name)
                 : WALRUS_OK;
 }

@@ -18,7 +18,7 @@ static enum walrus_code no_memory(struct walrus_error *error)
 
 enum walrus_code group_not_found(const char *name, struct walrus_error *error)
 {
-    return error_set(error, WALRUS_E_NOT_FOUND, 0, "no group '%s'", name);
+    return error_set(error, WALRUS_E_NOT_FOUND, 0, "no group '%s'; check the name, or create the group first", name);
 }
 
 /* ---- consistency: one word, 0 for "the log's" ---- */
@@ -404,7 +404,7 @@ enum walrus_code groups_create(struct walrus_log *log, const char *name, const s
     pthread_mutex_lock(&table->lock);
     struct group *group = NULL;
     if (find_locked(table, name))
-        code = error_set(error, WALRUS_E_EXISTS, 0, "group '%s' exists", name);
+        code = error_set(error, WALRUS_E_EXISTS, 0, "it already exists", name);
     else if (!(group = add_locked(table, name, new_id(log))))
         code = no_memory(error);
     if (code == WALRUS_OK) {

@@ -54,8 +54,9 @@ enum walrus_code kept_take_locked(struct walrus_cursor *handle, uint64_t first, 
     if (first < handle->kept_first || first >= handle->kept_end || count > handle->kept_end - first ||
         first + count > cursor->claims.position.sequence || (next && next->first < first + count))
         return error_set(error, WALRUS_E_RANGE, 0,
-                         "entries %" PRIu64 " to %" PRIu64 " of '%s' are not kept by this handle of the cursor", first,
-                         first + count - 1, cursor->topic->name);
+                         "cannot give back entries %" PRIu64 " to %" PRIu64
+                         " of '%s': this consumer does not hold them",
+                         first, first + count - 1, cursor->topic->name);
     struct outstanding_span span = {first, first + count, OFFSET_UNKNOWN, OFFSET_UNKNOWN};
     struct claim_terms claim = {.holder = &handle->holder, .lease_end_ns = NO_LEASE};
     if (!outstanding_add(&cursor->claims.outstanding, &span, &claim))

@@ -126,7 +126,7 @@ static enum walrus_code keep_unowned(struct cursor_file *file, uint64_t slot, bo
     if (!cursor_file_add_unowned(file, slot))
         return error_set(error, WALRUS_E_NO_MEMORY, 0, "%s: out of memory", CURSOR_FILE_NAME);
     int rc = tells ? 0 : write_loss(file->file, slot);
-    return rc < 0 ? error_system(error, rc, "note in %s that a cursor is lost", CURSOR_FILE_NAME) : WALRUS_OK;
+    return rc < 0 ? error_system(error, rc, "record a lost cursor in %s", CURSOR_FILE_NAME) : WALRUS_OK;
 }
 
 /* tells: the slot's own bytes say that it is damaged, and not only what the clean mark knows. */
@@ -348,7 +348,7 @@ enum walrus_code cursor_file_put(struct cursor_file *file, uint64_t slot, const 
     if (rc == 0)
         rc = write_record(file, slot, record);
     if (rc < 0)
-        return error_system(error, rc, "checkpoint in %s", CURSOR_FILE_NAME);
+        return error_system(error, rc, "write %s", CURSOR_FILE_NAME);
     *ticket = sync_point_note_write(&file->sync);
     return WALRUS_OK;
 }
@@ -356,7 +356,7 @@ enum walrus_code cursor_file_put(struct cursor_file *file, uint64_t slot, const 
 enum walrus_code cursor_file_wait(struct cursor_file *file, uint64_t ticket, struct walrus_error *error)
 {
     int rc = sync_point_wait(&file->sync, ticket);
-    return rc < 0 ? error_system(error, rc, "checkpoint in %s", CURSOR_FILE_NAME) : WALRUS_OK;
+    return rc < 0 ? error_system(error, rc, "write %s", CURSOR_FILE_NAME) : WALRUS_OK;
 }
 
 enum walrus_code cursor_file_write(struct cursor_file *file, uint64_t slot, const struct cursor_record *record,

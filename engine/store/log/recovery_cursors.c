@@ -155,10 +155,10 @@ static void note_lost(struct recovery *recovery, const struct found_cursor *curs
         recovery_note(recovery, damages, "the cursor of group '%.60s' on '%.60s' is damaged", group->name,
                       node->record.name);
     else if (node)
-        recovery_note(recovery, damages, "where '%.80s' begins is damaged", node->record.name);
+        recovery_note(recovery, damages, "the stored first sequence of '%.80s' is damaged", node->record.name);
     else
         recovery_note(recovery, damages,
-                      "%s: slot %" PRIu64 " is damaged, and whose it was is not known: nothing is freed as consumed",
+                      "%s: slot %" PRIu64 " is damaged and its owner is unknown; consumed entries are no longer freed",
                       CURSOR_FILE_NAME, cursor->slot);
     if (group)
         group_release(group);
@@ -190,10 +190,10 @@ static enum walrus_code visit(uint64_t slot, const struct cursor_slot *content, 
     enum walrus_code code = recovery_keep_cursor(recovery, &cursor, &used, error);
     *use = used ? SLOT_USED : SLOT_UNUSED;
     if (code == WALRUS_OK && used && content->state == CURSOR_SLOT_MENDED)
-        recovery_note(recovery, damages, "%s: one bit of slot %" PRIu64 " was wrong", CURSOR_FILE_NAME, slot);
+        recovery_note(recovery, damages, "%s: corrected one flipped bit in slot %" PRIu64, CURSOR_FILE_NAME, slot);
     if (code == WALRUS_OK && used && content->state == CURSOR_SLOT_OLD)
         recovery_note(recovery, damages,
-                      "%s: the newer copy of slot %" PRIu64 " may be lost: entries may be handed out again",
+                      "%s: the newer copy of slot %" PRIu64 " may be lost; entries may be delivered again",
                       CURSOR_FILE_NAME, slot);
     return code;
 }
@@ -206,14 +206,14 @@ enum walrus_code recovery_load_cursors(struct recovery *recovery, struct walrus_
     enum walrus_code code = cursor_file_load(&log->cursors, mark, visit, recovery, error);
     if (code == WALRUS_OK && log->cursors.changed && log->findings.damages == damages_before)
         recovery_note(recovery, &log->findings.damages,
-                      "%s: not as the log was closed with: some may be older, and entries handed out again",
+                      "%s: changed since the log was closed; entries may be delivered again",
                       CURSOR_FILE_NAME);
     bool was_there = recovery->cursors_on_record || mark->cursors.slots > 0;
     if (code != WALRUS_OK || !was_there || log->cursors.file)
         return code;
     recovery_note(recovery, &log->findings.damages,
-                  "the cursor file is missing: consuming begins anew, nothing is freed as consumed, and what was "
-                  "trimmed may be there again");
+                  "the cursor file is missing: groups restart at the first entry, consumed entries are no longer "
+                  "freed, and trimmed entries may reappear");
     /* Of the new file's slots the mark knows nothing. */
     struct mark_state in_use = {.mark_id = mark->mark_id};
     if (mark->cursors.slots > 0)
