@@ -404,7 +404,7 @@ enum walrus_code groups_create(struct walrus_log *log, const char *name, const s
     pthread_mutex_lock(&table->lock);
     struct group *group = NULL;
     if (find_locked(table, name))
-        code = error_set(error, WALRUS_E_EXISTS, 0, "it already exists", name);
+        code = error_set(error, WALRUS_E_EXISTS, 0, "it already exists");
     else if (!(group = add_locked(table, name, new_id(log))))
         code = no_memory(error);
     if (code == WALRUS_OK) {

@@ -115,9 +115,11 @@ static void count(struct outstanding *set, const struct outstanding_range *range
 
 static struct outstanding_range *make(struct outstanding *set, const struct outstanding_span *span)
 {
-    struct outstanding_range *range = calloc(1, sizeof(*range));
+    struct outstanding_range *range = set->spare ? set->spare : malloc(sizeof(*range));
     if (!range)
         return NULL;
+    set->spare = NULL;
+    *range = (struct outstanding_range){0};
     range->first = span->first;
     range->end = span->end;
     range->first_offset = span->first_offset;
@@ -268,6 +270,7 @@ static void clear(struct outstanding_range *node)
 void outstanding_clear(struct outstanding *set)
 {
     clear(set->root);
+    free(set->spare);
     *set = (struct outstanding){.random = set->random};
 }
 
@@ -376,7 +379,10 @@ void outstanding_remove(struct outstanding *set, uint64_t first, uint64_t end)
         range = extract(set, range->first);
         count(set, range, -1);
         unlink_holder(range);
-        free(range);
+        if (set->spare)
+            free(range);
+        else
+            set->spare = range;
     }
 }
 

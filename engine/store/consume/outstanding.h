@@ -51,9 +51,10 @@ struct outstanding {
     uint64_t given_back_entries;
     size_t range_count;
     uint64_t random;
+    struct outstanding_range *spare; /* saves an allocation for each take */
 };
 
-/* Empties the set; nobody holds anything any more. */
+/* Empties the set and frees its memory; nobody holds anything any more. */
 void outstanding_clear(struct outstanding *set);
 
 /* NULL: there is none. */
