@@ -17,5 +17,5 @@ sabotaged_model = executable('model_test_sabotaged', model_sources, support_sour
   include_directories: test_includes, link_with: [sabotaged_store, format, io, base], dependencies: [threads, uring, isal])
 foreach broken : [['gaps', 'CAME BACK'], ['counts', 'lost deliveries']]
   test('model, control, broken ' + broken[0], bash, suite: 'crash', timeout: 120,
-    args: ['-c', '"$0" --backend memory --ops 200000 --seed 2 --break "$1" | grep "$2"', sabotaged_model] + broken)
+    args: ['-c', '"$0" --backend memory --ops 200000 --seed 4 --break "$1" | grep "$2"', sabotaged_model] + broken)
 endforeach

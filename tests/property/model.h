@@ -206,6 +206,8 @@ void read_whole(struct run *run, struct model_topic *topic);
 void consume(struct run *run);
 void take(struct run *run);
 void acknowledge(struct run *run);
+/* Takes, and acknowledges out of order. */
+void acknowledge_newest(struct run *run);
 void give_back(struct run *run);
 void dead_letter(struct run *run);
 void set_cursor(struct run *run);

@@ -323,12 +323,11 @@ static void let_go(struct taken *taken)
     taken->available = true;
 }
 
-void take(struct run *run)
+static void take_by(struct run *run, struct grip grip)
 {
-    struct grip grip;
     struct walrus_entries entries = {0};
     struct walrus_error error = {0};
-    if (!some_grip(run, &grip) || grip.cursor->taken_count + TAKE_AT_MOST > TAKEN_MAX)
+    if (grip.cursor->taken_count + TAKE_AT_MOST > TAKEN_MAX)
         return;
     struct walrus_read_limits limits = some_limits(&run->random);
     if (limits.max_entries == 0 || limits.max_entries > TAKE_AT_MOST)
@@ -378,6 +377,13 @@ void take(struct run *run)
     walrus_entries_free(&entries);
 }
 
+void take(struct run *run)
+{
+    struct grip grip;
+    if (some_grip(run, &grip))
+        take_by(run, grip);
+}
+
 /* ---- done with, or not ---- */
 
 /* A run of entries that the handle holds and that nobody else can have got. */
@@ -415,17 +421,9 @@ static void refuse(struct run *run, const struct grip *grip)
                name_of(run, grip->topic), group_names[grip->group], sequence);
 }
 
-void acknowledge(struct run *run)
+static void acknowledge_by(struct run *run, struct grip grip, size_t at, size_t count)
 {
-    struct grip grip;
     struct walrus_error error = {0};
-    size_t at, count;
-    if (!some_grip(run, &grip))
-        return;
-    if (random_percent(&run->random, 10))
-        refuse(run, &grip);
-    if (!some_held(run, &grip, &at, &count))
-        return;
     uint64_t sequence = grip.cursor->taken[at].sequence;
     must(run, walrus_cursor_acknowledge(grip.handle->cursor, sequence, count, &error), &error, "acknowledge");
     remove_taken(grip.cursor, at, count);
@@ -433,6 +431,32 @@ void acknowledge(struct run *run)
         model_promise_done(grip.cursor, sequence, count);
     run->tally.acknowledged += count;
     check_lag(run, &grip, model_low(grip.cursor, grip.topic->first), UINT64_MAX);
+}
+
+void acknowledge(struct run *run)
+{
+    struct grip grip;
+    size_t at, count;
+    if (!some_grip(run, &grip))
+        return;
+    if (random_percent(&run->random, 10))
+        refuse(run, &grip);
+    if (some_held(run, &grip, &at, &count))
+        acknowledge_by(run, grip, at, count);
+}
+
+void acknowledge_newest(struct run *run)
+{
+    struct grip grip;
+    if (!some_grip(run, &grip))
+        return;
+    for (unsigned round = 0; round < 2; round++) {
+        take_by(run, grip);
+        size_t count = grip.cursor->taken_count;
+        if (count > 0 && grip.cursor->taken[count - 1].holder == grip.number &&
+            !grip.cursor->taken[count - 1].available)
+            acknowledge_by(run, grip, count - 1, 1);
+    }
 }
 
 void give_back(struct run *run)

@@ -264,6 +264,9 @@ static void work(struct run *run, uint64_t calls, void (*call)(struct run *run))
         run->op++;
         call(run);
     }
+    /* Just before the end, no later sync can hide a missing one. */
+    for (unsigned i = 0; calls > 0 && i < 3; i++)
+        acknowledge_newest(run);
     end(run);
 }
 
