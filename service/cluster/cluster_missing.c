@@ -7,7 +7,7 @@ enum walrus_code cluster_open(const struct cluster_config *config, struct servic
                               struct walrus_error *error)
 {
     (void)config, (void)service, (void)shard;
-    return service_fail(error, WALRUS_E_VERSION, ENOSYS,
+    return service_fail(error, WALRUS_E_INVALID, ENOSYS,
                         "cannot run a cluster node: walrus was built without libraft 0.22.1, libuv or OpenSSL");
 }
 

@@ -8,7 +8,7 @@
 enum walrus_code tls_key_create(const void *secret, size_t size, struct link_key **key, struct walrus_error *error)
 {
     (void)secret, (void)size, (void)key;
-    return service_fail(error, WALRUS_E_VERSION, ENOSYS, "cannot use a cluster key: walrus was built without OpenSSL");
+    return service_fail(error, WALRUS_E_INVALID, ENOSYS, "cannot use a cluster key: walrus was built without OpenSSL");
 }
 
 void tls_key_free(struct link_key *key)

@@ -175,7 +175,8 @@ static error_t parse(int key, char *argument, struct argp_state *state)
 }
 
 static const struct argp_option options[] = {
-    {"addr", KEY_ADDRESS, "HOST:PORT", 0, "client port of the server (default: 127.0.0.1:9091)", 0},
+    {"addr", KEY_ADDRESS, "HOST:PORT", 0,
+     "client port of the server (default: 127.0.0.1:9091; `walrus serve` uses port 8080 unless told otherwise)", 0},
     {"cluster-key", KEY_CLUSTER_KEY, "FILE", 0, "use TLS with this key", 0},
     {"version", KEY_VERSION, NULL, 0, "print the version", -1},
     {0},
