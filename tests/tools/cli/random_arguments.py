@@ -5,8 +5,8 @@ random_arguments.py            WALRUS: the binary; WALRUS_TEST_SEED: else anothe
 random_arguments.py --self     with faults planted in one of the subcommands, each of which must be noticed
 
 Whatever they are: the process is not ended by a signal, a sanitizer has nothing to say, the exit code is one that `walrus help` lists,
-who is asked to stop does, and nothing is written beside the log that was given. What mounts is left out, since that is elsewhere by
-intention, and so are benchmarks.
+who is asked to stop does, and nothing is written beside the log that was given. Commands that mount, serve, restart, back up or
+manage clusters act outside the log by design, so they are left out, and so are benchmarks.
 """
 import os
 import pathlib
@@ -19,7 +19,9 @@ import tempfile
 
 WALRUS = os.environ['WALRUS']
 RUNS = int(os.environ.get('WALRUS_TEST_RUNS', 200))
-LEFT_OUT = ('bench', 'mount', 'umount')
+# A list of what is safe, so that a new command is not run with random paths and hosts by accident.
+TRIED = ('topic', 'produce', 'cat', 'tail', 'consume', 'peek', 'group', 'cursor', 'batch', 'trim', 'import', 'check', 'dump', 'stat', 'top',
+         'metrics', 'completion', 'version', 'help')
 EVERYWHERE = ('data-dir', 'json', 'key')
 ASKED_TO_STOP_S = 0.4  # no test of time: who works longer is just asked to stop
 HANGS_S = 60
@@ -53,7 +55,7 @@ def read_help():
     text = asked('help')
     commands = {}
     for name in re.findall(r'^  ([a-z]+(?: [a-z]+)?)  +\S', text, re.M):
-        if name.split()[0] not in LEFT_OUT:
+        if name.split()[0] in TRIED:
             page = asked(*name.split(), '--help')
             options = re.findall(r'^ +(?:-(\w), )?--([\w-]+)(?:\[?=([^\s\]]+))?', page, re.M)
             arguments = re.findall(r'(\[?)([A-Z]+)', re.match(r'Usage: .*?\[OPTION\.\.\.\](.*)', page)[1])
