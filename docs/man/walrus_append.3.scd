@@ -2,7 +2,7 @@ walrus_append(3)
 
 # NAME
 
-walrus\_append, walrus\_append\_batch, walrus\_append\_batch\_topics, walrus\_append\_start, walrus\_append\_complete - append entries, one or many, all or none
+walrus\_append, walrus\_append\_batch, walrus\_append\_batch\_topics, walrus\_append\_start, walrus\_append\_complete - append entries and atomic batches
 
 # SYNOPSIS
 
@@ -15,8 +15,8 @@ walrus\_append, walrus\_append\_batch, walrus\_append\_batch\_topics, walrus\_ap
 @types walrus_append_flags walrus_receipt walrus_slice walrus_batch_entry walrus_pending@
 # RETURN VALUE
 
-Calls that return an *enum walrus\_code* return WALRUS\_OK, or what went wrong, which the *struct walrus\_error* then says in words; it may
-be NULL. On failure, outputs are as they were. Every call is thread-safe unless it says otherwise. See *walrus\_error*(3).
+Calls that return an *enum walrus\_code* return WALRUS\_OK on success. On failure they fill *error*, which may be NULL,
+and leave their outputs unchanged. Calls are thread-safe unless noted. See *walrus\_error*(3).
 
 # EXAMPLES
 

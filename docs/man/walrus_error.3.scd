@@ -2,7 +2,7 @@ walrus_error(3)
 
 # NAME
 
-walrus\_code\_name - what a call came to, and why
+walrus\_code\_name - error codes and messages
 
 # SYNOPSIS
 
@@ -15,8 +15,8 @@ walrus\_code\_name - what a call came to, and why
 @types walrus_code walrus_error@
 # RETURN VALUE
 
-Calls that return an *enum walrus\_code* return WALRUS\_OK, or what went wrong, which the *struct walrus\_error* then says in words; it may
-be NULL. On failure, outputs are as they were. Every call is thread-safe unless it says otherwise. See *walrus\_error*(3).
+Calls that return an *enum walrus\_code* return WALRUS\_OK on success. On failure they fill *error*, which may be NULL,
+and leave their outputs unchanged. Calls are thread-safe unless noted. See *walrus\_error*(3).
 
 # EXAMPLES
 

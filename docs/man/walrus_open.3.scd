@@ -2,7 +2,7 @@ walrus_open(3)
 
 # NAME
 
-walrus\_options\_init, walrus\_options\_defaults, walrus\_open, walrus\_close, walrus\_sync, walrus\_log\_info, walrus\_log\_release\_memory, walrus\_log\_configure, walrus\_sync\_policy\_parse, walrus\_sync\_policy\_text, walrus\_consistency\_parse, walrus\_consistency\_text, walrus\_version - open and close a log, its options and figures
+walrus\_options\_init, walrus\_options\_defaults, walrus\_open, walrus\_close, walrus\_locks\_export, walrus\_locks\_import, walrus\_sync, walrus\_log\_info, walrus\_log\_release\_memory, walrus\_log\_configure, walrus\_sync\_policy\_parse, walrus\_sync\_policy\_text, walrus\_consistency\_parse, walrus\_consistency\_text, walrus\_size\_parse, walrus\_count\_parse, walrus\_duration\_parse, walrus\_boolean\_parse, walrus\_version - open, close and configure a log, and parse its options
 
 # SYNOPSIS
 
@@ -12,11 +12,11 @@ walrus\_options\_init, walrus\_options\_defaults, walrus\_open, walrus\_close, w
 @functions walrus_options_init walrus_options_defaults walrus_open walrus_close walrus_locks_export walrus_locks_import walrus_sync walrus_log_info walrus_log_release_memory walrus_log_configure walrus_sync_policy_parse walrus_sync_policy_text walrus_consistency_parse walrus_consistency_text walrus_size_parse walrus_count_parse walrus_duration_parse walrus_boolean_parse walrus_version@
 # TYPES
 
-@types walrus_options walrus_sync_mode walrus_sync_policy walrus_consistency_mode walrus_consistency walrus_backend walrus_log_info@
+@types walrus_options walrus_sync_mode walrus_sync_policy walrus_consistency_mode walrus_consistency walrus_backend walrus_access walrus_log_info@
 # RETURN VALUE
 
-Calls that return an *enum walrus\_code* return WALRUS\_OK, or what went wrong, which the *struct walrus\_error* then says in words; it may
-be NULL. On failure, outputs are as they were. Every call is thread-safe unless it says otherwise. See *walrus\_error*(3).
+Calls that return an *enum walrus\_code* return WALRUS\_OK on success. On failure they fill *error*, which may be NULL,
+and leave their outputs unchanged. Calls are thread-safe unless noted. See *walrus\_error*(3).
 
 # EXAMPLES
 

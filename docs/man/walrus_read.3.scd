@@ -2,7 +2,7 @@ walrus_read(3)
 
 # NAME
 
-walrus\_seek\_sequence, walrus\_seek\_offset, walrus\_seek\_time, walrus\_read\_entries, walrus\_entries\_free, walrus\_skip\_damage, walrus\_read\_stream, walrus\_read\_stream\_cached, walrus\_stream\_after, walrus\_stream\_gone - read entries by position, and the stream of a topic
+walrus\_seek\_sequence, walrus\_seek\_offset, walrus\_seek\_time, walrus\_read\_entries, walrus\_entries\_free, walrus\_skip\_damage, walrus\_read\_stream, walrus\_read\_stream\_cached, walrus\_stream\_after, walrus\_stream\_gone - read entries or stream bytes by position
 
 # SYNOPSIS
 
@@ -15,8 +15,8 @@ walrus\_seek\_sequence, walrus\_seek\_offset, walrus\_seek\_time, walrus\_read\_
 @types walrus_entry walrus_entries walrus_position walrus_read_limits@
 # RETURN VALUE
 
-Calls that return an *enum walrus\_code* return WALRUS\_OK, or what went wrong, which the *struct walrus\_error* then says in words; it may
-be NULL. On failure, outputs are as they were. Every call is thread-safe unless it says otherwise. See *walrus\_error*(3).
+Calls that return an *enum walrus\_code* return WALRUS\_OK on success. On failure they fill *error*, which may be NULL,
+and leave their outputs unchanged. Calls are thread-safe unless noted. See *walrus\_error*(3).
 
 # EXAMPLES
 

@@ -2,7 +2,7 @@ walrus_retention(3)
 
 # NAME
 
-walrus\_retention\_parse, walrus\_retention\_text, walrus\_topic\_trim - what may be freed, and when
+walrus\_retention\_parse, walrus\_retention\_text, walrus\_topic\_trim - choose which entries a topic keeps
 
 # SYNOPSIS
 
@@ -15,8 +15,8 @@ walrus\_retention\_parse, walrus\_retention\_text, walrus\_topic\_trim - what ma
 @types walrus_retention_mode walrus_retention@
 # RETURN VALUE
 
-Calls that return an *enum walrus\_code* return WALRUS\_OK, or what went wrong, which the *struct walrus\_error* then says in words; it may
-be NULL. On failure, outputs are as they were. Every call is thread-safe unless it says otherwise. See *walrus\_error*(3).
+Calls that return an *enum walrus\_code* return WALRUS\_OK on success. On failure they fill *error*, which may be NULL,
+and leave their outputs unchanged. Calls are thread-safe unless noted. See *walrus\_error*(3).
 
 # EXAMPLES
 

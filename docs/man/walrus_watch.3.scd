@@ -2,7 +2,7 @@ walrus_watch(3)
 
 # NAME
 
-walrus\_watch\_create, walrus\_watch\_destroy, walrus\_topic\_wait - be told when a topic grows
+walrus\_watch\_create, walrus\_watch\_destroy, walrus\_topic\_wait - wait for a topic to grow
 
 # SYNOPSIS
 
@@ -12,8 +12,8 @@ walrus\_watch\_create, walrus\_watch\_destroy, walrus\_topic\_wait - be told whe
 @functions walrus_watch_create walrus_watch_destroy walrus_topic_wait@
 # RETURN VALUE
 
-Calls that return an *enum walrus\_code* return WALRUS\_OK, or what went wrong, which the *struct walrus\_error* then says in words; it may
-be NULL. On failure, outputs are as they were. Every call is thread-safe unless it says otherwise. See *walrus\_error*(3).
+Calls that return an *enum walrus\_code* return WALRUS\_OK on success. On failure they fill *error*, which may be NULL,
+and leave their outputs unchanged. Calls are thread-safe unless noted. See *walrus\_error*(3).
 
 # EXAMPLES
 

@@ -617,6 +617,8 @@ class Log:
         self.retention = RETENTIONS[0]
         self.undo, self.unlinked = None, set()
         self.made = set()  # files on record: ids of segments, "cursors" and "journal"
+        if os.path.exists(os.path.join(directory, ".rollback")):
+            raise Refused("a rollback is unfinished; open the log first")
         catalog = File(directory, "catalog", b"walrusCT")
         if not catalog.valid:
             raise Refused("catalog: no valid file header")

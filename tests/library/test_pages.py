@@ -21,7 +21,10 @@ INCLUDES = """
 #include <sys/eventfd.h>
 #include <unistd.h>
 #include <walrus/walrus.h>
+#include <walrus/walrus_backup.h>
 #include <walrus/walrus_inspect.h>
+#include <walrus/walrus_replica.h>
+#include <walrus/walrus_undo.h>
 """
 
 PREAMBLE = """

@@ -35,7 +35,7 @@ extern "C" {
 #define WALRUS_VERSION_MINOR 3
 #define WALRUS_VERSION_PATCH 0
 
-/* "0.3.0": of the library that is linked, which need not be that of this header. */
+/* The version of the linked library, such as "0.3.0". It may differ from the header's. */
 const char *walrus_version(void);
 
 /* ---- limits ------------------------------------------------------------------------------------------------------ */
@@ -53,7 +53,7 @@ struct walrus_topic;
 struct walrus_cursor;
 
 enum walrus_sync_mode {
-    WALRUS_SYNC_INHERIT = 0, /* per topic only: what the log says */
+    WALRUS_SYNC_INHERIT = 0, /* topics only: use the log's policy */
     WALRUS_SYNC_EACH,        /* an append is durable when it returns; concurrent appends share one sync */
     WALRUS_SYNC_EVERY,       /* an append is in the kernel when it returns, and durable interval_ms later */
     WALRUS_SYNC_NONE /* an append is in the kernel when it returns; nothing is synced but on request and at close */
@@ -66,7 +66,7 @@ struct walrus_sync_policy {
 
 enum walrus_consistency_mode {
     WALRUS_STRICTLY_AT_ONCE =
-        0,               /* the cursor is durable before an entry is handed out: at most once, even after a crash */
+        0,               /* the cursor is durable before an entry is delivered: at most once, even after a crash */
     WALRUS_AT_LEAST_ONCE /* the cursor is made durable every `interval_entries` reads and at close */
 };
 
@@ -77,25 +77,23 @@ struct walrus_consistency {
 
 enum walrus_backend {
     WALRUS_BACKEND_FD = 0, /* pread and pwrite, io_uring for batches where it works */
-    WALRUS_BACKEND_MMAP    /* segment files are mapped. The first such log of a process installs a handler for SIGBUS,
-                              which passes on what is not its own: a file that shrinks or cannot be read is an error of
-                              the call, not the end of the process. The last one takes the handler away. SIGBUS is
-                              unblocked in threads that call the library, and must stay so; who installs a handler of
-                              his own over this one must pass on what is not his */
+    /* segment files are mapped. While such a log is open, a SIGBUS handler turns faults in its files into errors and
+     * passes other faults on. SIGBUS must stay unblocked in threads that call the library, and a handler installed
+     * later must chain to this one */
+    WALRUS_BACKEND_MMAP
 };
 
-/* Which blocks of a topic may be freed. The tail block, which appends go into, is freed by age only. */
+/* Which blocks of a topic may be freed. Only retention by age frees the last block. */
 enum walrus_retention_mode {
-    WALRUS_RETAIN_INHERIT = 0, /* of a topic: what the log says; of a log that is opened: what is stored in it */
-    WALRUS_RETAIN_CONSUMED,    /* a block goes once every group with a cursor on the topic has passed it durably; with
-                                  no cursor nothing goes, nor while a group exists that was made and not used yet, on
-                                  no topic at all */
-    WALRUS_RETAIN_ALL,         /* nothing goes but by walrus_topic_trim() */
-    WALRUS_RETAIN_BYTES,       /* at least the newest `limit` bytes of the stream stay; blocks before them go */
-    WALRUS_RETAIN_AGE,         /* each entry stays for `limit` ms, and is gone, its bytes too, at the latest some
-                                  seconds after twice that, whether or not anything follows it: a block takes entries
-                                  for `limit` ms, and goes once its newest is older than that. While the log is closed
-                                  nothing goes: the next open sees to it */
+    WALRUS_RETAIN_INHERIT = 0, /* for a topic: the log's retention; for an open: the stored one */
+    /* a block is freed once every group with a cursor on the topic has durably passed it. Nothing is freed if the
+     * topic has no cursor, or while a group exists that has never been used */
+    WALRUS_RETAIN_CONSUMED,
+    WALRUS_RETAIN_ALL,         /* only walrus_topic_trim() frees entries */
+    WALRUS_RETAIN_BYTES,       /* at least the newest `limit` bytes of the stream are kept */
+    /* each entry is kept for at least `limit` ms, and freed within twice that plus a few seconds. Nothing is freed
+     * while the log is closed */
+    WALRUS_RETAIN_AGE,
     WALRUS_RETAIN_DEFAULT      /* only to set a log's retention: back to that of a new log, which is reported as
                                   WALRUS_RETAIN_CONSUMED but keeps consumed entries for undo (walrus_undo.h) */
 };
@@ -107,65 +105,69 @@ struct walrus_retention {
 
 enum walrus_access {
     WALRUS_READ_WRITE = 0,
-    /* Shows what an open for writing would, after a crash too, and changes no file but `lock`: recovery works in
-     * memory, retention frees nothing, and each call that would change something, consuming included, is
-     * WALRUS_E_READ_ONLY. Makes no log where there is none, and locks the directory as any open does. */
+    /*
+     * Shows the same data as an open for writing, but recovers in memory and changes no file except `lock`. Calls that
+     * change something, consuming included, return WALRUS_E_READ_ONLY. It creates no log, and it takes the lock.
+     */
     WALRUS_READ_ONLY,
-    /* Read-only where the file system is, or has no room for recovery: walrus_log_info() tells, and what would change
-     * something fails for that reason (WALRUS_E_READ_ONLY, WALRUS_E_NO_SPACE) until the log is opened anew. */
+    /*
+     * Falls back to read-only if the file system is read-only or too full for recovery. walrus_log_info() reports that.
+     * Changes then fail with WALRUS_E_READ_ONLY or WALRUS_E_NO_SPACE until the log is reopened.
+     */
     WALRUS_READ_WRITE_IF_POSSIBLE
 };
 
 struct walrus_options {
-    /* Made with mode 0700 if missing (its parent must exist). One that everybody may write to is WALRUS_E_PERMISSION;
-     * an empty one of the caller's loses write access of group and others. Where it has no log but other files, which
-     * are neither hidden nor lost+found, none is made: WALRUS_E_NOT_EMPTY. */
+    /*
+     * Created with mode 0700 if missing; its parent must exist. A world-writable directory is WALRUS_E_PERMISSION. An
+     * empty directory that the caller owns loses write access for group and others. No log is created among other
+     * files, except hidden ones and lost+found: WALRUS_E_NOT_EMPTY.
+     */
     const char *data_dir;
-    const char *instance_key; /* NULL or a valid name component: the log lives in data_dir/key. Rejected, never
-                                 rewritten; so are the names that files of a log have ("catalog", "journal", ...) */
+    /* NULL, or a valid name component: the log is then in data_dir/key. Names of a log's own files, such as
+     * "catalog", are rejected */
+    const char *instance_key;
     struct walrus_sync_policy sync;
-    struct walrus_consistency consistency; /* of groups that have none of their own */
-    struct walrus_retention retention; /* of topics that have none of their own. WALRUS_RETAIN_INHERIT (default): what
-                                          the log was last opened with, WALRUS_RETAIN_CONSUMED if never said. Anything
-                                          else is stored in the log, durably, before anything is freed: who opens it
-                                          later and says nothing frees no more than this allows */
+    struct walrus_consistency consistency; /* for groups that have none of their own */
+    /* for topics that have none of their own. WALRUS_RETAIN_INHERIT (default) uses the stored retention. Any other
+     * value is stored durably before anything is freed */
+    struct walrus_retention retention;
     enum walrus_backend backend;
     bool io_uring_disabled;
-    bool fail_fast; /* an append that meets a running batch of its topic is WALRUS_E_WOULD_BLOCK instead of waiting */
-    bool quiet;     /* from WALRUS_QUIET; the library never prints, its callers may look here */
-    bool create;    /* make the log if there is none; else WALRUS_E_NOT_FOUND. Default true */
-    uint32_t lock_wait_ms; /* how long to retry a held lock (a dying io_uring process keeps one for a moment). Default
-                              1000 */
+    bool fail_fast; /* an append returns WALRUS_E_WOULD_BLOCK instead of waiting for a running batch */
+    bool quiet;     /* from WALRUS_QUIET, for the caller's use; the library never prints */
+    bool create;    /* create the log if it is missing; otherwise WALRUS_E_NOT_FOUND. Default true */
+    /* how long to wait for the lock, which an exiting process can hold for a moment. Default 1000 */
+    uint32_t lock_wait_ms;
     uint32_t batch_entries_max; /* entries in one batch; default WALRUS_BATCH_ENTRIES_MAX */
-    uint64_t segment_bytes;    /* a segment file is closed to new blocks at this size; 64 KiB .. 1 TiB, default 1 GiB */
-    uint32_t block_bytes_max;  /* largest block that growth reaches; power of two, 4 KiB .. 1 GiB, default 4 MiB */
+    uint64_t segment_bytes;    /* size at which a new segment file starts; 64 KiB to 1 TiB, default 1 GiB */
+    uint32_t block_bytes_max;  /* blocks grow up to this size; a power of two from 4 KiB to 1 GiB, default 4 MiB */
     enum walrus_access access; /* default WALRUS_READ_WRITE */
-    uint64_t mark_bytes; /* after so many bytes of new blocks, each counted with 16 KiB more, all is synced and a clean
-                            mark is written, which bounds the work of a recovery. Appends that get four times as far
- ahead while it is written wait for it. 0: only at close. Default 512 MiB */
-    uint64_t journal_bytes; /* of the file through which synced appends to several topics become durable at once, made
-                               when it is first worth it; 0: none. Up to 1 GiB, default 4 MiB */
-    uint64_t topics_max;    /* with so many topics and namespaces no more are made: WALRUS_E_NO_SPACE (EDQUOT). What is
-                               there stays, if there are more; 0 (default): any number */
-    uint64_t topic_bytes_max; /* space on the disk, in blocks of 4 KiB and more, that a topic may take: an append, or a
-                                 batch, that needs more is WALRUS_E_NO_SPACE (EDQUOT), until retention, a trim or
-                                 consuming has freed blocks. A last block that is free to go, which it does once there
-                                 is a next one, does not count. 0 (default): any */
-    uint64_t free_bytes_min;  /* an append for which a segment file would have to grow is WALRUS_E_NO_SPACE (ENOSPC)
-                                 where that would leave less than this of the file system free; 0 (default): it may be
-                                 filled */
+    /* a clean mark, which bounds recovery time, is written after this many bytes of new blocks. Each block counts 16
+     * KiB extra. Appends wait if they get four times as far ahead. 0: only at close. Default 512 MiB */
+    uint64_t mark_bytes;
+    /* size of the journal, which lets synced appends to several topics share one sync. 0: none. At most 1 GiB,
+     * default 4 MiB */
+    uint64_t journal_bytes;
+    /* limit on topics plus namespaces; creating more is WALRUS_E_NO_SPACE (EDQUOT). Existing ones stay. 0 (default):
+     * no limit */
+    uint64_t topics_max;
+    /* limit on a topic's disk space, in blocks of at least 4 KiB. An append that needs more is WALRUS_E_NO_SPACE
+     * (EDQUOT). A last block that is consumed or trimmed does not count. 0 (default): no limit */
+    uint64_t topic_bytes_max;
+    /* an append is WALRUS_E_NO_SPACE (ENOSPC) if growing a file would leave less than this free on the file system.
+     * Default 0 */
+    uint64_t free_bytes_min;
 };
 
 /*
- * Fills `options` with the defaults and then with what the environment says: WALRUS_DATA_DIR (default "wal_files"),
- * WALRUS_INSTANCE_KEY, WALRUS_QUIET, WALRUS_FSYNC (sync-each | no-fsync | async | <n>ms; default 200ms),
- * WALRUS_RETENTION (as walrus_retention_parse(); default: what is stored in the log), WALRUS_BACKEND (fd | mmap),
- * WALRUS_DISABLE_IO_URING. The strings point into the environment. WALRUS_E_INVALID when a variable has no
- * meaning.
+ * Fills `options` with the defaults, then applies WALRUS_DATA_DIR (default "wal_files"), WALRUS_INSTANCE_KEY,
+ * WALRUS_QUIET, WALRUS_FSYNC (a sync policy; default 200ms), WALRUS_RETENTION, WALRUS_BACKEND (fd or mmap) and
+ * WALRUS_DISABLE_IO_URING. The strings point into the environment. WALRUS_E_INVALID if a value is invalid.
  */
 enum walrus_code walrus_options_init(struct walrus_options *options, struct walrus_error *error);
 
-/* Fills `options` with the defaults alone: for a log of a program's own, which no environment should move or weaken. */
+/* Fills `options` with the defaults and ignores the environment. */
 void walrus_options_defaults(struct walrus_options *options);
 
 /*
@@ -204,11 +206,11 @@ enum walrus_code walrus_consistency_parse(const char *text, struct walrus_consis
 enum walrus_code walrus_retention_parse(const char *text, struct walrus_retention *retention,
                                         struct walrus_error *error);
 
-#define WALRUS_POLICY_TEXT_MAX 40 /* room for any policy in words, with its NUL */
+#define WALRUS_POLICY_TEXT_MAX 40 /* size of a buffer for any policy, with its NUL */
 
 /*
- * A policy in the words that its parse call takes (for what a topic inherits: "inherit", which none takes). Writes into
- * `text` and returns it.
+ * Writes a policy into `text` as its parse call accepts it, and returns `text`. An inherited policy is written as
+ * "inherit", which the parse calls do not accept.
  */
 const char *walrus_sync_policy_text(const struct walrus_sync_policy *policy, char *text);
 
@@ -219,17 +221,15 @@ const char *walrus_consistency_text(const struct walrus_consistency *consistency
 const char *walrus_retention_text(const struct walrus_retention *retention, char *text);
 
 /*
- * Opens a log: locks the directory, recovers every topic, makes durable what it exposes. `*log` is owned by the caller
- * and ended by walrus_close(). WALRUS_E_BUSY names the process that holds the log. A damaged entry does not fail the
- * open: it is counted in walrus_log_info() and reported where it is read.
- *
- * The log starts threads of its own (syncs at intervals, retention, clean marks): open after fork, not before.
+ * Opens a log: locks the directory, recovers every topic and makes the result durable. End it with walrus_close().
+ * WALRUS_E_BUSY names the process that holds the log. A damaged entry does not fail the open; walrus_log_info() counts
+ * it and reads report it. The log starts threads, so open it after fork(2).
  */
 enum walrus_code walrus_open(const struct walrus_options *options, struct walrus_log **log, struct walrus_error *error);
 
 /*
- * Makes everything durable, persists cursors and frees the log. Every topic and cursor handle must be closed before.
- * The log is freed even on failure; the error then says what may not be durable. NULL is allowed.
+ * Makes everything durable, stores the cursors and frees the log. Close all topic and cursor handles first. The log is
+ * freed even on failure, and the error says what may not be durable. NULL is allowed.
  */
 enum walrus_code walrus_close(struct walrus_log *log, struct walrus_error *error);
 
@@ -255,44 +255,44 @@ struct walrus_log_info {
     uint64_t segment_count;
     uint64_t block_count;
     uint64_t block_bytes;    /* file space that belongs to topics */
-    uint64_t reserved_bytes; /* and what is reserved for blocks to come, until the log is closed or the disk is full */
+    uint64_t reserved_bytes; /* space reserved for future blocks, until the log is closed or the disk is full */
     struct walrus_sync_policy sync;
     struct walrus_consistency consistency;
     struct walrus_retention retention;
     enum walrus_backend backend;
-    char backend_reason[120];  /* why files that were to be mapped are read and written instead; or empty */
-    bool io_uring_active;      /* a ring works here */
-    bool io_uring_writes;      /* batches in several runs go through it (in one run, too, where no reason is given) */
+    char backend_reason[120];  /* why the mmap backend fell back to reads and writes; or empty */
+    bool io_uring_active;      /* io_uring works here */
+    bool io_uring_writes;      /* batches over several blocks use it, and all batches if io_uring_reason is empty */
     bool io_uring_reads;       /* reads over several blocks go through it */
-    char io_uring_reason[120]; /* why not, or why not all of them; or empty */
+    char io_uring_reason[120]; /* why it is not used, or only in part; or empty */
     bool read_only;            /* by options.access */
     /* since open */
     uint64_t appended_entries;
     uint64_t batches;
-    uint64_t syncs; /* data syncs issued; less than synced appends where group commit works */
+    uint64_t syncs; /* data syncs issued; appends can share one */
     uint64_t sync_failures;
-    uint64_t sync_p50_ns; /* how long a data sync took: half of them no longer than this (to an eighth) */
+    uint64_t sync_p50_ns; /* median duration of a data sync, accurate to an eighth */
     uint64_t sync_p99_ns;
     uint64_t sync_max_ns;
     uint64_t checkpoints;
     uint64_t freed_blocks; /* by retention, trimming and deletion */
     uint64_t freed_bytes;
     uint64_t clean_marks;     /* written since open */
-    uint64_t damaged_cursors; /* now: that may be of any topic (walrus_cursors_forget_damaged()) */
-    /* what recovery met at open */
+    uint64_t damaged_cursors; /* current number whose topic is unknown; see walrus_cursors_forget_damaged() */
+    /* what recovery found at the open */
     uint64_t recovery_ns;               /* how long it took */
     uint64_t recovery_walked_bytes;     /* of blocks whose records it read, because no clean mark covers them */
     uint64_t recovered_torn_tails;      /* topics whose torn tail was dropped */
     uint64_t recovered_batches_dropped; /* batches without a commit mark, dropped */
-    uint64_t recovered_damages;         /* damaged places with valid data after them: kept, reported when read */
+    uint64_t recovered_damages;         /* damaged places before valid data; reads report them */
     uint64_t recovered_adopted;         /* topics whose name had to be taken from their blocks */
-    char recovery_note[200];            /* the first finding in words, or empty */
+    char recovery_note[200];            /* the first finding as text, or empty */
 };
 
-/* Figures of the log now. Cheap, whatever the number of topics, and waits for no I/O. */
+/* Returns the log's statistics. It is cheap for any number of topics, and waits for no I/O. */
 enum walrus_code walrus_log_info(struct walrus_log *log, struct walrus_log_info *info, struct walrus_error *error);
 
-/* Frees the buffers that large batches and reads have left for the next ones, up to 32 MiB. Never waits. */
+/* Frees the buffers that the log keeps after large batches and reads, up to 32 MiB. Never waits. */
 void walrus_log_release_memory(struct walrus_log *log);
 
 /* ---- names: topics and namespaces -------------------------------------------------------------------------------- */
@@ -303,14 +303,14 @@ void walrus_log_release_memory(struct walrus_log *log);
  */
 bool walrus_name_is_valid(const char *name);
 
-/* Who may do what, for front ends: the engine stores it and asks nothing. */
+/* Permissions, for front ends. The engine stores them but does not check them. */
 struct walrus_attributes {
     uint32_t mode; /* permission bits 07777 */
     uint32_t uid;
     uint32_t gid;
 };
 
-/* How a front end cuts a byte stream into entries, fixed while the topic is empty. */
+/* How a front end splits a byte stream into entries. It can change only while the topic is empty. */
 enum walrus_framing {
     WALRUS_FRAMING_LINE = 0, /* delimiter '\n' */
     WALRUS_FRAMING_WRITE,    /* one write, one entry; no delimiter */
@@ -320,10 +320,10 @@ enum walrus_framing {
 /* Parses "line", "write" or "nul"; WALRUS_E_INVALID otherwise. */
 enum walrus_code walrus_framing_parse(const char *text, enum walrus_framing *framing, struct walrus_error *error);
 
-/* As walrus_framing_parse() takes it; a constant. */
+/* Returns the framing's name, as a constant string. */
 const char *walrus_framing_text(enum walrus_framing framing);
 
-/* To be filled by walrus_topic_settings_init(): zeros would be mode 0000, of root. */
+/* Fill it with walrus_topic_settings_init() first. Zeros would mean mode 0000, owned by root. */
 struct walrus_topic_settings {
     struct walrus_attributes attributes;
     struct walrus_sync_policy sync; /* WALRUS_SYNC_INHERIT: as the log */
@@ -331,7 +331,7 @@ struct walrus_topic_settings {
     struct walrus_retention retention; /* WALRUS_RETAIN_INHERIT: as the log */
 };
 
-/* What a name names. */
+/* The kind of a name. */
 enum walrus_node_kind { WALRUS_NODE_TOPIC = 1, WALRUS_NODE_NAMESPACE };
 
 struct walrus_node {
@@ -340,8 +340,10 @@ struct walrus_node {
     const char *name; /* last component; valid during the call that hands it out */
     struct walrus_attributes attributes;
     uint64_t created_ns; /* 0 for the root */
-    /* Of a namespace: when a name was last made or removed in it. That is not kept: after an open it is when the newest
-     * of what is in it was made. Never before created_ns. */
+    /*
+     * For a namespace: when a name was last created or removed in it. This is not stored; after an open it is the
+     * newest creation time of its children. Never before created_ns.
+     */
     uint64_t changed_ns;
 };
 
@@ -375,21 +377,20 @@ enum walrus_topic_setting {
 };
 
 /*
- * Changes settings of a topic: those named in `which` (enum walrus_topic_setting), all or none. In the kernel on
- * return, durable with the next sync of the topic; in force at once, for what is appended or freed from now on.
+ * Atomically changes the settings named in `which` (enum walrus_topic_setting). They apply at once, and become durable
+ * with the topic's next sync.
  */
 enum walrus_code walrus_topic_configure(struct walrus_topic *topic, const struct walrus_topic_settings *settings,
                                         unsigned which, struct walrus_error *error);
 
 /*
- * Changes what topics without a setting of their own go by, as options.sync and options.retention of walrus_open() do;
- * NULL: as it is. In force on return, for what is appended or freed from now on. A retention is stored in the log,
- * durably, before it takes effect; on failure nothing is changed.
+ * Changes the log's sync policy and retention, which topics without their own use. NULL leaves one unchanged. A
+ * retention is stored durably before it applies. On failure nothing changes.
  */
 enum walrus_code walrus_log_configure(struct walrus_log *log, const struct walrus_sync_policy *sync,
                                       const struct walrus_retention *retention, struct walrus_error *error);
 
-/* Sets mode, owner and group of a topic or namespace; in the kernel on return, durable with the next sync. */
+/* Sets the mode, owner and group of a topic or namespace. The change becomes durable with the next sync. */
 enum walrus_code walrus_set_attributes(struct walrus_log *log, const char *name,
                                        const struct walrus_attributes *attributes, struct walrus_error *error);
 
@@ -403,38 +404,38 @@ enum walrus_code walrus_change_attributes(struct walrus_log *log, const char *na
 /* ---- topics ------------------------------------------------------------------------------------------------------ */
 
 enum walrus_topic_flags {
-    WALRUS_CREATE = 1 << 0,        /* make the topic if there is none */
-    WALRUS_EXCLUSIVE = 1 << 1,     /* with WALRUS_CREATE: WALRUS_E_EXISTS if there is one */
-    WALRUS_CREATE_PARENTS = 1 << 2 /* make missing namespaces too */
+    WALRUS_CREATE = 1 << 0,        /* create the topic if it is missing */
+    WALRUS_EXCLUSIVE = 1 << 1,     /* with WALRUS_CREATE: WALRUS_E_EXISTS if it exists */
+    WALRUS_CREATE_PARENTS = 1 << 2 /* create missing namespaces too */
 };
 
-/* 0644, the caller's ids, the log's sync policy and retention, lines: what NULL means below. */
+/* Fills in the defaults: mode 0644, the caller's ids, line framing, and the log's sync policy and retention. */
 void walrus_topic_settings_init(struct walrus_topic_settings *settings);
 
 /*
- * Opens a topic. `settings` counts only when the topic is made here, and may be NULL (0644, the caller's ids, the log's
- * sync policy, lines). A handle is cheap, may be shared by threads, and is ended by walrus_topic_close().
+ * Opens a topic. `settings` applies only if the topic is created, and NULL means the defaults. A handle is cheap and
+ * may be shared by threads. End it with walrus_topic_close().
  */
 enum walrus_code walrus_topic_open(struct walrus_log *log, const char *name, unsigned flags,
                                    const struct walrus_topic_settings *settings, struct walrus_topic **topic,
                                    struct walrus_error *error);
 
-/* NULL is allowed. The handle is gone; the topic stays. */
+/* Closes the handle. The topic stays. NULL is allowed. */
 void walrus_topic_close(struct walrus_topic *topic);
 
 /*
- * Removes a topic and its cursors; durable on return. Open handles go on reading what was there; appends through them
- * fail with WALRUS_E_DELETED. Disk space returns when the last handle is closed.
+ * Deletes a topic and its cursors for good. Durable on return. Open handles can still read, but their appends fail with
+ * WALRUS_E_DELETED. Disk space returns when the last handle is closed.
  */
 enum walrus_code walrus_topic_delete(struct walrus_log *log, const char *name, struct walrus_error *error);
 
 struct walrus_topic_info {
     uint64_t id;
-    struct walrus_topic_settings settings; /* settings.sync and .retention are what is in force, never INHERIT */
+    struct walrus_topic_settings settings; /* sync and retention are the values in force, never INHERIT */
     bool sync_inherited;
     bool retention_inherited;
     bool deleted;
-    bool refuses_appends;      /* after a failed sync (an error of the disk: of any topic), until the log is reopened */
+    bool refuses_appends;      /* after a failed sync, until the log is reopened */
     uint64_t first_sequence;   /* of the first retained entry */
     uint64_t next_sequence;    /* one past the last entry that readers see */
     uint64_t first_offset;     /* stream offset of the first retained entry */
@@ -444,9 +445,11 @@ struct walrus_topic_info {
     uint64_t block_bytes; /* file space */
     uint64_t created_ns;
     uint64_t appended_ns; /* time of the last visible entry, else created_ns */
-    uint64_t damages;     /* damaged places known so far: that the open met, or a read since */
-    /* What a call on the topic failed with last, since the log was opened, for reasons that are not the caller's: full
-     * disk, I/O, damage, memory. WALRUS_OK: nothing. */
+    uint64_t damages;     /* damaged places found so far, by the open or by reads */
+    /*
+     * The topic's last failure since the open that was not the caller's fault: a full disk, I/O, damage or memory.
+     * WALRUS_OK if there was none.
+     */
     enum walrus_code last_error;
     int last_errno;
     uint64_t last_error_ns;
@@ -456,20 +459,20 @@ struct walrus_topic_info {
     uint64_t gone_bytes;
 };
 
-/* Never blocks on I/O. */
+/* Returns the topic's settings and statistics. Never waits for I/O. */
 enum walrus_code walrus_topic_info(struct walrus_topic *topic, struct walrus_topic_info *info,
                                    struct walrus_error *error);
 
-/* Whole name of the topic; valid as long as the handle. */
+/* Returns the topic's whole name, valid until the handle is closed. */
 const char *walrus_topic_name(const struct walrus_topic *topic);
 
 /* Makes durable every entry appended to this topic before the call. */
 enum walrus_code walrus_topic_sync(struct walrus_topic *topic, struct walrus_error *error);
 
 /*
- * Gives up every entry below `sequence`, whatever the retention: they are gone for readers and groups, and stay gone
- * after a crash, when the call returns; the space of whole blocks returns within seconds. Cursors before `sequence`
- * move to it. WALRUS_E_RANGE past the end; nothing happens at or before the first retained entry.
+ * Removes every entry below `sequence`, whatever the retention. Durable on return. The space of whole blocks returns
+ * within seconds. Earlier cursors move to `sequence`. WALRUS_E_RANGE past the end; nothing happens at or before the
+ * first retained entry.
  */
 enum walrus_code walrus_topic_trim(struct walrus_topic *topic, uint64_t sequence, struct walrus_error *error);
 
@@ -478,27 +481,24 @@ enum walrus_code walrus_topic_trim(struct walrus_topic *topic, uint64_t sequence
 struct walrus_watch;
 
 /*
- * Has `wake` called, from the thread that caused it, each time readers of the topic may find something new: entries
- * became visible, entries that were taken were given back or their lease has ended (a thread of the log's calls then),
- * the topic was deleted. Calls may come from several threads at once or for nothing, and are never lost: look at the
- * topic after creating the watch and after each call.
+ * Calls `wake` whenever readers may find something new: entries became visible, taken entries were given back or timed
+ * out, or the topic was deleted. It runs on the thread that caused the change. Calls may be concurrent or spurious, but
+ * none is lost. Check the topic after creating the watch and after each call.
  *
- * No lock of the library is held during a call: `wake` may read the topic, but must neither block (the append that
- * caused it waits for it) nor append to the topic nor destroy a watch of it. Write to an eventfd, queue a task.
+ * The library holds no lock during the call. `wake` may read the topic. It must not block, append to the topic or
+ * destroy one of its watches. It should write to an eventfd or queue a task.
  *
- * `*watch` is owned by the caller and keeps the topic as a handle does: destroy it before walrus_close().
- * WALRUS_E_INVALID without a function, WALRUS_E_NO_MEMORY.
+ * The watch keeps the topic open like a handle. Destroy it before walrus_close().
  */
 enum walrus_code walrus_watch_create(struct walrus_topic *topic, void (*wake)(void *context), void *context,
                                      struct walrus_watch **watch, struct walrus_error *error);
 
-/* When it returns, no call of `wake` is running or will come; so hold no lock that `wake` takes. NULL is allowed. */
+/* Destroys a watch, and waits for running calls of `wake`. Hold no lock that `wake` takes. NULL is allowed. */
 void walrus_watch_destroy(struct walrus_watch *watch);
 
 /*
- * Waits until the topic has an entry with the sequence `sequence` (next_sequence > sequence). WALRUS_E_TIMED_OUT after
- * timeout_ms (0: looks and returns; UINT32_MAX: never), WALRUS_E_DELETED when the topic is deleted meanwhile. The
- * handle must stay open until the call has returned.
+ * Waits until the topic has the entry `sequence`. WALRUS_E_TIMED_OUT after timeout_ms (0: do not wait; UINT32_MAX: no
+ * limit), and WALRUS_E_DELETED if the topic is deleted meanwhile. The handle must stay open during the call.
  */
 enum walrus_code walrus_topic_wait(struct walrus_topic *topic, uint64_t sequence, uint32_t timeout_ms,
                                    struct walrus_error *error);
@@ -523,18 +523,17 @@ struct walrus_slice {
 };
 
 /*
- * Appends one entry. On success it is as safe as the topic's sync policy says. On failure nothing was appended and the
- * entry never appears later (after a failed sync: as far as the disk still takes writes, and unless a later append that
- * waits for no sync was acknowledged meanwhile); WALRUS_E_NO_SPACE leaves the topic usable, WALRUS_E_REFUSED and a
- * failed sync do not. `receipt` may be NULL.
+ * Appends one entry, as durably as the topic's sync policy says. After a failure the entry never appears. The exception
+ * is a failed sync, if the disk takes no more writes or a later unsynced append has succeeded. The topic stays usable
+ * after WALRUS_E_NO_SPACE, but not after WALRUS_E_REFUSED or a failed sync. `receipt` may be NULL.
  */
 enum walrus_code walrus_append(struct walrus_topic *topic, const void *data, size_t length, unsigned flags,
                                struct walrus_receipt *receipt, struct walrus_error *error);
 
 /*
- * Appends entries as one batch: readers see, and a crash leaves, all of them or none. 1 .. batch_entries_max entries,
- * WALRUS_BATCH_BYTES_MAX in all, else WALRUS_E_TOO_MANY or WALRUS_E_TOO_LARGE with nothing written. 0 entries succeed
- * and write nothing (the receipt then names the sequence and offset behind the last entry that readers see).
+ * Appends entries atomically: readers see all or none, also after a crash. More than batch_entries_max entries is
+ * WALRUS_E_TOO_MANY, and more than WALRUS_BATCH_BYTES_MAX bytes is WALRUS_E_TOO_LARGE. An empty batch writes nothing,
+ * and its receipt names the end of the topic.
  */
 enum walrus_code walrus_append_batch(struct walrus_topic *topic, const struct walrus_slice *entries, size_t entry_count,
                                      unsigned flags, struct walrus_receipt *receipt, struct walrus_error *error);
@@ -552,20 +551,18 @@ struct walrus_pending {
 };
 
 /*
- * walrus_append_batch() in two steps, for who has many appends on their way and few threads. Start writes; where the
- * policy or WALRUS_DURABLE want it durable, pending->waits is set, and until walrus_append_complete() has waited for
- * that and succeeded, readers do not see the entries and nothing is acknowledged. (A crash may keep them all the same,
- * and a later append shows them as soon as it is shown itself.) With WALRUS_NONBLOCK, start does not wait for a sync
- * either.
- * Start gives order and receipt. What is pending must be completed, before the topic's handle is closed.
+ * The first of two steps that do what walrus_append_batch() does, for a few threads that serve many writers. It writes
+ * the entries and fixes their order and receipt. If they must be durable, it sets pending->waits. They then stay
+ * invisible until walrus_append_complete() succeeds or a later append becomes visible, although a crash may keep them.
+ * WALRUS_NONBLOCK does not fail because of that sync. Complete every pending append before closing the topic.
  */
 enum walrus_code walrus_append_start(struct walrus_topic *topic, const struct walrus_slice *entries, size_t entry_count,
                                      unsigned flags, struct walrus_pending *pending, struct walrus_receipt *receipt,
                                      struct walrus_error *error);
 
 /*
- * The second step, once, by any thread: on success the entries are as safe as after walrus_append_batch(). Many may be
- * completed one after another: what was written before the sync of one began needs none of its own any more.
+ * The second step. Call it once, on any thread. On success the entries are as durable as after walrus_append_batch().
+ * One sync covers all appends that were started before it.
  */
 enum walrus_code walrus_append_complete(struct walrus_topic *topic, const struct walrus_pending *pending,
                                         struct walrus_error *error);
@@ -577,9 +574,9 @@ struct walrus_batch_entry {
 };
 
 /*
- * As walrus_append_batch(), over any number of topics of one log: readers of all of them see, and a crash leaves in all
- * of them, all entries or none. Entries of one topic keep their order. The batch is durable on return when any of its
- * topics syncs each append, or with WALRUS_DURABLE. `receipts` may be NULL, else has room for one per entry.
+ * Appends an atomic batch to any number of topics of one log. Entries of one topic keep their order. The batch is
+ * durable on return with WALRUS_DURABLE, or if any of its topics syncs each append. `receipts` is NULL or has room for
+ * one per entry.
  */
 enum walrus_code walrus_append_batch_topics(struct walrus_log *log, const struct walrus_batch_entry *entries,
                                             size_t entry_count, unsigned flags, struct walrus_receipt *receipts,
@@ -596,8 +593,8 @@ struct walrus_entry {
 };
 
 /*
- * Entries handed out by a read. Zero-initialise, pass to any number of reads (each replaces the content and reuses the
- * memory), end with walrus_entries_free(). items[].data points into memory that this struct owns. Not thread-safe.
+ * The result of a read. Zero it once, pass it to any number of reads, and end with walrus_entries_free(). Each read
+ * replaces the contents. The struct owns the payloads. Not thread-safe.
  */
 struct walrus_entries {
     struct walrus_entry *items;
@@ -613,15 +610,14 @@ struct walrus_entries {
 void walrus_entries_free(struct walrus_entries *entries);
 
 /*
- * A place in a topic between two entries, plus private hints that make the next read from there cheap. Zero-initialised
- * it is the first entry ever (which a topic with retention may not have any more); walrus_seek_*() set it. Plain data:
- * copying is fine, and nothing needs freeing.
+ * A position between two entries, with private hints that make the next read cheap. Zeroed, it is sequence 0, which may
+ * have been freed. The seek calls set it. It may be copied and needs no freeing.
  */
 struct walrus_position {
     uint64_t sequence;
     uint64_t offset;
     uint64_t
-        entry_end; /* walrus_read_stream() ended in the middle of `sequence`: where that one ends; else unspecified */
+        entry_end; /* if walrus_read_stream() stopped inside the entry: the offset of its end */
     /* private */
     uint64_t hint_block;
     uint64_t hint_place;
@@ -630,72 +626,73 @@ struct walrus_position {
     uint64_t hint_verified;
 };
 
-/* To the entry `sequence`; the next sequence is allowed (the end). WALRUS_E_RANGE before the retained range or past the
- * end. */
+/*
+ * Moves to the entry `sequence`, or to the end if that is the next sequence. WALRUS_E_RANGE outside the retained range.
+ */
 enum walrus_code walrus_seek_sequence(struct walrus_topic *topic, uint64_t sequence, struct walrus_position *position,
                                       struct walrus_error *error);
 
-/* To the entry that holds the stream byte `offset` (position->offset is where that entry starts, <= offset). As above.
- */
+/* Moves to the start of the entry that contains the stream byte `offset`. WALRUS_E_RANGE outside the retained range. */
 enum walrus_code walrus_seek_offset(struct walrus_topic *topic, uint64_t offset, struct walrus_position *position,
                                     struct walrus_error *error);
 
 /*
- * To the first entry appended at or after `time_ns`, or to the end. Times never go back within a topic, whatever the
- * clock does. Logarithmic work, as the other seeks.
+ * Moves to the first entry appended at or after `time_ns`, or to the end. Times never decrease within a topic. All
+ * seeks take logarithmic time.
  */
 enum walrus_code walrus_seek_time(struct walrus_topic *topic, uint64_t time_ns, struct walrus_position *position,
                                   struct walrus_error *error);
 
 struct walrus_read_limits {
-    size_t max_bytes; /* of payload; one entry is read even if it is larger. 0: one entry, whatever max_entries says */
+    size_t max_bytes; /* payload bytes; one entry is read even if it is larger. 0: exactly one entry */
     size_t max_entries;    /* 0: WALRUS_BATCH_ENTRIES_MAX */
     bool count_delimiters; /* max_bytes counts each entry's delimiter too */
 };
 
 /*
- * Reads entries from `position` and moves it behind them. Success with count 0 is the end. Every checksum is verified:
- * WALRUS_E_DAMAGED says where and leaves the position before the damage (entries before it are delivered first).
- * WALRUS_E_RANGE: retention or trimming has freed what stands there; go on at walrus_topic_info()'s first_sequence.
- * A read ends before entries that a repair has given up, and the next one begins behind them.
+ * Reads entries from `position` and advances it. A count of 0 means the end. Every checksum is verified. A read stops
+ * before a damaged entry, and the next one returns WALRUS_E_DAMAGED without moving. WALRUS_E_RANGE means that the
+ * position was freed; continue at the topic's first_sequence. Entries that a repair gave up are skipped between two
+ * reads.
  */
 enum walrus_code walrus_read_entries(struct walrus_topic *topic, struct walrus_position *position,
                                      const struct walrus_read_limits *limits, struct walrus_entries *entries,
                                      struct walrus_error *error);
 
-/* Moves a position that stands before a damaged entry to the next valid one, or to the end. */
+/* Moves a position from a damaged entry to the next valid one, or to the end. */
 enum walrus_code walrus_skip_damage(struct walrus_topic *topic, struct walrus_position *position,
                                     uint64_t *skipped_entries, struct walrus_error *error);
 
 /*
- * Reads bytes of the stream (payloads, each followed by its delimiter) from the stream offset `offset` into `buffer`:
- * what `cat` of the topic sees. `*got` is short only at the end of the topic or before a damaged entry, which the next
- * call reports. `position` is a hint that this call keeps up to date, so that sequential calls are cheap (and that
- * tells where it ended: at the beginning of the entry position->sequence if position->offset is `offset + *got`, else
- * in it); zero-initialise it and give it to no two threads at once. An offset before the retained range is
- * WALRUS_E_RANGE, and so is one where a repair has given up what was there: go on at walrus_stream_after(topic,
- * offset, 0).
+ * Reads the stream, in which each payload is followed by its delimiter, from `offset` into `buffer`. `*got` is short
+ * only at the end of the topic or before a damaged entry, which the next call reports.
+ *
+ * `position` is a hint that makes sequential calls cheap. Zero it once, and use it on one thread at a time. Afterwards
+ * it names the entry in which the read ended. The read ended at that entry's start if position->offset is `offset +
+ * *got`.
+ *
+ * WALRUS_E_RANGE for an offset that was freed or that a repair gave up. In the second case, continue at
+ * walrus_stream_after(topic, offset, 0).
  */
 enum walrus_code walrus_read_stream(struct walrus_topic *topic, struct walrus_position *position, uint64_t offset,
                                     void *buffer, size_t size, size_t *got, struct walrus_error *error);
 
 /*
- * As walrus_read_stream(), for who must not wait for the disk: all that is asked for comes out of the kernel's page
- * cache, or it is WALRUS_E_WOULD_BLOCK and nothing has changed; then walrus_read_stream() does it. Only a read that
- * goes on where the last one with this position ended can be had, as what has to be searched is not. The kernel begins
- * to read what is missing.
+ * Like walrus_read_stream(), but never waits for the disk. It works only if the read continues the last one with this
+ * position and all bytes are in the page cache. Otherwise it returns WALRUS_E_WOULD_BLOCK, changes nothing, and the
+ * kernel starts to read what is missing.
  */
 enum walrus_code walrus_read_stream_cached(struct walrus_topic *topic, struct walrus_position *position,
                                            uint64_t offset, void *buffer, size_t size, size_t *got,
                                            struct walrus_error *error);
 
 /*
- * The stream offset that has just `bytes` bytes of the stream that can be read between `offset` and it: what a repair
- * has given up is not counted, and the result is never in such a place. Without repairs it is offset + bytes.
+ * Returns the stream offset `bytes` readable bytes after `offset`, skipping what a repair gave up. Without repairs that
+ * is offset + bytes.
  */
 uint64_t walrus_stream_after(const struct walrus_topic *topic, uint64_t offset, uint64_t bytes);
 
-/* The bytes of the stream from one offset to another that a repair has given up. */
+/* Returns how many stream bytes between two offsets a repair gave up. */
 uint64_t walrus_stream_gone(const struct walrus_topic *topic, uint64_t from, uint64_t to);
 
 #ifdef __cplusplus

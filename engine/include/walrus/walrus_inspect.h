@@ -14,26 +14,26 @@ extern "C" {
 #endif
 
 enum walrus_item_kind {
-    WALRUS_ITEM_CATALOG = 1, /* one record of the catalogue */
+    WALRUS_ITEM_CATALOG = 1, /* one record of the catalog */
     WALRUS_ITEM_CURSOR,      /* one cursor slot in use */
     WALRUS_ITEM_SEGMENT,     /* header of a segment file */
     WALRUS_ITEM_BLOCK,       /* header of a block */
     WALRUS_ITEM_ENTRY,       /* one entry */
     WALRUS_ITEM_MARK,        /* a batch commit mark or a durable mark */
-    WALRUS_ITEM_GAP,         /* bytes that are none of these where one was expected */
+    WALRUS_ITEM_GAP,         /* invalid bytes where one of these was expected */
     WALRUS_ITEM_HEAD         /* the slot of the cursor file that says where a trimmed topic begins */
 };
 
 enum walrus_verdict {
     WALRUS_VERDICT_OK = 0,
-    WALRUS_VERDICT_TORN,        /* an unfinished tail: dropped by recovery, nothing acknowledged is in it */
+    WALRUS_VERDICT_TORN,        /* an unfinished write that recovery drops; nothing in it was called durable */
     WALRUS_VERDICT_UNCOMMITTED, /* entry of a batch without its commit mark: dropped by recovery */
-    WALRUS_VERDICT_SUPERSEDED,  /* entry that failed and whose sequence a later block took: never visible */
+    WALRUS_VERDICT_SUPERSEDED,  /* a failed entry whose sequence a later block reused; never visible */
     WALRUS_VERDICT_DAMAGED,     /* bytes changed after they were written; an entry is lost or unreadable */
-    WALRUS_VERDICT_MISSING,     /* something that later data proves was there, is not */
+    WALRUS_VERDICT_MISSING,     /* missing, although later data proves that it existed */
     WALRUS_VERDICT_UNKNOWN,     /* a version or kind that this library does not know */
-    WALRUS_VERDICT_TRIMMED,     /* before the topic's first retained entry: given up, its space is given back */
-    WALRUS_VERDICT_GONE         /* damaged or missing, and on record as gone since a repair (walrus_repair.h) */
+    WALRUS_VERDICT_TRIMMED,     /* before the topic's first retained entry; its space will be freed */
+    WALRUS_VERDICT_GONE         /* damaged or missing, and given up by a repair (walrus_repair.h) */
 };
 
 struct walrus_item {
@@ -52,27 +52,27 @@ struct walrus_item {
     uint64_t payload_bytes; /* entries */
     const void *payload;    /* entries with a valid checksum; else NULL */
     bool in_batch;
-    char note[200]; /* in words, for a person: kind of record or mark, reason of a verdict. May be empty */
+    char note[200]; /* the kind of record, or the reason for the verdict, as text. May be empty */
 };
 
 struct walrus_inspect_summary {
     uint64_t segments, blocks, topics, entries, payload_bytes, cursors;
     uint64_t torn, uncommitted, superseded; /* items that a crash may leave */
     uint64_t trimmed;                       /* items before their topic's first retained entry */
-    uint64_t damaged, missing, unknown;     /* items that must not be there */
+    uint64_t damaged, missing, unknown;     /* items that mean the log is damaged */
     uint64_t gone;                          /* items that a repair has given up */
 };
 
 enum walrus_inspect_flags {
     WALRUS_INSPECT_UNLOCKED =
-        1 << 0 /* do not take the lock: the log may change underneath (for a look at a live log) */
+        1 << 0 /* do not lock the log, which may then change during the walk */
 };
 
 /*
- * Calls visit (may be NULL) for every item: catalogue, cursors, then segment by segment in the order of the bytes.
- * Pointers in the item are valid during the call. A non-zero return of visit ends the walk. WALRUS_E_BUSY when the log
- * is open elsewhere and stays so for a second, without WALRUS_INSPECT_UNLOCKED. Damage is not a failure of the call: it
- * is in the verdicts and in `summary` (may be NULL).
+ * Calls visit (may be NULL) for every item: the catalog, the cursors, then each segment file in byte order. Pointers in
+ * the item are valid during the call. A non-zero return ends the walk. Without WALRUS_INSPECT_UNLOCKED, WALRUS_E_BUSY
+ * if the log stays open elsewhere for a second. Damage does not fail the call; it shows in the verdicts and in
+ * `summary` (may be NULL).
  */
 enum walrus_code walrus_inspect(const char *data_dir, const char *instance_key, unsigned flags,
                                 int (*visit)(const struct walrus_item *item, void *context), void *context,
@@ -82,13 +82,12 @@ enum walrus_name_kind {
     WALRUS_NAME_TOPIC = 1,
     WALRUS_NAME_NAMESPACE,
     WALRUS_NAME_GROUP
-}; /* what has a name in a log */
+}; /* the kinds of names */
 
 /*
- * Calls visit for each topic, namespace and group that the catalogue names, in no order, with its whole name. Reads
- * that one file and takes no lock: for who wants names at once, whoever has the log open and however much is in it,
- * such as the completion of a shell. A topic whose creation a crash has lost is named from when the log has been opened
- * again. A non-zero return of visit ends the walk.
+ * Calls visit with the whole name of each topic, namespace and group, in no order. It reads only the catalog and takes
+ * no lock, so it is fast enough for shell completion. A topic whose record a crash lost appears after the next open. A
+ * non-zero return ends the walk.
  */
 enum walrus_code walrus_inspect_names(const char *data_dir, const char *instance_key,
                                       int (*visit)(enum walrus_name_kind kind, const char *name, void *context),
