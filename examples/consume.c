@@ -134,7 +134,7 @@ static void *run_worker(void *argument)
                                         ? walrus_cursor_acknowledge(cursor, sequence, 1, &error)
                                         : walrus_cursor_give_back(cursor, sequence, 1, &error);
             if (code == WALRUS_E_RANGE)
-                fprintf(stderr, "consume: job %" PRIu64 " took too long and went to somebody else\n", sequence);
+                fprintf(stderr, "consume: job %" PRIu64 " took too long and went to another consumer\n", sequence);
             else if (code != WALRUS_OK)
                 give_up(&error);
         }

@@ -243,7 +243,7 @@ enum walrus_code walrus_inspect_names(const char *data_dir, const char *instance
         code = inspect_names_on(io, visit, context, error);
         io->ops->destroy(io);
     }
-    return prefix_log("read the names of", data_dir, instance_key, code, error);
+    return prefix_log("list the names of", data_dir, instance_key, code, error);
 }
 
 enum walrus_code walrus_repair(const char *data_dir, const char *instance_key, unsigned flags,

@@ -24,7 +24,7 @@ example_produce() {
     same produce '5 entries, the last one is number 4 at offset 8' "$(seq 5 | example produce "$log" shop/orders)"
     same 'produce, again' '1 entries, the last one is number 5 at offset 10' "$(echo six | example produce "$log" shop/orders)"
     same 'produce nothing' '' "$(example produce "$log" shop/orders </dev/null)"
-    same 'produce into a bad name' "produce: '.x' is not a valid name (components without '/', control characters, leading '.' or '@')
+    same 'produce into a bad name' "produce: '.x' is not a valid name: a part between slashes must not be empty, start with '.' or '@', or contain control characters
 1" "$(echo x | example produce "$log" .x 2>&1; echo $?)"
     example produce 2>/dev/null
     same 'produce without arguments' 64 $?

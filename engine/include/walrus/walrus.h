@@ -394,6 +394,7 @@ enum walrus_code walrus_log_configure(struct walrus_log *log, const struct walru
 enum walrus_code walrus_set_attributes(struct walrus_log *log, const char *name,
                                        const struct walrus_attributes *attributes, struct walrus_error *error);
 
+/* Selects attributes for walrus_change_attributes(). */
 enum walrus_attribute { WALRUS_SET_MODE = 1 << 0, WALRUS_SET_UID = 1 << 1, WALRUS_SET_GID = 1 << 2 };
 
 /* Like walrus_set_attributes(), but atomically sets only the attributes named in `which` (enum walrus_attribute). */

@@ -149,7 +149,7 @@ static int walk_block(struct gap_walk *walk, size_t i)
         if (rc == 0 && walk->sequence >= limit) {
             /* An empty block between them may be lost. */
             if (block[1].previous_index != block->index)
-                plan_gap(walk, place, 0, limit, block[1].first_offset, "a block between it and the next is lost");
+                plan_gap(walk, place, 0, limit, block[1].first_offset, "the following block is lost");
             return 0;
         }
         if (is_last(walk, i) && walk->sequence >= node->end.walked.sequence && place >= node->end.walked.place) {

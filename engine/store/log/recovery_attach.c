@@ -127,7 +127,7 @@ static int judge_marked_tail(struct recovery *recovery, struct found_node *node,
         return TAIL_CLOSED; /* all that was in it was trimmed, and its place cleared */
     node->topic->damages++;
     recovery_note(recovery, &recovery->log->findings.damages,
-                  "'%s': the header of a block is damaged at %" PRIu64 " of segment %" PRIu64, node->topic->name,
+                  "'%s': the header of a block is damaged at byte %" PRIu64 " of segment %" PRIu64, node->topic->name,
                   block->segment_offset, block->segment->id);
     return TAIL_CLOSED;
 }
@@ -268,6 +268,6 @@ enum walrus_code recovery_attach(struct recovery *recovery, struct found_node *n
     if (code != WALRUS_OK || !marked)
         return code;
     node->topic->writer.next_block_index = max_u64(node->topic->writer.next_block_index, marked->next_block_index);
-    recovery_raise_end(recovery, node, marked->end_sequence, marked->end_offset, "the clean mark has its end at");
+    recovery_raise_end(recovery, node, marked->end_sequence, marked->end_offset, "the clean mark says that it ends at");
     return WALRUS_OK;
 }

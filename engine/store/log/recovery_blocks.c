@@ -48,7 +48,7 @@ static void collect(const char *name, void *context)
 /* Remembers damage that belongs to no topic. */
 static void note_bad_place(struct recovery *recovery, const struct segment *segment, uint64_t at, const char *what)
 {
-    recovery_note(recovery, &recovery->log->findings.damages, "%s at %" PRIu64 " of segment %" PRIu64, what, at,
+    recovery_note(recovery, &recovery->log->findings.damages, "%s at byte %" PRIu64 " of segment %" PRIu64, what, at,
                   segment->id);
     if (recovery->bad_place_count == BAD_PLACES_MAX)
         return;
@@ -248,8 +248,8 @@ static int take_header(struct segment_walk *walk, struct walrus_error *error)
     if ((valid || mended) && belongs(recovery, segment, walk->at, &header)) {
         if (mended)
             recovery_note(recovery, &recovery->log->findings.damages,
-                          "'%s': one bit of a block header was wrong at %" PRIu64 " of segment %" PRIu64, header.name,
-                          walk->at, segment->id);
+                          "'%s': one bit of a block header was wrong at byte %" PRIu64 " of segment %" PRIu64,
+                          header.name, walk->at, segment->id);
         if (add_block(recovery, segment, &header, mended, error) != WALRUS_OK)
             return -1;
         walk->at += header.block_bytes;

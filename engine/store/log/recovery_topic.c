@@ -87,7 +87,7 @@ static void note_damage(struct walk *walk, uint64_t next)
     (void)topic_learn_damage(walk->topic, walk->at.sequence);
     walk->batch_damaged = true;
     recovery_note(walk->recovery, &walk->recovery->log->findings.damages,
-                  "'%s': entry %" PRIu64 " is damaged at %" PRIu64 " of segment %" PRIu64, walk->topic->name,
+                  "'%s': entry %" PRIu64 " is damaged at byte %" PRIu64 " of segment %" PRIu64, walk->topic->name,
                   walk->at.sequence, block->segment_offset + walk->at.place, block->segment->id);
 }
 

@@ -23,8 +23,8 @@ enum walrus_code read_damaged(struct walrus_topic *topic, const struct block *bl
 {
     enum walrus_code code =
         error_set(error, WALRUS_E_DAMAGED, 0,
-                  "read of '%s': entry %" PRIu64 " is damaged at %" PRIu64 " of segment %" PRIu64 ": %s", topic->name,
-                  sequence, block->segment_offset + place, block->segment->id, what);
+                  "read of '%s': entry %" PRIu64 " is damaged at byte %" PRIu64 " of segment %" PRIu64 ": %s",
+                  topic->name, sequence, block->segment_offset + place, block->segment->id, what);
     error_place(error, block->segment->id, block->segment_offset + place, sequence);
     return code;
 }
@@ -32,8 +32,8 @@ enum walrus_code read_damaged(struct walrus_topic *topic, const struct block *bl
 enum walrus_code read_failed(struct walrus_topic *topic, const struct block *block, uint64_t place, uint64_t sequence,
                              int rc, struct walrus_error *error)
 {
-    enum walrus_code code = error_system(error, rc, "read of '%s': at %" PRIu64 " of segment %" PRIu64, topic->name,
-                                         block->segment_offset + place, block->segment->id);
+    enum walrus_code code = error_system(error, rc, "read of '%s': at byte %" PRIu64 " of segment %" PRIu64,
+                                         topic->name, block->segment_offset + place, block->segment->id);
     error_place(error, block->segment->id, block->segment_offset + place, sequence);
     return code;
 }
@@ -329,9 +329,9 @@ static enum walrus_code read_chunk(struct reading *reading, struct walrus_error 
         size_t buffer_offset = reading->entries->buffer_used;
         if (size < RECORD_HEADER_BYTES || size < at_least) {
             reading->full = reading->entries->count > 0;
-            return reading->full ? WALRUS_OK
-                                 : read_damaged(reading->topic, block, place, reading->sequence,
-                                                "its block ends before it", error);
+            return reading->full
+                       ? WALRUS_OK
+                       : read_damaged(reading->topic, block, place, reading->sequence, "its block is too short", error);
         }
         if (!entries_reserve(reading->entries, size))
             return error_set(error, WALRUS_E_NO_MEMORY, 0, "read of '%s': out of memory", reading->topic->name);

@@ -72,8 +72,9 @@ static enum walrus_code search_failed(struct walrus_topic *topic, const struct b
                                       struct walrus_error *error)
 {
     uint64_t segment = block->segment->id;
-    enum walrus_code code = error_system(error, rc, "seek in '%s': in the block at %" PRIu64 " of segment %" PRIu64,
-                                         topic->name, block->segment_offset, segment);
+    enum walrus_code code =
+        error_system(error, rc, "seek in '%s': in the block at byte %" PRIu64 " of segment %" PRIu64, topic->name,
+                     block->segment_offset, segment);
     error_place(error, segment, block->segment_offset, WALRUS_NOWHERE);
     return code;
 }

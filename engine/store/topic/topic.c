@@ -295,8 +295,8 @@ enum walrus_code topic_block_create(struct walrus_topic *topic, uint64_t need, u
     give_identity(topic, made, name, &before, sequence, offset, bytes);
     int rc = header ? 0 : io_full_write_bytes(made->segment->file, bytes, made->first_place, made->segment_offset);
     if (rc < 0) {
-        code = error_system(error, rc, "write block header at %" PRIu64 " of segment %" PRIu64, made->segment_offset,
-                            made->segment->id);
+        code = error_system(error, rc, "write block header at byte %" PRIu64 " of segment %" PRIu64,
+                            made->segment_offset, made->segment->id);
         error_place(error, made->segment->id, made->segment_offset, sequence);
         topic_block_withdraw(topic, made);
         return code;

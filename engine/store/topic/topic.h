@@ -37,7 +37,6 @@ void topic_release(struct walrus_topic *topic);
 
 /* What is in force, never INHERIT. */
 struct walrus_sync_policy topic_sync_policy(const struct walrus_topic *topic);
-struct walrus_retention topic_retention(struct walrus_topic *topic);
 
 /* What the topic has of its own, perhaps INHERIT. */
 struct walrus_sync_policy topic_own_sync(const struct walrus_topic *topic);

@@ -33,14 +33,6 @@ struct walrus_sync_policy topic_sync_policy(const struct walrus_topic *topic)
     return own.mode == WALRUS_SYNC_INHERIT ? log_sync_policy(topic->log) : own;
 }
 
-struct walrus_retention topic_retention(struct walrus_topic *topic)
-{
-    pthread_mutex_lock(&topic->lock);
-    struct walrus_retention own = topic->retention;
-    pthread_mutex_unlock(&topic->lock);
-    return own.mode == WALRUS_RETAIN_INHERIT ? log_retention(topic->log) : own;
-}
-
 void topic_set_framing(struct walrus_topic *topic, enum walrus_framing framing)
 {
     topic->framing = framing;

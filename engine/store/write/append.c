@@ -336,7 +336,7 @@ static enum walrus_code append_one(struct walrus_topic *topic, const void *data,
         prewrite_ahead(block, at.place, at.place + need, &turn.prewrite);
     int rc = write_record(&at, bytes, data, length);
     if (rc < 0) {
-        code = error_system(error, rc, "append to '%s': write at %" PRIu64 " of segment %" PRIu64, topic->name,
+        code = error_system(error, rc, "append to '%s': write at byte %" PRIu64 " of segment %" PRIu64, topic->name,
                             block->segment_offset + at.place, block->segment->id);
         error_place(error, block->segment->id, block->segment_offset + at.place, topic->writer.next_sequence);
     } else {

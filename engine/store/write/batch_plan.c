@@ -307,7 +307,7 @@ static enum walrus_code write_failed(const struct batch_plan *plan, int rc, stru
     const struct batch_run *run = &plan->runs[0];
     uint64_t at = run->block->segment_offset + run->start_place;
     enum walrus_code code =
-        error_system(error, rc, "write batch at %" PRIu64 " of segment %" PRIu64, at, run->block->segment->id);
+        error_system(error, rc, "write batch at byte %" PRIu64 " of segment %" PRIu64, at, run->block->segment->id);
     error_place(error, run->block->segment->id, at, plan->parts[0].first_sequence);
     return code;
 }
