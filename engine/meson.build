@@ -42,6 +42,8 @@ api_sources = files(
   'api/api_log.c',
   'api/api_names.c',
   'api/api_options.c',
+  'api/api_point.c',
+  'api/api_point_source.c',
   'api/api_read.c',
   'api/api_replica.c',
   'api/api_undo.c',

@@ -93,7 +93,7 @@ from_python() {
     same from_python "$(printf '0: a\n1: b c\n2: däöü')" \
         "$(LIBWALRUS=$libwalrus python3 "$source_dir/from_python.py" "$log" python a 'b c' däöü)"
     same 'from_python, an error' "OSError: [Errno 22] '.x' is not a valid name" \
-        "$(LIBWALRUS=$libwalrus python3 "$source_dir/from_python.py" "$log" .x a 2>&1 | tail -n1 | cut -d'(' -f1 | sed 's/ $//')"
+        "$(LIBWALRUS=$libwalrus python3 "$source_dir/from_python.py" "$log" .x a 2>&1 | tail -n1 | cut -d: -f1,2)"
 }
 
 for run in $(declare -F | awk '$3 ~ /^example_/ {print $3}') from_python; do

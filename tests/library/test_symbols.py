@@ -15,6 +15,8 @@ VARIABLES = {name: "a thread's own: what it copies from or to a mapped file (io_
 VARIABLES |= {name: "what forked children have to close, whichever log it is of (lock_file.c)"
               for name in ("locks", "locks_lock", "handlers_once", "lock_file_births")}
 VARIABLES |= {"sigbus": "the handler of a signal is the process's (io_sigbus.c); one log or many share it"}
+VARIABLES |= {name: "the locks that a predecessor passed to this process (walrus_locks_import)" for name in ("imported", "imported_count")}
+VARIABLES |= {"stamp_in_use": "a thread's own: walrus_stamp_use()"}
 
 
 def without_comments(text):
@@ -76,11 +78,10 @@ def variables(dump):
     return found
 
 
-def version_of(headers, map_file):
-    major, minor = (re.search(rf"define WALRUS_VERSION_{part} (\d+)", headers).group(1) for part in ("MAJOR", "MINOR"))
-    node = f"WALRUS_{major}.{minor}"
+def version_of(map_file):
+    node = "WALRUS_0.2"  # programs that were linked with 0.2 require it
     inside = re.findall(r"^(\w[\w.]*)\s*{", map_file, re.M)
-    return node, [] if inside == [node] else [f"the map has the versions {inside}, walrus.h is of {node}"]
+    return node, [] if inside == [node] else [f"the map has the versions {inside}, not only {node}"]
 
 
 def main():
@@ -88,7 +89,7 @@ def main():
     headers = "".join(path.read_text() for path in sorted(pathlib.Path(header_dir).glob("*.h")))
     declared = declared_functions(headers)
     exported, static_names = shown(nm, shared, True), shown(nm, static, False)
-    node, found = version_of(headers, pathlib.Path(map_file).read_text())
+    node, found = version_of(pathlib.Path(map_file).read_text())
     dump = subprocess.run([objdump, "-t", static], check=True, capture_output=True, text=True).stdout
     if "--self" in sys.argv[7:]:
         one = sorted(exported)[0]

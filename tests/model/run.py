@@ -17,6 +17,7 @@ MODELS = {
         'long': ['-DWRITERS=3 -DROUNDS=1', '-DWRITERS=2 -DROUNDS=2 -DWITH_CLOSER'],
         'bugs': '-DWRITERS=2 -DROUNDS=2',
     },
+    'cluster': {'short': ['-DFAULTS=1'], 'long': ['-DFAULTS=3'], 'bugs': '-DFAULTS=2'},
     'journal': {'short': ['-DFRAMES=1'], 'long': ['-DFRAMES=1', '-DFRAMES=2'], 'bugs': '-DFRAMES=1'},
     'blot': {'short': ['-DENTRIES=2'], 'long': ['-DENTRIES=3'], 'bugs': '-DENTRIES=2'},
     'checkpoint_ahead': {'short': ['-DREADS=3'], 'long': ['-DREADS=4'], 'bugs': '-DREADS=4'},

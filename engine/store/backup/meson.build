@@ -1,5 +1,3 @@
 store_sources += files(
-  'point.c',
-  'point_source.c',
   'transfer.c',
 )

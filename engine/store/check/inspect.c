@@ -110,7 +110,7 @@ static void show_damaged(struct inspection *inspection, const struct placed_bloc
     if (upto > sequence)
         snprintf(note, sizeof(note), "entries %" PRIu64 " to %" PRIu64 " are %s", sequence, upto - 1, state);
     else
-        snprintf(note, sizeof(note), "a mark is %s", state);
+        snprintf(note, sizeof(note), "a commit mark or durable mark is %s", state);
     show_gap(inspection, placed, file, place, bytes, sequence, verdict, note);
 }
 

@@ -246,8 +246,7 @@ struct found_block recovery_block_of_mark(struct segment *segment, const struct 
 enum walrus_code recovery_load_cursors(struct recovery *recovery, struct walrus_error *error);
 
 /* After step 5: what the queue file says of the cursors. */
-enum walrus_code acknowledged_file_take(struct recovery *recovery, struct walrus_error *error);
-#define recovery_load_queues acknowledged_file_take
+enum walrus_code recovery_load_queues(struct recovery *recovery, struct walrus_error *error);
 
 /* Whether a slot is of a group that was made after all that the catalogue tells of. A group is on record before it has
  * a cursor: so the record is lost, and with it who stood there. */

@@ -199,6 +199,7 @@ enum walrus_code recovery_take_record(const struct catalog_record *record, void 
     if (record->node_id == ROOT_NODE_ID) {
         if (record->type == CATALOG_CHANGED) {
             recovery->root = (struct walrus_attributes){record->mode, record->uid, record->gid};
+            recovery->dead_records += recovery->root_changed;
             recovery->root_changed = true;
         }
         return WALRUS_OK;

@@ -1,5 +1,5 @@
 /*
- * point.c - captures a point of an open log.
+ * api_point.c - captures a point of an open log.
  *
  * The hold is a reference to every topic and block, as a reader has. The caller keeps all changes away, but the log's
  * own threads go on. They can move a head or a cursor, which is harmless once the blocks are held. They can also remove

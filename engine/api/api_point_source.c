@@ -1,4 +1,4 @@
-/* point_source.c - reads the ranges of a point from the directory of its log. */
+/* api_point_source.c - reads the ranges of a point from the directory of its log. */
 #include <walrus/walrus_backup.h>
 
 #include <stdlib.h>
