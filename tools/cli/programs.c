@@ -2,7 +2,15 @@
 
 #include <libgen.h>
 #include <stdio.h>
+#include <sys/stat.h>
 #include <unistd.h>
+
+static bool is_program(const char *path)
+{
+    struct stat attributes;
+
+    return stat(path, &attributes) == 0 && S_ISREG(attributes.st_mode) && access(path, X_OK) == 0;
+}
 
 bool program_find(const char *name, const char *built_in, const char *installed_in, char path[PATH_MAX])
 {
@@ -15,7 +23,7 @@ bool program_find(const char *name, const char *built_in, const char *installed_
     }
     const char *directory = dirname(self);
     for (size_t i = 0; i < sizeof(places) / sizeof(places[0]); i++) {
-        if (snprintf(path, PATH_MAX, "%s/%s/%s", directory, places[i], name) < PATH_MAX && access(path, X_OK) == 0)
+        if (snprintf(path, PATH_MAX, "%s/%s/%s", directory, places[i], name) < PATH_MAX && is_program(path))
             return true;
     }
     return false;
