@@ -16,6 +16,13 @@ static bool is_promised(const struct model_cursor *cursor, uint64_t sequence)
     return false;
 }
 
+static uint32_t promised_deliveries(const struct run *run, const struct taken *taken)
+{
+    if (run->ended == ENDS_CLOSED)
+        return taken->deliveries;
+    return run->ended == ENDS_KILLED ? taken->written : taken->synced;
+}
+
 /* `taken` is the model's note of the entry, or NULL. */
 static void compare_entry(struct run *run, const struct model_topic *topic, unsigned group, uint64_t sequence,
                           const struct taken *taken, struct entry_state found)
@@ -27,7 +34,7 @@ static void compare_entry(struct run *run, const struct model_topic *topic, unsi
         wrong = "is LOST: nobody finished it";
     else if (!found.finished && finished && (run->ended == ENDS_CLOSED || is_promised(cursor, sequence)))
         wrong = "CAME BACK though its acknowledgement was durable";
-    else if (taken && found.deliveries < (run->ended == ENDS_CUT ? taken->synced : taken->written))
+    else if (taken && found.deliveries < promised_deliveries(run, taken))
         wrong = "has lost deliveries";
     else if (taken && run->ended != ENDS_CUT && found.deliveries > taken->deliveries)
         wrong = "has more deliveries than it had";

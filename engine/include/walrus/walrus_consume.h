@@ -214,7 +214,7 @@ enum walrus_code walrus_cursor_take_jobs(struct walrus_cursor *cursor, const str
 
 /*
  * Gets how often the group has taken an entry that this handle holds, this time included: 1 for a first delivery.
- * WALRUS_E_RANGE if the handle does not hold it. walrus_cursor_take() counts too, but only in memory.
+ * WALRUS_E_RANGE if the handle does not hold it. walrus_cursor_take() counts too, but a crash may lose its counts.
  * walrus_cursor_set() resets all counts.
  */
 enum walrus_code walrus_cursor_deliveries(struct walrus_cursor *cursor, uint64_t sequence, uint32_t *deliveries,

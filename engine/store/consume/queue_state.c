@@ -185,13 +185,19 @@ enum walrus_code queue_state_save_pending_locked(struct group_cursor *cursor, st
     return pending && is_live(cursor) ? queue_state_save_done_locked(cursor, 0, 0, error) : WALRUS_OK;
 }
 
+static void list_claims(const struct group_cursor *cursor, uint64_t from, struct queue_records *records)
+{
+    claims_list_done(&cursor->claims, from, UINT64_MAX, records);
+    claims_list_deliveries(&cursor->claims, from, UINT64_MAX, 0, records);
+}
+
 enum walrus_code queue_state_save_all_locked(struct group_cursor *cursor, struct walrus_error *error)
 {
     struct queue_records records = {0};
     if (!is_live(cursor))
         return WALRUS_OK;
     if (cursor->queue.claims_changed)
-        claims_list_done(&cursor->claims, atomic_load(&cursor->durable_sequence), UINT64_MAX, &records);
+        list_claims(cursor, atomic_load(&cursor->durable_sequence), &records);
     enum walrus_code code = store_done(cursor, &records, error);
     /* Also for the records that were only written. */
     return code == WALRUS_OK ? unless_full(queue_file_sync(file_of(cursor), error)) : code;
@@ -225,8 +231,7 @@ enum walrus_code queue_state_rewrite_locked(struct group_cursor *cursor, struct 
 {
     struct queue_records records = {0};
     struct cursor_place low = group_cursor_low_locked(cursor);
-    claims_list_done(&cursor->claims, low.sequence, UINT64_MAX, &records);
-    claims_list_deliveries(&cursor->claims, low.sequence, UINT64_MAX, 0, &records);
+    list_claims(cursor, low.sequence, &records);
     return replace(cursor, low, &records, totals_of(cursor), error);
 }
 

@@ -38,7 +38,7 @@ enum walrus_code queue_state_save_deliveries_locked(struct group_cursor *cursor,
 /* For closing a handle: saves the noted acknowledgements and the number of missed entries. */
 enum walrus_code queue_state_save_pending_locked(struct group_cursor *cursor, struct walrus_error *error);
 
-/* For closing the log: saves everything that is finished, and the totals. */
+/* For closing the log: saves everything that has changed. */
 enum walrus_code queue_state_save_all_locked(struct group_cursor *cursor, struct walrus_error *error);
 
 /* Makes the cursor durable exactly as it is in memory, in a new epoch. */

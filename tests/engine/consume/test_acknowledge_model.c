@@ -141,8 +141,6 @@ static void model_reopened(struct model *model)
     for (uint64_t i = 0; i < model->position; i++)
         if (model->standing[i] == HELD)
             model->standing[i] = WAITING;
-    while (model->position > 0 && model->standing[model->position - 1] != DONE)
-        model->standing[--model->position] = NEW; /* it comes as if it were */
 }
 
 static void model_reopen_handle(struct model *model)
