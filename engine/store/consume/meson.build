@@ -1,5 +1,4 @@
 store_sources += files(
-  '../../format/queue_record.c',
   'acknowledge.c',
   'acknowledged_file.c',
   'checkpoint.c',
