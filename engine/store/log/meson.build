@@ -9,6 +9,7 @@ store_sources += files(
   'recovery_batches.c',
   'recovery_begin.c',
   'recovery_blocks.c',
+  'recovery_catalog.c',
   'recovery_cursors.c',
   'recovery_mark.c',
   'recovery_nodes.c',

@@ -2,7 +2,7 @@
  * recovery.h - from files to topics, when a log is opened.
  *
  * 0. journal: what it holds comes into the segment files, and it is gone before anything else is changed
- * 1. catalogue: which topics and namespaces there are (recovery_run.c)
+ * 1. catalogue: which topics and namespaces there are (recovery_catalog.c)
  * 2. segments: which blocks there are: those that the clean mark names (recovery_mark.c), and by walking the block
  *    headers in the space between them and behind (recovery_blocks.c)
  * 3. cursors: what the slots of the cursor file say, kept with the topics they are of (recovery_cursors.c)

@@ -1,0 +1,207 @@
+/* recovery_catalog.c - step 1 of recovery: what the catalog's records say. */
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/bytes.h"
+#include "base/error.h"
+#include "format/name.h"
+#include "store/consume/group_table.h"
+#include "store/log/recovery.h"
+#include "store/topic/log_settings.h"
+
+/* Where the id stands among the expected ones, or would. */
+static size_t place_of_segment(const struct recovery *recovery, uint64_t id)
+{
+    size_t low = 0, high = recovery->expected_segment_count;
+    while (low < high) {
+        size_t middle = low + (high - low) / 2;
+        if (recovery->expected_segments[middle].id < id)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low;
+}
+
+bool recovery_expect_segment(struct recovery *recovery, uint64_t id)
+{
+    struct expected_segment *segments = recovery->expected_segments;
+    size_t count = recovery->expected_segment_count;
+    if (count == recovery->expected_segment_capacity) {
+        size_t capacity = count ? count * 2 : 16;
+        segments = realloc(segments, capacity * sizeof(*segments));
+        if (!segments)
+            return false;
+        recovery->expected_segments = segments;
+        recovery->expected_segment_capacity = capacity;
+    }
+    size_t at = place_of_segment(recovery, id); /* at the end, but for damage: numbers grow */
+    memmove(&segments[at + 1], &segments[at], (count - at) * sizeof(*segments));
+    segments[at] = (struct expected_segment){.id = id};
+    recovery->expected_segment_count++;
+    segment_set_note_number(&recovery->log->segments, id); /* also where the file is gone */
+    return true;
+}
+
+bool recovery_found_segment(struct recovery *recovery, uint64_t id)
+{
+    bool expected = false;
+    for (size_t i = place_of_segment(recovery, id); i < recovery->expected_segment_count; i++) {
+        struct expected_segment *segment = &recovery->expected_segments[i];
+        if (segment->id != id)
+            break;
+        expected = expected || !segment->settled;
+        segment->settled = true;
+    }
+    return expected;
+}
+
+bool recovery_misses_segment(const struct recovery *recovery, uint64_t id)
+{
+    size_t i = place_of_segment(recovery, id);
+    return i < recovery->expected_segment_count && recovery->expected_segments[i].id == id &&
+           !recovery->expected_segments[i].settled;
+}
+
+static enum walrus_code take_group(struct recovery *recovery, const struct catalog_record *record,
+                                   struct walrus_error *error)
+{
+    bool odd;
+    recovery->highest_id = max_u64(recovery->highest_id, record->node_id);
+    enum walrus_code code =
+        group_table_take_record(log_groups(recovery->log), record, &recovery->dead_records, &odd, error);
+    if (code == WALRUS_OK && odd)
+        recovery_note(recovery, &recovery->log->findings.damages,
+                      "catalog: record %" PRIu64 " creates an invalid or duplicate group", record->number);
+    return code;
+}
+
+static void take_settings(struct found_node *node, const struct catalog_record *record)
+{
+    struct node_record *into = &node->record;
+    if (record->number < node->settings_number)
+        return; /* it stands in the wrong place */
+    node->settings_number = record->number;
+    into->mode = record->mode;
+    into->uid = record->uid;
+    into->gid = record->gid;
+    into->framing = record->framing;
+    into->sync_mode = record->sync_mode;
+    into->sync_interval_ms = record->sync_interval_ms;
+    into->retention_mode = record->retention_mode;
+    into->retention_limit = record->retention_limit;
+}
+
+/* False when out of memory. */
+static bool take_gap(struct found_node *node, const struct entry_gap *gap)
+{
+    bool possible = gap->first_sequence <= gap->next_sequence && gap->first_offset <= gap->next_offset &&
+                    gap->next_sequence < (UINT64_C(1) << 62) && gap->next_offset < (UINT64_C(1) << 62);
+    return !possible || gaps_add(&node->gaps, gap);
+}
+
+/* False when out of memory. */
+static bool take_link(struct recovery *recovery, struct found_node *node, const struct catalog_record *record)
+{
+    recovery->has_unlinks = true;
+    if (record->number < node->unlink.record_number)
+        return true; /* it stands in the wrong place */
+    if (record->type == CATALOG_TOPIC_UNLINKED) {
+        node->unlink = (struct found_unlink){
+            record->number, record->time_ns, {record->mode & 07777, record->uid, record->gid}, record->held != 0};
+        return true;
+    }
+    node->unlink = (struct found_unlink){0};
+    recovery->dead_records += 2;
+    return !node->has_created || name_check(record->name) != NAME_OK || recovery_name_node(node, record->name);
+}
+
+enum walrus_code recovery_take_record(const struct catalog_record *record, void *context, struct walrus_error *error)
+{
+    struct recovery *recovery = context;
+    recovery->record_count++;
+    switch (record->type) {
+    case CATALOG_SEGMENT_CREATED:
+        return recovery_expect_segment(recovery, record->node_id) ? WALRUS_OK
+                                                                  : error_system(error, -ENOMEM, "recovery");
+    case CATALOG_SEGMENT_REMOVED:
+        recovery_found_segment(recovery, record->node_id);
+        /* The record that it was made may be lost: it is durable only with what was first acknowledged after it. */
+        segment_set_note_number(&recovery->log->segments, record->node_id);
+        recovery->dead_records += 2;
+        return WALRUS_OK;
+    case CATALOG_CURSORS_CREATED:
+        recovery->cursors_on_record = true;
+        return WALRUS_OK;
+    case CATALOG_JOURNAL_CREATED:
+        recovery->journal_on_record = true;
+        return WALRUS_OK;
+    case CATALOG_NAMES_WRITTEN:
+        recovery->settled_id = max_u64(recovery->settled_id, record->node_id);
+        recovery->highest_id = max_u64(recovery->highest_id, record->node_id);
+        return WALRUS_OK;
+    case CATALOG_LOG_CHANGED:
+        recovery->stored_retention = (struct walrus_retention){record->retention_mode, record->retention_limit};
+        if (record->has_undo)
+            log_take_undo(recovery->log, &(struct walrus_undo_settings){record->undo_ms, record->undo_bytes});
+        recovery->dead_records++;
+        return WALRUS_OK;
+    case CATALOG_GROUP_CREATED:
+    case CATALOG_GROUP_DELETED:
+    case CATALOG_GROUP_CHANGED:
+        return take_group(recovery, record, error);
+    default:
+        break;
+    }
+    if (record->node_id == ROOT_NODE_ID) {
+        if (record->type == CATALOG_CHANGED) {
+            recovery->root = (struct walrus_attributes){record->mode, record->uid, record->gid};
+            recovery->dead_records += recovery->root_changed;
+            recovery->root_changed = true;
+        }
+        return WALRUS_OK;
+    }
+    if (record->node_id == 0)
+        return WALRUS_OK;
+    struct found_node *node = recovery_node(recovery, record->node_id);
+    if (!node)
+        return error_system(error, -ENOMEM, "recovery");
+    if (record->type == CATALOG_TOPIC_UNLINKED || record->type == CATALOG_TOPIC_RESTORED)
+        return take_link(recovery, node, record) ? WALRUS_OK : error_system(error, -ENOMEM, "recovery");
+    /* Those two say nothing of owner and mode. */
+    if (record->type != CATALOG_TOPIC_TRIMMED && record->type != CATALOG_ENTRIES_GONE)
+        node->in_catalog = true;
+    switch (record->type) {
+    case CATALOG_TOPIC_CREATED:
+    case CATALOG_NAMESPACE_CREATED:
+        if (name_check(record->name) != NAME_OK) {
+            recovery_note(recovery, &recovery->log->findings.damages, "catalog: record %" PRIu64 " has an invalid name",
+                          record->number);
+            break;
+        }
+        node->is_topic = record->type == CATALOG_TOPIC_CREATED;
+        node->has_created = true;
+        node->record.time_ns = record->time_ns;
+        take_settings(node, record);
+        return recovery_name_node(node, record->name) ? WALRUS_OK : error_system(error, -ENOMEM, "recovery");
+    case CATALOG_TOPIC_DELETED:
+    case CATALOG_NAMESPACE_REMOVED:
+        node->is_topic = record->type == CATALOG_TOPIC_DELETED;
+        node->deleted = true;
+        recovery->dead_records += 2;
+        break;
+    case CATALOG_CHANGED:
+        take_settings(node, record);
+        recovery->dead_records++;
+        break;
+    case CATALOG_TOPIC_TRIMMED:
+        node->trimmed = true;
+        break;
+    case CATALOG_ENTRIES_GONE:
+        return take_gap(node, &record->gap) ? WALRUS_OK : error_system(error, -ENOMEM, "recovery");
+    default:
+        break;
+    }
+    return WALRUS_OK;
+}
