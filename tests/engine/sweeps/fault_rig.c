@@ -337,6 +337,17 @@ void rig_check_crashes(struct rig *rig, unsigned crash_count)
     }
 }
 
+/* Acknowledgements out of order survive, so the model goes on with the entries that still wait. */
+static void adopt_cursor(struct model_topic *topic, struct model_cursor *cursor, const struct seen_cursor *seen)
+{
+    model_cursor_recovered(topic, cursor, seen->exists, seen->sequence);
+    if (!seen->exists || seen->next <= seen->sequence)
+        return;
+    cursor->next = seen->next;
+    cursor->taken_count = seen->waiting_count;
+    memcpy(cursor->taken, seen->waiting, seen->waiting_count * sizeof(*seen->waiting));
+}
+
 void rig_check_reopen(struct rig *rig)
 {
     struct expected_log expected;
@@ -374,8 +385,7 @@ void rig_check_reopen(struct rig *rig)
         topic->durable_count = topic->count;
         topic->first = topic->first_high = seen.topics[i].first;
         for (size_t g = 0; g < MODEL_GROUPS; g++)
-            model_cursor_recovered(topic, &topic->cursors[g], seen.topics[i].cursors[g].exists,
-                                   seen.topics[i].cursors[g].sequence);
+            adopt_cursor(topic, &topic->cursors[g], &seen.topics[i].cursors[g]);
         if (topic->exists && rig_append(rig, (enum rig_topic)i, 100, WALRUS_DURABLE) != WALRUS_OK)
             rig_complain(rig, "%s takes no appends after reopening", topic->name);
     }
