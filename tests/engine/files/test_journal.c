@@ -186,7 +186,7 @@ static void one_wrong_bit_costs_nothing(void **state)
         open_topics(temp, topics);
         for (unsigned i = 0; i < TOPICS; i++)
             assert_topic(topics[i], i, ROUNDS);
-        assert_damage(temp, "one wrong bit, which is put right");
+        assert_damage(temp, "one wrong bit, which was corrected");
         close_topics(temp, topics);
     }
     image_free(&image);
@@ -210,7 +210,7 @@ static void without_its_header_it_still_counts(void **state)
         open_topics(temp, topics);
         for (unsigned topic = 0; topic < TOPICS; topic++)
             assert_topic(topics[topic], topic, ROUNDS);
-        assert_damage(temp, "journal: damaged at 0: its header does not hold; its frames prove themselves");
+        assert_damage(temp, "journal: damaged at 0: its header is invalid, but its frames are valid");
         close_topics(temp, topics);
     }
     image_free(&image);
@@ -241,7 +241,7 @@ static void one_that_is_cut_off_is_damage(void **state)
     leave_journal(temp);
     file_truncate(temp, JOURNAL, JOURNAL_FIRST_FRAME + 2 * JOURNAL_FRAME_ALIGNMENT);
     open_topics(temp, topics);
-    assert_damage(temp, "journal: damaged at 12288: it was cut off");
+    assert_damage(temp, "journal: damaged at 12288: it was truncated");
     close_topics(temp, topics);
     file_put(temp, JOURNAL, garbage, sizeof(garbage));
     open_topics(temp, topics);
@@ -306,7 +306,7 @@ static void a_frame_in_the_middle_that_does_not_hold_is_damage(void **state)
     file_flip(temp, JOURNAL, JOURNAL_FIRST_FRAME + 2 * JOURNAL_FRAME_ALIGNMENT + 100, 3);
     file_flip(temp, JOURNAL, JOURNAL_FIRST_FRAME + 2 * JOURNAL_FRAME_ALIGNMENT + 200, 5);
     open_topics(temp, topics);
-    assert_damage(temp, "journal: damaged at 12288: a frame does not hold");
+    assert_damage(temp, "journal: damaged at 12288: a frame is invalid");
     close_topics(temp, topics);
 }
 
