@@ -245,7 +245,7 @@ static void one_that_is_cut_off_is_damage(void **state)
     close_topics(temp, topics);
     file_put(temp, JOURNAL, garbage, sizeof(garbage));
     open_topics(temp, topics);
-    assert_damage(temp, "neither its header nor a frame holds");
+    assert_damage(temp, "its header and frames are invalid");
     close_topics(temp, topics);
 }
 
