@@ -68,9 +68,10 @@ static enum walrus_code store(struct group_cursor *cursor, struct queue_records 
                         cursor->topic->name);
 }
 
-static enum walrus_code unless_full(enum walrus_code code)
+/* A failed sync is final, so no later call could write the records. That is reported like any other failure. */
+static enum walrus_code unless_full(const struct group_cursor *cursor, enum walrus_code code)
 {
-    return code == WALRUS_E_NO_SPACE ? WALRUS_OK : code;
+    return code == WALRUS_E_NO_SPACE && !atomic_load(&cursor->topic->log->syncs.any_failed) ? WALRUS_OK : code;
 }
 
 /* Makes durable the entries that the records call finished. */
@@ -96,7 +97,7 @@ static enum walrus_code store_done(struct group_cursor *cursor, struct queue_rec
     code = store(cursor, records, !SABOTAGED(gaps_unsynced), error);
     if (code == WALRUS_OK)
         forget_unsaved(&cursor->queue);
-    return unless_full(code);
+    return unless_full(cursor, code);
 }
 
 bool queue_state_ready_locked(struct group_cursor *cursor)
@@ -166,7 +167,7 @@ enum walrus_code queue_state_save_deliveries_locked(struct group_cursor *cursor,
         queue_records_add_range(&records, QUEUE_DELIVERIES, first, end, deliveries_changed(0, change));
     else
         claims_list_deliveries(&cursor->claims, first, end, change, &records);
-    return unless_full(store(cursor, &records, sync, error));
+    return unless_full(cursor, store(cursor, &records, sync, error));
 }
 
 /* ---- closing ---- */
@@ -200,7 +201,7 @@ enum walrus_code queue_state_save_all_locked(struct group_cursor *cursor, struct
         list_claims(cursor, atomic_load(&cursor->durable_sequence), &records);
     enum walrus_code code = store_done(cursor, &records, error);
     /* Also for the records that were only written. */
-    return code == WALRUS_OK ? unless_full(queue_file_sync(file_of(cursor), error)) : code;
+    return code == WALRUS_OK ? unless_full(cursor, queue_file_sync(file_of(cursor), error)) : code;
 }
 
 /* ---- new epochs ---- */
