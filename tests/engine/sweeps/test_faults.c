@@ -48,6 +48,7 @@ static void try_site(const struct fault_sweep *sweep, uint64_t nth, int error, e
     snprintf(rig.site, sizeof rig.site, "%s: operation %llu, errno %d, %s, seed %llu", sweep->name,
              (unsigned long long)nth, error, modes[mode], (unsigned long long)seed);
     rig.dies = mode == MEMORY_FAULT_FOR_GOOD;
+    rig.model.disk_may_fill = error == ENOSPC;
     memory_disk_fail(rig.disk, MEMORY_DISK_ANY, nth, error, mode);
     sweep->act(&rig);
     memory_disk_clear_faults(rig.disk);
