@@ -104,7 +104,7 @@ refused "no log is mounted there" "$WALRUSFS" "$DATA" "$WORK" -o remount
 if [ "$(id -u)" = 0 ]; then
     crash
     mount -o bind,ro "$DATA" "$DATA" || fail "no read-only view of the log"
-    refused "-o ro reads what is there" "$WALRUSFS" "$DATA" "$MNT"
+    refused "use -o ro to read the log" "$WALRUSFS" "$DATA" "$MNT"
     start -o ro
     expect "a snapshot" "1 2 3 4 5 x" "$(xargs <"$MNT/t")"
     expect ".peek of a snapshot" "5 x" "$(xargs <"$MNT/.peek/t")"

@@ -63,7 +63,7 @@ config = os.open('.config/large', os.O_WRONLY)
 os.mkdir('many')
 names = {f'{i:0200}' for i in range(300)}
 with open('.batch', 'w') as file:
-    file.write(''.join(f'many/{name}\t\n' for name in names) + 'COMMIT\n')
+    file.write(''.join(f'many/{name}\t\nCOMMIT\n' for name in names))
 listing = os.scandir('many')
 listed = [next(listing).name]
 

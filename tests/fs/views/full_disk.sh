@@ -85,7 +85,7 @@ used=$(df --output=pcent . | tail -n1 | tr -d ' %')
 rm second || fail "rm on a full disk"
 echo again >>third || fail "append after rm"
 cd / && stop
-start
+start -o undo=0 # the rest waits for free blocks, which undo would keep until an append needs them
 cmp -s "$MNT/topic" "$DATA.wanted" || fail "after a remount"
 expect "third" again "$(cat "$MNT/third")"
 
