@@ -64,8 +64,8 @@ def call(function, *arguments):
 
 
 def main(directory, name, *texts):
-    if not library.walrus_version().startswith(b"0."):
-        sys.exit(f"this program needs walrus 0.x, but the library is {library.walrus_version().decode()}")
+    if not library.walrus_version().startswith(b"0.2."):
+        sys.exit(f"made for walrus 0.2, this is {library.walrus_version().decode()}")
     options = ctypes.create_string_buffer(4096)  # larger than struct walrus_options
     os.environ["WALRUS_DATA_DIR"] = directory
     call(library.walrus_options_init, options)

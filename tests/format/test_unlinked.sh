@@ -9,7 +9,7 @@ set -euo pipefail
 printf 'a\tone\nb\ttwo\nc\tthree\n' | walrus -D whole batch
 seq 300 | walrus -D whole produce b
 walrus -D whole consume b -n 20 >/dev/null
-# Version 0.2 reports a record type above 17 as damage, so undo settings alone must not need one.
+# Version 0.2.0 reports a record type above 17 as damage, so undo settings alone must not need one.
 "$UNLINKED_LOG" whole
 same "undo settings in a known record" <(echo "log changed: undo 86400000 ms, 1073741824 bytes") \
     <(walrus -D whole dump --json | jq -r '.note // empty | select(test("undo"))')

@@ -69,7 +69,7 @@ postinst() {
     PATH=$WORK/stand-in /bin/sh "$top/debian/walrusfs.postinst" configure "$1" 2>/dev/null || echo failed
 }
 expect "first installation" "" "$(postinst '')"
-expect "upgrade" "restart --all" "$(postinst 0.3.0)"
+expect "upgrade" "restart --all" "$(postinst 0.2.1)"
 
 export AUTOPKGTEST_TMP=$WORK/autopkgtest
 mkdir "$AUTOPKGTEST_TMP"

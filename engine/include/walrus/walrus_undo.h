@@ -49,7 +49,7 @@ enum walrus_code walrus_undo_info(struct walrus_log *log, struct walrus_undo_inf
  * on return. The deletion is final if undo is off, the topic alone exceeds the byte limit, or the disk is full.
  * `restorable` (may be NULL) tells which happened.
  *
- * Version 0.2 refuses to open a log from the first such call until the log is opened with no restorable topic left.
+ * Version 0.2.0 refuses to open a log from the first such call until the log is opened with no restorable topic left.
  */
 enum walrus_code walrus_topic_unlink(struct walrus_log *log, const char *name, bool *restorable,
                                      struct walrus_error *error);

@@ -1,5 +1,5 @@
 /*
- * acknowledged_file.h - the acknowledgements out of order that version 0.2 wrote when it closed a log.
+ * acknowledged_file.h - the acknowledgements out of order that version 0.2.0 wrote when it closed a log.
  *
  * An open reads the file and removes it before anything can change what it says. Its content goes to the queue file
  * with the cursor's next acknowledgement out of order, or when a handle or the log is closed.

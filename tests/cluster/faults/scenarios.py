@@ -164,9 +164,11 @@ class Members(unittest.TestCase):
                 one.walrus("cluster", "transfer", 1)
                 client = Client(one)
                 slow.process.send_signal(signal.SIGSTOP)
-                for _ in range(300):
-                    self.assertEqual(client.ask("PUT t " + "x" * 60_000), "OK")
-                slow.process.send_signal(signal.SIGCONT)
+                try:
+                    for _ in range(300):
+                        self.assertEqual(client.ask("PUT t " + "x" * 60_000), "OK")
+                finally:
+                    slow.process.send_signal(signal.SIGCONT)  # closing a file on a stopped mount would hang
                 slow.walrus("topic", "info", "t")  # waits until the node has caught up
                 self.assertEqual(consumer.write(b"ack\n"), 4)
                 self.assertIn("copying from", slow.messages())

@@ -1,5 +1,5 @@
 /*
- * test_acknowledged_file.c - what version 0.2 left of acknowledgements out of turn: it is done with, and whatever the
+ * test_acknowledged_file.c - what version 0.2.0 left of acknowledgements out of turn: it is done with, and whatever the
  * file that says so has met, entries that nobody acknowledged come again, each once.
  */
 #include "acknowledging.h"
