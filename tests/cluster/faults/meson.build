@@ -1,4 +1,4 @@
-python_environment = {'WALRUS': walrus_tool.full_path(), 'PYTHONDONTWRITEBYTECODE': '1'}
+python_environment = {'WALRUS': walrus_tool.full_path(), 'PYTHONDONTWRITEBYTECODE': '1', 'TSAN_OPTIONS': node_tsan_options}
 node_programs = [walrusfs, walrus_tool, walrus_cli]
 
 test('cluster history checker', python, args: files('test_history.py'), env: python_environment, suite: 'structure')
