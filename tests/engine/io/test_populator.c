@@ -11,6 +11,7 @@
 #define PIECE_BYTES (MIB / 4)
 #define ENTRY_BYTES 8000u
 
+/* Tests keep it static: after a failed assertion, the thread still uses it. */
 struct rig {
     struct populator populator;
     struct populated_file file;
@@ -82,7 +83,7 @@ static unsigned mappings_in_view(const struct rig *rig)
 
 static void a_fast_writer_gets_pages_and_loses_them_when_idle(void **state)
 {
-    struct rig rig;
+    static struct rig rig;
     char bytes[4];
 
     rig_open(&rig, *state, VIEW_BYTES, VIEW_BYTES);
@@ -101,7 +102,7 @@ static void a_fast_writer_gets_pages_and_loses_them_when_idle(void **state)
 
 static void space_that_was_freed_or_never_reserved_stays_free(void **state)
 {
-    struct rig rig;
+    static struct rig rig;
 
     rig_open(&rig, *state, VIEW_BYTES, 20 * MIB);
     populator_note_freed(&rig.populator, &rig.file, 10 * MIB, 5 * MIB);
@@ -114,7 +115,7 @@ static void space_that_was_freed_or_never_reserved_stays_free(void **state)
 
 static void pages_that_cannot_be_had_raise_no_signal(void **state)
 {
-    struct rig rig;
+    static struct rig rig;
 
     rig_open(&rig, *state, 15 * MIB, VIEW_BYTES);
     EVENTUALLY(fast_writer_has(&rig, 12 * MIB, 15 * MIB));
@@ -152,6 +153,7 @@ static void idle_and_synced_topics_get_no_pages(void **state)
     assert_false(populator_runs());
     walrus_topic_close(idle);
     walrus_topic_close(synced);
+    temp_log_close(temp);
 }
 
 /* Appends `*count` entries from the moment at which the populator runs, or until it fails; then `*count` is the total.
@@ -190,6 +192,7 @@ static void assert_whole_after_reopening(struct temp_log *temp, uint64_t count)
     append_keyed(topic, ENTRY_BYTES, 1);
     assert_keyed(topic, 0, count + 1);
     walrus_topic_close(topic);
+    temp_log_close(temp);
 }
 
 static void a_kill_loses_nothing(void **state)

@@ -190,10 +190,10 @@ int bench_plot_draw(struct bench *bench)
     if (script == NULL)
         return CLI_UNAVAILABLE;
     fprintf(script,
-            "set multiplot layout %d,1 title 'walrus %s'\nset grid\nset lmargin 12\nset key outside below "
+            "set multiplot layout %d,1 title 'walrus'\nset grid\nset lmargin 12\nset key outside below "
             "noenhanced\nset format y "
             "'%%.0s%%c'\n",
-            scales ? 3 : 2, walrus_version());
+            scales ? 3 : 2);
     write_time(script, plot);
     write_latency(script, plot);
     if (scales)

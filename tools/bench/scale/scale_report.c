@@ -85,11 +85,10 @@ static void write_script(const struct scale *scale, FILE *script)
         fprintf(script, "EOD\n");
     }
     fprintf(script,
-            "set multiplot layout 3,1 title 'walrus %s: time of one operation as the log grows (flat is best)'\nset "
+            "set multiplot layout 3,1 title 'walrus: time of one operation as the log grows (flat is best)'\nset "
             "logscale xy\n"
             "set grid\nset key at graph 1.02,1 left top Left reverse\nset lmargin 10\nset rmargin 42\nset format x "
-            "'%%.0s%%c'\nset format y '%%.0s %%cs'\n",
-            walrus_version());
+            "'%%.0s%%c'\nset format y '%%.0s %%cs'\n");
     for (unsigned axis = 0; axis < SCALE_AXES; axis++) {
         const char *separator = "plot ";
 
