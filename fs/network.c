@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "fs/process/report.h"
+#include "fs/reclaim.h"
 #include "fs/reload.h"
 #include "fs/serve_settings.h"
 #include "service/cluster/cluster.h"
@@ -116,6 +117,7 @@ static enum walrus_code open_service(struct server *server, struct service **ser
     cluster->failed = on_failed;
     cluster->is_cancelled = is_cancelled;
     cluster->context = server;
+    reclaim_tune_malloc_for_cluster();
     return cluster_open(cluster, service, &network.shard, error);
 }
 

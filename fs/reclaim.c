@@ -11,6 +11,8 @@
 /* Of the C library's memory for threads, and from which size on a block goes back to the kernel when it is freed. */
 #define ARENAS_MAX 4
 #define LARGE_BLOCK_BYTES (256 << 10)
+#define NODE_LARGE_BLOCK_BYTES (2 << 20)
+#define NODE_FREE_BYTES (16 << 20)
 
 /*
  * By default each of up to eight arenas per CPU keeps what its threads once needed, and blocks as large as the largest
@@ -25,6 +27,15 @@ void reclaim_tune_malloc(void)
     (void)mallopt(M_TRIM_THRESHOLD, LARGE_BLOCK_BYTES);
     /* malloc_trim() merges the fast bins into the end of a thread's arena, and does not give that end back. */
     (void)mallopt(M_MXFAST, 0);
+#endif
+}
+
+/* Raft entries are larger than LARGE_BLOCK_BYTES. Mapping each copy anew would cost a third of a busy node's time. */
+void reclaim_tune_malloc_for_cluster(void)
+{
+#ifdef __GLIBC__
+    (void)mallopt(M_MMAP_THRESHOLD, NODE_LARGE_BLOCK_BYTES);
+    (void)mallopt(M_TRIM_THRESHOLD, NODE_FREE_BYTES);
 #endif
 }
 

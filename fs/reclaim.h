@@ -33,6 +33,9 @@ struct reclaim {
 /* Tells the C library to keep little. While the process has one thread. */
 void reclaim_tune_malloc(void);
 
+/* Lets the C library keep and reuse blocks of the size of Raft entries. Call it before the node starts. */
+void reclaim_tune_malloc_for_cluster(void);
+
 /* When the workers run, before the first request. Without a thread the memory stays. */
 void reclaim_start(struct reclaim *reclaim, struct fs *fs);
 
