@@ -36,3 +36,6 @@ endif
 
 # For LD_PRELOAD, with any test of a build without sanitizers.
 jitter = shared_library('jitter', 'jitter.c', dependencies: meson.get_compiler('c').find_library('dl', required: false))
+
+test('repair of a topic that only batches tell of', corruptions,
+  args: ['--seed', '1798262317', '--case', '1742', '--killed-too'], suite: 'fault')

@@ -214,7 +214,8 @@ static enum walrus_code plan_for(struct repair *repair, struct found_node *node,
     struct gap_walk walk = {
         .repair = repair, .node = node, .sequence = node->begin.sequence, .offset = node->begin.offset};
     int rc = 0;
-    for (size_t i = 0; rc == 0 && !walk.done && !node->end.empty && i <= node->end.walked.block; i++)
+    bool has_blocks = node->topic && !node->end.empty;
+    for (size_t i = 0; rc == 0 && !walk.done && has_blocks && i <= node->end.walked.block; i++)
         rc = walk_block(&walk, i);
     if (rc < 0)
         return error_system(error, rc, "read %s", walk.file);
@@ -228,7 +229,8 @@ enum walrus_code repair_plan_gaps(struct repair *repair, struct walrus_error *er
 {
     enum walrus_code code = WALRUS_OK;
     for (struct found_node *node = repair->inspection->recovery.nodes.first; node; node = node->next) {
-        if (code == WALRUS_OK && node->topic && !node->deleted)
+        /* A topic of which nothing is left was not walked, but other topics' batches may still tell of its entries. */
+        if (code == WALRUS_OK && (node->topic || node->lost_part_end > 0) && !node->deleted)
             code = plan_for(repair, node, error);
     }
     return code;
