@@ -39,3 +39,5 @@ jitter = shared_library('jitter', 'jitter.c', dependencies: meson.get_compiler('
 
 test('repair of a topic that only batches tell of', corruptions,
   args: ['--seed', '1798262317', '--case', '1742', '--killed-too'], suite: 'fault')
+test('repair of a lost part with records after it', corruptions,
+  args: ['--seed', '1798262388', '--case', '12148', '--killed-too'], suite: 'fault')

@@ -37,7 +37,10 @@ static void plan_gap(struct gap_walk *walk, uint64_t place, uint64_t bytes, uint
     }
     const struct entry_gap *known = gaps_at(&node->gaps, gap.first_sequence);
     bool trimmed = walk->block && gap.next_sequence <= node->begin.sequence && gap.next_sequence > gap.first_sequence;
-    if (trimmed || (known && known->next_sequence >= gap.next_sequence))
+    /* A gap that only another topic's batch told of was recorded without its length, which the walk may now know. */
+    bool covered = known && (known->next_sequence > gap.next_sequence ||
+                             (known->next_sequence == gap.next_sequence && known->next_offset >= gap.next_offset));
+    if (trimmed || covered)
         return;
     struct repair_step *step = repair_plan(walk->repair, WALRUS_REPAIR_ENTRIES_GONE, walk->file);
     if (!step)
