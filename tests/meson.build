@@ -30,6 +30,8 @@ test('Debian packages', bash, args: files('packaging/debian.sh'), suite: 'packag
 # What threads and power cuts can do to the protocols, by SPIN.
 test('models', python, args: [files('model/run.py'), 'spin', meson.get_compiler('c').cmd_array()[-1]], suite: 'model', timeout: 300)
 
+node_tsan_options = 'halt_on_error=1:second_deadlock_stack=1:suppressions=' + meson.current_source_dir() / 'cluster/tsan.supp'
+
 subdir('engine')
 subdir('service')
 subdir('library')

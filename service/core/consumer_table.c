@@ -250,6 +250,7 @@ enum walrus_code consumer_open(struct consumer_table *table, struct service *log
     struct consumer *found;
     pthread_mutex_lock(&table->mutex);
     for (;;) {
+        /* NOLINTNEXTLINE(clang-analyzer-core.UndefinedBinaryOperatorResult): the hash reads the whole key by bytes */
         HASH_FIND(hh, table->index, &key, sizeof key, found);
         if (found == NULL || !found->in_transit) {
             break;

@@ -42,7 +42,7 @@ static void begin_editing(void)
 {
     const char *home = getenv("HOME");
     (void)setlocale(LC_CTYPE, "");
-    umask(077); /* the history holds payloads */
+    umask(077);           /* the history holds payloads */
     rl_catch_signals = 0; /* libedit would pass a signal on to the whole process group */
     using_history();
     stifle_history(HISTORY_LINES);
