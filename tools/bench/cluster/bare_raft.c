@@ -299,7 +299,7 @@ static int work(struct bench_load *load)
     while (shared->phase != PHASE_DONE) {
         enum phase working = PHASE_WORKING;
 
-        if (bench_stopped(load))
+        if (bench_stopped_with_result(&shared->load) || cli_stop_signal() != 0)
             atomic_compare_exchange_strong(&shared->phase, &working, PHASE_STOPPING);
         for (unsigned i = 0; i < REPLICAS; i++) {
             if (wire_has_ended(servers->list[i].pid))

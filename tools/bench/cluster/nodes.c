@@ -224,7 +224,7 @@ static int append_batches(struct bench_load *load)
 
     if (code != WALRUS_OK)
         return cli_exit_code(code);
-    while (code == WALRUS_OK && load->entries < load->limit && !bench_stopped(load)) {
+    while (code == WALRUS_OK && load->entries < load->limit && !bench_stopped_with_result(load)) {
         uint64_t begin_ns = cli_clock_ns();
         uint64_t bytes = 0;
         size_t count = 0;

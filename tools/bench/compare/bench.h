@@ -154,6 +154,12 @@ static inline bool bench_stopped(const struct bench_load *load)
     return atomic_load_explicit(&load->bench->stop, memory_order_relaxed);
 }
 
+/* Like bench_stopped(), but false until something is counted: connecting to a server can outlast a short run. */
+static inline bool bench_stopped_with_result(const struct bench_load *load)
+{
+    return bench_stopped(load) && atomic_load_explicit(&load->entries, memory_order_relaxed) > 0;
+}
+
 /* The size of the next payload; the same for the same seed. */
 static inline size_t bench_next_size(struct bench_load *load)
 {

@@ -52,7 +52,7 @@ int peer_exchange(struct bench_load *load, uint64_t window, const struct peer_pr
     uint64_t entries = 0;
     uint64_t bytes = 0;
 
-    while (entries < load->limit && !bench_stopped(load)) {
+    while (entries < load->limit && !bench_stopped_with_result(load)) {
         bool sampled = window > 1 || (entries & load->sample_mask) == 0;
         uint64_t begin_ns = sampled ? cli_clock_ns() : 0;
         uint64_t count = load->limit - entries < window ? load->limit - entries : window;
