@@ -169,7 +169,7 @@ except OSError:
         stop
         [ "$(wc -l <"$WORK/second")" -gt 0 ] || echo "note: everything was read before the crash" >&2
         sort -n "$WORK/first" "$WORK/second" | uniq -d | wc -l >"$WORK/twice"
-        sort -n "$WORK/first" "$WORK/second" | uniq | comm -13 --nocheck-order - <(seq 20000) | wc -l >"$WORK/missing"
+        sort -u "$WORK/first" "$WORK/second" | comm -13 - <(seq 20000 | sort) | wc -l >"$WORK/missing"
         if [ $consistency = strict ]; then
             expect "strict: handed out twice" 0 "$(cat "$WORK/twice")"
             # The one that was on its way when the daemon died.
