@@ -104,7 +104,20 @@ enum walrus_code apply_to_cursor(struct service *service, const struct mutation 
     return code;
 }
 
-static void tell_dead_letters(struct service *service, const struct mutation *mutation, const char *group)
+static void locate_dead_letters(struct service *service, const struct service_topic *topic, uint64_t count,
+                                struct dead_letters *letters)
+{
+    struct walrus_topic *engine = NULL;
+    struct walrus_topic_info info;
+    if (walrus_topic_open(service->log, topic->name, 0, NULL, &engine, NULL) != WALRUS_OK)
+        return;
+    if (walrus_topic_info(engine, &info, NULL) == WALRUS_OK)
+        *letters = (struct dead_letters){topic->id, info.next_sequence - count, count};
+    walrus_topic_close(engine);
+}
+
+static void tell_dead_letters(struct service *service, const struct mutation *mutation, const char *group,
+                              uint64_t count)
 {
     struct walrus_queue_settings settings;
     struct walrus_node node;
@@ -113,6 +126,8 @@ static void tell_dead_letters(struct service *service, const struct mutation *mu
         name = walrus_group_get_queue(service->log, group, &settings, NULL) == WALRUS_OK ? settings.dead_letter : NULL;
     if (name != NULL && walrus_lookup(service->log, name, &node, NULL) == WALRUS_OK) {
         struct service_topic topic = {.id = node.id, .name = name};
+        if (mutation->result.dead_letters != NULL)
+            locate_dead_letters(service, &topic, count, mutation->result.dead_letters);
         service_tell_applied(service, &(struct mutation){.kind = MUTATION_APPEND, .topic = &topic});
     }
 }
@@ -136,5 +151,5 @@ void tell_affected(struct service *service, const struct mutation *mutation, uin
                                                          .name = group,
                                                          .count = affected});
     else
-        tell_dead_letters(service, mutation, group);
+        tell_dead_letters(service, mutation, group, affected);
 }

@@ -63,6 +63,13 @@ struct holder_id {
     uint64_t number;  /* within that session, from 1 */
 };
 
+/* The entries that a mutation has appended to a dead-letter topic. */
+struct dead_letters {
+    uint64_t topic_id;
+    uint64_t first_sequence;
+    uint64_t count;
+};
+
 /* Where the outcome goes. Each pointer may be NULL, as all are where the submitter is on another node. */
 struct mutation_result {
     enum walrus_code code;
@@ -71,6 +78,7 @@ struct mutation_result {
     struct walrus_entries *entries;
     struct service_topic **topic;
     uint64_t *number;
+    struct dead_letters *dead_letters; /* only for a caller that applies one mutation at a time */
 };
 
 /* Fields that the kind does not use are zero. A mutation owns nothing that it points to. */

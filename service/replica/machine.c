@@ -88,15 +88,65 @@ static enum walrus_code apply_append(struct step *step, struct mutation *mutatio
     return code;
 }
 
+static void forget_segments(struct machine *machine, uint64_t topic_id)
+{
+    pthread_mutex_lock(&machine->mutex);
+    segments_forget(&machine->segments, topic_id);
+    pthread_mutex_unlock(&machine->mutex);
+}
+
+/* A restorable topic keeps its segments until it is purged. */
 static enum walrus_code apply_deletion(struct machine *machine, struct mutation *mutation)
 {
     struct walrus_node node = {0};
+    uint64_t restorable = 0;
+    uint64_t *wanted = mutation->result.number;
     (void)walrus_lookup(machine->service->log, mutation->name, &node, NULL);
+    mutation->result.number = &restorable;
     enum walrus_code code = mutation_apply(machine->service, mutation);
-    pthread_mutex_lock(&machine->mutex);
+    mutation->result.number = wanted;
+    if (wanted != NULL)
+        *wanted = restorable;
+    if (code == WALRUS_OK && !restorable)
+        forget_segments(machine, node.id);
+    return code;
+}
+
+struct purge {
+    struct machine *machine;
+    const char *name; /* NULL: any */
+};
+
+static int forget_if_named(const struct walrus_deleted_topic *topic, void *context)
+{
+    const struct purge *purge = context;
+    if (purge->name == NULL || strcmp(topic->name, purge->name) == 0)
+        forget_segments(purge->machine, topic->id);
+    return 0;
+}
+
+static enum walrus_code apply_purge(struct machine *machine, struct mutation *mutation)
+{
+    struct purge purge = {machine, mutation->name};
+    enum walrus_code code = WALRUS_OK;
+    if (mutation->id == 0)
+        code = walrus_deleted_list(machine->service->log, forget_if_named, &purge, mutation->result.error);
     if (code == WALRUS_OK)
-        segments_forget(&machine->segments, node.id);
-    pthread_mutex_unlock(&machine->mutex);
+        code = mutation_apply(machine->service, mutation);
+    if (code == WALRUS_OK && mutation->id != 0)
+        forget_segments(machine, mutation->id);
+    return code;
+}
+
+/* Taking or rejecting a job can append it to a dead-letter topic. */
+static enum walrus_code apply_other(struct step *step, struct mutation *mutation)
+{
+    struct dead_letters letters = {0};
+    mutation->result.dead_letters = &letters;
+    enum walrus_code code = mutation_apply(step->machine->service, mutation);
+    mutation->result.dead_letters = NULL;
+    if (letters.count > 0 && note_appended(step, letters.topic_id, letters.first_sequence, letters.count) != WALRUS_OK)
+        return WALRUS_E_NO_MEMORY;
     return code;
 }
 
@@ -125,8 +175,10 @@ static enum walrus_code apply_mutation(struct step *step, const uint8_t *body, s
         code = apply_append(step, mutation);
     else if (mutation->kind == MUTATION_TOPIC_DELETE || mutation->kind == MUTATION_TOPIC_UNLINK)
         code = apply_deletion(machine, mutation);
+    else if (mutation->kind == MUTATION_TOPIC_PURGE)
+        code = apply_purge(machine, mutation);
     else
-        code = mutation_apply(machine->service, mutation);
+        code = apply_other(step, mutation);
     decoded_mutation_free(&decoded);
     return code;
 }

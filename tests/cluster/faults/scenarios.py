@@ -249,6 +249,22 @@ class Members(unittest.TestCase):
             for node in nodes:
                 self.assertTrue((node.mount / "t").read_text() == payload + "\n")
 
+    def test_segment_leaders_of_dead_letters_and_restored_topics(self):
+        with Cluster(*FLAGS, WALRUS_MAX_SEGMENT_ENTRIES="2") as cluster:
+            one, two = cluster.add(1, 2)
+
+            def first_leaders(topic):
+                return [json.loads(Client(node).ask(f"STATE {topic}"))["segment_leaders"]["1"] for node in (one, two)]
+            one.walrus("produce", "jobs", input="a\n")
+            one.walrus("produce", "dead", input="first\n")
+            one.walrus("cluster", "transfer", 2)
+            one.walrus("consume", "-n", 1, "--exec", "false", "--max-deliveries", 1, "--dead-letter", "dead", "jobs")
+            self.assertEqual(first_leaders("dead"), [2, 2])
+            wait_until(lambda: cluster.leader() is one, "the seal moves the leadership")
+            (two.mount / "dead").unlink()
+            one.walrus("topic", "restore", "dead", "--as", "restored")
+            self.assertEqual(first_leaders("restored"), [2, 2])
+
     def test_the_entries_of_a_dead_node_come_back(self):
         with Cluster(*FLAGS, "--claim-timeout", "500ms") as cluster:
             one, _, dying = cluster.add(1, 2, 3)
