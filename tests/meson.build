@@ -30,7 +30,17 @@ test('Debian packages', bash, args: files('packaging/debian.sh'), suite: 'packag
 # What threads and power cuts can do to the protocols, by SPIN.
 test('models', python, args: [files('model/run.py'), 'spin', meson.get_compiler('c').cmd_array()[-1]], suite: 'model', timeout: 300)
 
-node_tsan_options = 'halt_on_error=1:second_deadlock_stack=1:suppressions=' + meson.current_source_dir() / 'cluster/tsan.supp'
+# What a test adds to its environment if it runs cluster nodes.
+node_variables = {}
+node_libraries = []
+if get_option('b_sanitize') == 'thread'
+  node_libraries += shared_library('visible_close', 'cluster/visible_close.c', override_options: 'b_sanitize=none',
+    dependencies: meson.get_compiler('c').find_library('dl', required: false))
+  node_variables = {
+    'LD_PRELOAD': node_libraries[0].full_path(),
+    'TSAN_OPTIONS': 'halt_on_error=1:second_deadlock_stack=1:suppressions=' + meson.current_source_dir() / 'cluster/tsan.supp',
+  }
+endif
 
 subdir('engine')
 subdir('service')

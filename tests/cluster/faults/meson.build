@@ -1,11 +1,10 @@
-python_environment = {'WALRUS': walrus_tool.full_path(), 'PYTHONDONTWRITEBYTECODE': '1'}
-node_programs = [walrusfs, walrus_tool, walrus_cli]
+python_environment = {'WALRUS': walrus_tool.full_path(), 'PYTHONDONTWRITEBYTECODE': '1'} + node_variables
+node_programs = [walrusfs, walrus_tool, walrus_cli] + node_libraries
 
 test('cluster history checker', python, args: files('test_history.py'), env: python_environment, suite: 'structure')
-# Real nodes run under ASan only. TSan stops them with false races on descriptors; see ../tsan.supp.
-foreach name : ['Reference', 'Members', 'Refusals']
+foreach name, suite : {'Reference': 'cluster', 'Members': 'fs', 'Refusals': 'cluster'}
   test('cluster scenarios ' + name.to_lower(), python, args: [files('scenarios.py'), name], env: python_environment,
-    depends: node_programs, suite: 'cluster', timeout: 200)
+    depends: node_programs, suite: suite, timeout: 200)
 endforeach
 test('cluster faults', python, args: files('campaign.py'), env: python_environment, depends: node_programs, suite: 'long',
   timeout: 200)

@@ -7,6 +7,7 @@ import fcntl
 import json
 import os
 import pathlib
+import re
 import shutil
 import signal
 import socket
@@ -19,6 +20,7 @@ PATIENCE_SECONDS = 90
 WALRUS = os.environ.get("WALRUS", "walrus")
 SHUTDOWN_IOCTL = 0x8004587D
 WITHOUT_LOG_FLUSH = 2
+SANITIZER_REPORT = re.compile(r"((WARNING|ERROR): \w+Sanitizer|runtime error:)(?s:.*)")
 
 
 class Finding(Exception):
@@ -170,7 +172,12 @@ class Cluster(contextlib.ExitStack):
         for node in self.nodes if error else []:
             print(f"-- node {node.id}:", *node.messages().splitlines()[-25:], sep="\n")
             print(*sorted(path.name for path in node.data.glob(".shard-1/raft/*")))
-        return super().__exit__(kind, error, trace)
+        reports = [match[0][:8000] for log in self.root.glob("log-*")
+                   if (match := SANITIZER_REPORT.search(log.read_text(errors="replace")))]
+        suppressed = super().__exit__(kind, error, trace)
+        # A cluster outlives the node that a sanitizer stops, so a scenario may not notice.
+        expect(not reports, "\n".join(["a sanitizer reported:", *reports]))
+        return suppressed
 
     def reserve_port(self):
         """A bound socket keeps the port from everyone except a server that also asks to reuse it."""

@@ -238,11 +238,13 @@ class Members(unittest.TestCase):
             for node in others:
                 node.launch()
             deposed.start()
-            wait_until(lambda: "kept" in (deposed.mount / "t").read_text(), "the node has caught up")
-            self.assertNotIn("uncommitted", (deposed.mount / "t").read_text())
+            topic = deposed.mount / "t"  # missing while the node is stale
+            wait_until(lambda: topic.exists() and "kept" in topic.read_text(), "the node has caught up")
+            self.assertNotIn("uncommitted", topic.read_text())
 
     def test_an_entry_larger_than_the_raft_log(self):
-        with Cluster(*FLAGS, "--raft-log-bytes", "512K") as cluster:
+        # The Raft log holds more than the sender has in flight, so the sender cannot fall behind it.
+        with Cluster(*FLAGS, "--raft-log-bytes", "2M") as cluster:
             nodes = cluster.add(1, 2, 3)
             payload = os.urandom(6 << 20).hex()
             nodes[1].walrus("produce", "t", input=payload + "\n")

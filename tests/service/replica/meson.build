@@ -8,6 +8,6 @@ if have_cluster
     include_directories: test_includes, link_args: '-Wl,--wrap=clock_gettime', dependencies: [service_dep, cmocka]),
     suite: 'unit', timeout: 300)
   test('cluster conformance', executable('test_cluster_conformance', 'test_cluster_conformance.c', link_with: conformance,
-    include_directories: test_includes, dependencies: [service_dep, cmocka]), env: {'TSAN_OPTIONS': node_tsan_options},
-    suite: ['unit', 'threads'], timeout: 300)
+    include_directories: test_includes, dependencies: [service_dep, cmocka]), env: node_variables,
+    depends: node_libraries, suite: ['unit', 'threads'], timeout: 300)
 endif
