@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs every report with --json and compares what comes with docs/json.md: every field of its tables, no other, each with its type.
+"""Runs every report with --json and compares what comes with docs/json.md: every field of its lists, no other, each with its type.
 
 json_pages.py WALRUS docs/json.md           needs an empty directory to work in ($TMPDIR)
 json_pages.py WALRUS docs/json.md --self    takes fields out of the page, and puts some in, which must be noticed
@@ -23,6 +23,8 @@ UNSEEN = set() if MOUNTS else {"topic restore", "deleted topic"}
 CLUSTERS = MOUNTS and "WALRUS_TEST_CLUSTER" in os.environ
 UNSEEN |= set() if CLUSTERS else {"cluster up", "cluster status", "bench cluster", "local node", "cluster", "node", "cluster topic"}
 TYPES = {"string": str, "integer": int, "number": (int, float), "boolean": bool, "null": type(None)}
+# An item of the page: "- `name`, `name` (type): meaning", which may continue on indented lines.
+ITEM = re.compile(r"^- ((?:`\w+`,?\s+)+)\(([^)]+)\).*\n(?:  .*\n)*", re.M)
 
 
 class Field:
@@ -35,9 +37,7 @@ def read_page(text):
     """Objects by name, and the names of the objects that a command prints."""
     objects, printed = {}, {}
     for name, body in re.findall(r"^### (.+?)\n(.*?)(?=^### |\Z)", text, re.M | re.S):
-        rows = re.findall(r"^\| ([\w, ]+) \| ([^|]+?) \| [^|]+ \|$", body, re.M)
-        fields = {key: Field(types) for keys, types in rows for key in keys.split(", ")}
-        fields.pop("field", None)
+        fields = {key: Field(" ".join(types.split())) for keys, types in ITEM.findall(body) for key in re.findall(r"\w+", keys)}
         base = re.search(r"^As \*(.+?)\*, and:", body, re.M)
         objects[name] = {**objects[base.group(1)], **fields} if base else fields
         source = re.search(r"^From: (.*)$", body, re.M)
@@ -51,7 +51,7 @@ def mismatch(objects, name, thing):
     fields = objects[name]
     for key in thing:
         if key not in fields:
-            return f"'{key}' stands nowhere in the table of '{name}'"
+            return f"'{key}' stands nowhere in the list of '{name}'"
     for key, field in fields.items():
         if key not in thing:
             if not field.optional:
@@ -224,15 +224,15 @@ def main():
         run_all(runner)
     found = compare(page, runner)
     if "--self" in sys.argv[3:] and not found:
-        rows = list(re.finditer(r"^\| ([\w, ]+) \| ((?:string|integer|number|boolean)[^|]*) \| [^|]+ \|\n", page, re.M))
+        rows = [row for row in ITEM.finditer(page) if re.match("string|integer|number|boolean", row.group(2))]
         tried = 0
         for row in rows:
             section = page[:row.start()].rsplit("\n### ", 1)[1].split("\n", 1)[0]
             if section in {"mount side", "error", "consumer"} | UNSEEN:
                 continue
-            tried += len(row.group(1).split(", "))
+            tried += len(row.group(1).split(","))
             without = page[:row.start()] + page[row.end():]
-            another = page[:row.start()] + "| no_such_field | integer | x |\n" + page[row.start():]
+            another = page[:row.start()] + "- `no_such_field` (integer)\n" + page[row.start():]
             other_type = page[:row.start(2)] + "list of version" + page[row.end(2):]
             for change, text in (("taken out", without), ("joined by another", another), ("of another type", other_type)):
                 if not compare(text, runner):
