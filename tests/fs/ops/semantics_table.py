@@ -311,15 +311,14 @@ def check_page(page, tests):
     complaints = []
     named = set()
     for number, cell in rows_of(page):
-        names = re.findall(r'`([^`]+)`', cell)
-        if not names and cell != '-':
+        if not cell:
             complaints.append(f'{page.name}:{number}: no test')
-        for name in names:
-            kind, _, what = name.rpartition(':')
-            if kind == 'semantics':
-                named.add(what)
-                if all(c.name != what for c in CASES):
-                    complaints.append(f'{page.name}:{number}: there is no case {what}')
+        for word in cell.split(', ') if cell not in ('', '-') else []:
+            name = word.strip('`')
+            if name == word:  # a script is in code font, a case is not
+                named.add(name)
+                if all(c.name != name for c in CASES):
+                    complaints.append(f'{page.name}:{number}: there is no case {name}')
             elif not any(tests.rglob(name + '.sh')) and not any(tests.rglob(name + '.c')):
                 complaints.append(f'{page.name}:{number}: there is no test {name}')
     for c in CASES:
