@@ -18,6 +18,9 @@ after that key. The import changes nothing in DIR.
 Entries that the crate had read count as consumed, so the default retention frees them. Set *WALRUS_RETENTION=all* to
 keep them.
 
+A read position can be ambiguous, for example if the crate may have deleted consumed files. The group then starts at
+the earliest entry that may be unread, and a message says how many entries it may repeat.
+
 # EXAMPLES
 
 ```

@@ -436,6 +436,26 @@ static void report_json(const struct import *import)
                        topics, "positions_damaged", (int)import->crate.index_damaged, "damages", damages));
 }
 
+static void report_positions(const struct import *import)
+{
+    for (uint32_t i = 0; i < import->crate.topic_count; i++) {
+        const struct crate_topic *source = &import->crate.topics[i];
+        const char *name = import->takings[i].name;
+
+        if (import->takings[i].cursor_was_there)
+            continue;
+        if (source->repeated_count > 0)
+            cli_note(import->cli,
+                     "topic '%s': its read position is ambiguous%s; the group starts at entry %" PRIu64
+                     " and may repeat up to %" PRIu64 " entries",
+                     name, source->position_lost ? " because the crate may have deleted files" : "",
+                     source->consumed_count, source->repeated_count);
+        else if (source->position_lost)
+            cli_note(import->cli, "topic '%s': cannot find its read position; the group starts at the first entry",
+                     name);
+    }
+}
+
 static void report_text(const struct import *import)
 {
     const struct crate_log *crate = &import->crate;
@@ -465,9 +485,6 @@ static void report_text(const struct import *import)
         cli_note(import->cli,
                  "the crate's file of read positions is damaged; the group may start at the first entries");
     for (uint32_t i = 0; i < crate->topic_count; i++) {
-        if (crate->topics[i].position_lost)
-            cli_note(import->cli, "topic '%s': cannot find its read position; the group starts at the first entry",
-                     import->takings[i].name);
         if (crate->topics[i].has_position && import->takings[i].cursor_was_there)
             cli_note(import->cli, "topic '%s': group '%s' already has a cursor, which was not moved",
                      import->takings[i].name, import->group);
@@ -526,6 +543,7 @@ static int run_import(struct cli *cli, int argc, char **argv)
             report_json(&import);
         else
             report_text(&import);
+        report_positions(&import);
         if (damages_to_mind(&import.crate) > 0 || import.crate.index_damaged)
             status = CLI_DATA;
     }

@@ -46,6 +46,7 @@ struct crate_block {
     uint64_t entry_count;
     uint64_t allocated_id; /* that the crate gave the block when it was made, ... */
     uint64_t recovered_id; /* ... and when it opened the directory anew; the same but after large entries */
+    bool overlooked;       /* behind an empty unit, where the crate stops reading a file after a restart */
 };
 
 struct crate_topic {
@@ -56,8 +57,9 @@ struct crate_topic {
     uint64_t damage_count;
     size_t last_block;
     bool has_position;       /* in the index of read offsets */
-    bool position_lost;      /* it points to nothing that is here */
+    bool position_lost;      /* it points to nothing that is here, or deleted files may have shifted it */
     uint64_t consumed_count; /* entries before it */
+    uint64_t repeated_count; /* it is ambiguous: up to so many more may have been read */
     uint64_t stored_block;   /* as the index has it */
     uint64_t stored_offset;
 };
@@ -66,6 +68,8 @@ struct crate_file {
     char *name;
     int fd;
     uint64_t bytes;
+    uint64_t first_allocated_id; /* of its first unit, counted like the ids of a block */
+    uint64_t first_recovered_id;
 };
 
 struct crate_layout {
@@ -144,5 +148,7 @@ bool crate_fail(struct crate_error *error, int error_number, const char *format,
     __attribute__((format(printf, 3, 4)));
 /* Reads read_offset_idx_index.db and finds what it says among the blocks. */
 bool crate_index_apply(struct crate_log *log, struct crate_error *error);
+/* Turns the topics' stored positions into counts of entries. */
+void crate_positions_find(struct crate_log *log);
 
 #endif

@@ -314,10 +314,15 @@ static bool scan_unit(struct crate_log *log, uint32_t file, uint64_t *offset, bo
         log->next_allocated_id++;
     block.allocated_id = log->next_allocated_id++;
     block.recovered_id = log->next_recovered_id;
+    if (*offset == 0) {
+        log->files[file].first_allocated_id = block.allocated_id;
+        log->files[file].first_recovered_id = block.recovered_id;
+    }
     unsigned steps = units > 0 ? units : 1;
     /* The crate stops at the first unit of a file that begins with zeros, and steps through large blocks by the unit.
      */
     *reached = *reached && !zero;
+    block.overlooked = !*reached;
     if (*reached)
         log->next_recovered_id += steps;
     *offset += steps * CRATE_UNIT_BYTES;

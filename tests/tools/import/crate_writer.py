@@ -39,22 +39,28 @@ def archive(layout, payload, topic, next_block, checksum):
 class Crate:
     """One directory, as one process after the other writes it."""
 
-    def __init__(self, folder, layout="new"):
-        self.folder, self.layout = folder, layout
+    def __init__(self, folder, layout="new", file_units=10):
+        self.folder, self.layout, self.file_units = folder, layout, file_units
         self.next_name, self.blocks, self.positions = 1767225600000, [], {}
         os.makedirs(folder, exist_ok=True)
         self.start()
 
     def start(self, block_id=1):
         """A process begins: it makes a file and knows no block that it could go on in."""
+        self.new_file()
+        self.id, self.open_blocks = block_id, {}
+
+    def new_file(self):
         self.path = os.path.join(self.folder, str(self.next_name))
         self.next_name += 1
         with open(self.path, "wb") as file:
-            file.truncate(10 * UNIT)
-        self.unit, self.id, self.open_blocks = 0, block_id, {}
+            file.truncate(self.file_units * UNIT)
+        self.unit = 0
 
     def block(self, topic, bytes_needed):
         units = -(-bytes_needed // UNIT)
+        if self.unit + units > self.file_units:
+            self.new_file()
         block = {"topic": topic, "path": self.path, "offset": self.unit * UNIT, "bytes": units * UNIT, "used": 0, "id": self.id}
         self.unit += units
         self.id += 1
