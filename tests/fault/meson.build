@@ -41,3 +41,6 @@ test('repair of a topic that only batches tell of', corruptions,
   args: ['--seed', '1798262317', '--case', '1742', '--killed-too'], suite: 'fault')
 test('repair of a lost part with records after it', corruptions,
   args: ['--seed', '1798262388', '--case', '12148', '--killed-too'], suite: 'fault')
+foreach number : ['12023', '69765', '72144']
+  test('repair of a part that lost its mark, case ' + number, corruptions, args: ['--seed', '2', '--case', number], suite: 'fault')
+endforeach

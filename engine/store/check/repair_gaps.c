@@ -20,7 +20,8 @@ struct gap_walk {
     const struct found_block *block;
     uint64_t sequence; /* of the entry that is expected */
     uint64_t offset;
-    bool done; /* what follows does not count any more */
+    uint64_t lost_part_offset; /* of the entry node->lost_part_end, if the walk met it in a batch without a mark */
+    bool done;                 /* what follows does not count any more */
 };
 
 /* What is missing stood at these bytes of the block, if `bytes` is not 0. */
@@ -174,6 +175,8 @@ static int walk_block(struct gap_walk *walk, size_t i)
         if (header.kind == RECORD_ENTRY) {
             walk->sequence++;
             walk->offset += header.payload_bytes + node->topic->delimiter_bytes;
+            if (walk->sequence == node->lost_part_end)
+                walk->lost_part_offset = walk->offset;
         }
         place += record_total_bytes(&header);
     }
@@ -206,6 +209,7 @@ static void plan_lost_end(struct gap_walk *walk)
     }
     if (node->lost_part_end > to) {
         to = node->lost_part_end;
+        to_offset = max_u64(to_offset, walk->lost_part_offset);
         why = "they are missing from batches that other topics have";
     }
     if (to > end.sequence)
