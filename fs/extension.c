@@ -21,6 +21,16 @@ const struct extension *extension_next(const struct fs_options *options, const s
     return NULL;
 }
 
+int extension_check_build(const struct fs_options *options)
+{
+    int code = 0;
+    for (const struct extension *extension = extension_next(options, NULL); extension != NULL && code == 0;
+         extension = extension_next(options, extension)) {
+        code = extension->check_build != NULL ? extension->check_build(options) : 0;
+    }
+    return code;
+}
+
 void extension_add_metrics(struct text *text, void *context)
 {
     struct server *server = context;

@@ -7,6 +7,9 @@
 /* The enabled extension after `previous`, or the first one if that is NULL. NULL at the end. */
 const struct extension *extension_next(const struct fs_options *options, const struct extension *previous);
 
+/* Calls check_build of the enabled extensions. Returns 0 or the first exit code. */
+int extension_check_build(const struct fs_options *options);
+
 /* Adds the metrics of all enabled extensions. `context` is the struct server. */
 void extension_add_metrics(struct text *text, void *context);
 

@@ -21,6 +21,9 @@ struct extension {
     const char *const *options;
     bool (*is_enabled)(const struct fs_options *options);
 
+    /* Before any directory is created: refuse what this build cannot do. */
+    int (*check_build)(const struct fs_options *options);
+
     /* Before the sandbox, with one thread: check options, open listening sockets and key files, widen `rules`. */
     int (*prepare)(struct server *server, struct sandbox_rules *rules);
 

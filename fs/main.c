@@ -68,7 +68,11 @@ static int start(struct fs_options *options)
         return mountpoint_remount(options->mountpoint, options->read_only);
     }
     bool created;
-    int code = data_dir_prepare(options, &created);
+    int code = extension_check_build(options);
+    if (code != 0) {
+        return code;
+    }
+    code = data_dir_prepare(options, &created);
     if (code == 0 && options->mountpoint != NULL && !options->is_successor) {
         code = prepare_mountpoint(options);
         if (code != 0 && created) {

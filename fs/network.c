@@ -36,6 +36,22 @@ static bool is_enabled(const struct fs_options *options)
 
 /* ---- before the sandbox ---- */
 
+static int check_build(const struct fs_options *options)
+{
+#ifdef WALRUS_CLUSTER
+    (void)options;
+#else
+    bool is_node = options_extra(options, "node-id") != NULL;
+    if (is_node || options_extra(options, "cluster-key") != NULL) {
+        report("cannot use %s: walrus was built without clusters and TLS; build it with libraft 0.22.1, libuv and "
+               "OpenSSL",
+               is_node ? "--node-id" : "--cluster-key");
+        return EX_UNAVAILABLE;
+    }
+#endif
+    return 0;
+}
+
 static int open_port(const char *what, const char *address, int *fd, bool *is_loopback)
 {
     struct walrus_error error;
@@ -237,6 +253,7 @@ const struct extension network_extension = {
     .name = "a TCP port",
     .options = serve_option_names,
     .is_enabled = is_enabled,
+    .check_build = check_build,
     .prepare = prepare,
     .open_service = open_service,
     .start = start,

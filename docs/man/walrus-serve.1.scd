@@ -11,6 +11,8 @@ walrus-serve - serve a log over TCP, alone or as a cluster node
 
 See *walrus*(1) for global options, exit codes and environment variables.
 
+A build without libraft, libuv or OpenSSL refuses *--node-id* and *--cluster-key* with exit code 69.
+
 @command serve@
 # EXAMPLES
 

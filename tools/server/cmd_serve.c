@@ -92,7 +92,9 @@ static const char *choose_directory(const struct cli *cli, const struct serve *s
     if (serve->node_id == NULL || walrus_count_parse(serve->node_id, &id, NULL) != WALRUS_OK ||
         access("data/catalog", F_OK) == 0)
         return "data";
+#ifdef WALRUS_CLUSTER /* without it the daemon refuses to start, and must leave nothing behind */
     (void)mkdir("data", 0700);
+#endif
     (void)snprintf(path, PATH_MAX, "data/node_%llu", (unsigned long long)id);
     return path;
 }

@@ -10,3 +10,8 @@ if have_cluster
   test('tcp tls', executable('test_tls', 'test_tls.c', link_whole: control_rig, include_directories: test_includes,
     dependencies: [service_dep, cmocka]), args: walrus_cli, suite: ['unit', 'threads'], timeout: 120)
 endif
+
+if not have_cluster
+  test('tcp without clusters', python, args: files('test_without_cluster.py'), env: tcp_environment,
+    depends: [walrusfs, walrus_tool, walrus_cli], suite: 'tools')
+endif
