@@ -17,6 +17,9 @@ The log frees what it keeps, oldest first, when the time is over, when the total
 append or the creation of a name would fail for lack of space or quota. An append with WALRUS\_NONBLOCK returns
 WALRUS\_E\_WOULD\_BLOCK in that last case.
 
+A restorable topic stays in memory. The log keeps at most 16,384 of them, or one for each 64 KiB of the byte limit if
+that is more, and purges the oldest first.
+
 @functions walrus_undo_configure walrus_undo_info walrus_topic_unlink walrus_deleted_list walrus_topic_restore walrus_topic_purge@
 # TYPES
 

@@ -50,7 +50,8 @@ A _SIZE_ is like 64K or 1.5GiB, and a _TIME_ like 500ms or 7d. Put a value that 
 	Keep consumed entries and deleted topics this long (default 24h; 0 turns it off). Stored in the log.
 
 *-o undo\_bytes*=_SIZE_
-	Keep at most this much for undo (default 1G). Stored in the log.
+	Keep at most this much for undo (default 1G). Stored in the log. At most 16,384 deleted topics are kept, or one for
+	each 64K of _SIZE_ if that is more.
 
 *-o key*=_NAME_
 	Use the separate log in _DATADIR_/_NAME_. The names of a log's own files, such as catalog, are not allowed.

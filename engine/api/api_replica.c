@@ -24,6 +24,7 @@ const struct walrus_stamp *walrus_stamp_use(const struct walrus_stamp *stamp)
 struct expiry_walk {
     uint64_t now_ns;
     uint64_t horizon_ns;
+    uint64_t unlinked_horizon_ns;
     int (*visit)(const struct walrus_expiry *expiry, void *context);
     void *context;
     bool ended;
@@ -42,7 +43,7 @@ static enum walrus_code visit_topic(struct walrus_topic *topic, void *context, s
     bool due;
     if (since_ns != 0) {
         expiry.kind = WALRUS_EXPIRY_PURGE;
-        due = since_ns != UNDO_HELD_NS && since_ns <= walk->horizon_ns;
+        due = since_ns != UNDO_HELD_NS && since_ns <= walk->unlinked_horizon_ns;
     } else {
         expiry.sequence = retention_first_kept(topic, walk->now_ns, walk->horizon_ns);
         due = expiry.sequence > atomic_load(&topic->first.sequence);
@@ -80,6 +81,7 @@ enum walrus_code walrus_expiry_list(struct walrus_log *log, uint64_t now_ns,
     uint64_t excess = undo_excess_bytes(log, missing_bytes(log, HEADROOM_BYTES));
     uint64_t horizon_ns = max_u64(undo_horizon_by_time(log, now_ns), undo_horizon_by_bytes(log, excess));
     struct expiry_walk walk = {.now_ns = now_ns, .horizon_ns = horizon_ns, .visit = visit, .context = context};
+    walk.unlinked_horizon_ns = max_u64(horizon_ns, undo_horizon_by_count(log));
     return topic_table_each(&log->names, visit_topic, &walk, error);
 }
 

@@ -8,6 +8,9 @@
  * The log frees what it keeps, oldest first, when the time is over, when the total exceeds the byte limit, and before
  * an append or the creation of a name would fail for lack of space or quota. An append with WALRUS_NONBLOCK returns
  * WALRUS_E_WOULD_BLOCK in that last case.
+ *
+ * A restorable topic stays in memory. The log keeps at most 16,384 of them, or one for each 64 KiB of the byte limit if
+ * that is more, and purges the oldest first.
  */
 #ifndef WALRUS_UNDO_H
 #define WALRUS_UNDO_H

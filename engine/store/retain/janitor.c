@@ -217,7 +217,7 @@ static enum walrus_code note_if_expired(struct walrus_topic *topic, void *horizo
     return WALRUS_OK;
 }
 
-/* Frees unlinked topics that have expired, and the oldest of what is over the byte limit or wanted for an append. */
+/* Frees unlinked topics that have expired, and the oldest of what is over a limit or wanted for an append. */
 static void release_undo(struct janitor *janitor, uint64_t now_ns, uint64_t wanted_bytes, bool due)
 {
     struct walrus_log *log = janitor->log;
@@ -232,6 +232,9 @@ static void release_undo(struct janitor *janitor, uint64_t now_ns, uint64_t want
     uint64_t purged, horizon_ns = undo_horizon_by_time(log, now_ns);
     if (due)
         (void)unlinked_purge(log, &(struct unlinked_match){.horizon_ns = min_u64(horizon_ns, INT64_MAX)}, &purged, NULL);
+    horizon_ns = undo_horizon_by_count(log);
+    if (horizon_ns != 0)
+        (void)unlinked_purge(log, &(struct unlinked_match){.horizon_ns = horizon_ns}, &purged, NULL);
     horizon_ns = undo_horizon_by_bytes(log, undo_excess_bytes(log, wanted_bytes));
     if (horizon_ns == 0)
         return;

@@ -2,12 +2,17 @@
 
 #include <stdlib.h>
 
+#include <walrus/walrus_undo.h>
+
 #include "base/bytes.h"
 #include "store/topic/retention_notes.h"
 #include "store/topic/topic_table.h"
 
 #define MS_NS UINT64_C(1000000)
 #define MARGIN_SHARE 16u /* finding a horizon visits every topic, so each time frees at least this part */
+/* An unlinked topic stays in memory however small it is, so their number has a limit, which grows with undo_bytes. */
+#define BYTES_PER_UNLINKED (UINT64_C(64) << 10)
+#define UNLINKED_LIMIT_MIN (WALRUS_UNDO_BYTES_DEFAULT / BYTES_PER_UNLINKED)
 
 bool undo_applies_locked(const struct walrus_topic *topic)
 {
@@ -61,16 +66,17 @@ uint64_t undo_expiry_ns(const struct walrus_log *log, uint64_t since_ns)
 
 struct kept {
     uint64_t since_ns;
-    uint64_t bytes;
+    uint64_t amount; /* bytes, or 1 if topics are counted */
 };
 
 struct survey {
     struct kept *items;
     size_t count;
     size_t capacity;
+    bool counts_topics;
 };
 
-static bool survey_add(struct survey *survey, uint64_t since_ns, uint64_t bytes)
+static bool survey_add(struct survey *survey, uint64_t since_ns, uint64_t amount)
 {
     if (survey->count == survey->capacity) {
         size_t capacity = max_u64(survey->capacity * 2, 64);
@@ -80,18 +86,19 @@ static bool survey_add(struct survey *survey, uint64_t since_ns, uint64_t bytes)
         survey->items = grown;
         survey->capacity = capacity;
     }
-    survey->items[survey->count++] = (struct kept){since_ns, bytes};
+    survey->items[survey->count++] = (struct kept){since_ns, amount};
     return true;
 }
 
 static enum walrus_code survey_topic(struct walrus_topic *topic, void *context, struct walrus_error *error)
 {
+    struct survey *survey = context;
     bool added = true;
     pthread_mutex_lock(&topic->lock);
     if (topic->undo.since_ns != 0 && topic->undo.since_ns != UNDO_HELD_NS)
-        added = survey_add(context, topic->undo.since_ns, topic->undo.bytes);
-    for (size_t i = 0; added && i < topic->undo.block_count; i++)
-        added = survey_add(context, topic->blocks.items[i]->consumed_ns, topic->blocks.items[i]->bytes);
+        added = survey_add(survey, topic->undo.since_ns, survey->counts_topics ? 1 : topic->undo.bytes);
+    for (size_t i = 0; added && !survey->counts_topics && i < topic->undo.block_count; i++)
+        added = survey_add(survey, topic->blocks.items[i]->consumed_ns, topic->blocks.items[i]->bytes);
     pthread_mutex_unlock(&topic->lock);
     return added ? WALRUS_OK : error_set(error, WALRUS_E_NO_MEMORY, 0, "out of memory");
 }
@@ -103,19 +110,31 @@ static int by_time(const void *a, const void *b)
     return (x > y) - (x < y);
 }
 
-uint64_t undo_horizon_by_bytes(struct walrus_log *log, uint64_t bytes)
+static uint64_t horizon_that_frees(struct walrus_log *log, uint64_t amount, bool counts_topics)
 {
-    struct survey survey = {0};
+    struct survey survey = {.counts_topics = counts_topics};
     uint64_t horizon_ns = 0;
-    if (bytes > 0 && topic_table_each(&log->names, survey_topic, &survey, NULL) == WALRUS_OK && survey.count > 0) {
+    if (amount > 0 && topic_table_each(&log->names, survey_topic, &survey, NULL) == WALRUS_OK && survey.count > 0) {
         qsort(survey.items, survey.count, sizeof(*survey.items), by_time);
-        for (size_t i = 0; i < survey.count && bytes > 0; i++) {
+        for (size_t i = 0; i < survey.count && amount > 0; i++) {
             horizon_ns = survey.items[i].since_ns;
-            bytes -= min_u64(bytes, survey.items[i].bytes);
+            amount -= min_u64(amount, survey.items[i].amount);
         }
     }
     free(survey.items);
     return horizon_ns;
+}
+
+uint64_t undo_horizon_by_bytes(struct walrus_log *log, uint64_t bytes)
+{
+    return horizon_that_frees(log, bytes, false);
+}
+
+uint64_t undo_horizon_by_count(struct walrus_log *log)
+{
+    uint64_t limit = max_u64(atomic_load(&log->undo.bytes_max) / BYTES_PER_UNLINKED, UNLINKED_LIMIT_MIN);
+    uint64_t count = atomic_load(&log->undo.deleted_count);
+    return count > limit ? horizon_that_frees(log, count - limit + limit / MARGIN_SHARE, true) : 0;
 }
 
 uint64_t undo_excess_bytes(const struct walrus_log *log, uint64_t wanted_bytes)

@@ -33,6 +33,9 @@ uint64_t undo_expiry_ns(const struct walrus_log *log, uint64_t since_ns);
 /* The earliest horizon that frees `bytes`, or else everything. 0 if nothing is kept or memory is short. */
 uint64_t undo_horizon_by_bytes(struct walrus_log *log, uint64_t bytes);
 
+/* The horizon that brings the number of unlinked topics below its limit, or 0. It does not apply to consumed blocks. */
+uint64_t undo_horizon_by_count(struct walrus_log *log);
+
 /* How much must go so that the byte limit holds and `wanted_bytes` are free. Adds a margin, so that this is rare. */
 uint64_t undo_excess_bytes(const struct walrus_log *log, uint64_t wanted_bytes);
 

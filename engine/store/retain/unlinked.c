@@ -20,10 +20,11 @@ void unlinked_add_locked(struct walrus_topic *topic, bool held)
     pthread_mutex_lock(&topic->lock);
     undo_mark_locked(topic, 0, 0);
     topic->undo.since_ns = held ? UNDO_HELD_NS : min_u64(max_u64(topic->undo.deleted_ns, 1), INT64_MAX);
-    /* An empty topic still takes memory, so the byte limit must bound their number too. */
+    /* An empty topic still has its records in the catalog. */
     topic->undo.bytes = max_u64(topic->blocks.bytes, BLOCK_ALIGNMENT);
     pthread_mutex_unlock(&topic->lock);
     atomic_fetch_add(held ? &log->undo.held_bytes : &log->undo.deleted_bytes, topic->undo.bytes);
+    atomic_fetch_add(&log->undo.deleted_count, !held);
     DL_APPEND2(log->names.unlinked, topic, undo.prev, undo.next);
     log->names.unlinked_count++;
     janitor_note_topic(&log->janitor, topic);
@@ -36,6 +37,7 @@ void unlinked_remove_locked(struct walrus_topic *topic)
     DL_DELETE2(log->names.unlinked, topic, undo.prev, undo.next);
     log->names.unlinked_count--;
     atomic_fetch_sub(held ? &log->undo.held_bytes : &log->undo.deleted_bytes, topic->undo.bytes);
+    atomic_fetch_sub(&log->undo.deleted_count, !held);
     pthread_mutex_lock(&topic->lock);
     topic->undo.since_ns = 0;
     pthread_mutex_unlock(&topic->lock);

@@ -75,8 +75,9 @@ struct log_undo {
     _Atomic uint64_t bytes_max;
     _Atomic uint64_t consumed_bytes;
     _Atomic uint64_t deleted_bytes;
-    _Atomic uint64_t held_bytes; /* of unlinked topics that never expire */
-    _Atomic uint64_t releases;   /* blocks and topics that were kept and have been freed */
+    _Atomic uint64_t deleted_count; /* of the topics in deleted_bytes */
+    _Atomic uint64_t held_bytes;    /* of unlinked topics that never expire */
+    _Atomic uint64_t releases;      /* blocks and topics that were kept and have been freed */
 };
 
 /* How topics reach the parts of the store above them. Set when the log is opened. */

@@ -121,6 +121,21 @@ static void a_replica_frees_only_what_it_is_told_to(void **state)
     temp_log_close(temp);
 }
 
+static void a_replica_lists_deleted_topics_over_the_limit(void **state)
+{
+    struct temp_log *temp = *state;
+    if (!temp->disk)
+        skip(); /* a real disk takes too long for so many syncs */
+    open_replica(temp);
+    set_undo(temp, HOUR_MS, WALRUS_UNDO_BYTES_DEFAULT);
+    churn_topics(temp, DELETED_TOPICS_DEFAULT + 1);
+    look_after_hours(temp, 0);
+    assert_int_equal(undo_of(temp).deleted_topics, DELETED_TOPICS_DEFAULT + 1);
+    expire_after_hours(temp, 0);
+    assert_oldest_were_purged(temp, DELETED_TOPICS_DEFAULT + 1);
+    temp_log_close(temp);
+}
+
 static void a_replica_reports_quotas_but_refuses_nothing(void **state)
 {
     struct temp_log *temp = *state;
@@ -173,7 +188,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         LOG_TEST(a_stamp_supplies_time_ids_and_owner),          LOG_TEST(a_failed_creation_uses_no_id),
         LOG_TEST(a_replica_frees_only_what_it_is_told_to),      LOG_TEST(a_replica_reports_quotas_but_refuses_nothing),
-        LOG_TEST(only_a_replica_writes_to_a_cluster_directory),
+        LOG_TEST(only_a_replica_writes_to_a_cluster_directory), LOG_TEST(a_replica_lists_deleted_topics_over_the_limit),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

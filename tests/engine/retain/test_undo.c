@@ -101,6 +101,26 @@ static void the_byte_limit_frees_the_oldest_first(void **state)
     temp_log_close(temp);
 }
 
+static void deleted_topics_are_limited_in_number(void **state)
+{
+    if (!((struct temp_log *)*state)->disk)
+        skip(); /* a real disk takes too long for so many syncs */
+    struct temp_log *temp = undo_log(state, 2048 * MIB);
+    struct walrus_topic *consumed = filled_topic(temp, "consumed", 30);
+    consume_to(consumed, 30);
+    look_after_hours(temp, 0);
+    churn_topics(temp, DELETED_TOPICS_DEFAULT + 1);
+    look_after_hours(temp, 0);
+    assert_int_equal(undo_of(temp).deleted_topics, DELETED_TOPICS_DEFAULT + 1);
+
+    set_undo(temp, HOUR_MS, WALRUS_UNDO_BYTES_DEFAULT);
+    look_after_hours(temp, 0);
+    assert_oldest_were_purged(temp, DELETED_TOPICS_DEFAULT + 1);
+    assert_keyed(consumed, 0, 30); /* older, but no burden on memory */
+    walrus_topic_close(consumed);
+    temp_log_close(temp);
+}
+
 static void a_topic_returns_with_settings_and_cursors(void **state)
 {
     struct temp_log *temp = undo_log(state, MIB);
@@ -327,6 +347,7 @@ int main(void)
         LOG_TEST(the_janitor_expires_both_kinds_by_itself),
         LOG_TEST(an_explicit_retention_or_trim_keeps_nothing),
         LOG_TEST(the_byte_limit_frees_the_oldest_first),
+        LOG_TEST(deleted_topics_are_limited_in_number),
         LOG_TEST(a_topic_returns_with_settings_and_cursors),
         LOG_TEST(restore_as_and_purge),
         LOG_TEST(a_full_disk_takes_what_undo_keeps),

@@ -10,6 +10,7 @@
 
 #define HOUR_MS UINT64_C(3600000)
 #define HOUR_NS (HOUR_MS * 1000000)
+#define DELETED_TOPICS_DEFAULT 16384U
 #define ENTRY_BYTES 1000
 #define BLOCK_ENTRIES 3 /* of ENTRY_BYTES in a block of 4 KiB */
 
@@ -62,6 +63,29 @@ HELPER bool unlink_topic(struct temp_log *temp, const char *name)
     bool restorable = false;
     OK(walrus_topic_unlink(temp->log, name, &restorable, &failure));
     return restorable;
+}
+
+/* Creates and unlinks the topics "0", "1" and so on. */
+HELPER void churn_topics(struct temp_log *temp, unsigned count)
+{
+    char name[16];
+    for (unsigned i = 0; i < count; i++) {
+        (void)snprintf(name, sizeof(name), "%u", i);
+        walrus_topic_close(line_topic(temp, name));
+        assert_true(unlink_topic(temp, name));
+    }
+}
+
+/* After churn_topics(): nearly as many as the limit allows are left, and they are the newest. */
+HELPER void assert_oldest_were_purged(struct temp_log *temp, unsigned count)
+{
+    char name[16];
+    unsigned left = (unsigned)undo_of(temp).deleted_topics;
+    assert_in_range(left, DELETED_TOPICS_DEFAULT * 9 / 10, DELETED_TOPICS_DEFAULT);
+    (void)snprintf(name, sizeof(name), "%u", count - left - 1);
+    FAILS(WALRUS_E_NOT_FOUND, walrus_topic_restore(temp->log, name, 0, NULL, &failure));
+    (void)snprintf(name, sizeof(name), "%u", count - left);
+    OK(walrus_topic_restore(temp->log, name, 0, NULL, &failure));
 }
 
 HELPER void reopen(struct temp_log *temp)
