@@ -81,11 +81,13 @@ struct renaming {
     struct memory_disk *disk;
     struct memory_disk *renamed; /* NULL: no file had another one's name, or that was all */
     bool moves;
+    bool changes; /* the repair took any step */
 };
 
 static int watch_renaming(const struct walrus_repair_step *step, void *context)
 {
     struct renaming *renaming = context;
+    renaming->changes = true;
     if (step->kind == WALRUS_REPAIR_FILE_MOVED)
         renaming->moves = true;
     else if (renaming->moves && !renaming->renamed)
@@ -170,6 +172,10 @@ static void repair_twice(struct run *run, const struct memory_disk *damaged, str
         read_log(run, disk, READ_WHOLE | READ_FREES | READ_APPENDS, &after);
     } else if (code == WALRUS_E_DAMAGED || code == WALRUS_E_NOT_FOUND || code == WALRUS_E_VERSION) {
         totals.unrepairable++; /* nothing tells which log it is, or no file is left, and an open makes a new one */
+        printf("beyond repair: %s\n  damage: %s\n  repeat: --seed %" PRIu64 " --case %" PRIu64 "\n", error.message,
+               run->damage, run->seed, run->number);
+        if (renaming.changes && code == WALRUS_E_DAMAGED)
+            run_complain(run, "the repair changed the log and then gave up: %s", error.message);
         if (before->opened && code != WALRUS_E_VERSION && (code != WALRUS_E_NOT_FOUND || before->entries > 0))
             run_complain(run, "a log that can be opened cannot be repaired: %s", error.message);
     } else {

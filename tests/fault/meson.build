@@ -44,3 +44,5 @@ test('repair of a lost part with records after it', corruptions,
 foreach number : ['12023', '69765', '72144']
   test('repair of a part that lost its mark, case ' + number, corruptions, args: ['--seed', '2', '--case', number], suite: 'fault')
 endforeach
+test('repair of a catalog whose name an unknown file has', corruptions,
+  args: ['--seed', '1798262388', '--case', '19524', '--killed-too'], suite: 'fault')

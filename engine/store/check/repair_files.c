@@ -194,13 +194,14 @@ static void name_of(const struct file_header *header, char name[SEGMENT_NAME_BYT
 /* *number: of a segment file, as its blocks say it: `id` if one of them does; 0: none says anything. 0 or negated
  * errno.
  */
-static int number_by_blocks(struct io_file *file, uint64_t size, uint64_t log_id, uint64_t id, uint64_t *number)
+static int number_by_blocks(struct io_file *file, uint64_t size, uint64_t places, uint64_t log_id, uint64_t id,
+                            uint64_t *number)
 {
     int rc = 0;
     *number = 0;
     uint8_t bytes[BLOCK_HEADER_MAX];
     struct block_header block;
-    for (uint64_t i = 0, at = SEGMENT_FIRST_BLOCK; rc == 0 && i < FIRST_BLOCKS && at < size;
+    for (uint64_t i = 0, at = SEGMENT_FIRST_BLOCK; rc == 0 && i < places && at < size;
          i++, at += BLOCK_ALIGNMENT) {
         rc = io_read_padded(file, bytes, sizeof(bytes), at);
         if (rc == 0 && block_header_decode(bytes, sizeof(bytes), &block) && block.log_id == log_id &&
@@ -244,7 +245,7 @@ static bool content_of(struct repair *repair, const char *name, uint64_t log_id,
     if (!repair_could(repair, repair->io->ops->open(repair->io, name, IO_READ_ONLY, &file), name))
         return false;
     bool known = repair_could(repair, file->ops->size(file, &size), name) &&
-                 repair_could(repair, number_by_blocks(file, size, log_id, id, &number), name);
+                 repair_could(repair, number_by_blocks(file, size, FIRST_BLOCKS, log_id, id, &number), name);
     size = max_u64(min_u64(size, CONTENT_BYTES), MARK_BODY_PLACE);
     bool is_cursors = strcmp(name, CURSOR_FILE_NAME) == 0;
     uint8_t *bytes = number == 0 || is_cursors ? malloc(size) : NULL;
@@ -399,20 +400,41 @@ static void plan_departures(struct repair *repair, const struct listed *listed, 
     free(claims);
 }
 
+/* Whether neither a header nor any content says what the file is. A claim looks only at a segment's first blocks. */
+static bool is_unknown(struct repair *repair, const char *name, const struct claim *claim, uint64_t log_id)
+{
+    struct io_file *file = NULL;
+    uint64_t size = 0, id = 0, number = 0;
+    if (claim->name[0] != '\0' || !segment_name_parse(name, &id))
+        return claim->name[0] == '\0';
+    if (!repair_could(repair, repair->io->ops->open(repair->io, name, IO_READ_ONLY, &file), name))
+        return false;
+    bool read = repair_could(repair, file->ops->size(file, &size), name) &&
+                repair_could(repair, number_by_blocks(file, size, UINT64_MAX, log_id, id, &number), name);
+    file->ops->close(file);
+    return read && number != id;
+}
+
 /* Who has the name of a file on its way leaves it, if it is not his: a repair that was interrupted may not have come to
  * him. Else the file on its way is a copy. */
 static void plan_meeting(struct repair *repair, const struct listed *listed, const struct claim *claims,
-                         const char *from, const char *to)
+                         const char *from, const char *to, uint64_t log_id)
 {
     char aside[REPAIR_NAME_BYTES];
+    bool unknown = false;
     for (size_t i = 0; i < listed->count; i++) {
         if (strcmp(listed->names[i], to) == 0 && is_to_leave(listed, claims, i)) {
             plan_departure(repair, to, &claims[i]);
             return;
         }
+        if (strcmp(listed->names[i], to) == 0)
+            unknown = is_unknown(repair, to, &claims[i], log_id);
     }
     aside_name(repair, to, aside);
-    plan_move(repair, from, aside, "a duplicate of an existing file");
+    if (unknown)
+        plan_move(repair, to, aside, "an unreadable file with the name of another");
+    else
+        plan_move(repair, from, aside, "a duplicate of an existing file");
 }
 
 /* Files on their way arrive, if their name is free. */
@@ -422,7 +444,7 @@ static void plan_arrivals(struct repair *repair, const struct listed *listed, ui
     for (size_t i = 0; claims && i < listed->between_count; i++) {
         const char *from = listed->between[i], *to = from + strlen(BETWEEN);
         if (has_file(listed, to))
-            plan_meeting(repair, listed, claims, from, to);
+            plan_meeting(repair, listed, claims, from, to, log_id);
         else
             plan_move(repair, from, to, "a file that had the wrong name");
     }
