@@ -90,23 +90,36 @@ cmp -s "$MNT/topic" "$DATA.wanted" || fail "after a remount"
 expect "third" again "$(cat "$MNT/third")"
 
 # Space is given back while nothing is free, though nothing was ever trimmed or consumed here.
+has_one_block() { grep -qx 'blocks [01]' "$MNT/.stat/$1"; }
+# The janitor frees block by block in the background. It has finished when the segment files hold only their headers, the
+# reserve and the blocks of existing topics, and it has gone to sleep after removing the empty files.
+all_is_freed() {
+    python3 - "$MNT" "$DATA" <<'PY' && ! grep -q '(walrus-janitor) [^S]' /proc/"$DAEMON"/task/*/stat
+import glob, json, os, re, sys
+mount, data = sys.argv[1:]
+with open(f'{mount}/.walrus/stats.json') as f:
+    log = json.load(f)
+with open(f'{mount}/.walrus/metrics') as f:
+    topics = sum(int(n) for n in re.findall(r'^walrus_topic_disk_bytes.* (\d+)$', f.read(), re.M))
+files = [os.stat(name).st_blocks * 512 - 4096 for name in glob.glob(f'{data}/segment-*')]
+sys.exit(sum(files) > topics + log['reserved_bytes'])
+PY
+}
 fill() {
     local size
+    eventually all_is_freed
     for size in 64k 4k; do
         dd if=/dev/zero of="$DATA/filler.$((++FILLERS))" bs=$size status=none 2>/dev/null
     done
     expect "free after filling" 0 "$(stat -f -c %f "$DATA")"
 }
 FILLERS=0
+has_free() { [ "$(stat -f -c %f "$DATA")" -gt 0 ]; }
 freed() { # WHAT: waits for the janitor
-    local i
-    for ((i = 0; i < 200; i++)); do
-        [ "$(stat -f -c %f "$DATA")" -gt 0 ] && return
-        sleep 0.05
-    done
-    fail "$1: nothing was given back"
+    eventually has_free || fail "$1: nothing was given back"
 }
 rm "$MNT/topic" "$MNT/third"
+eventually all_is_freed
 mkdir "$MNT/ns" && echo x >>"$MNT/ns/t"
 for name in one two three four; do
     head -c 300k "$WORK/much" >>"$MNT/$name" 2>/dev/null || fail "no room for $name"
@@ -131,6 +144,7 @@ fill
 cat "$MNT/.drain/two" >"$WORK/drained" || fail "consuming on a full disk"
 head -c 300k "$WORK/much" | cmp -s -n 300000 - "$WORK/drained" || fail "what was consumed"
 freed "consuming"
+eventually has_one_block two
 fill
 cd / && stop
 start
