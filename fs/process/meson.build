@@ -9,6 +9,7 @@ fs_sources += files(
   'notify.c',
   'option_values.c',
   'options.c',
+  'placeholder.c',
   'report.c',
   'sandbox.c',
   'spawn.c',

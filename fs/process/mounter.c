@@ -18,6 +18,7 @@
 
 #include "fs/process/guard.h"
 #include "fs/process/mountpoint.h"
+#include "fs/process/placeholder.h"
 #include "fs/process/report.h"
 
 /* The kernel remembers a directory's attributes for a second (attributes.c). */
@@ -108,7 +109,9 @@ struct fuse_session *mounter_create_session(const struct fs_options *options, co
 static int mount_now(const struct fs_options *options, struct fuse_session *session)
 {
     guard_raise(options->guard);
-    int code = options->replaces_dead_mount ? mountpoint_take_dead_away(options->mountpoint) : 0;
+    /* With -o guard the directory below stays immutable, which is protection enough. */
+    bool has_placeholder = options->replaces_dead_mount && !options->guard_mountpoint && placeholder_begin(options->mountpoint);
+    int code = options->replaces_dead_mount && !has_placeholder ? mountpoint_take_dead_away(options->mountpoint) : 0;
     if (code == 0) {
         code = mountpoint_is_where_it_was(options->mountpoint);
     }
@@ -118,6 +121,11 @@ static int mount_now(const struct fs_options *options, struct fuse_session *sess
                prctl(PR_CAPBSET_READ, CAP_SYS_ADMIN) == 0
                    ? ": mounting needs CAP_SYS_ADMIN; start the container with --cap-add SYS_ADMIN"
                    : "");
+        code = EX_UNAVAILABLE;
+    }
+    int status = has_placeholder ? placeholder_end(options->mountpoint, code == 0) : 0;
+    if (status != 0) {
+        report("cannot mount on %s: %s", options->mountpoint, strerror(status));
         code = EX_UNAVAILABLE;
     }
     guard_after_mount(below, options->guard_mountpoint);

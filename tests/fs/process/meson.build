@@ -1,6 +1,7 @@
 mount_tests += {
   'config': [files('config.sh'), 'asan'],
   'crash': [files('crash.sh'), 'asan', 'threads'],
+  'dead_mount': [files('dead_mount.sh'), 'asan'],
   'guard': [files('guard.sh'), 'asan'],
   'hostile': [files('hostile.sh'), 'asan'],
   'options': [files('options.sh'), 'asan'],

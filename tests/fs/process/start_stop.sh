@@ -14,15 +14,6 @@ refused() {
     expect "lines of the message of walrusfs $*" 1 "$(wc -l <<<"$message")"
 }
 
-# wait_for COMMAND...: until it succeeds.
-wait_for() {
-    local i
-    for ((i = 0; i < 100; i++)); do
-        "$@" >/dev/null 2>&1 && return 0
-        sleep 0.05
-    done
-    fail "waited for: $*"
-}
 not_mounted() { ! mountpoint -q "$MNT"; }
 
 : >"$WORK/file"
@@ -96,7 +87,7 @@ without_standard() {
 without_standard || fail "a start with closed standard descriptors"
 daemon=$(grep -o '[0-9]*' "$WORK/other/lock" | head -n 1)
 ended() { ! kill -0 "$daemon"; }
-wait_for ended
+eventually ended
 
 # Started by a program that ignores the end of its children, and blocks signals, which all that it starts inherits.
 by_server() {
@@ -110,13 +101,13 @@ by_server "$WORK/other" "$MNT" 2>/dev/null
 expect "exit code of a failure, by a server" 75 $?
 daemon=$(grep -o '[0-9]*' "$WORK/other/lock" | head -n 1)
 kill "$daemon"
-wait_for ended
+eventually ended
 
 # At once again, while the first may still be closing. Relative paths; a directory of one's own for an instance.
 (cd "$WORK" && "$WALRUSFS" data mnt) || fail "start again"
 expect "still there" one "$(cat "$MNT/topic")"
 fusermount3 -u "$MNT"
-wait_for not_mounted
+eventually not_mounted
 "$WALRUSFS" "$DATA" "$MNT" -o key=tenant || fail "-o key"
 [ -e "$MNT/topic" ] && fail "instances share a topic"
 fusermount3 -u "$MNT"
@@ -134,7 +125,7 @@ os.write(f, b'held by $signal')
 open(sys.argv[2], 'w').close()
 time.sleep(60)" "$MNT/topic" "$WORK/written.$signal" &
     writer=$!
-    wait_for test -e "$WORK/written.$signal"
+    eventually test -e "$WORK/written.$signal"
     kill -$signal $DAEMON
     wait $DAEMON
     expect "exit code after SIG$signal" 0 $?
@@ -209,7 +200,7 @@ goes_by_itself() {
     fusermount3 -u "$MNT"
     "$WALRUSFS" "$DATA" "$MNT" -o auto_unmount || fail "start with auto_unmount"
     kill -9 "$(grep -o '[0-9]*' "$DATA/lock" | head -n 1)"
-    wait_for not_listed
+    eventually not_listed
     "$WALRUSFS" "$DATA" "$MNT" || fail "start after auto_unmount"
 }
 goes_each_time() { # its rings end one by one, and the mount may be asked in between
