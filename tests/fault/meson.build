@@ -46,3 +46,5 @@ foreach number : ['12023', '69765', '72144']
 endforeach
 test('repair of a catalog whose name an unknown file has', corruptions,
   args: ['--seed', '1798262388', '--case', '19524', '--killed-too'], suite: 'fault')
+test('repair of lost parts after one that lost its mark', corruptions,
+  args: ['--seed', '20000', '--case', '14840', '--killed-too'], suite: 'fault')

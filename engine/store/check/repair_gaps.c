@@ -20,7 +20,7 @@ struct gap_walk {
     const struct found_block *block;
     uint64_t sequence; /* of the entry that is expected */
     uint64_t offset;
-    uint64_t lost_part_offset; /* of the entry node->lost_part_end, if the walk met it in a batch without a mark */
+    uint64_t lost_part_offset; /* behind the last entry before node->lost_part_end that the walk has met */
     bool done;                 /* what follows does not count any more */
 };
 
@@ -175,7 +175,7 @@ static int walk_block(struct gap_walk *walk, size_t i)
         if (header.kind == RECORD_ENTRY) {
             walk->sequence++;
             walk->offset += header.payload_bytes + node->topic->delimiter_bytes;
-            if (walk->sequence == node->lost_part_end)
+            if (walk->sequence <= node->lost_part_end)
                 walk->lost_part_offset = walk->offset;
         }
         place += record_total_bytes(&header);
