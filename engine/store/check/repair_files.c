@@ -97,7 +97,27 @@ static bool header_of(struct repair *repair, const char *name, struct file_heade
     return repair_could(repair, which_log_header(repair->io, name, header, &known), name) && known;
 }
 
-/* What the catalogue says, or else most files. 0: none says anything. */
+/* The log id in the first valid block header of a segment file. 0: there is none near its start. */
+static uint64_t log_id_by_blocks(struct repair *repair, const char *name)
+{
+    uint8_t bytes[BLOCK_HEADER_MAX];
+    struct block_header block;
+    struct io_file *file = NULL;
+    uint64_t id, log_id = 0;
+    if (!segment_name_parse(name, &id) ||
+        !repair_could(repair, repair->io->ops->open(repair->io, name, IO_READ_ONLY, &file), name))
+        return 0;
+    for (uint64_t i = 0, at = SEGMENT_FIRST_BLOCK; log_id == 0 && i < FIRST_BLOCKS; i++, at += BLOCK_ALIGNMENT) {
+        if (!repair_could(repair, io_read_padded(file, bytes, sizeof(bytes), at), name))
+            break;
+        if (block_header_decode(bytes, sizeof(bytes), &block) && block.segment_offset == at)
+            log_id = block.log_id;
+    }
+    file->ops->close(file);
+    return log_id;
+}
+
+/* What the catalogue says, or else most files, or else their blocks. 0: none says anything. */
 static uint64_t find_log_id(struct repair *repair, const struct listed *listed)
 {
     struct file_header header;
@@ -109,6 +129,11 @@ static uint64_t find_log_id(struct repair *repair, const struct listed *listed)
     for (size_t i = 0; i < listed->count + listed->between_count && count < WHICH_LOG_FILES_MAX; i++) {
         if (header_of(repair, i < listed->count ? listed->names[i] : listed->between[i - listed->count], &header))
             ids[count++] = header.log_id;
+    }
+    bool has_header = count > 0;
+    for (size_t i = 0; !has_header && i < listed->count && count < WHICH_LOG_FILES_MAX; i++) {
+        ids[count] = log_id_by_blocks(repair, listed->names[i]);
+        count += ids[count] != 0;
     }
     return which_log_of_most(ids, count);
 }

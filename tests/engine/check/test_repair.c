@@ -544,6 +544,24 @@ static void what_the_journal_has_of_a_file_that_was_freed_stays_gone(void **stat
     assert_false(file_exists(temp, SEGMENT));
 }
 
+static void blocks_identify_a_log_without_file_headers(void **state)
+{
+    struct temp_log *temp = *state;
+    bool there[10];
+    temp_log_open(temp);
+    struct walrus_topic *topic = line_topic(temp, "t0");
+    append_keyed(topic, 20, 10);
+    walrus_topic_close(topic);
+    temp_log_close(temp);
+    static const char *const files[] = {"catalog", "cursors", "mark", SEGMENT};
+    for (size_t i = 0; i < sizeof(files) / sizeof(files[0]); i++)
+        file_write(temp, files[i], "overwritten header", 18, 0);
+    (void)repair_log(temp);
+    read_first(temp, there, 10);
+    for (size_t i = 0; i < 10; i++)
+        assert_true(there[i]);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -555,6 +573,7 @@ int main(void)
         LOG_TEST(a_file_keeps_its_name_under_the_header_of_another),
         LOG_TEST(an_emptied_topic_keeps_its_end_without_cursors),
         LOG_TEST(a_log_of_which_only_the_mark_is_left_is_not_begun_anew),
+        LOG_TEST(blocks_identify_a_log_without_file_headers),
         LOG_TEST(what_comes_again_may_have_lost_entries),
         LOG_TEST(a_trim_may_end_at_what_is_lost),
         LOG_TEST(a_record_that_a_cut_took_is_nothing_to_repair),
