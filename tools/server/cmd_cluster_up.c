@@ -1,4 +1,5 @@
 /* walrus cluster up and down - three nodes with three mounts on this machine, for trying out and testing. */
+#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <spawn.h>
@@ -47,6 +48,24 @@ static error_t parse(int key, char *argument, struct argp_state *state)
 
 /* ---- starting ---- */
 
+/* The node says this too, but only in its log file. */
+static void warn_of_hidden_files(const struct cli *cli, const struct local_node *node)
+{
+    struct mount_entry mount;
+    DIR *directory = mount_table_find(node->mount, &mount) ? NULL : opendir(node->mount);
+    unsigned names = 0;
+    if (directory == NULL) {
+        return;
+    }
+    while (names <= 2 && readdir(directory) != NULL) {
+        names++;
+    }
+    closedir(directory);
+    if (names > 2) { /* more than . and .. */
+        cli_note(cli, "'%s' has files that are not in the log; the mount hides them", node->mount);
+    }
+}
+
 /*
  * In a new cluster node 1 is the founder and the others join it. Later each node names both others, so that a node
  * whose data was deleted never founds a second cluster.
@@ -76,6 +95,7 @@ static int start_node(struct up *up, unsigned index, bool is_new)
     memcpy(argv, own, count * sizeof *argv);
     memcpy(argv + count, up->cli->arguments + 1, extra * sizeof *argv);
 
+    warn_of_hidden_files(up->cli, node);
     struct stat log;
     up->log_start[index] = stat(node->log_file, &log) == 0 ? log.st_size : 0;
     pid_t child = local_node_start(node, argv);
@@ -309,6 +329,7 @@ static int run_down(struct cli *cli, int argc, char **argv)
     }
     for (unsigned i = 0; status == CLI_OK && i < LOCAL_NODES; i++) {
         status = detach_mount(cli, &local.nodes[i]);
+        (void)rmdir(local.nodes[i].mount); /* so that a write to the stopped cluster fails */
     }
     if (status == CLI_OK && !cli->json) {
         out_printf(&std_out, "stopped %u of %d nodes%s; the data stays in %s\n", running, LOCAL_NODES,
@@ -324,7 +345,7 @@ const struct command cmd_cluster_down = {
     .arguments = "DIR",
     .arguments_min = 1,
     .arguments_max = 1,
-    .doc = "Stops and unmounts the nodes in DIR, and waits until they have exited. Their data stays, so `walrus "
-           "cluster up DIR` resumes the cluster.",
+    .doc = "Stops and unmounts the nodes in DIR, and waits until they have exited. It removes the mount points, so "
+           "that later writes fail. The data stays, and `walrus cluster up DIR` resumes the cluster.",
     .run = run_down,
 };

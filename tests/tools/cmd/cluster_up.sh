@@ -38,8 +38,11 @@ for node in 1 2 3; do
     flock -n "$dir/data$node/lock" true || fail "node $node still runs"
 done
 expect "a second down" 0 "$(code_of cluster down "$dir")"
+refused "No such file" tee -a "$dir/mnt1/orders" <<<late
 
-up >/dev/null || fail "resume"
+mkdir -p "$dir/mnt2" && echo stray >"$dir/mnt2/orders"
+up >/dev/null 2>said || fail "resume"
+expect "warnings of hidden files" "mnt2" "$(grep "not in the log" said | grep -o "mnt[0-9]")"
 expect "ports" "$ports" "$(cat "$dir/ports")"
 expect "entries after resuming" "hello again" "$(xargs <"$dir/mnt3/orders")"
 
