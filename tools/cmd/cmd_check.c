@@ -124,7 +124,7 @@ static void print_summary(const struct check *check, const struct walrus_inspect
         out_printf(&std_out, "gone: %" PRIu64 " items that an earlier repair dropped%s\n", summary->gone,
                    check->verbose ? "" : " (-v lists them)");
     if (summary->trimmed > 0)
-        out_printf(&std_out, "trimmed: %" PRIu64 " items before their topic's first retained entry\n",
+        out_printf(&std_out, "trimmed: %" PRIu64 " items whose space is not freed yet; this is normal\n",
                    summary->trimmed);
 }
 

@@ -240,7 +240,8 @@ const struct command cmd_restart = {
     .doc = "Replaces the daemon of MOUNTPOINT with the installed walrusfs while the mount stays up.\v"
            "Programs that use the mount see only a pause. The new daemon gets the same options and reads the "
            "configuration file again. If it fails to start, the old daemon goes on. A mount that uses "
-           "FUSE-over-io_uring cannot be restarted; mount it with -o transport=plain.",
+           "FUSE-over-io_uring cannot be restarted; mount it with -o transport=plain. Neither can `walrus "
+           "serve` or a cluster node.",
     .options = options,
     .run = run,
 };

@@ -100,6 +100,8 @@ static void print_log_json(const struct stat_command *stat)
 static void print_space(const struct service_space *space)
 {
     const struct walrus_undo_info *undo = &space->undo;
+    uint64_t undo_ns = undo->settings.time_ms < UINT64_MAX / 1000000 ? undo->settings.time_ms * 1000000 : UINT64_MAX;
+    char text[NUMBER_TEXT_MAX];
 
     out_printf(&std_out, "disk free      %" PRIu64 " of %" PRIu64 " bytes\n", space->free_bytes, space->total_bytes);
     if (undo->configured)
@@ -107,6 +109,10 @@ static void print_space(const struct service_space *space)
                    "kept for undo  %" PRIu64 " bytes of consumed entries, %" PRIu64 " bytes of %" PRIu64
                    " deleted topics\n",
                    undo->consumed_bytes, undo->deleted_bytes, undo->deleted_topics);
+    if (undo->settings.time_ms > 0 && undo->settings.bytes > 0)
+        out_printf(&std_out, "undo           %s can be recovered for %s\n",
+                   undo->default_retention ? "consumed entries and deleted topics" : "deleted topics",
+                   duration_text(undo_ns, text));
 }
 
 static void print_log(const struct snapshot *snapshot)

@@ -107,7 +107,10 @@ const struct command cmd_cluster_status = {
     .name = "cluster status",
     .summary = "show the nodes of a cluster, their roles and lag, and the topic segments",
     .doc = "Asks the node that runs in the data directory about its cluster. LAG counts the committed Raft entries "
-           "that a node has not applied yet. A node is stale while it cannot reach a majority.\v"
+           "that a node has not applied yet. A node is stale while it cannot reach a majority. A topic is "
+           "divided into segments with a fixed number of entries. SEALED SEGMENTS counts the full ones, and OPEN "
+           "ENTRIES the entries in the last, consumed or not.\v"
+           "For a cluster from `walrus cluster up DIR`, use -D DIR/data1.\n"
            "--json: one object: cluster, node, leader, term, segment_entries, nodes, topics.",
     .run = run_status,
 };

@@ -371,7 +371,7 @@ static enum walrus_code restore_locked(struct walrus_topic *topic, const char *n
                                        struct walrus_error *error)
 {
     if (table_find(&topic->log->names, name, strlen(name)))
-        return error_set(error, WALRUS_E_EXISTS, 0, "'%s' already exists; restore the topic under another name", name);
+        return error_set(error, WALRUS_E_EXISTS, 0, "'%s' already exists", name);
     struct topic_name *copy = topic_name_create(name);
     struct table_node *node = copy ? table_node_create(name, topic) : NULL;
     if (node)

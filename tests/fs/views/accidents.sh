@@ -96,6 +96,8 @@ walrus topic restore kept --as back >/dev/null || fail "restore"
 expect "restored" "10 1 other" "$(wc -l <back) $(cat .cursor/back) $(cat kept)"
 exec 7<&-
 expect "undo in force" "undo=1d undo_bytes=1073741824" "$(grep '^undo' .walrus/options | xargs)"
+expect "undo in stat" "undo consumed entries and deleted topics can be recovered for 24h00m" \
+    "$(walrus stat | grep '^undo' | xargs)"
 
 # chmod and chown through two nodes of one topic do not undo each other.
 if [ "$(id -u)" = 0 ]; then
