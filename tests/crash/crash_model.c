@@ -210,12 +210,6 @@ void model_topic_deleted(struct model *model, struct model_topic *topic)
     topic->exists = topic->durable = topic->creating = topic->deleting = false;
 }
 
-/* Something behind the first entry that it holds is acknowledged: a log that is closed keeps that. */
-static bool is_done_out_of_turn(const struct model_cursor *cursor)
-{
-    return cursor->taken_count > 0 && cursor->next - cursor->taken[0].sequence > cursor->taken_count;
-}
-
 void model_all_durable(struct model *model, bool closed)
 {
     for (size_t i = 0; i < MODEL_TOPICS; i++) {
@@ -228,14 +222,14 @@ void model_all_durable(struct model *model, bool closed)
         for (size_t g = 0; closed && g < MODEL_GROUPS; g++) {
             struct model_cursor *cursor = &topic->cursors[g];
             model_cursor_persisted(cursor);
-            if (is_done_out_of_turn(cursor)) {
+            /* A close stores acknowledgements and delivery counts, so unfinished entries count as given back. */
+            if (cursor->taken_count > 0) {
                 cursor->reopened = true;
                 for (size_t t = 0; t < cursor->taken_count; t++)
                     cursor->taken[t].given_back = true;
                 continue;
             }
             cursor->next = cursor->exists ? cursor->low : topic->first;
-            cursor->taken_count = 0;
         }
     }
     for (size_t i = 0; i < MODEL_NAMESPACES; i++)

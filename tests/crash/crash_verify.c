@@ -312,6 +312,18 @@ static void verify_claims(struct walrus_cursor *cursor, const struct expected_lo
     }
 }
 
+/* A trim that the cut interrupted may have removed held entries. The cursor then passes those acknowledged after them. */
+static uint64_t highest_position(const struct expected_cursor *wanted, uint64_t first)
+{
+    const struct model_cursor *model = wanted->model;
+    uint64_t position = first;
+    if (first <= wanted->high)
+        return wanted->high;
+    while (model && position < model->next && !find_taken(model->taken, model->taken_count, position))
+        position++;
+    return position;
+}
+
 static bool verify_cursor(struct walrus_topic *handle, const struct expected_log *expected,
                           const struct expected_topic *topic, size_t g, uint64_t first, size_t count,
                           struct seen_cursor *seen, struct finding *finding)
@@ -320,7 +332,7 @@ static bool verify_cursor(struct walrus_topic *handle, const struct expected_log
     const char *group = expected->groups[g].name;
     uint64_t *at = &seen->sequence;
     uint64_t low = wanted->low > first ? wanted->low : first;
-    uint64_t high = wanted->high > first ? wanted->high : first;
+    uint64_t high = highest_position(wanted, first);
     struct walrus_cursor *cursor = NULL;
     struct walrus_error error = {0};
     if (walrus_cursor_open(handle, group, NULL, &cursor, &error) != WALRUS_OK) {

@@ -93,10 +93,12 @@ static void a_close_keeps_what_is_done_behind_a_held_entry(void **state)
     acknowledge(with.cursor, 0, 2);
     assert_int_equal(with.cursor->high, 4);
     acknowledge(with.cursor, 0, 2);
-    take(with.cursor, 3); /* nothing behind them is done: they are as if they had never been taken */
+    take(with.cursor, 3); /* nothing behind them is done, but their delivery counts are kept */
     model_all_durable(&with.model, true);
-    assert_int_equal(with.cursor->next, 6);
-    assert_int_equal(with.cursor->taken_count, 0);
+    assert_int_equal(with.cursor->high, 6);
+    assert_int_equal(with.cursor->next, 9);
+    assert_int_equal(with.cursor->taken_count, 3);
+    assert_true(with.cursor->taken[2].given_back);
     model_fini(&with.model);
 }
 
