@@ -2,18 +2,18 @@ walrus_replica(3)
 
 # NAME
 
-walrus\_stamp\_use, walrus\_open\_replica, walrus\_expiry\_list, walrus\_quota\_check\_append, walrus\_quota\_check\_create - make the same changes to several logs
+walrus\_stamp\_use, walrus\_open\_replica, walrus\_write\_back, walrus\_expiry\_list, walrus\_quota\_check\_append, walrus\_quota\_check\_create - make the same changes to several logs
 
 # SYNOPSIS
 
-@synopsis walrus_stamp_use walrus_open_replica walrus_expiry_list walrus_quota_check_append walrus_quota_check_create@
+@synopsis walrus_stamp_use walrus_open_replica walrus_write_back walrus_expiry_list walrus_quota_check_append walrus_quota_check_create@
 # DESCRIPTION
 
 A change normally depends on the clock, the process's user and the local block layout. A stamp replaces the first two.
 A log opened as a replica makes no decision that depends on the third. One node computes those decisions with the
 calls below and sends them to every replica as ordinary changes.
 
-@functions walrus_stamp_use walrus_open_replica walrus_expiry_list walrus_quota_check_append walrus_quota_check_create@
+@functions walrus_stamp_use walrus_open_replica walrus_write_back walrus_expiry_list walrus_quota_check_append walrus_quota_check_create@
 # TYPES
 
 @types walrus_stamp walrus_expiry_kind walrus_expiry@

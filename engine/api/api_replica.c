@@ -85,6 +85,11 @@ enum walrus_code walrus_expiry_list(struct walrus_log *log, uint64_t now_ns,
     return topic_table_each(&log->names, visit_topic, &walk, error);
 }
 
+void walrus_write_back(struct walrus_log *log)
+{
+    segment_set_write_back_all(&log->segments);
+}
+
 enum walrus_code walrus_quota_check_append(struct walrus_topic *topic, size_t entry_count, uint64_t bytes,
                                            struct walrus_error *error)
 {

@@ -14,6 +14,9 @@
      MUTATION_BIT(MUTATION_TOPIC_SYNC) | MUTATION_BIT(MUTATION_TOPIC_CREATE) | MUTATION_BIT(MUTATION_TOPIC_TRIM) |     \
      MUTATION_BIT(MUTATION_EXPIRE))
 
+#define BULK_APPEND_BYTES ((size_t)16 << 10)
+#define WRITE_BACK_BYTES ((uint64_t)4 << 20)
+
 /* One command of a chunk. */
 struct step {
     struct machine *machine;
@@ -150,6 +153,19 @@ static enum walrus_code apply_other(struct step *step, struct mutation *mutation
     return code;
 }
 
+/*
+ * Otherwise an image would write everything at once, and the Raft log's syncs would wait behind it. Small appends do
+ * not count, because their pages would be written again and again.
+ */
+static void write_back_early(struct machine *machine, size_t append_bytes)
+{
+    machine->bulk_bytes += append_bytes >= BULK_APPEND_BYTES ? append_bytes : 0;
+    if (machine->bulk_bytes < WRITE_BACK_BYTES)
+        return;
+    machine->bulk_bytes = 0;
+    walrus_write_back(machine->service->log);
+}
+
 static bool is_routine(const struct mutation *mutation)
 {
     return (MUTATION_BIT(mutation->kind) & ROUTINE_KINDS) != 0 ||
@@ -179,6 +195,8 @@ static enum walrus_code apply_mutation(struct step *step, const uint8_t *body, s
         code = apply_purge(machine, mutation);
     else
         code = apply_other(step, mutation);
+    if (code == WALRUS_OK && mutation->kind == MUTATION_APPEND)
+        write_back_early(machine, size);
     decoded_mutation_free(&decoded);
     return code;
 }

@@ -26,8 +26,9 @@ struct machine {
     struct service *service;
     struct outbox *outbox;
     struct replica_rules rules;
-    uint64_t time_ns;   /* never goes back */
-    uint64_t sealed_by; /* the leader of the last chunk if that sealed a topic segment, else 0 */
+    uint64_t time_ns;    /* never goes back */
+    uint64_t sealed_by;  /* the leader of the last chunk if that sealed a topic segment, else 0 */
+    uint64_t bulk_bytes; /* of large appends since the last write-back */
     /* Any thread may read these. */
     _Atomic uint64_t applied_index;
     _Atomic uint64_t partial_bytes;

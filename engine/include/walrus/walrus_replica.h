@@ -39,6 +39,12 @@ const struct walrus_stamp *walrus_stamp_use(const struct walrus_stamp *stamp);
 enum walrus_code walrus_open_replica(const struct walrus_options *options, struct walrus_log **log,
                                      struct walrus_error *error);
 
+/*
+ * Starts to write appended entries to the disk, so that the next walrus_sync() has less to do. Makes nothing durable.
+ * That sync reports any error.
+ */
+void walrus_write_back(struct walrus_log *log);
+
 enum walrus_expiry_kind {
     WALRUS_EXPIRY_TRIM = 1, /* walrus_topic_trim() to `sequence` */
     WALRUS_EXPIRY_PURGE     /* walrus_topic_purge() of `topic_id` */

@@ -511,6 +511,22 @@ int segment_set_write_back(struct segment_set *set, uint64_t piece_bytes, int (*
     }
 }
 
+void segment_set_write_back_all(struct segment_set *set)
+{
+    uint64_t id = 0, end_id = first_id_to_come(set);
+    for (;;) {
+        pthread_mutex_lock(&set->lock);
+        struct segment *segment = next_segment_locked(set, id);
+        uint64_t end = segment ? segment->used_end : 0;
+        pthread_mutex_unlock(&set->lock);
+        if (!segment || segment->id >= end_id)
+            return;
+        id = segment->id;
+        if (atomic_load(&segment->sync.written) > atomic_load(&segment->sync.synced))
+            sync_point_write_back(&segment->sync, 0, end);
+    }
+}
+
 void segment_set_unreserve(struct segment_set *set)
 {
     pthread_mutex_lock(&set->lock);

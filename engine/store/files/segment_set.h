@@ -125,6 +125,9 @@ uint64_t segment_set_changes(struct segment_set *set);
  */
 int segment_set_write_back(struct segment_set *set, uint64_t piece_bytes, int (*settle)(void *context), void *context);
 
+/* Starts to write every unsynced segment to the disk, and does not wait for that. Promises nothing. */
+void segment_set_write_back_all(struct segment_set *set);
+
 /* Gives back the disk space that is reserved for blocks to come; the files keep their sizes. For the end of a log. */
 void segment_set_unreserve(struct segment_set *set);
 

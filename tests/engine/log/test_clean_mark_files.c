@@ -2,6 +2,8 @@
  * test_clean_mark_files.c - clean marks and the files: segment files that were cut off, cleared or are gone since, how
  * a mark goes to the disk, and a disk that fails meanwhile.
  */
+#include <walrus/walrus_replica.h>
+
 #include "clean_marking.h"
 
 /* ---- files that are not what they were ---- */
@@ -222,6 +224,23 @@ static void open_told(struct temp_log *temp)
     walrus_topic_close(topic);
 }
 
+static void a_write_back_covers_only_unsynced_segments(void **state)
+{
+    struct temp_log *temp = *state;
+    if (temp->disk)
+        skip(); /* a simulated disk takes everything at once */
+    open_told(temp);
+    walrus_write_back(temp->log);
+    assert_int_equal(told.pieces, 1);
+    assert_true(told.bytes >= BIG_ENTRY * BIG_ENTRIES);
+    assert_int_equal(told.settled, 0);
+    OK(walrus_sync(temp->log, &failure));
+    assert_int_equal(told.settled, 1);
+    walrus_write_back(temp->log);
+    assert_int_equal(told.pieces, 1);
+    temp_log_close(temp);
+}
+
 static void what_a_mark_covers_goes_out_in_pieces(void **state)
 {
     struct temp_log *temp = *state;
@@ -316,6 +335,7 @@ int main(void)
         MARK_TEST(a_segment_that_is_gone_gives_no_sequence_back),
         MARK_TEST(known_damage_stays_told),
         MARK_TEST(a_block_cleared_since_is_not_missed_when_the_next_is_lost),
+        LOG_TEST(a_write_back_covers_only_unsynced_segments),
         LOG_TEST(what_a_mark_covers_goes_out_in_pieces),
         MARK_TEST(a_mark_whose_pieces_find_no_room_is_none),
         MARK_TEST(a_mark_whose_pieces_do_not_settle_ends_all_acknowledgement),
