@@ -4,6 +4,7 @@
  */
 #include <signal.h>
 #include <sys/resource.h>
+#include <sys/statvfs.h>
 #include <sys/syscall.h>
 
 #include "support/deny_syscall.h"
@@ -42,6 +43,14 @@ static size_t fill(struct walrus_topic *topic)
     return count;
 }
 
+/* Unlike a sum over the directory, this includes a file that is unlinked and still open. */
+static uint64_t used_bytes(const struct temp_log *temp)
+{
+    struct statvfs space;
+    assert_int_equal(statvfs(temp->dir, &space), 0);
+    return (uint64_t)(space.f_blocks - space.f_bfree) * space.f_frsize;
+}
+
 /* NFS before 4.2, FAT: only a whole file gives its space back. */
 static void without_holes_deleting_makes_room(void **state)
 {
@@ -61,7 +70,7 @@ static void without_holes_deleting_makes_room(void **state)
             assert_int_equal(fill(topic), 0);
         walrus_topic_close(topic);
         OK(walrus_topic_delete(temp->log, "t", &failure));
-        EVENTUALLY(log_disk_bytes(temp) < DISK_BYTES / 8);
+        EVENTUALLY(used_bytes(temp) < DISK_BYTES / 8);
     }
     temp_log_close(temp);
 }
