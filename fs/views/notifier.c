@@ -121,6 +121,16 @@ static void note_failure(struct notifier *notifier, int status)
     fs_note_error(notifier->fs, status, text);
 }
 
+/*
+ * Asks by storing no bytes, which changes nothing. An invalidation would make the kernel discard the reply to a
+ * concurrent stat, and sendfile() would then stop at the old size.
+ */
+static bool kernel_has_node(struct fs *fs, uint64_t node_id)
+{
+    struct fuse_bufvec nothing = FUSE_BUFVEC_INIT(0);
+    return fuse_lowlevel_notify_store(fs->session, node_id, 0, &nothing, 0) != -ENOENT;
+}
+
 /* Has the kernel drop the nodes that it only caches, and keeps the rest in the list: those that are watched or open. */
 static void keep_pinned(struct fs *fs, struct node_ids *nodes)
 {
@@ -129,7 +139,7 @@ static void keep_pinned(struct fs *fs, struct node_ids *nodes)
         fs_prune_nodes(fs, nodes->items, nodes->count);
     }
     for (size_t i = 0; i < nodes->count; i++) {
-        if (fuse_lowlevel_notify_inval_inode(fs->session, nodes->items[i], -1, 0) != -ENOENT) {
+        if (kernel_has_node(fs, nodes->items[i])) {
             nodes->items[kept++] = nodes->items[i];
         }
     }

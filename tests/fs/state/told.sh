@@ -102,6 +102,24 @@ for size in (5, 100, 5000, 4096, 10000, 3):
 PY
 done
 
+# Looking for watchers must not make the kernel discard the size that fstat(2) fetches. The event itself can do that,
+# but it comes at least 100 ms after a topic's first append, so each topic is judged only until then.
+python3 - <<'PY' || fail "sendfile while the daemon looks for watchers"
+import os, time
+null = os.open('/dev/null', os.O_WRONLY)
+for number in range(40):
+    writer = os.open(f'sent.{number}', os.O_WRONLY | os.O_APPEND | os.O_CREAT)
+    reader = os.open(f'sent.{number}', os.O_RDONLY)
+    size, end = 0, time.monotonic() + 0.095
+    while time.monotonic() < end:
+        size += os.write(writer, b'x\n')
+        os.fstat(reader)
+        sent = os.sendfile(null, reader, size - 2, 2)
+        assert sent == 2 or time.monotonic() >= end, number
+    os.close(reader)
+    os.close(writer)
+PY
+
 # --- inotify ---
 if command -v inotifywait >/dev/null; then
     inotifywait -m -q -e modify,create,delete --format '%e %f' . >"$WORK/events" 2>/dev/null &
