@@ -18,6 +18,7 @@
 
 #include "fs/process/guard.h"
 #include "fs/process/mountpoint.h"
+#include "fs/process/option_values.h"
 #include "fs/process/placeholder.h"
 #include "fs/process/report.h"
 
@@ -155,15 +156,17 @@ static bool is_not_dead_yet(const char *mountpoint)
 }
 
 /*
- * The daemon was killed. With auto_unmount a fusermount3 takes the mount away as soon as we have ended, unless it still
- * finds it alive: so wait for the kernel, which asks the daemon for the first as long as there is one, and answers the
- * second, by which fusermount3 judges, from what it remembers for a while.
+ * With auto_unmount, a fusermount3 removes a killed daemon's mount when this process exits, but only if stat fails. So
+ * this waits until the kernel has dropped the cached attributes. statvfs is never cached: if it works, the path leads
+ * to something else by now, such as the next daemon's mount. Each further look could make an unmount of that fail.
  */
 static void see_it_die(const char *mountpoint)
 {
     struct statvfs figures;
-    (void)!statvfs(mountpoint, &figures);
-    for (unsigned i = 0; i < REMEMBERED_MS / LOOK_MS && is_not_dead_yet(mountpoint); i++) {
+    for (unsigned i = 0; i < REMEMBERED_MS / LOOK_MS; i++) {
+        if (statvfs(mountpoint, &figures) == 0 || !is_not_dead_yet(mountpoint)) {
+            return;
+        }
         usleep(LOOK_MS * 1000);
     }
 }
@@ -245,7 +248,9 @@ static void stand_by(const struct mounter *mounter, const struct fs_options *opt
     if (!answered) {
         fuse_session_unmount(session);
     } else if (!await_last_order(mounter, options, &order)) {
-        see_it_die(options->mountpoint);
+        if (option_has_fuse_flag(options, "auto_unmount")) {
+            see_it_die(options->mountpoint);
+        }
     } else if (order == ORDER_UNMOUNT) {
         fuse_session_unmount(session);
         (void)send_answer(fd, 0, -1);

@@ -19,7 +19,7 @@ exec /bin/rm "$@"
 RM
 cat >"$WORK/bin/fusermount3" <<SLOW
 #!/bin/sh
-[ "\$1" = -u ] || exec "$(command -v fusermount3)" "\$@"
+[ "\${1#-u}" != "\$1" ] || exec "$(command -v fusermount3)" "\$@"
 daemon=\$(cut -d ' ' -f 2 "$WORK"/tmp.*/data/lock)
 "$(command -v fusermount3)" "\$@" || exit
 kill -STOP "\$daemon" 2>/dev/null && { sleep 0.3 && kill -CONT "\$daemon"; } &

@@ -131,9 +131,23 @@ start_here() {
     exit 1
 }
 
+# Tries for two seconds, because an inotify event makes a mount busy for a moment (semantics.md).
+# A mount that stays busy fails the test and is detached.
+unmount() {
+    local i
+    for ((i = 0; i < 20; i++)); do
+        fusermount3 -u -q "$MNT" && return
+        sleep 0.1
+    done
+    fusermount3 -u "$MNT" && return
+    fail "unmount, called from line ${BASH_LINENO[*]}"
+    fusermount3 -u -z -q "$MNT"
+    return 1
+}
+
 # Unmounts, waits for the daemon and leaves its exit code in STOPPED.
 stop() {
-    fusermount3 -u "$MNT" || fail "unmount"
+    unmount || kill -TERM "$DAEMON"
     wait "$DAEMON"
     STOPPED=$?
     DAEMON=

@@ -28,6 +28,8 @@
 #define ANSWER_MS 3000    /* for a question to the mount */
 #define LOOK_MS 1000      /* how often to look what the daemon does, once the mount is gone */
 #define PATIENCE_MS 10000 /* for a daemon that closes its log */
+#define BUSY_TRIES 10
+#define BUSY_PAUSE_MS 50
 
 struct umount {
     struct cli *cli;
@@ -231,22 +233,38 @@ static bool cut_connection(const struct umount *umount)
     return false;
 }
 
-static int unmount(const struct umount *umount)
+/* Returns 0, 1 if fusermount3 failed, or a negative errno if it did not start. */
+static int run_fusermount(const struct umount *umount, bool quiet)
 {
     extern char **environ;
-    char name[] = "fusermount3", unmount_now[] = "-u", unmount_lazily[] = "-uz", separator[] = "--";
+    char name[] = "fusermount3", flags[8], separator[] = "--";
     /* fusermount3 takes no link to a mount point. */
-    char *const argv[] = {name, umount->lazy || umount->force ? unmount_lazily : unmount_now, separator,
+    char *const argv[] = {name, flags, separator,
                           umount->mountpoint != NULL ? umount->mountpoint : umount->cli->arguments[0], NULL};
     pid_t child;
-    int status, failed = posix_spawnp(&child, name, NULL, NULL, argv, environ);
+    int status, failed;
 
+    snprintf(flags, sizeof(flags), "-u%s%s", umount->lazy || umount->force ? "z" : "", quiet ? "q" : "");
+    failed = posix_spawnp(&child, name, NULL, NULL, argv, environ);
     if (failed != 0)
-        return cli_error(umount->cli, CLI_UNAVAILABLE, "cannot run fusermount3: %s; install the package fuse3",
-                         strerror(failed));
+        return -failed;
     while (waitpid(child, &status, 0) < 0 && errno == EINTR)
         ;
-    return WIFEXITED(status) && WEXITSTATUS(status) == 0 ? CLI_OK : CLI_UNAVAILABLE; /* it has said why */
+    return WIFEXITED(status) && WEXITSTATUS(status) == 0 ? 0 : 1;
+}
+
+/* Any path lookup makes a mount busy for a moment, so a failure is tried again. Only the last try prints its reason. */
+static int unmount(const struct umount *umount)
+{
+    int tries = umount->mounted && !umount->lazy && !umount->force ? BUSY_TRIES : 1;
+    int result;
+
+    while ((result = run_fusermount(umount, --tries > 0)) > 0 && tries > 0)
+        usleep(BUSY_PAUSE_MS * 1000);
+    if (result < 0)
+        return cli_error(umount->cli, CLI_UNAVAILABLE, "cannot run fusermount3: %s; install the package fuse3",
+                         strerror(-result));
+    return result == 0 ? CLI_OK : CLI_UNAVAILABLE;
 }
 
 static int run(struct cli *cli, int argc, char **argv)

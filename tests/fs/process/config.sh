@@ -116,14 +116,14 @@ for ((i = 0; i < 100; i++)); do
 done
 [ "$i" -lt 100 ] || fail "SIGHUP in the background"
 DAEMON=
-fusermount3 -u "$MNT"
+unmount
 
 # The file that docs/configuration.md shows.
 if [ "$(id -u)" = 0 ]; then
     sed -n '/^# \/etc\/walrus\/walrusfs.conf/,/^```/{/^```/d;p}' "$(dirname "$0")/../../../docs/configuration.md" >"$WORK/conf"
     "$WALRUSFS" "$DATA" "$MNT" -o "config=$WORK/conf" || fail "the configuration of configuration.md"
     expect "a setting of configuration.md" "each age:7d" "$(setting sync) $(setting retention)"
-    fusermount3 -u "$MNT"
+    unmount
 fi
 
 # What mount(8) calls, with the words that fstab has for others.
@@ -133,7 +133,7 @@ options+=,iversion,noiversion,mand,nomand
 WALRUSFS=$WALRUSFS sh "$MOUNT_HELPER" "$DATA" "$MNT" -sn -o "$options" || fail "mount.walrusfs"
 mountpoint -q "$MNT" || fail "mount.walrusfs did not mount"
 expect "an option by mount.walrusfs" each "$(setting sync)"
-fusermount3 -u "$MNT"
+unmount
 sh "$MOUNT_HELPER" "$DATA" "$MNT" -f || fail "mount.walrusfs -f"
 mountpoint -q "$MNT" && fail "mount.walrusfs -f, which only pretends, did mount"
 WALRUSFS=$WALRUSFS sh "$MOUNT_HELPER" "$DATA" "$WORK/nosuch" 2>/dev/null

@@ -15,7 +15,7 @@ wait_a_little() {
 
 # Every second crash leaves the dead mount for walrusfs itself to take away.
 clear_dead_mount() {
-    [ $((RANDOM % 2)) -eq 0 ] && fusermount3 -u "$MNT"
+    [ $((RANDOM % 2)) -eq 0 ] && unmount
     return 0
 }
 

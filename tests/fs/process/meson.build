@@ -1,4 +1,5 @@
 mount_tests += {
+  'busy_unmount': [files('busy_unmount.sh'), 'asan'],
   'config': [files('config.sh'), 'asan'],
   'crash': [files('crash.sh'), 'asan', 'threads'],
   'dead_mount': [files('dead_mount.sh'), 'asan'],

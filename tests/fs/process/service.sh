@@ -50,12 +50,12 @@ listener=$!
 told 1 listening
 NOTIFY_SOCKET=$WORK/notify2 "$WALRUSFS" "$DATA" "$MNT" -o config=none || fail "start in the background"
 told 1 "MAINPID=$(grep -o '[0-9]*' "$DATA/lock" | head -n1) "
-fusermount3 -u "$MNT"
+unmount
 told 1 "^STOPPING=1"
 kill $listener
 wait $listener 2>/dev/null
 NOTIFY_SOCKET=$WORK/nobody "$WALRUSFS" "$DATA" "$MNT" -o config=none || fail "with a notify socket that nobody has"
-fusermount3 -u "$MNT"
+unmount
 
 # Where stderr is the journal, lines begin with their priority: 5 for a word, 3 for a failure.
 : >"$WORK/stderr"
@@ -86,7 +86,7 @@ if [ "$(id -u)" = 0 ] && [ ! -e /dev/log ]; then
     kill -HUP "$(grep -o '[0-9]*' "$DATA/lock" | head -n1)"
     told 1 "^<27>.*walrusfs\[[0-9]*\]: $WORK/conf:1: unknown setting 'nonsense'"
     rm /dev/log
-    fusermount3 -u "$MNT"
+    unmount
     kill $listener
     wait $listener 2>/dev/null
 fi

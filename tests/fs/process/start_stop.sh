@@ -106,14 +106,14 @@ eventually ended
 # At once again, while the first may still be closing. Relative paths; a directory of one's own for an instance.
 (cd "$WORK" && "$WALRUSFS" data mnt) || fail "start again"
 expect "still there" one "$(cat "$MNT/topic")"
-fusermount3 -u "$MNT"
+unmount
 eventually not_mounted
 "$WALRUSFS" "$DATA" "$MNT" -o key=tenant || fail "-o key"
 [ -e "$MNT/topic" ] && fail "instances share a topic"
-fusermount3 -u "$MNT"
+unmount
 WALRUS_DATA_DIR=$DATA "$WALRUSFS" "$MNT" || fail "DATADIR from the environment"
 expect "the same log" one "$(cat "$MNT/topic")"
-fusermount3 -u "$MNT"
+unmount
 
 # Signals end it cleanly: held lines are appended, the mount is gone, the exit code is 0.
 for signal in TERM INT; do
@@ -197,7 +197,7 @@ expect "after more crashes" "lazy before" "$(tail -n2 "$MNT/topic" | xargs)"
 
 # With auto_unmount, and root's daemon, the dead mount goes by itself.
 goes_by_itself() {
-    fusermount3 -u "$MNT"
+    unmount
     "$WALRUSFS" "$DATA" "$MNT" -o auto_unmount || fail "start with auto_unmount"
     kill -9 "$(grep -o '[0-9]*' "$DATA/lock" | head -n 1)"
     eventually not_listed
@@ -254,7 +254,7 @@ if [ "$(id -u)" = 0 ] && chattr +i "$WORK" 2>/dev/null && chattr -i "$WORK"; the
     sort "$MNT/appended" | comm -23 "$WORK/wanted" - >"$WORK/missing"
     expect "acknowledged while the daemon was replaced, and not in the log" 0 "$(wc -l <"$WORK/missing")"
 fi
-fusermount3 -u "$MNT"
+unmount
 expect "what lies below the mount" "" "$(ls "$MNT")"
 mkdir "$MNT/still-writable" || fail "the guard was left behind"
 rmdir "$MNT/still-writable"

@@ -62,7 +62,7 @@ mounter=$(pgrep -P "$DAEMON" -x walrus-mounter)
 kill -STOP "$mounter"
 [ $BUSY = yes ] || with_idle_cpu "a mounter that was stopped is not noticed" timeout 30 sh -c \
     'until grep -qx colocation=no "$0/.walrus/options"; do yes | dd of="$0/t" bs=2 count=2000 oflag=append conv=notrunc status=none; done' "$MNT"
-fusermount3 -u "$MNT"
+unmount
 timeout 60 flock "$DATA/lock" true || fail "the log stays open"
 kill -CONT "$mounter"
 wait "$DAEMON"
