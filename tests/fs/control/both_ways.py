@@ -168,7 +168,7 @@ try:
     both('topic', 'ls', 'ns')
     state()
 finally:
-    subprocess.run(['fusermount3', '-u', T + '/mnt'])
+    subprocess.run([W, 'umount', T + '/mnt'], env=env)
     daemon.wait(20)
 a, s = (run(alone, ['dump', '--payload', '--json']), run(served, ['dump', '--payload', '--json']))
 entry = lambda o: [(x['topic'], x['sequence'], x.get('data'), x.get('base64')) for x in map(json.loads, o.splitlines()) if x.get('kind') == 'entry' and x['verdict'] == 'ok']

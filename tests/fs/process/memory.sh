@@ -66,12 +66,19 @@ select.select([daemon], [], [])' "$DAEMON" "$MNT" "${views[@]}"
 read -r -u "${churn[0]}" || fail "making and deleting topics"
 comes_to_rest "topics came and went"
 
-# Its last round may be still to come.
+# Programs such as mkfs.xfs stat every mount, and a request wakes the thread. So the mount is detached and held open.
+exec 5<"$MNT"
+fusermount3 -u -z "$MNT"
 thread=$(dirname "$(threads_named walrus-reclaim)")
-for ((i = 0; i < 4; i++)); do
+sleeps() {
+    local before
     before=$(status_of voluntary_ctxt_switches "$thread")
     sleep 2.5
-    [ "$(status_of voluntary_ctxt_switches "$thread")" = "$before" ] && finish
-done
-fail "the thread that gives memory back goes on waking"
+    [ -n "$before" ] && [ "$(status_of voluntary_ctxt_switches "$thread")" = "$before" ]
+}
+# Its last round may be still to come.
+sleeps || sleeps || sleeps || sleeps || fail "the thread that gives memory back goes on waking"
+exec 5<&-
+wait "$DAEMON" || fail "exit code of the daemon: $?"
+DAEMON=
 finish

@@ -74,15 +74,15 @@ expect "mounts on one place" 1 "$(grep -c " $MNT " /proc/self/mountinfo)"
 mkdir "$WORK/full" && : >"$WORK/full/was there"
 "$WALRUSFS" "$WORK/other" "$WORK/full" 2>"$WORK/message" || fail "a mount on a directory that is not empty"
 grep -q "not empty" "$WORK/message" || fail "said nothing of what it hides: $(cat "$WORK/message")"
-fusermount3 -u "$WORK/full" && [ -e "$WORK/full/was there" ] || fail "what was hidden"
+MNT=$WORK/full unmount && [ -e "$WORK/full/was there" ] || fail "what was hidden"
 cd "$MNT" && fusermount3 -u "$MNT" 2>/dev/null && fail "unmounted while in use"
-cd "$WORK" && fusermount3 -u "$MNT" || fail "fusermount3 -u"
+cd "$WORK" && unmount || fail "fusermount3 -u"
 
 # Started without stdin, stdout and stderr, as a script may that wants nobody to wait for it.
 without_standard() {
     timeout 20 "$WALRUSFS" "$WORK/other" "$WORK/full" <&- >&- 2>&- || return 1
     echo one >"$WORK/full/topic"
-    fusermount3 -u "$WORK/full"
+    MNT=$WORK/full unmount
 }
 without_standard || fail "a start with closed standard descriptors"
 daemon=$(grep -o '[0-9]*' "$WORK/other/lock" | head -n 1)
