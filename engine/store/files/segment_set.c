@@ -491,37 +491,39 @@ static uint64_t first_id_to_come(struct segment_set *set)
     return id;
 }
 
+/* Moves `id` to the next segment below `end_id` and gives the end of its used bytes. NULL: there is none. */
+static struct segment *step_to_next(struct segment_set *set, uint64_t *id, uint64_t end_id, uint64_t *used_end)
+{
+    pthread_mutex_lock(&set->lock);
+    struct segment *segment = next_segment_locked(set, *id);
+    *used_end = segment ? segment->used_end : 0;
+    pthread_mutex_unlock(&set->lock);
+    if (!segment || segment->id >= end_id)
+        return NULL;
+    *id = segment->id;
+    return segment;
+}
+
 int segment_set_write_back(struct segment_set *set, uint64_t piece_bytes, int (*settle)(void *context), void *context)
 {
     int rc = 0;
-    uint64_t id = 0, end_id = first_id_to_come(set);
-    for (;;) {
-        pthread_mutex_lock(&set->lock);
-        struct segment *segment = next_segment_locked(set, id);
-        uint64_t end = segment ? segment->used_end : 0;
-        pthread_mutex_unlock(&set->lock);
-        if (!segment || segment->id >= end_id || rc < 0)
-            return rc;
-        id = segment->id;
+    uint64_t id = 0, end_id = first_id_to_come(set), end;
+    struct segment *segment;
+    while (rc >= 0 && (segment = step_to_next(set, &id, end_id, &end)) != NULL) {
         for (; rc == 0 && segment->written_back < end; segment->written_back += piece_bytes) {
             sync_point_write_back(&segment->sync, segment->written_back, piece_bytes);
             rc = settle(context);
         }
         segment->written_back = min_u64(segment->written_back, end);
     }
+    return rc;
 }
 
 void segment_set_write_back_all(struct segment_set *set)
 {
-    uint64_t id = 0, end_id = first_id_to_come(set);
-    for (;;) {
-        pthread_mutex_lock(&set->lock);
-        struct segment *segment = next_segment_locked(set, id);
-        uint64_t end = segment ? segment->used_end : 0;
-        pthread_mutex_unlock(&set->lock);
-        if (!segment || segment->id >= end_id)
-            return;
-        id = segment->id;
+    uint64_t id = 0, end_id = first_id_to_come(set), end;
+    struct segment *segment;
+    while ((segment = step_to_next(set, &id, end_id, &end)) != NULL) {
         if (atomic_load(&segment->sync.written) > atomic_load(&segment->sync.synced))
             sync_point_write_back(&segment->sync, 0, end);
     }
