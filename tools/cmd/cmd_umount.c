@@ -318,7 +318,8 @@ const struct command cmd_umount = {
     .arguments_min = 1,
     .arguments_max = 1,
     .doc = "Unmounts MOUNTPOINT and waits until the daemon has made everything durable and exited.\v"
-           "Afterwards you can move, copy or check the log. `fusermount3 -u` and `umount` return earlier.",
+           "Afterwards you can move, copy or check the log. `fusermount3 -u` and `umount` return earlier. "
+           "If the mount is busy, this command tries again for half a second.",
     .options = options,
     .run = run,
 };
