@@ -31,7 +31,7 @@ int extension_check_build(const struct fs_options *options)
     return code;
 }
 
-void extension_add_metrics(struct text *text, void *context)
+void extension_add_metrics(struct buffer *text, void *context)
 {
     struct server *server = context;
     for (const struct extension *extension = extension_next(server->options, NULL); extension != NULL;

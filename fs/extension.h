@@ -11,7 +11,7 @@ const struct extension *extension_next(const struct fs_options *options, const s
 int extension_check_build(const struct fs_options *options);
 
 /* Adds the metrics of all enabled extensions. `context` is the struct server. */
-void extension_add_metrics(struct text *text, void *context);
+void extension_add_metrics(struct buffer *text, void *context);
 
 /* True if any extension has an option of this name. */
 bool extension_has_option(const char *name);

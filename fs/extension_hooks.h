@@ -12,7 +12,7 @@
 #include <stdbool.h>
 
 #include "fs/server.h"
-#include "service/text/text.h"
+#include "service/base/buffer.h"
 
 struct extension {
     const char *name; /* for messages, such as "a TCP port" */
@@ -34,8 +34,8 @@ struct extension {
     int (*start)(struct server *server);
 
     /* Between start and stop, on the HTTP server's thread. `is_healthy` adds its reason to `problem` if false. */
-    void (*add_metrics)(struct server *server, struct text *text);
-    bool (*is_healthy)(struct server *server, struct text *problem);
+    void (*add_metrics)(struct server *server, struct buffer *text);
+    bool (*is_healthy)(struct server *server, struct buffer *problem);
 
     /* After a successful start. The mount and the control socket have stopped, and the log is still open. */
     void (*stop)(struct server *server);

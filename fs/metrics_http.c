@@ -24,7 +24,7 @@ void metrics_http_finish(struct metrics_http *metrics)
 #include "fs/state/access.h"
 #include "fs/views/log_report.h"
 #include "service/net/address.h"
-#include "service/text/prometheus.h"
+#include "service/report/prometheus.h"
 
 #define CONNECTIONS_MAX 64U
 #define IDLE_SECONDS 10U
@@ -32,7 +32,7 @@ void metrics_http_finish(struct metrics_http *metrics)
 #define PLAIN_TEXT "text/plain; charset=utf-8"
 #define PROMETHEUS_TEXT "text/plain; version=0.0.4; charset=utf-8"
 
-static unsigned render_metrics(const struct metrics_http *metrics, struct text *text)
+static unsigned render_metrics(const struct metrics_http *metrics, struct buffer *text)
 {
     const struct caller root = {.uid = 0};
     struct walrus_error error;
@@ -45,23 +45,23 @@ static unsigned render_metrics(const struct metrics_http *metrics, struct text *
         status = error.system_errno != 0 ? error.system_errno : EIO;
     }
     if (status != 0) {
-        text_clear(text);
-        text_printf(text, "cannot collect the metrics: %s\n", strerror(status));
+        buffer_clear(text);
+        buffer_printf(text, "cannot collect the metrics: %s\n", strerror(status));
         return MHD_HTTP_INTERNAL_SERVER_ERROR;
     }
     return MHD_HTTP_OK;
 }
 
-static bool is_healthy(struct server *server, struct text *problem)
+static bool is_healthy(struct server *server, struct buffer *problem)
 {
     struct walrus_log_info info;
     struct walrus_error error;
     if (service_log_info(server->service, &info, &error) != WALRUS_OK) {
-        text_printf(problem, "%s", error.message);
+        buffer_printf(problem, "%s", error.message);
         return false;
     }
     if (info.sync_failures > 0) {
-        text_printf(problem, "a sync has failed; check the disk, then restart the daemon");
+        buffer_printf(problem, "a sync has failed; check the disk, then restart the daemon");
         return false;
     }
     for (const struct extension *extension = extension_next(server->options, NULL); extension != NULL;
@@ -73,12 +73,12 @@ static bool is_healthy(struct server *server, struct text *problem)
     return true;
 }
 
-static unsigned render(const struct metrics_http *metrics, const char *method, const char *url, struct text *text,
+static unsigned render(const struct metrics_http *metrics, const char *method, const char *url, struct buffer *text,
                        const char **type)
 {
     *type = PLAIN_TEXT;
     if (strcmp(method, MHD_HTTP_METHOD_GET) != 0 && strcmp(method, MHD_HTTP_METHOD_HEAD) != 0) {
-        text_printf(text, "method not allowed; use GET\n");
+        buffer_printf(text, "method not allowed; use GET\n");
         return MHD_HTTP_METHOD_NOT_ALLOWED;
     }
     if (strcmp(url, "/metrics") == 0) {
@@ -87,10 +87,10 @@ static unsigned render(const struct metrics_http *metrics, const char *method, c
     }
     if (strcmp(url, "/healthz") == 0) {
         bool healthy = is_healthy(metrics->server, text);
-        text_printf(text, "%s\n", healthy ? "ok" : "");
+        buffer_printf(text, "%s\n", healthy ? "ok" : "");
         return healthy ? MHD_HTTP_OK : MHD_HTTP_SERVICE_UNAVAILABLE;
     }
-    text_printf(text, "not found; use /metrics or /healthz\n");
+    buffer_printf(text, "not found; use /metrics or /healthz\n");
     return MHD_HTTP_NOT_FOUND;
 }
 
@@ -104,13 +104,13 @@ static enum MHD_Result answer(void *context, struct MHD_Connection *connection, 
     (void)upload;
     (void)upload_size;
     (void)request_context;
-    struct text text = {.bytes = NULL};
+    struct buffer text = {.bytes = NULL};
     const char *type;
     unsigned status = render(context, method, url, &text, &type);
     struct MHD_Response *response =
         text.failed ? NULL : MHD_create_response_from_buffer(text.length, text.bytes, MHD_RESPMEM_MUST_FREE);
     if (response == NULL) {
-        text_free(&text);
+        buffer_free(&text);
         return MHD_NO;
     }
     (void)MHD_add_response_header(response, MHD_HTTP_HEADER_CONTENT_TYPE, type);

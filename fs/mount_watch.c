@@ -6,7 +6,7 @@
 #include <unistd.h>
 
 #include "fs/state/waiting.h"
-#include "service/text/mount_table.h"
+#include "service/host/mount_table.h"
 
 static bool look_at_ours(const struct mount_entry *mount, void *context)
 {

@@ -13,10 +13,10 @@
 #include "fs/reload.h"
 #include "fs/serve_settings.h"
 #include "service/cluster/cluster.h"
-#include "service/net/clock.h"
-#include "service/net/say.h"
+#include "service/base/clock.h"
+#include "service/base/say.h"
 #include "service/replica/segments.h"
-#include "service/text/prometheus.h"
+#include "service/report/prometheus.h"
 
 /* A daemon serves one log, so it has one of these. */
 static struct network {
@@ -156,13 +156,13 @@ static void *configure_log(void *argument)
     return NULL;
 }
 
-static void add_value(struct text *text, const char *name, const char *help, uint64_t value)
+static void add_value(struct buffer *text, const char *name, const char *help, uint64_t value)
 {
     prometheus_add_head(text, name, help);
-    text_printf(text, "%s %" PRIu64 "\n", name, value);
+    buffer_printf(text, "%s %" PRIu64 "\n", name, value);
 }
 
-static void add_metrics(struct server *server, struct text *text)
+static void add_metrics(struct server *server, struct buffer *text)
 {
     struct shard_view view;
     (void)server;
@@ -174,7 +174,7 @@ static void add_metrics(struct server *server, struct text *text)
         slowest = view.members[i].match_index < slowest ? view.members[i].match_index : slowest;
     prometheus_add_head(text, "walrus_cluster_role", "1 for the role that this node has.");
     for (enum node_role role = ROLE_LEARNER; role <= ROLE_LEADER; role++)
-        text_printf(text, "walrus_cluster_role{role=\"%s\"} %d\n", role_name(role), view.role == role);
+        buffer_printf(text, "walrus_cluster_role{role=\"%s\"} %d\n", role_name(role), view.role == role);
     add_value(text, "walrus_cluster_term", "The current Raft term.", view.term);
     add_value(text, "walrus_cluster_has_leader", "1 if this node knows a leader.", view.leader != 0);
     add_value(text, "walrus_cluster_stale", "1 if this node has no majority, so that its reads may be out of date.",
@@ -185,20 +185,20 @@ static void add_metrics(struct server *server, struct text *text)
               view.commit_index > slowest ? view.commit_index - slowest : 0);
 }
 
-static bool is_healthy(struct server *server, struct text *problem)
+static bool is_healthy(struct server *server, struct buffer *problem)
 {
     struct shard_view view = {.leader = 1};
     (void)server;
     if (network.shard != NULL)
         cluster_view(network.shard, &view);
     if (view.leader == 0 || view.stale)
-        text_printf(problem, "this node cannot reach a majority of the cluster");
+        buffer_printf(problem, "this node cannot reach a majority of the cluster");
     return view.leader != 0 && !view.stale;
 }
 
 /* ---- the TCP port ---- */
 
-static void report_state(void *context, uint64_t topic_id, uint64_t next_sequence, struct wire *json)
+static void report_state(void *context, uint64_t topic_id, uint64_t next_sequence, struct buffer *json)
 {
     uint64_t size = network.settings.cluster.segment_entries;
     const struct segments alone = {.size = size != 0 ? size : SEGMENT_ENTRIES_DEFAULT, .founder = 1};
@@ -210,7 +210,7 @@ static void report_state(void *context, uint64_t topic_id, uint64_t next_sequenc
 }
 
 /* A server without a cluster describes itself as the leader of one node. */
-static void report_metrics(void *context, struct wire *json)
+static void report_metrics(void *context, struct buffer *json)
 {
     struct shard_view view = {
         .id = 1, .role = ROLE_LEADER, .leader = 1, .member_count = 1, .members = {{.id = 1, .is_voter = true}}};

@@ -18,7 +18,7 @@
 #include "fs/process/report.h"
 #include "fs/process/spawn.h"
 #include "fs/process/stand_in.h"
-#include "service/text/mount_table.h"
+#include "service/host/mount_table.h"
 
 #define TIMEOUT_MS_DEFAULT 30000
 #define NS_PER_MS 1000000U

@@ -1,9 +1,13 @@
 service_sources = []
 service_dependencies = [walrus_dep, threads]
-subdir('text')
+subdir('base')
+subdir('host')
 subdir('core')
-subdir('control')
 subdir('net')
+subdir('consumer')
+subdir('parse')
+subdir('report')
+subdir('control')
 subdir('replica')
 subdir('cluster')
 subdir('tcp')

@@ -8,11 +8,11 @@
 #include <string.h>
 
 #include "fs/views/attributes.h"
-#include "service/text/figures.h"
+#include "service/report/figures.h"
 #include "fs/state/fs_state.h"
 #include "fs/ops/operations.h"
 #include "fs/transport/request.h"
-#include "service/text/text.h"
+#include "service/base/buffer.h"
 
 #define PREFIX "user.walrus."
 #define TRUNCATED PREFIX "truncated" /* listed last if the list is not complete */
@@ -40,9 +40,9 @@ static int open_topic_of(struct request *request, struct service_topic **topic)
 }
 
 /* Adds the names that the kernel takes, and counts the others. 0 or an errno. */
-static int list_names(struct service_topic *topic, struct text *names, size_t *omitted)
+static int list_names(struct service_topic *topic, struct buffer *names, size_t *omitted)
 {
-    struct text figures = {0};
+    struct buffer figures = {0};
     struct walrus_error error;
     const char *key;
     const char *value;
@@ -57,25 +57,25 @@ static int list_names(struct service_topic *topic, struct text *names, size_t *o
         if (full || sizeof PREFIX - 1 + key_length > NAME_BYTES_MAX) {
             ++*omitted;
         } else {
-            text_append(names, PREFIX, sizeof PREFIX - 1);
-            text_append(names, key, key_length);
-            text_append(names, "", 1);
+            buffer_append(names, PREFIX, sizeof PREFIX - 1);
+            buffer_append(names, key, key_length);
+            buffer_append(names, "", 1);
         }
     }
     if (*omitted > 0) {
-        text_append(names, TRUNCATED, sizeof TRUNCATED);
+        buffer_append(names, TRUNCATED, sizeof TRUNCATED);
     }
-    text_free(&figures);
+    buffer_free(&figures);
     return status == 0 && names->failed ? ENOMEM : status;
 }
 
-static int describe_truncation(struct service_topic *topic, struct text *value)
+static int describe_truncation(struct service_topic *topic, struct buffer *value)
 {
-    struct text names = {0};
+    struct buffer names = {0};
     size_t omitted;
     int status = list_names(topic, &names, &omitted);
-    text_free(&names);
-    text_printf(value, "%zu attributes are omitted because of the kernel's limits; .stat shows all", omitted);
+    buffer_free(&names);
+    buffer_printf(value, "%zu attributes are omitted because of the kernel's limits; .stat shows all", omitted);
     return status == 0 && omitted == 0 ? ENODATA : status;
 }
 
@@ -102,7 +102,7 @@ static bool handle_getxattr(struct request *request, bool may_wait)
     }
     struct service_topic *topic;
     struct walrus_error error;
-    struct text value = {0};
+    struct buffer value = {0};
     int status = open_topic_of(request, &topic);
     if (status == 0 && topic == NULL) {
         status = ENODATA;
@@ -113,11 +113,11 @@ static bool handle_getxattr(struct request *request, bool may_wait)
     }
     service_topic_close(topic);
     if (status == 0 && !value.failed) {
-        reply_bytes(request, value.bytes, value.length);
+        reply_bytes(request, value.chars, value.length);
     } else {
         fuse_reply_err(request->req, status != 0 ? status : ENOMEM);
     }
-    text_free(&value);
+    buffer_free(&value);
     return true;
 }
 
@@ -136,7 +136,7 @@ static bool handle_listxattr(struct request *request, bool may_wait)
         return false;
     }
     struct service_topic *topic;
-    struct text names = {0};
+    struct buffer names = {0};
     size_t omitted;
     int status = open_topic_of(request, &topic);
     if (status == 0 && topic != NULL) {
@@ -144,11 +144,11 @@ static bool handle_listxattr(struct request *request, bool may_wait)
     }
     service_topic_close(topic);
     if (status == 0) {
-        reply_bytes(request, names.bytes, names.length);
+        reply_bytes(request, names.chars, names.length);
     } else {
         fuse_reply_err(request->req, status);
     }
-    text_free(&names);
+    buffer_free(&names);
     return true;
 }
 

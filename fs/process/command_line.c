@@ -9,8 +9,8 @@
 
 #include "fs/process/option_values.h"
 #include "fs/process/report.h"
-#include "service/text/config_file.h"
-#include "service/text/words.h"
+#include "service/parse/config_file.h"
+#include "service/parse/words.h"
 
 /* The library has no limit: who makes topics there owns the log. */
 #define TOPICS_MAX_DEFAULT 1000000

@@ -20,7 +20,7 @@
 #include <unistd.h>
 
 #include "fs/process/report.h"
-#include "service/text/mount_table.h"
+#include "service/host/mount_table.h"
 
 #define FUSE_DEVICE "/dev/fuse"
 

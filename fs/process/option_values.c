@@ -8,7 +8,7 @@
 #include <utlist.h>
 
 #include "fs/process/report.h"
-#include "service/text/words.h"
+#include "service/parse/words.h"
 
 #define COUNT(array) (sizeof(array) / sizeof(array)[0])
 #define NS_PER_MS 1000000u

@@ -11,7 +11,7 @@
 #include <syslog.h>
 #include <unistd.h>
 
-#include "service/text/escape.h"
+#include "service/report/escape.h"
 
 enum destination { TO_STDERR, TO_JOURNAL, TO_SYSLOG };
 static atomic_int destination = TO_STDERR;

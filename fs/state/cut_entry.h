@@ -19,7 +19,7 @@
 #include <walrus/walrus.h>
 
 #include "service/core/service.h"
-#include "service/text/budget.h"
+#include "service/host/budget.h"
 
 #define CUT_ENTRY_BYTES_MAX ((size_t)64 << 10)
 

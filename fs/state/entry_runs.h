@@ -9,7 +9,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "service/text/budget.h"
+#include "service/host/budget.h"
 
 struct entry_run {
     uint64_t first;

@@ -5,8 +5,9 @@
 #include <string.h>
 
 #include "service/core/handover.h"
-#include "service/text/escape.h"
-#include "service/text/text.h"
+#include "service/report/escape.h"
+#include "service/base/buffer.h"
+#include "service/parse/time_text.h"
 
 void error_list_init(struct error_list *list)
 {
@@ -53,17 +54,17 @@ const char *error_number_name(int error_number)
     return name != NULL ? name : "?";
 }
 
-static void write_item(const struct error_item *item, struct text *text)
+static void write_item(const struct error_item *item, struct buffer *text)
 {
-    text_add_time(text, item->time_ns);
-    text_printf(text, " %s uid=%u", error_number_name(item->error_number), (unsigned)item->uid);
+    time_text_add(text, item->time_ns);
+    buffer_printf(text, " %s uid=%u", error_number_name(item->error_number), (unsigned)item->uid);
     if (item->count > 1) {
-        text_printf(text, " times=%" PRIu64, item->count);
+        buffer_printf(text, " times=%" PRIu64, item->count);
     }
-    text_printf(text, " %s\n", item->text);
+    buffer_printf(text, " %s\n", item->text);
 }
 
-void error_list_write(struct error_list *list, uid_t uid, bool all, struct text *text)
+void error_list_write(struct error_list *list, uid_t uid, bool all, struct buffer *text)
 {
     pthread_mutex_lock(&list->mutex);
     uint64_t first = list->added > ERROR_LIST_LENGTH ? list->added - ERROR_LIST_LENGTH : 0;

@@ -14,7 +14,7 @@
 #define ERROR_TEXT_BYTES 400
 
 struct handover;
-struct text;
+struct buffer;
 
 struct error_item {
     uint64_t time_ns;  /* of the last time */
@@ -42,7 +42,7 @@ void error_list_add(struct error_list *list, uint64_t time_ns, uint64_t topic_id
  * Adds a line for each, the oldest first: time, name of the errno, uid=, times= if it came more than once, words.
  * Without `all`, those of requests by `uid` only: errors name topics that others need not know of.
  */
-void error_list_write(struct error_list *list, uid_t uid, bool all, struct text *text);
+void error_list_write(struct error_list *list, uid_t uid, bool all, struct buffer *text);
 
 /* Name of an errno, "?" if it has none. */
 const char *error_number_name(int error_number);

@@ -16,7 +16,7 @@
 
 #include <walrus/walrus.h>
 
-#include "service/text/budget.h"
+#include "service/host/budget.h"
 
 struct handover;
 struct handover_record;

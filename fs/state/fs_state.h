@@ -13,8 +13,8 @@
 #include <walrus/walrus.h>
 
 #include "service/core/service.h"
-#include "service/text/budget.h"
-#include "service/core/consumer.h"
+#include "service/host/budget.h"
+#include "service/consumer/consumer.h"
 #include "fs/state/durable_writes.h"
 #include "fs/state/error_list.h"
 #include "fs/state/file_lock.h"
@@ -31,7 +31,7 @@
 #define FS_TOPIC_PREFERRED_BYTES (512 << 10) /* st_blksize: what cat, cp and python read and write at a time */
 
 struct notifier;
-struct text;
+struct buffer;
 
 struct fs {
     const struct fs_options *options;      /* constant from start to end, as are log and session */
@@ -65,7 +65,7 @@ struct fs {
     struct notifier *notifier;
     const char *(*view_name)(unsigned view); /* for messages */
     /* Adds further lines in the text format of Prometheus. NULL: none. Set before fs_start(); any thread calls it. */
-    void (*add_metrics)(struct text *text, void *context);
+    void (*add_metrics)(struct buffer *text, void *context);
     void *add_metrics_context;
 };
 

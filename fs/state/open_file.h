@@ -14,7 +14,7 @@
 
 #include <walrus/walrus.h>
 
-#include "service/text/budget.h"
+#include "service/host/budget.h"
 #include "fs/state/waiting.h"
 
 struct consuming;

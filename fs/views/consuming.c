@@ -11,7 +11,7 @@
 #include "fs/process/report.h"
 #include "fs/state/fs_state.h"
 #include "fs/transport/request.h"
-#include "service/core/consumer.h"
+#include "service/consumer/consumer.h"
 #include "service/core/handover.h"
 #include "service/core/mutation.h"
 

@@ -11,12 +11,12 @@
 #include <string.h>
 
 #include "fs/state/access.h"
-#include "service/text/batch_parser.h"
+#include "service/parse/batch_parser.h"
 #include "fs/state/fs_state.h"
 #include "fs/transport/request.h"
 #include "fs/views/kinds.h"
 #include "service/core/handover.h"
-#include "service/text/escape.h"
+#include "service/report/escape.h"
 
 /* Replies that nobody reads: the oldest go first. */
 #define REPLY_BYTES_MAX ((size_t)64 << 10)

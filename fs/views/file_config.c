@@ -10,10 +10,10 @@
 #include "fs/state/fs_state.h"
 #include "fs/transport/request.h"
 #include "fs/views/kinds.h"
-#include "service/text/text.h"
-#include "service/text/topic_config.h"
+#include "service/base/buffer.h"
+#include "service/parse/topic_config.h"
 
-static int fill_config(struct request *request, const struct open_file *file, struct text *text)
+static int fill_config(struct request *request, const struct open_file *file, struct buffer *text)
 {
     struct walrus_topic_info info;
     struct walrus_error error;

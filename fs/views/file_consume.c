@@ -10,7 +10,7 @@
 #include "fs/state/fs_state.h"
 #include "fs/state/nonblock_consumer.h"
 #include "fs/views/consuming.h"
-#include "service/core/consumer.h"
+#include "service/consumer/consumer.h"
 #include "fs/transport/request.h"
 
 static void reply_whole(struct request *request, const struct open_file *file)

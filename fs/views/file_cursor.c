@@ -13,20 +13,20 @@
 #include "fs/views/kinds.h"
 #include "fs/state/fs_state.h"
 #include "fs/views/consuming.h"
-#include "service/core/consumer.h"
-#include "service/text/offset_text.h"
+#include "service/consumer/consumer.h"
+#include "service/parse/offset_text.h"
 #include "fs/transport/request.h"
-#include "service/text/text.h"
-#include "service/text/words.h"
+#include "service/base/buffer.h"
+#include "service/parse/words.h"
 
-static int fill_cursor(struct request *request, const struct open_file *file, struct text *text)
+static int fill_cursor(struct request *request, const struct open_file *file, struct buffer *text)
 {
     struct walrus_error error;
     uint64_t sequence;
     if (consumer_position(file->consuming->consumer, &sequence, &error) != WALRUS_OK) {
         return fs_errno(request->fs, &error);
     }
-    text_printf(text, "%" PRIu64 "\n", sequence);
+    buffer_printf(text, "%" PRIu64 "\n", sequence);
     return 0;
 }
 

@@ -7,7 +7,7 @@
 #include "fs/views/consuming.h"
 #include "fs/views/file_topic.h"
 #include "fs/views/kinds.h"
-#include "service/core/consumer.h"
+#include "service/consumer/consumer.h"
 
 static int peek_open(struct request *request, struct open_file *file, const struct node *node)
 {

@@ -15,9 +15,10 @@
 #include "fs/state/fs_state.h"
 #include "fs/views/kinds.h"
 #include "service/core/handover.h"
-#include "service/text/json.h"
+#include "service/report/json.h"
 #include "fs/transport/request.h"
-#include "service/text/text.h"
+#include "service/base/buffer.h"
+#include "service/parse/time_text.h"
 
 /* Of payload: read, and put into words, at a time. Divisible by 3, for base64. */
 #define PART_BYTES ((size_t)192 << 10)
@@ -38,7 +39,7 @@ struct records {
     size_t place_count;
     size_t place_capacity;
 
-    struct text text;     /* what was made last */
+    struct buffer text;     /* what was made last */
     uint64_t text_offset; /* where in the file it begins */
 
     struct walrus_position position; /* of what is read from the topic next */
@@ -85,7 +86,7 @@ static int open_records(struct request *request, struct open_file *file, const s
 static void free_text(struct fs *fs, struct open_file *file, struct records *records)
 {
     walrus_entries_free(&records->entries);
-    text_free(&records->text);
+    buffer_free(&records->text);
     (void)budget_count(&file->share, &records->counted_bytes, 0);
     if (records->is_held) {
         records->is_held = false;
@@ -133,7 +134,7 @@ static void go_back(struct records *records, uint64_t offset)
     records->entries.count = 0;
     records->entry_index = 0;
     records->is_inside = false;
-    text_clear(&records->text);
+    buffer_clear(&records->text);
     records->text_offset = records->places[i - 1].offset;
 }
 
@@ -150,27 +151,27 @@ static int read_entries(struct fs *fs, struct open_file *file, struct records *r
     return 0;
 }
 
-static void add_literal(struct text *text, const char *literal)
+static void add_literal(struct buffer *text, const char *literal)
 {
-    text_append(text, literal, strlen(literal));
+    buffer_append(text, literal, strlen(literal));
 }
 
 static void begin_line(struct records *records, const struct walrus_entry *entry)
 {
-    struct text *text = &records->text;
+    struct buffer *text = &records->text;
     records->is_inside = true;
     records->is_text = json_is_text(entry->data, entry->length);
     records->payload_done = 0;
     add_literal(text, "{\"sequence\":");
-    text_add_number(text, entry->sequence);
+    buffer_add_number(text, entry->sequence);
     add_literal(text, ",\"offset\":");
-    text_add_number(text, entry->offset);
+    buffer_add_number(text, entry->offset);
     add_literal(text, ",\"time\":\"");
-    text_add_time(text, entry->time_ns);
+    time_text_add(text, entry->time_ns);
     add_literal(text, "\",\"time_ns\":");
-    text_add_number(text, entry->time_ns);
+    buffer_add_number(text, entry->time_ns);
     add_literal(text, ",\"length\":");
-    text_add_number(text, entry->length);
+    buffer_add_number(text, entry->length);
     add_literal(text, records->is_text ? ",\"data\":\"" : ",\"base64\":\"");
 }
 
@@ -190,7 +191,7 @@ static void add_part(struct records *records, const struct walrus_entry *entry)
     }
     records->payload_done += length;
     if (records->payload_done == entry->length) {
-        text_append(&records->text, "\"}\n", 3);
+        buffer_append(&records->text, "\"}\n", 3);
         records->is_inside = false;
         records->entry_index++;
     }
@@ -201,7 +202,7 @@ static int make_next(struct fs *fs, struct open_file *file, struct records *reco
 {
     uint64_t begun = records->text_offset + records->text.length;
     struct walrus_position before = records->position;
-    text_clear(&records->text);
+    buffer_clear(&records->text);
     records->text_offset = begun;
     if (records->entry_index == records->entries.count) {
         int status = read_entries(fs, file, records);
@@ -279,7 +280,7 @@ static bool read_records(struct request *request, bool may_wait)
         fuse_reply_buf(request->req, NULL, 0);
     } else {
         size_t left = (size_t)(end - offset);
-        fuse_reply_buf(request->req, records->text.bytes + (offset - records->text_offset),
+        fuse_reply_buf(request->req, records->text.chars + (offset - records->text_offset),
                        left < request->size ? left : request->size);
     }
     hold_or_free(request->fs, file, records, offset + request->size);
@@ -338,7 +339,7 @@ static int restore_records(struct fs *fs, struct open_file *file, const struct n
     size_t length = 0;
     const void *text = handover_bytes(record, "text", &length);
     if (length > 0) {
-        text_append(&records->text, text, length);
+        buffer_append(&records->text, text, length);
     }
     (void)budget_count(&file->share, &records->counted_bytes, records->text.capacity);
     records->position = saved_position(record);

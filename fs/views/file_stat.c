@@ -4,23 +4,23 @@
 #include <errno.h>
 
 #include "fs/state/error_list.h"
-#include "service/text/figures.h"
+#include "service/report/figures.h"
 #include "fs/views/file_text.h"
 #include "fs/state/fs_state.h"
 #include "fs/transport/request.h"
 #include "fs/views/kinds.h"
-#include "service/text/text.h"
+#include "service/base/buffer.h"
 
-static void add_last_error(struct fs *fs, uint64_t topic_id, struct text *text)
+static void add_last_error(struct fs *fs, uint64_t topic_id, struct buffer *text)
 {
     struct error_item item;
     if (error_list_of_topic(fs->errors, topic_id, &item)) {
-        text_printf(text, "last_error_ns %llu\n", (unsigned long long)item.time_ns);
-        text_printf(text, "last_error %s %s\n", error_number_name(item.error_number), item.text);
+        buffer_printf(text, "last_error_ns %llu\n", (unsigned long long)item.time_ns);
+        buffer_printf(text, "last_error %s %s\n", error_number_name(item.error_number), item.text);
     }
 }
 
-static int fill_stat(struct request *request, const struct open_file *file, struct text *text)
+static int fill_stat(struct request *request, const struct open_file *file, struct buffer *text)
 {
     struct walrus_error error;
     if (figures_of_topic(file->topic, text, &error) != 0) {

@@ -15,7 +15,7 @@
 #include "fs/views/kinds.h"
 #include "fs/state/fs_state.h"
 #include "fs/views/consuming.h"
-#include "service/core/consumer.h"
+#include "service/consumer/consumer.h"
 #include "fs/views/held_entries.h"
 #include "fs/transport/request.h"
 #include "fs/state/waiting.h"

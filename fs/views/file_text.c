@@ -6,11 +6,11 @@
 #include "fs/state/fs_state.h"
 #include "fs/transport/request.h"
 #include "service/core/handover.h"
-#include "service/text/text.h"
+#include "service/base/buffer.h"
 
 struct text_file {
     text_file_fill *fill;
-    struct text text; /* guarded by the open file's mutex, as the next */
+    struct buffer text; /* guarded by the open file's mutex, as the next */
     bool filled;
     size_t counted_bytes; /* of the text, in the file's share */
 };
@@ -28,14 +28,14 @@ int text_file_open(struct open_file *file, text_file_fill *fill)
 
 static int fill(struct request *request, struct open_file *file, struct text_file *state)
 {
-    text_clear(&state->text);
+    buffer_clear(&state->text);
     int status = state->fill(request, file, &state->text);
     if (status == 0 && state->text.failed) {
         status = ENOMEM;
     }
     if (status == 0 && !budget_count(&file->share, &state->counted_bytes, state->text.capacity)) {
         fs_note_error(request->fs, ENOMEM, "cannot read a control file: " BUDGET_REFUSAL);
-        text_free(&state->text);
+        buffer_free(&state->text);
         (void)budget_count(&file->share, &state->counted_bytes, 0);
         status = ENOMEM;
     }
@@ -63,7 +63,7 @@ bool text_file_read(struct request *request, bool may_wait)
     } else {
         size_t start = (uint64_t)request->offset < state->text.length ? (size_t)request->offset : state->text.length;
         size_t left = state->text.length - start;
-        fuse_reply_buf(request->req, left > 0 ? state->text.bytes + start : NULL,
+        fuse_reply_buf(request->req, left > 0 ? state->text.chars + start : NULL,
                        left < request->size ? left : request->size);
     }
     open_file_unlock(file);
@@ -75,7 +75,7 @@ void text_file_close(struct fs *fs, struct open_file *file)
     (void)fs;
     struct text_file *state = file->state;
     if (state != NULL) {
-        text_free(&state->text);
+        buffer_free(&state->text);
         free(state);
     }
 }
@@ -97,7 +97,7 @@ int text_file_restore(struct open_file *file, text_file_fill *fill_text, const s
     struct text_file *state = file->state;
     state->filled = handover_number(record, "text_filled") != 0;
     if (length > 0) {
-        text_append(&state->text, bytes, length);
+        buffer_append(&state->text, bytes, length);
     }
     (void)budget_count(&file->share, &state->counted_bytes, state->text.capacity);
     return state->text.failed ? ENOMEM : 0;

@@ -13,10 +13,10 @@ struct handover;
 struct handover_record;
 struct open_file;
 struct request;
-struct text;
+struct buffer;
 
 /* Makes the text; may wait. 0 or an errno. */
-typedef int text_file_fill(struct request *request, const struct open_file *file, struct text *text);
+typedef int text_file_fill(struct request *request, const struct open_file *file, struct buffer *text);
 
 /* For the `open` of a kind: the file's text comes from `fill`. 0 or ENOMEM. */
 int text_file_open(struct open_file *file, text_file_fill *fill);

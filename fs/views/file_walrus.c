@@ -12,13 +12,13 @@
 #include "fs/views/kinds.h"
 #include "fs/views/log_report.h"
 #include "fs/transport/request.h"
-#include "service/text/text.h"
+#include "service/base/buffer.h"
 
-static int fill_version(struct request *request, const struct open_file *file, struct text *text)
+static int fill_version(struct request *request, const struct open_file *file, struct buffer *text)
 {
     (void)request;
     (void)file;
-    text_printf(text, "walrusfs %s, libfuse %s\n", walrus_version(), fuse_pkgversion());
+    buffer_printf(text, "walrusfs %s, libfuse %s\n", walrus_version(), fuse_pkgversion());
     return 0;
 }
 
@@ -35,7 +35,7 @@ static const char *undo_time_text(uint64_t time_ms, char words[WALRUS_POLICY_TEX
 }
 
 /* What the log has made of its options. */
-static int add_log_options(struct fs *fs, struct text *text)
+static int add_log_options(struct fs *fs, struct buffer *text)
 {
     char words[WALRUS_POLICY_TEXT_MAX];
     struct walrus_log_info info;
@@ -46,32 +46,32 @@ static int add_log_options(struct fs *fs, struct text *text)
         service_undo_info(fs->log, &undo, &error) != WALRUS_OK) {
         return fs_errno(fs, &error);
     }
-    text_printf(text, "sync=%s\n", walrus_sync_policy_text(&info.sync, words));
-    text_printf(text, "consistency=%s\n", walrus_consistency_text(&info.consistency, words));
-    text_printf(text, "retention=%s\n", walrus_retention_text(&info.retention, words));
-    text_printf(text, "undo=%s\n", undo_time_text(undo.settings.time_ms, words));
-    text_printf(text, "undo_bytes=%llu\n", (unsigned long long)undo.settings.bytes);
-    text_printf(text, "backend=%s\n", info.backend == WALRUS_BACKEND_MMAP ? "mmap" : "fd");
-    text_printf(text, "backend_reason=%s\n", info.backend_reason);
-    text_printf(text, "io_uring=%s\n",
+    buffer_printf(text, "sync=%s\n", walrus_sync_policy_text(&info.sync, words));
+    buffer_printf(text, "consistency=%s\n", walrus_consistency_text(&info.consistency, words));
+    buffer_printf(text, "retention=%s\n", walrus_retention_text(&info.retention, words));
+    buffer_printf(text, "undo=%s\n", undo_time_text(undo.settings.time_ms, words));
+    buffer_printf(text, "undo_bytes=%llu\n", (unsigned long long)undo.settings.bytes);
+    buffer_printf(text, "backend=%s\n", info.backend == WALRUS_BACKEND_MMAP ? "mmap" : "fd");
+    buffer_printf(text, "backend_reason=%s\n", info.backend_reason);
+    buffer_printf(text, "io_uring=%s\n",
                 !info.io_uring_active                         ? "no"
                 : info.io_uring_writes && info.io_uring_reads ? "writes,reads"
                 : info.io_uring_writes                        ? "writes"
                                                               : "reads");
-    text_printf(text, "io_uring_reason=%s\n", info.io_uring_reason);
+    buffer_printf(text, "io_uring_reason=%s\n", info.io_uring_reason);
     /* Of .batch. The log itself takes more, for a write(2) of many lines. */
-    text_printf(text, "batch_entries=%u\n", WALRUS_BATCH_ENTRIES_MAX);
-    text_printf(text, "topics_max=%llu\n", (unsigned long long)options->topics_max);
-    text_printf(text, "topic_bytes_max=%llu\n", (unsigned long long)options->topic_bytes_max);
-    text_printf(text, "free_bytes_min=%llu\n", (unsigned long long)options->free_bytes_min);
-    text_printf(text, "segment_bytes=%llu\n", (unsigned long long)options->segment_bytes);
-    text_printf(text, "block_bytes_max=%u\n", (unsigned)options->block_bytes_max);
-    text_printf(text, "mark_bytes=%llu\n", (unsigned long long)options->mark_bytes);
-    text_printf(text, "journal_bytes=%llu\n", (unsigned long long)options->journal_bytes);
+    buffer_printf(text, "batch_entries=%u\n", WALRUS_BATCH_ENTRIES_MAX);
+    buffer_printf(text, "topics_max=%llu\n", (unsigned long long)options->topics_max);
+    buffer_printf(text, "topic_bytes_max=%llu\n", (unsigned long long)options->topic_bytes_max);
+    buffer_printf(text, "free_bytes_min=%llu\n", (unsigned long long)options->free_bytes_min);
+    buffer_printf(text, "segment_bytes=%llu\n", (unsigned long long)options->segment_bytes);
+    buffer_printf(text, "block_bytes_max=%u\n", (unsigned)options->block_bytes_max);
+    buffer_printf(text, "mark_bytes=%llu\n", (unsigned long long)options->mark_bytes);
+    buffer_printf(text, "journal_bytes=%llu\n", (unsigned long long)options->journal_bytes);
     return 0;
 }
 
-static int fill_options(struct request *request, const struct open_file *file, struct text *text)
+static int fill_options(struct request *request, const struct open_file *file, struct buffer *text)
 {
     static const char *const nonblock[] = {
         [NONBLOCK_CONSUME] = "consume", [NONBLOCK_PEEK] = "peek", [NONBLOCK_OFF] = "off"};
@@ -83,33 +83,33 @@ static int fill_options(struct request *request, const struct open_file *file, s
     const struct fs_options *options = fs->options;
     char transport[256];
     transport_describe(&fs->transport, transport, sizeof transport);
-    text_printf(text, "data_dir=%s\n", options->data_dir);
-    text_printf(text, "mountpoint=%s\n", options->mountpoint);
-    text_printf(text, "config=%s\n", options->config_text != NULL ? options->config_text : "");
-    text_printf(text, "key=%s\n", options->log.instance_key != NULL ? options->log.instance_key : "");
+    buffer_printf(text, "data_dir=%s\n", options->data_dir);
+    buffer_printf(text, "mountpoint=%s\n", options->mountpoint);
+    buffer_printf(text, "config=%s\n", options->config_text != NULL ? options->config_text : "");
+    buffer_printf(text, "key=%s\n", options->log.instance_key != NULL ? options->log.instance_key : "");
     int status = add_log_options(fs, text);
-    text_printf(text, "nonblock=%s\n", nonblock[options->nonblock]);
-    text_printf(text, "transport=%s\n", transports[options->transport]);
-    text_printf(text, "transport_in_use=%s\n", transport);
+    buffer_printf(text, "nonblock=%s\n", nonblock[options->nonblock]);
+    buffer_printf(text, "transport=%s\n", transports[options->transport]);
+    buffer_printf(text, "transport_in_use=%s\n", transport);
     const char *not_colocated = options->no_colocation ? "switched off" : fs->transport.colocation.reason;
-    text_printf(text, "colocation=%s\n", yes_or_no(not_colocated == NULL));
-    text_printf(text, "colocation_reason=%s\n", not_colocated != NULL ? not_colocated : "");
-    text_printf(text, "busy_poll=%s\n", yes_or_no(!options->no_busy_poll && !fs->transport.active));
-    text_printf(text, "sandbox=%s\n", sandboxes[options->sandbox]);
-    text_printf(text, "sandbox_in_force=%s\n", fs->sandbox.description);
-    text_printf(text, "batch_bytes=%llu\n", (unsigned long long)options->batch_bytes_max);
-    text_printf(text, "batch_io=%s\n", options->batch_uring ? "uring" : "auto");
-    text_printf(text, "guard=%s\n", yes_or_no(options->guard_mountpoint));
-    text_printf(text, "metrics=%s\n", options->metrics_address != NULL ? options->metrics_address : "");
-    text_printf(text, "write_bytes_max=%zu\n", fs->whole_write_bytes);
-    text_printf(text, "ro=%s\n", yes_or_no(options->read_only));
-    text_printf(text, "showctl=%s\n", yes_or_no(options->show_control_files));
-    text_printf(text, "debug=%s\n", yes_or_no(options->debug));
+    buffer_printf(text, "colocation=%s\n", yes_or_no(not_colocated == NULL));
+    buffer_printf(text, "colocation_reason=%s\n", not_colocated != NULL ? not_colocated : "");
+    buffer_printf(text, "busy_poll=%s\n", yes_or_no(!options->no_busy_poll && !fs->transport.active));
+    buffer_printf(text, "sandbox=%s\n", sandboxes[options->sandbox]);
+    buffer_printf(text, "sandbox_in_force=%s\n", fs->sandbox.description);
+    buffer_printf(text, "batch_bytes=%llu\n", (unsigned long long)options->batch_bytes_max);
+    buffer_printf(text, "batch_io=%s\n", options->batch_uring ? "uring" : "auto");
+    buffer_printf(text, "guard=%s\n", yes_or_no(options->guard_mountpoint));
+    buffer_printf(text, "metrics=%s\n", options->metrics_address != NULL ? options->metrics_address : "");
+    buffer_printf(text, "write_bytes_max=%zu\n", fs->whole_write_bytes);
+    buffer_printf(text, "ro=%s\n", yes_or_no(options->read_only));
+    buffer_printf(text, "showctl=%s\n", yes_or_no(options->show_control_files));
+    buffer_printf(text, "debug=%s\n", yes_or_no(options->debug));
     return status;
 }
 
 /* To root and to whoever runs the mount all of them, to others their own: errors name topics. */
-static int fill_errors(struct request *request, const struct open_file *file, struct text *text)
+static int fill_errors(struct request *request, const struct open_file *file, struct buffer *text)
 {
     (void)file;
     uid_t uid = fuse_req_ctx(request->req)->uid;
@@ -117,14 +117,14 @@ static int fill_errors(struct request *request, const struct open_file *file, st
     return 0;
 }
 
-static int fill_stats(struct request *request, const struct open_file *file, struct text *text)
+static int fill_stats(struct request *request, const struct open_file *file, struct buffer *text)
 {
     (void)file;
     return log_report_json(request->fs, text);
 }
 
 /* Topics are listed as far as the reader could find and read them. */
-static int fill_metrics(struct request *request, const struct open_file *file, struct text *text)
+static int fill_metrics(struct request *request, const struct open_file *file, struct buffer *text)
 {
     (void)file;
     struct caller caller;

@@ -11,10 +11,10 @@
 #include "fs/state/fs_state.h"
 #include "fs/views/consuming.h"
 #include "fs/views/job_rules.h"
-#include "service/core/consumer.h"
+#include "service/consumer/consumer.h"
 #include "service/core/handover.h"
 #include "fs/transport/request.h"
-#include "service/text/words.h"
+#include "service/parse/words.h"
 
 struct held_entries {
     struct service_cursor *cursor;

@@ -5,12 +5,12 @@
 
 #include "fs/state/access.h"
 #include "fs/state/open_files.h"
-#include "service/text/figures.h"
-#include "service/text/json.h"
-#include "service/text/prometheus.h"
-#include "service/text/text.h"
+#include "service/report/figures.h"
+#include "service/report/json.h"
+#include "service/report/prometheus.h"
+#include "service/base/buffer.h"
 
-int log_report_json(struct fs *fs, struct text *text)
+int log_report_json(struct fs *fs, struct buffer *text)
 {
     struct walrus_log_info info;
     struct service_space space;
@@ -22,11 +22,11 @@ int log_report_json(struct fs *fs, struct text *text)
     }
     figures_from_log(&figures, &info, service_space_info(fs->log, &space, NULL) == WALRUS_OK ? &space : NULL);
     transport_describe(&fs->transport, transport, sizeof transport);
-    text_printf(text, "{\"type\":\"log\"");
+    buffer_printf(text, "{\"type\":\"log\"");
     figures_add_json(text, &figures);
-    text_printf(text, ",\"version\":\"%s\",\"transport\":", walrus_version());
+    buffer_printf(text, ",\"version\":\"%s\",\"transport\":", walrus_version());
     json_add_name(text, transport);
-    text_printf(text, ",\"started_ns\":%" PRIu64 ",\"open_files\":%zu}\n", fs->started_ns, open_files_count(fs));
+    buffer_printf(text, ",\"started_ns\":%" PRIu64 ",\"open_files\":%zu}\n", fs->started_ns, open_files_count(fs));
     return 0;
 }
 
@@ -36,7 +36,7 @@ static bool may_read(const struct walrus_node *node, const void *caller)
     return access_allowed(caller, &node->attributes, rights);
 }
 
-int log_report_metrics(struct fs *fs, const struct caller *caller, struct text *text)
+int log_report_metrics(struct fs *fs, const struct caller *caller, struct buffer *text)
 {
     const struct prometheus_options options = {
         .transport = fs->transport.active ? "io_uring" : "device", .shows = may_read, .context = caller};
@@ -45,9 +45,9 @@ int log_report_metrics(struct fs *fs, const struct caller *caller, struct text *
         return fs_errno(fs, &error);
     }
     prometheus_add_head(text, "walrus_start_time_seconds", "Start time of the mount, in seconds since the epoch.");
-    text_printf(text, "walrus_start_time_seconds %.3f\n", (double)fs->started_ns / 1e9);
+    buffer_printf(text, "walrus_start_time_seconds %.3f\n", (double)fs->started_ns / 1e9);
     prometheus_add_head(text, "walrus_open_files", "Open files of the mount.");
-    text_printf(text, "walrus_open_files %zu\n", open_files_count(fs));
+    buffer_printf(text, "walrus_open_files %zu\n", open_files_count(fs));
     if (fs->add_metrics != NULL) {
         fs->add_metrics(text, fs->add_metrics_context);
     }

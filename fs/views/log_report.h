@@ -7,12 +7,12 @@
 
 struct caller;
 struct fs;
-struct text;
+struct buffer;
 
 /* Both may wait. 0 or an errno. */
-int log_report_json(struct fs *fs, struct text *text);
+int log_report_json(struct fs *fs, struct buffer *text);
 
 /* With the topics, and the groups on them, that `caller` may read. */
-int log_report_metrics(struct fs *fs, const struct caller *caller, struct text *text);
+int log_report_metrics(struct fs *fs, const struct caller *caller, struct buffer *text);
 
 #endif

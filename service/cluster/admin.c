@@ -7,8 +7,8 @@
 
 #include <jansson.h>
 
-#include "service/net/clock.h"
-#include "service/text/escape.h"
+#include "service/base/clock.h"
+#include "service/report/escape.h"
 
 #define RETRY_MS 50
 
@@ -95,7 +95,7 @@ static void wish(struct shard *shard, const struct change *change)
 }
 
 enum walrus_code admin_change(struct shard *shard, const struct greeting *caller, const struct peer_call *call,
-                              struct wire *reply, struct walrus_error *error)
+                              struct buffer *reply, struct walrus_error *error)
 {
     const struct change change = {.operation = (enum peer_operation)call->operation,
                                   .id = call->operation == CALL_JOIN ? caller->from_id : call->arguments[0],
@@ -106,7 +106,7 @@ enum walrus_code admin_change(struct shard *shard, const struct greeting *caller
         shard_view(shard, &view);
         const struct member *leader = view_member(&view, view.leader);
         if (view.role != ROLE_LEADER && leader != NULL) {
-            wire_put(reply, leader->address, strlen(leader->address));
+            buffer_append(reply, leader->address, strlen(leader->address));
             return WALRUS_OK;
         }
         enum walrus_code code = view.role == ROLE_LEADER ? check_change(shard, &view, &change, error) : WALRUS_OK;
@@ -169,14 +169,14 @@ static json_t *describe_self(const struct shard_view *view)
                      (json_int_t)view->fetch_total_bytes);
 }
 
-void admin_describe_node(struct shard *shard, struct wire *json)
+void admin_describe_node(struct shard *shard, struct buffer *json)
 {
     struct shard_view view;
     shard_view(shard, &view);
     json_t *node = describe_self(&view);
     char *text = json_dumps(node, JSON_COMPACT);
     if (text != NULL)
-        wire_put(json, text, strlen(text));
+        buffer_append(json, text, strlen(text));
     free(text);
     json_decref(node);
 }

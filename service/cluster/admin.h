@@ -8,10 +8,10 @@
 enum walrus_code admin_offer(struct shard *shard, struct walrus_error *error);
 
 /* Appends this node's answer to CALL_STATUS. */
-void admin_describe_node(struct shard *shard, struct wire *json);
+void admin_describe_node(struct shard *shard, struct buffer *json);
 
 /* Executes CALL_JOIN, CALL_REMOVE or CALL_TRANSFER, or appends the leader's address to `reply`. */
 enum walrus_code admin_change(struct shard *shard, const struct greeting *caller, const struct peer_call *call,
-                              struct wire *reply, struct walrus_error *error);
+                              struct buffer *reply, struct walrus_error *error);
 
 #endif

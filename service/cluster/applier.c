@@ -5,8 +5,8 @@
 
 #include <utlist.h>
 
-#include "service/net/clock.h"
-#include "service/net/say.h"
+#include "service/base/clock.h"
+#include "service/base/say.h"
 
 enum task_kind { TASK_APPLY, TASK_SAVE, TASK_INSTALL };
 

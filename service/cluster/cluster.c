@@ -13,8 +13,8 @@
 #include "service/cluster/peer_server.h"
 #include "service/cluster/raft_loop.h"
 #include "service/cluster/upkeep.h"
-#include "service/net/clock.h"
-#include "service/net/say.h"
+#include "service/base/clock.h"
+#include "service/base/say.h"
 
 #define FIRST_SHARD 1
 
@@ -60,7 +60,7 @@ static void stop(void *context)
 {
     struct node *node = context;
     struct shard *shard = &node->shard;
-    struct wire chunk = {0};
+    struct buffer chunk = {0};
     resign(shard);
     shard_begin_stop(shard);
     outbox_stop(shard->outbox);
@@ -74,7 +74,7 @@ static void stop(void *context)
     applier_stop(node->applier);
     while (shard_next_chunk(shard, &chunk)) {
     }
-    wire_free(&chunk);
+    buffer_free(&chunk);
     /* A catch-up may have replaced the log since the service preserved it. */
     if (shard->service->log != NULL)
         walrus_point_preserve(shard->service->log);
@@ -168,7 +168,7 @@ void cluster_view(struct shard *shard, struct shard_view *view)
     shard_view(shard, view);
 }
 
-void cluster_describe_topic(struct shard *shard, uint64_t topic_id, uint64_t next_sequence, struct wire *json)
+void cluster_describe_topic(struct shard *shard, uint64_t topic_id, uint64_t next_sequence, struct buffer *json)
 {
     char address[ADDRESS_MAX];
     uint64_t term = 0;

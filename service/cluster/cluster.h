@@ -19,6 +19,6 @@ enum walrus_code cluster_open(const struct cluster_config *config, struct servic
 void cluster_view(struct shard *shard, struct shard_view *view);
 
 /* Appends the reply to STATE. */
-void cluster_describe_topic(struct shard *shard, uint64_t topic_id, uint64_t next_sequence, struct wire *json);
+void cluster_describe_topic(struct shard *shard, uint64_t topic_id, uint64_t next_sequence, struct buffer *json);
 
 #endif

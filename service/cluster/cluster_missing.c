@@ -17,7 +17,7 @@ void cluster_view(struct shard *shard, struct shard_view *view)
     *view = (struct shard_view){0};
 }
 
-void cluster_describe_topic(struct shard *shard, uint64_t topic_id, uint64_t next_sequence, struct wire *json)
+void cluster_describe_topic(struct shard *shard, uint64_t topic_id, uint64_t next_sequence, struct buffer *json)
 {
     (void)shard, (void)topic_id, (void)next_sequence;
     json->failed = true;

@@ -5,8 +5,8 @@
 #include <sys/random.h>
 
 #include "service/cluster/fetch.h"
-#include "service/net/clock.h"
-#include "service/net/say.h"
+#include "service/base/clock.h"
+#include "service/base/say.h"
 
 #define JOIN_PATIENCE_MS 60000
 #define JOIN_RETRY_MS 200
@@ -129,12 +129,12 @@ static enum walrus_code begin(struct shard *shard, struct walrus_error *error)
 
 static enum walrus_code load_image(struct shard *shard, struct walrus_error *error)
 {
-    struct wire bytes = {0};
+    struct buffer bytes = {0};
     struct image *image = NULL;
     enum walrus_code code = node_files_read_image(&shard->files, &bytes, error);
     if (code == WALRUS_OK)
         code = image_wrap(&bytes, &image, error);
-    wire_free(&bytes);
+    buffer_free(&bytes);
     if (code == WALRUS_OK)
         code = machine_load(&shard->machine, image, monotonic_ms(), error);
     shard_set_image(shard, image);

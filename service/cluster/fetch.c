@@ -3,8 +3,8 @@
 #include <errno.h>
 #include <inttypes.h>
 
-#include "service/net/clock.h"
-#include "service/net/say.h"
+#include "service/base/clock.h"
+#include "service/base/say.h"
 
 #define CALL_TIMEOUT_MS 30000
 #define IMAGE_TIMEOUT_MS 120000
@@ -69,14 +69,14 @@ enum walrus_code fetch_image(struct shard *shard, struct peer *peer, const struc
 {
     struct fetch fetch = {.shard = shard, .peer = peer, .reported_ms = monotonic_ms()};
     struct walrus_slice got = {0};
-    struct wire bytes = {0};
+    struct buffer bytes = {0};
     struct image *fetched = NULL;
     enum walrus_code code =
         peer_call(peer, &(struct peer_call){.operation = CALL_IMAGE}, IMAGE_TIMEOUT_MS, &got, error);
     if (code != WALRUS_OK)
         return code;
-    wire_put(&bytes, got.data, got.length);
-    wire_free(&peer->reply);
+    buffer_append(&bytes, got.data, got.length);
+    buffer_free(&peer->reply);
     code = image_wrap(&bytes, &fetched, error);
     if (code != WALRUS_OK)
         return code;

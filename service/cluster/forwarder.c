@@ -4,7 +4,7 @@
 #include <inttypes.h>
 
 #include "service/cluster/peer.h"
-#include "service/net/clock.h"
+#include "service/base/clock.h"
 
 #define LOOK_INTERVAL_MS 100
 
@@ -39,7 +39,7 @@ static bool connect_route(struct shard *shard, struct route *route, uint64_t lea
     return false;
 }
 
-static void forward(struct shard *shard, struct route routes[MEMBERS_MAX], struct wire *chunk)
+static void forward(struct shard *shard, struct route routes[MEMBERS_MAX], struct buffer *chunk)
 {
     char address[ADDRESS_MAX];
     uint64_t term = 0;
@@ -62,7 +62,7 @@ void *forwarder_run(void *argument)
 {
     struct shard *shard = argument;
     struct route routes[MEMBERS_MAX] = {0};
-    struct wire chunk = {0};
+    struct buffer chunk = {0};
     while (!shard->stopping) {
         forward(shard, routes, &chunk);
         pthread_mutex_lock(&shard->mutex);
@@ -73,6 +73,6 @@ void *forwarder_run(void *argument)
     }
     for (unsigned i = 0; i < MEMBERS_MAX; i++)
         disconnect(&routes[i]);
-    wire_free(&chunk);
+    buffer_free(&chunk);
     return NULL;
 }

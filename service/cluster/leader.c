@@ -4,8 +4,8 @@
 #include <stdlib.h>
 
 #include "service/cluster/raft_hooks.h"
-#include "service/net/clock.h"
-#include "service/net/say.h"
+#include "service/base/clock.h"
+#include "service/base/say.h"
 
 /* Busy topics must not cause a storm of elections. */
 #define ROTATION_INTERVAL_MS 300
@@ -42,7 +42,7 @@ static void on_proposed(struct raft_apply *request, int status, void *result)
     free(request);
 }
 
-static void propose(struct raft_node *node, const struct wire *chunk)
+static void propose(struct raft_node *node, const struct buffer *chunk)
 {
     struct raft_apply *request = malloc(sizeof *request);
     struct raft_buffer buffer = {.base = raft_malloc(chunk->length), .len = chunk->length};

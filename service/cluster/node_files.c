@@ -71,7 +71,7 @@ enum walrus_code node_files_mark_replica(const struct node_files *files, struct 
     return fd >= 0 && fsync(files->data_fd) == 0 ? WALRUS_OK : failed("create", REPLICA_MARKER, error);
 }
 
-static enum walrus_code write_file(const struct node_files *files, const char *name, const struct wire *bytes,
+static enum walrus_code write_file(const struct node_files *files, const char *name, const struct buffer *bytes,
                                    struct walrus_error *error)
 {
     char temporary[32];
@@ -93,7 +93,7 @@ static enum walrus_code write_file(const struct node_files *files, const char *n
     return code;
 }
 
-static enum walrus_code read_file(const struct node_files *files, const char *name, struct wire *bytes,
+static enum walrus_code read_file(const struct node_files *files, const char *name, struct buffer *bytes,
                                   struct walrus_error *error)
 {
     uint8_t checksum[CHECKSUM_BYTES] = {0};
@@ -107,7 +107,7 @@ static enum walrus_code read_file(const struct node_files *files, const char *na
         return code;
     }
     size_t size = status.st_size > CHECKSUM_BYTES ? (size_t)status.st_size - CHECKSUM_BYTES : 0;
-    uint8_t *to = wire_extend(bytes, size);
+    uint8_t *to = buffer_extend(bytes, size);
     bool whole = to != NULL && fread(checksum, sizeof checksum, 1, file) == 1 && fread(to, size, 1, file) == 1;
     (void)fclose(file);
     if (to == NULL)
@@ -121,7 +121,7 @@ static enum walrus_code read_file(const struct node_files *files, const char *na
 enum walrus_code node_files_read_identity(const struct node_files *files, struct identity *identity,
                                           struct walrus_error *error)
 {
-    struct wire bytes = {0};
+    struct buffer bytes = {0};
     *identity = (struct identity){0};
     enum walrus_code code = read_file(files, "identity", &bytes, error);
     if (code == WALRUS_OK) {
@@ -136,14 +136,14 @@ enum walrus_code node_files_read_identity(const struct node_files *files, struct
         if (version != IDENTITY_VERSION || from.failed)
             code = service_fail(error, WALRUS_E_VERSION, EPROTONOSUPPORT, "this node needs a newer version of walrus");
     }
-    wire_free(&bytes);
+    buffer_free(&bytes);
     return code == WALRUS_E_NOT_FOUND ? WALRUS_OK : code;
 }
 
 enum walrus_code node_files_write_identity(const struct node_files *files, const struct identity *identity,
                                            struct walrus_error *error)
 {
-    struct wire bytes = {0};
+    struct buffer bytes = {0};
     wire_put_number(&bytes, IDENTITY_VERSION);
     wire_put_number(&bytes, identity->cluster_id);
     wire_put_number(&bytes, identity->node_id);
@@ -152,16 +152,16 @@ enum walrus_code node_files_write_identity(const struct node_files *files, const
     wire_put_number(&bytes, identity->joined);
     wire_put_block(&bytes, identity->address, strlen(identity->address));
     enum walrus_code code = write_file(files, "identity", &bytes, error);
-    wire_free(&bytes);
+    buffer_free(&bytes);
     return code;
 }
 
 uint64_t node_files_read_truncation(const struct node_files *files)
 {
-    struct wire bytes = {0};
+    struct buffer bytes = {0};
     bool found = read_file(files, "truncation", &bytes, NULL) == WALRUS_OK;
     uint64_t index = found ? wire_number(&(struct wire_reader){.at = bytes.bytes, .left = bytes.length}) : 0;
-    wire_free(&bytes);
+    buffer_free(&bytes);
     return index;
 }
 
@@ -169,15 +169,15 @@ enum walrus_code node_files_write_truncation(const struct node_files *files, uin
 {
     uint8_t number[8];
     wire_store64(number, index);
-    return write_file(files, "truncation", &(struct wire){.bytes = number, .length = sizeof number}, error);
+    return write_file(files, "truncation", &(struct buffer){.bytes = number, .length = sizeof number}, error);
 }
 
-enum walrus_code node_files_read_image(const struct node_files *files, struct wire *bytes, struct walrus_error *error)
+enum walrus_code node_files_read_image(const struct node_files *files, struct buffer *bytes, struct walrus_error *error)
 {
     return read_file(files, "image", bytes, error);
 }
 
-enum walrus_code node_files_write_image(const struct node_files *files, const struct wire *bytes,
+enum walrus_code node_files_write_image(const struct node_files *files, const struct buffer *bytes,
                                         struct walrus_error *error)
 {
     return write_file(files, "image", bytes, error);

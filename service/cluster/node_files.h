@@ -9,7 +9,7 @@
 #include <limits.h>
 
 #include "service/net/address.h"
-#include "service/net/wire.h"
+#include "service/base/wire.h"
 
 struct identity {
     uint64_t cluster_id; /* random; 0: the node has not founded or joined a cluster yet */
@@ -48,8 +48,9 @@ uint64_t node_files_read_truncation(const struct node_files *files);
 enum walrus_code node_files_write_truncation(const struct node_files *files, uint64_t index,
                                              struct walrus_error *error);
 
-enum walrus_code node_files_read_image(const struct node_files *files, struct wire *bytes, struct walrus_error *error);
-enum walrus_code node_files_write_image(const struct node_files *files, const struct wire *bytes,
+enum walrus_code node_files_read_image(const struct node_files *files, struct buffer *bytes,
+                                       struct walrus_error *error);
+enum walrus_code node_files_write_image(const struct node_files *files, const struct buffer *bytes,
                                         struct walrus_error *error);
 
 #endif

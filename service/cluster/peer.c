@@ -5,17 +5,17 @@
 #include <netinet/tcp.h>
 #include <stdio.h>
 
-#include "service/net/clock.h"
+#include "service/base/clock.h"
 
 #define REDIRECTS_MAX 3
 
 /* Sends a message and receives the reply. */
-static enum walrus_code exchange(struct peer *peer, struct wire *message, size_t reply_max, uint64_t timeout_ms,
+static enum walrus_code exchange(struct peer *peer, struct buffer *message, size_t reply_max, uint64_t timeout_ms,
                                  struct walrus_slice *result, struct walrus_error *error)
 {
     uint64_t deadline_ms = monotonic_ms() + timeout_ms;
     int status = message->failed ? ENOMEM : link_write_frame(&peer->link, message->bytes, message->length, deadline_ms);
-    wire_free(message);
+    buffer_free(message);
     if (status == 0)
         status = link_read_frame(&peer->link, &peer->reply, reply_max, deadline_ms);
     /* A TLS alert does not look like a frame. */
@@ -37,7 +37,7 @@ enum walrus_code peer_dial(struct shard *shard, const char *address, uint64_t id
                                 .from_id = shard->config.node_id,
                                 .to_id = id};
     const unsigned patience_ms = 2 * PEER_TIMEOUT_MS;
-    struct wire message = {0};
+    struct buffer message = {0};
     struct walrus_slice result = {0};
     *peer = (struct peer){0};
     (void)snprintf(peer->address, sizeof peer->address, "%s", address);
@@ -57,13 +57,13 @@ enum walrus_code peer_dial(struct shard *shard, const char *address, uint64_t id
 void peer_close(struct peer *peer)
 {
     link_close(&peer->link);
-    wire_free(&peer->reply);
+    buffer_free(&peer->reply);
 }
 
 enum walrus_code peer_call(struct peer *peer, const struct peer_call *call, uint64_t timeout_ms,
                            struct walrus_slice *result, struct walrus_error *error)
 {
-    struct wire message = {0};
+    struct buffer message = {0};
     peer_call_encode(call, &message);
     return exchange(peer, &message, UINT32_MAX, timeout_ms, result, error);
 }

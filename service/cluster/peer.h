@@ -12,7 +12,7 @@ struct peer {
     struct link link;
     char address[ADDRESS_MAX];
     uint64_t cluster_id; /* as the peer said */
-    struct wire reply;
+    struct buffer reply;
 };
 
 /* Connects and greets. `id` may be 0 for any member. Call peer_close() in any case. */

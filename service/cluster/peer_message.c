@@ -14,7 +14,7 @@ static enum walrus_code malformed(const char *what, struct walrus_error *error)
                         what);
 }
 
-void greeting_encode(const struct greeting *greeting, struct wire *to)
+void greeting_encode(const struct greeting *greeting, struct buffer *to)
 {
     wire_put_number(to, PEER_MAGIC);
     wire_put_number(to, PEER_VERSION);
@@ -26,7 +26,7 @@ void greeting_encode(const struct greeting *greeting, struct wire *to)
     wire_put_block(to, greeting->address, strlen(greeting->address));
 }
 
-enum walrus_code greeting_decode(const struct wire *bytes, struct greeting *greeting, struct walrus_error *error)
+enum walrus_code greeting_decode(const struct buffer *bytes, struct greeting *greeting, struct walrus_error *error)
 {
     struct wire_reader from = {.at = bytes->bytes, .left = bytes->length};
     if (wire_number(&from) != PEER_MAGIC)
@@ -47,14 +47,14 @@ enum walrus_code greeting_decode(const struct wire *bytes, struct greeting *gree
     return WALRUS_OK;
 }
 
-void peer_call_encode(const struct peer_call *call, struct wire *to)
+void peer_call_encode(const struct peer_call *call, struct buffer *to)
 {
     wire_put_number(to, call->operation);
     for (unsigned i = 0; i < 3; i++)
         wire_put_number(to, call->arguments[i]);
 }
 
-enum walrus_code peer_call_decode(const struct wire *bytes, struct peer_call *call, struct walrus_error *error)
+enum walrus_code peer_call_decode(const struct buffer *bytes, struct peer_call *call, struct walrus_error *error)
 {
     struct wire_reader from = {.at = bytes->bytes, .left = bytes->length};
     call->operation = wire_number(&from);
@@ -65,22 +65,22 @@ enum walrus_code peer_call_decode(const struct wire *bytes, struct peer_call *ca
     return WALRUS_OK;
 }
 
-void peer_reply_begin(struct wire *to)
+void peer_reply_begin(struct buffer *to)
 {
     to->length = 0;
     wire_put_number(to, WALRUS_OK);
     wire_put_number(to, 0);
 }
 
-void peer_reply_failure(const struct walrus_error *error, struct wire *to)
+void peer_reply_failure(const struct walrus_error *error, struct buffer *to)
 {
-    wire_free(to);
+    buffer_free(to);
     wire_put_number(to, error->code);
     wire_put_number(to, (uint64_t)error->system_errno);
-    wire_put(to, error->message, strlen(error->message));
+    buffer_append(to, error->message, strlen(error->message));
 }
 
-enum walrus_code peer_reply_decode(const struct wire *bytes, struct walrus_slice *result, struct walrus_error *error)
+enum walrus_code peer_reply_decode(const struct buffer *bytes, struct walrus_slice *result, struct walrus_error *error)
 {
     struct wire_reader from = {.at = bytes->bytes, .left = bytes->length};
     uint64_t code = wire_number(&from);

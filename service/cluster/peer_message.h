@@ -3,7 +3,7 @@
 #define WALRUS_CLUSTER_PEER_MESSAGE_H
 
 #include "service/net/address.h"
-#include "service/net/wire.h"
+#include "service/base/wire.h"
 
 #define PEER_MESSAGE_MAX 512 /* of a greeting or a call */
 #define PEER_READ_MAX ((size_t)1 << 20)
@@ -36,17 +36,17 @@ struct peer_call {
     uint64_t arguments[3];
 };
 
-void greeting_encode(const struct greeting *greeting, struct wire *to);
-enum walrus_code greeting_decode(const struct wire *bytes, struct greeting *greeting, struct walrus_error *error);
+void greeting_encode(const struct greeting *greeting, struct buffer *to);
+enum walrus_code greeting_decode(const struct buffer *bytes, struct greeting *greeting, struct walrus_error *error);
 
-void peer_call_encode(const struct peer_call *call, struct wire *to);
-enum walrus_code peer_call_decode(const struct wire *bytes, struct peer_call *call, struct walrus_error *error);
+void peer_call_encode(const struct peer_call *call, struct buffer *to);
+enum walrus_code peer_call_decode(const struct buffer *bytes, struct peer_call *call, struct walrus_error *error);
 
 /* A reply is a code and an errno, followed by the result or by the message of a failure. */
-void peer_reply_begin(struct wire *to);
-void peer_reply_failure(const struct walrus_error *error, struct wire *to);
+void peer_reply_begin(struct buffer *to);
+void peer_reply_failure(const struct walrus_error *error, struct buffer *to);
 
 /* Returns the peer's code. `result` points into `bytes`. */
-enum walrus_code peer_reply_decode(const struct wire *bytes, struct walrus_slice *result, struct walrus_error *error);
+enum walrus_code peer_reply_decode(const struct buffer *bytes, struct walrus_slice *result, struct walrus_error *error);
 
 #endif

@@ -4,7 +4,7 @@
 #include <inttypes.h>
 
 #include "service/cluster/admin.h"
-#include "service/net/clock.h"
+#include "service/base/clock.h"
 
 #define CONNECTIONS_MAX 256
 #define CALL_IDLE_MS 120000
@@ -13,8 +13,8 @@ struct caller {
     struct shard *shard;
     struct link link;
     struct greeting greeting;
-    struct wire request;
-    struct wire reply;
+    struct buffer request;
+    struct buffer reply;
     struct image *image; /* held for a copy */
     struct walrus_point_source source;
 };
@@ -113,7 +113,7 @@ static enum walrus_code send_image(struct caller *caller, struct walrus_error *e
     image_release(caller->image);
     walrus_point_source_close(&caller->source);
     caller->image = shard_image(caller->shard);
-    wire_put(&caller->reply, caller->image->bytes.bytes, caller->image->bytes.length);
+    buffer_append(&caller->reply, caller->image->bytes.bytes, caller->image->bytes.length);
     return walrus_point_source_open(caller->shard->config.log.data_dir, NULL, &caller->source, error);
 }
 
@@ -126,7 +126,7 @@ static enum walrus_code serve_copy(struct caller *caller, const struct peer_call
         return service_fail(error, WALRUS_E_INVALID, EINVAL, "no image was requested on this connection");
     enum walrus_code code = held_point_check(caller->image->held, error);
     if (code == WALRUS_OK && call->operation == CALL_READ) {
-        uint8_t *to = wire_extend(&caller->reply, range[2]);
+        uint8_t *to = buffer_extend(&caller->reply, range[2]);
         code = to != NULL ? source->read(source->context, range[0], range[1], to, range[2], error)
                           : service_fail_memory(error, "read for a peer");
     } else if (code == WALRUS_OK && call->operation == CALL_CHECKSUM) {
@@ -187,8 +187,8 @@ static void serve(int fd, void *context)
         serve_calls(&caller);
     walrus_point_source_close(&caller.source);
     image_release(caller.image);
-    wire_free(&caller.request);
-    wire_free(&caller.reply);
+    buffer_free(&caller.request);
+    buffer_free(&caller.reply);
     link_end(&caller.link);
     if (!handed_over)
         (void)shutdown(fd, SHUT_RDWR);

@@ -5,8 +5,8 @@
 
 #include "service/cluster/fetch.h"
 #include "service/cluster/raft_files.h"
-#include "service/net/clock.h"
-#include "service/net/say.h"
+#include "service/base/clock.h"
+#include "service/base/say.h"
 
 #define TICKET_BYTES 16
 #define TRAILING_SPARE 16U

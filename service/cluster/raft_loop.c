@@ -10,8 +10,8 @@
 #include "service/cluster/leader.h"
 #include "service/cluster/raft_files.h"
 #include "service/cluster/raft_hooks.h"
-#include "service/net/clock.h"
-#include "service/net/say.h"
+#include "service/base/clock.h"
+#include "service/base/say.h"
 
 #define TICK_MS 50
 #define HEARTBEATS_PER_ELECTION 5
@@ -299,7 +299,7 @@ void raft_loop_free(struct raft_loop *loop)
         raft_uv_close(&node->io);
     if (loop->has_loop)
         (void)uv_loop_close(&node->loop);
-    wire_free(&node->leadership.chunk);
+    buffer_free(&node->leadership.chunk);
     free(node->entry_bytes);
     free(loop);
 }

@@ -46,7 +46,7 @@ struct leadership {
     bool changing;
     struct raft_transfer transfer;
     struct raft_change change;
-    struct wire chunk;
+    struct buffer chunk;
 };
 
 struct raft_node {

@@ -8,7 +8,7 @@
 
 #include <utlist.h>
 
-#include "service/net/clock.h"
+#include "service/base/clock.h"
 
 #define PUMP_BYTES ((size_t)256 << 10)
 

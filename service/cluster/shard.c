@@ -8,8 +8,8 @@
 #include <isa-l/crc64.h>
 #include <utlist.h>
 
-#include "service/net/clock.h"
-#include "service/net/say.h"
+#include "service/base/clock.h"
+#include "service/base/say.h"
 
 #define INBOX_MAX 128
 #define COMPLAINT_INTERVAL_MS 30000
@@ -95,14 +95,14 @@ void shard_set_image(struct shard *shard, struct image *image)
     shard_wake_loop(shard);
 }
 
-void shard_receive_chunk(struct shard *shard, struct wire *bytes)
+void shard_receive_chunk(struct shard *shard, struct buffer *bytes)
 {
     struct forwarded *chunk = malloc(sizeof *chunk);
     pthread_mutex_lock(&shard->mutex);
     bool wanted = chunk != NULL && shard->inbox_count < INBOX_MAX;
     if (wanted) {
         chunk->bytes = *bytes;
-        *bytes = (struct wire){0};
+        *bytes = (struct buffer){0};
         DL_APPEND(shard->inbox, chunk);
         shard->inbox_count++;
     }
@@ -113,7 +113,7 @@ void shard_receive_chunk(struct shard *shard, struct wire *bytes)
         free(chunk);
 }
 
-bool shard_next_chunk(struct shard *shard, struct wire *bytes)
+bool shard_next_chunk(struct shard *shard, struct buffer *bytes)
 {
     pthread_mutex_lock(&shard->mutex);
     struct forwarded *chunk = shard->inbox;
@@ -124,7 +124,7 @@ bool shard_next_chunk(struct shard *shard, struct wire *bytes)
     pthread_mutex_unlock(&shard->mutex);
     if (chunk == NULL)
         return false;
-    wire_free(bytes);
+    buffer_free(bytes);
     *bytes = chunk->bytes;
     free(chunk);
     return true;

@@ -17,7 +17,7 @@
 /* A chunk that a follower has forwarded. */
 struct forwarded {
     struct forwarded *prev, *next;
-    struct wire bytes;
+    struct buffer bytes;
 };
 
 /* What the leader should do. It clears a wish when it takes it up or stops leading, and the wisher repeats it. */
@@ -88,10 +88,10 @@ struct image *shard_image(struct shard *shard);
 void shard_set_image(struct shard *shard, struct image *image);
 
 /* Takes the bytes of a forwarded chunk over. Drops it if too many are waiting. */
-void shard_receive_chunk(struct shard *shard, struct wire *bytes);
+void shard_receive_chunk(struct shard *shard, struct buffer *bytes);
 
 /* The oldest forwarded chunk, in place of `bytes`. False if there is none. */
-bool shard_next_chunk(struct shard *shard, struct wire *bytes);
+bool shard_next_chunk(struct shard *shard, struct buffer *bytes);
 
 /* Reports that the node cannot go on, and fails all requests. */
 void shard_fail(struct shard *shard, const struct walrus_error *error);

@@ -6,8 +6,8 @@
 
 #include "service/cluster/shard.h"
 #include "service/core/mutation_codec.h"
-#include "service/net/clock.h"
-#include "service/net/say.h"
+#include "service/base/clock.h"
+#include "service/base/say.h"
 
 #define LOOK_INTERVAL_MS 50
 

@@ -7,7 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "service/core/consumer.h"
+#include "service/consumer/consumer.h"
 #include "service/control/control_session.h"
 
 /* Copying many small ones costs less than having the kernel gather them; a single one, which may be large, is sent from

@@ -8,7 +8,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "service/core/consumer.h"
+#include "service/consumer/consumer.h"
 
 #define SMALL_BODY_BYTES ((size_t)1 << 20) /* kept from request to request; more is shared by all clients */
 #define READ_KEPT_BYTES ((size_t)2 * CONTROL_READ_BYTES_MAX) /* of memory for what a read returns */

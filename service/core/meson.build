@@ -2,8 +2,6 @@ service_sources += files(
   'apply.c',
   'apply_cursor.c',
   'backup.c',
-  'consumer_table.c',
-  'consumer_take.c',
   'failure.c',
   'gate.c',
   'handover.c',

@@ -11,7 +11,7 @@
 
 #include "service/core/service.h"
 #include "service/net/address.h"
-#include "service/net/clock.h"
+#include "service/base/clock.h"
 #include "service/net/tls.h"
 
 #define KEY_CHARACTERS_MIN 32
@@ -154,7 +154,7 @@ int link_write(struct link *link, const void *bytes, size_t size, uint64_t deadl
     return run_all(link, TLS_WRITE, (uint8_t *)bytes, size, deadline_ms);
 }
 
-int link_read_frame(struct link *link, struct wire *frame, size_t size_max, uint64_t deadline_ms)
+int link_read_frame(struct link *link, struct buffer *frame, size_t size_max, uint64_t deadline_ms)
 {
     uint8_t head[4] = {0};
     int status = link_read(link, head, sizeof head, deadline_ms);
@@ -165,7 +165,7 @@ int link_read_frame(struct link *link, struct wire *frame, size_t size_max, uint
     /* Memory grows with the bytes that have arrived, not with the length that was announced. */
     while (status == 0 && frame->length < size) {
         size_t step = size - frame->length < FRAME_STEP_BYTES ? size - frame->length : FRAME_STEP_BYTES;
-        uint8_t *to = wire_extend(frame, step);
+        uint8_t *to = buffer_extend(frame, step);
         status = to != NULL ? link_read(link, to, step, deadline_ms) : ENOMEM;
     }
     return status;

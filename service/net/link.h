@@ -14,7 +14,7 @@
 
 #include <walrus/walrus.h>
 
-#include "service/net/wire.h"
+#include "service/base/wire.h"
 
 #define LINK_NEVER UINT64_MAX
 
@@ -48,7 +48,7 @@ int link_read(struct link *link, void *buffer, size_t size, uint64_t deadline_ms
 int link_write(struct link *link, const void *bytes, size_t size, uint64_t deadline_ms);
 
 /* A frame is a little-endian u32 length and that many bytes. `frame` is replaced. EMSGSIZE above `size_max`. */
-int link_read_frame(struct link *link, struct wire *frame, size_t size_max, uint64_t deadline_ms);
+int link_read_frame(struct link *link, struct buffer *frame, size_t size_max, uint64_t deadline_ms);
 int link_write_frame(struct link *link, const void *bytes, size_t size, uint64_t deadline_ms);
 
 #endif

@@ -14,7 +14,7 @@
 
 #include "service/core/service.h"
 #include "service/net/address.h"
-#include "service/net/clock.h"
+#include "service/base/clock.h"
 
 #define TIDY_INTERVAL_MS 100
 

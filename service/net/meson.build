@@ -2,8 +2,6 @@ service_sources += files(
   'address.c',
   'link.c',
   'listener.c',
-  'say.c',
-  'wire.c',
   have_cluster ? 'tls.c' : 'tls_missing.c',
 )
 if have_cluster

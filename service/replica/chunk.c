@@ -1,6 +1,6 @@
 #include "service/replica/chunk.h"
 
-#include "service/net/wire.h"
+#include "service/base/wire.h"
 
 size_t chunk_size(size_t payload_bytes)
 {

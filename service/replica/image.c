@@ -16,7 +16,7 @@ static enum walrus_code malformed(struct walrus_error *error)
     return service_fail(error, WALRUS_E_DAMAGED, EBADMSG, "the image of the replicated state is damaged");
 }
 
-enum walrus_code image_wrap(struct wire *bytes, struct image **image, struct walrus_error *error)
+enum walrus_code image_wrap(struct buffer *bytes, struct image **image, struct walrus_error *error)
 {
     struct wire_reader from = {.at = bytes->bytes, .left = bytes->length};
     uint64_t version = wire_number(&from);
@@ -26,12 +26,12 @@ enum walrus_code image_wrap(struct wire *bytes, struct image **image, struct wal
     struct image *made = valid ? malloc(sizeof *made) : NULL;
     if (made != NULL) {
         *made = (struct image){.references = 1, .bytes = *bytes, .index = index, .manifest = manifest};
-        *bytes = (struct wire){0};
+        *bytes = (struct buffer){0};
         *image = made;
         return WALRUS_OK;
     }
     bool no_memory = valid || bytes->failed;
-    wire_free(bytes);
+    buffer_free(bytes);
     if (no_memory)
         return service_fail_memory(error, "keep the replicated state");
     return version > IMAGE_VERSION ? service_fail(error, WALRUS_E_VERSION, EPROTONOSUPPORT,
@@ -50,7 +50,7 @@ void image_release(struct image *image)
     if (image == NULL || atomic_fetch_sub(&image->references, 1) != 1)
         return;
     held_point_release(image->held);
-    wire_free(&image->bytes);
+    buffer_free(&image->bytes);
     free(image);
 }
 
@@ -71,9 +71,9 @@ enum walrus_code machine_found(struct machine *machine, const struct replica_rul
 
 /* ---- saving ---- */
 
-static enum walrus_code save_consumers(struct machine *machine, struct wire *to, struct walrus_error *error)
+static enum walrus_code save_consumers(struct machine *machine, struct buffer *to, struct walrus_error *error)
 {
-    struct wire opens = {0};
+    struct buffer opens = {0};
     void *state = NULL;
     size_t size = 0;
     machine_save_handles(machine, 0, &opens);
@@ -81,12 +81,12 @@ static enum walrus_code save_consumers(struct machine *machine, struct wire *to,
     wire_put_block(to, opens.bytes, opens.length);
     wire_put_block(to, state, size);
     to->failed |= opens.failed;
-    wire_free(&opens);
+    buffer_free(&opens);
     free(state);
     return code;
 }
 
-static void save_sessions(const struct machine *machine, struct wire *to)
+static void save_sessions(const struct machine *machine, struct buffer *to)
 {
     wire_put_number(to, machine->session_count);
     for (size_t i = 0; i < machine->session_count; i++) {
@@ -105,7 +105,7 @@ enum walrus_code machine_save(struct machine *machine, uint64_t index, struct im
 {
     struct service *service = machine->service;
     struct held_point *held = NULL;
-    struct wire to = {0};
+    struct buffer to = {0};
     enum walrus_code code = points_hold(service->points, service->log, &held, error);
     if (code != WALRUS_OK)
         return code;
@@ -123,7 +123,7 @@ enum walrus_code machine_save(struct machine *machine, uint64_t index, struct im
     code = save_consumers(machine, &to, error);
     if (code == WALRUS_OK)
         code = image_wrap(&to, image, error);
-    wire_free(&to);
+    buffer_free(&to);
     if (code == WALRUS_OK)
         (*image)->held = held;
     else
@@ -155,7 +155,7 @@ static bool load_sessions_locked(struct machine *machine, struct wire_reader *fr
         session->state = wire_number(from);
         struct walrus_slice partial = wire_block(from);
         if (partial.length > 0)
-            wire_put(&session->partial, partial.data, partial.length);
+            buffer_append(&session->partial, partial.data, partial.length);
         if (session->partial.failed)
             return false;
         partial_bytes += partial.length;

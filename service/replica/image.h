@@ -11,14 +11,14 @@
 
 struct image {
     atomic_uint references;
-    struct wire bytes;
+    struct buffer bytes;
     uint64_t index;               /* it includes every Raft entry up to here */
     struct walrus_slice manifest; /* within `bytes` */
     struct held_point *held;      /* NULL until the image is that of this node's log */
 };
 
 /* Takes the bytes over, also on failure. WALRUS_E_DAMAGED or WALRUS_E_VERSION if they are no image. */
-enum walrus_code image_wrap(struct wire *bytes, struct image **image, struct walrus_error *error);
+enum walrus_code image_wrap(struct buffer *bytes, struct image **image, struct walrus_error *error);
 struct image *image_share(struct image *image);
 
 /* NULL is allowed. */

@@ -33,7 +33,7 @@ void machine_init(struct machine *machine, struct service *service, struct outbo
 void machine_clear_locked(struct machine *machine)
 {
     for (size_t i = 0; i < machine->session_count; i++)
-        wire_free(&machine->sessions[i].partial);
+        buffer_free(&machine->sessions[i].partial);
     free(machine->sessions);
     machine->sessions = NULL;
     machine->session_count = 0;
@@ -205,7 +205,7 @@ static enum walrus_code apply_mutation(struct step *step, const uint8_t *body, s
 
 struct saved_handles {
     uint64_t session;
-    struct wire *opens;
+    struct buffer *opens;
 };
 
 static int save_open(const struct mutation *open, struct walrus_cursor *cursor, void *context)
@@ -218,13 +218,13 @@ static int save_open(const struct mutation *open, struct walrus_cursor *cursor, 
         return 0;
     size_t size = mutation_encoded_size(open);
     wire_put_number(saved->opens, size);
-    uint8_t *bytes = wire_extend(saved->opens, size);
+    uint8_t *bytes = buffer_extend(saved->opens, size);
     if (bytes != NULL)
         (void)mutation_encode(open, bytes);
     return 0;
 }
 
-void machine_save_handles(struct machine *machine, uint64_t session, struct wire *opens)
+void machine_save_handles(struct machine *machine, uint64_t session, struct buffer *opens)
 {
     (void)holders_list(machine->service->holders, save_open, &(struct saved_handles){session, opens});
 }
@@ -241,7 +241,7 @@ static enum walrus_code close_handles(struct machine *machine, uint64_t session,
 /* Closing a handle gives its entries back. The handles are opened again, because their node may only be cut off. */
 static enum walrus_code release_claims(struct step *step, uint64_t session)
 {
-    struct wire saved = {0};
+    struct buffer saved = {0};
     machine_save_handles(step->machine, session, &saved);
     enum walrus_code code = saved.failed ? service_fail_memory(step->result.error, "release a session")
                                          : close_handles(step->machine, session, step->result.error);
@@ -250,7 +250,7 @@ static enum walrus_code release_claims(struct step *step, uint64_t session)
         struct walrus_slice open = wire_block(&opens);
         code = apply_mutation(step, open.data, open.length, false);
     }
-    wire_free(&saved);
+    buffer_free(&saved);
     return code;
 }
 
@@ -329,7 +329,7 @@ static size_t missing_bytes(const uint8_t *bytes, size_t size)
 static enum walrus_code run_stream(struct machine *machine, struct session *session, const struct chunk *chunk,
                                    struct walrus_error *error)
 {
-    struct wire *partial = &session->partial;
+    struct buffer *partial = &session->partial;
     const uint8_t *at = chunk->payload.data;
     const uint8_t *end = at + chunk->payload.length;
     enum walrus_code code = WALRUS_OK;
@@ -340,7 +340,7 @@ static enum walrus_code run_stream(struct machine *machine, struct session *sess
             at += COMMAND_HEADER_BYTES + wire_load32(at);
         } else {
             size_t wanted = missing_bytes(partial->bytes, partial->length);
-            wire_put(partial, at, wanted < left ? wanted : left);
+            buffer_append(partial, at, wanted < left ? wanted : left);
             at += wanted < left ? wanted : left;
             if (partial->failed)
                 return service_fail_memory(error, "receive a large command");
@@ -350,7 +350,7 @@ static enum walrus_code run_stream(struct machine *machine, struct session *sess
         }
         session->commands++;
         code = run_command(machine, chunk, command, error);
-        wire_free(partial);
+        buffer_free(partial);
     }
     return code;
 }
@@ -371,7 +371,7 @@ static enum walrus_code admit(struct machine *machine, const struct chunk *chunk
         session = machine_add_session_locked(machine);
     if (begins && session != NULL) {
         ended = session->origin.session;
-        wire_free(&session->partial);
+        buffer_free(&session->partial);
         *session = (struct session){.origin = chunk->origin};
     }
     if (session != NULL && session->origin.session == chunk->origin.session && session->serial + 1 == chunk->serial) {

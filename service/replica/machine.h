@@ -14,10 +14,10 @@
 /* The latest run of one node. */
 struct session {
     struct origin origin;
-    uint64_t serial;     /* of the last chunk that was accepted */
-    uint64_t commands;   /* that were applied */
-    uint64_t state;      /* enum session_state */
-    struct wire partial; /* the beginning of a command that continues in the next chunk */
+    uint64_t serial;       /* of the last chunk that was accepted */
+    uint64_t commands;     /* that were applied */
+    uint64_t state;        /* enum session_state */
+    struct buffer partial; /* the beginning of a command that continues in the next chunk */
 };
 
 enum session_state { SESSION_ACTIVE, SESSION_RELEASED, SESSION_FORGOTTEN };
@@ -51,7 +51,7 @@ enum walrus_code machine_apply(struct machine *machine, uint64_t index, const ui
                                uint64_t now_ms, struct walrus_error *error);
 
 /* Appends a block for each open cursor handle of a session (0: of all), with the mutation that opens it again. */
-void machine_save_handles(struct machine *machine, uint64_t session, struct wire *opens);
+void machine_save_handles(struct machine *machine, uint64_t session, struct buffer *opens);
 
 /* Appends a session without chunks. NULL without memory. Needs the mutex. */
 struct session *machine_add_session_locked(struct machine *machine);

@@ -29,7 +29,7 @@ struct outbox {
     pthread_mutex_t mutex;    /* guards the rest */
     struct proposals waiting; /* not wholly in chunks yet */
     struct proposals sent;
-    struct wire window[WINDOW_CHUNKS]; /* by serial */
+    struct buffer window[WINDOW_CHUNKS]; /* by serial */
     uint64_t passed_serial;
     uint64_t sent_serial;
     uint64_t cut_serial;
@@ -72,7 +72,7 @@ struct outbox *outbox_create(const struct outbox_config *config)
     outbox->sent.end = &outbox->sent.first;
     pthread_mutex_init(&outbox->mutex, NULL);
     for (unsigned i = 0; i < WINDOW_CHUNKS; i++) {
-        if (wire_extend(&outbox->window[i], CHUNK_BYTES_MAX) == NULL) {
+        if (buffer_extend(&outbox->window[i], CHUNK_BYTES_MAX) == NULL) {
             outbox_destroy(outbox);
             return NULL;
         }
@@ -89,7 +89,7 @@ void outbox_destroy(struct outbox *outbox)
     while (outbox->sent.first != NULL)
         free_proposal(unlink_at(&outbox->sent, &outbox->sent.first));
     for (unsigned i = 0; i < WINDOW_CHUNKS; i++)
-        wire_free(&outbox->window[i]);
+        buffer_free(&outbox->window[i]);
     pthread_mutex_destroy(&outbox->mutex);
     free(outbox);
 }
@@ -161,7 +161,7 @@ void outbox_add(struct outbox *outbox, struct proposal *proposal, struct mutatio
 
 static void cut_locked(struct outbox *outbox)
 {
-    struct wire *chunk = &outbox->window[++outbox->cut_serial % WINDOW_CHUNKS];
+    struct buffer *chunk = &outbox->window[++outbox->cut_serial % WINDOW_CHUNKS];
     size_t used = 0;
     while (outbox->waiting.first != NULL && used < CHUNK_PAYLOAD_MAX) {
         struct proposal *proposal = outbox->waiting.first;
@@ -180,7 +180,7 @@ static void cut_locked(struct outbox *outbox)
     chunk->length = chunk_size(used);
 }
 
-bool outbox_next(struct outbox *outbox, uint64_t term, uint64_t now_ms, struct wire *chunk)
+bool outbox_next(struct outbox *outbox, uint64_t term, uint64_t now_ms, struct buffer *chunk)
 {
     pthread_mutex_lock(&outbox->mutex);
     if (term != outbox->term || now_ms >= outbox->resend_from_ms + outbox->config.resend_ms)
@@ -194,12 +194,12 @@ bool outbox_next(struct outbox *outbox, uint64_t term, uint64_t now_ms, struct w
     bool found = outbox->sent_serial < outbox->cut_serial;
     chunk->length = 0;
     if (found) {
-        const struct wire *next = &outbox->window[++outbox->sent_serial % WINDOW_CHUNKS];
-        wire_put(chunk, next->bytes, next->length);
+        const struct buffer *next = &outbox->window[++outbox->sent_serial % WINDOW_CHUNKS];
+        buffer_append(chunk, next->bytes, next->length);
     }
     pthread_mutex_unlock(&outbox->mutex);
     if (chunk->failed)
-        wire_free(chunk); /* the chunk counts as lost on the way */
+        buffer_free(chunk); /* the chunk counts as lost on the way */
     return chunk->length > 0;
 }
 

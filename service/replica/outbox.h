@@ -11,7 +11,7 @@
 
 #include "service/replica/chunk.h"
 #include "service/core/mutation.h"
-#include "service/net/wire.h"
+#include "service/base/wire.h"
 
 struct outbox;
 struct proposal;
@@ -47,7 +47,7 @@ void outbox_add(struct outbox *outbox, struct proposal *proposal, struct mutatio
  * Replaces `chunk` by the next one to send to the leader of `term`. False if there is none. A new term, or a long wait,
  * starts again at the oldest chunk.
  */
-bool outbox_next(struct outbox *outbox, uint64_t term, uint64_t now_ms, struct wire *chunk);
+bool outbox_next(struct outbox *outbox, uint64_t term, uint64_t now_ms, struct buffer *chunk);
 
 /* What was sent is probably lost: start again at the oldest chunk. */
 void outbox_rewind(struct outbox *outbox);

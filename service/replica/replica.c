@@ -11,7 +11,7 @@
 #include "service/core/local.h"
 #include "service/core/mutation_codec.h"
 #include "service/core/points.h"
-#include "service/net/clock.h"
+#include "service/base/clock.h"
 
 /* A catch-up copies each segment file that has changed, so they are smaller than those of a single node. */
 #define SEGMENT_BYTES_MAX ((uint64_t)128 << 20)

@@ -12,7 +12,7 @@
 /* `runs` holds pairs of numbers: a segment, and the leader that sealed it and those after it, up to the next pair. */
 struct topic_segments {
     uint64_t id;
-    struct wire runs;
+    struct buffer runs;
     UT_hash_handle hh;
 };
 
@@ -46,7 +46,7 @@ int segments_note(struct segments *segments, uint64_t topic_id, uint64_t first, 
     struct topic_segments *topic = find_or_add(segments, topic_id);
     if (topic == NULL)
         return -1;
-    struct wire *runs = &topic->runs;
+    struct buffer *runs = &topic->runs;
     if (runs->length == 0 || wire_load64(runs->bytes + runs->length - 8) != leader) {
         wire_put_number(runs, first / segments->size + 1);
         wire_put_number(runs, leader);
@@ -56,7 +56,7 @@ int segments_note(struct segments *segments, uint64_t topic_id, uint64_t first, 
 
 static void free_topic(struct topic_segments *topic)
 {
-    wire_free(&topic->runs);
+    buffer_free(&topic->runs);
     free(topic);
 }
 
@@ -80,15 +80,15 @@ void segments_clear(struct segments *segments)
     }
 }
 
-static void put_pair(struct wire *json, const char *before, uint64_t key, uint64_t value)
+static void put_pair(struct buffer *json, const char *before, uint64_t key, uint64_t value)
 {
     char text[64];
-    wire_put(json, text, (size_t)snprintf(text, sizeof text, "%s\"%" PRIu64 "\":%" PRIu64, before, key, value));
+    buffer_append(json, text, (size_t)snprintf(text, sizeof text, "%s\"%" PRIu64 "\":%" PRIu64, before, key, value));
 }
 
 /* Not built with jansson: a topic can have millions of segments, and a tree of them would take ten times the memory. */
 void segments_describe(const struct segments *segments, uint64_t topic_id, uint64_t next_sequence, uint64_t leader,
-                       struct wire *json)
+                       struct buffer *json)
 {
     static const char middle[] = "},\"segment_leaders\":{";
     const struct topic_segments *topic = find(segments, topic_id);
@@ -96,24 +96,24 @@ void segments_describe(const struct segments *segments, uint64_t topic_id, uint6
     uint64_t sealer = segments->founder;
     size_t run = 0;
     char head[200];
-    wire_put(json, head,
-             (size_t)snprintf(head, sizeof head,
-                              "{\"current_segment\":%" PRIu64 ",\"leader_node\":%" PRIu64
-                              ",\"last_sealed_entry_offset\":%" PRIu64 ",\"sealed_segments\":{",
-                              sealed + 1, leader, sealed * segments->size));
+    buffer_append(json, head,
+                  (size_t)snprintf(head, sizeof head,
+                                   "{\"current_segment\":%" PRIu64 ",\"leader_node\":%" PRIu64
+                                   ",\"last_sealed_entry_offset\":%" PRIu64 ",\"sealed_segments\":{",
+                                   sealed + 1, leader, sealed * segments->size));
     for (uint64_t k = 1; k <= sealed; k++)
         put_pair(json, k > 1 ? "," : "", k, segments->size);
-    wire_put(json, middle, sizeof middle - 1);
+    buffer_append(json, middle, sizeof middle - 1);
     for (uint64_t k = 1; k <= sealed; k++) {
         for (; topic != NULL && run < topic->runs.length && wire_load64(topic->runs.bytes + run) <= k; run += RUN_BYTES)
             sealer = wire_load64(topic->runs.bytes + run + 8);
         put_pair(json, k > 1 ? "," : "", k, sealer);
     }
     put_pair(json, sealed > 0 ? "," : "", sealed + 1, leader);
-    wire_put(json, "}}", 2);
+    buffer_append(json, "}}", 2);
 }
 
-void segments_save(const struct segments *segments, struct wire *to)
+void segments_save(const struct segments *segments, struct buffer *to)
 {
     wire_put_number(to, segments->size);
     wire_put_number(to, segments->founder);
@@ -133,7 +133,7 @@ bool segments_load(struct segments *segments, struct wire_reader *from)
         struct walrus_slice runs = wire_block(from);
         if (topic == NULL || runs.length % RUN_BYTES != 0)
             return false;
-        wire_put(&topic->runs, runs.data, runs.length);
+        buffer_append(&topic->runs, runs.data, runs.length);
         if (topic->runs.failed)
             return false;
     }

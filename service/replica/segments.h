@@ -8,7 +8,7 @@
 #ifndef WALRUS_REPLICA_SEGMENTS_H
 #define WALRUS_REPLICA_SEGMENTS_H
 
-#include "service/net/wire.h"
+#include "service/base/wire.h"
 
 #define SEGMENT_ENTRIES_DEFAULT 1000000
 
@@ -28,9 +28,9 @@ void segments_clear(struct segments *segments);
 
 /* Appends the reply to STATE for a topic that ends at `next_sequence`. `leader` leads its open segment. */
 void segments_describe(const struct segments *segments, uint64_t topic_id, uint64_t next_sequence, uint64_t leader,
-                       struct wire *json);
+                       struct buffer *json);
 
-void segments_save(const struct segments *segments, struct wire *to);
+void segments_save(const struct segments *segments, struct buffer *to);
 
 /* Fills empty segments. False for malformed bytes or without memory. */
 bool segments_load(struct segments *segments, struct wire_reader *from);

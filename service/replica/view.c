@@ -51,7 +51,7 @@ static json_t *quorum_silence(const struct shard_view *view)
     return least == UINT64_MAX ? json_null() : json_integer((json_int_t)least);
 }
 
-void view_describe(const struct shard_view *view, struct wire *json)
+void view_describe(const struct shard_view *view, struct buffer *json)
 {
     static const char *const states[] = {"Learner", "Follower", "Candidate", "Leader"};
     json_t *voters = json_array();
@@ -78,7 +78,7 @@ void view_describe(const struct shard_view *view, struct wire *json)
     char *text = json_dumps(all, JSON_INDENT(2));
     json->failed |= text == NULL;
     if (text != NULL)
-        wire_put(json, text, strlen(text));
+        buffer_append(json, text, strlen(text));
     free(text);
     json_decref(all);
 }

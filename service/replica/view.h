@@ -3,7 +3,7 @@
 #define WALRUS_REPLICA_VIEW_H
 
 #include "service/net/address.h"
-#include "service/net/wire.h"
+#include "service/base/wire.h"
 
 #define MEMBERS_MAX 15
 
@@ -47,6 +47,6 @@ const char *role_name(enum node_role role);
 const struct member *view_member(const struct shard_view *view, uint64_t id);
 
 /* Appends the reply to METRICS. */
-void view_describe(const struct shard_view *view, struct wire *json);
+void view_describe(const struct shard_view *view, struct buffer *json);
 
 #endif

@@ -36,7 +36,7 @@ struct text_session {
     unsigned next_kept;
     struct gathered puts;
     struct walrus_entries entries;
-    struct wire *replies;
+    struct buffer *replies;
 };
 
 /* An action on an open topic. It writes its reply only if it succeeds. */
@@ -78,33 +78,33 @@ void text_session_destroy(struct text_session *session)
 
 /* ---- replies ---- */
 
-static size_t begin_reply(struct wire *replies, const char *text)
+static size_t begin_reply(struct buffer *replies, const char *text)
 {
     size_t start = replies->length;
-    (void)wire_extend(replies, 4);
-    wire_put(replies, text, strlen(text));
+    (void)buffer_extend(replies, 4);
+    buffer_append(replies, text, strlen(text));
     return start;
 }
 
-static void end_reply(struct wire *replies, size_t start)
+static void end_reply(struct buffer *replies, size_t start)
 {
     if (!replies->failed)
         wire_store32(replies->bytes + start, (uint32_t)(replies->length - start - 4));
 }
 
-static void reply(struct wire *replies, const char *text, struct walrus_slice more)
+static void reply(struct buffer *replies, const char *text, struct walrus_slice more)
 {
     size_t start = begin_reply(replies, text);
     utf8_put_lossy(replies, more.data, more.length);
     end_reply(replies, start);
 }
 
-static void reply_plain(struct wire *replies, const char *text)
+static void reply_plain(struct buffer *replies, const char *text)
 {
     end_reply(replies, begin_reply(replies, text));
 }
 
-void text_reply_error(struct wire *replies, const char *text)
+void text_reply_error(struct buffer *replies, const char *text)
 {
     reply(replies, "ERR ", (struct walrus_slice){text, strlen(text)});
 }
@@ -258,7 +258,7 @@ static void gather_put(struct text_session *session, const struct request *reque
 
 static void execute(struct text_session *session, const uint8_t *text, size_t size)
 {
-    struct wire *replies = session->replies;
+    struct buffer *replies = session->replies;
     bool is_text = utf8_valid_prefix(text, size) == size;
     struct request request = {.payload = {text, is_text ? utf8_trim_end(text, size) : 0}};
     request.verb = next_word(&request.payload);
@@ -292,7 +292,7 @@ static void execute(struct text_session *session, const uint8_t *text, size_t si
     }
 }
 
-size_t text_session_run(struct text_session *session, const uint8_t *bytes, size_t size, struct wire *replies,
+size_t text_session_run(struct text_session *session, const uint8_t *bytes, size_t size, struct buffer *replies,
                         bool *broken)
 {
     size_t used = 0;

@@ -7,14 +7,14 @@
 #define WALRUS_TCP_TEXT_PROTOCOL_H
 
 #include "service/core/service.h"
-#include "service/net/wire.h"
+#include "service/base/wire.h"
 
 #define TEXT_REQUEST_MAX 65536
 
 /* Where STATE and METRICS get their replies. Each function appends JSON. */
 struct text_reports {
-    void (*state)(void *context, uint64_t topic_id, uint64_t next_sequence, struct wire *json);
-    void (*metrics)(void *context, struct wire *json);
+    void (*state)(void *context, uint64_t topic_id, uint64_t next_sequence, struct buffer *json);
+    void (*metrics)(void *context, struct buffer *json);
     void *context;
 };
 
@@ -29,13 +29,13 @@ void text_session_destroy(struct text_session *session);
  * 0 if the first request is incomplete. It stops early when there are many replies to send. `*broken` is set if the
  * start of the next request cannot be known; the caller sends the replies and closes the connection.
  */
-size_t text_session_run(struct text_session *session, const uint8_t *bytes, size_t size, struct wire *replies,
+size_t text_session_run(struct text_session *session, const uint8_t *bytes, size_t size, struct buffer *replies,
                         bool *broken);
 
 /* Closes the topics and cursors that the session keeps open between requests. */
 void text_session_rest(struct text_session *session);
 
 /* Appends the frame "ERR text". */
-void text_reply_error(struct wire *replies, const char *text);
+void text_reply_error(struct buffer *replies, const char *text);
 
 #endif

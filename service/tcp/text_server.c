@@ -5,9 +5,9 @@
 #include <sys/socket.h>
 
 #include "service/net/address.h"
-#include "service/net/clock.h"
+#include "service/base/clock.h"
 #include "service/net/listener.h"
-#include "service/net/say.h"
+#include "service/base/say.h"
 
 /* Pipelined PUTs in the buffer become one batch. Pages that a quiet client never fills cost nothing. */
 #define INPUT_BYTES ((size_t)512 << 10)
@@ -23,7 +23,7 @@ struct client {
     const struct text_server_config *config;
     struct link link;
     struct text_session *session;
-    struct wire replies;
+    struct buffer replies;
     uint8_t *input;
     size_t filled;
     uint64_t partial_since_ms; /* when the first bytes of an incomplete request were seen */
@@ -36,7 +36,7 @@ static bool send_replies(struct client *client)
                 link_write(&client->link, client->replies.bytes, client->replies.length, deadline_ms) == 0;
     client->replies.length = 0;
     if (client->replies.capacity > INPUT_BYTES)
-        wire_free(&client->replies);
+        buffer_free(&client->replies);
     return sent;
 }
 
@@ -129,7 +129,7 @@ static void serve(int fd, void *context)
     }
     text_session_destroy(client.session);
     free(client.input);
-    wire_free(&client.replies);
+    buffer_free(&client.replies);
     link_end(&client.link);
     (void)shutdown(fd, SHUT_RDWR);
 }
@@ -137,11 +137,11 @@ static void serve(int fd, void *context)
 static void refuse(int fd, void *context)
 {
     const struct text_server_config *config = context;
-    struct wire reply = {0};
+    struct buffer reply = {0};
     text_reply_error(&reply, "too many connections (see --max-connections)");
     if (config->key == NULL && !reply.failed)
         (void)send(fd, reply.bytes, reply.length, MSG_DONTWAIT | MSG_NOSIGNAL);
-    wire_free(&reply);
+    buffer_free(&reply);
 }
 
 enum walrus_code text_server_start(const struct text_server_config *config, struct text_server **server,

@@ -1,6 +1,6 @@
 #include "service/tcp/utf8.h"
 
-#include "service/text/escape.h"
+#include "service/report/escape.h"
 
 size_t utf8_valid_prefix(const uint8_t *bytes, size_t size)
 {
@@ -36,13 +36,13 @@ size_t utf8_trim_end(const uint8_t *bytes, size_t size)
     return size;
 }
 
-void utf8_put_lossy(struct wire *to, const uint8_t *bytes, size_t size)
+void utf8_put_lossy(struct buffer *to, const uint8_t *bytes, size_t size)
 {
     for (size_t at = 0; at < size; at++) {
         size_t valid = utf8_valid_prefix(bytes + at, size - at);
-        wire_put(to, bytes + at, valid);
+        buffer_append(to, bytes + at, valid);
         at += valid;
         if (at < size)
-            wire_put(to, "\xef\xbf\xbd", 3);
+            buffer_append(to, "\xef\xbf\xbd", 3);
     }
 }

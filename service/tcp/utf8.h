@@ -2,7 +2,7 @@
 #ifndef WALRUS_TCP_UTF8_H
 #define WALRUS_TCP_UTF8_H
 
-#include "service/net/wire.h"
+#include "service/base/wire.h"
 
 /* The length of the longest beginning that is valid UTF-8. */
 size_t utf8_valid_prefix(const uint8_t *bytes, size_t size);
@@ -11,6 +11,6 @@ size_t utf8_valid_prefix(const uint8_t *bytes, size_t size);
 size_t utf8_trim_end(const uint8_t *bytes, size_t size);
 
 /* Appends the bytes, with U+FFFD for each one that is not valid UTF-8. */
-void utf8_put_lossy(struct wire *to, const uint8_t *bytes, size_t size);
+void utf8_put_lossy(struct buffer *to, const uint8_t *bytes, size_t size);
 
 #endif

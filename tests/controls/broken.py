@@ -264,7 +264,7 @@ BROKEN = [
     },
     {
         "name": "one entry too many in `.batch`",
-        "file": "service/text/batch_parser.c",
+        "file": "service/parse/batch_parser.c",
         "old": "if (parser->entry_count == parser->limits.entry_count) {",
         "new": "if (parser->entry_count == parser->limits.entry_count + 1) {",
         "fuzzer": "batch",
@@ -285,7 +285,7 @@ BROKEN = [
     },
     {
         "name": "a position is read past the end of its text",
-        "file": "service/text/offset_text.c",
+        "file": "service/parse/offset_text.c",
         "old": "if (word[0] == '+') {\n        return is_number(word + 1) ? parse_count(word + 1,",
         "new": "if (word[0] == '+') {\n        return is_number(word + 1) ? parse_count(word + 1000,",
         "fuzzer": "text",

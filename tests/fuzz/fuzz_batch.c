@@ -1,7 +1,7 @@
 /* fuzz_batch.c - the language of `.batch`, in pieces as the first byte says. */
 #include <string.h>
 
-#include "service/text/batch_parser.h"
+#include "service/parse/batch_parser.h"
 #include "fuzz.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)

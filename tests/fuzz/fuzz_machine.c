@@ -55,11 +55,11 @@ static void save(struct image **image)
 /* Loads the start of a saved image, up to the end of its manifest, followed by `rest`. */
 static bool load(const struct image *saved, const uint8_t *rest, size_t size, struct image **loaded)
 {
-    struct wire bytes = {0};
-    wire_put(&bytes, saved->bytes.bytes,
-             (size_t)((const uint8_t *)saved->manifest.data - saved->bytes.bytes) + saved->manifest.length);
+    struct buffer bytes = {0};
+    buffer_append(&bytes, saved->bytes.bytes,
+                  (size_t)((const uint8_t *)saved->manifest.data - saved->bytes.bytes) + saved->manifest.length);
     if (size > 0)
-        wire_put(&bytes, rest, size);
+        buffer_append(&bytes, rest, size);
     MUST(image_wrap(&bytes, loaded, &error) == WALRUS_OK);
     return machine_load(&machine, *loaded, 0, &error) == WALRUS_OK;
 }
@@ -68,10 +68,10 @@ static bool load(const struct image *saved, const uint8_t *rest, size_t size, st
 
 static bool feed(const uint8_t *data, size_t size)
 {
-    struct wire whole = {0};
+    struct buffer whole = {0};
     struct image *wrapped = NULL;
     if (size > 0)
-        wire_put(&whole, data, size);
+        buffer_append(&whole, data, size);
     if (image_wrap(&whole, &wrapped, &error) == WALRUS_OK)
         image_release(wrapped);
     struct image *base = NULL;

@@ -2,27 +2,27 @@
 #include "fuzz.h"
 #include "service/cluster/peer_message.h"
 
-static void expect_prefix(struct wire *encoded, const struct wire *input)
+static void expect_prefix(struct buffer *encoded, const struct buffer *input)
 {
     MUST(encoded->length <= input->length && memcmp(encoded->bytes, input->bytes, encoded->length) == 0);
-    wire_free(encoded);
+    buffer_free(encoded);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    const struct wire input = {.bytes = (uint8_t *)data, .length = size};
+    const struct buffer input = {.bytes = (uint8_t *)data, .length = size};
     struct walrus_error error = {0};
     struct walrus_slice result;
     struct greeting greeting;
     struct peer_call call;
-    struct wire encoded = {0};
+    struct buffer encoded = {0};
     if (greeting_decode(&input, &greeting, &error) == WALRUS_OK) {
         MUST(greeting.from_id != 0 && address_check(greeting.address, NULL) == WALRUS_OK);
         struct greeting again;
         greeting_encode(&greeting, &encoded);
         MUST(greeting_decode(&encoded, &again, &error) == WALRUS_OK);
         MUST(again.from_id == greeting.from_id && strcmp(again.address, greeting.address) == 0);
-        wire_free(&encoded);
+        buffer_free(&encoded);
     }
     if (peer_call_decode(&input, &call, &error) == WALRUS_OK) {
         MUST(call.operation != CALL_READ || call.arguments[2] <= PEER_READ_MAX);

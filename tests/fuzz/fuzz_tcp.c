@@ -5,23 +5,23 @@
 #include "service/tcp/text_protocol.h"
 #include "service/tcp/utf8.h"
 
-static void report_state(void *context, uint64_t topic_id, uint64_t next_sequence, struct wire *json)
+static void report_state(void *context, uint64_t topic_id, uint64_t next_sequence, struct buffer *json)
 {
     char text[60];
     (void)context;
-    wire_put(json, text,
-             (size_t)snprintf(text, sizeof text, "[%llu,%llu]", (unsigned long long)topic_id,
-                              (unsigned long long)next_sequence));
+    buffer_append(json, text,
+                  (size_t)snprintf(text, sizeof text, "[%llu,%llu]", (unsigned long long)topic_id,
+                                   (unsigned long long)next_sequence));
 }
 
-static void report_metrics(void *context, struct wire *json)
+static void report_metrics(void *context, struct buffer *json)
 {
     (void)context;
-    wire_put(json, "{}", 2);
+    buffer_append(json, "{}", 2);
 }
 
 /* Serves the input on a new log, as if it arrived `step` bytes at a time. */
-static struct wire serve(const uint8_t *data, size_t size, size_t step)
+static struct buffer serve(const uint8_t *data, size_t size, size_t step)
 {
     static const struct service_backend backend = {.reads = &local_reads, .applies_inline = true};
     static const struct text_reports reports = {report_state, report_metrics, NULL};
@@ -29,8 +29,8 @@ static struct wire serve(const uint8_t *data, size_t size, size_t step)
     struct walrus_log *log = NULL;
     struct service *service = NULL;
     struct walrus_error error;
-    struct wire replies = {0};
-    struct wire all = {0};
+    struct buffer replies = {0};
+    struct buffer all = {0};
     bool broken = false;
     MUST(sample_open(disk, &log, &error) == WALRUS_OK &&
          service_create(&backend, NULL, log, 1, &service, &error) == WALRUS_OK);
@@ -43,13 +43,13 @@ static struct wire serve(const uint8_t *data, size_t size, size_t step)
             used = text_session_run(session, data + done, arrived - done, &replies, &broken);
             MUST(used <= arrived - done);
             if (replies.length > 0)
-                wire_put(&all, replies.bytes, replies.length);
+                buffer_append(&all, replies.bytes, replies.length);
         }
     }
     text_session_destroy(session);
     MUST(service_close(service, &error) == WALRUS_OK);
     memory_disk_destroy(disk);
-    wire_free(&replies);
+    buffer_free(&replies);
     return all;
 }
 
@@ -67,7 +67,7 @@ static size_t count_requests(const uint8_t *data, size_t size)
     return count;
 }
 
-static size_t count_replies(const struct wire *replies)
+static size_t count_replies(const struct buffer *replies)
 {
     size_t count = 0;
     for (size_t at = 0; at < replies->length; count++) {
@@ -82,12 +82,12 @@ static size_t count_replies(const struct wire *replies)
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    struct wire at_once = serve(data, size, size);
-    struct wire in_pieces = serve(data, size, 3);
+    struct buffer at_once = serve(data, size, size);
+    struct buffer in_pieces = serve(data, size, 3);
     MUST(count_replies(&at_once) == count_requests(data, size));
     MUST(in_pieces.length == at_once.length);
     MUST(at_once.length == 0 || memcmp(in_pieces.bytes, at_once.bytes, at_once.length) == 0);
-    wire_free(&at_once);
-    wire_free(&in_pieces);
+    buffer_free(&at_once);
+    buffer_free(&in_pieces);
     return 0;
 }

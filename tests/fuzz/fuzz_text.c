@@ -3,7 +3,7 @@
 
 #include <walrus/walrus.h>
 
-#include "service/text/offset_text.h"
+#include "service/parse/offset_text.h"
 #include "fuzz.h"
 
 static void policies(const char *text)

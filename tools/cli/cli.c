@@ -12,9 +12,9 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "service/text/escape.h"
-#include "service/text/mount_table.h"
-#include "service/text/words.h"
+#include "service/report/escape.h"
+#include "service/host/mount_table.h"
+#include "service/parse/words.h"
 #include "tools/cli/log_notes.h"
 
 static volatile sig_atomic_t stop_signal;

@@ -7,7 +7,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "service/text/offset_text.h"
+#include "service/parse/offset_text.h"
 #include "tools/cli/cli.h"
 
 #define OFFSETS_HELP                                                                                                   \

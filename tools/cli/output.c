@@ -10,14 +10,14 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "service/text/escape.h"
-#include "service/text/json.h"
+#include "service/report/escape.h"
+#include "service/report/json.h"
 
 struct out std_out;
 
 static ssize_t write_stderr(void *cookie, const char *data, size_t length)
 {
-    struct text shown = {0};
+    struct buffer shown = {0};
     int saved = errno;
 
     (void)cookie;
@@ -29,7 +29,7 @@ static ssize_t write_stderr(void *cookie, const char *data, size_t length)
             break;
         done += (size_t)count;
     }
-    text_free(&shown);
+    buffer_free(&shown);
     errno = saved;
     return (ssize_t)length;
 }
@@ -126,7 +126,7 @@ bool out_write(struct out *out, const void *data, size_t length)
 
 static bool out_report(struct out *out, const char *text, size_t length)
 {
-    struct text shown = {0};
+    struct buffer shown = {0};
 
     if (!out->is_terminal)
         return out_write(out, text, length);
@@ -135,7 +135,7 @@ static bool out_report(struct out *out, const char *text, size_t length)
         out->error = ENOMEM;
     if (shown.length > 0)
         out_write(out, shown.bytes, shown.length);
-    text_free(&shown);
+    buffer_free(&shown);
     return out->error == 0;
 }
 
@@ -235,26 +235,26 @@ json_t *json_text(const void *data, size_t length)
 json_t *json_name(const char *name)
 {
     json_t *string = json_string(name);
-    struct text text = {0};
+    struct buffer text = {0};
 
     if (string != NULL)
         return string;
     json_add_name(&text, name);
-    string = text.failed ? NULL : json_loadb(text.bytes, text.length, JSON_DECODE_ANY, NULL);
-    text_free(&text);
+    string = text.failed ? NULL : json_loadb(text.chars, text.length, JSON_DECODE_ANY, NULL);
+    buffer_free(&text);
     return string;
 }
 
 bool json_set_payload(json_t *object, const void *data, size_t length)
 {
     json_t *string = json_text(data, length);
-    struct text text = {0};
+    struct buffer text = {0};
 
     if (string != NULL)
         return json_object_set_new_nocheck(object, "data", string) == 0;
     json_add_base64(&text, data, length);
-    string = text.failed ? NULL : json_stringn_nocheck(text.bytes, text.length);
-    text_free(&text);
+    string = text.failed ? NULL : json_stringn_nocheck(text.chars, text.length);
+    buffer_free(&text);
     return string != NULL && json_object_set_new_nocheck(object, "base64", string) == 0;
 }
 

@@ -11,7 +11,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "service/text/time_text.h"
+#include "service/parse/time_text.h"
 #include "tools/cli/cli.h"
 
 struct out {

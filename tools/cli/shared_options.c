@@ -3,7 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "service/text/words.h"
+#include "service/parse/words.h"
 
 error_t printing_parse(int key, char *argument, struct argp_state *state, struct printing *printing)
 {

@@ -16,7 +16,7 @@
 #include <editline/readline.h>
 #endif
 
-#include "service/text/words.h"
+#include "service/parse/words.h"
 
 #define PROMPT "walrus> "
 #define HISTORY_LINES 1000

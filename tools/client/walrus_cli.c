@@ -8,10 +8,10 @@
 #include <unistd.h>
 
 #include "service/core/service.h"
-#include "service/net/clock.h"
+#include "service/base/clock.h"
 #include "service/net/link.h"
 #include "service/tcp/text_protocol.h"
-#include "service/text/escape.h"
+#include "service/report/escape.h"
 #include "tools/client/prompt.h"
 
 #define CONNECT_TIMEOUT_MS 10000
@@ -38,23 +38,23 @@ struct client {
     char **arguments;
     struct link_key *key;
     struct link link;
-    struct wire reply;
+    struct buffer reply;
 };
 
 static void print(FILE *to, const char *before, const void *bytes, size_t size)
 {
-    struct text shown = {0};
-    text_printf(&shown, "%s", before);
+    struct buffer shown = {0};
+    buffer_printf(&shown, "%s", before);
     if (isatty(fileno(to)) != 0)
         escape_add_lines(&shown, bytes, size);
     else
-        text_append(&shown, bytes, size);
-    text_append(&shown, "\n", 1);
+        buffer_append(&shown, bytes, size);
+    buffer_append(&shown, "\n", 1);
     if (shown.failed || fwrite(shown.bytes, shown.length, 1, to) != 1 || fflush(to) != 0) {
         perror("walrus-cli: cannot write the output");
         exit(EXIT_FAILURE);
     }
-    text_free(&shown);
+    buffer_free(&shown);
 }
 
 /* A server sends nothing between requests, except when it closes an idle connection. */
@@ -99,13 +99,13 @@ static bool reply_begins(const struct client *client, const char *text)
 
 static bool run_subcommand(struct client *client)
 {
-    const struct wire *reply = &client->reply;
-    struct text request = {0};
-    text_printf(&request, "%s", client->subcommand->verb);
+    const struct buffer *reply = &client->reply;
+    struct buffer request = {0};
+    buffer_printf(&request, "%s", client->subcommand->verb);
     for (int i = 0; i < client->subcommand->argument_count; i++)
-        text_printf(&request, " %s", client->arguments[i]);
-    bool answered = !request.failed && exchange(client, request.bytes, request.length);
-    text_free(&request);
+        buffer_printf(&request, " %s", client->arguments[i]);
+    bool answered = !request.failed && exchange(client, request.chars, request.length);
+    buffer_free(&request);
     if (!answered)
         return false;
     if (reply_begins(client, "ERR"))
@@ -206,6 +206,6 @@ int main(int argc, char **argv)
     bool worked = client.subcommand->verb != NULL ? run_subcommand(&client) : run_shell(&client);
     link_close(&client.link);
     link_key_free(client.key);
-    wire_free(&client.reply);
+    buffer_free(&client.reply);
     return worked ? EXIT_SUCCESS : EXIT_FAILURE;
 }

@@ -14,7 +14,7 @@
 #include "tools/cmd/commands.h"
 #include "tools/cli/output.h"
 #include "tools/cli/pipe_input.h"
-#include "service/text/batch_parser.h"
+#include "service/parse/batch_parser.h"
 
 #define IDLE_MS 200
 #define LOST (-1)

@@ -1,17 +1,17 @@
 /* walrus metrics - figures of a log, its topics and the groups on them, in the text format of Prometheus. */
-#include "service/text/prometheus.h"
+#include "service/report/prometheus.h"
 #include "tools/cli/output.h"
 #include "tools/cmd/commands.h"
 
 static int print_metrics(struct service *log, void *args)
 {
-    struct text text = {0};
+    struct buffer text = {0};
     struct walrus_error error = {0};
     int status = prometheus_add_all(&text, log, NULL, &error) == WALRUS_OK ? CLI_OK : cli_fail(args, &error, NULL);
 
     if (status == CLI_OK)
         out_write(&std_out, text.bytes, text.length);
-    text_free(&text);
+    buffer_free(&text);
     return status;
 }
 

@@ -13,7 +13,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "service/text/words.h"
+#include "service/parse/words.h"
 #include "tools/cmd/commands.h"
 #include "tools/cli/output.h"
 #include "tools/cli/pipe_input.h"

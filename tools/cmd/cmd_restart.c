@@ -10,7 +10,7 @@
 #include <unistd.h>
 
 #include "service/control/remote.h"
-#include "service/text/mount_table.h"
+#include "service/host/mount_table.h"
 #include "tools/cmd/commands.h"
 
 #define NS_PER_SECOND 1000000000ULL

@@ -3,7 +3,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "service/text/topic_config.h"
+#include "service/parse/topic_config.h"
 #include "tools/cmd/commands.h"
 #include "tools/cli/output.h"
 #include "tools/cli/shared_options.h"

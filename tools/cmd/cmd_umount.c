@@ -22,7 +22,7 @@
 #include <unistd.h>
 
 #include "service/control/client_connection.h"
-#include "service/text/mount_table.h"
+#include "service/host/mount_table.h"
 #include "tools/cmd/commands.h"
 
 #define ANSWER_MS 3000    /* for a question to the mount */

@@ -5,7 +5,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "service/text/words.h"
+#include "service/parse/words.h"
 
 #define SHOWN_BYTES_MAX 40
 

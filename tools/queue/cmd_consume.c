@@ -18,7 +18,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "service/text/words.h"
+#include "service/parse/words.h"
 #include "service/control/remote.h"
 #include "tools/cli/cli.h"
 #include "tools/report/look.h"

@@ -8,7 +8,7 @@
 
 #include <utlist.h>
 
-#include "service/text/words.h"
+#include "service/parse/words.h"
 #include "tools/cli/cli.h"
 #include "tools/cli/output.h"
 #include "tools/cli/shared_options.h"

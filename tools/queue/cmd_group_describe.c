@@ -4,8 +4,8 @@
 #include <string.h>
 
 #include "service/core/service.h"
-#include "service/text/time_text.h"
-#include "service/text/words.h"
+#include "service/parse/time_text.h"
+#include "service/parse/words.h"
 #include "tools/cli/output.h"
 #include "tools/cli/cli.h"
 

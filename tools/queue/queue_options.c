@@ -3,7 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "service/text/words.h"
+#include "service/parse/words.h"
 
 static bool is_off(const char *argument)
 {

@@ -6,7 +6,7 @@
 #include <string.h>
 #include <wchar.h>
 
-#include "service/text/escape.h"
+#include "service/report/escape.h"
 
 #define LINE_BYTES 2048
 #define NAME_COLUMNS_MIN 20

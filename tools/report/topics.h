@@ -2,7 +2,7 @@
 #ifndef WALRUS_TOOLS_TOPICS_H
 #define WALRUS_TOOLS_TOPICS_H
 
-#include "service/text/figures.h"
+#include "service/report/figures.h"
 #include "tools/cli/output.h"
 
 /* Sorted. Given back with topic_names_free(), also after a failure. */

@@ -12,8 +12,8 @@
 #include <unistd.h>
 
 #include "service/cluster/cluster_config.h"
-#include "service/text/mount_table.h"
-#include "service/text/text.h"
+#include "service/host/mount_table.h"
+#include "service/base/buffer.h"
 #include "tools/cli/child.h"
 #include "tools/cli/output.h"
 #include "tools/server/local_nodes.h"
@@ -207,26 +207,26 @@ static void print_json(const struct local_node *node)
 }
 
 /* The examples are meant to be pasted into a shell. */
-static void add_shell_word(struct text *text, const char *word, size_t length)
+static void add_shell_word(struct buffer *text, const char *word, size_t length)
 {
     bool plain = strspn(word, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-+./") >= length;
-    text_printf(text, "%s%s", word[0] == '-' ? "./" : "", plain ? "" : "'");
+    buffer_printf(text, "%s%s", word[0] == '-' ? "./" : "", plain ? "" : "'");
     for (size_t i = 0; i < length; i++) {
-        text_append(text, word[i] == '\'' ? "'\\''" : word + i, word[i] == '\'' ? 4 : 1);
+        buffer_append(text, word[i] == '\'' ? "'\\''" : word + i, word[i] == '\'' ? 4 : 1);
     }
-    text_append(text, plain ? "" : "'", plain ? 1 : 2);
+    buffer_append(text, plain ? "" : "'", plain ? 1 : 2);
 }
 
 static void print_for_people(const struct up *up)
 {
     const char *typed = up->cli->arguments[0];
     size_t length = strlen(typed);
-    struct text word = {0};
+    struct buffer word = {0};
     while (length > 1 && typed[length - 1] == '/') {
         length--;
     }
     add_shell_word(&word, typed, length);
-    const char *directory = word.failed ? "DIR" : word.bytes;
+    const char *directory = word.failed ? "DIR" : word.chars;
     out_printf(&std_out, "The cluster is running.\n\n%-5s %-8s %-16s %s\n", "NODE", "PID", "CLIENTS", "MOUNT");
     for (const struct local_node *node = up->local.nodes; node < up->local.nodes + LOCAL_NODES; node++) {
         out_printf(&std_out, "%-5u %-8d 127.0.0.1:%-6u %s/mnt%u\n", node->id, (int)local_node_process(node),
@@ -236,7 +236,7 @@ static void print_for_people(const struct up *up)
                "\nTry:\n  echo hello >>%s/mnt1/orders\n  cat %s/mnt2/orders\n  walrus cluster status -D %s/data3\n  "
                "walrus cluster down %s\n",
                directory, directory, directory, directory);
-    text_free(&word);
+    buffer_free(&word);
 }
 
 static int run_up(struct cli *cli, int argc, char **argv)

@@ -7,7 +7,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "service/text/text.h"
+#include "service/base/buffer.h"
 #include "tools/cli/programs.h"
 #include "tools/server/commands.h"
 
@@ -48,17 +48,17 @@ static const struct argp_option serve_options[] = {
 };
 
 struct serve {
-    struct text options; /* for -o */
+    struct buffer options; /* for -o */
     const char *mount;
     const char *log_file;
     const char *node_id;
 };
 
-static void pass_option(struct text *options, const char *name, const char *value)
+static void pass_option(struct buffer *options, const char *name, const char *value)
 {
-    text_printf(options, ",%s=", name);
+    buffer_printf(options, ",%s=", name);
     for (; *value != '\0'; value++)
-        text_printf(options, "%s%c", strchr(",\\\"", *value) != NULL ? "\\" : "", *value);
+        buffer_printf(options, "%s%c", strchr(",\\\"", *value) != NULL ? "\\" : "", *value);
 }
 
 static error_t parse(int key, char *argument, struct argp_state *state)
@@ -76,7 +76,7 @@ static error_t parse(int key, char *argument, struct argp_state *state)
     else if (key == KEY_LOG_FILE)
         serve->log_file = argument;
     else if (key == 'o')
-        text_printf(&serve->options, ",%s", argument);
+        buffer_printf(&serve->options, ",%s", argument);
     else
         return ARGP_ERR_UNKNOWN;
     return 0;
@@ -111,7 +111,7 @@ static int run_daemon(const struct cli *cli, const struct serve *serve)
 {
     char program[PATH_MAX];
     char directory[PATH_MAX];
-    const char *arguments[10] = {"walrusfs", "-f", "-o", serve->options.bytes};
+    const char *arguments[10] = {"walrusfs", "-f", "-o", serve->options.chars};
     size_t count = 4;
     if (serve->mount == NULL)
         arguments[count++] = "--no-mount";
@@ -126,17 +126,17 @@ static int run_daemon(const struct cli *cli, const struct serve *serve)
 static int run_serve(struct cli *cli, int argc, char **argv)
 {
     struct serve serve = {0};
-    text_printf(&serve.options, "serve");
+    buffer_printf(&serve.options, "serve");
     cli_parse(cli, argc, argv, &serve);
     if (cli->instance_key != NULL)
         pass_option(&serve.options, "key", cli->instance_key);
-    text_append(&serve.options, "", 1);
+    buffer_append(&serve.options, "", 1);
     int status = serve.options.failed ? cli_error(cli, CLI_UNAVAILABLE, "out of memory") : CLI_OK;
     if (status == CLI_OK && serve.log_file != NULL)
         status = redirect_messages(cli, serve.log_file);
     if (status == CLI_OK)
         status = run_daemon(cli, &serve);
-    text_free(&serve.options);
+    buffer_free(&serve.options);
     return status;
 }
 

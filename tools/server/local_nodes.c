@@ -16,7 +16,7 @@
 #include <unistd.h>
 
 #include "service/control/client_connection.h"
-#include "service/text/config_file.h"
+#include "service/parse/config_file.h"
 
 #define PORTS_FILE "ports"
 #define NEW_PORTS_FILE "ports.new"

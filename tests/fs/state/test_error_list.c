@@ -11,7 +11,7 @@
 #include <cmocka.h>
 
 #include "fs/state/error_list.h"
-#include "service/text/text.h"
+#include "service/base/buffer.h"
 
 static struct error_list list;
 
@@ -31,11 +31,11 @@ static int tear_down(void **state)
 
 static void expect(uid_t uid, bool all, const char *wanted)
 {
-    struct text text = {0};
+    struct buffer text = {0};
     error_list_write(&list, uid, all, &text);
-    text_append(&text, "", 1);
+    buffer_append(&text, "", 1);
     assert_string_equal(text.bytes, wanted);
-    text_free(&text);
+    buffer_free(&text);
 }
 
 static void each_has_a_line(void **state)
@@ -67,14 +67,14 @@ static void the_last_ones_are_kept(void **state)
     error_list_add(&list, 9, 6, 0, EIO, "later");
     assert_true(error_list_of_topic(&list, 6, &item));
     assert_string_equal(item.text, "later");
-    struct text text = {0};
+    struct buffer text = {0};
     error_list_write(&list, 0, true, &text);
     size_t lines = 0;
     for (size_t i = 0; i < text.length; i++) {
         lines += text.bytes[i] == '\n';
     }
     assert_int_equal(lines, ERROR_LIST_LENGTH);
-    text_free(&text);
+    buffer_free(&text);
 }
 
 static void long_texts_are_cut(void **state)

@@ -4,7 +4,7 @@
 #include "queued_backend.h"
 #include "service/control/control_server.h"
 #include "service/control/remote.h"
-#include "service/core/consumer.h"
+#include "service/consumer/consumer.h"
 
 static struct service *served;
 static struct control_server server;

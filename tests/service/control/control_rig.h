@@ -5,7 +5,7 @@
 #ifndef WALRUS_TESTS_CONTROL_RIG_H
 #define WALRUS_TESTS_CONTROL_RIG_H
 
-#include "service/core/consumer.h"
+#include "service/consumer/consumer.h"
 #include "service/control/control_message.h"
 #include "service/control/control_server.h"
 #include "support/random.h"

@@ -71,17 +71,17 @@ static void create_service(struct node *node)
     machine_init(&node->machine, node->service, node->outbox);
 }
 
-static void store(struct node *node, const struct wire *bytes)
+static void store(struct node *node, const struct buffer *bytes)
 {
     node->stored.length = 0;
-    wire_put(&node->stored, bytes->bytes, bytes->length);
+    buffer_append(&node->stored, bytes->bytes, bytes->length);
 }
 
 static void load_stored(struct node *node)
 {
-    struct wire bytes = {0};
+    struct buffer bytes = {0};
     struct image *image = NULL;
-    wire_put(&bytes, node->stored.bytes, node->stored.length);
+    buffer_append(&bytes, node->stored.bytes, node->stored.length);
     OK(image_wrap(&bytes, &image, &error));
     OK(machine_load(&node->machine, image, simulation_now_ms(), &error));
     image_release(node->image);
@@ -132,7 +132,7 @@ static int on_committed(struct raft_fsm *fsm, const struct raft_buffer *buffer, 
     node->committed = grown;
     struct committed *entry = &grown[node->committed_count++];
     *entry = (struct committed){.index = raft_last_applied(raft_of(number_of(node))) + 1};
-    wire_put(&entry->bytes, buffer->base, buffer->len);
+    buffer_append(&entry->bytes, buffer->base, buffer->len);
     node->committed_bytes += buffer->len;
     *result = NULL;
     return 0;
@@ -145,7 +145,7 @@ static void on_proposed(struct raft_apply *request, int status, void *result)
     free(request);
 }
 
-static void propose(unsigned number, const struct wire *chunk)
+static void propose(unsigned number, const struct buffer *chunk)
 {
     if (!simulation.nodes[number].is_up || raft_state(raft_of(number)) != RAFT_LEADER)
         return;
@@ -162,7 +162,7 @@ static void propose(unsigned number, const struct wire *chunk)
 
 /* ---- forwarding and applying ------------------------------------------------------------------------------------- */
 
-static void forward(unsigned from, unsigned to, const struct wire *chunk)
+static void forward(unsigned from, unsigned to, const struct buffer *chunk)
 {
     unsigned copies = 1;
     if (!simulation.is_calm && below(8) == 0)
@@ -174,7 +174,7 @@ static void forward(unsigned from, unsigned to, const struct wire *chunk)
         struct packet *packet = &simulation.packets[simulation.packet_count++];
         uint64_t delay_ms = simulation.is_calm ? 0 : below(below(10) == 0 ? 3000 : 40);
         *packet = (struct packet){.to = to, .due_ms = simulation_now_ms() + delay_ms};
-        wire_put(&packet->bytes, chunk->bytes, chunk->length);
+        buffer_append(&packet->bytes, chunk->bytes, chunk->length);
     }
 }
 
@@ -187,7 +187,7 @@ static void deliver_packets(void)
             simulation.packets[kept++] = *packet;
         } else {
             propose(packet->to, &packet->bytes);
-            wire_free(&packet->bytes);
+            buffer_free(&packet->bytes);
         }
     }
     simulation.packet_count = kept;
@@ -196,7 +196,7 @@ static void deliver_packets(void)
 static void send_chunks(unsigned number)
 {
     struct raft *raft = raft_of(number);
-    struct wire chunk = {0};
+    struct buffer chunk = {0};
     const char *address;
     raft_id leader = 0;
     raft_leader(raft, &leader, &address);
@@ -207,7 +207,7 @@ static void send_chunks(unsigned number)
         else
             forward(number, (unsigned)leader - 1, &chunk);
     }
-    wire_free(&chunk);
+    buffer_free(&chunk);
 }
 
 static void apply_some(struct node *node)
@@ -406,13 +406,13 @@ void simulation_stop(void)
     }
     raft_fixture_close(&simulation.fixture);
     for (size_t i = 0; i < simulation.packet_count; i++)
-        wire_free(&simulation.packets[i].bytes);
+        buffer_free(&simulation.packets[i].bytes);
     for (unsigned i = 0; i < NODES; i++) {
         struct node *node = &simulation.nodes[i];
         for (size_t k = 0; k < node->committed_count; k++)
-            wire_free(&node->committed[k].bytes);
+            buffer_free(&node->committed[k].bytes);
         free(node->committed);
-        wire_free(&node->stored);
+        buffer_free(&node->stored);
         assert_int_equal(nftw(node->directory, remove_file, 8, FTW_DEPTH | FTW_PHYS), 0);
     }
 }

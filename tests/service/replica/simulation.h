@@ -18,7 +18,7 @@
 
 struct committed {
     uint64_t index;
-    struct wire bytes;
+    struct buffer bytes;
 };
 
 struct node {
@@ -30,7 +30,7 @@ struct node {
     struct service *service;
     struct machine machine;
     struct image *image;         /* the stored one, while the node is up */
-    struct wire stored;          /* its bytes */
+    struct buffer stored;        /* its bytes */
     struct committed *committed; /* what Raft has delivered; it outlasts a restart, as the Raft log does */
     size_t committed_count;
     size_t committed_bytes;
@@ -42,7 +42,7 @@ struct node {
 struct packet {
     unsigned to;
     uint64_t due_ms;
-    struct wire bytes;
+    struct buffer bytes;
 };
 
 struct simulation {

@@ -8,7 +8,7 @@
 #include "../conformance/conformance.h"
 #include "service/cluster/cluster.h"
 #include "service/net/listener.h"
-#include "service/net/say.h"
+#include "service/base/say.h"
 
 static struct cluster_config configs[2];
 static struct service *founder;

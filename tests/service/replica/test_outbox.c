@@ -19,7 +19,7 @@ struct waiter {
 };
 
 static struct outbox *outbox;
-static struct wire bytes;
+static struct buffer bytes;
 static struct chunk chunk;
 static struct waiter waiters[4];
 
@@ -36,7 +36,7 @@ static int tear_down(void **state)
 {
     (void)state;
     outbox_destroy(outbox);
-    wire_free(&bytes);
+    buffer_free(&bytes);
     return 0;
 }
 

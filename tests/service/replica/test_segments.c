@@ -10,11 +10,11 @@
 
 static void expect_state(const struct segments *segments, uint64_t topic_id, uint64_t next_sequence, const char *wanted)
 {
-    struct wire json = {0};
+    struct buffer json = {0};
     segments_describe(segments, topic_id, next_sequence, 2, &json);
-    wire_put(&json, "", 1);
+    buffer_append(&json, "", 1);
     assert_string_equal((const char *)json.bytes, wanted);
-    wire_free(&json);
+    buffer_free(&json);
 }
 
 static const char *const two_sealed =
@@ -52,7 +52,7 @@ static void test_old_entries_and_a_batch_over_several_segments(void **state)
 static void test_saved_and_loaded(void **state)
 {
     struct segments segments = {.size = 10, .founder = 9};
-    struct wire saved = {0};
+    struct buffer saved = {0};
     (void)state;
     assert_int_equal(segments_note(&segments, 5, 0, 10, 1), 1);
     assert_int_equal(segments_note(&segments, 6, 0, 10, 7), 1);
@@ -67,7 +67,7 @@ static void test_saved_and_loaded(void **state)
             expect_state(&loaded, 5, 20, two_sealed);
         segments_clear(&loaded);
     }
-    wire_free(&saved);
+    buffer_free(&saved);
 }
 
 int main(void)

@@ -235,12 +235,12 @@ static void check_history(void)
 }
 
 /* The log as text, then what the state machine keeps beside it. */
-static struct wire describe(struct node *node)
+static struct buffer describe(struct node *node)
 {
     char *log = replica_describe(&(struct replica){.service = node->service});
     const struct machine *machine = &node->machine;
-    struct wire all = {0};
-    wire_put(&all, log, strlen(log));
+    struct buffer all = {0};
+    buffer_append(&all, log, strlen(log));
     free(log);
     wire_put_number(&all, machine->time_ns);
     wire_put_number(&all, machine->policy_version);
@@ -257,9 +257,9 @@ static struct wire describe(struct node *node)
 
 static void check_replicas(void)
 {
-    struct wire first = describe(&simulation.nodes[0]);
+    struct buffer first = describe(&simulation.nodes[0]);
     for (unsigned i = 1; i < NODES; i++) {
-        struct wire other = describe(&simulation.nodes[i]);
+        struct buffer other = describe(&simulation.nodes[i]);
         size_t at = 0;
         while (at < first.length && at < other.length && first.bytes[at] == other.bytes[at])
             at++;
@@ -268,9 +268,9 @@ static void check_replicas(void)
             fail_msg("nodes 1 and %u differ at byte %zu:\n%.*s\n%.*s", i + 1, at,
                      (int)(at - from + (at < first.length)), first.bytes + from, (int)(at - from + (at < other.length)),
                      other.bytes + from);
-        wire_free(&other);
+        buffer_free(&other);
     }
-    wire_free(&first);
+    buffer_free(&first);
 }
 
 /* ---- runs -------------------------------------------------------------------------------------------------------- */

@@ -17,8 +17,8 @@
 
 #include "../control/control_rig.h"
 #include "service/net/address.h"
-#include "service/net/clock.h"
-#include "service/net/say.h"
+#include "service/base/clock.h"
+#include "service/base/say.h"
 #include "service/tcp/text_server.h"
 
 #define OK(call) assert_int_equal(call, WALRUS_OK)
@@ -81,11 +81,11 @@ static void send_request(struct link *link, const char *request)
 
 static void expect_reply(struct link *link, const char *wanted)
 {
-    struct wire reply = {0};
+    struct buffer reply = {0};
     assert_int_equal(link_read_frame(link, &reply, 1 << 20, monotonic_ms() + PATIENCE_MS), 0);
     assert_int_equal(reply.length, strlen(wanted));
     assert_memory_equal(reply.bytes, wanted, reply.length);
-    wire_free(&reply);
+    buffer_free(&reply);
 }
 
 /* Reads until the server closes the connection. */

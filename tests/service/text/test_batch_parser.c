@@ -13,7 +13,7 @@
 
 #include <cmocka.h>
 
-#include "service/text/batch_parser.h"
+#include "service/parse/batch_parser.h"
 #include "support/random.h"
 
 static const struct batch_limits limits = {.entry_count = 8, .total_bytes = 64, .entry_bytes = 48};

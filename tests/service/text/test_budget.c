@@ -11,7 +11,7 @@
 
 #include <cmocka.h>
 
-#include "service/text/budget.h"
+#include "service/host/budget.h"
 
 #define MIB ((size_t)1 << 20)
 

@@ -8,7 +8,8 @@
 
 #include <cmocka.h>
 
-#include "service/text/json.h"
+#include "service/report/json.h"
+#include "service/parse/time_text.h"
 
 #define IS_TEXT(literal) json_is_text(literal, sizeof(literal) - 1)
 
@@ -44,18 +45,18 @@ static void text_is_utf8(void **state)
     }
 }
 
-static void expect(struct text *text, const char *wanted)
+static void expect(struct buffer *text, const char *wanted)
 {
-    text_append(text, "", 1);
+    buffer_append(text, "", 1);
     assert_false(text->failed);
     assert_string_equal(text->bytes, wanted);
-    text_free(text);
+    buffer_free(text);
 }
 
 static void strings_are_escaped(void **state)
 {
     (void)state;
-    struct text text = {0};
+    struct buffer text = {0};
     json_add_escaped(&text, "a\"b\\c\b\f\n\r\t\0\x01\x1f /\x7f\xc3\xa9", 18);
     expect(&text, "a\\\"b\\\\c\\b\\f\\n\\r\\t\\u0000\\u0001\\u001f /\x7f\xc3\xa9");
     json_add_name(&text, "caf\xc3\xa9 \xff\"");
@@ -76,7 +77,7 @@ static void bytes_are_base64(void **state)
                                            {"foobar", "Zm9vYmFy"},
                                            {"\xff\xfe\xfd", "//79"}};
     for (size_t i = 0; i < sizeof pairs / sizeof pairs[0]; i++) {
-        struct text text = {0};
+        struct buffer text = {0};
         json_add_base64(&text, pairs[i][0], strlen(pairs[i][0]));
         expect(&text, pairs[i][1]);
     }
@@ -85,10 +86,10 @@ static void bytes_are_base64(void **state)
 static void times_are_utc(void **state)
 {
     (void)state;
-    struct text text = {0};
-    text_add_time(&text, 0);
+    struct buffer text = {0};
+    time_text_add(&text, 0);
     expect(&text, "1970-01-01T00:00:00.000000000Z");
-    text_add_time(&text, UINT64_C(1767225600000000042));
+    time_text_add(&text, UINT64_C(1767225600000000042));
     expect(&text, "2026-01-01T00:00:00.000000042Z");
 }
 

@@ -10,7 +10,7 @@
 
 #include <cmocka.h>
 
-#include "service/text/offset_text.h"
+#include "service/parse/offset_text.h"
 
 #define NOON 1769860800u /* 2026-01-31T12:00:00Z */
 #define NS_PER_SECOND UINT64_C(1000000000)

@@ -7,9 +7,9 @@
 
 #include <cmocka.h>
 
-#include "service/text/escape.h"
-#include "service/text/json.h"
-#include "service/text/words.h"
+#include "service/report/escape.h"
+#include "service/report/json.h"
+#include "service/parse/words.h"
 
 static bool is(const char *typed, const char *word)
 {
@@ -42,14 +42,14 @@ static void test_escaping(void **state)
     (void)state;
     static const char name[] = "\xc3\xa9\x1b[\xc2\x9b\xff\n";
     char buffer[64];
-    struct text text = {0};
+    struct buffer text = {0};
     assert_string_equal(escape_string(name, buffer, sizeof buffer), "\xc3\xa9\\x1b[\\xc2\\x9b\\xff\\x0a");
     assert_string_equal(escape_string(name, buffer, 6), "\xc3\xa9");
     escape_add_lines(&text, name, strlen(name));
     json_add_name(&text, name);
-    text_append(&text, "", 1);
+    buffer_append(&text, "", 1);
     assert_string_equal(text.bytes, "\xc3\xa9\\x1b[\\xc2\\x9b\\xff\n\"\xc3\xa9\\u001b[\\u009b\\\\xff\\n\"");
-    text_free(&text);
+    buffer_free(&text);
 }
 
 int main(void)

@@ -1,0 +1,5 @@
+service_sources += files(
+  'buffer.c',
+  'say.c',
+  'wire.c',
+)

@@ -1,0 +1,71 @@
+#include "service/base/wire.h"
+
+void wire_put_number(struct buffer *wire, uint64_t value)
+{
+    uint8_t *to = buffer_extend(wire, sizeof value);
+    if (to != NULL)
+        wire_store64(to, value);
+}
+
+void wire_put_block(struct buffer *wire, const void *bytes, size_t size)
+{
+    wire_put_number(wire, size);
+    buffer_append(wire, bytes, size);
+}
+
+void wire_put_varint(struct buffer *wire, uint64_t value)
+{
+    uint8_t bytes[10];
+    size_t length = 0;
+    for (; value > 0x7f; value >>= 7)
+        bytes[length++] = (uint8_t)(value | 0x80);
+    bytes[length++] = (uint8_t)value;
+    buffer_append(wire, bytes, length);
+}
+
+const uint8_t *wire_take(struct wire_reader *reader, uint64_t size)
+{
+    reader->failed |= size > reader->left;
+    if (reader->failed)
+        return NULL;
+    reader->at += size;
+    reader->left -= size;
+    return reader->at - size;
+}
+
+uint64_t wire_number(struct wire_reader *reader)
+{
+    const uint8_t *at = wire_take(reader, sizeof(uint64_t));
+    return at != NULL ? wire_load64(at) : 0;
+}
+
+uint64_t wire_varint(struct wire_reader *reader)
+{
+    uint64_t value = 0;
+    for (unsigned shift = 0; shift < 64; shift += 7) {
+        const uint8_t *at = wire_take(reader, 1);
+        if (at == NULL || (shift == 63 && *at > 1))
+            break;
+        value |= (uint64_t)(*at & 0x7f) << shift;
+        if (*at <= 0x7f)
+            return value;
+    }
+    reader->failed = true;
+    return 0;
+}
+
+struct walrus_slice wire_block(struct wire_reader *reader)
+{
+    uint64_t size = wire_number(reader);
+    const uint8_t *at = wire_take(reader, size);
+    return at != NULL ? (struct walrus_slice){at, size} : (struct walrus_slice){"", 0};
+}
+
+void wire_text(struct wire_reader *reader, char *text, size_t size)
+{
+    struct walrus_slice block = wire_block(reader);
+    reader->failed |= block.length >= size;
+    size_t length = reader->failed ? 0 : block.length;
+    memcpy(text, block.data, length);
+    text[length] = '\0';
+}

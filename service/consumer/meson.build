@@ -1,0 +1,4 @@
+service_sources += files(
+  'consumer_table.c',
+  'consumer_take.c',
+)

@@ -1,0 +1,4 @@
+service_sources += files(
+  'budget.c',
+  'mount_table.c',
+)

@@ -1,0 +1,452 @@
+#include "service/parse/batch_parser.h"
+
+#include <errno.h>
+#include <stdarg.h>
+#include <stdbool.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+
+#include "service/parse/words.h"
+
+/* Memory above this is given back with the batch that needed it. */
+#define DATA_KEEP_BYTES ((size_t)1 << 20)
+
+#define LENGTH_DIGITS_MAX 19
+
+void batch_parser_init(struct batch_parser *parser, const struct batch_limits *limits)
+{
+    *parser = (struct batch_parser){.limits = *limits, .line = 1};
+}
+
+static void forget_topics(struct batch_parser *parser)
+{
+    while (parser->topic_count > 0) {
+        char *name = parser->topics[--parser->topic_count];
+        budget_give_back(parser->share, strlen(name) + 1);
+        free(name);
+    }
+}
+
+void batch_parser_fini(struct batch_parser *parser)
+{
+    forget_topics(parser);
+    budget_shrink(parser->share, &parser->data, &parser->data_capacity, 0);
+    free(parser->topics);
+    free(parser->entries);
+    (void)budget_count(parser->share, &parser->entry_bytes, 0);
+    parser->topics = NULL;
+    parser->entries = NULL;
+}
+
+void batch_parser_reset(struct batch_parser *parser)
+{
+    forget_topics(parser);
+    parser->entry_count = 0;
+    parser->data_length = 0;
+    parser->head_length = 0;
+    parser->state = BATCH_IN_HEAD;
+    parser->failed_errno = 0;
+    parser->reason[0] = '\0';
+    if (parser->data_capacity > DATA_KEEP_BYTES) {
+        budget_shrink(parser->share, &parser->data, &parser->data_capacity, 0);
+    }
+}
+
+static bool fail(struct batch_parser *parser, int failed_errno, const char *format, ...)
+    __attribute__((format(printf, 3, 4)));
+
+/* False, for the caller to return. */
+static bool fail(struct batch_parser *parser, int failed_errno, const char *format, ...)
+{
+    /* Written before the reset, which clears what the arguments may point to. */
+    char reason[sizeof parser->reason];
+    int length = snprintf(reason, sizeof reason, "line %llu: ", (unsigned long long)parser->line);
+    va_list arguments;
+    va_start(arguments, format);
+    vsnprintf(reason + length, sizeof reason - (size_t)length, format, arguments);
+    va_end(arguments);
+    batch_parser_reset(parser);
+    memcpy(parser->reason, reason, sizeof reason);
+    parser->state = BATCH_IN_FAILURE;
+    parser->failed_errno = failed_errno;
+    return false;
+}
+
+static bool fail_for_memory(struct batch_parser *parser)
+{
+    return fail(parser, ENOMEM, "cannot stage the entry: " BUDGET_REFUSAL);
+}
+
+static bool fail_for_entry_size(struct batch_parser *parser)
+{
+    return fail(parser, EMSGSIZE, "the entry exceeds the limit of %llu bytes; split it",
+                (unsigned long long)parser->limits.entry_bytes);
+}
+
+/* Adds bytes to the entry that is being staged, the last one. */
+static bool stage_bytes(struct batch_parser *parser, const uint8_t *bytes, size_t length)
+{
+    struct batch_staged_entry *entry = &parser->entries[parser->entry_count - 1];
+    if (length > parser->limits.entry_bytes - entry->length) {
+        return fail_for_entry_size(parser);
+    }
+    if (length > parser->limits.total_bytes - parser->data_length) {
+        return fail(parser, EFBIG, "the batch exceeds the limit of %llu bytes; %s",
+                    (unsigned long long)parser->limits.total_bytes,
+                    parser->limits.total_advice != NULL ? parser->limits.total_advice : "split it");
+    }
+    size_t needed = parser->data_length + length;
+    if (!budget_grow(parser->share, &parser->data, &parser->data_capacity, needed, false)) {
+        return fail_for_memory(parser);
+    }
+    if (length > 0) {
+        memcpy(parser->data + parser->data_length, bytes, length);
+    }
+    parser->data_length = needed;
+    entry->length += length;
+    return true;
+}
+
+/* The place of a name in the table, where it is put if need be. */
+static bool find_topic(struct batch_parser *parser, const char *name, size_t *index)
+{
+    /* The last one first: entries of one topic mostly come together. */
+    for (size_t i = parser->topic_count; i-- > 0;) {
+        if (strcmp(parser->topics[i], name) == 0) {
+            *index = i;
+            return true;
+        }
+    }
+    if (parser->topic_count == parser->topic_capacity) {
+        size_t capacity = parser->topic_capacity > 0 ? parser->topic_capacity * 2 : 4;
+        char **topics = realloc(parser->topics, capacity * sizeof(char *));
+        if (topics == NULL) {
+            return fail(parser, ENOMEM, "out of memory");
+        }
+        parser->topics = topics;
+        parser->topic_capacity = capacity;
+    }
+    size_t size = strlen(name) + 1;
+    if (!budget_take(parser->share, size)) {
+        return fail_for_memory(parser);
+    }
+    char *copy = strdup(name);
+    if (copy == NULL) {
+        budget_give_back(parser->share, size);
+        return fail_for_memory(parser);
+    }
+    *index = parser->topic_count;
+    parser->topics[parser->topic_count++] = copy;
+    return true;
+}
+
+/* Starts an entry for the topic whose name is the first `length` bytes of the head. */
+static bool stage_entry(struct batch_parser *parser, size_t length)
+{
+    char topic[sizeof parser->head];
+    memcpy(topic, parser->head, length);
+    topic[length] = '\0';
+    if (length > WALRUS_NAME_MAX) {
+        return fail(parser, ENAMETOOLONG, "the topic name exceeds the limit of %u bytes", WALRUS_NAME_MAX);
+    }
+    if (strlen(topic) != length || !walrus_name_is_valid(topic)) {
+        return fail(parser, EINVAL,
+                    "invalid topic name '%.60s' (each part needs 1 to %u bytes, no control characters, and no leading "
+                    "'.' or '@')",
+                    topic, WALRUS_NAME_COMPONENT_MAX);
+    }
+    if (parser->entry_count == parser->limits.entry_count) {
+        return fail(parser, E2BIG, "the batch exceeds the limit of %zu entries; split it", parser->limits.entry_count);
+    }
+    if (parser->entry_count == parser->entry_capacity) {
+        size_t capacity = parser->entry_capacity > 0 ? parser->entry_capacity * 2 : 64;
+        struct batch_staged_entry *entries = realloc(parser->entries, capacity * sizeof *entries);
+        if (entries == NULL) {
+            return fail(parser, ENOMEM, "out of memory");
+        }
+        parser->entries = entries;
+        parser->entry_capacity = capacity;
+        if (!budget_count(parser->share, &parser->entry_bytes, capacity * sizeof *entries)) {
+            return fail_for_memory(parser);
+        }
+    }
+    size_t index = 0;
+    if (!find_topic(parser, topic, &index)) {
+        return false;
+    }
+    parser->entries[parser->entry_count++] = (struct batch_staged_entry){.topic = index, .offset = parser->data_length};
+    parser->head_length = 0;
+    return true;
+}
+
+/* The command in the head, which a comment may follow. BATCH_MORE if there is none. */
+static enum batch_event command_in_head(const struct batch_parser *parser)
+{
+    const char *comment = memchr(parser->head, '#', parser->head_length);
+    size_t length = comment != NULL ? (size_t)(comment - parser->head) : parser->head_length;
+    if (word_is(parser->head, length, "COMMIT")) {
+        return BATCH_COMMIT;
+    }
+    return word_is(parser->head, length, "ABORT") ? BATCH_ABORT : BATCH_MORE;
+}
+
+/* Whether the head is <topic> SPACE = <length>. If so, the digits are the bytes from *start up to *end. */
+static bool is_binary_head(const struct batch_parser *parser, size_t *start, size_t *end)
+{
+    size_t at = parser->head_length;
+    while (at > 0 && (parser->head[at - 1] == ' ' || parser->head[at - 1] == '\r')) {
+        at--;
+    }
+    *end = at;
+    while (at > 0 && parser->head[at - 1] >= '0' && parser->head[at - 1] <= '9') {
+        at--;
+    }
+    *start = at;
+    return at < *end && at >= 3 && parser->head[at - 1] == '=' && parser->head[at - 2] == ' ';
+}
+
+static bool start_binary(struct batch_parser *parser, size_t at, size_t end)
+{
+    size_t digits = end - at;
+    if (digits > LENGTH_DIGITS_MAX) {
+        return fail_for_entry_size(parser);
+    }
+    uint64_t length = 0;
+    for (size_t i = at; i < end; i++) {
+        length = length * 10 + (uint64_t)(parser->head[i] - '0');
+    }
+    if (length > parser->limits.entry_bytes) {
+        return fail_for_entry_size(parser);
+    }
+    if (!stage_entry(parser, at - 2)) {
+        return false;
+    }
+    parser->line++;
+    parser->bytes_left = length;
+    parser->state = length > 0 ? BATCH_IN_BYTES : BATCH_AFTER_BYTES;
+    return true;
+}
+
+/* A whole line without a TAB. A binary entry comes first, since its topic may be called "COMMIT" or "#1". */
+static bool end_head(struct batch_parser *parser, enum batch_event *event)
+{
+    size_t start;
+    size_t end;
+    if (is_binary_head(parser, &start, &end)) {
+        return start_binary(parser, start, end);
+    }
+    size_t length = parser->head_length;
+    const char *text = word_trim(parser->head, &length);
+    *event = command_in_head(parser);
+    if (*event == BATCH_MORE && length > 0 && text[0] != '#') {
+        return fail(parser, EINVAL, "expected '<topic> TAB <payload>', '<topic> =<length>', COMMIT or ABORT");
+    }
+    parser->line++;
+    parser->head_length = 0;
+    return true;
+}
+
+/* The input of each state: takes a part, returns false after fail(). */
+
+static bool take_head(struct batch_parser *parser, const uint8_t **at, const uint8_t *end, enum batch_event *event)
+{
+    while (*at < end) {
+        uint8_t byte = *(*at)++;
+        if (byte == '\t') {
+            parser->state = BATCH_IN_TEXT;
+            return stage_entry(parser, parser->head_length);
+        }
+        if (byte == '\n') {
+            return end_head(parser, event);
+        }
+        if (parser->head_length == sizeof parser->head - 1) {
+            return fail(parser, EINVAL, "no TAB or '=<length>' within %zu bytes; a line must start with a topic name",
+                        parser->head_length);
+        }
+        /* No name has a zero byte, and nearly all text in UTF-16 does. */
+        if (byte == '\0' && parser->head_length >= 2 &&
+            (memcmp(parser->head, "\xff\xfe", 2) == 0 || memcmp(parser->head, "\xfe\xff", 2) == 0)) {
+            return fail(parser, EINVAL, "the text is UTF-16; save it as UTF-8");
+        }
+        parser->head[parser->head_length++] = (char)byte;
+        /* Each of several files that are concatenated may start with a byte order mark. */
+        if (parser->entry_count == 0 && word_bom_length(parser->head, parser->head_length) > 0) {
+            parser->head_length = 0;
+        }
+    }
+    return true;
+}
+
+static bool take_text(struct batch_parser *parser, const uint8_t **at, const uint8_t *end)
+{
+    const uint8_t *stop = memchr(*at, '\n', (size_t)(end - *at));
+    const uint8_t *start = *at;
+    *at = stop != NULL ? stop + 1 : end;
+    if (!stage_bytes(parser, start, (size_t)((stop != NULL ? stop : end) - start))) {
+        return false;
+    }
+    if (stop != NULL) {
+        parser->line++;
+        parser->state = BATCH_IN_HEAD;
+    }
+    return true;
+}
+
+static bool take_bytes(struct batch_parser *parser, const uint8_t **at, const uint8_t *end)
+{
+    size_t size = (size_t)(end - *at);
+    const uint8_t *start = *at;
+    if (size > parser->bytes_left) {
+        size = (size_t)parser->bytes_left;
+    }
+    *at += size;
+    if (!stage_bytes(parser, start, size)) {
+        return false;
+    }
+    for (size_t i = 0; i < size; i++) {
+        parser->line += start[i] == '\n';
+    }
+    parser->bytes_left -= size;
+    if (parser->bytes_left == 0) {
+        parser->state = BATCH_AFTER_BYTES;
+    }
+    return true;
+}
+
+static bool take_end_of_bytes(struct batch_parser *parser, const uint8_t **at)
+{
+    uint8_t byte = *(*at)++;
+    if (byte == '\r' && parser->state == BATCH_AFTER_BYTES) {
+        parser->state = BATCH_AFTER_CR;
+        return true;
+    }
+    if (byte != '\n') {
+        return fail(parser, EINVAL, "no newline after the bytes of an entry; check its length");
+    }
+    parser->line++;
+    parser->state = BATCH_IN_HEAD;
+    return true;
+}
+
+static enum batch_event take_after_failure(struct batch_parser *parser, const uint8_t **at, const uint8_t *end)
+{
+    size_t length = (size_t)(end - *at);
+    bool is_abort = length > 0 && end[-1] == '\n' && word_is(*at, length, "ABORT");
+    for (const uint8_t *byte = *at; byte < end; byte++) {
+        parser->line += *byte == '\n';
+    }
+    *at = end;
+    if (!is_abort) {
+        return BATCH_FAILED;
+    }
+    batch_parser_reset(parser);
+    parser->aborted_count = 0;
+    return BATCH_ABORT;
+}
+
+static void abort_batch(struct batch_parser *parser)
+{
+    size_t count = parser->entry_count;
+    batch_parser_reset(parser);
+    parser->aborted_count = count;
+}
+
+enum batch_event batch_parser_feed(struct batch_parser *parser, const void **data, size_t *length)
+{
+    const uint8_t *at = *data;
+    const uint8_t *end = at + *length;
+    enum batch_event event = BATCH_MORE;
+    if (parser->state == BATCH_IN_FAILURE) {
+        event = take_after_failure(parser, &at, end);
+    }
+    while (at < end && event == BATCH_MORE) {
+        bool taken = false;
+        const uint8_t *start = at;
+        switch (parser->state) {
+        case BATCH_IN_HEAD:
+            taken = take_head(parser, &at, end, &event);
+            break;
+        case BATCH_IN_TEXT:
+            taken = take_text(parser, &at, end);
+            break;
+        case BATCH_IN_BYTES:
+            taken = take_bytes(parser, &at, end);
+            break;
+        case BATCH_AFTER_BYTES:
+        case BATCH_AFTER_CR:
+            taken = take_end_of_bytes(parser, &at);
+            break;
+        case BATCH_IN_FAILURE:
+            break;
+        }
+        if (!taken) {
+            /* Nothing of this part was counted yet. */
+            for (at = start; at < end; at++) {
+                parser->line += *at == '\n';
+            }
+            event = BATCH_FAILED;
+        }
+    }
+    if (event == BATCH_ABORT) {
+        abort_batch(parser);
+    }
+    *data = at;
+    *length = (size_t)(end - at);
+    return event;
+}
+
+/* A writer that was killed after "commit" of the line "commits TAB ..." must not commit half of its batch. */
+static bool head_starts_a_topic(const struct batch_parser *parser)
+{
+    for (size_t i = 0; i < parser->topic_count; i++) {
+        if (strncmp(parser->topics[i], parser->head, parser->head_length) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+enum batch_event batch_parser_last_command(const struct batch_parser *parser)
+{
+    return parser->state == BATCH_IN_HEAD && !head_starts_a_topic(parser) ? command_in_head(parser) : BATCH_MORE;
+}
+
+enum batch_event batch_parser_finish(struct batch_parser *parser)
+{
+    enum batch_event event = batch_parser_last_command(parser);
+    if (event == BATCH_ABORT) {
+        abort_batch(parser);
+    }
+    return event;
+}
+
+const char *batch_parser_missed_commit(const struct batch_parser *parser)
+{
+    static const char word[] = "COMMIT";
+    const size_t word_length = sizeof word - 1;
+    if (parser->entry_count == 0 || parser->entries[parser->entry_count - 1].length <= word_length) {
+        return NULL;
+    }
+    const struct batch_staged_entry *last = &parser->entries[parser->entry_count - 1];
+    const char *payload = (const char *)parser->data + last->offset;
+    size_t length = last->length;
+    const char *text = word_trim(payload, &length);
+    if (length < word_length) {
+        return NULL;
+    }
+    const char *found = text + length - word_length;
+    if (found == payload || strncasecmp(found, word, word_length) != 0) {
+        return NULL;
+    }
+    return found[-1] == '\r' ? "the lines end in CR alone, which is part of a payload; save the text with LF"
+                             : "the last entry ends in COMMIT; add a newline to the line before COMMIT";
+}
+
+bool batch_parser_restage(struct batch_parser *parser, const char *topic, const void *payload, size_t length)
+{
+    size_t name_length = strnlen(topic, sizeof parser->head - 1);
+    memcpy(parser->head, topic, name_length);
+    return stage_entry(parser, name_length) && stage_bytes(parser, payload, length);
+}

@@ -1,0 +1,8 @@
+service_sources += files(
+  'batch_parser.c',
+  'config_file.c',
+  'offset_text.c',
+  'time_text.c',
+  'topic_config.c',
+  'words.c',
+)

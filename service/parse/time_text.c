@@ -1,0 +1,388 @@
+#include "service/parse/time_text.h"
+
+#include <ctype.h>
+#include <stdbool.h>
+#include <string.h>
+#include <strings.h>
+#include <time.h>
+
+#define NS_PER_SECOND UINT64_C(1000000000)
+#define SECONDS_MAX (INT64_MAX / NS_PER_SECOND)
+#define DIGITS "0123456789"
+#define ZONE_NAME_MAX 6
+#define COUNT(array) (sizeof(array) / sizeof((array)[0]))
+
+static const char unknown_format[] = "expected a time such as 2026-01-31T12:00:00+01:00, or the output of date(1)";
+
+static void put_digits(char *end, unsigned value, int count)
+{
+    for (int i = 0; i < count; i++) {
+        *--end = (char)('0' + value % 10);
+        value /= 10;
+    }
+}
+
+/* This runs once per entry of a listing, and strftime(3) is several times slower. */
+const char *time_text(uint64_t time_ns, char text[TIME_TEXT_MAX])
+{
+    static const char pattern[] = "0000-00-00T00:00:00.000000000Z";
+    time_t seconds = (time_t)(time_ns / NS_PER_SECOND);
+    struct tm parts;
+    if (time_ns == UINT64_MAX || gmtime_r(&seconds, &parts) == NULL) {
+        memcpy(text, "-", 2);
+        return text;
+    }
+    memcpy(text, pattern, sizeof pattern);
+    put_digits(text + 4, (unsigned)parts.tm_year + 1900, 4);
+    put_digits(text + 7, (unsigned)parts.tm_mon + 1, 2);
+    put_digits(text + 10, (unsigned)parts.tm_mday, 2);
+    put_digits(text + 13, (unsigned)parts.tm_hour, 2);
+    put_digits(text + 16, (unsigned)parts.tm_min, 2);
+    put_digits(text + 19, (unsigned)parts.tm_sec, 2);
+    put_digits(text + 29, (unsigned)(time_ns % NS_PER_SECOND), 9);
+    return text;
+}
+
+/* The text that is left, and the fields found so far. A take_*() function that returns false has consumed nothing. */
+struct scan {
+    const char *at;
+    int year, month, day; /* month from 1 */
+    int hour, minute, second;
+    uint64_t fraction_ns;
+    long seconds_east;
+    char zone_name[ZONE_NAME_MAX + 1];
+};
+
+static bool take_char(struct scan *scan, const char *any_of)
+{
+    if (*scan->at == '\0' || strchr(any_of, *scan->at) == NULL) {
+        return false;
+    }
+    scan->at++;
+    return true;
+}
+
+/* Some locales put a narrow no-break space before AM and PM. */
+static void skip_spaces(struct scan *scan)
+{
+    for (;;) {
+        scan->at += strspn(scan->at, " \t");
+        if (strncmp(scan->at, "\xe2\x80\xaf", 3) != 0) {
+            return;
+        }
+        scan->at += 3;
+    }
+}
+
+static int take_digits(struct scan *scan, size_t count)
+{
+    int value = 0;
+    for (size_t i = 0; i < count; i++) {
+        value = value * 10 + (*scan->at++ - '0');
+    }
+    return value;
+}
+
+static bool take_number(struct scan *scan, size_t digits_min, size_t digits_max, int *value)
+{
+    size_t digits = strspn(scan->at, DIGITS);
+    if (digits < digits_min || digits > digits_max) {
+        return false;
+    }
+    *value = take_digits(scan, digits);
+    return true;
+}
+
+/* `date -Ins` writes a comma. */
+static void take_fraction(struct scan *scan)
+{
+    if ((scan->at[0] != '.' && scan->at[0] != ',') || !isdigit((unsigned char)scan->at[1])) {
+        return;
+    }
+    scan->at++;
+    for (uint64_t scale = NS_PER_SECOND / 10; isdigit((unsigned char)*scan->at); scale /= 10) {
+        scan->fraction_ns += (uint64_t)take_digits(scan, 1) * scale;
+    }
+}
+
+static size_t letters(const char *text)
+{
+    size_t count = 0;
+    while (isalpha((unsigned char)text[count])) {
+        count++;
+    }
+    return count;
+}
+
+/* Takes one of the names or an abbreviation of three letters or more. Returns its index + 1, or 0. */
+static int take_name(struct scan *scan, const char *const names[], size_t count)
+{
+    size_t length = letters(scan->at);
+    for (size_t i = 0; i < count; i++) {
+        if ((length >= 3 || length == strlen(names[i])) && strncasecmp(scan->at, names[i], length) == 0) {
+            scan->at += length;
+            (void)take_char(scan, ",");
+            skip_spaces(scan);
+            return (int)i + 1;
+        }
+    }
+    return 0;
+}
+
+/* 12:00, 12:00:30 or 12:00:30.5, and then AM or PM. */
+static bool take_clock(struct scan *scan)
+{
+    static const char *const halves[] = {"am", "pm"};
+    struct scan next = *scan;
+    if (!take_number(&next, 1, 2, &next.hour) || !take_char(&next, ":") || !take_number(&next, 1, 2, &next.minute)) {
+        return false;
+    }
+    if (take_char(&next, ":")) {
+        if (!take_number(&next, 1, 2, &next.second)) {
+            return false;
+        }
+        take_fraction(&next);
+    }
+    skip_spaces(&next);
+    int half = take_name(&next, halves, COUNT(halves));
+    if (half != 0 && next.hour > 12) {
+        return false;
+    }
+    if (half != 0) {
+        next.hour = next.hour % 12 + (half == 2 ? 12 : 0);
+    }
+    *scan = next;
+    return true;
+}
+
+/* +01, +0100 or +01:00. */
+static bool take_zone_offset(struct scan *scan)
+{
+    struct scan next = *scan;
+    int minutes = 0;
+    if (!take_char(&next, "+-")) {
+        return false;
+    }
+    size_t digits = strspn(next.at, DIGITS);
+    if (digits != 2 && digits != 4) {
+        return false;
+    }
+    int hours = take_digits(&next, 2);
+    if ((digits == 4 || take_char(&next, ":")) && !take_number(&next, 2, 2, &minutes)) {
+        return false;
+    }
+    if (hours > 23 || minutes > 59) {
+        return false;
+    }
+    next.seconds_east = (hours * 60L + minutes) * (*scan->at == '-' ? -60 : 60);
+    *scan = next;
+    return true;
+}
+
+static bool take_zone_name(struct scan *scan, char name[ZONE_NAME_MAX + 1])
+{
+    size_t length = letters(scan->at);
+    if (length == 0 || length > ZONE_NAME_MAX) {
+        return false;
+    }
+    memcpy(name, scan->at, length);
+    name[length] = '\0';
+    scan->at += length;
+    return true;
+}
+
+/* An offset, a name, GMT+0100, or an offset and its name as in "+0100 CET". There, the offset decides. */
+static bool take_zone(struct scan *scan)
+{
+    char ignored[ZONE_NAME_MAX + 1];
+    bool found = true;
+    if (take_zone_offset(scan)) {
+        if (take_char(scan, " ")) {
+            (void)take_zone_name(scan, ignored);
+        }
+    } else if (take_zone_name(scan, scan->zone_name)) {
+        if (strcasecmp(scan->zone_name, "GMT") == 0 || strcasecmp(scan->zone_name, "UTC") == 0) {
+            (void)take_zone_offset(scan);
+        }
+    } else {
+        found = false;
+    }
+    skip_spaces(scan);
+    return found;
+}
+
+/* 20260131T1200 or 20260131T120000. */
+static bool take_compact(struct scan *scan)
+{
+    scan->year = take_digits(scan, 4);
+    scan->month = take_digits(scan, 2);
+    scan->day = take_digits(scan, 2);
+    size_t digits = take_char(scan, "Tt") ? strspn(scan->at, DIGITS) : 0;
+    if (digits != 4 && digits != 6) {
+        return false;
+    }
+    scan->hour = take_digits(scan, 2);
+    scan->minute = take_digits(scan, 2);
+    scan->second = take_digits(scan, digits - 4);
+    take_fraction(scan);
+    (void)take_zone(scan);
+    return true;
+}
+
+static bool take_iso(struct scan *scan)
+{
+    if (!take_number(scan, 4, 4, &scan->year) || !take_char(scan, "-/") || !take_number(scan, 1, 2, &scan->month) ||
+        !take_char(scan, "-/") || !take_number(scan, 1, 2, &scan->day)) {
+        return false;
+    }
+    bool needs_time = take_char(scan, "Tt_");
+    skip_spaces(scan);
+    if (!take_clock(scan) && needs_time) {
+        /* `date -Ihours` writes an hour without minutes, and always a zone. */
+        return take_number(scan, 2, 2, &scan->hour) && take_zone(scan);
+    }
+    (void)take_zone(scan);
+    return true;
+}
+
+/* The month has a name, so the order of the fields leaves no doubt. The year stands before or after the time. */
+static bool take_english(struct scan *scan)
+{
+    static const char *const months[] = {"january", "february", "march",     "april",   "may",      "june",
+                                         "july",    "august",   "september", "october", "november", "december"};
+    scan->month = take_name(scan, months, COUNT(months));
+    if (!take_number(scan, 1, 2, &scan->day)) {
+        return false;
+    }
+    (void)take_char(scan, ",.");
+    skip_spaces(scan);
+    if (scan->month == 0 && (scan->month = take_name(scan, months, COUNT(months))) == 0) {
+        return false;
+    }
+    bool has_year = take_number(scan, 4, 4, &scan->year);
+    (void)take_char(scan, ",");
+    skip_spaces(scan);
+    (void)take_clock(scan);
+    bool has_zone = take_zone(scan);
+    if (!has_year && !take_number(scan, 4, 4, &scan->year)) {
+        return false;
+    }
+    skip_spaces(scan);
+    if (!has_zone) {
+        (void)take_zone(scan);
+    }
+    return true;
+}
+
+static bool find_local_zone(const char *name, const struct tm *parts, long *seconds_east)
+{
+    for (int summer = 0; summer < 2; summer++) {
+        struct tm local = *parts;
+        local.tm_isdst = summer;
+        if (mktime(&local) != (time_t)-1 && local.tm_zone != NULL && strcasecmp(local.tm_zone, name) == 0) {
+            *seconds_east = local.tm_gmtoff;
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool find_zone(const char *name, const struct tm *parts, long *seconds_east)
+{
+    static const struct {
+        const char *name;
+        int minutes_east;
+    } zones[] = {{"WET", 0},    {"WEST", 60},   {"CET", 60},    {"CEST", 120}, {"EET", 120},  {"EEST", 180},
+                 {"MSK", 180},  {"SAST", 120},  {"HKT", 480},   {"JST", 540},  {"KST", 540},  {"AWST", 480},
+                 {"ACST", 570}, {"ACDT", 630},  {"AEST", 600},  {"AEDT", 660}, {"NZST", 720}, {"NZDT", 780},
+                 {"EST", -300}, {"EDT", -240},  {"CDT", -300},  {"MST", -420}, {"MDT", -360}, {"PST", -480},
+                 {"PDT", -420}, {"AKST", -540}, {"AKDT", -480}, {"HST", -600}};
+    static const char *const utc[] = {"", "Z", "UT", "UTC", "GMT"};
+    for (size_t i = 0; i < COUNT(utc); i++) {
+        if (strcasecmp(name, utc[i]) == 0) {
+            return true;
+        }
+    }
+    if (find_local_zone(name, parts, seconds_east)) {
+        return true;
+    }
+    for (size_t i = 0; i < COUNT(zones); i++) {
+        if (strcasecmp(name, zones[i].name) == 0) {
+            *seconds_east = zones[i].minutes_east * 60L;
+            return true;
+        }
+    }
+    return false;
+}
+
+static const char *convert(struct scan *scan, uint64_t *time_ns)
+{
+    struct tm parts = {.tm_year = scan->year - 1900, .tm_mon = scan->month - 1, .tm_mday = scan->day};
+    /* timegm() carries the 31st of April over into May. */
+    time_t midnight = timegm(&parts);
+    if (parts.tm_mon != scan->month - 1 || parts.tm_mday != scan->day) {
+        return "that date does not exist";
+    }
+    if (scan->hour > 23 || scan->minute > 59 || scan->second > 60) {
+        return "that time of day does not exist";
+    }
+    parts.tm_hour = scan->hour;
+    parts.tm_min = scan->minute;
+    if (!find_zone(scan->zone_name, &parts, &scan->seconds_east)) {
+        return "the time zone name is unknown or ambiguous; use an offset such as +01:00";
+    }
+    int64_t seconds = midnight + scan->hour * 3600L + scan->minute * 60L + scan->second - scan->seconds_east;
+    if (seconds < 0) {
+        return "the time is before 1970";
+    }
+    /* A time that does not fit is still later than every entry. */
+    *time_ns = ((uint64_t)seconds < SECONDS_MAX ? (uint64_t)seconds : SECONDS_MAX) * NS_PER_SECOND + scan->fraction_ns;
+    return NULL;
+}
+
+static const char *parse_epoch(struct scan *scan, uint64_t *time_ns)
+{
+    uint64_t seconds = 0;
+    if (!isdigit((unsigned char)*scan->at)) {
+        return "expected seconds since 1970 after @";
+    }
+    while (isdigit((unsigned char)*scan->at)) {
+        seconds = seconds * 10 + (uint64_t)take_digits(scan, 1);
+        if (seconds > SECONDS_MAX) {
+            return "the number after @ is too large; it counts seconds, not milliseconds";
+        }
+    }
+    take_fraction(scan);
+    *time_ns = seconds * NS_PER_SECOND + scan->fraction_ns;
+    return *scan->at == '\0' ? NULL : "expected seconds since 1970 after @";
+}
+
+const char *time_text_parse(const char *text, uint64_t *time_ns)
+{
+    static const char *const days[] = {"monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday"};
+    struct scan scan = {.at = text};
+    bool found;
+    if (take_char(&scan, "@")) {
+        return parse_epoch(&scan, time_ns);
+    }
+    (void)take_name(&scan, days, COUNT(days));
+    size_t digits = strspn(scan.at, DIGITS);
+    if (digits == 8) {
+        found = take_compact(&scan);
+    } else if (digits == 4) {
+        found = take_iso(&scan);
+    } else if (digits > 0 && scan.at[digits] != '\0' && strchr("/.-", scan.at[digits]) != NULL &&
+               isdigit((unsigned char)scan.at[digits + 1]) && strpbrk(scan.at + digits + 1, "/.-") != NULL) {
+        return "the order of day and month is ambiguous; write the date as YYYY-MM-DD";
+    } else {
+        found = take_english(&scan);
+    }
+    return found && *scan.at == '\0' ? convert(&scan, time_ns) : unknown_format;
+}
+
+void time_text_add(struct buffer *buffer, uint64_t time_ns)
+{
+    char words[TIME_TEXT_MAX];
+    time_text(time_ns, words);
+    buffer_append(buffer, words, strlen(words));
+}

@@ -1,0 +1,70 @@
+#include "service/parse/topic_config.h"
+
+#include <errno.h>
+#include <stdbool.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "service/parse/config_file.h"
+#include "service/base/buffer.h"
+#include "service/parse/words.h"
+
+#define AS_LOG "log"
+
+void topic_config_write(const struct walrus_topic_info *info, struct buffer *text)
+{
+    char words[WALRUS_POLICY_TEXT_MAX];
+    buffer_printf(text, "sync=%s\n",
+                info->sync_inherited ? AS_LOG : walrus_sync_policy_text(&info->settings.sync, words));
+    buffer_printf(text, "retention=%s\n",
+                info->retention_inherited ? AS_LOG : walrus_retention_text(&info->settings.retention, words));
+    buffer_printf(text, "framing=%s\n", walrus_framing_text(info->settings.framing));
+}
+
+/* Sets one setting. WALRUS_E_INVALID with a reason in `error`. */
+static enum walrus_code set(const char *key, const char *value, struct walrus_topic_settings *settings, unsigned *which,
+                            struct walrus_error *error)
+{
+    bool as_log = word_is(value, strlen(value), AS_LOG);
+    if (strcmp(key, "sync") == 0) {
+        *which |= WALRUS_SET_SYNC;
+        settings->sync = (struct walrus_sync_policy){.mode = WALRUS_SYNC_INHERIT};
+        return as_log ? WALRUS_OK : walrus_sync_policy_parse(value, &settings->sync, error);
+    }
+    if (strcmp(key, "retention") == 0) {
+        *which |= WALRUS_SET_RETENTION;
+        settings->retention = (struct walrus_retention){.mode = WALRUS_RETAIN_INHERIT};
+        return as_log ? WALRUS_OK : walrus_retention_parse(value, &settings->retention, error);
+    }
+    if (strcmp(key, "framing") == 0) {
+        *which |= WALRUS_SET_FRAMING;
+        return walrus_framing_parse(value, &settings->framing, error);
+    }
+    snprintf(error->message, sizeof error->message, "unknown setting '%.60s' (expected sync, retention or framing)",
+             key);
+    return WALRUS_E_INVALID;
+}
+
+int topic_config_parse(const char *lines, size_t length, struct walrus_topic_settings *settings, unsigned *which,
+                       char *reason, size_t reason_size)
+{
+    struct config_reader reader;
+    struct walrus_error error;
+    *which = 0;
+    config_begin(&reader, lines, length);
+    while (config_next(&reader)) {
+        if (reader.value == NULL) {
+            snprintf(reason, reason_size, "'%s' has no value (expected key=value)", reader.key);
+            return EINVAL;
+        }
+        if (set(reader.key, reader.value, settings, which, &error) != WALRUS_OK) {
+            snprintf(reason, reason_size, "%s", error.message);
+            return EINVAL;
+        }
+    }
+    if (reader.problem != NULL) {
+        snprintf(reason, reason_size, "line %u: %s", reader.line, reader.problem);
+        return EINVAL;
+    }
+    return 0;
+}

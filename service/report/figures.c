@@ -1,0 +1,164 @@
+#include "service/report/figures.h"
+
+#include <ctype.h>
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "service/report/escape.h"
+#include "service/report/json.h"
+#include "service/base/buffer.h"
+
+#define GROUP_PREFIX "group."
+
+void figures_add_json(struct buffer *text, const struct figures *figures)
+{
+    for (const struct figure *figure = figures->items; figure < figures->items + figures->count; figure++) {
+        if ((figure->places & FIGURE_IN_JSON) == 0) {
+            continue;
+        }
+        buffer_printf(text, ",\"%s\":", figure->key);
+        if (figure->kind == FIGURE_WORDS) {
+            json_add_name(text, figure->words);
+        } else if (figure->kind == FIGURE_FLAG) {
+            buffer_printf(text, "%s", figure->number != 0 ? "true" : "false");
+        } else if (figure->number > INT64_MAX) {
+            buffer_printf(text, "null");
+        } else {
+            buffer_add_number(text, figure->number);
+        }
+    }
+}
+
+static void add_value(struct buffer *text, const struct figure *figure)
+{
+    if (figure->kind == FIGURE_WORDS) {
+        escape_add(text, figure->words, strlen(figure->words));
+    } else if (figure->kind == FIGURE_FLAG) {
+        buffer_printf(text, "%s", figure->number != 0 ? "yes" : "no");
+    } else {
+        buffer_add_number(text, figure->number);
+    }
+}
+
+static void add_group_key(struct buffer *text, const char *group)
+{
+    buffer_printf(text, GROUP_PREFIX);
+    while (*group != '\0') {
+        size_t plain = escape_plain_length(group, strcspn(group, " %="));
+        buffer_append(text, group, plain);
+        group += plain;
+        if (*group != '\0') {
+            buffer_printf(text, "%%%02X", (unsigned char)*group++);
+        }
+    }
+    buffer_append(text, ".", 1);
+}
+
+static void add_lines(struct buffer *text, const char *group, const struct figures *figures)
+{
+    for (const struct figure *figure = figures->items; figure < figures->items + figures->count; figure++) {
+        if ((figure->places & FIGURE_IN_STAT) == 0) {
+            continue;
+        }
+        if (group != NULL) {
+            add_group_key(text, group);
+        }
+        buffer_printf(text, "%s ", figure->key);
+        add_value(text, figure);
+        buffer_append(text, "\n", 1);
+    }
+}
+
+static int add_cursor(const struct service_cursor_report *report, void *context)
+{
+    struct figures figures;
+    figures_from_cursor(&figures, report);
+    add_lines(context, report->cursor.group, &figures);
+    return 0;
+}
+
+int figures_of_topic(struct service_topic *topic, struct buffer *text, struct walrus_error *error)
+{
+    struct walrus_topic_info info;
+    struct figures figures;
+    if (service_topic_info(topic, &info, error) != WALRUS_OK) {
+        return error->system_errno;
+    }
+    figures_from_topic(&figures, &info);
+    add_lines(text, NULL, &figures);
+    if (service_topic_cursor_reports(topic, add_cursor, text, error) != WALRUS_OK) {
+        return error->system_errno;
+    }
+    return text->failed ? ENOMEM : 0;
+}
+
+static int add_value_of_key(struct buffer *value, const struct figures *figures, const char *key)
+{
+    for (const struct figure *figure = figures->items; figure < figures->items + figures->count; figure++) {
+        if ((figure->places & FIGURE_IN_STAT) != 0 && strcmp(figure->key, key) == 0) {
+            add_value(value, figure);
+            return value->failed ? ENOMEM : 0;
+        }
+    }
+    return ENODATA;
+}
+
+static bool decode_group(const char *at, const char *end, char group[WALRUS_NAME_COMPONENT_MAX + 1])
+{
+    size_t length = 0;
+    while (at < end && length < WALRUS_NAME_COMPONENT_MAX) {
+        if (*at != '%') {
+            group[length++] = *at++;
+        } else if (end - at >= 3 && isxdigit((unsigned char)at[1]) && isxdigit((unsigned char)at[2])) {
+            group[length++] = (char)strtoul((const char[]){at[1], at[2], '\0'}, NULL, 16);
+            at += 3;
+        } else {
+            return false;
+        }
+    }
+    group[length] = '\0';
+    return at == end && strlen(group) == length && strchr(group, '/') == NULL && walrus_name_is_valid(group);
+}
+
+int figures_value(struct service_topic *topic, const char *key, struct buffer *value, struct walrus_error *error)
+{
+    struct figures figures;
+    if (strncmp(key, GROUP_PREFIX, strlen(GROUP_PREFIX)) != 0) {
+        struct walrus_topic_info info;
+        if (service_topic_info(topic, &info, error) != WALRUS_OK) {
+            return error->system_errno;
+        }
+        figures_from_topic(&figures, &info);
+        return add_value_of_key(value, &figures, key);
+    }
+    char group[WALRUS_NAME_COMPONENT_MAX + 1];
+    struct service_cursor_report report;
+    const char *name = key + strlen(GROUP_PREFIX);
+    const char *dot = strrchr(name, '.');
+    if (dot == NULL || !decode_group(name, dot, group)) {
+        return ENODATA;
+    }
+    enum walrus_code code = service_cursor_find(topic, group, &report, error);
+    if (code != WALRUS_OK) {
+        return code == WALRUS_E_NOT_FOUND ? ENODATA : error->system_errno;
+    }
+    figures_from_cursor(&figures, &report);
+    return add_value_of_key(value, &figures, dot + 1);
+}
+
+bool figures_next(const struct buffer *text, size_t *at, const char **key, size_t *key_length, const char **value,
+                  size_t *value_length)
+{
+    if (*at >= text->length) {
+        return false;
+    }
+    *key = text->chars + *at;
+    const char *end = memchr(*key, '\n', text->length - *at);
+    const char *space = memchr(*key, ' ', (size_t)(end - *key));
+    *key_length = (size_t)(space - *key);
+    *value = space + 1;
+    *value_length = (size_t)(end - *value);
+    *at = (size_t)(end + 1 - text->chars);
+    return true;
+}

@@ -1,0 +1,77 @@
+/*
+ * figures.h - the statistics of a log, a topic and a cursor, as one table each. Every report is rendered from these
+ * tables: .stat and the attributes user.walrus.*, JSON, `walrus topic info`, and the metrics (prometheus.h).
+ *
+ * Keys never change their meaning; new ones may be added.
+ */
+#ifndef WALRUSFS_FIGURES_H
+#define WALRUSFS_FIGURES_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "service/core/service.h"
+
+struct buffer;
+
+enum figure_kind {
+    FIGURE_NUMBER,
+    FIGURE_TIME,     /* ns since the epoch */
+    FIGURE_DURATION, /* ns; seconds in the metrics */
+    FIGURE_FLAG,
+    FIGURE_WORDS, /* not escaped */
+};
+
+enum figure_place { FIGURE_IN_STAT = 1 << 0, FIGURE_IN_JSON = 1 << 1 };
+
+struct figure {
+    const char *key;
+    enum figure_kind kind;
+    unsigned places; /* enum figure_place */
+    uint64_t number;
+    const char *metric; /* the Prometheus name, or NULL. It is a counter if it ends in _total, and else a gauge */
+    const char *help;   /* of the metric */
+    const char *label;  /* in `walrus topic info`, or NULL */
+    const char *words;
+    const char *remark; /* follows the words for people, or NULL */
+};
+
+#define FIGURES_MAX 48
+
+/* Its words point into itself and into the source structs, so do not copy it. A metric always has the same index. */
+struct figures {
+    struct figure items[FIGURES_MAX];
+    size_t count;
+    char words[3][WALRUS_POLICY_TEXT_MAX];
+};
+
+/* `space` is NULL if it is not known, as with an older daemon. */
+void figures_from_log(struct figures *figures, const struct walrus_log_info *info, const struct service_space *space);
+void figures_from_topic(struct figures *figures, const struct walrus_topic_info *info);
+void figures_from_cursor(struct figures *figures, const struct service_cursor_report *report);
+
+/* "fd" or "mmap". */
+const char *figures_backend(const struct walrus_log_info *info);
+
+/* Adds `,"key":value` for each figure that is in JSON. */
+void figures_add_json(struct buffer *text, const struct figures *figures);
+
+/*
+ * Adds the lines of .stat: a key, a space, and a value up to the end of the line. The topic's keys come first. Each
+ * group's keys follow together as group.<name>.<key>, where a space, '%', '=' or a byte that escape.h would escape
+ * stands as %XX. May wait for a lock that is held over I/O. Returns 0 or an errno.
+ */
+int figures_of_topic(struct service_topic *topic, struct buffer *text, struct walrus_error *error);
+
+/* Adds the value of one such key, in a time independent of the number of groups. Returns 0, ENODATA or an errno. */
+int figures_value(struct service_topic *topic, const char *key, struct buffer *value, struct walrus_error *error);
+
+/*
+ * The next line of `text` from `*at` on (0 is the first), and moves *at behind it. False: no more. The pointers point
+ * into the text.
+ */
+bool figures_next(const struct buffer *text, size_t *at, const char **key, size_t *key_length, const char **value,
+                  size_t *value_length);
+
+#endif

@@ -1,0 +1,229 @@
+#include "service/report/prometheus.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "service/report/escape.h"
+#include "service/report/figures.h"
+#include "service/report/json.h"
+
+#define TOPICS_PER_REQUEST 500
+
+struct page {
+    struct service *service;
+    const struct prometheus_options *options;
+    struct walrus_error *error;
+    enum walrus_code code;
+
+    char path[WALRUS_NAME_MAX + 1]; /* of the namespace being listed */
+    char **names;
+    size_t name_count;
+    size_t name_capacity;
+
+    /* The format keeps all lines of one metric together, so each metric has a text of its own. */
+    const char *topic;
+    struct buffer of_topics[FIGURES_MAX];
+    struct buffer of_cursors[FIGURES_MAX];
+};
+
+void prometheus_add_head(struct buffer *text, const char *name, const char *help)
+{
+    const char *suffix = strrchr(name, '_');
+    bool counts = suffix != NULL && strcmp(suffix, "_total") == 0;
+    buffer_printf(text, "# HELP %s %s\n# TYPE %s %s\n", name, help, name, counts ? "counter" : "gauge");
+}
+
+static void add_sample(struct buffer *text, const struct figure *figure, const struct buffer *labels)
+{
+    buffer_append(text, figure->metric, strlen(figure->metric));
+    buffer_append(text, labels->bytes, labels->length);
+    buffer_append(text, " ", 1);
+    if (figure->kind == FIGURE_DURATION) {
+        buffer_printf(text, "%.9f", (double)figure->number / 1e9);
+    } else {
+        buffer_add_number(text, figure->number);
+    }
+    buffer_append(text, "\n", 1);
+    text->failed = text->failed || labels->failed;
+}
+
+static enum walrus_code add_log(struct buffer *text, struct service *service, const char *transport,
+                                struct walrus_error *error)
+{
+    struct walrus_log_info info;
+    struct service_space space;
+    struct figures figures;
+    enum walrus_code code = service_log_info(service, &info, error);
+    if (code != WALRUS_OK) {
+        return code;
+    }
+    figures_from_log(&figures, &info, service_space_info(service, &space, NULL) == WALRUS_OK ? &space : NULL);
+    prometheus_add_head(text, "walrus_info", "Version and back end. Always 1.");
+    buffer_printf(text, "walrus_info{version=\"%s\",backend=\"%s\"", walrus_version(), figures_backend(&info));
+    if (transport != NULL) {
+        buffer_printf(text, ",transport=\"%s\"", transport);
+    }
+    buffer_printf(text, "} 1\n");
+    for (const struct figure *figure = figures.items; figure < figures.items + figures.count; figure++) {
+        if (figure->metric != NULL) {
+            prometheus_add_head(text, figure->metric, figure->help);
+            add_sample(text, figure, &(struct buffer){0});
+        }
+    }
+    return WALRUS_OK;
+}
+
+/* After escape_add() only backslashes and quotes need escaping, which the format does as JSON does. */
+static void add_label(struct buffer *labels, const char *start, const char *name)
+{
+    struct buffer shown = {0};
+    escape_add(&shown, name, strlen(name));
+    buffer_printf(labels, "%s=\"", start);
+    if (shown.length > 0) {
+        json_add_escaped(labels, shown.bytes, shown.length);
+    }
+    buffer_append(labels, "\"", 1);
+    labels->failed = labels->failed || shown.failed;
+    buffer_free(&shown);
+}
+
+static void add_samples(struct buffer lines[FIGURES_MAX], const struct figures *figures, const char *topic,
+                        const char *group)
+{
+    struct buffer labels = {0};
+    add_label(&labels, "{topic", topic);
+    if (group != NULL) {
+        add_label(&labels, ",group", group);
+    }
+    buffer_append(&labels, "}", 1);
+    for (size_t i = 0; i < figures->count; i++) {
+        const struct figure *figure = &figures->items[i];
+        if (figure->metric == NULL) {
+            continue;
+        }
+        if (lines[i].length == 0) {
+            prometheus_add_head(&lines[i], figure->metric, figure->help);
+        }
+        add_sample(&lines[i], figure, &labels);
+    }
+    buffer_free(&labels);
+}
+
+static void add_topic(const char *name, const struct walrus_topic_info *info, void *context)
+{
+    struct page *page = context;
+    struct figures figures;
+    figures_from_topic(&figures, info);
+    page->topic = name;
+    add_samples(page->of_topics, &figures, name, NULL);
+}
+
+static int add_cursor(const struct service_cursor_report *report, void *context)
+{
+    struct page *page = context;
+    struct figures figures;
+    figures_from_cursor(&figures, report);
+    add_samples(page->of_cursors, &figures, page->topic, report->cursor.group);
+    return 0;
+}
+
+static void keep_name(struct page *page, const char *name)
+{
+    if (page->name_count == page->name_capacity) {
+        size_t capacity = page->name_capacity * 2 + 64;
+        char **names = realloc(page->names, capacity * sizeof *names);
+        if (names != NULL) {
+            page->names = names;
+            page->name_capacity = capacity;
+        }
+    }
+    if (page->name_count == page->name_capacity || (page->names[page->name_count] = strdup(name)) == NULL) {
+        page->code = service_fail_memory(page->error, "list the topics");
+        return;
+    }
+    page->name_count++;
+}
+
+static int keep_topic(const struct walrus_node *node, void *context)
+{
+    struct page *page = context;
+    keep_name(page, node->name);
+    return page->code != WALRUS_OK;
+}
+
+static int keep_if_shown(const struct walrus_node *node, void *context)
+{
+    struct page *page = context;
+    size_t length = strlen(page->path);
+    if (!page->options->shows(node, page->options->context)) {
+        return 0;
+    }
+    (void)snprintf(page->path + length, sizeof page->path - length, "%s%s", length > 0 ? "/" : "", node->name);
+    if (node->kind == WALRUS_NODE_TOPIC) {
+        keep_name(page, page->path);
+    } else {
+        /* A namespace that was removed meanwhile is left out. */
+        enum walrus_code code = service_list(page->service, page->path, keep_if_shown, page, page->error);
+        if (code != WALRUS_OK && code != WALRUS_E_NOT_FOUND) {
+            page->code = code;
+        }
+    }
+    page->path[length] = '\0';
+    return page->code != WALRUS_OK;
+}
+
+static int compare_names(const void *left, const void *right)
+{
+    return strcmp(*(char *const *)left, *(char *const *)right);
+}
+
+static enum walrus_code collect(struct page *page)
+{
+    const struct service_report_reader reader = {.topic = add_topic, .report = add_cursor, .context = page};
+    struct walrus_node root;
+    enum walrus_code code;
+    if (page->options->shows == NULL) {
+        code = service_list_topics(page->service, keep_topic, page, page->error);
+    } else if ((code = service_lookup(page->service, "", &root, page->error)) == WALRUS_OK) {
+        root.name = "";
+        (void)keep_if_shown(&root, page);
+    }
+    code = code != WALRUS_OK ? code : page->code;
+    if (page->name_count > 0) {
+        qsort(page->names, page->name_count, sizeof *page->names, compare_names);
+    }
+    for (size_t done = 0; code == WALRUS_OK && done < page->name_count; done += TOPICS_PER_REQUEST) {
+        size_t left = page->name_count - done;
+        code = service_topic_reports(page->service, page->names + done,
+                                     left < TOPICS_PER_REQUEST ? left : TOPICS_PER_REQUEST, &reader, page->error);
+    }
+    return code;
+}
+
+static void move_lines(struct buffer lines[FIGURES_MAX], struct buffer *text)
+{
+    for (size_t i = 0; i < FIGURES_MAX; i++) {
+        buffer_append(text, lines[i].bytes, lines[i].length);
+        text->failed = text->failed || lines[i].failed;
+        buffer_free(&lines[i]);
+    }
+}
+
+enum walrus_code prometheus_add_all(struct buffer *text, struct service *service,
+                                    const struct prometheus_options *options, struct walrus_error *error)
+{
+    static const struct prometheus_options defaults;
+    struct page page = {.service = service, .options = options != NULL ? options : &defaults, .error = error};
+    enum walrus_code code = add_log(text, service, page.options->transport, error);
+    if (code == WALRUS_OK) {
+        code = collect(&page);
+    }
+    move_lines(page.of_topics, text);
+    move_lines(page.of_cursors, text);
+    for (size_t i = 0; i < page.name_count; i++) {
+        free(page.names[i]);
+    }
+    free(page.names);
+    return code == WALRUS_OK && text->failed ? service_fail_memory(error, "format the metrics") : code;
+}
