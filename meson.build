@@ -26,6 +26,26 @@ raft = dependency('raft', version: '>=0.22.1', required: cluster_option)
 uv = dependency('libuv', version: '>=1.44', required: cluster_option)
 openssl = dependency('openssl', version: '>=3.0', required: cluster_option)
 have_cluster = raft.found() and uv.found() and openssl.found()
+
+# Debian 12 has no usable libraft, so programs that contain the static library also run where it is not installed.
+# The archive defines its own io_uring_setup, io_uring_enter and io_uring_register, which hide those of liburing.
+raft_is_static = false
+if have_cluster and not get_option('static_raft').disabled()
+  raft_parts = [
+    meson.get_compiler('c').find_library('raft', static: true, dirs: raft.get_variable('libdir'), required: false),
+    raft.partial_dependency(compile_args: true, includes: true),
+    dependency('liblz4', required: false),
+    uv,
+    threads,
+  ]
+  raft_is_static = raft_parts[0].found() and meson.get_compiler('c').has_function('raft_uv_init', dependencies: raft_parts)
+  if raft_is_static
+    raft = declare_dependency(dependencies: raft_parts)
+  elif get_option('static_raft').enabled()
+    error('static_raft needs libraft.a and liblz4; install them, or use -Dstatic_raft=disabled')
+  endif
+endif
+
 microhttpd = dependency('libmicrohttpd', required: get_option('metrics_http').disable_auto_if(not get_option('mount')))
 editline = dependency('libedit', required: get_option('line_editing').disable_auto_if(not get_option('tools')))
 foreach macro, found : {'CLUSTER': have_cluster, 'METRICS_HTTP': microhttpd.found(), 'LINE_EDITING': editline.found()}

@@ -24,8 +24,7 @@ test('controls fit self test', python, args: [controls_check, meson.project_sour
 test('lint', python, args: [files('lint/run'), '--build', meson.project_build_root()], suite: 'lint', timeout: 600)
 test('lint self test', bash, args: files('lint/self_test.sh'), suite: 'lint', timeout: 120)
 
-test('meson wrap', bash, args: files('packaging/wrap.sh'), suite: 'packaging', timeout: 600)
-test('Debian packages', bash, args: files('packaging/debian.sh'), suite: 'packaging', timeout: 600)
+subdir('packaging')
 
 # What threads and power cuts can do to the protocols, by SPIN.
 test('models', python, args: [files('model/run.py'), 'spin', meson.get_compiler('c').cmd_array()[-1]], suite: 'model', timeout: 300)

@@ -1,0 +1,7 @@
+test('meson wrap', bash, args: files('wrap.sh'), suite: 'packaging', timeout: 600)
+test('Debian packages', bash, args: files('debian.sh'), suite: 'packaging', timeout: 600)
+
+if have_raft_crc
+  test('raft CRC', executable('test_raft_crc', 'test_raft_crc.c', include_directories: test_includes,
+    dependencies: [raft, raft_crc, cmocka]), suite: 'unit')
+endif
