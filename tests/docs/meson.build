@@ -7,3 +7,4 @@ test('mount quickstart', bash, args: files('quickstart.sh'), env: fs_environment
 test('mount demo', bash, args: ['-c', 'mkdir -p "$1" && ln -sf "$WALRUSFS" "$WALRUS" "$1" && PATH=$1:$PATH exec python3 "$2" --check', 'demo',
   meson.current_build_dir() / 'demo-bin', files('../../docs/demo/record.py')], env: fs_environment, depends: [walrusfs, walrus_tool],
   suite: 'long', timeout: 120)
+test('figures of the pages', python, args: [files('figures.py'), meson.project_source_root()], suite: 'structure')

@@ -288,7 +288,7 @@ static int run_side(struct mount_bench *bench, const struct mount_row *row, stru
 
 /* ---- the report ---- */
 
-/* The targets are ratios to the plain file, which is the second side wherever there is a barest one. */
+/* The plain file is the second side wherever there is a barest server. */
 static void report_limit(const struct mount_bench *bench, const struct mount_row *row, const struct mount_side *bare)
 {
     double ratios[BENCH_RUNS_MAX];
@@ -301,10 +301,10 @@ static void report_limit(const struct mount_bench *bench, const struct mount_row
 }
 
 /* The picture leaves out the mounts that only count: they are of interest for work on the transports alone. */
-static const char *picture_label(const struct mount_row *row, const struct mount_side *side)
+static const char *picture_label(const struct mount_side *side)
 {
     if (side->server == SERVER_WALRUS)
-        return row->sides[1].server == SERVER_WALRUS ? side->name : "walrus";
+        return side->label != NULL ? side->label : side->name;
     return side->server == SERVER_NONE ? "a plain file" : side->server == SERVER_BARE ? "a minimal FUSE server" : "";
 }
 
@@ -323,7 +323,7 @@ static void report_row(struct mount_bench *bench, const struct mount_row *row)
         struct bar *bar = bars_add(&bench->bars, group, side->name, "per second", rate, low, high);
         if (bar != NULL) {
             bar->heading = row->title;
-            bar->label = picture_label(row, side);
+            bar->label = picture_label(side);
         }
         for (unsigned run = 0; run < bench->runs; run++)
             ratios[run] = row->sides[0].rates[run] / side->rates[run];
@@ -526,11 +526,10 @@ const struct command cmd_bench_mount = {
         "Does the same work through a walrus mount, a mount that only counts requests, and plain files. It prints the "
         "rates and their ratios. Rows with one caller also use a minimal FUSE server on the caller's CPU.\v"
         "The rows, all by default: write, write10 and write10x1 (64-byte writes by one thread, by ten to ten topics, "
-        "by "
-        "ten to one topic); cat-in and cat-out (cat to and from a topic); read-4k (dd); echo (echo >> in a loop); "
-        "descriptor (echo to an open file); colocation (one writer with other mount options); drain (cat .drain); "
-        "consume "
-        "(walrus consume); each10x1 (ten writers with sync=each).",
+        "by ten to one topic); cat-in and cat-out (cat to and from a topic); read-4k (dd); echo (echo >> in a loop); "
+        "descriptor (echo to an open file); colocation (one writer with other mount options); drain and drain-strict "
+        "(cat .drain with at-least-once:1000 and with the default, strict); consume (walrus consume); each10x1 (ten "
+        "writers with sync=each). The other rows use sync=none.",
     .options = bench_mount_options,
     .run = run_bench_mount,
 };

@@ -1,9 +1,11 @@
 #include "tools/bench/mounts/mount_rows.h"
 
-#define WRITES(label, words, count, single)                                                                            \
+#define UNSYNCED "walrus, sync=none"
+
+#define WRITES(row, words, count, single)                                                                              \
     {                                                                                                                  \
-        .name = (label), .title = (words), .what = "writes", .side_count = 5,                                          \
-        .sides = {{"walrus", SERVER_WALRUS, "sync=none", count, single},                                               \
+        .name = (row), .title = (words), .what = "writes", .side_count = 5,                                            \
+        .sides = {{"walrus", SERVER_WALRUS, "sync=none", count, single, .label = UNSYNCED},                            \
                   {"a mount that counts, same transport", SERVER_NULL, NULL, count, single},                           \
                   {"the same, libfuse's loop", SERVER_LIBFUSE, NULL, count, single},                                   \
                   {"the same, libfuse's threads", SERVER_LIBFUSE_THREADS, NULL, count, single},                        \
@@ -12,6 +14,8 @@
 
 #define FILL "cat \"$IN\" >>\"$F\""
 
+#define LINES "cat \"$DIR/lines\" >/dev/null"
+
 #define BAREST "the barest server, on the caller's CPU"
 
 #define COUNTS                                                                                                         \
@@ -19,14 +23,33 @@
         .name = "a mount that counts, same transport", .server = SERVER_NULL                                           \
     }
 
-#define SHELL(label, words, counted, first, text, number)                                                              \
+#define SHELL(row, words, counted, first, text, number)                                                                \
     {                                                                                                                  \
-        .name = (label), .title = (words), .what = (counted), .before = (first), .script = (text), .count = (number),  \
+        .name = (row), .title = (words), .what = (counted), .before = (first), .script = (text), .count = (number),    \
         .side_count = 4,                                                                                               \
-        .sides = {{.name = "walrus", .server = SERVER_WALRUS, .options = "sync=none"},                                 \
+        .sides = {{.name = "walrus", .server = SERVER_WALRUS, .options = "sync=none", .label = UNSYNCED},              \
                   {.name = "a plain file", .server = SERVER_NONE},                                                     \
                   COUNTS,                                                                                              \
                   {.name = BAREST, .server = SERVER_BARE}},                                                            \
+    }
+
+/* One entry for each read(2), by a group with this read consistency. */
+#define DRAIN(row, consistency, number)                                                                                \
+    {                                                                                                                  \
+        .name = (row), .title = "Consume one entry per read(): cat .drain/topic", .what = "lines",                     \
+        .before = "head -n \"$COUNT\" \"$IN\" >>\"$F\" && if [ -d \"$DATA\" ]; then "                                  \
+                  "\"$WALRUS\" -D \"$DATA\" group create g --consistency " consistency "; fi",                         \
+        .count = (number), .side_count = 4,                                                                            \
+        .sides = {{.name = "walrus, cat .drain",                                                                       \
+                   .server = SERVER_WALRUS,                                                                            \
+                   .options = "sync=none",                                                                             \
+                   .script = "cat \"$DIR/.drain/@g/t0\" >/dev/null",                                                   \
+                   .label = "walrus, sync=none, " consistency},                                                        \
+                  {.name = "a plain file, a line a read (dd)",                                                         \
+                   .server = SERVER_NONE,                                                                              \
+                   .script = "dd if=\"$F\" of=/dev/null bs=100 status=none"},                                          \
+                  {.name = "a mount that counts: a line a read", .server = SERVER_NULL, .script = LINES},              \
+                  {.name = BAREST, .server = SERVER_BARE, .script = LINES}},                                           \
     }
 
 struct mount_row all_rows[] = {
@@ -46,28 +69,11 @@ struct mount_row all_rows[] = {
      .title = "One writer, with and without the options that shorten its wait",
      .what = "writes",
      .side_count = 3,
-     .sides = {{"walrus, 1 writer", SERVER_WALRUS, "sync=none", 1, true},
+     .sides = {{"walrus, 1 writer", SERVER_WALRUS, "sync=none", 1, true, .label = UNSYNCED},
                {"the same with -o no_colocation", SERVER_WALRUS, "sync=none,no_colocation", 1, true},
                {"and with -o no_busy_poll", SERVER_WALRUS, "sync=none,no_colocation,no_busy_poll", 1, true}}},
-    /* One entry a read(2), and a cursor that is durable every thousand. */
-    {.name = "drain",
-     .title = "Consume one entry per read(): cat .drain/topic",
-     .what = "lines",
-     .before = "head -n 100000 \"$IN\" >>\"$F\" && if [ -d \"$DATA\" ]; then \"$WALRUS\" -D \"$DATA\" group create "
-               "g --consistency at-least-once:1000; fi",
-     .count = 100000,
-     .side_count = 4,
-     .sides = {{.name = "walrus, cat .drain",
-                .server = SERVER_WALRUS,
-                .options = "sync=none",
-                .script = "cat \"$DIR/.drain/@g/t0\" >/dev/null"},
-               {.name = "a plain file, a line a read (dd)",
-                .server = SERVER_NONE,
-                .script = "dd if=\"$F\" of=/dev/null bs=100 status=none"},
-               {.name = "a mount that counts: a line a read",
-                .server = SERVER_NULL,
-                .script = "cat \"$DIR/lines\" >/dev/null"},
-               {.name = BAREST, .server = SERVER_BARE, .script = "cat \"$DIR/lines\" >/dev/null"}}},
+    DRAIN("drain", "at-least-once:1000", 100000),
+    DRAIN("drain-strict", "strict", 10000),
     {.name = "consume",
      .title = "Consume with the walrus command",
      .what = "lines",
@@ -77,7 +83,8 @@ struct mount_row all_rows[] = {
      .sides = {{.name = "walrus consume, beside the mount",
                 .server = SERVER_WALRUS,
                 .options = "sync=none",
-                .script = "\"$WALRUS\" -D \"$DATA\" consume t0 >/dev/null"},
+                .script = "\"$WALRUS\" -D \"$DATA\" consume t0 >/dev/null",
+                .label = UNSYNCED},
                {.name = "a plain file, cat", .server = SERVER_NONE, .script = "cat \"$F\" >/dev/null"}}},
     {.name = "each10x1",
      .title = "Every write is synced to disk",

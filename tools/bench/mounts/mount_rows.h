@@ -13,6 +13,7 @@ struct mount_side {
     unsigned threads;    /* that write; one file each unless `one_file` */
     bool one_file;
     const char *script; /* instead of the row's */
+    const char *label;  /* in the picture, for a side of walrus whose name does not give its settings */
     double rates[BENCH_RUNS_MAX];
 };
 

@@ -85,8 +85,8 @@ static void write_script(const struct scale *scale, FILE *script)
         fprintf(script, "EOD\n");
     }
     fprintf(script,
-            "set multiplot layout 3,1 title 'walrus: time of one operation as the log grows (flat is best)'\nset "
-            "logscale xy\n"
+            "set multiplot layout 3,1 title 'walrus with sync=none and at-least-once:1000: "
+            "time of one operation (flat is best)'\nset logscale xy\n"
             "set grid\nset key at graph 1.02,1 left top Left reverse\nset lmargin 10\nset rmargin 42\nset format x "
             "'%%.0s%%c'\nset format y '%%.0s %%cs'\n");
     for (unsigned axis = 0; axis < SCALE_AXES; axis++) {
