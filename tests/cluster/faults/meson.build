@@ -6,5 +6,7 @@ foreach name, suite : {'Reference': 'cluster', 'Members': 'fs', 'Refusals': 'clu
   test('cluster scenarios ' + name.to_lower(), python, args: [files('scenarios.py'), name], env: python_environment,
     depends: node_programs, suite: suite, timeout: 200)
 endforeach
+test('cluster stored', python, args: files('stored.py'), env: python_environment, depends: node_programs, suite: 'cluster',
+  timeout: 200)
 test('cluster faults', python, args: files('campaign.py'), env: python_environment, depends: node_programs, suite: 'long',
   timeout: 200)

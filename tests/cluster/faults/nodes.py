@@ -1,9 +1,11 @@
 """Cluster nodes as real processes, for tests. WALRUS names the program.
 
 A node runs on loopback, or in a network namespace of its own with its data on a loop-mounted file system.
+If WALRUS_TEST_KEEP names a directory, a cluster that fails leaves the messages of its nodes there.
 """
 import contextlib
 import fcntl
+import functools
 import json
 import os
 import pathlib
@@ -48,6 +50,16 @@ def wait_until(condition, what):
     return result
 
 
+def can_unshare(kind):
+    return subprocess.run(["unshare", kind, "true"], stderr=subprocess.DEVNULL).returncode == 0
+
+
+@functools.cache
+def faketime_library():
+    """The path of libfaketime for programs with threads, or None."""
+    return run("faketime", "-m", "-f", "+0", "printenv", "LD_PRELOAD").strip() if shutil.which("faketime") else None
+
+
 class Client:
     """A client of the TCP protocol."""
 
@@ -70,6 +82,8 @@ class Node:
         self.data = self.disk / "data"
         self.mount = cluster.root / f"mnt-{name}"
         self.log = cluster.root / f"log-{name}"
+        self.clock = cluster.root / f"clock-{name}"
+        self.program, self.environment, self.flags = cluster.program, {}, []
         self.host, self.enter = "127.0.0.1", []
         self.port, self.raft_port = cluster.reserve_port(), cluster.reserve_port()
         self.join = None
@@ -88,13 +102,14 @@ class Node:
         return self.process is not None and self.process.poll() is None
 
     def launch(self, *flags):
-        command = [*self.enter, WALRUS, "serve", "--node-id", self.id, "-D", self.data, "--mount", self.mount, "--port",
-                   self.port, "--raft-host", self.host, "--raft-port", self.raft_port, *self.cluster.flags, *flags]
+        command = [*self.enter, self.program, "serve", "--node-id", self.id, "-D", self.data, "--mount", self.mount,
+                   "--port", self.port, "--raft-host", self.host, "--raft-port", self.raft_port, *self.cluster.flags,
+                   *self.flags, *flags]
         command += ["--join", self.join] if self.join else []
         with open(self.log, "a") as log:
             self.log_start = log.tell()
             self.process = subprocess.Popen([str(word) for word in command], stderr=log, stdin=subprocess.DEVNULL,
-                                            env=os.environ | self.cluster.environment)
+                                            env=os.environ | self.cluster.environment | self.environment)
 
     def messages_of_this_run(self):
         with open(self.log, errors="replace") as log:
@@ -120,6 +135,8 @@ class Node:
         if self.process is not None:
             self.process.kill()
             self.process.wait()
+            for name in ("faketime_shm", "sem.faketime_sem") if self.clock.exists() else ():
+                pathlib.Path(f"/dev/shm/{name}_{self.process.pid}").unlink(missing_ok=True)
         subprocess.run(["fusermount3", "-uzq", self.mount], stderr=subprocess.DEVNULL)
 
     def stop(self):
@@ -128,10 +145,22 @@ class Node:
         expect(code == 0, f"node {self.id} exited with {code}: {self.messages_of_this_run()[-2000:]}")
 
     def walrus(self, *words, **options):
-        return run(WALRUS, "-D", self.data, *words, **options)
+        return run(self.program, "-D", self.data, *words, **options)
 
     def status(self):
         return json.loads(self.walrus("cluster", "status", "--json"))
+
+    def own_status(self):
+        return next(member for member in self.status()["nodes"] if member["id"] == self.id)
+
+    def set_clock(self, offset_seconds):
+        """Moves the node's wall clock, also while it runs. The first call must come before the node starts."""
+        self.environment |= {
+            "LD_PRELOAD": faketime_library(), "FAKETIME_TIMESTAMP_FILE": str(self.clock), "FAKETIME_NO_CACHE": "1",
+            "FAKETIME_DONT_FAKE_MONOTONIC": "1", "FAKETIME_FORCE_MONOTONIC_FIX": "0", "NO_FAKE_STAT": "1"}
+        new = self.clock.with_suffix(".new")
+        new.write_text(f"{offset_seconds:+}\n")
+        new.replace(self.clock)
 
     def mount_disk(self):
         run("mount", "-o", "loop,errors=remount-ro,noinit_itable", f"{self.disk}.img", self.disk)
@@ -159,8 +188,9 @@ class Node:
 class Cluster(contextlib.ExitStack):
     """Leaves no process, mount or file behind. With `isolated` it needs root, and peers use TLS."""
 
-    def __init__(self, *flags, isolated=False, **environment):
+    def __init__(self, *flags, isolated=False, program=WALRUS, **environment):
         super().__init__()
+        self.program = program
         self.root = pathlib.Path(tempfile.mkdtemp(prefix="walrus-cluster-"))
         self.callback(shutil.rmtree, self.root)
         self.flags, self.environment, self.isolated = list(flags), environment, isolated
@@ -172,6 +202,11 @@ class Cluster(contextlib.ExitStack):
         for node in self.nodes if error else []:
             print(f"-- node {node.id}:", *node.messages().splitlines()[-25:], sep="\n")
             print(*sorted(path.name for path in node.data.glob(".shard-1/raft/*")))
+        if error and (keep := os.environ.get("WALRUS_TEST_KEEP")):
+            os.makedirs(kept := os.path.join(keep, self.root.name))
+            print(f"the messages are in {kept}")
+            for log in self.root.glob("log-*"):
+                shutil.copy(log, kept)
         reports = [match[0][:8000] for log in self.root.glob("log-*")
                    if (match := SANITIZER_REPORT.search(log.read_text(errors="replace")))]
         suppressed = super().__exit__(kind, error, trace)
@@ -233,6 +268,18 @@ class Cluster(contextlib.ExitStack):
             self.nodes[-1].start()
         self.await_voters()
         return self.nodes[-len(numbers):]
+
+    def prepare_peers(self, *numbers):
+        """Members that all get the same list of peers. start_all() starts them."""
+        self.nodes = [self.prepare(number) for number in numbers]
+        self.flags += [word for node in self.nodes for word in ("--initial-peer", node.address)]
+        return list(self.nodes)
+
+    def start_all(self, nodes=None):
+        for node in nodes or self.nodes:
+            node.launch()
+        for node in nodes or self.nodes:
+            node.await_mount()
 
     def await_voters(self):
         def all_vote():
