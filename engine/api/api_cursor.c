@@ -257,6 +257,14 @@ enum walrus_code walrus_cursor_deliveries(struct walrus_cursor *cursor, uint64_t
     return cursor_deliveries(cursor, sequence, deliveries, error);
 }
 
+enum walrus_code walrus_cursor_find_run(struct walrus_cursor *cursor, enum walrus_run_kind kind, uint64_t from,
+                                        struct walrus_run *run, struct walrus_error *error)
+{
+    if (!run || (kind != WALRUS_RUN_NEXT && kind != WALRUS_RUN_HELD))
+        return error_set(error, WALRUS_E_INVALID, 0, "'run' must not be NULL, and 'kind' must be a walrus_run_kind");
+    return cursor_find_run(cursor, kind, from, run, error);
+}
+
 enum walrus_code walrus_cursor_reject(struct walrus_cursor *cursor, uint64_t sequence, uint64_t count,
                                       const struct walrus_queue_settings *settings, uint64_t *dead_letters,
                                       struct walrus_error *error)

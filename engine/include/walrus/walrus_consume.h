@@ -174,6 +174,25 @@ enum walrus_code walrus_cursor_acknowledge(struct walrus_cursor *cursor, uint64_
 enum walrus_code walrus_cursor_give_back(struct walrus_cursor *cursor, uint64_t sequence, uint64_t count,
                                          struct walrus_error *error);
 
+enum walrus_run_kind {
+    WALRUS_RUN_NEXT = 0, /* entries that the group gets next: those that were given back, then all new ones */
+    WALRUS_RUN_HELD = 1  /* entries that this handle holds */
+};
+
+/* The entries first .. end - 1. */
+struct walrus_run {
+    uint64_t first;
+    uint64_t end;
+};
+
+/*
+ * Finds the first run of consecutive entries of a kind, from the sequence `from` on. Changes nothing. To get the next
+ * run, call again with run->end. The last run has the end UINT64_MAX: for WALRUS_RUN_NEXT it begins at the entries that
+ * were never handed out, and for WALRUS_RUN_HELD it is empty.
+ */
+enum walrus_code walrus_cursor_find_run(struct walrus_cursor *cursor, enum walrus_run_kind kind, uint64_t from,
+                                        struct walrus_run *run, struct walrus_error *error);
+
 /* ---- work queues ------------------------------------------------------------------------------------------------- */
 
 /* How a work queue treats jobs that hang or keep failing. All zero: no timeout and no limit. */

@@ -219,6 +219,49 @@ enum walrus_code cursor_deliveries(struct walrus_cursor *handle, uint64_t sequen
     return code;
 }
 
+static bool is_of_kind(const struct outstanding_range *range, const struct walrus_cursor *handle,
+                       enum walrus_run_kind kind)
+{
+    return kind == WALRUS_RUN_NEXT ? range->available : range->holder == &handle->holder;
+}
+
+static const struct outstanding_range *first_of_kind_locked(const struct walrus_cursor *handle,
+                                                            enum walrus_run_kind kind, uint64_t from)
+{
+    const struct outstanding *set = &handle->shared->claims.outstanding;
+    const struct outstanding_range *range = handle->holder.first;
+    /* Most handles hold one range or none, and most groups have no entry that waits. Neither needs a walk. */
+    if (kind == WALRUS_RUN_HELD && (!range || !range->next))
+        return range && range->end > from ? range : NULL;
+    if (kind == WALRUS_RUN_NEXT && !outstanding_first_available(set))
+        return NULL;
+    range = outstanding_from(set, from);
+    while (range && !is_of_kind(range, handle, kind))
+        range = outstanding_from(set, range->end);
+    return range;
+}
+
+enum walrus_code cursor_find_run(struct walrus_cursor *handle, enum walrus_run_kind kind, uint64_t from,
+                                 struct walrus_run *run, struct walrus_error *error)
+{
+    struct group_cursor *cursor = handle->shared;
+    enum walrus_code code = cursor_lock(handle, 0, error);
+    if (code != WALRUS_OK)
+        return code;
+    (void)group_cursor_again_locked(cursor); /* ends the leases that are due, and drops what retention has freed */
+    const struct outstanding_range *range = first_of_kind_locked(handle, kind, from);
+    uint64_t last_first = kind == WALRUS_RUN_NEXT ? cursor->claims.position.sequence : UINT64_MAX;
+    *run = (struct walrus_run){max_u64(from, range ? range->first : last_first), UINT64_MAX};
+    while (range) {
+        run->end = range->end;
+        range = outstanding_from(&cursor->claims.outstanding, run->end);
+        if (range && (range->first != run->end || !is_of_kind(range, handle, kind)))
+            range = NULL;
+    }
+    group_cursor_unlock(cursor);
+    return WALRUS_OK;
+}
+
 /*
  * Makes an acknowledgement as durable as the consistency demands, while some are out of order. The slot's lag and the
  * unsaved acknowledgements share one interval, so a crash repeats no more entries than it does in order.

@@ -40,4 +40,8 @@ enum walrus_code cursor_claim(struct walrus_cursor *handle, uint64_t sequence, u
 enum walrus_code cursor_deliveries(struct walrus_cursor *handle, uint64_t sequence, uint32_t *deliveries,
                                    struct walrus_error *error);
 
+/* As walrus_cursor_find_run(). */
+enum walrus_code cursor_find_run(struct walrus_cursor *handle, enum walrus_run_kind kind, uint64_t from,
+                                 struct walrus_run *run, struct walrus_error *error);
+
 #endif
