@@ -4,9 +4,10 @@ foreach name : ['outbox', 'segments']
 endforeach
 
 if have_cluster
-  test('cluster simulation', executable('test_simulation', 'test_simulation.c', 'simulation.c', '../core/replica.c',
-    include_directories: test_includes, link_args: '-Wl,--wrap=clock_gettime', dependencies: [service_dep, cmocka]),
-    suite: 'unit', timeout: 300)
+  simulation = executable('test_simulation', 'test_simulation.c', 'simulation.c', '../core/replica.c',
+    include_directories: test_includes, link_args: '-Wl,--wrap=clock_gettime', dependencies: [service_dep, cmocka])
+  test('cluster simulation', simulation, suite: 'unit', timeout: 300)
+  test('cluster simulation controls', bash, args: [files('controls.sh'), simulation], suite: 'long', timeout: 300)
   test('cluster conformance', executable('test_cluster_conformance', 'test_cluster_conformance.c', link_with: conformance,
     include_directories: test_includes, dependencies: [service_dep, cmocka]), env: node_variables,
     depends: node_libraries, suite: ['unit', 'threads'], timeout: 300)

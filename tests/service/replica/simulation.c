@@ -12,6 +12,9 @@
 #define TIMEOUT_MS 2500
 #define RESEND_MS 400
 #define SEGMENT_ENTRIES 7
+#define TICKET_BYTES 16
+#define SNAPSHOT_ENTRIES 40
+#define TRAILING_ENTRIES 10
 #define COMMITTED_BYTES_MAX ((size_t)32 << 20)
 
 static struct walrus_error error;
@@ -86,16 +89,27 @@ static void load_stored(struct node *node)
     OK(machine_load(&node->machine, image, simulation_now_ms(), &error));
     image_release(node->image);
     node->image = image;
+    for (size_t i = 0; simulation.flaw == FLAW_DROPS_PARTIAL && i < node->machine.session_count; i++)
+        buffer_free(&node->machine.sessions[i].partial);
+    if (simulation.flaw == FLAW_FORGETS_POLICY && node->machine.policy_version > 0)
+        node->machine.policy_version--;
 }
 
-static void save(struct node *node)
+/* The image also stands for the Raft entries up to `index` that are not chunks. */
+static void save_at(struct node *node, uint64_t index)
 {
     struct image *image = NULL;
-    OK(machine_save(&node->machine, node->machine.applied_index, &image, &error));
+    OK(machine_save(&node->machine, index > node->machine.applied_index ? index : node->machine.applied_index, &image,
+                    &error));
     OK(walrus_sync(node->service->log, &error));
     store(node, &image->bytes);
     image_release(node->image);
     node->image = image;
+}
+
+static void save(struct node *node)
+{
+    save_at(node, node->image != NULL ? node->image->index : 0);
 }
 
 static void copy_image(struct node *node, const struct node *peer)
@@ -121,21 +135,130 @@ static void stop_node(struct node *node)
     OK(service_close(node->service, &error));
 }
 
+void simulation_reload(unsigned number)
+{
+    struct node *node = &simulation.nodes[number];
+    save(node);
+    stop_node(node);
+    start_node(node);
+}
+
 /* ---- Raft -------------------------------------------------------------------------------------------------------- */
 
-static int on_committed(struct raft_fsm *fsm, const struct raft_buffer *buffer, void **result)
+static struct committed *add_committed(struct node *node, uint64_t index)
 {
-    struct node *node = fsm->data;
     struct committed *grown = reallocarray(node->committed, node->committed_count + 1, sizeof *grown);
     if (grown == NULL)
         abort();
     node->committed = grown;
-    struct committed *entry = &grown[node->committed_count++];
-    *entry = (struct committed){.index = raft_last_applied(raft_of(number_of(node))) + 1};
+    grown[node->committed_count] = (struct committed){.index = index};
+    return &grown[node->committed_count++];
+}
+
+static void drop_committed(struct node *node)
+{
+    for (size_t i = 0; i < node->committed_count; i++)
+        buffer_free(&node->committed[i].bytes);
+    node->committed_count = 0;
+    node->applied_count = 0;
+}
+
+static int on_committed(struct raft_fsm *fsm, const struct raft_buffer *buffer, void **result)
+{
+    struct node *node = fsm->data;
+    struct committed *entry = add_committed(node, raft_last_applied(raft_of(number_of(node))) + 1);
     buffer_append(&entry->bytes, buffer->base, buffer->len);
     node->committed_bytes += buffer->len;
     *result = NULL;
     return 0;
+}
+
+static void apply_up_to(struct node *node, uint64_t count);
+
+/* From here on, the node's image is its only record of the earlier entries. */
+static int on_snapshot(struct raft_fsm *fsm, struct raft_buffer *buffers[], unsigned *count)
+{
+    struct node *node = fsm->data;
+    uint64_t index = raft_last_applied(raft_of(number_of(node)));
+    if (node->is_up)
+        apply_up_to(node, UINT64_MAX);
+    if (!node->is_up || node->applied_count < node->committed_count)
+        return RAFT_BUSY;
+    save_at(node, index > node->image->index ? index : node->image->index);
+    drop_committed(node);
+    struct raft_buffer *ticket = raft_malloc(sizeof *ticket + TICKET_BYTES);
+    if (ticket == NULL)
+        abort();
+    *ticket = (struct raft_buffer){.base = ticket + 1, .len = TICKET_BYTES};
+    *buffers = ticket;
+    *count = 1;
+    node->takes_snapshot = true;
+    simulation.seen.snapshots++;
+    return 0;
+}
+
+static int on_snapshot_stored(struct raft_fsm *fsm, struct raft_buffer *buffers[], unsigned *count)
+{
+    ((struct node *)fsm->data)->takes_snapshot = false;
+    raft_free(*buffers);
+    *buffers = NULL;
+    *count = 0;
+    return 0;
+}
+
+static int on_ticket(struct raft_fsm *fsm, struct raft_buffer *ticket)
+{
+    if (simulation.flaw != FLAW_IGNORES_TICKET)
+        (void)add_committed(fsm->data, wire_load64(ticket->base));
+    raft_free(ticket->base);
+    return 0;
+}
+
+static struct node *node_of(const struct raft_io *io)
+{
+    return &simulation.nodes[((const struct raft *)io->data)->id - 1];
+}
+
+static int put_snapshot(struct raft_io *io, unsigned trailing, struct raft_io_snapshot_put *request,
+                        const struct raft_snapshot *snapshot, raft_io_snapshot_put_cb stored)
+{
+    wire_store64(snapshot->bufs[0].base, snapshot->index);
+    wire_store64((uint8_t *)snapshot->bufs[0].base + 8, snapshot->term);
+    return node_of(io)->unguarded.snapshot_put(io, trailing, request, snapshot, stored);
+}
+
+/* The guards that a real node has against the defects of libraft; see service/cluster/raft_hooks.c. */
+static void on_receive(struct raft_io *io, struct raft_message *message)
+{
+    struct node *node = node_of(io);
+    struct raft *raft = io->data;
+    struct raft_install_snapshot *install = &message->install_snapshot;
+    struct raft_append_entries *append = &message->append_entries;
+    if (message->type == RAFT_INSTALL_SNAPSHOT &&
+        (node->takes_snapshot || raft->snapshot.installing || wire_load64(install->data.base) != install->last_index ||
+         wire_load64((uint8_t *)install->data.base + 8) != install->last_term)) {
+        raft_configuration_close(&install->conf);
+        raft_free(install->data.base);
+        return;
+    }
+    if (message->type == RAFT_APPEND_ENTRIES && append->prev_log_index + append->n_entries < raft_commit_index(raft) &&
+        append->leader_commit > raft_commit_index(raft))
+        append->leader_commit = raft_commit_index(raft);
+    node->receive(io, message);
+}
+
+/* The fixture's disk overruns its array when it truncates after a snapshot. Nothing reads that disk again. */
+static int truncate_nothing(struct raft_io *io, raft_index index)
+{
+    (void)io;
+    (void)index;
+    return 0;
+}
+
+static int start_io(struct raft_io *io, unsigned tick_ms, raft_io_tick_cb tick, raft_io_recv_cb receive)
+{
+    node_of(io)->receive = receive;
+    return node_of(io)->unguarded.start(io, tick_ms, tick, on_receive);
 }
 
 static void on_proposed(struct raft_apply *request, int status, void *result)
@@ -210,15 +333,46 @@ static void send_chunks(unsigned number)
     buffer_free(&chunk);
 }
 
-static void apply_some(struct node *node)
+/* Copies an image that includes `index`, unless the node has come so far. False while no running peer has one. */
+static bool redeem_ticket(struct node *node, uint64_t index)
+{
+    if (index <= node->machine.applied_index)
+        return true;
+    for (const struct node *peer = simulation.nodes; peer < simulation.nodes + NODES; peer++) {
+        if (peer != node && peer->is_up && peer->image->index >= index) {
+            copy_image(node, peer);
+            load_stored(node);
+            simulation.seen.tickets++;
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Whether the node has just applied the beginning of a command that another node sends. */
+static bool is_within_command(const struct node *node, const struct committed *entry, uint64_t partial_before)
+{
+    struct chunk chunk;
+    return node->machine.partial_bytes > partial_before &&
+           chunk_decode(entry->bytes.bytes, entry->bytes.length, &chunk) && chunk.origin.node != number_of(node) + 1;
+}
+
+static void apply_up_to(struct node *node, uint64_t count)
 {
     uint64_t now_ms = simulation_now_ms();
-    if (now_ms < node->paused_until_ms)
-        return;
-    for (uint64_t left = below(12); left > 0 && node->applied_count < node->committed_count; node->applied_count++) {
+    while (now_ms >= node->paused_until_ms && count > 0 && node->applied_count < node->committed_count) {
         const struct committed *entry = &node->committed[node->applied_count];
-        left -= entry->index > node->machine.applied_index;
-        OK(machine_apply(&node->machine, entry->index, entry->bytes.bytes, entry->bytes.length, now_ms, &error));
+        uint64_t partial_before = node->machine.partial_bytes;
+        count -= entry->index > node->machine.applied_index;
+        if (entry->bytes.length > 0)
+            OK(machine_apply(&node->machine, entry->index, entry->bytes.bytes, entry->bytes.length, now_ms, &error));
+        else if (!redeem_ticket(node, entry->index))
+            return;
+        node->applied_count++;
+        if (number_of(node) == simulation.splitter && is_within_command(node, entry, partial_before)) {
+            simulation_reload(simulation.splitter);
+            simulation.seen.splits++;
+        }
     }
 }
 
@@ -234,7 +388,7 @@ void simulation_advance(unsigned ms)
             fail_msg("chunks are sent again without end");
         if (!node->is_up)
             continue;
-        apply_some(node);
+        apply_up_to(node, below(12));
         outbox_expire(node->outbox, simulation_now_ms());
         send_chunks(i);
     }
@@ -364,12 +518,12 @@ static void trace_nothing(struct raft_tracer *tracer, int type, const void *info
     (void)info;
 }
 
-void simulation_start(uint64_t seed)
+void simulation_start(uint64_t seed, enum flaw flaw)
 {
     static struct raft_tracer silent = {.version = 2, .emit = trace_nothing};
     const char *parent = getenv("TMPDIR");
     struct raft_configuration members;
-    simulation = (struct simulation){.random = {seed}};
+    simulation = (struct simulation){.random = {seed}, .splitter = seed % NODES, .flaw = flaw};
     (void)service_thread_may_wait(false);
     assert_int_equal(raft_fixture_init(&simulation.fixture), 0);
     for (unsigned i = 0; i < NODES; i++) {
@@ -377,10 +531,20 @@ void simulation_start(uint64_t seed)
         (void)snprintf(node->directory, sizeof node->directory, "%s/walrus-node.XXXXXX",
                        parent != NULL ? parent : "/tmp");
         assert_non_null(mkdtemp(node->directory));
-        node->fsm = (struct raft_fsm){.version = 1, .data = node, .apply = on_committed};
+        node->fsm = (struct raft_fsm){.version = 2,
+                                      .snapshot_finalize = on_snapshot_stored,
+                                      .data = node,
+                                      .apply = on_committed,
+                                      .snapshot = on_snapshot,
+                                      .restore = on_ticket};
         assert_int_equal(raft_fixture_grow(&simulation.fixture, &node->fsm), 0);
         raft_of(i)->tracer = &silent;
-        raft_set_snapshot_threshold(raft_of(i), UINT32_MAX);
+        node->unguarded = *raft_of(i)->io;
+        raft_of(i)->io->start = start_io;
+        raft_of(i)->io->truncate = truncate_nothing;
+        raft_of(i)->io->snapshot_put = put_snapshot;
+        raft_set_snapshot_threshold(raft_of(i), SNAPSHOT_ENTRIES);
+        raft_set_snapshot_trailing(raft_of(i), TRAILING_ENTRIES);
         raft_set_pre_vote(raft_of(i), true);
     }
     assert_int_equal(raft_fixture_configuration(&simulation.fixture, NODES, &members), 0);
@@ -409,8 +573,7 @@ void simulation_stop(void)
         buffer_free(&simulation.packets[i].bytes);
     for (unsigned i = 0; i < NODES; i++) {
         struct node *node = &simulation.nodes[i];
-        for (size_t k = 0; k < node->committed_count; k++)
-            buffer_free(&node->committed[k].bytes);
+        drop_committed(node);
         free(node->committed);
         buffer_free(&node->stored);
         assert_int_equal(nftw(node->directory, remove_file, 8, FTW_DEPTH | FTW_PHYS), 0);

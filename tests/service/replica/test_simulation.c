@@ -1,6 +1,7 @@
 /*
- * Writers and consumers on three simulated nodes, under leader changes, partitions, restarts, copied images, and chunks
- * that are lost, repeated and reordered. WALRUS_TEST_SEED repeats a run. An argument sets the number of runs.
+ * Writers and consumers on three simulated nodes, under leader changes, partitions, restarts, Raft snapshots, copied
+ * images, and chunks that are lost, repeated and reordered. WALRUS_TEST_SEED repeats a run. An argument sets the number
+ * of runs, and a second one picks tests. WALRUS_TEST_FLAW makes the simulation err on purpose, for controls.sh.
  */
 #include <inttypes.h>
 #include <setjmp.h>
@@ -51,6 +52,7 @@ static uint64_t events;
 static struct consumer consumers[NODES];
 static struct service_topic topics[2] = {{.name = "a"}, {.name = "b"}};
 static unsigned long runs = 1;
+static enum flaw flaw;
 static unsigned outcomes[UNKNOWN + 1];
 static unsigned acknowledgements;
 
@@ -150,8 +152,9 @@ static void act(unsigned step)
     unsigned node = (unsigned)below(NODES);
     if (!simulation.nodes[node].is_up)
         return;
-    if (step == STEPS * 2 / 3 || below(2) == 0)
-        append(node, step == STEPS * 2 / 3);
+    bool is_large = step % (STEPS / 3) == STEPS / 6;
+    if (is_large || below(2) == 0)
+        append(node, is_large);
     if (below(100) == 0)
         release_session(node);
     consume(node);
@@ -200,7 +203,8 @@ static void check_append(const struct operation *operation)
         assert_false(is_found);
     if (operation->outcome != SUCCEEDED)
         return;
-    assert_int_equal(operation->found[0], operation->receipts[0].sequence);
+    if (operation->found[0] != operation->receipts[0].sequence)
+        fail_msg("the acknowledged append %td is missing or has moved", operation - operations);
     if (is_batch)
         assert_int_equal(operation->found[1], operation->receipts[1].sequence);
     /* What began after it was acknowledged, or after it on the same node, comes after it. */
@@ -298,17 +302,30 @@ static void settle(void)
         assert_int_not_equal(operations[i].outcome, PENDING);
 }
 
-static void run(uint64_t seed)
+static void begin(uint64_t seed)
 {
     struct walrus_node node;
-    print_message("WALRUS_TEST_SEED=%" PRIu64 "\n", seed);
-    simulation_start(seed);
+    simulation_start(seed, flaw);
     operation_count = 0;
     memset(consumers, 0, sizeof consumers);
     for (size_t i = 0; i < 2; i++) {
         assert_int_equal(service_lookup(simulation.nodes[0].service, topics[i].name, &node, NULL), WALRUS_OK);
         topics[i].id = node.id;
     }
+}
+
+static void end(void)
+{
+    check_replicas();
+    simulation_stop();
+    for (size_t i = 0; i < operation_count; i++)
+        walrus_entries_free(&operations[i].entries);
+}
+
+static void run(uint64_t seed)
+{
+    print_message("WALRUS_TEST_SEED=%" PRIu64 "\n", seed);
+    begin(seed);
     for (unsigned step = 0; step < STEPS; step++) {
         act(step);
         if (below(25) == 0)
@@ -317,12 +334,10 @@ static void run(uint64_t seed)
     }
     settle();
     check_history();
-    check_replicas();
-    print_message("%zu operations, %u terms, %u restarts, %u images copied, %u chunks repeated\n", operation_count,
-                  simulation.seen.terms, simulation.seen.restarts, simulation.seen.installs, simulation.seen.repeats);
-    simulation_stop();
-    for (size_t i = 0; i < operation_count; i++)
-        walrus_entries_free(&operations[i].entries);
+    print_message("%zu operations, %u terms, %u restarts, %u snapshots, %u images copied, %u chunks repeated\n",
+                  operation_count, simulation.seen.terms, simulation.seen.restarts, simulation.seen.snapshots,
+                  simulation.seen.installs + simulation.seen.tickets, simulation.seen.repeats);
+    end();
 }
 
 static void test_random_runs(void **state)
@@ -340,13 +355,106 @@ static void test_known_run(void **state)
     run(KNOWN_SEED);
     assert_true(simulation.seen.terms > 2 && simulation.seen.restarts > 0 && simulation.seen.installs > 0);
     assert_true(simulation.seen.repeats > 0 && acknowledgements > 10);
+    assert_true(simulation.seen.snapshots > 5 && simulation.seen.tickets > 0 && simulation.seen.splits > 0);
     assert_true(outcomes[SUCCEEDED] > 100 && outcomes[NOT_APPLIED] > 0 && outcomes[UNKNOWN] > 0);
+}
+
+/* ---- single situations, without faults --------------------------------------------------------------------------- */
+
+static void test_an_image_keeps_a_half_received_command(void **state)
+{
+    (void)state;
+    begin(KNOWN_SEED);
+    settle();
+    for (unsigned i = 0; i < NODES; i++) {
+        simulation.splitter = i;
+        append((i + 1) % NODES, true);
+        const struct operation *large = &operations[operation_count - 1];
+        settle();
+        assert_int_equal(large->outcome, SUCCEEDED);
+        assert_int_equal(simulation.seen.splits, i + 1);
+    }
+    check_history();
+    end();
+}
+
+static void change(struct mutation mutation)
+{
+    const struct operation *operation = submit(0, mutation);
+    settle();
+    if (operation->outcome != SUCCEEDED)
+        fail_msg("%s: %s", mutation_name(mutation.kind), operation->error.message);
+}
+
+/* Sends the trim of a leader that looked at this version of the policy. Returns how many nodes have trimmed. */
+static unsigned expire(uint64_t policy_version, uint64_t sequence)
+{
+    const struct mutation trim = {.kind = MUTATION_TOPIC_TRIM, .topic = topics, .sequence = sequence};
+    struct proposal *proposal = proposal_create(COMMAND_EXPIRY, 8 + mutation_encoded_size(&trim));
+    unsigned trimmed = 0;
+    assert_non_null(proposal);
+    wire_store64(proposal_body(proposal), policy_version);
+    (void)mutation_encode(&trim, proposal_body(proposal) + 8);
+    outbox_add(simulation.nodes[0].outbox, proposal, NULL, true, simulation_now_ms());
+    settle();
+    for (unsigned i = 0; i < NODES; i++) {
+        struct service_topic *topic = NULL;
+        struct walrus_topic_info info;
+        assert_int_equal(service_topic_open(simulation.nodes[i].service, "a", 0, NULL, &topic, NULL), WALRUS_OK);
+        assert_int_equal(service_topic_info(topic, &info, NULL), WALRUS_OK);
+        service_topic_close(topic);
+        trimmed += info.first_sequence == sequence;
+    }
+    return trimmed;
+}
+
+/* Each change can make retention keep more, so a trim that was computed before the change must have no effect. */
+static void test_a_stale_trim_is_dropped(void **state)
+{
+    (void)state;
+    begin(KNOWN_SEED);
+    settle();
+    const struct holder_id holder = {outbox_origin(simulation.nodes[0].outbox)->session, 1};
+    const struct walrus_topic_settings keep_all = {.retention.mode = WALRUS_RETAIN_ALL};
+    const struct mutation changes[] = {
+        {.kind = MUTATION_TOPIC_CONFIGURE,
+         .topic = topics,
+         .has_settings = true,
+         .settings = keep_all,
+         .flags = WALRUS_SET_RETENTION},
+        {.kind = MUTATION_LOG_CONFIGURE, .has_settings = true, .settings = keep_all, .flags = WALRUS_SET_RETENTION},
+        {.kind = MUTATION_UNDO_CONFIGURE},
+        {.kind = MUTATION_GROUP_CREATE, .name = "late"},
+        {.kind = MUTATION_CURSOR_OPEN, .holder = holder, .topic = topics, .name = "late"},
+        {.kind = MUTATION_CURSOR_SET, .holder = holder, .sequence = 5},
+    };
+    for (uint64_t i = 0; i < sizeof changes / sizeof changes[0]; i++) {
+        uint64_t before = simulation.nodes[0].machine.policy_version;
+        change(changes[i]);
+        simulation_reload(1);
+        if (expire(before, i + 1) != 0)
+            fail_msg("a stale trim was applied after '%s'", mutation_name(changes[i].kind));
+        uint64_t current = simulation.nodes[0].machine.policy_version;
+        settle(); /* appends cancel no trim */
+        assert_int_equal(expire(current, i + 1), NODES);
+    }
+    end();
 }
 
 int main(int argc, char **argv)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_known_run), cmocka_unit_test(test_random_runs)};
+    static const char *const flaws[] = {[FLAW_DROPS_PARTIAL] = "drops-partial",
+                                        [FLAW_IGNORES_TICKET] = "ignores-ticket",
+                                        [FLAW_FORGETS_POLICY] = "forgets-policy"};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(test_an_image_keeps_a_half_received_command),
+                                       cmocka_unit_test(test_a_stale_trim_is_dropped), cmocka_unit_test(test_known_run),
+                                       cmocka_unit_test(test_random_runs)};
+    const char *wanted = getenv("WALRUS_TEST_FLAW");
+    for (size_t i = FLAW_NONE + 1; wanted != NULL && i < sizeof flaws / sizeof flaws[0]; i++)
+        flaw = strcmp(wanted, flaws[i]) == 0 ? (enum flaw)i : flaw;
     if (argc > 1)
         runs = strtoul(argv[1], NULL, 10);
+    if (argc > 2)
+        cmocka_set_test_filter(argv[2]);
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
