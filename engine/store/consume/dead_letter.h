@@ -10,6 +10,16 @@
 
 #include "store/consume/group_cursor.h"
 
+/* Narrows the source's attributes, so that a new topic `name` with them passes dead_letter_check_readers(). */
+void dead_letter_restrict(struct walrus_topic *source, const char *name, struct walrus_attributes *attributes);
+
+/*
+ * WALRUS_E_INVALID (EACCES) if some user might read `target` but not `source`, by the attributes of both topics and
+ * their namespaces. The check does not know who is in which group, so it assumes the worst.
+ */
+enum walrus_code dead_letter_check_readers(struct walrus_topic *source, struct walrus_topic *target,
+                                           struct walrus_error *error);
+
 /* The entries in first .. end - 1 that wait to be handed out and were delivered at least max_deliveries times. */
 struct exhausted_jobs {
     uint64_t first, end;
