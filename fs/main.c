@@ -19,12 +19,13 @@
 #include "fs/process/command_line.h"
 #include "fs/process/daemon.h"
 #include "fs/process/guard.h"
+#include "fs/process/log_file.h"
 #include "fs/process/mountpoint.h"
 #include "fs/process/notify.h"
-#include "fs/process/report.h"
 #include "fs/process/spawn.h"
 #include "fs/reclaim.h"
 #include "fs/serve.h"
+#include "service/base/say.h"
 
 /* What is opened must never get number 0, 1 or 2, which the daemon turns to /dev/null. */
 static void keep_standard_descriptors(void)
@@ -91,7 +92,12 @@ static int start(struct fs_options *options)
         report("cannot start in the background: %s", strerror(status));
         return EX_OSERR;
     }
-    return serve(options);
+    code = log_file_begin(options->log_file);
+    if (code == 0) {
+        code = serve(options);
+    }
+    log_file_end();
+    return code;
 }
 
 int main(int argc, char **argv)
@@ -102,7 +108,7 @@ int main(int argc, char **argv)
     keep_standard_descriptors();
     reclaim_tune_malloc();
     allow_many_descriptors();
-    report_init();
+    say_to_stderr();
     notify_init();
     spawn_init();
     switch (options_parse(&options, &source)) {

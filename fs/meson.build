@@ -2,6 +2,7 @@ fs_sources = files(
   'data_dir.c',
   'extension.c',
   'metrics_http.c',
+  'metrics_pages.c',
   'mount_watch.c',
   'mounted.c',
   'network.c',
@@ -12,6 +13,7 @@ fs_sources = files(
   'serve_settings.c',
   'server.c',
   'stale_nodes.c',
+  'state/refusal.c',
 )
 subdir('process')
 subdir('transport')
@@ -28,7 +30,7 @@ fs_arguments = seccomp.found() ? ['-DWALRUSFS_SECCOMP'] : []
 fs_parts = static_library('walrus-fs', fs_sources, c_args: fs_arguments, dependencies: fs_dependencies)
 fs_dep = declare_dependency(link_with: fs_parts, compile_args: fs_arguments, dependencies: fs_dependencies)
 walrusfs = executable('walrusfs', 'main.c', objects: fs_parts.extract_all_objects(recursive: false), c_args: fs_arguments,
-  dependencies: fs_dependencies, install: true)
+  dependencies: [fs_dependencies, raft_crc], install: true)
 
 # For mount(8), which looks in /sbin only; and for systemd, which looks in both of these prefixes.
 prefix = get_option('prefix')

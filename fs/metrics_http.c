@@ -3,10 +3,9 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <string.h>
+#include <sys/socket.h>
 #include <sysexits.h>
 #include <unistd.h>
-
-#include "fs/process/report.h"
 
 void metrics_http_finish(struct metrics_http *metrics)
 {
@@ -23,11 +22,15 @@ void metrics_http_finish(struct metrics_http *metrics)
 #include "fs/extension.h"
 #include "fs/state/access.h"
 #include "fs/views/log_report.h"
+#include "service/base/say.h"
+#include "service/base/clock.h"
 #include "service/net/address.h"
 #include "service/report/prometheus.h"
 
 #define CONNECTIONS_MAX 64U
 #define IDLE_SECONDS 10U
+#define SEND_BYTES (256 << 10) /* of the kernel's buffer for each client */
+#define PART_BYTES (32 << 10)
 
 #define PLAIN_TEXT "text/plain; charset=utf-8"
 #define PROMETHEUS_TEXT "text/plain; version=0.0.4; charset=utf-8"
@@ -73,25 +76,66 @@ static bool is_healthy(struct server *server, struct buffer *problem)
     return true;
 }
 
-static unsigned render(const struct metrics_http *metrics, const char *method, const char *url, struct buffer *text,
-                       const char **type)
+static ssize_t read_page(void *page, uint64_t offset, char *to, size_t size)
 {
+    ssize_t length = metrics_page_read(page, offset, to, size);
+    return length >= 0 ? length : MHD_CONTENT_READER_END_WITH_ERROR;
+}
+
+static void release_page(void *page)
+{
+    metrics_page_release(page);
+}
+
+/* Frees the text. NULL without memory. */
+static struct MHD_Response *respond_with_text(struct buffer *text)
+{
+    struct MHD_Response *response =
+        text->failed ? NULL : MHD_create_response_from_buffer(text->length, text->chars, MHD_RESPMEM_MUST_COPY);
+    buffer_free(text);
+    return response;
+}
+
+static struct MHD_Response *respond_with_metrics(struct metrics_http *metrics, unsigned *status)
+{
+    struct buffer text = {0};
+    struct metrics_page *page = metrics_pages_share(&metrics->pages, monotonic_ms());
+    *status = page != NULL ? MHD_HTTP_OK : render_metrics(metrics, &text);
+    if (*status != MHD_HTTP_OK || text.failed) {
+        return respond_with_text(&text);
+    }
+    if (page == NULL && (page = metrics_pages_add(&metrics->pages, &text, monotonic_ms())) == NULL) {
+        buffer_free(&text);
+        return NULL;
+    }
+    struct MHD_Response *response =
+        MHD_create_response_from_callback(page->text.length, PART_BYTES, read_page, page, release_page);
+    if (response == NULL) {
+        metrics_page_release(page);
+    }
+    return response;
+}
+
+static struct MHD_Response *respond(struct metrics_http *metrics, const char *method, const char *url, unsigned *status,
+                                    const char **type)
+{
+    struct buffer text = {0};
     *type = PLAIN_TEXT;
     if (strcmp(method, MHD_HTTP_METHOD_GET) != 0 && strcmp(method, MHD_HTTP_METHOD_HEAD) != 0) {
-        buffer_printf(text, "method not allowed; use GET\n");
-        return MHD_HTTP_METHOD_NOT_ALLOWED;
-    }
-    if (strcmp(url, "/metrics") == 0) {
+        buffer_printf(&text, "method not allowed; use GET\n");
+        *status = MHD_HTTP_METHOD_NOT_ALLOWED;
+    } else if (strcmp(url, "/metrics") == 0) {
         *type = PROMETHEUS_TEXT;
-        return render_metrics(metrics, text);
+        return respond_with_metrics(metrics, status);
+    } else if (strcmp(url, "/healthz") == 0) {
+        bool healthy = is_healthy(metrics->server, &text);
+        buffer_printf(&text, "%s\n", healthy ? "ok" : "");
+        *status = healthy ? MHD_HTTP_OK : MHD_HTTP_SERVICE_UNAVAILABLE;
+    } else {
+        buffer_printf(&text, "not found; use /metrics or /healthz\n");
+        *status = MHD_HTTP_NOT_FOUND;
     }
-    if (strcmp(url, "/healthz") == 0) {
-        bool healthy = is_healthy(metrics->server, text);
-        buffer_printf(text, "%s\n", healthy ? "ok" : "");
-        return healthy ? MHD_HTTP_OK : MHD_HTTP_SERVICE_UNAVAILABLE;
-    }
-    buffer_printf(text, "not found; use /metrics or /healthz\n");
-    return MHD_HTTP_NOT_FOUND;
+    return respond_with_text(&text);
 }
 
 /* Answers as soon as the headers have arrived, so that no request body is ever read. */
@@ -104,13 +148,10 @@ static enum MHD_Result answer(void *context, struct MHD_Connection *connection, 
     (void)upload;
     (void)upload_size;
     (void)request_context;
-    struct buffer text = {.bytes = NULL};
     const char *type;
-    unsigned status = render(context, method, url, &text, &type);
-    struct MHD_Response *response =
-        text.failed ? NULL : MHD_create_response_from_buffer(text.length, text.bytes, MHD_RESPMEM_MUST_FREE);
+    unsigned status;
+    struct MHD_Response *response = respond(context, method, url, &status, &type);
     if (response == NULL) {
-        buffer_free(&text);
         return MHD_NO;
     }
     (void)MHD_add_response_header(response, MHD_HTTP_HEADER_CONTENT_TYPE, type);
@@ -144,6 +185,7 @@ bool metrics_http_start(struct metrics_http *metrics, struct server *server, str
     }
     metrics->server = server;
     metrics->fs = fs;
+    (void)setsockopt(metrics->fd, SOL_SOCKET, SO_SNDBUF, &(int){SEND_BYTES}, sizeof(int));
     int copy = fcntl(metrics->fd, F_DUPFD_CLOEXEC, 0);
     metrics->http = copy < 0
                         ? NULL

@@ -6,6 +6,7 @@
 
 #include <stdbool.h>
 
+#include "fs/metrics_pages.h"
 #include "fs/server.h"
 
 struct fs;
@@ -16,6 +17,7 @@ struct metrics_http {
     struct MHD_Daemon *http;
     struct server *server;
     struct fs *fs;
+    struct metrics_pages pages;
 };
 
 /*

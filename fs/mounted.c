@@ -10,7 +10,7 @@
 #include "fs/extension.h"
 #include "fs/ops/fs_handover.h"
 #include "fs/ops/fs_life.h"
-#include "fs/process/report.h"
+#include "service/base/say.h"
 #include "service/core/handover.h"
 
 int mounted_prepare(struct mounted *mounted, struct server *server, bool is_successor)

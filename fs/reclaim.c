@@ -2,9 +2,9 @@
 
 #include <errno.h>
 #include <malloc.h>
-#include <time.h>
 
 #include "fs/state/fs_state.h"
+#include "service/base/clock.h"
 
 #define ROUND_SECONDS 2
 
@@ -57,9 +57,8 @@ static void give_back(struct reclaim *reclaim)
 /* False: it is time to stop. Nobody else posts meanwhile, since nothing listens. */
 static bool wait_a_round(struct reclaim *reclaim)
 {
-    struct timespec until;
-    clock_gettime(CLOCK_REALTIME, &until);
-    until.tv_sec += ROUND_SECONDS;
+    /* Not sem_clockwait(), which ThreadSanitizer does not know. */
+    const struct timespec until = timespec_of(realtime_ns() + ROUND_SECONDS * UINT64_C(1000000000));
     while (!atomic_load(&reclaim->stopping) && sem_timedwait(&reclaim->wake, &until) != 0 && errno == EINTR) {
     }
     return !atomic_load(&reclaim->stopping);

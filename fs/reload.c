@@ -7,7 +7,7 @@
 #include <walrus/walrus_undo.h>
 
 #include "fs/process/command_line.h"
-#include "fs/process/report.h"
+#include "service/base/say.h"
 #include "service/core/service.h"
 
 /* Lists of names, for the report. */
@@ -138,6 +138,9 @@ static void compare(const struct fs_options *options, const struct fs_options *f
     }
     if (texts_differ(options->metrics_address, fresh->metrics_address)) {
         add(changes->waiting, "metrics");
+    }
+    if (texts_differ(options->log_file, fresh->log_file)) {
+        add(changes->waiting, "log_file");
     }
 }
 

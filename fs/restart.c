@@ -15,9 +15,9 @@
 
 #include "fs/extension.h"
 #include "fs/process/notify.h"
-#include "fs/process/report.h"
 #include "fs/process/spawn.h"
 #include "fs/process/stand_in.h"
+#include "service/base/say.h"
 #include "service/host/mount_table.h"
 
 #define TIMEOUT_MS_DEFAULT 30000
@@ -428,9 +428,9 @@ bool restart_commit(struct restart *restart, const struct handover *state)
     dup2(SPAWN_FD_STDERR, STDERR_FILENO);
     close(SPAWN_FD_STDERR);
     if (restart->server->options->foreground) {
-        report_init();
+        say_to_stderr();
     } else {
-        report_to_syslog();
+        say_to_syslog();
     }
     return true;
 }

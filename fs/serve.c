@@ -12,6 +12,7 @@
 #include "fs/metrics_http.h"
 #include "fs/mounted.h"
 #include "fs/process/daemon.h"
+#include "fs/process/log_file.h"
 #include "fs/process/notify.h"
 #include "fs/process/report.h"
 #include "fs/process/spawn.h"
@@ -56,6 +57,7 @@ static void announce(struct daemon *daemon, bool is_first)
     }
     if (is_first) {
         daemon_ready();
+        log_file_reopen();
     }
     notify_ready(text);
 }
@@ -65,6 +67,7 @@ static void on_hangup(void *context)
     struct daemon *daemon = context;
     char errors[ERROR_TEXT_BYTES];
     notify_reloading();
+    log_file_reopen();
     reload_options(daemon->server.service, daemon->server.options, errors, sizeof errors);
     if (errors[0] != '\0') {
         note_error(daemon, EINVAL, errors);
@@ -105,7 +108,7 @@ static bool run(struct daemon *daemon)
     struct server *server = &daemon->server;
     struct signal_watch watch;
     /* A daemon in the foreground of a terminal ends with the terminal. */
-    bool has_terminal = server->options->foreground && isatty(STDERR_FILENO) != 0;
+    bool has_terminal = server->options->foreground && server->options->log_file == NULL && isatty(STDERR_FILENO) != 0;
     int status = signals_watch(&watch, on_stop, has_terminal ? NULL : on_hangup, daemon);
     if (status != 0) {
         report("cannot start a thread: %s", strerror(status));

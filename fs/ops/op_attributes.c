@@ -10,6 +10,7 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
+#include "fs/state/refusal.h"
 #include "fs/views/attributes.h"
 #include "fs/state/caller_kind.h"
 #include "fs/state/fs_state.h"
@@ -57,7 +58,8 @@ static bool handle_getattr(struct request *request, bool may_wait)
     if (node == NULL) {
         fuse_reply_err(request->req, ESTALE);
     } else if (would_be_misled(request, node)) {
-        fuse_reply_err(request->req, ESPIPE);
+        fuse_reply_err(request->req, refusal(request, NULL, ESPIPE,
+                                             "cannot seek to the end: a control file has no size; use cat FILE | tac"));
     } else {
         reply_attributes(request, node);
     }
@@ -133,7 +135,8 @@ static int set_owner_and_mode(struct request *request, const struct node *node)
                      ((request->to_set & FUSE_SET_ATTR_GID) != 0 ? WALRUS_SET_GID : 0U);
     struct walrus_error error;
     if (node->view != VIEW_TOPICS) {
-        return EPERM;
+        return refusal(request, NULL, EPERM,
+                       "cannot change the mode or owner of a control file; change those of the topic");
     }
     if (service_change_attributes(request->fs->log, node->name, node->id, &attributes, which, &error) != WALRUS_OK) {
         return error.code == WALRUS_E_NOT_FOUND ? ESTALE : fs_errno(request->fs, &error);
@@ -155,7 +158,8 @@ static bool handle_setattr(struct request *request, bool may_wait)
     int status = node != NULL ? 0 : ESTALE;
     if (status == 0 && (request->to_set & FUSE_SET_ATTR_SIZE) != 0 && !view_of(node)->writable &&
         !is_as_long(request)) {
-        status = EPERM;
+        status = refusal(request, NULL, EPERM, "cannot truncate: %s",
+                         node->view == VIEW_TOPICS ? VIEW_APPEND_ONLY : VIEW_READ_ONLY);
     }
     if (status == 0 && (request->to_set & owner_and_mode) != 0) {
         if (!may_wait) {

@@ -6,14 +6,17 @@
 
 #include "fs/state/open_files.h"
 #include "fs/ops/operations.h"
+#include "fs/state/refusal.h"
 #include "fs/transport/request.h"
 
-static void run_or(struct request *request, bool (*handler)(struct request *request, bool may_wait), int status_without)
+/* `refused` explains the EPERM of a file without a handler. If it is NULL, there is nothing to do for such a file. */
+static void run_or(struct request *request, bool (*handler)(struct request *request, bool may_wait),
+                   const char *refused)
 {
     if (handler != NULL) {
         request_run(request, handler);
     } else {
-        fuse_reply_err(request->req, status_without);
+        fuse_reply_err(request->req, refused != NULL ? refusal(request, NULL, EPERM, "%s", refused) : 0);
     }
 }
 
@@ -43,7 +46,7 @@ void op_read(fuse_req_t req, fuse_ino_t node_id, size_t size, off_t offset, stru
     if (atomic_load(&file->polled)) {
         waiting_poll_arm(file->waiting, &file->poll);
     }
-    run_or(request, file->kind->read, EPERM);
+    run_or(request, file->kind->read, "cannot read this control file; read the topic itself");
 }
 
 static void use_appenders_if_it_appends(struct request *request)
@@ -64,7 +67,7 @@ void op_write(fuse_req_t req, fuse_ino_t node_id, const char *data, size_t size,
     request->size = size;
     request->offset = offset;
     use_appenders_if_it_appends(request);
-    run_or(request, open_file_of(request)->kind->write, EPERM);
+    run_or(request, open_file_of(request)->kind->write, "cannot write this control file; append to the topic itself");
 }
 
 void op_flush(fuse_req_t req, fuse_ino_t node_id, struct fuse_file_info *file_info)
@@ -82,7 +85,7 @@ void op_flush(fuse_req_t req, fuse_ino_t node_id, struct fuse_file_info *file_in
         }
     }
     use_appenders_if_it_appends(request);
-    run_or(request, open_file_of(request)->kind->flush, 0);
+    run_or(request, open_file_of(request)->kind->flush, NULL);
 }
 
 void op_fsync(fuse_req_t req, fuse_ino_t node_id, int data_only, struct fuse_file_info *file_info)
@@ -92,7 +95,7 @@ void op_fsync(fuse_req_t req, fuse_ino_t node_id, int data_only, struct fuse_fil
     if (request == NULL) {
         return;
     }
-    run_or(request, open_file_of(request)->kind->sync, 0);
+    run_or(request, open_file_of(request)->kind->sync, NULL);
 }
 
 static bool handle_release(struct request *request, bool may_wait)
@@ -129,8 +132,11 @@ void op_fallocate(fuse_req_t req, fuse_ino_t node_id, int mode, off_t offset, of
     request->offset = offset;
     request->size = (size_t)length;
     if (mode == (FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE)) {
-        run_or(request, open_file_of(request)->kind->punch, EPERM);
+        run_or(request, open_file_of(request)->kind->punch,
+               "cannot trim through this control file; punch the hole in the topic, or use `walrus trim`");
     } else {
-        fuse_reply_err(req, mode == FALLOC_FL_KEEP_SIZE ? EOPNOTSUPP : EPERM);
+        fuse_reply_err(req, refusal(request, NULL, mode == FALLOC_FL_KEEP_SIZE ? EOPNOTSUPP : EPERM,
+                                    "cannot allocate or zero a range: a topic grows only by appends; use "
+                                    "-o free_bytes_min to keep disk space free"));
     }
 }

@@ -9,6 +9,7 @@
 
 #include "fs/state/fs_state.h"
 #include "fs/ops/operations.h"
+#include "fs/state/refusal.h"
 #include "fs/transport/request.h"
 
 struct lock_wait {
@@ -99,7 +100,17 @@ static void on_interrupt(fuse_req_t req, void *data)
     }
 }
 
-static void wait_for_lock(struct fs *fs, fuse_req_t req, const struct file_lock *wanted)
+static int explain(fuse_req_t req, fuse_ino_t node_id, int status)
+{
+    if (status != ENOLCK) {
+        return status;
+    }
+    const struct request request = {.fs = fuse_req_userdata(req), .req = req, .node_id = node_id};
+    return refusal(&request, NULL, status, "the mount has its limit of %u locks or %u waiters; release some first",
+                   (unsigned)FILE_LOCKS_MAX, (unsigned)FILE_LOCK_WAITERS_MAX);
+}
+
+static void wait_for_lock(struct fs *fs, fuse_req_t req, fuse_ino_t node_id, const struct file_lock *wanted)
 {
     struct lock_wait *wait = calloc(1, sizeof *wait);
     if (wait == NULL || !request_park()) {
@@ -112,17 +123,18 @@ static void wait_for_lock(struct fs *fs, fuse_req_t req, const struct file_lock 
     fuse_req_interrupt_func(req, on_interrupt, wait);
     int status = file_lock_wait(&fs->locks, &wait->waiter);
     if (status != EINPROGRESS) {
-        end_wait(wait, status);
+        end_wait(wait, explain(req, node_id, status));
     }
 }
 
-static void set_lock(struct fs *fs, fuse_req_t req, const struct file_lock *wanted, bool may_wait)
+static void set_lock(fuse_req_t req, fuse_ino_t node_id, const struct file_lock *wanted, bool may_wait)
 {
+    struct fs *fs = fuse_req_userdata(req);
     int status = file_lock_set(&fs->locks, wanted);
     if (status == EAGAIN && may_wait) {
-        wait_for_lock(fs, req, wanted);
+        wait_for_lock(fs, req, node_id, wanted);
     } else {
-        fuse_reply_err(req, status);
+        fuse_reply_err(req, explain(req, node_id, status));
     }
 }
 
@@ -132,7 +144,7 @@ void op_setlk(fuse_req_t req, fuse_ino_t node_id, struct fuse_file_info *file_in
     struct file_lock wanted;
     int status = posix_lock_of(fs, node_id, file_info, lock, &wanted);
     if (status == 0) {
-        set_lock(fs, req, &wanted, sleep != 0);
+        set_lock(req, node_id, &wanted, sleep != 0);
     } else {
         fuse_reply_err(req, status);
     }
@@ -151,5 +163,5 @@ void op_flock(fuse_req_t req, fuse_ino_t node_id, struct fuse_file_info *file_in
     if ((operation & LOCK_UN) == 0) {
         wanted.type = (operation & LOCK_EX) != 0 ? FILE_LOCK_EXCLUSIVE : FILE_LOCK_SHARED;
     }
-    set_lock(fs, req, &wanted, (operation & LOCK_NB) == 0);
+    set_lock(req, node_id, &wanted, (operation & LOCK_NB) == 0);
 }

@@ -7,6 +7,7 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "fs/state/refusal.h"
 #include "fs/views/attributes.h"
 #include "fs/state/notify_process.h"
 #include "fs/state/fs_state.h"
@@ -95,7 +96,8 @@ typedef int name_change(struct request *request, const struct node *parent, cons
 static int change_name(struct request *request, const struct node *parent, name_change *change)
 {
     if (change == NULL || view_find(parent, request->name) != VIEW_NONE) {
-        return EPERM;
+        return refusal(request, request->name, EPERM,
+                       "cannot create or remove a control file; they follow the topics, so create or remove the topic");
     }
     return change(request, parent, request->name);
 }
@@ -124,9 +126,12 @@ static bool handle_mknod(struct request *request, bool may_wait)
 {
     (void)may_wait;
     struct node *parent = node_table_find(&request->fs->nodes, request->node_id);
-    int status = parent != NULL ? EPERM : ESTALE;
+    int status = ESTALE;
     if (parent != NULL && S_ISREG(request->mode)) {
         status = change_name(request, parent, names_of(parent)->make_file);
+    } else if (parent != NULL) {
+        status = refusal(request, request->name, EPERM,
+                         "cannot create a FIFO, socket or device: the mount holds only topics; create it elsewhere");
     }
     if (status == 0) {
         reply_name(request, parent);
@@ -189,26 +194,25 @@ void op_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name)
 void op_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t new_parent, const char *new_name,
                unsigned flags)
 {
-    (void)parent;
-    (void)name;
     (void)new_parent;
-    (void)new_name;
     (void)flags;
-    fuse_reply_err(req, EPERM);
+    fuse_reply_err(req, refusal(operation_begin(req, parent), name, EPERM,
+                                "cannot rename to '%.60s': topics and namespaces keep their names; copy with cat "
+                                "OLD >>NEW, and in place of log rotation set a retention in .config",
+                                new_name));
 }
 
 void op_link(fuse_req_t req, fuse_ino_t node_id, fuse_ino_t new_parent, const char *new_name)
 {
-    (void)node_id;
     (void)new_parent;
     (void)new_name;
-    fuse_reply_err(req, EPERM);
+    fuse_reply_err(req, refusal(operation_begin(req, node_id), NULL, EPERM,
+                                "cannot link: a topic has only one name; create a symbolic link outside the mount"));
 }
 
 void op_symlink(fuse_req_t req, const char *target, fuse_ino_t parent, const char *name)
 {
     (void)target;
-    (void)parent;
-    (void)name;
-    fuse_reply_err(req, EPERM);
+    fuse_reply_err(req, refusal(operation_begin(req, parent), name, EPERM,
+                                "cannot create a symbolic link: the mount holds only topics; create it elsewhere"));
 }

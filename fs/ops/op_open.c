@@ -9,6 +9,7 @@
 #include <fcntl.h>
 
 #include "fs/state/access.h"
+#include "fs/state/refusal.h"
 #include "fs/views/attributes.h"
 #include "fs/state/open_files.h"
 #include "fs/ops/operations.h"
@@ -29,7 +30,7 @@ static int choose_kind(const struct request *request, const struct node *node, c
     if (view->choose != NULL) {
         return view->choose(request, info, kind);
     }
-    return view_check_flags(request->file_info.flags, view->writable);
+    return view_check_flags(request, view->writable);
 }
 
 /* Lets the kind add its part, and closes the file on failure. `node`: see struct file_kind. */
@@ -171,13 +172,13 @@ static int create_or_open(struct request *request, const char *name, const struc
     int status = 0;
     if (service_topic_info(*topic, info, &error) != WALRUS_OK) {
         status = fs_errno(fs, &error);
-    } else if (!existed) {
-        (void)view_choose_topic(request, info, kind); /* the creator may open it without O_APPEND */
     } else {
-        status = view_choose_topic(request, info, kind);
-        if (status == 0 && !access_allowed_request(request->req, &info->settings.attributes, rights_of_flags(flags))) {
-            status = EACCES;
-        }
+        status = view_choose_created(request, info, existed, kind);
+    }
+    if (status == 0 && existed &&
+        !access_allowed_request(request->req, &info->settings.attributes, rights_of_flags(flags))) {
+        status = refusal(request, request->name, EACCES,
+                         "another user has just created this topic; ask for access, or choose another name");
     }
     if (status != 0) {
         service_topic_close(*topic);
@@ -217,10 +218,11 @@ static int create_in(struct request *request, const struct node *parent, char na
     struct walrus_topic_info info;
     /* As in other trees that mirror something (/proc): the name is not there, and cannot be made. */
     if (parent->view != VIEW_TOPICS) {
-        return ENOENT;
+        return refusal(request, request->name, ENOENT,
+                       "cannot create a file in a control directory; create the topic first, outside this directory");
     }
     if (view_find(parent, request->name) != VIEW_NONE) {
-        return EPERM;
+        return refusal(request, request->name, EPERM, "this name belongs to a control file; choose another name");
     }
     int status = name_join_new(request->fs, parent, request->name, name);
     if (status == 0) {

@@ -7,6 +7,7 @@
 #include <errno.h>
 #include <string.h>
 
+#include "fs/state/refusal.h"
 #include "fs/views/attributes.h"
 #include "service/report/figures.h"
 #include "fs/state/fs_state.h"
@@ -40,7 +41,7 @@ static int open_topic_of(struct request *request, struct service_topic **topic)
 }
 
 /* Adds the names that the kernel takes, and counts the others. 0 or an errno. */
-static int list_names(struct service_topic *topic, struct buffer *names, size_t *omitted)
+static int list_names(struct service *log, struct service_topic *topic, struct buffer *names, size_t *omitted)
 {
     struct buffer figures = {0};
     struct walrus_error error;
@@ -50,7 +51,7 @@ static int list_names(struct service_topic *topic, struct buffer *names, size_t 
     size_t value_length;
     size_t at = 0;
     bool full = false;
-    int status = figures_of_topic(topic, &figures, &error);
+    int status = figures_of_topic(log, topic, &figures, &error);
     *omitted = 0;
     while (status == 0 && figures_next(&figures, &at, &key, &key_length, &value, &value_length)) {
         full = full || names->length + sizeof PREFIX + key_length + sizeof TRUNCATED > LIST_BYTES_MAX;
@@ -69,11 +70,11 @@ static int list_names(struct service_topic *topic, struct buffer *names, size_t 
     return status == 0 && names->failed ? ENOMEM : status;
 }
 
-static int describe_truncation(struct service_topic *topic, struct buffer *value)
+static int describe_truncation(struct service *log, struct service_topic *topic, struct buffer *value)
 {
     struct buffer names = {0};
     size_t omitted;
-    int status = list_names(topic, &names, &omitted);
+    int status = list_names(log, topic, &names, &omitted);
     buffer_free(&names);
     buffer_printf(value, "%zu attributes are omitted because of the kernel's limits; .stat shows all", omitted);
     return status == 0 && omitted == 0 ? ENODATA : status;
@@ -107,9 +108,9 @@ static bool handle_getxattr(struct request *request, bool may_wait)
     if (status == 0 && topic == NULL) {
         status = ENODATA;
     } else if (status == 0 && strcmp(request->name, TRUNCATED) == 0) {
-        status = describe_truncation(topic, &value);
+        status = describe_truncation(request->fs->log, topic, &value);
     } else if (status == 0) {
-        status = figures_value(topic, request->name + sizeof PREFIX - 1, &value, &error);
+        status = figures_value(request->fs->log, topic, request->name + sizeof PREFIX - 1, &value, &error);
     }
     service_topic_close(topic);
     if (status == 0 && !value.failed) {
@@ -140,7 +141,7 @@ static bool handle_listxattr(struct request *request, bool may_wait)
     size_t omitted;
     int status = open_topic_of(request, &topic);
     if (status == 0 && topic != NULL) {
-        status = list_names(topic, &names, &omitted);
+        status = list_names(request->fs->log, topic, &names, &omitted);
     }
     service_topic_close(topic);
     if (status == 0) {
@@ -162,24 +163,23 @@ void op_listxattr(fuse_req_t req, fuse_ino_t node_id, size_t size)
 
 /* There are no access control lists, and figures are not set: tools that copy permissions, or give back what they
  * copied from here (mv, cp -a), then do without. */
-static int refusal_of(const char *name)
+static int refusal_of(fuse_req_t req, fuse_ino_t node_id, const char *name)
 {
     bool unsupported =
         strncmp(name, "system.", sizeof "system." - 1) == 0 || strncmp(name, PREFIX, sizeof PREFIX - 1) == 0;
-    return unsupported ? EOPNOTSUPP : EPERM;
+    return refusal(operation_begin(req, node_id), NULL, unsupported ? EOPNOTSUPP : EPERM,
+                   "cannot change extended attributes or ACLs; use chmod and chown, or .config for settings");
 }
 
 void op_setxattr(fuse_req_t req, fuse_ino_t node_id, const char *name, const char *value, size_t size, int flags)
 {
-    (void)node_id;
     (void)value;
     (void)size;
     (void)flags;
-    fuse_reply_err(req, refusal_of(name));
+    fuse_reply_err(req, refusal_of(req, node_id, name));
 }
 
 void op_removexattr(fuse_req_t req, fuse_ino_t node_id, const char *name)
 {
-    (void)node_id;
-    fuse_reply_err(req, refusal_of(name));
+    fuse_reply_err(req, refusal_of(req, node_id, name));
 }

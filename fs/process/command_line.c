@@ -8,7 +8,7 @@
 #include <string.h>
 
 #include "fs/process/option_values.h"
-#include "fs/process/report.h"
+#include "service/base/say.h"
 #include "service/parse/config_file.h"
 #include "service/parse/words.h"
 
@@ -80,6 +80,7 @@ void options_print_help(void)
           "    -o config=FILE          read `option = value` lines from FILE, or none\n"
           "                            (default " CONFIG_DEFAULT_PATH "); the command line wins\n"
           "    -o metrics=HOST:PORT    serve /metrics and /healthz over HTTP (default: off)\n"
+          "    -o log_file=/PATH       append messages to this file; SIGHUP reopens it\n"
           "    -o sandbox=MODE         drop unneeded rights: try (default), on (or fail) or off\n"
           "    -o transport=KIND       how requests arrive: auto (default), uring or plain (/dev/fuse).\n"
           "                            uring needs Linux 6.14; walrus restart needs plain\n"
@@ -203,8 +204,6 @@ static bool take_mount_word(struct fs_options *options, const char *name)
         options->log.sync = (struct walrus_sync_policy){.mode = WALRUS_SYNC_EACH};
     } else if (strcmp(name, "remount") == 0) {
         options->remount = true;
-    } else if (strcmp(name, "debug") == 0) {
-        options->debug = true;
     } else {
         return name[0] == '\0';
     }
@@ -218,8 +217,9 @@ static bool apply_element(struct parser *parser, const struct element *element, 
     bool is_config = strcmp(name, "config") == 0 && element->value != NULL;
     if (is_config && parser->first_pass) {
         free(options->config_text);
-        options->config_text = strdup(element->value);
-        return options->config_text != NULL || out_of_memory();
+        /* An empty value means the default file, as in .walrus/options. */
+        options->config_text = element->value[0] != '\0' ? strdup(element->value) : NULL;
+        return options->config_text != NULL || element->value[0] == '\0' || out_of_memory();
     }
     if (is_config || parser->first_pass || is_listed(name, ignored) || strncmp(name, "x-", 2) == 0 ||
         (element->value == NULL && take_mount_word(options, name))) {

@@ -9,7 +9,8 @@
 #include <sysexits.h>
 #include <unistd.h>
 
-#include "fs/process/report.h"
+#include "service/base/say.h"
+
 
 #define UNWATCH_SIGNAL SIGRTMIN
 
@@ -69,7 +70,7 @@ void daemon_ready(void)
     if (ready_fd < 0) {
         return;
     }
-    report_to_syslog();
+    say_to_syslog();
     if (chdir("/") != 0) {
         report("cannot leave the current directory: %s", strerror(errno));
     }

@@ -19,7 +19,8 @@
 #include <sys/xattr.h>
 #include <unistd.h>
 
-#include "fs/process/report.h"
+#include "service/base/say.h"
+
 
 /* On a directory that is immutable by our doing. */
 #define GUARDED_XATTR "trusted.walrusfs.guarded"

@@ -16,11 +16,12 @@
 #include <sysexits.h>
 #include <unistd.h>
 
+#include "fs/process/answer.h"
 #include "fs/process/guard.h"
 #include "fs/process/mountpoint.h"
 #include "fs/process/option_values.h"
 #include "fs/process/placeholder.h"
-#include "fs/process/report.h"
+#include "service/base/say.h"
 
 /* The kernel remembers a directory's attributes for a second (attributes.c). */
 #define REMEMBERED_MS 3000
@@ -38,46 +39,6 @@ static bool give_order(const struct mounter *mounter, enum order order)
 {
     char byte = (char)order;
     return send(mounter->fd, &byte, 1, MSG_NOSIGNAL) == 1;
-}
-
-/* With the descriptor of the device, if it is mounted. */
-static bool send_answer(int fd, unsigned char code, int device_fd)
-{
-    union {
-        struct cmsghdr header;
-        char bytes[CMSG_SPACE(sizeof(int))];
-    } control = {0};
-    struct iovec part = {&code, 1};
-    struct msghdr message = {.msg_iov = &part, .msg_iovlen = 1};
-    if (device_fd >= 0) {
-        message.msg_control = &control;
-        message.msg_controllen = sizeof control;
-        control.header = (struct cmsghdr){CMSG_LEN(sizeof device_fd), SOL_SOCKET, SCM_RIGHTS};
-        memcpy(CMSG_DATA(&control.header), &device_fd, sizeof device_fd);
-    }
-    return sendmsg(fd, &message, MSG_NOSIGNAL) == 1;
-}
-
-/* The code, or -1: nobody is there any more. */
-static int receive_answer(int fd, int *device_fd)
-{
-    union {
-        struct cmsghdr header;
-        char bytes[CMSG_SPACE(sizeof(int))];
-    } control = {0};
-    unsigned char code;
-    struct iovec part = {&code, 1};
-    struct msghdr message = {
-        .msg_iov = &part, .msg_iovlen = 1, .msg_control = &control, .msg_controllen = sizeof control};
-    ssize_t got;
-    do {
-        got = recvmsg(fd, &message, MSG_CMSG_CLOEXEC);
-    } while (got < 0 && errno == EINTR);
-    *device_fd = -1;
-    if (got == 1 && message.msg_controllen >= CMSG_LEN(sizeof *device_fd) && control.header.cmsg_type == SCM_RIGHTS) {
-        memcpy(device_fd, CMSG_DATA(&control.header), sizeof *device_fd);
-    }
-    return got == 1 ? code : -1;
 }
 
 /* libfuse says it in pieces. */
@@ -142,7 +103,8 @@ static void let_go(const struct fs_options *options, int device_fd, int fd)
     if (chdir("/") != 0) {
         report("cannot leave the current directory: %s", strerror(errno));
     }
-    int null_fd = options->foreground ? -1 : open("/dev/null", O_RDWR | O_CLOEXEC);
+    /* The log file will be rotated, and this process must not keep the old one. */
+    int null_fd = options->foreground && options->log_file == NULL ? -1 : open("/dev/null", O_RDWR | O_CLOEXEC);
     for (int standard = STDIN_FILENO; standard <= STDERR_FILENO && null_fd >= 0; standard++) {
         dup2(null_fd, standard);
     }
@@ -218,7 +180,7 @@ static bool await_last_order(const struct mounter *mounter, const struct fs_opti
             if (message.sender > 0 && poll(&hangup, 1, 0) == 0) { /* else the number may be somebody else's by now */
                 mounter->restore_threads(message.sender);
             }
-            (void)send_answer(mounter->fd, ANSWER_RESTORED, -1);
+            (void)answer_send(mounter->fd, ANSWER_RESTORED, -1);
         } else {
             return true;
         }
@@ -240,7 +202,7 @@ static void stand_by(const struct mounter *mounter, const struct fs_options *opt
     struct fuse_session *session = mounter_create_session(options, &no_operations, NULL);
     int code = session != NULL ? mount_now(options, session) : EX_USAGE;
     int device_fd = code == 0 ? fuse_session_fd(session) : -1;
-    bool answered = send_answer(fd, (unsigned char)code, device_fd);
+    bool answered = answer_send(fd, (unsigned char)code, device_fd);
     if (code != 0) {
         return;
     }
@@ -253,7 +215,7 @@ static void stand_by(const struct mounter *mounter, const struct fs_options *opt
         }
     } else if (order == ORDER_UNMOUNT) {
         fuse_session_unmount(session);
-        (void)send_answer(fd, 0, -1);
+        (void)answer_send(fd, 0, -1);
     }
 }
 
@@ -318,7 +280,7 @@ int mounter_mount(const struct mounter *mounter, struct fuse_session *session)
 {
     char place[32];
     int device_fd = -1;
-    int code = give_order(mounter, ORDER_MOUNT) ? receive_answer(mounter->fd, &device_fd) : -1;
+    int code = give_order(mounter, ORDER_MOUNT) ? answer_receive(mounter->fd, &device_fd) : -1;
     if (code < 0 || (code == 0 && device_fd < 0)) {
         report("cannot mount: the walrus-mounter process has exited");
         return EX_OSERR;
@@ -344,7 +306,7 @@ bool mounter_restore_threads(void *context)
             ready = poll(&answer, 1, RESTORE_MS); /* one that was stopped must not keep the log from being closed */
         } while (ready < 0 && errno == EINTR);
     }
-    return ready == 1 && receive_answer(mounter->fd, &no_fd) == ANSWER_RESTORED;
+    return ready == 1 && answer_receive(mounter->fd, &no_fd) == ANSWER_RESTORED;
 }
 
 static bool await_unmount(const struct mounter *mounter)
@@ -352,7 +314,7 @@ static bool await_unmount(const struct mounter *mounter)
     int no_fd;
     int code;
     do {
-        code = receive_answer(mounter->fd, &no_fd);
+        code = answer_receive(mounter->fd, &no_fd);
     } while (code == ANSWER_RESTORED); /* which came too late */
     return code >= 0;
 }

@@ -16,10 +16,10 @@
 #include <sys/statvfs.h>
 #include <sys/wait.h>
 #include <sysexits.h>
-#include <time.h>
 #include <unistd.h>
 
-#include "fs/process/report.h"
+#include "service/base/clock.h"
+#include "service/base/say.h"
 #include "service/host/mount_table.h"
 
 #define FUSE_DEVICE "/dev/fuse"
@@ -177,18 +177,15 @@ static void look(const char *path, struct place *place)
 /* Who is started right after the daemon before him was told to end does not meet that any more. */
 static void look_until_settled(const char *path, struct place *place)
 {
-    struct timespec begun;
-    struct timespec now;
-    clock_gettime(CLOCK_MONOTONIC, &begun);
+    uint64_t end_ms = monotonic_ms() + END_WAIT_MS;
     do {
         look(path, place);
         bool ending = (place->ours && !place->dead) || (!place->ours && is_death(place->silence));
         if (!ending) {
             return;
         }
-        usleep(END_LOOK_MS * 1000);
-        clock_gettime(CLOCK_MONOTONIC, &now);
-    } while ((now.tv_sec - begun.tv_sec) * 1000 + (now.tv_nsec - begun.tv_nsec) / 1000000 < END_WAIT_MS);
+        sleep_ms(END_LOOK_MS);
+    } while (monotonic_ms() < end_ms);
 }
 
 static int judge(const char *path, const struct place *place)

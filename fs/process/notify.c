@@ -6,8 +6,9 @@
 #include <string.h>
 #include <sys/socket.h>
 #include <sys/un.h>
-#include <time.h>
 #include <unistd.h>
+
+#include "service/base/clock.h"
 
 static struct sockaddr_un address; /* constant after notify_init() */
 static socklen_t address_length;   /* 0: nobody wants to know */
@@ -73,11 +74,8 @@ void notify_main_process(pid_t daemon)
 void notify_reloading(void)
 {
     char state[100];
-    struct timespec now;
     if (address_length > 0) {
-        clock_gettime(CLOCK_MONOTONIC, &now);
-        snprintf(state, sizeof state, "RELOADING=1\nMONOTONIC_USEC=%lld\n",
-                 (long long)now.tv_sec * 1000000 + now.tv_nsec / 1000);
+        snprintf(state, sizeof state, "RELOADING=1\nMONOTONIC_USEC=%llu\n", (unsigned long long)monotonic_ns() / 1000);
         send_state(state);
     }
 }

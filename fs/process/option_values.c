@@ -7,7 +7,7 @@
 
 #include <utlist.h>
 
-#include "fs/process/report.h"
+#include "service/base/say.h"
 #include "service/parse/words.h"
 
 #define COUNT(array) (sizeof(array) / sizeof(array)[0])
@@ -19,6 +19,15 @@ typedef bool option_parser(const char *text, void *field, struct walrus_error *e
 static bool parse_flag(const char *text, void *field, struct walrus_error *error)
 {
     return walrus_boolean_parse(text, field, error) == WALRUS_OK;
+}
+
+/* For `colocation=no`, as .walrus/options shows the option no_colocation. */
+static bool parse_opposite_flag(const char *text, void *field, struct walrus_error *error)
+{
+    bool value = false;
+    bool valid = parse_flag(text, &value, error);
+    *(bool *)field = !value;
+    return valid;
 }
 
 static bool parse_atomic_flag(const char *text, void *field, struct walrus_error *error)
@@ -46,8 +55,9 @@ static bool parse_batch_bytes(const char *text, void *field, struct walrus_error
         return false;
     }
     if (bytes == 0 || bytes > WALRUS_BATCH_BYTES_MAX) {
-        snprintf(error->message, sizeof error->message, "invalid value '%s' (expected a size from 1 to %lluG)", text,
-                 (unsigned long long)(WALRUS_BATCH_BYTES_MAX >> 30));
+        snprintf(error->message, sizeof error->message,
+                 "'%.100s' is %llu bytes, which is out of range (expected 1 byte to %lluG)", text,
+                 (unsigned long long)bytes, (unsigned long long)(WALRUS_BATCH_BYTES_MAX >> 30));
         return false;
     }
     atomic_store((_Atomic uint64_t *)field, bytes);
@@ -98,6 +108,16 @@ static bool parse_text(const char *text, void *field, struct walrus_error *error
     *stored = text[0] != '\0' ? strdup(text) : NULL;
     snprintf(error->message, sizeof error->message, "out of memory");
     return *stored != NULL || text[0] == '\0';
+}
+
+/* The daemon leaves its directory, and its successor starts elsewhere, so a relative path would change its meaning. */
+static bool parse_absolute_path(const char *text, void *field, struct walrus_error *error)
+{
+    if (text[0] != '\0' && text[0] != '/') {
+        snprintf(error->message, sizeof error->message, "invalid path '%.200s' (it must start with /)", text);
+        return false;
+    }
+    return parse_text(text, field, error);
 }
 
 static bool parse_key(const char *text, void *field, struct walrus_error *error)
@@ -155,6 +175,7 @@ static const struct option_rule {
     {"transport", parse_transport, AT(transport)},
     {"sandbox", parse_sandbox, AT(sandbox)},
     {"metrics", parse_text, AT(metrics_address)},
+    {"log_file", parse_absolute_path, AT(log_file)},
     {"batch_io", parse_batch_io, AT(batch_uring)},
     {"batch_bytes", parse_batch_bytes, AT(batch_bytes_max)},
     {"topics_max", parse_count, AT(log.topics_max)},
@@ -166,6 +187,9 @@ static const struct option_rule {
     {"no_uring", parse_flag, AT(log.io_uring_disabled)},
     {"no_colocation", parse_flag, AT(no_colocation)},
     {"no_busy_poll", parse_flag, AT(no_busy_poll)},
+    {"colocation", parse_opposite_flag, AT(no_colocation)},
+    {"busy_poll", parse_opposite_flag, AT(no_busy_poll)},
+    {"debug", parse_flag, AT(debug)},
 };
 
 /* Bit i of options->fuse_flags. */
@@ -237,7 +261,8 @@ enum option_outcome option_set(struct fs_options *options, const char *name, con
     unsigned bit = fuse_flag_bit(name);
     const char *text = value != NULL ? value : "yes";
     bool valid;
-    if (rule != NULL && value == NULL && rule->parse != parse_flag && rule->parse != parse_atomic_flag) {
+    if (rule != NULL && value == NULL && rule->parse != parse_flag && rule->parse != parse_atomic_flag &&
+        rule->parse != parse_opposite_flag) {
         snprintf(error.message, sizeof error.message, "a value is required (see walrusfs --help)");
         valid = false;
     } else if (rule != NULL) {

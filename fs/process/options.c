@@ -20,6 +20,7 @@ void options_fini(struct fs_options *options)
     free(options->key_text);
     free(options->config_text);
     free(options->metrics_address);
+    free(options->log_file);
     while (options->extras != NULL) {
         struct extra_option *extra = options->extras;
         options->extras = extra->next;

@@ -79,6 +79,7 @@ struct fs_options {
     char *key_text;
     char *config_text;     /* the file, absolute; or "none", or NULL */
     char *metrics_address; /* HOST:PORT, or NULL */
+    char *log_file;        /* absolute, or NULL */
     struct extra_option *extras;
 };
 

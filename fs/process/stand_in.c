@@ -9,7 +9,7 @@
 #include <sysexits.h>
 #include <unistd.h>
 
-#include "fs/process/report.h"
+#include "service/base/say.h"
 
 #define PIPE_FD 3
 

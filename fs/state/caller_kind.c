@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "fs/state/fs_state.h"
+#include "service/base/clock.h"
 
 #define NAMES_MAX 24
 
@@ -36,7 +37,7 @@ static const struct {
 static void note_unknown_names(struct fs *fs)
 {
     if (!atomic_exchange(&fs->names_are_unknown, true)) {
-        error_list_add(fs->errors, fs_now_ns(), 0, getuid(), ESRCH,
+        error_list_add(fs->errors, realtime_ns(), 0, getuid(), ESRCH,
                        "cannot read callers' names in /proc (hidepid, or another PID namespace), so tar, tail -F and "
                        "similar programs consume when they open a topic with O_NONBLOCK, and cp -f or mv can replace "
                        "a topic; mount with -o nonblock=off to prevent the first");

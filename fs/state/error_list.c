@@ -4,8 +4,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "service/base/escape.h"
 #include "service/core/handover.h"
-#include "service/report/escape.h"
 #include "service/base/buffer.h"
 #include "service/parse/time_text.h"
 

@@ -4,13 +4,13 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
 #define HASH_NONFATAL_OOM 1
 #define uthash_nonfatal_oom(element) ((element)->stored = false)
 #include <uthash.h>
 #include <utlist.h>
 
+#include "service/base/clock.h"
 #include "service/core/handover.h"
 
 /* Of an inode number: the view, the group, the id. */
@@ -63,13 +63,6 @@ uint64_t node_inode_number(const struct node_place *place)
 {
     struct file_key key = key_of(place);
     return (key.view << VIEW_SHIFT) ^ (key.group << GROUP_SHIFT) ^ key.id;
-}
-
-static uint64_t monotonic_ns(void)
-{
-    struct timespec now;
-    clock_gettime(CLOCK_MONOTONIC, &now);
-    return (uint64_t)now.tv_sec * 1000000000u + (uint64_t)now.tv_nsec;
 }
 
 static struct node_entry *find_locked(struct node_table *table, uint64_t node_id)

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "fs/state/replay.h"
+#include "service/base/clock.h"
 
 /* An upper bound on the memory of an open file in which nothing is unfinished. */
 #define OPEN_FILE_BYTES ((size_t)4096)
@@ -23,7 +24,7 @@ static int count_against_user(struct fs *fs, struct open_file *file)
         return ENOMEM;
     }
     if (!budget_take(&file->opened, OPEN_FILE_BYTES)) {
-        error_list_add(fs->errors, fs_now_ns(), 0, file->uid, ENFILE,
+        error_list_add(fs->errors, realtime_ns(), 0, file->uid, ENFILE,
                        "cannot open a file: the user has reached the limit of open files (at most 8192, plus one for "
                        "each 4 KiB of batch_bytes); close files or raise -o batch_bytes");
         return ENFILE;

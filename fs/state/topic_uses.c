@@ -5,13 +5,13 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 #include <unistd.h>
 
 #define HASH_NONFATAL_OOM 1
 #define uthash_nonfatal_oom(element) ((element)->stored = false)
 #include <uthash.h>
 
+#include "service/base/clock.h"
 #include "service/core/handover.h"
 
 #define USES_MAX (1u << 16) /* then the oldest go */
@@ -54,13 +54,6 @@ void topic_uses_fini(struct topic_uses *uses)
     pthread_mutex_destroy(&uses->mutex);
 }
 
-static uint64_t now_ns(void)
-{
-    struct timespec now;
-    clock_gettime(CLOCK_BOOTTIME, &now);
-    return (uint64_t)now.tv_sec * NS_PER_SECOND + (uint64_t)now.tv_nsec;
-}
-
 static struct topic_use *find_locked(struct topic_uses *uses, const struct use_key *key)
 {
     struct topic_use *use;
@@ -95,7 +88,7 @@ static void add_at(struct topic_uses *uses, uint64_t topic_id, pid_t caller, enu
 
 void topic_uses_add(struct topic_uses *uses, uint64_t topic_id, pid_t caller, enum topic_use_kind kind)
 {
-    add_at(uses, topic_id, caller, kind, now_ns());
+    add_at(uses, topic_id, caller, kind, clock_ns(CLOCK_BOOTTIME));
 }
 
 void topic_uses_save(const struct topic_uses *uses, struct handover *state)

@@ -2,14 +2,8 @@
 
 #include <poll.h>
 #include <stdbool.h>
-#include <time.h>
 
-static uint64_t monotonic_ns(void)
-{
-    struct timespec now = {0};
-    clock_gettime(CLOCK_MONOTONIC, &now);
-    return (uint64_t)now.tv_sec * 1000000000u + (uint64_t)now.tv_nsec;
-}
+#include "service/base/clock.h"
 
 static bool is_ready(int fd)
 {

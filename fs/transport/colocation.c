@@ -7,13 +7,14 @@
 #include <string.h>
 #include <sys/resource.h>
 #include <sys/stat.h>
-#include <time.h>
 #include <unistd.h>
 
 #include <linux/fuse.h>
 #include <utlist.h>
 
-#include "fs/process/report.h"
+#include "service/base/clock.h"
+#include "service/base/say.h"
+
 
 #define SECOND_NS UINT64_C(1000000000)
 #define LOOK_NS UINT64_C(4000000) /* so long a server may starve: about what any thread waits for a busy CPU */
@@ -23,13 +24,6 @@
 #define LOOKS_IN_VAIN 3u /* a lease that ends at so few has not paid */
 #define PUT_OFF_MAX_NS SECOND_NS
 #define SPARE_NS UINT64_C(40000000) /* the least time over which idle CPUs are judged: /proc counts in 10 ms */
-
-static uint64_t read_clock(clockid_t clock)
-{
-    struct timespec now = {0};
-    clock_gettime(clock, &now);
-    return (uint64_t)now.tv_sec * SECOND_NS + (uint64_t)now.tv_nsec;
-}
 
 /* ---- threads ---- */
 
@@ -159,7 +153,7 @@ static bool has_spare_cpu_locked(struct colocation *colocation, uint64_t now_ns)
 /* Whether the server is to have a lease until the next look. */
 static bool look_at(struct colocation_server *server, uint64_t now_ns)
 {
-    uint64_t cpu_ns = read_clock(server->cpu_clock);
+    uint64_t cpu_ns = clock_ns(server->cpu_clock);
     uint32_t requests = atomic_load_explicit(&server->request_count, memory_order_relaxed);
     uint32_t changes = atomic_load_explicit(&server->change_count, memory_order_relaxed);
     bool runs = (cpu_ns - server->looked_cpu_ns) * 4 >= now_ns - server->looked_ns;
@@ -230,7 +224,7 @@ static void end_locked(struct colocation *colocation, struct colocation_server *
 static uint64_t look_locked(struct colocation *colocation, bool restores)
 {
     struct colocation_server *server, *next;
-    uint64_t now_ns = read_clock(CLOCK_MONOTONIC);
+    uint64_t now_ns = monotonic_ns();
     uint64_t next_ns = UINT64_MAX;
     /* Whoever has given the daemon another policy since means it. */
     bool in_charge = sched_getscheduler(0) == SCHED_OTHER;
@@ -284,7 +278,7 @@ static void *watch_main(void *argument)
         uint64_t until_ns = look_locked(colocation, false);
         if (until_ns != UINT64_MAX) {
             sleep_locked(colocation, until_ns);
-        } else if (!sleep_locked(colocation, read_clock(CLOCK_MONOTONIC) + SECOND_NS)) {
+        } else if (!sleep_locked(colocation, monotonic_ns() + SECOND_NS)) {
             look_locked(colocation, true); /* a thread that was being made when the last lease ended was not seen */
         }
     }
@@ -317,7 +311,7 @@ void colocation_note(struct colocation *colocation, struct colocation_server *se
     if (++server->run_count % RUN_REQUESTS != 0) {
         return;
     }
-    uint64_t now_ns = read_clock(CLOCK_MONOTONIC);
+    uint64_t now_ns = monotonic_ns();
     bool busy = server->run_count > RUN_REQUESTS && now_ns - server->run_began_ns < RUN_NS;
     server->run_began_ns = now_ns;
     if (!busy || now_ns < atomic_load(&server->not_before_ns) || pthread_mutex_trylock(&colocation->mutex) != 0) {
@@ -371,7 +365,7 @@ void colocation_start(struct colocation *colocation, colocation_restorer *restor
     pthread_cond_init(&colocation->changed, &attributes);
     pthread_condattr_destroy(&attributes);
     pthread_mutex_lock(&colocation->mutex);
-    (void)has_spare_cpu_locked(colocation, read_clock(CLOCK_MONOTONIC));
+    (void)has_spare_cpu_locked(colocation, monotonic_ns());
     colocation->has_spare_cpu = true; /* until there is something to compare with */
     colocation->has_thread = pthread_create(&colocation->thread, NULL, watch_main, colocation) == 0;
     colocation->reason = colocation->has_thread ? try_locked(colocation) : "cannot create a thread";

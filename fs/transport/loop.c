@@ -4,7 +4,8 @@
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
+
+#include "service/base/clock.h"
 
 /* Each spare holds the memory of the largest request, about 1 MiB. */
 #define SPARE_MAX 16
@@ -81,10 +82,7 @@ static struct request *request_get(struct loop *loop)
             break;
         }
         /* Out of memory: go on with what a worker gives back. */
-        struct timespec until;
-        clock_gettime(CLOCK_REALTIME, &until);
-        until.tv_sec++;
-        pthread_cond_timedwait(&loop->returned, &loop->mutex, &until);
+        wait_ms(&loop->returned, &loop->mutex, 1000);
         request = loop->spare;
     }
     if (request == loop->spare) {

@@ -9,8 +9,8 @@
 #include <linux/fuse.h>
 
 #include "fs/transport/fuse_uring_abi.h"
-#include "fs/process/report.h"
 #include "fs/transport/uring_nudge.h"
+#include "service/base/say.h"
 #include "service/core/handover.h"
 
 #define SWITCH_FILE "/sys/module/fuse/parameters/enable_uring"

@@ -8,10 +8,10 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/eventfd.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "fs/transport/uring_nudge.h"
+#include "service/base/clock.h"
 
 #define STAGE_SECONDS 5
 
@@ -55,13 +55,11 @@ static void set_stage(struct uring_group *group, enum uring_stage stage)
 /* Waits until all queues have reported. 0, the first failure, or ETIMEDOUT. */
 static int wait_for_queues(struct uring_group *group)
 {
-    struct timespec until;
+    uint64_t end_ms = monotonic_ms() + STAGE_SECONDS * 1000;
     int status = 0;
-    clock_gettime(CLOCK_REALTIME, &until);
-    until.tv_sec += STAGE_SECONDS;
     pthread_mutex_lock(&group->mutex);
     while (group->reported_count < group->queue_count && status == 0) {
-        status = pthread_cond_timedwait(&group->changed, &group->mutex, &until);
+        status = wait_until_ms(&group->changed, &group->mutex, end_ms);
     }
     if (group->status != 0) {
         status = group->status;

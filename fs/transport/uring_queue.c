@@ -11,8 +11,8 @@
 
 #include <utlist.h>
 
-#include "fs/process/report.h"
 #include "fs/transport/uring_nudge.h"
+#include "service/base/say.h"
 
 #define SQ_ENTRIES 64
 #define CQ_ENTRIES 1024 /* more completions than that are kept by the kernel */

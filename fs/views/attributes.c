@@ -9,6 +9,7 @@
 #include "fs/state/open_files.h"
 #include "fs/transport/request.h"
 #include "fs/views/view.h"
+#include "service/base/clock.h"
 
 #define PREFERRED_BYTES (128 << 10) /* where a read gives one entry, room for more only costs */
 #define NAMESPACE_TIMEOUT_S 1.0
@@ -50,11 +51,6 @@ int name_join_new(const struct fs *fs, const struct node *parent, const char *na
         note_bad_name(fs, name, status);
     }
     return status;
-}
-
-static struct timespec timespec_of(uint64_t time_ns)
-{
-    return (struct timespec){.tv_sec = (time_t)(time_ns / 1000000000u), .tv_nsec = (long)(time_ns % 1000000000u)};
 }
 
 static void fill_common(struct stat *st, uint64_t inode_number, uint64_t changed_ns)

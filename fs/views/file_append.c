@@ -11,12 +11,15 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "fs/process/report.h"
 #include "fs/state/framing.h"
 #include "fs/state/fs_state.h"
+#include "fs/state/refusal.h"
 #include "fs/transport/request.h"
 #include "fs/views/file_topic.h"
 #include "fs/views/kinds.h"
+#include "fs/views/view.h"
+#include "service/base/clock.h"
+#include "service/base/say.h"
 #include "service/core/handover.h"
 
 /* The file's mutex guards it. */
@@ -156,7 +159,7 @@ static void note_dropped(struct fs *fs, const struct open_file *file, size_t byt
     if (bytes > 0) {
         (void)snprintf(text, sizeof text, "%.200s: dropped %zu bytes of a line because another part of it was refused",
                        service_topic_name(file->topic), bytes);
-        error_list_add(fs->errors, fs_now_ns(), 0, file->uid, ECANCELED, text);
+        error_list_add(fs->errors, realtime_ns(), 0, file->uid, ECANCELED, text);
     }
 }
 
@@ -205,6 +208,9 @@ static bool handle_write(struct request *request, bool may_wait)
             return false;
         }
         status = code == WALRUS_OK ? 0 : fs_errno(request->fs, &error);
+        if (code == WALRUS_E_DELETED) {
+            (void)refusal(request, NULL, status, "cannot append: " VIEW_DELETED);
+        }
     }
     if (status == 0) {
         atomic_store(&appending->write_end, (uint64_t)request->offset + request->size);
@@ -289,7 +295,7 @@ static void end_last_line(struct fs *fs, struct open_file *file)
     if (append_held(file, 0, &error) != WALRUS_OK) {
         char text[ERROR_TEXT_BYTES];
         (void)snprintf(text, sizeof text, "lost %zu bytes of an unfinished line: %.330s", held_length, error.message);
-        error_list_add(fs->errors, fs_now_ns(), file->topic_id, file->uid, error.system_errno, text);
+        error_list_add(fs->errors, realtime_ns(), file->topic_id, file->uid, error.system_errno, text);
         report("%s: %s", service_topic_name(file->topic), text);
     }
 }

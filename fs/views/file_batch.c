@@ -11,12 +11,13 @@
 #include <string.h>
 
 #include "fs/state/access.h"
+#include "service/base/clock.h"
+#include "service/base/escape.h"
 #include "service/parse/batch_parser.h"
 #include "fs/state/fs_state.h"
 #include "fs/transport/request.h"
 #include "fs/views/kinds.h"
 #include "service/core/handover.h"
-#include "service/report/escape.h"
 
 /* Replies that nobody reads: the oldest go first. */
 #define REPLY_BYTES_MAX ((size_t)64 << 10)
@@ -74,7 +75,7 @@ static void note_dropped(struct fs *fs, const struct batch_session *session)
         const char *cause = batch_parser_missed_commit(parser);
         snprintf(text, sizeof text, ".batch: closed without COMMIT, %zu %s dropped%s%s", parser->entry_count,
                  parser->entry_count == 1 ? "entry" : "entries", cause != NULL ? "; " : "", cause != NULL ? cause : "");
-        error_list_add(fs->errors, fs_now_ns(), 0, session->caller.uid, ECANCELED, text);
+        error_list_add(fs->errors, realtime_ns(), 0, session->caller.uid, ECANCELED, text);
     }
 }
 

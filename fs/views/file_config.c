@@ -41,6 +41,10 @@ static int change(struct request *request, const struct open_file *file)
     if (which == 0) {
         return 0;
     }
+    if (topic_config_resolve(fs->log, &settings.retention, &error) != WALRUS_OK) {
+        fs_note_refusal(request, error.system_errno, error.message);
+        return error.system_errno;
+    }
     if (service_topic_configure(file->topic, &settings, which, &error) != WALRUS_OK) {
         fs_note_error(fs, error.system_errno, error.message);
         return error.system_errno;

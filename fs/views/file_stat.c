@@ -23,7 +23,7 @@ static void add_last_error(struct fs *fs, uint64_t topic_id, struct buffer *text
 static int fill_stat(struct request *request, const struct open_file *file, struct buffer *text)
 {
     struct walrus_error error;
-    if (figures_of_topic(file->topic, text, &error) != 0) {
+    if (figures_of_topic(request->fs->log, file->topic, text, &error) != 0) {
         return fs_errno(request->fs, &error);
     }
     add_last_error(request->fs, file->topic_id, text);

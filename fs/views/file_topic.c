@@ -10,9 +10,11 @@
 #include <stdatomic.h>
 
 #include "fs/state/fs_state.h"
+#include "fs/state/refusal.h"
 #include "fs/state/replay.h"
 #include "fs/transport/request.h"
 #include "fs/views/kinds.h"
+#include "service/base/clock.h"
 
 /* So much before the end of a topic that was appended to within this time is in the page cache, or little is missing.
  */
@@ -41,7 +43,7 @@ int file_topic_rest(const struct fs *fs, const struct open_file *file, uint64_t 
     uint64_t size = info.next_offset - file->base_offset - skipped_bytes_of(file) -
                     service_stream_gone(file->topic, file->base_offset, info.next_offset);
     *rest = (struct file_rest){.bytes = offset < size ? size - offset : 0, .deleted = info.deleted};
-    rest->fresh = rest->bytes > 0 && fs_now_ns() - info.appended_ns < FRESH_NS;
+    rest->fresh = rest->bytes > 0 && realtime_ns() - info.appended_ns < FRESH_NS;
     return 0;
 }
 
@@ -307,7 +309,8 @@ bool file_topic_punch(struct request *request, bool may_wait)
     if (service_topic_info(file->topic, &info, &error) != WALRUS_OK) {
         status = fs_errno(request->fs, &error);
     } else if (start > info.first_offset) {
-        status = EOPNOTSUPP;
+        status = refusal(request, NULL, EOPNOTSUPP,
+                         "cannot punch a hole in the middle: only the oldest entries can be freed; start at offset 0");
     } else {
         status = trim_before(request->fs, file->topic, service_stream_after(file->topic, start, request->size));
     }

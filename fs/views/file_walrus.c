@@ -46,6 +46,9 @@ static int add_log_options(struct fs *fs, struct buffer *text)
         service_undo_info(fs->log, &undo, &error) != WALRUS_OK) {
         return fs_errno(fs, &error);
     }
+    if (undo.default_retention) {
+        info.retention.mode = WALRUS_RETAIN_DEFAULT;
+    }
     buffer_printf(text, "sync=%s\n", walrus_sync_policy_text(&info.sync, words));
     buffer_printf(text, "consistency=%s\n", walrus_consistency_text(&info.consistency, words));
     buffer_printf(text, "retention=%s\n", walrus_retention_text(&info.retention, words));
@@ -101,6 +104,7 @@ static int fill_options(struct request *request, const struct open_file *file, s
     buffer_printf(text, "batch_io=%s\n", options->batch_uring ? "uring" : "auto");
     buffer_printf(text, "guard=%s\n", yes_or_no(options->guard_mountpoint));
     buffer_printf(text, "metrics=%s\n", options->metrics_address != NULL ? options->metrics_address : "");
+    buffer_printf(text, "log_file=%s\n", options->log_file != NULL ? options->log_file : "");
     buffer_printf(text, "write_bytes_max=%zu\n", fs->whole_write_bytes);
     buffer_printf(text, "ro=%s\n", yes_or_no(options->read_only));
     buffer_printf(text, "showctl=%s\n", yes_or_no(options->show_control_files));

@@ -3,28 +3,31 @@
  * cursors. The views share the groups, so it is then in all of them.
  */
 #include <errno.h>
-#include <stdio.h>
 
 #include "fs/state/fs_state.h"
+#include "fs/state/refusal.h"
 #include "fs/transport/request.h"
 #include "fs/views/view.h"
 
-static int check_place(const struct node *parent, const char *name)
+static int check_place(const struct request *request, const struct node *parent, const char *name, bool creates)
 {
-    return view_holds_groups(parent) && name[0] == '@' ? 0 : EPERM;
+    if (view_holds_groups(parent) && name[0] == '@') {
+        return 0;
+    }
+    if (view_holds_groups(parent) && creates) {
+        return refusal(request, name, EPERM, "a group's directory must start with @; try @%.200s", name);
+    }
+    return refusal(request, name, EPERM,
+                   "cannot create or remove a namespace in a control directory; do that outside this directory");
 }
 
 static int make_group(struct request *request, const struct node *parent, const char *name)
 {
     struct walrus_error error;
-    int status = check_place(parent, name);
-    if (view_holds_groups(parent) && name[0] != '@') {
-        char text[WALRUS_NAME_MAX + 100];
-        snprintf(text, sizeof text, "mkdir: a group's directory must start with @; try @%.*s", WALRUS_NAME_MAX, name);
-        fs_note_error(request->fs, EPERM, text);
-    }
+    int status = check_place(request, parent, name, true);
     if (status == 0 && service_group_create(request->fs->log, name + 1, NULL, &error) != WALRUS_OK) {
-        status = fs_errno(request->fs, &error);
+        status = error.code == WALRUS_E_INVALID ? refusal(request, name, EINVAL, "%s", error.message)
+                                                : fs_errno(request->fs, &error);
     }
     return status;
 }
@@ -33,13 +36,13 @@ static int remove_group(struct request *request, const struct node *parent, cons
 {
     struct walrus_group_info group;
     struct walrus_error error;
-    int status = check_place(parent, name);
+    int status = check_place(request, parent, name, false);
     if (status == 0 && service_group_find(request->fs->log, name + 1, &group, &error) != WALRUS_OK) {
         status = fs_errno(request->fs, &error);
         return status == EINVAL ? ENOENT : status;
     }
     if (status == 0 && group.id == 0) {
-        status = EPERM; /* "default" is always there */
+        status = refusal(request, name, EPERM, "cannot remove the default group; write to .cursor to move it instead");
     }
     if (status == 0 && service_group_delete(request->fs->log, name + 1, &error) != WALRUS_OK) {
         status = fs_errno(request->fs, &error);

@@ -1,12 +1,11 @@
 #include "fs/views/log_report.h"
 
 #include <errno.h>
-#include <inttypes.h>
 
 #include "fs/state/access.h"
 #include "fs/state/open_files.h"
 #include "service/report/figures.h"
-#include "service/report/json.h"
+#include "service/report/json_value.h"
 #include "service/report/prometheus.h"
 #include "service/base/buffer.h"
 
@@ -22,11 +21,15 @@ int log_report_json(struct fs *fs, struct buffer *text)
     }
     figures_from_log(&figures, &info, service_space_info(fs->log, &space, NULL) == WALRUS_OK ? &space : NULL);
     transport_describe(&fs->transport, transport, sizeof transport);
-    buffer_printf(text, "{\"type\":\"log\"");
-    figures_add_json(text, &figures);
-    buffer_printf(text, ",\"version\":\"%s\",\"transport\":", walrus_version());
-    json_add_name(text, transport);
-    buffer_printf(text, ",\"started_ns\":%" PRIu64 ",\"open_files\":%zu}\n", fs->started_ns, open_files_count(fs));
+    json_t *object = json_with_figures(json_pack("{s:s}", "type", "log"), &figures);
+    json_t *mount = json_pack("{s:s, s:o, s:o, s:o}", "version", walrus_version(), "transport", json_name(transport),
+                              "started_ns", json_u64(fs->started_ns), "open_files", json_u64(open_files_count(fs)));
+    if (json_object_update_new(object, mount) != 0) {
+        json_decref(object);
+        return ENOMEM;
+    }
+    json_add(text, object);
+    buffer_append(text, "\n", 1);
     return 0;
 }
 

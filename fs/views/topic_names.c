@@ -12,15 +12,22 @@
 #include "fs/state/access.h"
 #include "fs/state/caller_kind.h"
 #include "fs/state/fs_state.h"
+#include "fs/state/refusal.h"
 #include "fs/transport/request.h"
 #include "fs/views/attributes.h"
 #include "fs/views/kinds.h"
 #include "fs/views/view.h"
 
-static int check_append_only(int flags)
+static int check_append_only(const struct request *request, const char *name)
 {
-    bool allowed = (flags & O_TRUNC) == 0 && (!view_wants_write(flags) || (flags & O_APPEND) != 0);
-    return allowed ? 0 : EPERM;
+    int flags = request->file_info.flags;
+    if ((flags & O_TRUNC) != 0) {
+        return refusal(request, name, EPERM, "cannot overwrite: " VIEW_APPEND_ONLY);
+    }
+    if (view_wants_write(flags) && (flags & O_APPEND) == 0) {
+        return refusal(request, name, EPERM, "cannot open for writing without O_APPEND: " VIEW_APPEND_ONLY);
+    }
+    return 0;
 }
 
 /*
@@ -48,7 +55,14 @@ int view_choose_topic(const struct request *request, const struct walrus_topic_i
                       const struct file_kind **kind)
 {
     *kind = kind_of_topic(request, info);
-    return check_append_only(request->file_info.flags);
+    return check_append_only(request, NULL);
+}
+
+int view_choose_created(const struct request *request, const struct walrus_topic_info *info, bool existed,
+                        const struct file_kind **kind)
+{
+    *kind = kind_of_topic(request, info);
+    return existed ? check_append_only(request, request->name) : 0;
 }
 
 /* The kernel refuses what writes on a read-only mount; that these reads change something, it does not know. */
@@ -60,14 +74,18 @@ static int check_consumer(const struct request *request, const struct walrus_top
             "cannot consume: that moves a cursor, and the mount is read-only (-o ro); read the topic or .peek instead");
         return EROFS;
     }
-    return access_allowed_request(request->req, &info->settings.attributes, ACCESS_WRITE) ? 0 : EACCES;
+    if (!access_allowed_request(request->req, &info->settings.attributes, ACCESS_WRITE)) {
+        return refusal(request, NULL, EACCES,
+                       "cannot consume without write permission on the topic; read .peek or .follow instead");
+    }
+    return 0;
 }
 
 int view_choose_drain(const struct request *request, const struct walrus_topic_info *info,
                       const struct file_kind **kind)
 {
     (void)kind;
-    int status = view_check_flags(request->file_info.flags, false);
+    int status = view_check_flags(request, false);
     return status == 0 ? check_consumer(request, info) : status;
 }
 
@@ -76,7 +94,9 @@ int view_choose_consume(const struct request *request, const struct walrus_topic
 {
     int flags = request->file_info.flags;
     if ((flags & O_ACCMODE) == O_WRONLY || (flags & O_TRUNC) != 0) {
-        return EPERM;
+        return refusal(request, NULL, EPERM,
+                       "cannot open only for writing, or truncate; to write ack, use the descriptor that read the "
+                       "entry (exec 5<>FILE), and to append, use the topic itself");
     }
     if ((flags & O_ACCMODE) == O_RDWR) {
         *kind = &file_kind_hold;
@@ -124,6 +144,9 @@ static int remove_namespace(struct request *request, const struct node *parent, 
     int status = name_join(parent, name, joined);
     if (status == 0 && service_namespace_remove(request->fs->log, joined, &error) != WALRUS_OK) {
         status = fs_errno(request->fs, &error);
+    }
+    if (status == ENOTEMPTY) {
+        return refusal(request, name, status, "cannot remove a namespace that is not empty; use rm -r");
     }
     return status == EINVAL ? ENOENT : status;
 }
@@ -173,7 +196,7 @@ static void note_final_deletion(struct fs *fs, const char *topic)
     if (service_undo_info(fs->log, &undo, NULL) == WALRUS_OK && undo.settings.time_ms > 0 && undo.settings.bytes > 0) {
         (void)snprintf(text, sizeof text,
                        "%.200s: deleted, and cannot be restored: the topic was larger than -o undo_bytes (%" PRIu64
-                       "), or the disk was full",
+                       " bytes), or the disk was full",
                        topic, undo.settings.bytes);
         fs_note_error(fs, ENOSPC, text);
     }

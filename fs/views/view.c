@@ -4,6 +4,8 @@
 #include <fcntl.h>
 #include <string.h>
 
+#include "fs/state/refusal.h"
+#include "fs/transport/request.h"
 #include "fs/views/kinds.h"
 
 static uint64_t size_of_topic(const struct walrus_topic_info *info, uint64_t base_offset)
@@ -149,8 +151,9 @@ bool view_wants_write(int flags)
     return (flags & O_ACCMODE) != O_RDONLY;
 }
 
-int view_check_flags(int flags, bool writable)
+int view_check_flags(const struct request *request, bool writable)
 {
+    int flags = request->file_info.flags;
     bool wants_to_change = view_wants_write(flags) || (flags & O_TRUNC) != 0;
-    return wants_to_change && !writable ? EPERM : 0;
+    return wants_to_change && !writable ? refusal(request, NULL, EPERM, "cannot write: " VIEW_READ_ONLY) : 0;
 }

@@ -84,8 +84,14 @@ bool view_is_root(const struct node *node);
 /* Whether these flags of open(2) ask for writing. */
 bool view_wants_write(int flags);
 
-/* The errno of an open with these flags of a file that is `writable` or not. 0: allowed. */
-int view_check_flags(int flags, bool writable);
+/* The errno of the request's open of a file that is `writable` or not. 0: allowed. */
+int view_check_flags(const struct request *request, bool writable);
+
+/* The reasons of refusals that several operations share. */
+#define VIEW_APPEND_ONLY                                                                                               \
+    "a topic is append-only; append with >> or O_APPEND, and free entries with `walrus trim` or a retention"
+#define VIEW_DELETED "the topic was deleted while this file was open; open it again, or use `walrus topic restore`"
+#define VIEW_READ_ONLY "this control file is read-only; append to the topic itself, or write its .config or .cursor"
 
 extern const struct view_names view_names_topics; /* topic_names.c */
 extern const struct view_names view_names_groups; /* groups.c */
@@ -93,6 +99,9 @@ extern const struct view_names view_names_groups; /* groups.c */
 /* topic_names.c: topics as they are; consuming. */
 int view_choose_topic(const struct request *request, const struct walrus_topic_info *info,
                       const struct file_kind **kind);
+/* For create(2). Only the creator may open a topic without O_APPEND. */
+int view_choose_created(const struct request *request, const struct walrus_topic_info *info, bool existed,
+                        const struct file_kind **kind);
 int view_choose_drain(const struct request *request, const struct walrus_topic_info *info,
                       const struct file_kind **kind);
 int view_choose_consume(const struct request *request, const struct walrus_topic_info *info,

@@ -1,5 +1,6 @@
 service_sources += files(
   'buffer.c',
+  'escape.c',
   'say.c',
   'wire.c',
 )

@@ -1,11 +1,40 @@
 #include "service/base/say.h"
 
 #include <stdarg.h>
+#include <stdatomic.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
-#include <time.h>
+#include <sys/stat.h>
+#include <syslog.h>
+#include <unistd.h>
 
+#include "service/base/clock.h"
+#include "service/base/escape.h"
+
+#define PROGRAM "walrusfs"
+
+static _Atomic enum { TO_STDERR, TO_JOURNAL, TO_SYSLOG } destination;
 static enum say_level most = SAY_INFO;
+static _Thread_local char *copy;
+static _Thread_local size_t copy_size;
+
+/* $JOURNAL_STREAM names the file that leads to the journal. Standard error may have been redirected since. */
+void say_to_stderr(void)
+{
+    const char *journal = getenv("JOURNAL_STREAM");
+    char stream[48] = "";
+    struct stat status;
+    if (fstat(STDERR_FILENO, &status) == 0)
+        (void)snprintf(stream, sizeof stream, "%ju:%ju", (uintmax_t)status.st_dev, (uintmax_t)status.st_ino);
+    destination = journal != NULL && strcmp(journal, stream) == 0 ? TO_JOURNAL : TO_STDERR;
+}
+
+void say_to_syslog(void)
+{
+    openlog(PROGRAM, LOG_PID, LOG_DAEMON);
+    destination = TO_SYSLOG;
+}
 
 void say_configure(const char *filter)
 {
@@ -21,12 +50,20 @@ void say_configure(const char *filter)
         most = SAY_ERROR;
 }
 
+static void write_line(int priority, const char *prefix, const char *text)
+{
+    if (destination == TO_SYSLOG)
+        syslog(priority, "%s", text);
+    else
+        (void)fprintf(stderr, "%s%s\n", prefix, text);
+}
+
 void say(enum say_level level, const char *format, ...)
 {
     static const char *const names[] = {"ERROR", "WARN", "INFO", "DEBUG"};
+    static const int priorities[] = {LOG_ERR, LOG_WARNING, LOG_INFO, LOG_DEBUG};
     char text[800];
-    char stamp[32];
-    struct timespec now;
+    char prefix[48];
     struct tm parts;
     va_list arguments;
     if (level > most)
@@ -38,7 +75,48 @@ void say(enum say_level level, const char *format, ...)
         if (at[0] < 0x20 || at[0] == 0x7f || (at[0] == 0xc2 && at[1] >= 0x80 && at[1] < 0xa0))
             *at = '?';
     }
-    clock_gettime(CLOCK_REALTIME, &now);
-    (void)strftime(stamp, sizeof stamp, "%Y-%m-%dT%H:%M:%S", gmtime_r(&now.tv_sec, &parts));
-    (void)fprintf(stderr, "%s.%03ldZ %s %s\n", stamp, now.tv_nsec / 1000000, names[level], text);
+    const struct timespec now = timespec_of(realtime_ns());
+    size_t length = strftime(prefix, sizeof prefix, "%Y-%m-%dT%H:%M:%S", gmtime_r(&now.tv_sec, &parts));
+    (void)snprintf(prefix + length, sizeof prefix - length, ".%03ldZ %s ", now.tv_nsec / 1000000, names[level]);
+    write_line(priorities[level], prefix, text);
+}
+
+void report_copy_to(char *text, size_t size)
+{
+    copy = text;
+    copy_size = size;
+    if (size > 0)
+        text[0] = '\0';
+}
+
+__attribute__((format(printf, 2, 0))) static void report_with(int priority, const char *format, va_list arguments)
+{
+    char raw[1024];
+    char text[2048];
+    char prefix[16] = PROGRAM ": ";
+    (void)vsnprintf(raw, sizeof raw, format, arguments);
+    escape_string(raw, text, sizeof text);
+    if (copy != NULL && priority == LOG_ERR) {
+        size_t length = strlen(copy);
+        (void)snprintf(copy + length, copy_size - length, "%s%s", length > 0 ? "; " : "", text);
+    }
+    if (destination == TO_JOURNAL)
+        (void)snprintf(prefix, sizeof prefix, "<%d>", priority);
+    write_line(priority, prefix, text);
+}
+
+void report(const char *format, ...)
+{
+    va_list arguments;
+    va_start(arguments, format);
+    report_with(LOG_ERR, format, arguments);
+    va_end(arguments);
+}
+
+void report_note(const char *format, ...)
+{
+    va_list arguments;
+    va_start(arguments, format);
+    report_with(LOG_NOTICE, format, arguments);
+    va_end(arguments);
 }

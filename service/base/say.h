@@ -1,13 +1,33 @@
-/* say.h - the messages of a server, one line each on standard error. */
+/*
+ * say.h - the daemon's messages, one line each. They go to standard error, or to the system log once the daemon has
+ * detached. Control characters never reach the reader. The calls that print are thread-safe.
+ */
 #ifndef WALRUS_SERVICE_SAY_H
 #define WALRUS_SERVICE_SAY_H
 
+#include <stddef.h>
+
 enum say_level { SAY_ERROR, SAY_WARN, SAY_INFO, SAY_DEBUG };
+
+/* Sends later messages to standard error. If that is systemd's journal, report() starts each line with its priority. */
+void say_to_stderr(void);
+
+/* Sends later messages to the system log. */
+void say_to_syslog(void);
 
 /* Takes the level from a filter in the form of RUST_LOG, such as "debug" or "warn,walrus=info". NULL means info. */
 void say_configure(const char *filter);
 
-/* Prints the time, the level and the message, with control characters replaced. Thread-safe. */
+/* An event of the network server or the cluster. The line starts with the time and the level. */
 __attribute__((format(printf, 2, 3))) void say(enum say_level level, const char *format, ...);
+
+/* A failure that the operator must see at any level. The line starts with "walrusfs: ". */
+__attribute__((format(printf, 1, 2))) void report(const char *format, ...);
+
+/* As report(), for a message that is not a failure. */
+__attribute__((format(printf, 1, 2))) void report_note(const char *format, ...);
+
+/* Also collects the failures that this thread reports in `text`, until it is called with NULL. */
+void report_copy_to(char *text, size_t size);
 
 #endif

@@ -11,6 +11,46 @@
 
 #define AS_LOG "log"
 
+bool topic_config_log_is_default(struct service *log)
+{
+    struct walrus_undo_info undo;
+    return service_undo_info(log, &undo, NULL) == WALRUS_OK && undo.default_retention;
+}
+
+void topic_config_name_default(struct walrus_topic_info *info, bool log_is_default)
+{
+    if (log_is_default && info->retention_inherited && info->settings.retention.mode == WALRUS_RETAIN_CONSUMED) {
+        info->settings.retention.mode = WALRUS_RETAIN_DEFAULT;
+    }
+}
+
+enum walrus_code topic_config_resolve(struct service *log, struct walrus_retention *retention,
+                                      struct walrus_error *error)
+{
+    struct walrus_undo_info undo;
+    if (retention->mode != WALRUS_RETAIN_DEFAULT) {
+        return WALRUS_OK;
+    }
+    enum walrus_code code = service_undo_info(log, &undo, error);
+    if (code == WALRUS_OK && !undo.default_retention) {
+        return service_fail(error, WALRUS_E_INVALID, EINVAL,
+                            "a topic can have the retention 'default' only while its log has it; use retention=log to "
+                            "follow the log, or start the daemon with -o retention=default");
+    }
+    retention->mode = WALRUS_RETAIN_INHERIT;
+    return code;
+}
+
+bool topic_config_inherits(const char *value)
+{
+    size_t length = strlen(value);
+    const char *remark = strchr(value, '(');
+    if (remark == NULL) {
+        return word_is(value, length, AS_LOG) || word_is(value, length, "inherit");
+    }
+    return word_is(remark, strlen(remark), "(" AS_LOG ")");
+}
+
 void topic_config_write(const struct walrus_topic_info *info, struct buffer *text)
 {
     char words[WALRUS_POLICY_TEXT_MAX];
@@ -25,7 +65,7 @@ void topic_config_write(const struct walrus_topic_info *info, struct buffer *tex
 static enum walrus_code set(const char *key, const char *value, struct walrus_topic_settings *settings, unsigned *which,
                             struct walrus_error *error)
 {
-    bool as_log = word_is(value, strlen(value), AS_LOG);
+    bool as_log = topic_config_inherits(value);
     if (strcmp(key, "sync") == 0) {
         *which |= WALRUS_SET_SYNC;
         settings->sync = (struct walrus_sync_policy){.mode = WALRUS_SYNC_INHERIT};

@@ -2,8 +2,10 @@
  * topic_config.h - settings of a topic as lines of key=value: what .config shows and takes. Knows nothing of FUSE.
  *
  *   sync=each|every:<n>ms|none|log    log: as the log
- *   retention=consumed|all|bytes:<n>|age:<n>|log
+ *   retention=consumed|all|bytes:<n>|age:<n>|log|default
  *   framing=line|write|nul
+ *
+ * Reports show an inherited value as "VALUE (log)". That text, and "inherit", mean the same as "log".
  *
  * Spaces, empty lines and comments are as in the configuration file (config_file.h).
  */
@@ -12,9 +14,23 @@
 
 #include <stddef.h>
 
-#include <walrus/walrus.h>
+#include "service/core/service.h"
 
 struct buffer;
+
+/* The engine reports the default retention as "consumed", which is another rule. Reports correct that with these. */
+bool topic_config_log_is_default(struct service *log);
+void topic_config_name_default(struct walrus_topic_info *info, bool log_is_default);
+
+/*
+ * Only a log stores the default retention, so a topic gets it by inheriting. This turns "default" into that, or fails
+ * if the log has another rule. Call it before a topic is created or configured.
+ */
+enum walrus_code topic_config_resolve(struct service *log, struct walrus_retention *retention,
+                                      struct walrus_error *error);
+
+/* True if `value` says that the topic inherits the setting from the log. */
+bool topic_config_inherits(const char *value);
 
 /* Adds a line for each setting: what is the topic's own, or "log". */
 void topic_config_write(const struct walrus_topic_info *info, struct buffer *text);

@@ -5,30 +5,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "service/report/escape.h"
-#include "service/report/json.h"
+#include "service/base/escape.h"
 #include "service/base/buffer.h"
+#include "service/parse/topic_config.h"
 
 #define GROUP_PREFIX "group."
-
-void figures_add_json(struct buffer *text, const struct figures *figures)
-{
-    for (const struct figure *figure = figures->items; figure < figures->items + figures->count; figure++) {
-        if ((figure->places & FIGURE_IN_JSON) == 0) {
-            continue;
-        }
-        buffer_printf(text, ",\"%s\":", figure->key);
-        if (figure->kind == FIGURE_WORDS) {
-            json_add_name(text, figure->words);
-        } else if (figure->kind == FIGURE_FLAG) {
-            buffer_printf(text, "%s", figure->number != 0 ? "true" : "false");
-        } else if (figure->number > INT64_MAX) {
-            buffer_printf(text, "null");
-        } else {
-            buffer_add_number(text, figure->number);
-        }
-    }
-}
 
 static void add_value(struct buffer *text, const struct figure *figure)
 {
@@ -78,14 +59,24 @@ static int add_cursor(const struct service_cursor_report *report, void *context)
     return 0;
 }
 
-int figures_of_topic(struct service_topic *topic, struct buffer *text, struct walrus_error *error)
+static bool read_topic(struct service *log, struct service_topic *topic, struct figures *figures,
+                       struct walrus_error *error)
 {
     struct walrus_topic_info info;
-    struct figures figures;
     if (service_topic_info(topic, &info, error) != WALRUS_OK) {
+        return false;
+    }
+    topic_config_name_default(&info, topic_config_log_is_default(log));
+    figures_from_topic(figures, &info);
+    return true;
+}
+
+int figures_of_topic(struct service *log, struct service_topic *topic, struct buffer *text, struct walrus_error *error)
+{
+    struct figures figures;
+    if (!read_topic(log, topic, &figures, error)) {
         return error->system_errno;
     }
-    figures_from_topic(&figures, &info);
     add_lines(text, NULL, &figures);
     if (service_topic_cursor_reports(topic, add_cursor, text, error) != WALRUS_OK) {
         return error->system_errno;
@@ -121,16 +112,12 @@ static bool decode_group(const char *at, const char *end, char group[WALRUS_NAME
     return at == end && strlen(group) == length && strchr(group, '/') == NULL && walrus_name_is_valid(group);
 }
 
-int figures_value(struct service_topic *topic, const char *key, struct buffer *value, struct walrus_error *error)
+int figures_value(struct service *log, struct service_topic *topic, const char *key, struct buffer *value,
+                  struct walrus_error *error)
 {
     struct figures figures;
     if (strncmp(key, GROUP_PREFIX, strlen(GROUP_PREFIX)) != 0) {
-        struct walrus_topic_info info;
-        if (service_topic_info(topic, &info, error) != WALRUS_OK) {
-            return error->system_errno;
-        }
-        figures_from_topic(&figures, &info);
-        return add_value_of_key(value, &figures, key);
+        return read_topic(log, topic, &figures, error) ? add_value_of_key(value, &figures, key) : error->system_errno;
     }
     char group[WALRUS_NAME_COMPONENT_MAX + 1];
     struct service_cursor_report report;

@@ -54,18 +54,16 @@ void figures_from_cursor(struct figures *figures, const struct service_cursor_re
 /* "fd" or "mmap". */
 const char *figures_backend(const struct walrus_log_info *info);
 
-/* Adds `,"key":value` for each figure that is in JSON. */
-void figures_add_json(struct buffer *text, const struct figures *figures);
-
 /*
  * Adds the lines of .stat: a key, a space, and a value up to the end of the line. The topic's keys come first. Each
  * group's keys follow together as group.<name>.<key>, where a space, '%', '=' or a byte that escape.h would escape
  * stands as %XX. May wait for a lock that is held over I/O. Returns 0 or an errno.
  */
-int figures_of_topic(struct service_topic *topic, struct buffer *text, struct walrus_error *error);
+int figures_of_topic(struct service *log, struct service_topic *topic, struct buffer *text, struct walrus_error *error);
 
 /* Adds the value of one such key, in a time independent of the number of groups. Returns 0, ENODATA or an errno. */
-int figures_value(struct service_topic *topic, const char *key, struct buffer *value, struct walrus_error *error);
+int figures_value(struct service *log, struct service_topic *topic, const char *key, struct buffer *value,
+                  struct walrus_error *error);
 
 /*
  * The next line of `text` from `*at` on (0 is the first), and moves *at behind it. False: no more. The pointers point

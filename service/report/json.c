@@ -3,7 +3,8 @@
 #include <stdint.h>
 #include <string.h>
 
-#include "service/report/escape.h"
+#include "service/base/escape.h"
+
 
 bool json_is_text(const void *bytes, size_t length)
 {

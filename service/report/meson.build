@@ -1,7 +1,7 @@
 service_sources += files(
-  'escape.c',
   'figure_tables.c',
   'figures.c',
   'json.c',
+  'json_value.c',
   'prometheus.c',
 )

@@ -52,7 +52,7 @@ static error_t parse(int key, char *argument, struct argp_state *state)
     }
 }
 
-static int show(const struct config *config, struct service_topic *topic)
+static int show(const struct config *config, struct service *log, struct service_topic *topic)
 {
     struct walrus_topic_info info;
     struct walrus_error error = {0};
@@ -61,6 +61,7 @@ static int show(const struct config *config, struct service_topic *topic)
 
     if (service_topic_info(topic, &info, &error) != WALRUS_OK)
         return cli_fail(config->cli, &error, NULL);
+    topic_config_name_default(&info, topic_config_log_is_default(log));
     walrus_sync_policy_text(&info.settings.sync, sync);
     walrus_retention_text(&info.settings.retention, retention);
     if (config->cli->json) {
@@ -78,13 +79,13 @@ static int show(const struct config *config, struct service_topic *topic)
 
 static int configure(struct service *log, struct service_topic *topic, void *args)
 {
-    const struct config *config = args;
+    struct config *config = args;
     struct walrus_error error = {0};
 
-    (void)log;
     if (config->which == 0)
-        return show(config, topic);
-    if (service_topic_configure(topic, &config->settings, config->which, &error) != WALRUS_OK ||
+        return show(config, log, topic);
+    if (topic_config_resolve(log, &config->settings.retention, &error) != WALRUS_OK ||
+        service_topic_configure(topic, &config->settings, config->which, &error) != WALRUS_OK ||
         service_topic_sync(topic, &error) != WALRUS_OK)
         return cli_fail(config->cli, &error, NULL);
     return CLI_OK;

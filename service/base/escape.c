@@ -1,4 +1,4 @@
-#include "service/report/escape.h"
+#include "service/base/escape.h"
 
 #include <stdint.h>
 #include <stdio.h>

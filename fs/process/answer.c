@@ -1,0 +1,43 @@
+#include "fs/process/answer.h"
+
+#include <errno.h>
+#include <string.h>
+#include <sys/socket.h>
+
+bool answer_send(int socket_fd, unsigned char code, int passed_fd)
+{
+    union {
+        struct cmsghdr header;
+        char bytes[CMSG_SPACE(sizeof(int))];
+    } control = {.bytes = {0}};
+    struct iovec part = {&code, 1};
+    struct msghdr message = {.msg_iov = &part, .msg_iovlen = 1};
+    if (passed_fd >= 0) {
+        message.msg_control = &control;
+        message.msg_controllen = sizeof control;
+        control.header = (struct cmsghdr){CMSG_LEN(sizeof passed_fd), SOL_SOCKET, SCM_RIGHTS};
+        memcpy(CMSG_DATA(&control.header), &passed_fd, sizeof passed_fd);
+    }
+    return sendmsg(socket_fd, &message, MSG_NOSIGNAL) == 1;
+}
+
+int answer_receive(int socket_fd, int *passed_fd)
+{
+    union {
+        struct cmsghdr header;
+        char bytes[CMSG_SPACE(sizeof(int))];
+    } control = {.bytes = {0}};
+    unsigned char code;
+    struct iovec part = {&code, 1};
+    struct msghdr message = {
+        .msg_iov = &part, .msg_iovlen = 1, .msg_control = &control, .msg_controllen = sizeof control};
+    ssize_t got;
+    do {
+        got = recvmsg(socket_fd, &message, MSG_CMSG_CLOEXEC);
+    } while (got < 0 && errno == EINTR);
+    *passed_fd = -1;
+    if (got == 1 && message.msg_controllen >= CMSG_LEN(sizeof *passed_fd) && control.header.cmsg_type == SCM_RIGHTS) {
+        memcpy(passed_fd, CMSG_DATA(&control.header), sizeof *passed_fd);
+    }
+    return got == 1 ? code : -1;
+}

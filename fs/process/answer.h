@@ -1,0 +1,13 @@
+/* answer.h - the answer of a child process that works outside the sandbox: one byte, and perhaps a descriptor. */
+#ifndef WALRUSFS_ANSWER_H
+#define WALRUSFS_ANSWER_H
+
+#include <stdbool.h>
+
+/* `passed_fd` may be -1. */
+bool answer_send(int socket_fd, unsigned char code, int passed_fd);
+
+/* Returns the code, or -1 if the other process has exited. *passed_fd is -1 if no descriptor came. */
+int answer_receive(int socket_fd, int *passed_fd);
+
+#endif

@@ -1,0 +1,108 @@
+#include "fs/process/log_file.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <signal.h>
+#include <string.h>
+#include <sys/prctl.h>
+#include <sys/socket.h>
+#include <sys/wait.h>
+#include <sysexits.h>
+#include <unistd.h>
+
+#include "fs/process/answer.h"
+#include "fs/process/spawn.h"
+#include "service/base/say.h"
+
+#define OPENER_FD 3
+
+static struct {
+    const char *path;
+    int channel;
+    pid_t opener;
+} log_file = {.channel = -1};
+
+/* O_NONBLOCK only keeps the open from waiting for the reader of a FIFO. */
+static int open_for_appending(const char *path)
+{
+    int fd = open(path, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC | O_NOCTTY | O_NONBLOCK, 0640);
+    if (fd >= 0)
+        (void)fcntl(fd, F_SETFL, O_APPEND);
+    return fd;
+}
+
+/* Answers each byte with an errno and, on success, a descriptor. Keeps no rotated file and no directory in use. */
+static void run_opener(int channel)
+{
+    char order;
+    (void)setsid();
+    (void)signal(SIGHUP, SIG_IGN);
+    (void)prctl(PR_SET_NAME, "walrus-log");
+    (void)!chdir("/");
+    (void)dup2(channel, OPENER_FD);
+    closefrom(OPENER_FD + 1);
+    while (read(OPENER_FD, &order, 1) == 1) {
+        int fd = open_for_appending(log_file.path);
+        (void)answer_send(OPENER_FD, fd < 0 ? (unsigned char)errno : 0, fd);
+        if (fd >= 0) {
+            (void)dup2(fd, STDIN_FILENO);
+            (void)dup2(fd, STDOUT_FILENO);
+            (void)dup2(fd, STDERR_FILENO);
+            close(fd);
+        }
+    }
+}
+
+int log_file_begin(const char *path)
+{
+    int ends[2];
+    if (path == NULL)
+        return 0;
+    int fd = open_for_appending(path);
+    if (fd < 0) {
+        report("cannot open the log file '%s': %s", path, strerror(errno));
+        return EX_IOERR;
+    }
+    close(fd);
+    log_file.path = path;
+    if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends) != 0 || (log_file.opener = fork()) < 0) {
+        report("cannot start the process that reopens the log file: %s", strerror(errno));
+        return EX_OSERR;
+    }
+    if (log_file.opener == 0) {
+        run_opener(ends[1]);
+        _exit(0);
+    }
+    /* A successor would take a descriptor below SPAWN_FD_END for one that it has inherited. */
+    close(ends[1]);
+    log_file.channel = fcntl(ends[0], F_DUPFD_CLOEXEC, SPAWN_FD_END);
+    close(ends[0]);
+    return 0;
+}
+
+void log_file_reopen(void)
+{
+    int fd = -1;
+    if (log_file.channel < 0)
+        return;
+    int status = send(log_file.channel, "", 1, MSG_NOSIGNAL) == 1 ? answer_receive(log_file.channel, &fd) : -1;
+    if (fd < 0) {
+        report("cannot reopen the log file '%s': %s", log_file.path,
+               status < 0 ? "the walrus-log process has exited" : strerror(status != 0 ? status : EMFILE));
+        return;
+    }
+    (void)dup2(fd, STDERR_FILENO);
+    close(fd);
+    say_to_stderr();
+}
+
+void log_file_end(void)
+{
+    if (log_file.channel < 0)
+        return;
+    /* Closing is not enough, because the daemon's other children have copies. */
+    (void)shutdown(log_file.channel, SHUT_RDWR);
+    close(log_file.channel);
+    log_file.channel = -1;
+    (void)TEMP_FAILURE_RETRY(waitpid(log_file.opener, NULL, 0));
+}

@@ -1,0 +1,111 @@
+#include "service/report/json_value.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "service/base/escape.h"
+#include "service/report/json.h"
+
+json_t *json_u64(uint64_t value)
+{
+    return value > INT64_MAX ? json_null() : json_integer((json_int_t)value);
+}
+
+json_t *json_text(const void *data, size_t length)
+{
+    return json_stringn(length == 0 ? "" : data, length);
+}
+
+static json_t *string_of(struct buffer *text)
+{
+    json_t *string = text->failed ? NULL : json_stringn_nocheck(text->chars, text->length);
+    buffer_free(text);
+    return string;
+}
+
+json_t *json_name(const char *name)
+{
+    struct buffer text = {0};
+    json_t *string = json_string(name);
+    if (string != NULL)
+        return string;
+    for (size_t left = strlen(name), step = 0; left > 0; name += step, left -= step) {
+        step = utf8_character_length(name, left);
+        buffer_append(&text, name, step);
+        if (step == 0)
+            buffer_printf(&text, "\\x%02x", (unsigned char)name[step++]);
+    }
+    return string_of(&text);
+}
+
+bool json_set_payload(json_t *object, const void *data, size_t length)
+{
+    struct buffer text = {0};
+    json_t *string = json_text(data, length);
+    if (string != NULL)
+        return json_object_set_new_nocheck(object, "data", string) == 0;
+    json_add_base64(&text, data, length);
+    return json_object_set_new_nocheck(object, "base64", string_of(&text)) == 0;
+}
+
+json_t *json_with_figures(json_t *object, const struct figures *figures)
+{
+    for (size_t i = 0; object != NULL && i < figures->count; i++) {
+        const struct figure *figure = &figures->items[i];
+        if ((figure->places & FIGURE_IN_JSON) == 0)
+            continue;
+        json_t *value = figure->kind == FIGURE_WORDS  ? json_name(figure->words)
+                        : figure->kind == FIGURE_FLAG ? json_boolean(figure->number != 0)
+                                                      : json_u64(figure->number);
+        if (json_object_set_new_nocheck(object, figure->key, value) != 0) {
+            json_decref(object);
+            object = NULL;
+        }
+    }
+    return object;
+}
+
+struct sink {
+    json_dump_callback_t write;
+    void *context;
+};
+
+/* jansson leaves C1 controls as they are, and a terminal would obey them. It never splits a character between calls. */
+static int write_escaped(const char *data, size_t length, void *context)
+{
+    const struct sink *sink = context;
+    const char *end = data + length;
+    const char *lead;
+    while ((lead = memchr(data, 0xc2, (size_t)(end - data))) != NULL && lead + 1 < end) {
+        char escape[8];
+        bool is_control = escape_plain_length(lead, 2) == 0;
+        if (sink->write(data, (size_t)(lead - data) + (is_control ? 0 : 2), sink->context) != 0)
+            return -1;
+        if (is_control && sink->write(escape, (size_t)snprintf(escape, sizeof escape, "\\u%04x", (uint8_t)lead[1]),
+                                      sink->context) != 0)
+            return -1;
+        data = lead + 2;
+    }
+    return sink->write(data, (size_t)(end - data), sink->context);
+}
+
+bool json_write(json_t *value, json_dump_callback_t write, void *context)
+{
+    struct sink sink = {write, context};
+    bool written = value != NULL && json_dump_callback(value, write_escaped, &sink,
+                                                       JSON_COMPACT | JSON_ENCODE_ANY | JSON_REAL_PRECISION(9)) == 0;
+    json_decref(value);
+    return written;
+}
+
+static int append(const char *data, size_t length, void *context)
+{
+    struct buffer *buffer = context;
+    buffer_append(buffer, data, length);
+    return buffer->failed ? -1 : 0;
+}
+
+void json_add(struct buffer *buffer, json_t *value)
+{
+    buffer->failed = !json_write(value, append, buffer);
+}
