@@ -9,6 +9,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "service/base/escape.h"
 #include "service/core/service.h"
 #include "service/net/address.h"
 #include "service/base/clock.h"
@@ -18,28 +19,36 @@
 #define SMALL_FRAME_BYTES 4096
 #define FRAME_STEP_BYTES ((size_t)1 << 20)
 
-/* White space and a byte order mark do not belong to the key, so it survives an editor. */
-static size_t strip_key(char *text, size_t length)
+/*
+ * White space and a byte order mark do not belong to the key, so it survives an editor. A random binary key has such
+ * bytes by chance. If it is too short without them, the whole file is the key. Returns the length of `key`.
+ */
+static size_t extract_key(const char *file, size_t length, char *key)
 {
     size_t kept = 0;
-    for (size_t i = length >= 3 && memcmp(text, "\xef\xbb\xbf", 3) == 0 ? 3 : 0; i < length; i++) {
-        if (!isspace((unsigned char)text[i]))
-            text[kept++] = text[i];
+    for (size_t i = length >= 3 && memcmp(file, "\xef\xbb\xbf", 3) == 0 ? 3 : 0; i < length; i++) {
+        if (!isspace((unsigned char)file[i]))
+            key[kept++] = file[i];
     }
-    return kept;
+    bool is_binary = kept >= KEY_CHARACTERS_MIN / 2 && escape_plain_length(key, kept) < kept;
+    if (kept >= KEY_CHARACTERS_MIN || !is_binary)
+        return kept;
+    memcpy(key, file, length);
+    return length;
 }
 
 enum walrus_code link_key_load(const char *path, struct link_key **key, struct walrus_error *error)
 {
-    char text[4096];
+    char file[4096];
+    char text[sizeof file];
     struct stat status = {0};
     enum walrus_code code;
     int fd = open(path, O_RDONLY | O_CLOEXEC);
-    ssize_t got = fd >= 0 && fstat(fd, &status) == 0 ? read(fd, text, sizeof text) : -1;
+    ssize_t got = fd >= 0 && fstat(fd, &status) == 0 ? read(fd, file, sizeof file) : -1;
     int number = errno;
     if (fd >= 0)
         close(fd);
-    size_t length = got > 0 ? strip_key(text, (size_t)got) : 0;
+    size_t length = got > 0 ? extract_key(file, (size_t)got, text) : 0;
     if (got < 0)
         code = service_fail(error, number == ENOENT ? WALRUS_E_NOT_FOUND : WALRUS_E_PERMISSION, number,
                             "cannot read the cluster key '%s': %s", path, strerror(number));
@@ -52,6 +61,7 @@ enum walrus_code link_key_load(const char *path, struct link_key **key, struct w
                             path, KEY_CHARACTERS_MIN);
     else
         code = tls_key_create(text, length, key, error);
+    explicit_bzero(file, sizeof file);
     explicit_bzero(text, sizeof text);
     return code;
 }

@@ -2,3 +2,7 @@ foreach name : ['batch_parser', 'budget', 'json', 'offset_text', 'words']
   test('service ' + name, executable('test_' + name, 'test_' + name + '.c', include_directories: test_includes,
     dependencies: [service_dep, cmocka]), suite: 'unit', timeout: 120)
 endforeach
+if have_cluster
+  test('service cluster_key', executable('test_cluster_key', 'test_cluster_key.c', include_directories: test_includes,
+    dependencies: [service_dep, cmocka]), suite: 'unit', timeout: 120)
+endif

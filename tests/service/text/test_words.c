@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "service/report/escape.h"
+#include "service/base/escape.h"
 #include "service/report/json.h"
 #include "service/parse/words.h"
 
