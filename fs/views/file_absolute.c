@@ -1,6 +1,7 @@
 /*
  * file_absolute.c - .absolute: byte N of the file is stream offset N of the topic, for ever. What retention, a trim or
- * a repair has freed reads as zeros, like a hole that was punched into an ordinary file.
+ * a repair has freed reads as zeros, like a hole that was punched into an ordinary file. The last byte of a hole
+ * is the delimiter, so that a reader of lines does not join the zeros to the first entry after them.
  */
 #include <errno.h>
 #include <string.h>
@@ -29,6 +30,9 @@ static enum walrus_code read_run(struct service_topic *topic, struct walrus_posi
             *got = data - offset < size ? (size_t)(data - offset) : size;
             *position = (struct walrus_position){0};
             memset(buffer, 0, *got);
+            if (offset + *got == data && info.settings.framing == WALRUS_FRAMING_LINE) {
+                buffer[*got - 1] = '\n';
+            }
             return WALRUS_OK;
         }
         code = service_read_stream(topic, position, offset, buffer, size, got, error);

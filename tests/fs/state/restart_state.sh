@@ -102,7 +102,7 @@ assert (whole('a'), whole('b'), whole('c')) == (b'0\n1\n', b'2\nx\nyz\n', b'1\n'
 assert error_of(os.write, failed, b'COMMIT\n') == errno.EINVAL
 
 assert rest(overtaken) == b'aa\ncccc\n'
-assert rest(absolute) == bytes(10) + b'cccc\n'
+assert rest(absolute) == bytes(9) + b'\ncccc\n'
 text = records_start + rest(records)
 assert [len(json.loads(record)['data']) for record in text.splitlines()] == [5, 900000, 4]
 assert os.pread(records, 1000, 0) == records_start

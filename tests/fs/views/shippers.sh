@@ -62,8 +62,8 @@ fi
 python3 - "$WALRUS" "$DATA" <<'PY' || fail ".absolute"
 import errno, os, subprocess, sys
 
-def trim(sequence):
-    subprocess.run([sys.argv[1], '-D', sys.argv[2], 'trim', 'app', str(sequence)], check=True, stdout=subprocess.DEVNULL)
+def trim(sequence, topic='app'):
+    subprocess.run([sys.argv[1], '-D', sys.argv[2], 'trim', topic, str(sequence)], check=True, stdout=subprocess.DEVNULL)
 
 def fails(number, call, *arguments):
     try:
@@ -79,7 +79,7 @@ early = os.open('.absolute/app', os.O_RDONLY | os.O_NONBLOCK)
 inode = os.fstat(early).st_ino
 assert os.read(early, 150) == lines[:150]
 trim(3000)
-wanted = bytes(300000) + lines[300000:]
+wanted = bytes(299999) + lines[299999:]
 late = os.open('.absolute/app', os.O_RDONLY)
 for fd in early, late:
     assert (os.fstat(fd).st_ino, os.fstat(fd).st_size) == (inode, len(lines))
@@ -89,13 +89,22 @@ for fd in early, late:
     assert [os.lseek(fd, at, os.SEEK_DATA) for at in (0, 300001)] == [300000, 300001]
     assert [os.lseek(fd, at, os.SEEK_HOLE) for at in (7, 300000)] == [7, len(lines)]
     assert fails(errno.ENXIO, os.lseek, fd, len(lines), os.SEEK_DATA)
-assert subprocess.run(['cp', '.absolute/app', '../copy']).returncode == 0 and open('../copy', 'rb').read() == wanted
+assert subprocess.run(['cp', '.absolute/app', '../copy']).returncode == 0
+assert open('../copy', 'rb').read().lstrip(b'\0\n') == lines[300000:] and os.path.getsize('../copy') == len(lines)
 plain = os.open('app', os.O_RDONLY)
 assert (os.lseek(plain, 0, os.SEEK_DATA), os.lseek(plain, 0, os.SEEK_HOLE)) == (0, 200000)
 assert open('.cursor/app').read() == '3000\n', 'reading .absolute must not consume'
 assert fails(errno.EPERM if os.getuid() == 0 else errno.EACCES, os.open, '.absolute/app', os.O_WRONLY | os.O_APPEND)
 trim(5000)
 assert fails(errno.ENXIO, os.lseek, late, 0, os.SEEK_DATA)
+assert [os.pread(late, 1, at) for at in (299999, 499998, 499999)] == [b'\0', b'\0', b'\n']
+for framing, written, shown in ('nul', b'a\0', b'\0\0a\0'), ('write', b'a', b'\0a'):
+    with open(framing, 'ab', buffering=0) as file, open(f'.config/{framing}', 'wb', buffering=0) as config:
+        config.write(b'framing=' + framing.encode())
+        file.write(written)
+        file.write(written)
+    trim(1, framing)
+    assert open(f'.absolute/{framing}', 'rb').read() == shown, framing
 PY
 
 if command -v pv >/dev/null; then
