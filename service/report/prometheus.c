@@ -4,9 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "service/report/escape.h"
+#include "service/base/escape.h"
 #include "service/report/figures.h"
-#include "service/report/json.h"
 
 #define TOPICS_PER_REQUEST 500
 
@@ -74,18 +73,34 @@ static enum walrus_code add_log(struct buffer *text, struct service *service, co
     return WALRUS_OK;
 }
 
-/* After escape_add() only backslashes and quotes need escaping, which the format does as JSON does. */
+/* True if the text starts with what add_label() writes for a byte that it escapes. */
+static bool looks_escaped(const char *text)
+{
+    if (text[0] != '\\' || text[1] != 'x' || strspn(text + 2, "0123456789abcdef") < 2) {
+        return false;
+    }
+    unsigned long byte = strtoul((const char[]){text[2], text[3], '\0'}, NULL, 16);
+    return byte < 0x20 || byte >= 0x7f || byte == '\\';
+}
+
+/*
+ * A label must be UTF-8, so other bytes become \xHH. If a name contains such a sequence itself, its backslash becomes
+ * \x5c, so that no two names share a label. The text format then needs a backslash before backslashes and quotes.
+ */
 static void add_label(struct buffer *labels, const char *start, const char *name)
 {
-    struct buffer shown = {0};
-    escape_add(&shown, name, strlen(name));
     buffer_printf(labels, "%s=\"", start);
-    if (shown.length > 0) {
-        json_add_escaped(labels, shown.bytes, shown.length);
+    while (*name != '\0') {
+        size_t plain = escape_plain_length(name, strcspn(name, "\\\""));
+        buffer_append(labels, name, plain);
+        name += plain;
+        if (*name == '"' || (*name == '\\' && !looks_escaped(name))) {
+            buffer_printf(labels, "\\%c", *name++);
+        } else if (*name != '\0') {
+            buffer_printf(labels, "\\\\x%02x", (unsigned char)*name++);
+        }
     }
     buffer_append(labels, "\"", 1);
-    labels->failed = labels->failed || shown.failed;
-    buffer_free(&shown);
 }
 
 static void add_samples(struct buffer lines[FIGURES_MAX], const struct figures *figures, const char *topic,
