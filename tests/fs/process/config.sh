@@ -150,7 +150,7 @@ if [ "$(id -u)" = 0 ] && unshare -m true 2>/dev/null; then
     printf '#!/bin/sh\nWALRUSFS=%q exec sh %q "$@"\n' "$WALRUSFS" "$MOUNT_HELPER" >"$WORK/sbin/mount.walrusfs"
     chmod 755 "$WORK/sbin/mount.walrusfs"
     # The line of docs/running.md, with places of ours.
-    sed -n "s|^/var/lib/walrus/main  */srv/walrus |$DATA $MNT |p" "$(dirname "$0")/../../../docs/running.md" >"$WORK/fstab"
+    sed -n "s|^/var/lib/walrus/main  */srv/walrus[a-z/]* |$DATA $MNT |p" "$(dirname "$0")/../../../docs/running.md" >"$WORK/fstab"
     expect "lines for fstab in running.md" 1 "$(wc -l <"$WORK/fstab")"
     cat >"$WORK/inside" <<END
 mount --bind "$WORK/sbin" /usr/sbin || exit 77

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """-o metrics: the HTTP server, the alert rules, and a real Prometheus that scrapes a mount on loopback."""
 import json
+import os
 import pathlib
 import re
 import shutil
@@ -64,6 +65,39 @@ class Metrics(rig.MountTest):
         self.assertEqual(request(self.port, "/metrics", "HEAD"), (200, ""))
         self.assertEqual(request(self.port, "/")[0], 404)
         self.assertEqual(request(self.port, "/metrics", "POST")[0], 405)
+
+    def test_topics_and_groups_never_share_a_label(self):
+        self.mount("-o", self.option)
+        labels = {b"a\xff": r"a\\xff", rb"a\xff": r"a\\x5cxff", rb"a\x5cxff": r"a\\x5cx5cxff", rb"a\x41": r"a\\x41",
+                  b"a\\\xff": r"a\\\\xff", b"a\xc2\x85": r"a\\xc2\\x85", rb"a\xc2\x85": r"a\\x5cxc2\\x5cx85"}
+        for name in map(os.fsdecode, labels):
+            (self.mnt / name).write_text("1\n")
+            (self.mnt / f".drain/@{name}").mkdir()
+            (self.mnt / f".drain/@{name}" / name).read_text()
+        text = request(self.port, "/metrics")[1]
+        for pattern in r'^walrus_topic_entries{topic="(.*)"}', r'^walrus_group_cursor{.*group="(.*)"}':
+            self.assertCountEqual(re.findall(pattern, text, re.M), labels.values())
+
+    def test_clients_that_do_not_read_cost_bounded_memory(self):
+        self.mount("-o", self.option)
+        directory = self.mnt.joinpath(*["\udcff" * 250] * 4)
+        directory.mkdir(parents=True)
+        for number in range(100):
+            (directory / str(number)).touch()
+        size = len(request(self.port, "/metrics")[1])
+        self.assertGreater(size, 3 << 20)
+        process = pathlib.Path(f"/proc/{self.daemon()}")
+
+        def resident():
+            return int((process / "statm").read_text().split()[1]) * os.sysconf("SC_PAGESIZE")
+        before = resident()
+        for _ in range(50):
+            stalled = self.enterContext(socket.create_connection(("127.0.0.1", self.port)))
+            stalled.sendall(b"GET /metrics HTTP/1.0\r\n\r\n")
+            self.assertIn(b" 200 ", stalled.recv(100))
+        if "libasan" not in (process / "maps").read_text():  # which keeps freed memory
+            self.assertLess(resident() - before, (16 << 20) + 8 * size)
+        self.assertAlmostEqual(len(request(self.port, "/metrics")[1]), size, delta=1000)
 
     def test_the_port_survives_a_restart_and_follows_the_configuration(self):
         (self.work / "conf").write_text(self.option)

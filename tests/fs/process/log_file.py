@@ -1,0 +1,72 @@
+#!/usr/bin/env python3
+"""-o log_file: a daemon in its sandbox opens the file again at SIGHUP, and leaves no process behind."""
+import contextlib
+import os
+import pathlib
+import signal
+import subprocess
+
+import rig
+from rig import is_running, wait_for
+
+
+def holders(path):
+    """The processes that have the file open."""
+    found = set()
+    for process in pathlib.Path("/proc").glob("[0-9]*"):
+        with contextlib.suppress(OSError):
+            if any(os.readlink(process / "fd" / fd) == str(path) for fd in "012"):
+                found.add(int(process.name))
+    return found
+
+
+class LogFile(rig.MountTest):
+    def setUp(self):
+        super().setUp()
+        (self.work / "logs").mkdir()
+        self.path = self.work / "logs/messages"
+        self.option = f"log_file={self.path}"
+
+    def rotate(self):
+        old = self.path.rename(self.work / "logs/messages.1")
+        before = old.read_text()
+        os.kill(self.daemon(), signal.SIGHUP)
+        wait_for(lambda: self.path.exists() and "changed now" in self.path.read_text(), "a message in the new file")
+        self.assertEqual(old.read_text(), before)
+        wait_for(lambda: not holders(old), "the old file to be closed")
+
+    def test_in_the_background_and_across_a_restart(self):
+        self.mount("-o", self.option)
+        wait_for(lambda: self.daemon() in holders(self.path), "the daemon to use the file")
+        self.rotate()
+        self.restart()
+        wait_for(lambda: self.daemon() in holders(self.path), "the successor to use the file")
+        self.rotate()
+        processes = holders(self.path)
+        self.assertEqual(self.walrus("umount", "mnt").returncode, 0)
+        wait_for(lambda: not any(map(is_running, processes)), "all processes to exit")
+
+    def test_a_failure_keeps_the_old_file(self):
+        self.mount("-o", self.option)
+        wait_for(lambda: self.daemon() in holders(self.path), "the daemon to use the file")
+        old = self.path.parent.rename(self.work / "moved") / "messages"
+        os.kill(self.daemon(), signal.SIGHUP)
+        wait_for(lambda: "changed now" in old.read_text(), "the reload")
+        self.assertIn(f"cannot reopen the log file '{self.path}': No such file", old.read_text())
+
+    def test_a_killed_daemon_leaves_no_process(self):
+        subprocess.run([rig.WALRUSFS, "--no-mount", self.log, "-o", f"config=none,{self.option}"], check=True)
+        wait_for(lambda: len(holders(self.path)) == 2, "the daemon and walrus-log")
+        os.kill(self.daemon(), signal.SIGKILL)
+        wait_for(lambda: not holders(self.path), "walrus-log to exit")
+
+    def test_bad_paths_mount_nothing(self):
+        for path, code, message in (("messages", 64, "must start with /"), (self.work / "no/file", 74, "No such file")):
+            done = subprocess.run(self.mount_command("-o", f"log_file={path}"), cwd=self.work, capture_output=True,
+                                  text=True, check=False)
+            self.assertEqual(done.returncode, code)
+            self.assertIn(message, done.stderr)
+            self.assertFalse(self.mnt.is_mount())
+
+
+rig.main()
