@@ -92,6 +92,9 @@ A _SIZE_ is like 64K or 1.5GiB, and a _TIME_ like 500ms or 7d. Put a value that 
 *-o metrics*=_HOST_:_PORT_
 	Serve /metrics and /healthz over HTTP, without authentication.
 
+*-o log\_file*=_PATH_
+	Append messages to the file with this absolute path once the daemon is ready. SIGHUP reopens it.
+
 *-o sandbox*=_MODE_
 	Drop unneeded rights before reading the log: try (default), on (or refuse to start) or off.
 
@@ -108,10 +111,10 @@ A _SIZE_ is like 64K or 1.5GiB, and a _TIME_ like 500ms or 7d. Put a value that 
 *-o no\_uring*
 	Never use io\_uring for the log's files.
 
-*-o no_colocation*
+*-o no_colocation*, *colocation*=no
 	Never lower a thread's priority to share a busy caller's CPU.
 
-*-o no_busy_poll*
+*-o no_busy_poll*, *busy_poll*=no
 	Never spin while waiting for the next request.
 
 # EXIT STATUS

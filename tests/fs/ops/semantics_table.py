@@ -294,25 +294,21 @@ def run_case(case, root, oracle):
 
 
 def rows_of(page):
-    """The rows of the page's tables that have a column `test`: their line and what stands there."""
-    tested = False
+    """The rows of the page's tables: their line and their operation."""
     for number, line in enumerate(page.read_text().splitlines(), 1):
-        if not line.startswith('|'):
-            tested = False
-            continue
-        cells = [cell.strip() for cell in re.split(r'(?<!\\)\|', line)[1:-1]]
-        if cells[-1] == 'test':
-            tested = True
-        elif tested and not set(line) <= set('|-: '):
-            yield number, cells[-1]
+        if line.startswith('|') and not line.startswith(('| operation |', '|-')):
+            yield number, re.split(r'(?<!\\)\|', line)[1].strip()
 
 
 def check_page(page, tests):
     complaints = []
     named = set()
-    for number, cell in rows_of(page):
+    listed = pathlib.Path(__file__).with_name('semantics_rows.txt').read_text().splitlines()
+    tests_of = dict(line.split(' => ') for line in listed if not line.startswith('#'))
+    for number, operation in rows_of(page):
+        cell = tests_of.pop(operation, '')
         if not cell:
-            complaints.append(f'{page.name}:{number}: no test')
+            complaints.append(f'{page.name}:{number}: no test in semantics_rows.txt')
         for word in cell.split(', ') if cell not in ('', '-') else []:
             name = word.strip('`')
             if name == word:  # a script is in code font, a case is not
@@ -321,6 +317,7 @@ def check_page(page, tests):
                     complaints.append(f'{page.name}:{number}: there is no case {name}')
             elif not any(tests.rglob(name + '.sh')) and not any(tests.rglob(name + '.c')):
                 complaints.append(f'{page.name}:{number}: there is no test {name}')
+    complaints += [f'{page.name}: no row for {operation}' for operation in tests_of]
     for c in CASES:
         if c.name not in named:
             complaints.append(f'{page.name}: no row for the case {c.name}')
