@@ -1,5 +1,6 @@
 /* walrus bench cluster: its options, and its rows in turn. */
 #include <stdlib.h>
+#include <unistd.h>
 
 #include "tools/bench/cluster/sides.h"
 #include "tools/bench/compare/peers.h"
@@ -82,6 +83,26 @@ static int run_failover(struct cluster_bench *cluster)
     return CLI_OK;
 }
 
+static int run_listing(struct cluster_bench *cluster)
+{
+    double on_follower[BENCH_RUNS_MAX], on_single[BENCH_RUNS_MAX];
+    unsigned runs = cluster->options.runs;
+    char detail[96];
+
+    if (access("/dev/fuse", W_OK) != 0) {
+        cli_note(cluster->bench.cli, "the row listing needs /dev/fuse; skipping it");
+        return CLI_OK;
+    }
+    int status = nodes_measure_listing(&cluster->bench, runs, on_follower, on_single);
+    if (status != CLI_OK)
+        return status;
+    double follower_s = bench_median(on_follower, runs, NULL, NULL);
+    double single_s = bench_median(on_single, runs, NULL, NULL);
+    snprintf(detail, sizeof(detail), "%u topics: %.3f s against %.3f s", LISTED_TOPICS, follower_s, single_s);
+    report(cluster, "ls -l on a follower", follower_s / single_s, "times one node's", detail);
+    return CLI_OK;
+}
+
 static int run_memory(struct cluster_bench *cluster)
 {
     uint64_t mean_bytes = (cluster->options.min_bytes + cluster->options.max_bytes) / 2;
@@ -107,7 +128,7 @@ static const struct row {
     int (*run)(struct cluster_bench *cluster);
 } rows[] = {
     {"batches", THREADS, run_batches}, {"pipelined", THREADS, run_pipelined}, {"single", 1, run_single},
-    {"failover", 1, run_failover},     {"memory", THREADS, run_memory},
+    {"failover", 1, run_failover},     {"memory", THREADS, run_memory},       {"listing", 1, run_listing},
 };
 #define ROW_COUNT (sizeof(rows) / sizeof(rows[0]))
 
@@ -241,11 +262,12 @@ const struct command cmd_bench_cluster = {
         "installed. Afterwards every walrus node must hold as many entries as were acknowledged.\v"
         "The rows, all by default: batches (four clients of the control socket, 256 entries each); pipelined (four TCP "
         "clients with 256 PUTs in flight each); single (one PUT at a time); failover (the time from killing the leader "
-        "until a write succeeds); memory (the peak of any node while replicating, and while a new node catches up).\n\n"
+        "until a write succeeds); memory (the peak of any node while replicating, and while a new node catches up); "
+        "listing (the time of ls -l with 2,000 topics on a follower's mount, against that on a single node).\n\n"
         "The libraft loop has no client and stores only its Raft log. It packs the payloads into entries of 256 KiB "
         "and "
         "keeps four in flight. walrus and the loop sync before they acknowledge; NATS does not.\n\n"
-        "--json: for rates, one object per side, as bench writes prints; for failover and memory, one object per "
+        "--json: for rates, one object per side, as bench writes prints; for the other rows, one object per "
         "result: what, value, unit, detail.",
     .options = bench_cluster_options,
     .run = run_bench_cluster,

@@ -3,6 +3,8 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
+#include <sys/wait.h>
+#include <unistd.h>
 
 #include "service/control/remote.h"
 #include "tools/bench/cluster/sides.h"
@@ -102,22 +104,37 @@ static uint64_t entries_on(const struct server *server)
 
 /* ---- starting and stopping ---- */
 
+/* Starts `walrus serve` with these flags, which end with NULL. */
+static int serve(struct bench *bench, struct server *server, const char *const *flags)
+{
+    char walrus[PATH_MAX];
+    char port[32];
+    const char *words[16] = {walrus, "serve", "-D", server->dir, port};
+    size_t count = 5;
+
+    (void)program_find("walrus", "..", BINDIR_FROM_PRIVATE_DIR, walrus);
+    snprintf(port, sizeof(port), "--port=%u", server->client_port);
+    if (server->mount[0] != '\0') {
+        words[count++] = "--mount";
+        words[count++] = server->mount;
+        words[count++] = "-oauto_unmount";
+    }
+    while (*flags != NULL)
+        words[count++] = *flags++;
+    return server_start(bench, server, words);
+}
+
 static int start_node(struct bench *bench, unsigned index)
 {
     struct server *server = node(bench, index);
-    char walrus[PATH_MAX];
-    char id[32], port[32], raft_port[32], election[64], join[32];
+    char id[32], raft_port[32], election[64], join[32];
 
-    (void)program_find("walrus", "..", BINDIR_FROM_PRIVATE_DIR, walrus);
     snprintf(id, sizeof(id), "--node-id=%u", index + 1);
-    snprintf(port, sizeof(port), "--port=%u", server->client_port);
     snprintf(raft_port, sizeof(raft_port), "--raft-port=%u", server->peer_port);
     snprintf(election, sizeof(election), "--election-timeout=%" PRIu64 "ms",
              ((struct servers *)bench->context)->election_ms);
     snprintf(join, sizeof(join), "--join=127.0.0.1:%u", node(bench, 0)->peer_port);
-    return server_start(bench, server,
-                        (const char *[]){walrus, "serve", "-D", server->dir, id, port, raft_port, election,
-                                         index > 0 ? join : NULL, NULL});
+    return serve(bench, server, (const char *[]){id, raft_port, election, index > 0 ? join : NULL, NULL});
 }
 
 static bool has_topic(struct bench *bench, void *server)
@@ -139,10 +156,9 @@ static bool all_vote(struct bench *bench, void *unused)
     return all;
 }
 
-static int start(struct bench *bench)
+/* After servers_begin(), whose exit code is `status`. */
+static int start_nodes(struct bench *bench, int status)
 {
-    int status = servers_begin(bench);
-
     for (unsigned i = 0; status == CLI_OK && i < REPLICAS; i++) {
         status = start_node(bench, i);
         if (status == CLI_OK)
@@ -151,6 +167,11 @@ static int start(struct bench *bench)
     if (status == CLI_OK)
         status = servers_await(bench, "the walrus nodes to become voters", SERVERS_START_S, all_vote, NULL);
     return status == CLI_OK ? CLI_OK : servers_end(bench, status);
+}
+
+static int start(struct bench *bench)
+{
+    return start_nodes(bench, servers_begin(bench));
 }
 
 static bool has_caught_up(struct bench *bench, void *server)
@@ -245,6 +266,92 @@ static int append_batches(struct bench_load *load)
 struct bench_side nodes_side_batches(void)
 {
     return (struct bench_side){.name = "walrus batches", .prepare = start, .work = append_batches, .finish = finish};
+}
+
+/* ---- listing ---- */
+
+static bool is_mounted(struct bench *bench, void *server)
+{
+    char path[PATH_MAX];
+
+    (void)bench;
+    snprintf(path, sizeof(path), "%s/.walrus/version", ((struct server *)server)->mount);
+    return access(path, F_OK) == 0;
+}
+
+static int create_topics(struct bench *bench, struct server *server)
+{
+    char path[PATH_MAX];
+    int status = servers_await(bench, "a mount", SERVERS_START_S, is_mounted, server);
+
+    if (status != CLI_OK)
+        return status;
+    snprintf(path, sizeof(path), "%s/.batch", server->mount);
+    FILE *batch = fopen(path, "r+e");
+    for (unsigned i = 0; batch != NULL && i < LISTED_TOPICS; i++)
+        fprintf(batch, "topic-%u\tx\n", i);
+    bool written = batch != NULL && fputs("COMMIT\n", batch) >= 0 && fflush(batch) == 0;
+    if (batch != NULL && fclose(batch) == 0 && written)
+        return CLI_OK;
+    return cli_error(bench->cli, CLI_IO, "cannot create topics in %s: %s", server->mount, strerror(errno));
+}
+
+static unsigned count_topics(const char *path)
+{
+    char line[256];
+    unsigned count = 0;
+    FILE *listing = fopen(path, "re");
+
+    while (listing != NULL && fgets(line, sizeof(line), listing) != NULL)
+        count += strstr(line, " topic-") != NULL;
+    if (listing != NULL)
+        fclose(listing);
+    return count;
+}
+
+static int time_listing(struct bench *bench, const struct server *server, double *seconds)
+{
+    char ls[PATH_MAX], output[PATH_MAX];
+    int exit_status = -1;
+    pid_t pid = 0;
+
+    if (!wire_find_program("ls", ls, sizeof(ls)))
+        return cli_error(bench->cli, CLI_UNAVAILABLE, "cannot find ls");
+    snprintf(output, sizeof(output), "%s.listing", server->dir);
+    uint64_t begin_ns = cli_clock_ns();
+    if (wire_start((char *[]){ls, "-l", (char *)server->mount, NULL}, output, &pid) == 0) {
+        while (waitpid(pid, &exit_status, 0) < 0 && errno == EINTR) {
+        }
+    }
+    *seconds = (double)(cli_clock_ns() - begin_ns) / 1e9;
+    if (exit_status != 0 || count_topics(output) != LISTED_TOPICS)
+        return cli_error(bench->cli, CLI_IO, "ls -l did not list all %u topics in %s", LISTED_TOPICS, server->mount);
+    return CLI_OK;
+}
+
+int nodes_measure_listing(struct bench *bench, unsigned runs, double *on_follower, double *on_single)
+{
+    struct server *follower = node(bench, 1), *single = node(bench, REPLICAS);
+    int status = servers_begin(bench);
+
+    if (status == CLI_OK)
+        status = server_add_mount(bench, follower);
+    if (status == CLI_OK)
+        status = server_add_mount(bench, single);
+    status = start_nodes(bench, status);
+    if (status != CLI_OK)
+        return status;
+    status = serve(bench, single, (const char *[]){NULL});
+    if (status == CLI_OK)
+        status = create_topics(bench, follower);
+    if (status == CLI_OK)
+        status = create_topics(bench, single);
+    for (unsigned run = 0; status == CLI_OK && run < runs; run++) {
+        status = time_listing(bench, follower, &on_follower[run]);
+        if (status == CLI_OK)
+            status = time_listing(bench, single, &on_single[run]);
+    }
+    return servers_end(bench, status);
 }
 
 /* ---- failover and memory ---- */

@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <netinet/in.h>
+#include <signal.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -54,12 +55,21 @@ int servers_begin(struct bench *bench)
 
         snprintf(server->dir, sizeof(server->dir), "%s/%u", servers->dir, i + 1);
         snprintf(server->log_path, sizeof(server->log_path), "%s/%u.log", servers->dir, i + 1);
+        server->mount[0] = '\0';
         created = mkdir(server->dir, 0700) == 0;
     }
     if (!created)
         return cli_error(bench->cli, CLI_IO, "cannot create directories in %s: %s", bench->dir, strerror(errno));
     if (!pick_ports(servers))
         return cli_error(bench->cli, CLI_UNAVAILABLE, "cannot get a port on 127.0.0.1: %s", strerror(errno));
+    return CLI_OK;
+}
+
+int server_add_mount(struct bench *bench, struct server *server)
+{
+    snprintf(server->mount, sizeof(server->mount), "%s.mount", server->dir);
+    if (mkdir(server->mount, 0700) != 0)
+        return cli_error(bench->cli, CLI_IO, "cannot create %s: %s", server->mount, strerror(errno));
     return CLI_OK;
 }
 
@@ -73,6 +83,11 @@ int server_start(struct bench *bench, struct server *server, const char *const *
 
 void server_kill(struct server *server)
 {
+    /* A server with a mount gets the chance to unmount, so that its mount point can be removed. */
+    bool unmounts = server->pid > 0 && server->mount[0] != '\0' && kill(server->pid, SIGTERM) == 0;
+
+    for (unsigned i = 0; unmounts && i < SERVERS_START_S * 200 && !wire_has_ended(server->pid); i++)
+        usleep(5000);
     wire_stop(server->pid);
     server->pid = 0;
 }

@@ -5,7 +5,7 @@
 #include "tools/bench/compare/bench.h"
 
 #define REPLICAS 3u
-#define SERVERS_MAX (REPLICAS + 1) /* one more joins late */
+#define SERVERS_MAX (REPLICAS + 1) /* one more joins late, or runs alone */
 
 struct server {
     pid_t pid; /* 0: not running */
@@ -13,6 +13,7 @@ struct server {
     uint16_t peer_port;
     char dir[BENCH_PATH_BYTES + 32];
     char log_path[BENCH_PATH_BYTES + 32];
+    char mount[BENCH_PATH_BYTES + 48]; /* empty: none */
 };
 
 /* bench->context of every side. */
@@ -28,6 +29,9 @@ int servers_begin(struct bench *bench);
 
 /* Closes the loads' connections, kills the servers and removes their files. Returns `status`. */
 int servers_end(struct bench *bench, int status);
+
+/* Creates a mount point for a server that has not started. Returns an exit code, having printed the reason. */
+int server_add_mount(struct bench *bench, struct server *server);
 
 /* Starts a program as this server. Returns an exit code, having printed the reason. */
 int server_start(struct bench *bench, struct server *server, const char *const *argv);

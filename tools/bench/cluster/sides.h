@@ -16,6 +16,11 @@ struct bench_side nodes_side_puts(bool many); /* over TCP */
 /* Kills the leader, and measures how long a PUT on a follower then takes. Returns an exit code. */
 int nodes_measure_failover(struct bench *bench, double *seconds);
 
+#define LISTED_TOPICS 2000u
+
+/* Times `ls -l` on the mounts of a follower and of a single node, in turn and `runs` times. Returns an exit code. */
+int nodes_measure_listing(struct bench *bench, unsigned runs, double *on_follower, double *on_single);
+
 struct nodes_memory {
     uint64_t replicating_bytes; /* the highest peak of resident memory among the three nodes */
     uint64_t joining_bytes;     /* the same among all four, after a new node has caught up */
