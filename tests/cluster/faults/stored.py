@@ -50,10 +50,13 @@ def look(node):
     client = pathlib.Path(shutil.which(node.program)).parent / "client" / "walrus-cli"
     segments = json.loads(run(*node.enter, client, "--addr", f"127.0.0.1:{node.port}", "state", "shop/orders"))
     del segments["leader_node"], segments["segment_leaders"][str(segments["current_segment"])]
+    topics = rows(node, "topic id mode retention framing first_sequence next_sequence first_offset next_offset "
+                  "created_ns", "topic", "info", "--json", *names)
+    for topic in topics:  # 0.2.1 had one name for both
+        topic["retention"] = topic["retention"].replace("default", "consumed")
     return {
         "cluster": node.status()["cluster"],
-        "topics": rows(node, "topic id mode retention framing first_sequence next_sequence first_offset next_offset "
-                       "created_ns", "topic", "info", "--json", *names),
+        "topics": topics,
         "entries": {name: digest(node.mount / ".records" / name) for name in names},
         "groups": sorted(rows(node, "group id consistency", "group", "ls", "--json"), key=str),
         "cursors": {group: int((node.mount / ".cursor" / f"@{group}" / "jobs").read_text()) for group in GROUPS},
