@@ -11,87 +11,32 @@
 #include "fs/process/report.h"
 #include "fs/state/fs_state.h"
 #include "fs/transport/request.h"
-#include "service/consumer/consumer.h"
+#include "fs/transport/uring_answer.h"
 #include "service/core/handover.h"
 #include "service/core/mutation.h"
 
-int consuming_attach(struct fs *fs, struct open_file *file, const struct node *node)
+static struct consumer_answer last_answer(void)
 {
-    struct walrus_error error;
-    struct consumer_place place = {.topic = service_topic_name(file->topic), .topic_id = file->topic_id};
-    file->consuming = calloc(1, sizeof *file->consuming);
-    if (file->consuming == NULL) {
-        return ENOMEM;
-    }
-    if (node != NULL && node->group != NULL) {
-        place.group = node->group;
-        place.group_id = node->group_id;
-    }
-    file->consuming->group = strdup(place.group != NULL ? place.group : "default");
-    if (file->consuming->group == NULL) {
-        return ENOMEM;
-    }
-    enum walrus_code code = consumer_open(&fs->consumers, fs->log, &place, &file->consuming->consumer, &error);
-    return code == WALRUS_OK ? 0 : fs_errno(fs, &error);
+    struct uring_answer answer = uring_last_answer();
+    return (struct consumer_answer){answer.entry, answer.number};
 }
 
-int consuming_open(struct request *request, struct open_file *file, const struct node *node)
+static bool has_arrived(struct consumer_answer answer)
 {
-    return consuming_attach(request->fs, file, node);
+    return uring_answer_has_arrived(&(struct uring_answer){answer.entry, answer.number});
 }
 
-void consuming_close(struct fs *fs, struct open_file *file)
+static const struct consumer_transport ring_answers = {last_answer, has_arrived};
+
+static bool restore_entry(struct open_file *file, const struct handover_record *record)
 {
     struct consuming *consuming = file->consuming;
-    struct walrus_error error;
-    if (consuming == NULL) {
-        return;
-    }
-    if (fs->abandoning && consuming->part != NULL) {
-        consumer_abandon_part(consuming->part);
-    } else {
-        consuming_drop_part(file);
-    }
-    enum walrus_code code = consumer_close(&fs->consumers, consuming->consumer, file, &error);
-    if (code != WALRUS_OK && code != WALRUS_E_DELETED) {
-        report("%s: cannot store the cursor, so entries may be delivered again: %s", service_topic_name(file->topic),
-               error.message);
-    }
-    walrus_entries_free(&consuming->entries);
-    walrus_entries_free(&consuming->spare_entries);
-    free(consuming->group);
-    free(consuming);
-    file->consuming = NULL;
-}
-
-void consuming_save(struct open_file *file, struct handover *state)
-{
-    const struct consuming *consuming = file->consuming;
-    uint64_t claimed;
-    handover_put_number(state, "last_start", consuming->last_start);
-    handover_put_number(state, "last_end", consuming->last_end);
-    handover_put_number(state, "peek_sequence", consuming->peek_position.sequence);
-    if (!consuming->piece_active && consuming->last_start == consuming->last_end) {
-        return;
-    }
-    /* The bytes go along, because the log may have freed a consumed entry. */
-    const struct walrus_entry *entry = &consuming->entries.items[0];
-    handover_put_number(state, "has_entry", true);
-    handover_put_number(state, "entry_sequence", entry->sequence);
-    handover_put_bytes(state, "entry", entry->data, entry->length);
-    handover_put_number(state, "entry_is_part", consuming->part != NULL);
-    handover_put_number(state, "entry_is_claimed", consumer_claim_of(consuming->consumer, file, &claimed));
-    handover_put_number(state, "piece_active", consuming->piece_active);
-    handover_put_number(state, "piece_done", consuming->piece_done);
-}
-
-static int restore_entry(struct walrus_entries *entries, const struct handover_record *record)
-{
+    struct walrus_entries *entries = &consuming->entries;
     size_t length = 0;
     const void *data = handover_bytes(record, "entry", &length);
     *entries = (struct walrus_entries){.items = calloc(1, sizeof *entries->items), .buffer = malloc(length + 1)};
     if (entries->items == NULL || entries->buffer == NULL) {
-        return ENOMEM;
+        return false;
     }
     if (length > 0) {
         memcpy(entries->buffer, data, length);
@@ -101,42 +46,86 @@ static int restore_entry(struct walrus_entries *entries, const struct handover_r
     entries->buffer_capacity = length + 1;
     entries->items[0] = (struct walrus_entry){
         .data = entries->buffer, .length = length, .sequence = handover_number(record, "entry_sequence")};
-    return 0;
+    (void)budget_count(&file->share, &consuming->entries_bytes, entries->buffer_capacity);
+    return true;
+}
+
+int consuming_attach(struct fs *fs, struct open_file *file, const struct node *node, enum consumer_style style,
+                     const struct handover_record *record)
+{
+    struct walrus_error error;
+    const struct consumer_config config = {.service = fs->log,
+                                           .topic = file->topic,
+                                           .style = style,
+                                           .group = node != NULL ? node->group : NULL,
+                                           .group_id = node != NULL && node->group != NULL ? node->group_id : 0,
+                                           .share = &file->share,
+                                           .transport = &ring_answers};
+    struct consuming *consuming = calloc(1, sizeof *consuming);
+    if (consuming == NULL) {
+        return ENOMEM;
+    }
+    *consuming = (struct consuming){
+        .last_start = handover_number(record, "last_start"),
+        .last_end = handover_number(record, "last_end"),
+        .peek = {.position = {.sequence = handover_number(record, "peek_sequence")},
+                 .run = {handover_number(record, "peek_run_first"), handover_number(record, "peek_run_end")}},
+        .piece_active = handover_number(record, "piece_active") != 0,
+        .piece_done = handover_number(record, "piece_done")};
+    file->consuming = consuming;
+    if (handover_number(record, "has_entry") != 0 && !restore_entry(file, record)) {
+        return ENOMEM;
+    }
+    enum walrus_code code = record != NULL ? consumer_restore(&config, &record, &consuming->consumer, &error)
+                                           : consumer_open(&config, &consuming->consumer, &error);
+    return code == WALRUS_OK ? 0 : fs_errno(fs, &error);
+}
+
+int consuming_open(struct request *request, struct open_file *file, const struct node *node)
+{
+    return consuming_attach(request->fs, file, node, CONSUMER_SHARES, NULL);
 }
 
 int consuming_restore(struct fs *fs, struct open_file *file, const struct node *node,
                       const struct handover_record *record)
 {
-    struct walrus_error error;
-    int status = consuming_attach(fs, file, node);
-    if (status != 0) {
-        return status;
-    }
+    return consuming_attach(fs, file, node, CONSUMER_SHARES, record);
+}
+
+void consuming_close(struct fs *fs, struct open_file *file)
+{
     struct consuming *consuming = file->consuming;
-    consuming->last_start = handover_number(record, "last_start");
-    consuming->last_end = handover_number(record, "last_end");
-    consuming->peek_position.sequence = handover_number(record, "peek_sequence");
-    if (!handover_number(record, "has_entry")) {
-        return 0;
+    struct walrus_error error;
+    if (consuming == NULL) {
+        return;
     }
-    status = restore_entry(&consuming->entries, record);
-    if (status != 0) {
-        return status;
+    enum walrus_code code = (fs->abandoning ? consumer_abandon : consumer_close)(consuming->consumer, &error);
+    if (code != WALRUS_OK && code != WALRUS_E_DELETED) {
+        report("%s: cannot store the cursor, so entries may be delivered again: %s", service_topic_name(file->topic),
+               error.message);
     }
-    (void)budget_count(&file->share, &consuming->entries_bytes, consuming->entries.buffer_capacity);
-    consuming->piece_active = handover_number(record, "piece_active");
-    consuming->piece_done = handover_number(record, "piece_done");
-    uint64_t sequence = consuming->entries.items[0].sequence;
-    if (handover_number(record, "entry_is_claimed")) {
-        consumer_restore_claim(consuming->consumer, file, sequence);
+    walrus_entries_free(&consuming->entries);
+    walrus_entries_free(&consuming->spare_entries);
+    free(consuming);
+    file->consuming = NULL;
+}
+
+void consuming_save(struct open_file *file, struct handover *state)
+{
+    const struct consuming *consuming = file->consuming;
+    handover_put_number(state, "last_start", consuming->last_start);
+    handover_put_number(state, "last_end", consuming->last_end);
+    handover_put_number(state, "peek_sequence", consuming->peek.position.sequence);
+    handover_put_number(state, "peek_run_first", consuming->peek.run.first);
+    handover_put_number(state, "peek_run_end", consuming->peek.run.end);
+    if (consuming->piece_active || consuming->last_start != consuming->last_end) {
+        /* The bytes go along, because the log may have freed a consumed entry. */
+        handover_put_number(state, "has_entry", true);
+        handover_put_bytes(state, "entry", consuming->entries.items[0].data, consuming->entries.items[0].length);
+        handover_put_number(state, "piece_active", consuming->piece_active);
+        handover_put_number(state, "piece_done", consuming->piece_done);
     }
-    /* If the entry was trimmed meanwhile, there is nothing left to acknowledge. */
-    if (handover_number(record, "entry_is_part") &&
-        consumer_restore_part(consuming->consumer, sequence, &consuming->part, &error) != WALRUS_OK &&
-        error.code != WALRUS_E_RANGE) {
-        return fs_errno(fs, &error);
-    }
-    return 0;
+    consumer_save(consuming->consumer, state);
 }
 
 void consuming_note(const struct fs *fs, const struct open_file *file, int error_number, const char *format, ...)
@@ -171,7 +160,7 @@ void consuming_note_missed(const struct fs *fs, const struct open_file *file)
     enum walrus_code code = service_cursor_missed(consumer_cursor(file->consuming->consumer), &missed, &error);
     file_asks = false;
     if (code == WALRUS_OK && missed > 0) {
-        describe_missed(text, file->consuming->group, file->topic, missed);
+        describe_missed(text, consumer_group(file->consuming->consumer), file->topic, missed);
         consuming_note(fs, file, ERANGE, "%s", text);
     }
 }
@@ -198,33 +187,13 @@ void consuming_unlisten(struct fs *fs)
     service_unlisten(fs->log, on_missed, fs);
 }
 
-void consuming_end_delivery(struct open_file *file)
-{
-    if (file->consuming->delivers) {
-        file->consuming->delivers = false;
-        consumer_unlock_answered(file->consuming->consumer);
-    }
-}
-
-void consuming_drop_part(struct open_file *file)
-{
-    if (file->consuming->part != NULL) {
-        consumer_end_part(file->consuming->part, false);
-        file->consuming->part = NULL;
-    }
-}
-
 void consuming_unlocking(struct open_file *file)
 {
     struct consuming *consuming = file->consuming;
-    if (consuming == NULL) {
+    if (consuming == NULL || consuming->consumer == NULL) {
         return;
     }
-    consuming_end_delivery(file);
-    if (consuming->part != NULL && atomic_load(&file->read_end) >= consuming->last_end) {
-        consumer_end_part(consuming->part, true);
-        consuming->part = NULL;
-    }
+    consumer_sent(consuming->consumer, atomic_load(&file->read_end) >= consuming->last_end);
     /* An entry's length is known only after reading it. So one entry may exceed the limit, and the next is refused. */
     size_t size = consuming->entries.buffer_capacity + consuming->spare_entries.buffer_capacity;
     if (size != consuming->entries_bytes) {
@@ -239,6 +208,45 @@ int consuming_check_share(struct fs *fs, struct open_file *file)
     }
     fs_note_error(fs, ENOMEM, "cannot read the next entry: " BUDGET_REFUSAL);
     return ENOMEM;
+}
+
+enum walrus_code consuming_peek(struct open_file *file, size_t bytes, struct walrus_error *error)
+{
+    const struct walrus_read_limits limits = {.max_bytes = bytes, .count_delimiters = true};
+    struct consuming *consuming = file->consuming;
+    struct walrus_position *position = &consuming->peek.position;
+    struct walrus_topic_info info;
+    for (;;) {
+        enum walrus_code code =
+            consumer_peek(consuming->consumer, file->topic, &consuming->peek, &limits, &consuming->entries, error);
+        if (code != WALRUS_E_RANGE || service_topic_info(file->topic, &info, NULL) != WALRUS_OK ||
+            position->sequence >= info.first_sequence) {
+            return code;
+        }
+        *position = (struct walrus_position){.sequence = info.first_sequence, .offset = info.first_offset};
+    }
+}
+
+size_t consuming_shown_length_of_all(const struct open_file *file)
+{
+    size_t sum = 0;
+    for (size_t i = 0; i < file->consuming->entries.count; i++) {
+        sum += consuming_shown_length(file, &file->consuming->entries.items[i]);
+    }
+    return sum;
+}
+
+void consuming_show_all(const struct open_file *file, char *to)
+{
+    for (size_t i = 0; i < file->consuming->entries.count; i++) {
+        const struct walrus_entry *entry = &file->consuming->entries.items[i];
+        if (entry->length > 0) {
+            to = mempcpy(to, entry->data, entry->length);
+        }
+        if (file->delimiter_length > 0) {
+            *to++ = (char)file->delimiter;
+        }
+    }
 }
 
 size_t consuming_shown_length(const struct open_file *file, const struct walrus_entry *entry)

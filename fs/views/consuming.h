@@ -10,20 +10,15 @@
 #include <stdint.h>
 #include <sys/uio.h>
 
-#include <walrus/walrus.h>
+#include "service/consumer/consumer.h"
 
 struct fs;
-struct handover;
-struct handover_record;
 struct node;
 struct open_file;
 struct request;
 
 struct consuming {
-    struct consumer *consumer;     /* shared by all files of the group on this topic; constant */
-    char *group;                   /* constant */
-    struct consumer_part *part;    /* the entry that leaves in pieces, if it needs an acknowledgement */
-    bool delivers;                 /* the file took entries and keeps the consumer locked until it has replied */
+    struct consumer *consumer;     /* constant */
     struct walrus_entries entries; /* the last ones that were taken */
     size_t entries_bytes;          /* the memory of `entries` and `spare_entries`, as counted in the file's share */
 
@@ -32,14 +27,19 @@ struct consuming {
     uint64_t last_start;                 /* the file position of the last entry */
     uint64_t last_end;
 
+    struct consumer_peek peek; /* .peek, and O_NONBLOCK with -o nonblock=peek */
+
     /* O_NONBLOCK */
-    struct walrus_position peek_position;
     size_t piece_done; /* bytes of entries.items[0] that were returned */
     bool piece_active;
 };
 
-/* Attaches the file to the group that `node` names (NULL: the default group). May wait. Returns 0 or an errno. */
-int consuming_attach(struct fs *fs, struct open_file *file, const struct node *node);
+/*
+ * Gives the file a consumer of the group that `node` names (NULL: the default group), from `record` after a restart.
+ * May wait. Returns 0 or an errno.
+ */
+int consuming_attach(struct fs *fs, struct open_file *file, const struct node *node, enum consumer_style style,
+                     const struct handover_record *record);
 
 /* The hooks of struct file_kind for a kind that adds nothing else. */
 int consuming_open(struct request *request, struct open_file *file, const struct node *node);
@@ -65,11 +65,12 @@ void consuming_unlisten(struct fs *fs);
 /* Call before taking entries. Returns ENOMEM, and notes it, if the file's user is over the buffer limit; else 0. */
 int consuming_check_share(struct fs *fs, struct open_file *file);
 
-/* Unlocks the consumer. The entries that the file took were sent, or will never be. */
-void consuming_end_delivery(struct open_file *file);
+/* As consumer_peek() at the file's place, but passes over entries that were freed. May wait. */
+enum walrus_code consuming_peek(struct open_file *file, size_t bytes, struct walrus_error *error);
 
-/* The reader wants no more of the entry that leaves in pieces. */
-void consuming_drop_part(struct open_file *file);
+/* The length of the file's `entries` with their delimiters, and a copy of these bytes. */
+size_t consuming_shown_length_of_all(const struct open_file *file);
+void consuming_show_all(const struct open_file *file, char *to);
 
 /* The length of an entry with its delimiter. */
 size_t consuming_shown_length(const struct open_file *file, const struct walrus_entry *entry);

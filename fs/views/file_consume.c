@@ -3,42 +3,13 @@
  * shows) as many whole entries as fit; 0 bytes when there is none, so that dd and cat end.
  */
 #include <errno.h>
-#include <string.h>
 
 #include "fs/views/file_topic.h"
 #include "fs/views/kinds.h"
 #include "fs/state/fs_state.h"
 #include "fs/state/nonblock_consumer.h"
 #include "fs/views/consuming.h"
-#include "service/consumer/consumer.h"
 #include "fs/transport/request.h"
-
-static void reply_whole(struct request *request, const struct open_file *file)
-{
-    /* The memory that the request came in is free for the answer, and the entries were chosen to fit. */
-    char *reply = request->reply;
-    size_t used = 0;
-    for (size_t i = 0; i < file->consuming->entries.count; i++) {
-        const struct walrus_entry *entry = &file->consuming->entries.items[i];
-        if (entry->length > 0) {
-            memcpy(reply + used, entry->data, entry->length);
-            used += entry->length;
-        }
-        if (file->delimiter_length > 0) {
-            reply[used++] = (char)file->delimiter;
-        }
-    }
-    fuse_reply_buf(request->req, reply, used);
-}
-
-static size_t shown_length_of_all(const struct open_file *file)
-{
-    size_t sum = 0;
-    for (size_t i = 0; i < file->consuming->entries.count; i++) {
-        sum += consuming_shown_length(file, &file->consuming->entries.items[i]);
-    }
-    return sum;
-}
 
 /* The next piece of an entry larger than the reader's buffer. With the last one the cursor moves, before it is handed
  * out. */
@@ -49,11 +20,11 @@ static void reply_piece(struct request *request, struct open_file *file)
     size_t left = consuming_shown_length(file, entry) - file->consuming->piece_done;
     size_t size = left < request->size ? left : request->size;
     if (size == left && file->kind == &file_kind_nonblock &&
-        consumer_take_claimed(file->consuming->consumer, file, &file->consuming->delivers, &error) != WALRUS_OK) {
+        consumer_send_claimed(file->consuming->consumer, &error) != WALRUS_OK) {
         fuse_reply_err(request->req, fs_errno(request->fs, &error));
         return;
     }
-    if (file->consuming->delivers) {
+    if (consumer_is_sending(file->consuming->consumer)) {
         nonblock_consumer_note(request, file, entry->sequence);
     }
     struct iovec parts[2];
@@ -66,51 +37,45 @@ static void reply_piece(struct request *request, struct open_file *file)
     }
 }
 
-static enum walrus_code next_entries(struct request *request, struct open_file *file, bool *oversized,
-                                     struct walrus_error *error)
+static enum walrus_code next_entries(struct request *request, struct open_file *file, struct walrus_error *error)
 {
-    if (file->kind == &file_kind_nonblock) {
-        consuming_end_delivery(file);
-        const struct consumer_reader reader = {file, request->size, file->delimiter_length};
-        struct consuming *consuming = file->consuming;
-        enum walrus_code code = consumer_take_fitting(consuming->consumer, &reader, &consuming->entries,
-                                                      &consuming->delivers, oversized, error);
-        if (code == WALRUS_OK && consuming->delivers) {
-            nonblock_consumer_note(request, file, consuming->entries.items[0].sequence);
-        }
-        consuming_note_missed(request->fs, file);
-        return code;
+    struct consuming *consuming = file->consuming;
+    if (file->kind != &file_kind_nonblock) {
+        return consuming_peek(file, request->size, error);
     }
-    const struct walrus_read_limits limits = {.max_bytes = request->size, .count_delimiters = true};
-    enum walrus_code code =
-        file_topic_read_entries(file, &file->consuming->peek_position, &limits, &file->consuming->entries, error);
-    *oversized = code == WALRUS_OK && file->consuming->entries.count == 1 &&
-                 consuming_shown_length(file, &file->consuming->entries.items[0]) > request->size;
+    const struct consumer_room room = {request->size, file->delimiter_length};
+    enum walrus_code code = consumer_send_fitting(consuming->consumer, room, &consuming->entries, error);
+    if (consumer_is_sending(consuming->consumer)) {
+        nonblock_consumer_note(request, file, consuming->entries.items[0].sequence);
+    }
+    consuming_note_missed(request->fs, file);
     return code;
 }
 
 static void reply_next(struct request *request, struct open_file *file)
 {
     struct walrus_error error;
-    bool oversized = false;
-    enum walrus_code code;
+    size_t length;
     int status = consuming_check_share(request->fs, file);
     if (status != 0) {
         fuse_reply_err(request->req, status);
         return;
     }
     do {
-        code = next_entries(request, file, &oversized, &error);
+        if (next_entries(request, file, &error) != WALRUS_OK) {
+            fuse_reply_err(request->req, fs_errno(request->fs, &error));
+            return;
+        }
+        length = consuming_shown_length_of_all(file);
         /* Empty entries without a delimiter show no byte, which a reader would take for the end. */
-    } while (code == WALRUS_OK && file->consuming->entries.count > 0 && shown_length_of_all(file) == 0);
-    if (code != WALRUS_OK) {
-        fuse_reply_err(request->req, fs_errno(request->fs, &error));
-    } else if (oversized) {
+    } while (file->consuming->entries.count > 0 && length == 0);
+    if (length > request->size) { /* such an entry comes alone */
         file->consuming->piece_active = true;
         file->consuming->piece_done = 0;
         reply_piece(request, file);
-    } else {
-        reply_whole(request, file);
+    } else { /* the memory that the request came in is free for the answer */
+        consuming_show_all(file, request->reply);
+        fuse_reply_buf(request->req, request->reply, length);
     }
 }
 
@@ -139,11 +104,9 @@ static bool handle_nonblock_read(struct request *request, bool may_wait)
 static int open_nonblock(struct request *request, struct open_file *file, const struct node *node)
 {
     struct walrus_error error;
-    uint64_t sequence;
     int status = consuming_open(request, file, node);
     if (status == 0 && file->kind == &file_kind_nonblock_peek &&
-        (consumer_position(file->consuming->consumer, &sequence, &error) != WALRUS_OK ||
-         file_topic_seek(file, sequence, &file->consuming->peek_position, &error) != WALRUS_OK)) {
+        consumer_peek_begin(file->consuming->consumer, &file->consuming->peek, &error) != WALRUS_OK) {
         status = fs_errno(request->fs, &error);
     }
     return status;

@@ -13,17 +13,21 @@
 #include "fs/views/kinds.h"
 #include "fs/state/fs_state.h"
 #include "fs/views/consuming.h"
-#include "service/consumer/consumer.h"
 #include "service/parse/offset_text.h"
 #include "fs/transport/request.h"
 #include "service/base/buffer.h"
 #include "service/parse/words.h"
 
+static enum walrus_code get_position(const struct open_file *file, uint64_t *sequence, struct walrus_error *error)
+{
+    return service_cursor_get(consumer_cursor(file->consuming->consumer), sequence, error);
+}
+
 static int fill_cursor(struct request *request, const struct open_file *file, struct buffer *text)
 {
     struct walrus_error error;
     uint64_t sequence;
-    if (consumer_position(file->consuming->consumer, &sequence, &error) != WALRUS_OK) {
+    if (get_position(file, &sequence, &error) != WALRUS_OK) {
         return fs_errno(request->fs, &error);
     }
     buffer_printf(text, "%" PRIu64 "\n", sequence);
@@ -39,7 +43,7 @@ static int open_cursor(struct request *request, struct open_file *file, const st
 static int restore_cursor(struct fs *fs, struct open_file *file, const struct node *node,
                           const struct handover_record *record)
 {
-    int status = consuming_attach(fs, file, node);
+    int status = consuming_restore(fs, file, node, record);
     return status == 0 ? text_file_restore(file, fill_cursor, record) : status;
 }
 
@@ -134,7 +138,7 @@ static enum walrus_code move_clipped_locked(struct open_file *file, enum offset_
         struct walrus_topic_info info;
         uint64_t now;
         enum walrus_code code = consumer_move_locked(file->consuming->consumer, sequence, error);
-        if (code != WALRUS_E_RANGE || !clips || consumer_position(file->consuming->consumer, &now, NULL) != WALRUS_OK ||
+        if (code != WALRUS_E_RANGE || !clips || get_position(file, &now, NULL) != WALRUS_OK ||
             service_topic_info(file->topic, &info, NULL) != WALRUS_OK) {
             return code;
         }
@@ -159,7 +163,7 @@ static int move(struct request *request, struct open_file *file)
         return status;
     }
     consumer_lock(file->consuming->consumer);
-    if (consumer_position(file->consuming->consumer, &now, &error) != WALRUS_OK) {
+    if (get_position(file, &now, &error) != WALRUS_OK) {
         status = fs_errno(fs, &error);
     } else {
         status = resolve(fs, file->topic, &offset, now, &sequence);

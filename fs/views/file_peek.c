@@ -1,44 +1,168 @@
 /*
- * file_peek.c - .peek: replay from the entry that the group would get next. It consumes nothing. Later entries are
- * shown even if other consumers hold them.
+ * file_peek.c - .peek: the entries that the group gets next. It consumes nothing.
+ *
+ * Usually these are all entries from one place on, and the file is a replay from there. If entries were given back,
+ * held or acknowledged ones may lie in between. The file then shows one window of whole entries after the other. A read
+ * before the window starts again at the group's next entry.
  */
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
 #include "fs/state/fs_state.h"
 #include "fs/transport/request.h"
 #include "fs/views/consuming.h"
 #include "fs/views/file_topic.h"
 #include "fs/views/kinds.h"
-#include "service/consumer/consumer.h"
+#include "service/core/handover.h"
+
+#define WINDOW_BYTES ((size_t)256 << 10)
+
+/* The file's state, or NULL for a replay. */
+struct window {
+    uint64_t start; /* in the file */
+    size_t length;
+    uint8_t *bytes;
+    size_t capacity;
+};
+
+static int grow_window(struct fs *fs, struct open_file *file, size_t length)
+{
+    struct window *window = file->state;
+    if (length > window->capacity && !budget_grow(&file->share, &window->bytes, &window->capacity, length, false)) {
+        fs_note_error(fs, ENOMEM, "cannot peek at the next entry: " BUDGET_REFUSAL);
+        return ENOMEM;
+    }
+    window->length = length;
+    return 0;
+}
+
+/* Moves the window until it contains `offset`. At the end of the topic it is empty. */
+static int move_window(struct fs *fs, struct open_file *file, uint64_t offset)
+{
+    struct window *window = file->state;
+    struct consuming *consuming = file->consuming;
+    struct walrus_error error;
+    int status = 0;
+    if (offset < window->start) {
+        consuming->peek = (struct consumer_peek){0};
+        window->start = window->length = 0;
+    }
+    for (bool has_more = true; status == 0 && has_more && offset - window->start >= window->length;) {
+        const struct consumer_peek before = consuming->peek;
+        window->start += window->length;
+        window->length = 0;
+        status = consuming_peek(file, WINDOW_BYTES, &error) == WALRUS_OK ? 0 : fs_errno(fs, &error);
+        open_file_update_framing(file);
+        has_more = consuming->entries.count > 0;
+        if (status == 0) {
+            status = grow_window(fs, file, consuming_shown_length_of_all(file));
+        }
+        if (status == 0) {
+            consuming_show_all(file, (char *)window->bytes);
+        } else {
+            consuming->peek = before;
+        }
+    }
+    walrus_entries_free(&consuming->entries);
+    return status;
+}
+
+static bool peek_read(struct request *request, bool may_wait)
+{
+    struct open_file *file = open_file_of(request);
+    const struct window *window = file->state;
+    if (window == NULL) {
+        return file_topic_read(request, may_wait);
+    }
+    if (!may_wait) {
+        return false;
+    }
+    open_file_lock(file, true);
+    int status = move_window(request->fs, file, (uint64_t)request->offset);
+    uint64_t skip = (uint64_t)request->offset - window->start;
+    if (status != 0) {
+        fuse_reply_err(request->req, status);
+    } else if (skip >= window->length) {
+        fuse_reply_buf(request->req, NULL, 0);
+    } else {
+        size_t left = window->length - (size_t)skip;
+        fuse_reply_buf(request->req, (char *)window->bytes + skip, left < request->size ? left : request->size);
+    }
+    open_file_unlock(file);
+    return true;
+}
 
 static int peek_open(struct request *request, struct open_file *file, const struct node *node)
 {
     struct walrus_error error;
     struct walrus_position position;
-    uint64_t sequence;
-    bool found;
     int status = consuming_open(request, file, node);
     if (status != 0) {
         return status;
     }
-    enum walrus_code code = consumer_find_next(file->consuming->consumer, file, &sequence, &found, &error);
-    if (code == WALRUS_E_DAMAGED) { /* the first read reports it */
-        code = consumer_position(file->consuming->consumer, &sequence, &error);
-    }
-    if (code == WALRUS_OK) {
-        code = file_topic_seek(file, sequence, &position, &error);
-    }
-    if (code != WALRUS_OK) {
+    struct consumer_peek *peek = &file->consuming->peek;
+    if (consumer_peek_begin(file->consuming->consumer, peek, &error) != WALRUS_OK ||
+        file_topic_seek(file, peek->position.sequence, &position, &error) != WALRUS_OK) {
         return fs_errno(request->fs, &error);
     }
     file->base_offset = position.offset;
+    if (peek->run.end == UINT64_MAX) {
+        return 0;
+    }
+    file->state = calloc(1, sizeof(struct window));
+    return file->state != NULL ? 0 : ENOMEM;
+}
+
+static void peek_save(struct open_file *file, struct handover *state)
+{
+    const struct window *window = file->state;
+    if (window != NULL) {
+        handover_put_number(state, "has_window", true);
+        handover_put_number(state, "window_start", window->start);
+        handover_put_bytes(state, "window", window->bytes, window->length);
+    }
+    consuming_save(file, state);
+}
+
+static int peek_restore(struct fs *fs, struct open_file *file, const struct node *node,
+                        const struct handover_record *record)
+{
+    size_t length = 0;
+    const void *bytes = handover_bytes(record, "window", &length);
+    int status = consuming_restore(fs, file, node, record);
+    if (status != 0 || handover_number(record, "has_window") == 0) {
+        return status;
+    }
+    struct window *window = calloc(1, sizeof *window);
+    file->state = window;
+    if (window == NULL || grow_window(fs, file, length) != 0) {
+        return ENOMEM;
+    }
+    window->start = handover_number(record, "window_start");
+    if (length > 0) {
+        memcpy(window->bytes, bytes, length);
+    }
     return 0;
+}
+
+static void peek_close(struct fs *fs, struct open_file *file)
+{
+    struct window *window = file->state;
+    if (window != NULL) {
+        budget_shrink(&file->share, &window->bytes, &window->capacity, 0);
+        free(window);
+    }
+    consuming_close(fs, file);
 }
 
 const struct file_kind file_kind_peek = {
     .open_waits = true,
     .open = peek_open,
-    .restore = consuming_restore,
-    .read = file_topic_read,
+    .save = peek_save,
+    .restore = peek_restore,
+    .read = peek_read,
     .sync = file_topic_sync,
     .close_waits = open_file_close_waits,
-    .close = consuming_close,
+    .close = peek_close,
 };

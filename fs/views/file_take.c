@@ -15,7 +15,6 @@
 #include "fs/views/kinds.h"
 #include "fs/state/fs_state.h"
 #include "fs/views/consuming.h"
-#include "service/consumer/consumer.h"
 #include "fs/views/held_entries.h"
 #include "fs/transport/request.h"
 #include "fs/state/waiting.h"
@@ -51,13 +50,8 @@ static enum walrus_code take_one(struct fs *fs, struct open_file *file, size_t s
     if (holds_entries(file)) {
         return held_entries_take(fs, file, entries, error);
     }
-    const struct consumer_reader reader = {file, size, file->delimiter_length};
-    consuming_end_delivery(file);
-    consuming_drop_part(file);
-    enum walrus_code code =
-        consumer_take_one(file->consuming->consumer, &reader, may_wait, entries, &file->consuming->part, error);
-    file->consuming->delivers = code == WALRUS_OK && entries->count > 0 && file->consuming->part == NULL;
-    return code;
+    const struct consumer_room room = {size, file->delimiter_length};
+    return consumer_send_one(file->consuming->consumer, room, may_wait, entries, error);
 }
 
 /*
@@ -134,7 +128,7 @@ static bool serve(struct waiting_read *read)
         return false;
     }
     open_file_lock(file, true);
-    int status = find_part(consumer_fs(file->consuming->consumer), file, read->offset, read->size, true, &part);
+    int status = find_part(waiting_fs(file->waiting), file, read->offset, read->size, true, &part);
     if (status != NOTHING_THERE) {
         waiting_answer(read, status, part.parts, part.count);
     }
@@ -190,39 +184,48 @@ static bool handle_read(struct request *request, bool may_wait)
     return done;
 }
 
-static struct waiting *make_waiting(struct fs *fs, struct service_topic *topic)
+static void *open_waiters(struct service_topic *topic, void *context)
 {
+    struct fs *fs = context;
     return waiting_open(&fs->waitings, fs, topic, &fs->changers, serve);
 }
 
-static int join_waiting(struct open_file *file)
+static void wake_waiters(void *list)
 {
-    file->waiting = consumer_waiting(file->consuming->consumer, make_waiting);
-    return file->waiting != NULL ? 0 : ENOMEM;
+    waiting_wake(list);
 }
 
-static int open_waiting(struct request *request, struct open_file *file, const struct node *node)
+static void close_waiters(void *list)
 {
-    int status = consuming_open(request, file, node);
-    return status == 0 ? join_waiting(file) : status;
+    waiting_close(list);
 }
 
 static int restore_waiting(struct fs *fs, struct open_file *file, const struct node *node,
                            const struct handover_record *record)
 {
-    int status = consuming_restore(fs, file, node, record);
-    return status == 0 ? join_waiting(file) : status;
+    static const struct consumer_waiters waiters = {open_waiters, wake_waiters, close_waiters};
+    struct walrus_error error;
+    void *list = NULL;
+    int status = consuming_attach(fs, file, node, holds_entries(file) ? CONSUMER_HOLDS : CONSUMER_SHARES, record);
+    if (status == 0 && consumer_join_waiters(file->consuming->consumer, &waiters, fs, &list, &error) != WALRUS_OK) {
+        status = fs_errno(fs, &error);
+    }
+    file->waiting = list;
+    return status;
+}
+
+static int open_waiting(struct request *request, struct open_file *file, const struct node *node)
+{
+    return restore_waiting(request->fs, file, node, NULL);
 }
 
 /* An error is for the read to report. */
 static bool ready(struct request *request, struct open_file *file)
 {
-    struct walrus_error error;
-    uint64_t sequence;
     bool found = false;
     (void)request;
     return atomic_load(&file->read_end) < file->consuming->last_end ||
-           consumer_find_next(file->consuming->consumer, file, &sequence, &found, &error) != WALRUS_OK || found ||
+           consumer_has_next(file->consuming->consumer, &found, NULL) != WALRUS_OK || found ||
            status_at_end(file) == 0;
 }
 
@@ -255,20 +258,20 @@ const struct file_kind file_kind_take = {
 static int open_hold(struct request *request, struct open_file *file, const struct node *node)
 {
     int status = open_waiting(request, file, node);
-    return status == 0 ? held_entries_open(request, file, node) : status;
+    return status == 0 ? held_entries_open(request, file) : status;
 }
 
 static void save_hold(struct open_file *file, struct handover *state)
 {
-    consuming_save(file, state);
     held_entries_save(file, state);
+    consuming_save(file, state);
 }
 
 static int restore_hold(struct fs *fs, struct open_file *file, const struct node *node,
                         const struct handover_record *record)
 {
     int status = restore_waiting(fs, file, node, record);
-    return status == 0 ? held_entries_restore(fs, file, node, record) : status;
+    return status == 0 ? held_entries_restore(file, record) : status;
 }
 
 static void close_hold(struct fs *fs, struct open_file *file)

@@ -28,12 +28,12 @@ static enum walrus_code check_append(struct service *service, const struct calle
 }
 
 enum walrus_code job_rules_read(struct service *service, const char *group, const char *topic,
-                                const struct caller *caller, struct job_rules *rules, struct walrus_error *error)
+                                const struct caller *caller, struct consumer_rules *rules, struct walrus_error *error)
 {
+    *rules = (struct consumer_rules){.uid = caller->uid};
     struct walrus_queue_settings *settings = &rules->settings;
     enum walrus_code code = service_group_get_queue(service, group, settings, error);
     bool allowed = true;
-    rules->forbidden_limit = 0;
     if (code == WALRUS_E_NOT_FOUND) { /* the cursor reports that its group was deleted */
         *settings = (struct walrus_queue_settings){0};
         return WALRUS_OK;

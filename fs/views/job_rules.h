@@ -5,18 +5,11 @@
 #ifndef WALRUSFS_JOB_RULES_H
 #define WALRUSFS_JOB_RULES_H
 
-#include <stdint.h>
-
 #include "fs/state/access.h"
-#include "service/core/service.h"
-
-struct job_rules {
-    struct walrus_queue_settings settings; /* for the service */
-    uint32_t forbidden_limit; /* the group's max_deliveries, if it was removed from `settings` for lack of rights */
-};
+#include "service/consumer/consumer.h"
 
 /* Reads the settings of `group` (NULL: the default group) for `caller`, who consumes `topic`. May wait. */
 enum walrus_code job_rules_read(struct service *service, const char *group, const char *topic,
-                                const struct caller *caller, struct job_rules *rules, struct walrus_error *error);
+                                const struct caller *caller, struct consumer_rules *rules, struct walrus_error *error);
 
 #endif

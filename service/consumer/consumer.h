@@ -1,157 +1,233 @@
 /*
- * consumer.h - what the handles that consume one topic share: its cursor, and who is in the middle of an entry.
+ * consumer.h - one consumer of a group on a topic. An open file of the mount, a cursor of a socket client, a TCP client
+ * and `walrus consume` each have one.
  *
- * Entries larger than a reader's buffer leave in pieces, and their cursor moves with the last piece. In between, the
- * handle has a claim: others find nothing rather than the same entry, and are woken when it ends. Consumers on other
- * nodes know of no claim, so on a cluster the claimed entry is also taken.
+ * A consumer gets entries in one of two ways. It *takes* them and holds them until it settles them (consumer_hold.c),
+ * or it *reads* them, which consumes them at once (consumer_send.c for readers with a fixed buffer).
  *
- * At least once, the cursor must not become durable behind entries that are on their way: should the daemon be killed
- * then, they would never come again. So whoever may make it durable has the consumer locked (readers of the mount, who
- * acknowledges, clients of the control socket), who took entries keeps it locked until they are answered, and who locks
- * it waits until the answers have arrived. (What is taken to be acknowledged, by .consume for reading and writing or by
- * a client, needs no such care: the durable cursor stays before it.)
+ * A call on a cursor can make the group's position durable. That must not happen while an at-least-once entry is still
+ * on its way to a reader, or a kill would lose the entry. So all consumers of one group and topic in a process share a
+ * lock, and every call here takes it (consumer_life.c).
  *
- * So it is with an entry of .drain and .consume that is larger than its reader's buffer, at least once: it is taken,
- * and acknowledged when its last piece has arrived, or its reader wants no more of it. Who has the consumer next does
- * that.
+ * One thread uses a consumer at a time. The exception is a CONSUMER_SHARES that only locks and moves the cursor.
  */
-#ifndef WALRUSFS_CONSUMER_H
-#define WALRUSFS_CONSUMER_H
+#ifndef WALRUS_SERVICE_CONSUMER_H
+#define WALRUS_SERVICE_CONSUMER_H
 
-#include <pthread.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <sys/types.h>
 
 #include "service/core/service.h"
 
-struct fs;
-struct open_file;
-struct waiting;
-struct consumer;      /* entry of the table; see consumer_state.h */
-struct consumer_part; /* an entry that leaves in pieces; likewise */
+struct budget_share;
+struct consumer;
+struct handover;
+struct handover_record;
 
-/* An answer to a reader that may still be on its way. With `entry` NULL it has arrived. */
+/* ---- opening and closing ----------------------------------------------------------------------------------------- */
+
+enum consumer_style {
+    /* Has a cursor handle of its own, and can hold entries. */
+    CONSUMER_HOLDS,
+    /* The same for a client in another process. An at-least-once read is consumed only when the client calls again. */
+    CONSUMER_REMOTE,
+    /* Reads through one handle with the group's other consumers of this style, so only the last close syncs. */
+    CONSUMER_SHARES,
+};
+
+/* A reply that may still be on its way to a reader. With `entry` NULL it has arrived. */
 struct consumer_answer {
     const void *entry;
     uint32_t number;
 };
 
-/* How a transport that delivers answers asynchronously reports on them. */
+/* How a front end that replies asynchronously reports on its replies. */
 struct consumer_transport {
-    struct consumer_answer (*last_answer)(void); /* that this thread gave */
+    struct consumer_answer (*last_answer)(void); /* of the calling thread */
     bool (*has_arrived)(struct consumer_answer answer);
 };
 
-struct consumer_table {
-    struct fs *fs; /* constant, as the next two */
-    void (*close_waiting)(struct waiting *waiting);
-    void (*wake_waiting)(struct waiting *waiting);
-    const struct consumer_transport *transport; /* NULL: answers arrive at once. Set it before the first reader */
-    pthread_mutex_t mutex;                      /* never held while a cursor is opened or closed */
-    pthread_cond_t settled;                     /* a consumer has finished opening or closing */
-    struct consumer *index; /* by topic and group */
+struct consumer_config {
+    struct service *service;
+    struct service_topic *topic; /* may be closed before the consumer */
+    enum consumer_style style;
+    const char *group; /* NULL: "default" */
+    uint64_t group_id; /* if not 0, the name must still stand for this group; CONSUMER_SHARES needs it */
+    const struct walrus_consistency *consistency; /* NULL: the group's, as always with CONSUMER_SHARES */
+    struct budget_share *share;                   /* pays for the list of held entries; NULL: no limit */
+    const struct consumer_transport *transport;   /* for CONSUMER_SHARES; NULL: replies arrive at once */
 };
 
-/* `close_waiting` ends what consumer_waiting() has made; `wake_waiting` has those who wait look again. */
-void consumer_table_init(struct consumer_table *table, struct fs *fs, void (*close_waiting)(struct waiting *waiting),
-                         void (*wake_waiting)(struct waiting *waiting));
-void consumer_table_fini(struct consumer_table *table);
+/* Fails as service_cursor_open() does. May wait for the disk. */
+enum walrus_code consumer_open(const struct consumer_config *config, struct consumer **consumer,
+                               struct walrus_error *error);
 
-/* Whose consumer on what. Topic and group are named, and must be those with these ids. */
-struct consumer_place {
-    const char *topic;
-    uint64_t topic_id;
-    const char *group; /* NULL: the default group */
-    uint64_t group_id; /* 0 with it */
-};
+/* Gives back what the consumer holds, makes the cursor durable and frees the consumer, even on failure. Takes NULL. */
+enum walrus_code consumer_close(struct consumer *consumer, struct walrus_error *error);
 
-/*
- * Shares the consumer of a group on a topic, opening its cursor if it is the first. WALRUS_E_DELETED when the topic's
- * name, and WALRUS_E_NOT_FOUND when the group's, stands for it no more. May wait for the disk.
- */
-enum walrus_code consumer_open(struct consumer_table *table, struct service *log, const struct consumer_place *place,
-                               struct consumer **consumer, struct walrus_error *error);
+const char *consumer_group(const struct consumer *consumer);
 
-/* Drops a share and its claim; the last one persists the cursor, which may wait. NULL is allowed. */
-enum walrus_code consumer_close(struct consumer_table *table, struct consumer *consumer, const struct open_file *holder,
-                                struct walrus_error *error);
-
-struct fs *consumer_fs(const struct consumer *consumer);
-
-/* The handle that the sharers read through. */
+/* The handle, for queries such as service_cursor_get(). Change the cursor only through the calls of this header. */
 struct service_cursor *consumer_cursor(const struct consumer *consumer);
 
-/* Those who wait for an entry (waiting.h); made when first asked for. NULL without memory. */
-struct waiting *consumer_waiting(struct consumer *consumer,
-                                 struct waiting *(*make)(struct fs *fs, struct service_topic *topic));
-
-/* Waits until what was taken before has arrived, too: a moment. */
+/* Waits until the entries that readers were sent have arrived. While locked, use only queries and _locked calls. */
 void consumer_lock(struct consumer *consumer);
 void consumer_unlock(struct consumer *consumer);
 
-/* As consumer_lock(). Returns false, still locked, if another holder has a claim on the next entry. */
-bool consumer_lock_for(struct consumer *consumer, const struct open_file *holder);
-
-/* For a restart: whether the holder has the claim, and on which entry; and giving it back to the holder afterwards. */
-bool consumer_claim_of(struct consumer *consumer, const struct open_file *holder, uint64_t *sequence);
-void consumer_restore_claim(struct consumer *consumer, const struct open_file *holder, uint64_t sequence);
-
-/* Unlocks for who took entries: they are in the last answer that this thread gave. */
-void consumer_unlock_answered(struct consumer *consumer);
-
-/* No answer is on its way any more, and none will be given: for the end of the session, before the rings go. */
-void consumer_table_settle(struct consumer_table *table);
-
-/* Next sequence of the group. */
-enum walrus_code consumer_position(struct consumer *consumer, uint64_t *sequence, struct walrus_error *error);
-
-/*
- * Moves the cursor, durably; WALRUS_E_RANGE as service_cursor_set(). Claims end. Under the lock of the consumer, so that
- * it can be where it was found before.
- */
+/* As service_cursor_set(). It also ends the claim on an entry that leaves in pieces. */
 enum walrus_code consumer_move_locked(struct consumer *consumer, uint64_t sequence, struct walrus_error *error);
 
-/* The entry that the holder would get now; *found false: none, *sequence is where new ones will come. */
-enum walrus_code consumer_find_next(struct consumer *consumer, const struct open_file *holder, uint64_t *sequence,
-                                    bool *found, struct walrus_error *error);
+/* Waits for the replies of all consumers. Call it after the last reply and before a transport stops. */
+void consumers_await_answers(void);
 
-/* Who takes, and what he has room for. */
-struct consumer_reader {
-    const struct open_file *file;
-    size_t bytes;
-    size_t delimiter_length; /* that each entry comes with */
+/* A front end's list of those who wait for an entry. One list serves all consumers of a group on a topic. */
+struct consumer_waiters {
+    void *(*open)(struct service_topic *topic, void *context); /* NULL without memory; `topic` outlives the list */
+    void (*wake)(void *list);                                  /* an entry is available, though the topic is as before */
+    void (*close)(void *list);
+};
+
+/* Gives the group's list, which stays valid until consumer_close(). Call it at most once for a consumer. */
+enum walrus_code consumer_join_waiters(struct consumer *consumer, const struct consumer_waiters *waiters, void *context,
+                                       void **list, struct walrus_error *error);
+
+/* ---- taking and settling: CONSUMER_HOLDS ------------------------------------------------------------------------- */
+
+struct consumer_rules {
+    struct walrus_queue_settings settings;
+    bool stores_deliveries;   /* store delivery counts even if `settings` has no timeout and no limit */
+    uint32_t forbidden_limit; /* if not 0, the delivery limit of a user who may not write the dead-letter topic */
+    uid_t uid;                /* that user, for the message */
+};
+
+enum consumer_outcome {
+    CONSUMER_ACKNOWLEDGE,
+    CONSUMER_REJECT,      /* give back, or move to the dead-letter topic at the delivery limit */
+    CONSUMER_GIVE_BACK,   /* the delivery counts */
+    CONSUMER_RELEASE,     /* give back; the delivery does not count */
+    CONSUMER_DEAD_LETTER, /* move to the dead-letter topic now */
+};
+
+/* What a call did besides its main work, also if it failed. Calls add to the counts. */
+struct consumer_tally {
+    uint64_t dead_letters;
+    uint64_t lost; /* entries that the job timeout or a move of the cursor had taken from the consumer */
 };
 
 /*
- * Takes one entry. count 0: nothing there, or another handle's claim is on it. With may_wait false only an entry that
- * is at hand, and WALRUS_E_WOULD_BLOCK for all else. With an entry the consumer is locked: consumer_unlock_answered().
- * But not with *part, which is for consumer_end_part(): it is larger than the reader's room.
+ * Takes the next entry, if there is one, and starts its job timeout. An entry beyond rules->forbidden_limit is left in
+ * the queue, and the call fails with WALRUS_E_INVALID and EACCES.
  */
-enum walrus_code consumer_take_one(struct consumer *consumer, const struct consumer_reader *reader, bool may_wait,
-                                   struct walrus_entries *entries, struct consumer_part **part,
-                                   struct walrus_error *error);
+enum walrus_code consumer_take(struct consumer *consumer, const struct consumer_rules *rules,
+                               struct walrus_entries *entries, struct consumer_tally *tally,
+                               struct walrus_error *error);
 
-/* The last piece is in the last answer that this thread gave; `answered` false: nobody is to see it. Needs no lock. */
-void consumer_end_part(struct consumer_part *part, bool answered);
-
-/* For a restart: ends a part without acknowledging it; and takes it again afterwards, which is no new delivery. */
-void consumer_abandon_part(struct consumer_part *part);
-enum walrus_code consumer_restore_part(struct consumer *consumer, uint64_t sequence, struct consumer_part **part,
-                                       struct walrus_error *error);
+/* True if entries were taken and not settled, even if the consumer has lost them since. */
+bool consumer_has_unsettled(const struct consumer *consumer);
 
 /*
- * Takes all entries that the reader has room for. If the first one alone is too large (*too_large), it has to leave in
- * pieces: it is handed out without being taken, and the reader's claim is put on it. (But taken it is where a smaller
- * one before it was trimmed or freed at that very moment.) count 0 as above. *taken: the consumer is locked.
+ * Settles all those entries. Lost ones are only counted. After a failure the consumer holds the rest, and the call can
+ * be repeated. `rules` may be NULL unless the outcome can move entries.
  */
-enum walrus_code consumer_take_fitting(struct consumer *consumer, const struct consumer_reader *reader,
-                                       struct walrus_entries *entries, bool *taken, bool *too_large,
-                                       struct walrus_error *error);
+enum walrus_code consumer_settle(struct consumer *consumer, enum consumer_outcome outcome,
+                                 const struct consumer_rules *rules, struct consumer_tally *tally,
+                                 struct walrus_error *error);
 
-/* Takes the entry that the holder's claim is on, and ends the claim: the consumer is locked then. On failure the claim
- * stays. *taken false: there was no claim any more. */
-enum walrus_code consumer_take_claimed(struct consumer *consumer, const struct open_file *holder, bool *taken,
-                                       struct walrus_error *error);
+/*
+ * Sets the job timeout of all unsettled entries to `timeout_ms` from now (0: none). That is no new delivery.
+ * WALRUS_E_VERSION on a cluster or over the socket: no mutation does this in one step.
+ */
+enum walrus_code consumer_extend(struct consumer *consumer, uint32_t timeout_ms, struct consumer_tally *tally,
+                                 struct walrus_error *error);
+
+/* ---- the calls of a client: CONSUMER_REMOTE and CONSUMER_HOLDS --------------------------------------------------- */
+
+/* As service_cursor_read(), also with WALRUS_PEEK. */
+enum walrus_code consumer_read(struct consumer *consumer, const struct walrus_read_limits *limits, unsigned flags,
+                               struct walrus_entries *entries, struct walrus_error *error);
+
+/*
+ * Submits a client's mutation of the cursor, other than open and close. The client settles by sequence what it takes in
+ * this way.
+ */
+enum walrus_code consumer_submit(struct consumer *consumer, struct mutation *mutation, struct walrus_error *error);
+
+/* The client has received its last read. Call it before a close that the client asks for; reads and takes imply it. */
+enum walrus_code consumer_confirm(struct consumer *consumer, struct walrus_error *error);
+
+/* ---- reading into a fixed buffer: CONSUMER_SHARES ---------------------------------------------------------------- */
+
+struct consumer_room {
+    size_t bytes;            /* of the reader's buffer */
+    size_t delimiter_length; /* that each entry adds */
+};
+
+/*
+ * These calls find no entry while another consumer has a claim. If they consume entries, the group stays locked: reply,
+ * and then call consumer_sent() on the same thread.
+ *
+ * consumer_send_one() consumes one entry. If it is larger than the room, it counts as delivered with its last piece, or
+ * when the consumer reads again or closes. Without `may_wait`, anything but an entry in memory is WALRUS_E_WOULD_BLOCK.
+ */
+enum walrus_code consumer_send_one(struct consumer *consumer, struct consumer_room room, bool may_wait,
+                                   struct walrus_entries *entries, struct walrus_error *error);
+
+/*
+ * Consumes all entries that fit. If the first one alone is too large, the call returns it and puts a claim on it. Call
+ * consumer_send_claimed() before its last piece, which consumes it; a close leaves it in the queue.
+ */
+enum walrus_code consumer_send_fitting(struct consumer *consumer, struct consumer_room room,
+                                       struct walrus_entries *entries, struct walrus_error *error);
+enum walrus_code consumer_send_claimed(struct consumer *consumer, struct walrus_error *error);
+
+/* True between a call that consumed entries and consumer_sent(). */
+bool consumer_is_sending(const struct consumer *consumer);
+
+/* The calling thread has replied. `is_whole`: no piece of the last entry remains. Never waits. */
+void consumer_sent(struct consumer *consumer, bool is_whole);
+
+/* ---- looking ahead ----------------------------------------------------------------------------------------------- */
+
+/* Whether a read or take would get an entry now. */
+enum walrus_code consumer_has_next(struct consumer *consumer, bool *found, struct walrus_error *error);
+
+/* A place among the entries that the group gets next. */
+struct consumer_peek {
+    struct walrus_position position;
+    struct walrus_run run; /* the last one that was found; with the end UINT64_MAX, no more entries are left out */
+};
+
+/* Puts `peek` at the entry that the group gets next. */
+enum walrus_code consumer_peek_begin(struct consumer *consumer, struct consumer_peek *peek, struct walrus_error *error);
+
+/*
+ * As service_read_entries() at peek->position, but leaves out the entries that are held or acknowledged. Once it has
+ * reached those that were never handed out, it follows the topic, even if others consume them meanwhile.
+ */
+enum walrus_code consumer_peek(struct consumer *consumer, struct service_topic *topic, struct consumer_peek *peek,
+                               const struct walrus_read_limits *limits, struct walrus_entries *entries,
+                               struct walrus_error *error);
+
+/* ---- restart ----------------------------------------------------------------------------------------------------- */
+
+/*
+ * Adds fields to the current record, and may add records after it, so call it last. CONSUMER_REMOTE also saves "topic",
+ * "topic_id", "group" and its consistency.
+ */
+void consumer_save(struct consumer *consumer, struct handover *state);
+
+/* Closes a consumer whose saved form a successor will restore. An entry that is leaving in pieces stays unconsumed. */
+enum walrus_code consumer_abandon(struct consumer *consumer, struct walrus_error *error);
+
+/*
+ * Opens a consumer that holds the saved entries again, with their delivery counts and the time left for them. A
+ * CONSUMER_REMOTE takes group and consistency from the record. `*record` becomes the last record that the call used.
+ */
+enum walrus_code consumer_restore(const struct consumer_config *config, const struct handover_record **record,
+                                  struct consumer **consumer, struct walrus_error *error);
+
+#include "service/consumer/former_calls.h"
 
 #endif

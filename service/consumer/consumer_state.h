@@ -1,63 +1,119 @@
-/* consumer_state.h - the inside of a consumer, for consumer_table.c and consumer_take.c. */
+/* consumer_state.h - the inside of a consumer, for the files of this folder. */
 #ifndef WALRUS_SERVICE_CONSUMER_STATE_H
 #define WALRUS_SERVICE_CONSUMER_STATE_H
 
+#undef NDEBUG /* a daemon that stops is better than one that loses entries */
+#include <assert.h>
+#include <pthread.h>
 #include <stdatomic.h>
 
 #define HASH_NONFATAL_OOM 1
-#define uthash_nonfatal_oom(element) ((element)->stored = false)
 #include <uthash.h>
 
 #include "service/consumer/consumer.h"
+#include "service/consumer/sequence_runs.h"
 
-/* Answers that may be on their way at a time. */
-#define ANSWERS_MAX 32u
+/* The number of replies that may be on their way at a time. */
+#define ANSWERS_MAX 32U
 
 /* Hashed as bytes, so without padding. */
-struct consumer_key {
+struct share_key {
+    uint64_t service; /* its address */
     uint64_t topic_id;
     uint64_t group_id;
 };
 
+/* An at-least-once entry that leaves in pieces. The shared handle holds it until the last piece has arrived. */
 struct consumer_part {
-    struct consumer_part *next; /* guarded by the consumer's mutex */
-    const struct consumer_table *table;
+    struct consumer_part *next;
     uint64_t sequence;
-    struct consumer_answer last_answer; /* once it has ended */
-    bool abandoned;                     /* likewise */
+    struct consumer_answer last_answer; /* written before `ended` */
     atomic_bool ended;
 };
 
-struct consumer {
-    struct consumer_key key;
-    struct consumer_table *table;
-    struct service *log;
-    char *group;
-    struct service_topic *topic;
-    struct service_cursor *cursor;
-    unsigned share_count;  /* guarded by the table's mutex, as the next */
-    bool in_transit;       /* it is being opened or closed, and cannot be shared */
-    pthread_mutex_t mutex; /* held over each use of the cursor; taken after an open file's mutex */
-    bool repeats;          /* what is being taken is to come again if it does not arrive */
-    struct consumer_answer answers[ANSWERS_MAX]; /* with such entries; guarded by mutex, as all around */
-    unsigned answer_count;
-    struct consumer_part *parts; /* held by `cursor` */
-    const struct open_file *claimant;
-    uint64_t claimed_sequence;
-    bool holds_claimed;      /* `cursor` has taken that entry */
-    struct waiting *waiting; /* NULL until somebody waits */
-    bool stored;
+/* What the consumers of one group on one topic share. The locks are taken in the order of the fields. */
+struct group_share {
+    struct share_key key;
+    unsigned consumer_count; /* guarded by the index's mutex, as `hh` */
     UT_hash_handle hh;
+
+    pthread_mutex_t join_mutex; /* guards the next three, and is held to change `cursor` or `waiter_list` */
+    unsigned sharer_count;
+    unsigned waiter_count;
+    struct service_topic *waiter_topic;
+
+    /* Consumers with their own handle hold it for reading during each call. Held for writing to change `cursor`. */
+    pthread_rwlock_t gate;
+
+    pthread_mutex_t mutex;         /* guards the rest; needed for a call only while there is a `cursor` */
+    struct service_cursor *cursor; /* of the sharers; NULL while there are none */
+    const struct consumer_transport *transport;
+    bool repeats; /* the entries being sent must come again if they do not arrive */
+    struct consumer_answer answers[ANSWERS_MAX];
+    unsigned answer_count;
+    struct consumer_part *parts;
+    const struct consumer *claimant;
+    uint64_t claimed_sequence;
+    bool holds_claimed; /* `cursor` has taken the claimed entry */
+    const struct consumer_waiters *waiters;
+    void *waiter_list;
 };
 
-/* What the table's transport says. Without one, every answer has arrived. */
-struct consumer_answer consumer_last_answer(const struct consumer_table *table);
-bool consumer_has_arrived(const struct consumer *consumer, struct consumer_answer answer);
+struct consumer {
+    struct service *service;
+    struct group_share *shared;
+    struct service_cursor *cursor; /* its own, or shared->cursor */
+    enum consumer_style style;
+    bool waits; /* it has joined the waiters */
+    bool has_consistency;
+    struct walrus_consistency consistency; /* known if has_consistency, and for CONSUMER_REMOTE */
 
-/* Waits for the answers on their way, and acknowledges the parts that have ended. */
-void consumer_settle_locked(struct consumer *consumer);
+    /* CONSUMER_SHARES */
+    bool is_sending;            /* it holds shared->mutex */
+    struct consumer_part *part; /* in shared->parts; NULL once it has ended */
 
-/* Ends the claim, if there is one, and wakes the readers that wait. */
-void consumer_end_claim_locked(struct consumer *consumer);
+    /* The others. The engine knows what a handle holds; `unsettled` is what the consumer believes that it holds. */
+    struct sequence_runs unsettled; /* from consumer_take(), or the last read of a CONSUMER_REMOTE */
+    uint64_t taken_end;             /* it never held an entry from this sequence on */
+    uint64_t lost_count;            /* of unsettled entries that were lost before a restart */
+    uint64_t deadline_ms;           /* of the last consumer_take(), on the monotonic clock; 0: none */
+    uint32_t lease_ms;              /* of the last take that was submitted */
+    bool lease_is_groups;           /* that take used the group's job timeout instead */
+
+    const char *group; /* in `names`, after the topic */
+    char names[];
+};
+
+static inline const char *consumer_topic_name(const struct consumer *consumer)
+{
+    return consumer->names;
+}
+
+/* Both abort if the calling thread locks twice, or unlocks what it has not locked. */
+void share_lock(struct group_share *shared);
+void share_unlock(struct group_share *shared);
+
+/* As consumer_lock(), without waiting for replies: for calls that make nothing durable. */
+void consumer_lock_to_look(struct consumer *consumer);
+
+/* Waits for the replies on their way, and acknowledges the parts that have ended. */
+void share_settle_locked(struct group_share *shared);
+
+/* Ends the claim, if there is one, and wakes the waiters. */
+void share_end_claim_locked(struct group_share *shared);
+
+static inline bool consumer_is_blocked_locked(const struct consumer *consumer)
+{
+    return consumer->shared->claimant != NULL && consumer->shared->claimant != consumer;
+}
+
+/* Makes `part` the consumer's. The shared handle holds the entry `sequence`. */
+void consumer_begin_part_locked(struct consumer *consumer, struct consumer_part *part, uint64_t sequence);
+
+/* Lets the next thread that locks acknowledge the consumer's part, if it has one, once `last_answer` has arrived. */
+void consumer_end_part(struct consumer *consumer, struct consumer_answer last_answer);
+
+/* Holds again what is still available of a saved run. Adds it to `unsettled`, and the rest to `lost_count`. */
+enum walrus_code consumer_reclaim(struct consumer *consumer, struct sequence_run run, struct walrus_error *error);
 
 #endif

@@ -1,4 +1,8 @@
 service_sources += files(
-  'consumer_table.c',
-  'consumer_take.c',
+  'consumer_hold.c',
+  'consumer_life.c',
+  'consumer_peek.c',
+  'consumer_save.c',
+  'consumer_send.c',
+  'sequence_runs.c',
 )

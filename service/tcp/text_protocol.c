@@ -1,9 +1,20 @@
+/*
+ * text_protocol.c - executes the requests of Distributed Walrus.
+ *
+ * Normal path: a request is a length of four bytes and a line of UTF-8. Each gets one reply, in order. Consecutive PUTs
+ * to one topic are appended as one batch, before any other request runs. GET consumes one entry as the default group.
+ *
+ * A failed batch gives each of its PUTs the same error. A GET has consumed its entry before the reply is sent, so a
+ * client that disconnects loses it. A length beyond the limit ends the connection, because the next request cannot be
+ * found. A topic that was deleted while the session kept it open is looked up again by name.
+ */
 #include "service/tcp/text_protocol.h"
 
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "service/consumer/consumer.h"
 #include "service/tcp/utf8.h"
 
 #define KEPT_TOPICS 16
@@ -13,7 +24,7 @@
 /* Opening a topic costs a round trip in a cluster, so a session keeps those that it used last. */
 struct kept_topic {
     struct service_topic *topic;
-    struct service_cursor *cursor;
+    struct consumer *consumer; /* of the default group; NULL before the first GET */
 };
 
 struct request {
@@ -55,8 +66,7 @@ struct text_session *text_session_create(struct service *service, const struct t
 
 static void drop(struct kept_topic *kept)
 {
-    if (kept->cursor != NULL)
-        (void)service_cursor_close(kept->cursor, NULL);
+    (void)consumer_close(kept->consumer, NULL);
     if (kept->topic != NULL)
         service_topic_close(kept->topic);
     *kept = (struct kept_topic){0};
@@ -179,16 +189,17 @@ static void flush_puts(struct text_session *session)
 
 static enum walrus_code get(struct text_session *session, struct kept_topic *kept, struct walrus_error *error)
 {
+    const struct consumer_config config = {.service = session->service, .topic = kept->topic, .style = CONSUMER_HOLDS};
     const struct walrus_read_limits one = {0};
     struct walrus_entries *entries = &session->entries;
     struct walrus_topic_info info;
     enum walrus_code code = service_topic_info(kept->topic, &info, error);
     if (code == WALRUS_OK && info.deleted) /* its cursor would go on reading what was there */
         return WALRUS_E_DELETED;
-    if (code == WALRUS_OK && kept->cursor == NULL)
-        code = service_cursor_open(kept->topic, NULL, NULL, &kept->cursor, error);
+    if (code == WALRUS_OK && kept->consumer == NULL)
+        code = consumer_open(&config, &kept->consumer, error);
     if (code == WALRUS_OK)
-        code = service_cursor_read(kept->cursor, &one, 0, entries, error);
+        code = consumer_read(kept->consumer, &one, 0, entries, error);
     if (code == WALRUS_OK && entries->count == 0)
         reply_plain(session->replies, "EMPTY");
     else if (code == WALRUS_OK)

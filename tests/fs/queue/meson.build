@@ -6,6 +6,7 @@ mount_tests += {
   'groups': [files('groups.sh'), 'fs', 'fs'],
   'jobs': [files('jobs.sh'), 'fs'],
   'overtaken': [files('overtaken.sh'), 'asan'],
+  'peek': [files('peek.sh'), 'fs'],
   'queue': [files('queue.sh'), 'fs'],
   'restart consumers': [files('restart.sh'), 'fs'],
   'waiting': [files('waiting.sh'), 'fs', 'fs'],

@@ -1,9 +1,12 @@
 #!/usr/bin/env python3
 """The TCP protocol of `walrus serve`, byte for byte, and walrus-cli. WALRUS and WALRUS_CLI name the programs."""
+import collections
+import itertools
 import json
 import os
 import pathlib
 import pty
+import random
 import re
 import select
 import signal
@@ -150,6 +153,36 @@ class Protocol(ServerCase):
         self.assertEqual([client.reply() for _ in requests],
                          [b"ERR unknown topic f"] + [b"OK"] * 2501 + [b"ERR unknown topic none", b"OK 0"])
         self.assertEqual(self.walrus("cat", "f").split(), numbers)
+
+    def test_pipelined_requests_reach_their_own_topics(self):
+        """The names have equal lengths, are prefixes of each other, and are more than a session keeps open."""
+        names = [b"pa", b"pb", b"qa", b"pA", b"p", b"paa", b"pab"] + [b"many/%02d" % i for i in range(20)]
+        seed = int(os.environ.get("WALRUS_TEST_SEED", random.randrange(1 << 32)))
+        print(f"WALRUS_TEST_SEED={seed}")
+        choices = random.Random(seed)
+        queues = {name: collections.deque() for name in names}
+        exchanges = [(b"REGISTER " + name, b"OK") for name in names]
+
+        def put(name):
+            queues[name].append(b"%d" % len(exchanges))
+            exchanges.append((b"PUT %s %s" % (name, queues[name][-1]), b"OK"))
+
+        def get(name):
+            exchanges.append((b"GET " + name, b"OK " + queues[name].popleft() if queues[name] else b"EMPTY"))
+
+        for pair in itertools.permutations(names[:7], 2):
+            for name in pair:
+                put(name)
+        for _ in range(200):
+            name = choices.choice(names)
+            choices.choice((put, put, get))(name)
+            exchanges += [(b"PUT pz lost", b"ERR unknown topic pz")] * choices.choice((0, 0, 0, 2))
+        for name in names:
+            for _ in range(len(queues[name]) + 1):
+                get(name)
+        client = self.connect()
+        client.socket.sendall(b"".join(frame(request) for request, _ in exchanges))
+        self.assertEqual([(request, client.reply()) for request, _ in exchanges], exchanges)
 
     def test_request_may_arrive_byte_by_byte(self):
         client, other = self.connect(), self.connect()

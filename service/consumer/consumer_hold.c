@@ -1,0 +1,363 @@
+/*
+ * consumer_hold.c - takes entries, and holds them until they are settled.
+ *
+ * Normal path: consumer_take() adds an entry to the consumer's unsettled runs, and consumer_settle() acknowledges them
+ * or gives them back. A close or a kill gives back whatever is held.
+ *
+ * The job timeout or a move of the cursor can take entries away at any time, and the engine then refuses their run as a
+ * whole. So a refused run is halved until the lost entries are found. They are counted, and the others are settled.
+ *
+ * A remote client can die while a reply is on its way. So its at-least-once read is a take, and its next read, take or
+ * close acknowledges the entries. If the connection ends instead, they are given back.
+ */
+#include "service/consumer/consumer_state.h"
+
+#include <errno.h>
+#include <inttypes.h>
+
+#include "service/base/clock.h"
+#include "service/core/backend.h"
+
+/* ---- taking ------------------------------------------------------------------------------------------------------ */
+
+static enum walrus_code reserve_run(struct consumer *consumer, struct walrus_error *error)
+{
+    if (sequence_runs_reserve(&consumer->unsettled, 1))
+        return WALRUS_OK;
+    return service_fail(error, WALRUS_E_NO_MEMORY, ENOMEM, "cannot hold another unacknowledged entry: " BUDGET_REFUSAL);
+}
+
+static void note_taken(struct consumer *consumer, uint64_t end)
+{
+    if (end > consumer->taken_end)
+        consumer->taken_end = end;
+}
+
+/* An entry that has reached the limit is never delivered again, even if this user cannot move it. */
+static enum walrus_code check_forbidden_limit_locked(struct consumer *consumer, const struct consumer_rules *rules,
+                                                     uint64_t sequence, struct walrus_error *error)
+{
+    uint32_t deliveries = 0;
+    if (service_cursor_deliveries(consumer->cursor, sequence, &deliveries, NULL) != WALRUS_OK ||
+        deliveries <= rules->forbidden_limit)
+        return WALRUS_OK;
+    (void)service_cursor_release(consumer->cursor, sequence, 1, NULL);
+    return service_fail(error, WALRUS_E_INVALID, EACCES,
+                        "%s: entry %" PRIu64
+                        " has reached the delivery limit, but uid %u may not write the dead-letter "
+                        "topic '%s'; create that topic and grant write access",
+                        consumer_topic_name(consumer), sequence, (unsigned)rules->uid, rules->settings.dead_letter);
+}
+
+static enum walrus_code take_locked(struct consumer *consumer, const struct consumer_rules *rules,
+                                    struct walrus_entries *entries, struct consumer_tally *tally,
+                                    struct walrus_error *error)
+{
+    const struct walrus_read_limits one = {.max_entries = 1};
+    const struct walrus_queue_settings *settings = &rules->settings;
+    uint64_t moved = 0;
+    if (!rules->stores_deliveries && settings->job_timeout_ms == 0 && settings->max_deliveries == 0 &&
+        rules->forbidden_limit == 0)
+        return service_cursor_take(consumer->cursor, &one, 0, 0, entries, error);
+    enum walrus_code code = service_cursor_take_jobs(consumer->cursor, &one, 0, settings, entries, &moved, error);
+    tally->dead_letters += moved;
+    if (code == WALRUS_E_VERSION && settings->max_deliveries == 0) /* a daemon of 0.2.0 has only leases */
+        return service_cursor_take(consumer->cursor, &one, 0, settings->job_timeout_ms, entries, error);
+    if (code == WALRUS_OK && entries->count > 0 && rules->forbidden_limit > 0)
+        code = check_forbidden_limit_locked(consumer, rules, entries->items[0].sequence, error);
+    return code;
+}
+
+enum walrus_code consumer_take(struct consumer *consumer, const struct consumer_rules *rules,
+                               struct walrus_entries *entries, struct consumer_tally *tally, struct walrus_error *error)
+{
+    /* A CONSUMER_REMOTE would acknowledge these entries with its next read. */
+    assert(consumer->style == CONSUMER_HOLDS);
+    entries->count = 0;
+    enum walrus_code code = reserve_run(consumer, error);
+    if (code != WALRUS_OK)
+        return code;
+    consumer_lock(consumer);
+    if (!consumer_is_blocked_locked(consumer))
+        code = take_locked(consumer, rules, entries, tally, error);
+    consumer_unlock(consumer);
+    if (code != WALRUS_OK || entries->count == 0)
+        return code;
+    /* A consumer can take an entry again that it lost to the job timeout. */
+    uint64_t sequence = entries->items[0].sequence;
+    if (sequence >= consumer->taken_end || !sequence_runs_contain(&consumer->unsettled, sequence))
+        sequence_runs_add(&consumer->unsettled, (struct sequence_run){sequence, 1});
+    note_taken(consumer, sequence + 1);
+    consumer->deadline_ms = rules->settings.job_timeout_ms > 0 ? monotonic_ms() + rules->settings.job_timeout_ms : 0;
+    return code;
+}
+
+/* ---- settling ---------------------------------------------------------------------------------------------------- */
+
+/* A change of held entries. `apply` changes all of a run, or none and fails with WALRUS_E_RANGE. */
+struct change {
+    enum walrus_code (*apply)(struct consumer *consumer, const struct change *change, struct sequence_run run,
+                              struct walrus_error *error);
+    enum consumer_outcome outcome;
+    const struct consumer_rules *rules;
+    struct consumer_tally *tally;
+};
+
+/* Shortens the run as it goes, so that a repeat after a failure does not take settled entries for lost ones. */
+static enum walrus_code change_run(struct consumer *consumer, const struct change *change, struct sequence_run *run,
+                                   struct walrus_error *error)
+{
+    for (uint64_t step = run->count; run->count > 0;) {
+        step = step < run->count ? step : run->count;
+        enum walrus_code code = change->apply(consumer, change, (struct sequence_run){run->first, step}, error);
+        if (code == WALRUS_E_RANGE && step > 1) {
+            step /= 2;
+            continue;
+        }
+        if (code != WALRUS_OK && code != WALRUS_E_RANGE)
+            return code;
+        run->first += step;
+        run->count -= step;
+        change->tally->lost += code == WALRUS_E_RANGE;
+        step *= code == WALRUS_OK ? 2 : 1;
+    }
+    return WALRUS_OK;
+}
+
+static enum walrus_code settle_run(struct consumer *consumer, const struct change *change, struct sequence_run run,
+                                   struct walrus_error *error)
+{
+    struct service_cursor *cursor = consumer->cursor;
+    enum walrus_code code = WALRUS_E_RANGE;
+    uint64_t moved = 0;
+    switch (change->outcome) {
+    case CONSUMER_ACKNOWLEDGE:
+        return service_cursor_acknowledge(cursor, run.first, run.count, error);
+    case CONSUMER_GIVE_BACK:
+        return service_cursor_give_back(cursor, run.first, run.count, error);
+    case CONSUMER_RELEASE:
+        return service_cursor_release(cursor, run.first, run.count, error);
+    case CONSUMER_REJECT:
+        code = service_cursor_reject(cursor, run.first, run.count, &change->rules->settings, &moved, error);
+        break;
+    case CONSUMER_DEAD_LETTER: /* the engine moves one entry at a time, so a longer run is halved */
+        if (run.count == 1)
+            code = service_cursor_dead_letter(cursor, run.first, change->rules->settings.dead_letter, error);
+        moved = code == WALRUS_OK;
+        break;
+    }
+    change->tally->dead_letters += moved;
+    return code;
+}
+
+static enum walrus_code change_unsettled_locked(struct consumer *consumer, const struct change *change,
+                                                struct walrus_error *error)
+{
+    struct sequence_runs *runs = &consumer->unsettled;
+    enum walrus_code code = WALRUS_OK;
+    size_t done = 0;
+    while (done < runs->count && (code = change_run(consumer, change, &runs->items[done], error)) == WALRUS_OK)
+        done++;
+    sequence_runs_drop(runs, code == WALRUS_E_DELETED ? runs->count : done);
+    return code;
+}
+
+bool consumer_has_unsettled(const struct consumer *consumer)
+{
+    return consumer->unsettled.count > 0 || consumer->lost_count > 0;
+}
+
+enum walrus_code consumer_settle(struct consumer *consumer, enum consumer_outcome outcome,
+                                 const struct consumer_rules *rules, struct consumer_tally *tally,
+                                 struct walrus_error *error)
+{
+    const struct change settle = {settle_run, outcome, rules, tally};
+    assert(consumer->style == CONSUMER_HOLDS);
+    consumer_lock(consumer);
+    enum walrus_code code = change_unsettled_locked(consumer, &settle, error);
+    consumer_unlock(consumer);
+    if (code == WALRUS_OK) {
+        tally->lost += consumer->lost_count;
+        consumer->lost_count = 0;
+    }
+    return code;
+}
+
+/* ---- deadlines --------------------------------------------------------------------------------------------------- */
+
+static enum walrus_code claim_run(struct consumer *consumer, struct sequence_run run, struct walrus_error *error)
+{
+    uint64_t now_ms = monotonic_ms();
+    uint64_t left_ms = consumer->deadline_ms > now_ms ? consumer->deadline_ms - now_ms : 1;
+    uint32_t timeout_ms = consumer->deadline_ms > 0 ? (uint32_t)left_ms : consumer->lease_ms;
+    return service_cursor_claim(consumer->cursor, run.first, run.count, timeout_ms, error);
+}
+
+static enum walrus_code reclaim_run(struct consumer *consumer, const struct change *change, struct sequence_run run,
+                                    struct walrus_error *error)
+{
+    (void)change;
+    enum walrus_code code = reserve_run(consumer, error);
+    if (code == WALRUS_OK)
+        code = claim_run(consumer, run, error);
+    if (code == WALRUS_OK && consumer->style == CONSUMER_HOLDS)
+        sequence_runs_add(&consumer->unsettled, run);
+    note_taken(consumer, run.first + run.count);
+    return code;
+}
+
+enum walrus_code consumer_reclaim(struct consumer *consumer, struct sequence_run run, struct walrus_error *error)
+{
+    struct consumer_tally tally = {0};
+    consumer_lock(consumer);
+    enum walrus_code code = change_run(consumer, &(struct change){.apply = reclaim_run, .tally = &tally}, &run, error);
+    consumer_unlock(consumer);
+    consumer->lost_count += tally.lost;
+    return code;
+}
+
+static enum walrus_code extend_run(struct consumer *consumer, const struct change *change, struct sequence_run run,
+                                   struct walrus_error *error)
+{
+    (void)change;
+    enum walrus_code code = service_cursor_give_back(consumer->cursor, run.first, run.count, error);
+    return code == WALRUS_OK ? claim_run(consumer, run, error) : code;
+}
+
+/* The entries are given back and claimed again. Every other consumer of the group is locked out in between. */
+enum walrus_code consumer_extend(struct consumer *consumer, uint32_t timeout_ms, struct consumer_tally *tally,
+                                 struct walrus_error *error)
+{
+    const struct change extend = {.apply = extend_run, .tally = tally};
+    struct group_share *shared = consumer->shared;
+    enum walrus_code code = WALRUS_OK;
+    assert(consumer->style == CONSUMER_HOLDS);
+    if (!consumer->service->backend->applies_inline)
+        return service_fail(error, WALRUS_E_VERSION, ENOTSUP,
+                            "cannot extend a job timeout on a cluster or over the control socket");
+    consumer->deadline_ms = timeout_ms > 0 ? monotonic_ms() + timeout_ms : 0;
+    pthread_rwlock_wrlock(&shared->gate);
+    share_lock(shared);
+    for (size_t i = 0; i < consumer->unsettled.count && code == WALRUS_OK; i++) {
+        struct sequence_run run = consumer->unsettled.items[i];
+        code = change_run(consumer, &extend, &run, error);
+    }
+    share_unlock(shared);
+    pthread_rwlock_unlock(&shared->gate);
+    return code;
+}
+
+/* ---- calls of a client ------------------------------------------------------------------------------------------- */
+
+/* Out of range means that the cursor was moved, which takes all entries away. So no run needs halving. */
+static enum walrus_code confirm_run(struct consumer *consumer, const struct change *change, struct sequence_run run,
+                                    struct walrus_error *error)
+{
+    (void)change;
+    enum walrus_code code = service_cursor_acknowledge(consumer->cursor, run.first, run.count, error);
+    return code == WALRUS_E_RANGE ? WALRUS_OK : code;
+}
+
+static enum walrus_code confirm_locked(struct consumer *consumer, struct walrus_error *error)
+{
+    const struct change confirm = {.apply = confirm_run, .tally = &(struct consumer_tally){0}};
+    return consumer->style == CONSUMER_REMOTE ? change_unsettled_locked(consumer, &confirm, error) : WALRUS_OK;
+}
+
+enum walrus_code consumer_confirm(struct consumer *consumer, struct walrus_error *error)
+{
+    consumer_lock(consumer);
+    enum walrus_code code = confirm_locked(consumer, error);
+    consumer_unlock(consumer);
+    return code;
+}
+
+/* The whole reply comes again if the client is killed, so it has no more entries than the consistency allows. */
+static enum walrus_code read_by_taking_locked(struct consumer *consumer, struct walrus_read_limits limits,
+                                              unsigned flags, struct walrus_entries *entries,
+                                              struct walrus_error *error)
+{
+    size_t most = consumer->consistency.interval_entries;
+    most = most < WALRUS_BATCH_ENTRIES_MAX ? most : WALRUS_BATCH_ENTRIES_MAX;
+    if (limits.max_entries == 0 || limits.max_entries > most)
+        limits.max_entries = most;
+    assert(consumer->unsettled.count == 0);
+    if (!sequence_runs_reserve(&consumer->unsettled, limits.max_entries))
+        return service_fail_memory(error, "consume");
+    /* Taken entries can be given back, so WALRUS_KEEP is needless. */
+    enum walrus_code code =
+        service_cursor_take(consumer->cursor, &limits, flags & ~(unsigned)WALRUS_KEEP, 0, entries, error);
+    for (size_t i = 0; code == WALRUS_OK && i < entries->count; i++) {
+        sequence_runs_add(&consumer->unsettled, (struct sequence_run){entries->items[i].sequence, 1});
+        note_taken(consumer, entries->items[i].sequence + 1);
+    }
+    return code;
+}
+
+enum walrus_code consumer_read(struct consumer *consumer, const struct walrus_read_limits *limits, unsigned flags,
+                               struct walrus_entries *entries, struct walrus_error *error)
+{
+    bool takes = consumer->style == CONSUMER_REMOTE && consumer->consistency.mode == WALRUS_AT_LEAST_ONCE &&
+                 (flags & WALRUS_PEEK) == 0;
+    consumer_lock(consumer);
+    enum walrus_code code = confirm_locked(consumer, error);
+    if (code == WALRUS_OK)
+        code = takes ? read_by_taking_locked(consumer, *limits, flags, entries, error)
+                     : service_cursor_read(consumer->cursor, limits, flags, entries, error);
+    consumer_unlock(consumer);
+    return code;
+}
+
+/* Keeps the consumer's notes in step with a mutation that has succeeded. */
+static void note_submitted(struct consumer *consumer, const struct mutation *mutation)
+{
+    const struct walrus_entries *entries = mutation->result.entries;
+    switch (mutation->kind) {
+    case MUTATION_CURSOR_TAKE:
+    case MUTATION_TAKE_JOBS:
+        consumer->lease_ms = mutation->lease_ms;
+        consumer->lease_is_groups = mutation->kind == MUTATION_TAKE_JOBS && !mutation->has_queue;
+        if (entries != NULL && entries->count > 0)
+            note_taken(consumer, entries->items[entries->count - 1].sequence + 1);
+        break;
+    case MUTATION_CLAIM:
+        note_taken(consumer, mutation->sequence + mutation->count);
+        break;
+    case MUTATION_ACKNOWLEDGE:
+    case MUTATION_GIVE_BACK:
+    case MUTATION_REJECT:
+    case MUTATION_RELEASE:
+        sequence_runs_remove(&consumer->unsettled, (struct sequence_run){mutation->sequence, mutation->count});
+        break;
+    case MUTATION_DEAD_LETTER:
+        sequence_runs_remove(&consumer->unsettled, (struct sequence_run){mutation->sequence, 1});
+        break;
+    case MUTATION_CURSOR_SET:
+        sequence_runs_drop(&consumer->unsettled, consumer->unsettled.count);
+        break;
+    default:
+        break;
+    }
+}
+
+enum walrus_code consumer_submit(struct consumer *consumer, struct mutation *mutation, struct walrus_error *error)
+{
+    enum mutation_kind kind = mutation->kind;
+    assert(consumer->style != CONSUMER_SHARES);
+    if (kind == MUTATION_CURSOR_OPEN || kind == MUTATION_CURSOR_CLOSE ||
+        (kind == MUTATION_CURSOR_READ && mutation->result.entries == NULL))
+        return service_fail(error, WALRUS_E_INVALID, EINVAL, "cannot %s with this request", mutation_name(kind));
+    if (kind == MUTATION_CURSOR_READ)
+        return consumer_read(consumer, &mutation->limits, mutation->flags, mutation->result.entries, error);
+    enum walrus_code code = reserve_run(consumer, error);
+    consumer_lock(consumer);
+    if (code == WALRUS_OK &&
+        (kind == MUTATION_CURSOR_TAKE || kind == MUTATION_TAKE_JOBS || kind == MUTATION_CURSOR_SKIP))
+        code = confirm_locked(consumer, error);
+    if (code == WALRUS_OK)
+        code = service_submit_held(consumer->cursor, mutation, error);
+    consumer_unlock(consumer);
+    if (code == WALRUS_OK)
+        note_submitted(consumer, mutation);
+    return code;
+}

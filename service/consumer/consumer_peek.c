@@ -1,0 +1,64 @@
+/* consumer_peek.c - reads the entries that a group gets next, without consuming them. */
+#include "service/consumer/consumer_state.h"
+
+/* A daemon before 0.2.2 cannot list runs. It shows every entry from the group's next one on. */
+static enum walrus_code find_run(struct consumer *consumer, uint64_t from, struct walrus_run *run,
+                                 struct walrus_error *error)
+{
+    enum walrus_code code = service_cursor_find_run(consumer->cursor, WALRUS_RUN_NEXT, from, run, error);
+    if (code != WALRUS_E_VERSION)
+        return code;
+    *run = (struct walrus_run){from, UINT64_MAX};
+    return WALRUS_OK;
+}
+
+enum walrus_code consumer_peek_begin(struct consumer *consumer, struct consumer_peek *peek, struct walrus_error *error)
+{
+    uint64_t sequence = 0;
+    struct walrus_run run = {0};
+    enum walrus_code code = service_cursor_get(consumer->cursor, &sequence, error); /* waits for the other nodes */
+    if (code == WALRUS_OK)
+        code = find_run(consumer, sequence, &run, error);
+    *peek = (struct consumer_peek){.position = {.sequence = run.first}, .run = run};
+    return code;
+}
+
+/* Drops the entries that are held or acknowledged. Reading past a short gap costs less than a seek. */
+static enum walrus_code keep_next(struct consumer *consumer, struct walrus_run *run, struct walrus_entries *entries,
+                                  struct walrus_error *error)
+{
+    enum walrus_code code = WALRUS_OK;
+    size_t kept = 0;
+    for (size_t i = 0; i < entries->count && code == WALRUS_OK; i++) {
+        uint64_t sequence = entries->items[i].sequence;
+        if (sequence >= run->end)
+            code = find_run(consumer, sequence, run, error);
+        if (sequence >= run->first)
+            entries->items[kept++] = entries->items[i];
+    }
+    entries->count = kept;
+    return code;
+}
+
+enum walrus_code consumer_peek(struct consumer *consumer, struct service_topic *topic, struct consumer_peek *peek,
+                               const struct walrus_read_limits *limits, struct walrus_entries *entries,
+                               struct walrus_error *error)
+{
+    for (;;) {
+        enum walrus_code code = WALRUS_OK;
+        if (peek->position.sequence >= peek->run.end)
+            code = find_run(consumer, peek->position.sequence, &peek->run, error);
+        if (code != WALRUS_OK)
+            return code;
+        if (peek->position.sequence < peek->run.first)
+            peek->position = (struct walrus_position){.sequence = peek->run.first};
+        struct consumer_peek after = *peek;
+        code = service_read_entries(topic, &after.position, limits, entries, error);
+        bool is_end = code != WALRUS_OK || entries->count == 0;
+        if (!is_end && (code = keep_next(consumer, &after.run, entries, error)) != WALRUS_OK)
+            return code;
+        *peek = after;
+        if (is_end || entries->count > 0)
+            return code;
+    }
+}

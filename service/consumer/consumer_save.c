@@ -1,0 +1,182 @@
+/*
+ * consumer_save.c - the form in which a consumer passes to the next daemon in a restart.
+ *
+ * Normal path: the old daemon saves which entries each consumer holds, and closes the log, which gives them back. The
+ * successor claims them again before any other consumer runs. A claim is not a new delivery.
+ *
+ * Entries can be lost on the way, to a job timeout or a trim. The consumer learns that when it settles them.
+ *
+ * Other versions read and write the names of these fields and records: never change one.
+ */
+#include "service/consumer/consumer_state.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "service/base/buffer.h"
+#include "service/core/handover.h"
+
+static const char *run_record_of(const struct consumer *consumer)
+{
+    return consumer->style == CONSUMER_REMOTE ? "control.held" : "held_run";
+}
+
+/* ---- saving ------------------------------------------------------------------------------------------------------ */
+
+static void save_pieces(struct consumer *consumer, struct handover *state)
+{
+    struct group_share *shared = consumer->shared;
+    share_lock(shared);
+    bool has_claim = shared->claimant == consumer;
+    handover_put_number(state, "entry_is_part", consumer->part != NULL);
+    handover_put_number(state, "entry_is_claimed", has_claim);
+    if (has_claim || consumer->part != NULL)
+        handover_put_number(state, "entry_sequence", has_claim ? shared->claimed_sequence : consumer->part->sequence);
+    share_unlock(shared);
+}
+
+static void save_remote(const struct consumer *consumer, struct handover *state)
+{
+    struct walrus_queue_settings queue = {.job_timeout_ms = consumer->lease_ms};
+    struct buffer unconfirmed = {0};
+    if (consumer->lease_is_groups)
+        (void)service_group_get_queue(consumer->service, consumer->group, &queue, NULL);
+    handover_put_text(state, "topic", consumer_topic_name(consumer));
+    handover_put_number(state, "topic_id", consumer->shared->key.topic_id);
+    handover_put_text(state, "group", consumer->group);
+    handover_put_number(state, "has_consistency", consumer->has_consistency);
+    handover_put_number(state, "consistency_mode", consumer->consistency.mode);
+    handover_put_number(state, "consistency_entries", consumer->consistency.interval_entries);
+    handover_put_number(state, "taken_end", consumer->taken_end);
+    handover_put_number(state, "lease_ms", queue.job_timeout_ms);
+    for (size_t i = 0; i < consumer->unsettled.count; i++) {
+        const struct sequence_run *run = &consumer->unsettled.items[i];
+        for (uint64_t sequence = run->first; sequence - run->first < run->count; sequence++)
+            buffer_append(&unconfirmed, &sequence, sizeof sequence);
+    }
+    if (unconfirmed.failed)
+        handover_fail(state, ENOMEM);
+    else if (unconfirmed.length > 0)
+        handover_put_bytes(state, "unacknowledged", unconfirmed.bytes, unconfirmed.length);
+    buffer_free(&unconfirmed);
+}
+
+/* Asks the log what the handle holds, and returns the number of entries. */
+static uint64_t save_held(const struct consumer *consumer, struct handover *state)
+{
+    struct walrus_run run = {0};
+    uint64_t count = 0;
+    while (service_cursor_find_run(consumer->cursor, WALRUS_RUN_HELD, run.end, &run, NULL) == WALRUS_OK &&
+           run.first < run.end) {
+        count += run.end - run.first;
+        handover_begin(state, run_record_of(consumer));
+        handover_put_number(state, "first", run.first);
+        handover_put_number(state, "count", run.end - run.first);
+    }
+    return count;
+}
+
+static void save_holding(const struct consumer *consumer, struct handover *state)
+{
+    uint64_t believed = consumer->lost_count;
+    for (size_t i = 0; i < consumer->unsettled.count; i++)
+        believed += consumer->unsettled.items[i].count;
+    handover_put_number(state, "held_deadline_ms", consumer->deadline_ms);
+    uint64_t held = save_held(consumer, state);
+    if (held < believed) {
+        handover_begin(state, run_record_of(consumer));
+        handover_put_number(state, "lost", believed - held);
+    }
+}
+
+void consumer_save(struct consumer *consumer, struct handover *state)
+{
+    assert(!consumer->is_sending);
+    if (consumer->style == CONSUMER_SHARES) {
+        save_pieces(consumer, state);
+    } else if (consumer->style == CONSUMER_HOLDS) {
+        save_holding(consumer, state);
+    } else {
+        save_remote(consumer, state);
+        (void)save_held(consumer, state);
+    }
+}
+
+/* ---- restoring --------------------------------------------------------------------------------------------------- */
+
+static enum walrus_code restore_pieces(struct consumer *consumer, const struct handover_record *record,
+                                       struct walrus_error *error)
+{
+    struct group_share *shared = consumer->shared;
+    uint64_t sequence = handover_number(record, "entry_sequence");
+    enum walrus_code code = WALRUS_OK;
+    consumer_lock(consumer);
+    if (handover_number(record, "entry_is_claimed") != 0) {
+        shared->claimant = consumer;
+        shared->claimed_sequence = sequence;
+        shared->holds_claimed = service_lookups_wait(consumer->service) &&
+                                service_cursor_claim(consumer->cursor, sequence, 1, 0, NULL) == WALRUS_OK;
+    }
+    if (handover_number(record, "entry_is_part") != 0) {
+        struct consumer_part *part = calloc(1, sizeof *part);
+        code = part != NULL ? service_cursor_claim(consumer->cursor, sequence, 1, 0, error)
+                            : service_fail_memory(error, "take an entry");
+        if (part != NULL && code == WALRUS_OK)
+            consumer_begin_part_locked(consumer, part, sequence);
+        else
+            free(part);
+    }
+    consumer_unlock(consumer);
+    return code == WALRUS_E_RANGE ? WALRUS_OK : code; /* a trimmed entry needs no acknowledgement */
+}
+
+static enum walrus_code restore_held(struct consumer *consumer, const struct handover_record **record,
+                                     struct walrus_error *error)
+{
+    size_t bytes = 0;
+    const uint8_t *unconfirmed = handover_bytes(*record, "unacknowledged", &bytes);
+    size_t count = unconfirmed != NULL ? bytes / sizeof(uint64_t) : 0;
+    if (!sequence_runs_reserve(&consumer->unsettled, count))
+        return service_fail_memory(error, "restore the held entries");
+    for (size_t i = 0; i < count; i++) {
+        struct sequence_run run = {.count = 1};
+        memcpy(&run.first, unconfirmed + i * sizeof run.first, sizeof run.first);
+        sequence_runs_add(&consumer->unsettled, run);
+    }
+    consumer->deadline_ms = handover_number(*record, "held_deadline_ms");
+    consumer->lease_ms = (uint32_t)handover_number(*record, "lease_ms"); /* a client's lease starts again */
+    consumer->lost_count = handover_number(*record, "held_lost_some");
+    enum walrus_code code = WALRUS_OK;
+    const struct handover_record *saved;
+    while (code == WALRUS_OK && (saved = handover_following(*record, run_record_of(consumer))) != NULL) {
+        *record = saved;
+        consumer->lost_count += handover_number(saved, "lost");
+        code = consumer_reclaim(
+            consumer, (struct sequence_run){handover_number(saved, "first"), handover_number(saved, "count")}, error);
+    }
+    return code;
+}
+
+enum walrus_code consumer_restore(const struct consumer_config *config, const struct handover_record **record,
+                                  struct consumer **consumer, struct walrus_error *error)
+{
+    const struct walrus_consistency consistency = {
+        .mode = (enum walrus_consistency_mode)handover_number(*record, "consistency_mode"),
+        .interval_entries = (uint32_t)handover_number(*record, "consistency_entries")};
+    struct consumer_config saved = *config;
+    struct consumer *made = NULL;
+    if (config->style == CONSUMER_REMOTE) {
+        saved.group = handover_text(*record, "group");
+        saved.consistency = handover_number(*record, "has_consistency") != 0 ? &consistency : NULL;
+    }
+    enum walrus_code code = consumer_open(&saved, &made, error);
+    if (code != WALRUS_OK)
+        return code;
+    code = made->style == CONSUMER_SHARES ? restore_pieces(made, *record, error) : restore_held(made, record, error);
+    if (code == WALRUS_OK)
+        *consumer = made;
+    else
+        (void)consumer_abandon(made, NULL);
+    return code;
+}

@@ -1,0 +1,326 @@
+/*
+ * consumer_send.c - consumes entries for a reader with a fixed buffer, whole or in pieces.
+ *
+ * Normal path: a consumer locks the group, reads entries and stays locked until its front end has replied. At least
+ * once, consumer_sent() then notes the reply, and the next call that can make the cursor durable waits until the reply
+ * has arrived. So a kill repeats entries and loses none. Strictly at once, nobody waits.
+ *
+ * An entry that is larger than the buffer leaves in pieces, with the group unlocked in between:
+ *
+ * - consumer_send_one() takes an at-least-once entry as a *part*. Whoever locks next after its last piece acknowledges
+ *   it. If that fails, the one after tries again.
+ * - consumer_send_fitting() leaves the entry in the queue and puts a *claim* on it. The group's other readers and takers
+ *   find nothing until the claim ends. Other nodes cannot see a claim, so on a cluster the entry is taken too. Socket
+ *   and TCP clients ignore claims; if one gets the entry first, the claim ends without consuming anything.
+ *
+ * A trim or a move of the cursor can remove the entry at any time. The reader still gets its remaining pieces.
+ */
+#include "service/consumer/consumer_state.h"
+
+#include <errno.h>
+#include <sched.h>
+#include <stdlib.h>
+#include <time.h>
+
+#include <utlist.h>
+
+/* Bounds the memory for the descriptions of very short entries. */
+#define SEND_ENTRIES_MAX ((size_t)65536)
+/* A reply usually arrives within this many yields. After them, sleep. */
+#define ARRIVAL_YIELDS 20U
+#define ARRIVAL_PAUSE_NS 50000
+
+static const struct walrus_read_limits one = {.max_entries = 1};
+
+/* ---- replies on their way ---------------------------------------------------------------------------------------- */
+
+static bool has_arrived(const struct group_share *shared, struct consumer_answer answer)
+{
+    return answer.entry == NULL || shared->transport->has_arrived(answer);
+}
+
+static void await(const struct group_share *shared, struct consumer_answer answer)
+{
+    for (unsigned looks = 0; !has_arrived(shared, answer); looks++) {
+        if (looks < ARRIVAL_YIELDS)
+            sched_yield();
+        else
+            nanosleep(&(struct timespec){.tv_nsec = ARRIVAL_PAUSE_NS}, NULL);
+    }
+}
+
+/* True if the part is over. Out of range means that the cursor was moved. */
+static bool acknowledge_part_locked(struct group_share *shared, struct consumer_part *part)
+{
+    if (!atomic_load(&part->ended))
+        return false;
+    await(shared, part->last_answer);
+    part->last_answer = (struct consumer_answer){0};
+    enum walrus_code code = service_cursor_acknowledge(shared->cursor, part->sequence, 1, NULL);
+    return code == WALRUS_OK || code == WALRUS_E_RANGE || code == WALRUS_E_DELETED;
+}
+
+void share_settle_locked(struct group_share *shared)
+{
+    for (unsigned i = 0; i < shared->answer_count; i++)
+        await(shared, shared->answers[i]);
+    shared->answer_count = 0;
+    for (struct consumer_part **at = &shared->parts; *at != NULL;) {
+        struct consumer_part *part = *at;
+        if (acknowledge_part_locked(shared, part)) {
+            *at = part->next;
+            free(part);
+        } else {
+            at = &part->next;
+        }
+    }
+}
+
+/* False if there is no room for one more reply. */
+static bool forget_arrived_locked(struct group_share *shared)
+{
+    unsigned left = 0;
+    for (unsigned i = 0; i < shared->answer_count; i++) {
+        if (!has_arrived(shared, shared->answers[i]))
+            shared->answers[left++] = shared->answers[i];
+    }
+    shared->answer_count = left;
+    return left < ANSWERS_MAX;
+}
+
+bool consumer_is_sending(const struct consumer *consumer)
+{
+    return consumer->is_sending;
+}
+
+void consumer_sent(struct consumer *consumer, bool is_whole)
+{
+    struct group_share *shared = consumer->shared;
+    if (!consumer->is_sending && consumer->part == NULL)
+        return;
+    struct consumer_answer answer =
+        shared->transport != NULL ? shared->transport->last_answer() : (struct consumer_answer){0};
+    if (is_whole)
+        consumer_end_part(consumer, answer);
+    if (!consumer->is_sending)
+        return;
+    if (shared->repeats && answer.entry != NULL) {
+        assert(shared->answer_count < ANSWERS_MAX);
+        shared->answers[shared->answer_count++] = answer;
+    }
+    consumer->is_sending = false;
+    share_unlock(shared);
+}
+
+/* Call it before a read that may make the cursor durable. */
+static void prepare_locked(struct consumer *consumer)
+{
+    struct walrus_group_info group;
+    share_settle_locked(consumer->shared);
+    bool may_wait = service_thread_may_wait(false); /* this node's copy of the group will do */
+    consumer->shared->repeats = service_group_find(consumer->service, consumer->group, &group, NULL) != WALRUS_OK ||
+                                group.consistency.mode == WALRUS_AT_LEAST_ONCE;
+    (void)service_thread_may_wait(may_wait);
+}
+
+static void begin_call(struct consumer *consumer)
+{
+    assert(consumer->style == CONSUMER_SHARES);
+    consumer_sent(consumer, false);
+    consumer_end_part(consumer, (struct consumer_answer){0});
+}
+
+static enum walrus_code end_call_locked(struct consumer *consumer, enum walrus_code code)
+{
+    assert(code == WALRUS_OK || !consumer->is_sending);
+    if (!consumer->is_sending)
+        share_unlock(consumer->shared);
+    return code;
+}
+
+static enum walrus_code read_locked(struct consumer *consumer, const struct walrus_read_limits *limits, unsigned flags,
+                                    struct walrus_entries *entries, struct walrus_error *error)
+{
+    /* Only a read from memory makes nothing durable. */
+    assert(consumer->shared->answer_count == 0 || flags == WALRUS_AT_HAND);
+    enum walrus_code code = service_cursor_read(consumer->cursor, limits, flags, entries, error);
+    consumer->is_sending = code == WALRUS_OK && entries->count > 0;
+    return code;
+}
+
+static enum walrus_code peek_locked(struct consumer *consumer, struct walrus_entries *entries,
+                                    struct walrus_error *error)
+{
+    return service_cursor_read(consumer->cursor, &one, WALRUS_PEEK, entries, error);
+}
+
+static bool is_too_large(struct consumer_room room, const struct walrus_entries *entries)
+{
+    return entries->count > 0 && entries->items[0].length + room.delimiter_length > room.bytes;
+}
+
+/* ---- one entry --------------------------------------------------------------------------------------------------- */
+
+void consumer_begin_part_locked(struct consumer *consumer, struct consumer_part *part, uint64_t sequence)
+{
+    assert(consumer->part == NULL);
+    part->sequence = sequence;
+    LL_PREPEND(consumer->shared->parts, part);
+    consumer->part = part;
+}
+
+void consumer_end_part(struct consumer *consumer, struct consumer_answer last_answer)
+{
+    if (consumer->part != NULL) {
+        consumer->part->last_answer = last_answer;
+        atomic_store(&consumer->part->ended, true);
+        consumer->part = NULL;
+    }
+}
+
+static enum walrus_code send_next_locked(struct consumer *consumer, struct consumer_room room,
+                                         struct walrus_entries *entries, struct walrus_error *error)
+{
+    entries->count = 0;
+    if (consumer_is_blocked_locked(consumer))
+        return WALRUS_OK;
+    prepare_locked(consumer);
+    if (!consumer->shared->repeats || peek_locked(consumer, entries, NULL) != WALRUS_OK || !is_too_large(room, entries))
+        return read_locked(consumer, &one, 0, entries, error);
+    struct consumer_part *part = calloc(1, sizeof *part);
+    if (part == NULL)
+        return service_fail_memory(error, "take an entry");
+    enum walrus_code code = service_cursor_take(consumer->cursor, &one, 0, 0, entries, error);
+    if (code == WALRUS_OK && entries->count > 0)
+        consumer_begin_part_locked(consumer, part, entries->items[0].sequence);
+    else
+        free(part);
+    return code;
+}
+
+static enum walrus_code fail_busy(struct walrus_error *error)
+{
+    return service_fail(error, WALRUS_E_WOULD_BLOCK, EAGAIN, "another reader is using the cursor");
+}
+
+enum walrus_code consumer_send_one(struct consumer *consumer, struct consumer_room room, bool may_wait,
+                                   struct walrus_entries *entries, struct walrus_error *error)
+{
+    const struct walrus_read_limits fitting = {.max_bytes = room.bytes, .max_entries = 1, .count_delimiters = true};
+    struct group_share *shared = consumer->shared;
+    enum walrus_code code;
+    begin_call(consumer);
+    if (may_wait)
+        share_lock(shared);
+    else if (pthread_mutex_trylock(&shared->mutex) != 0)
+        return fail_busy(error);
+    if (consumer_is_blocked_locked(consumer) || !forget_arrived_locked(shared)) {
+        code = fail_busy(error);
+    } else {
+        shared->repeats = true; /* a strict entry is never at hand */
+        code = read_locked(consumer, &fitting, WALRUS_AT_HAND, entries, error);
+    }
+    if (code == WALRUS_E_WOULD_BLOCK && may_wait)
+        code = send_next_locked(consumer, room, entries, error);
+    return end_call_locked(consumer, code);
+}
+
+/* ---- all entries that fit ---------------------------------------------------------------------------------------- */
+
+void share_end_claim_locked(struct group_share *shared)
+{
+    if (shared->claimant == NULL)
+        return;
+    if (shared->waiter_list != NULL)
+        shared->waiters->wake(shared->waiter_list);
+    if (shared->holds_claimed)
+        (void)service_cursor_release(shared->cursor, shared->claimed_sequence, 1, NULL);
+    shared->holds_claimed = false;
+    shared->claimant = NULL;
+}
+
+enum walrus_code consumer_move_locked(struct consumer *consumer, uint64_t sequence, struct walrus_error *error)
+{
+    enum walrus_code code = service_cursor_set(consumer->cursor, sequence, error);
+    if (code == WALRUS_OK)
+        share_end_claim_locked(consumer->shared);
+    return code;
+}
+
+/* Consumes the claimed entry if the group has not lost it, and ends the claim. After a failure the claim stays. */
+static enum walrus_code consume_claimed_locked(struct consumer *consumer, struct walrus_error *error)
+{
+    struct group_share *shared = consumer->shared;
+    struct walrus_entries next = {0};
+    enum walrus_code code;
+    assert(shared->claimant == consumer);
+    if (shared->holds_claimed) {
+        code = service_cursor_acknowledge(consumer->cursor, shared->claimed_sequence, 1, error);
+        consumer->is_sending = code == WALRUS_OK;
+        code = code == WALRUS_E_RANGE ? WALRUS_OK : code;
+    } else {
+        code = peek_locked(consumer, &next, error);
+        if (code == WALRUS_OK && next.count > 0 && next.items[0].sequence == shared->claimed_sequence)
+            code = read_locked(consumer, &one, 0, &next, error);
+        walrus_entries_free(&next);
+    }
+    if (code == WALRUS_OK) {
+        shared->holds_claimed = false;
+        share_end_claim_locked(shared);
+    }
+    return code;
+}
+
+/* Claims the entry that was peeked at. On a cluster the take may find another entry, or none. */
+static enum walrus_code claim_locked(struct consumer *consumer, struct consumer_room room,
+                                     struct walrus_entries *entries, struct walrus_error *error)
+{
+    struct group_share *shared = consumer->shared;
+    if (service_lookups_wait(consumer->service)) {
+        share_end_claim_locked(shared);
+        enum walrus_code code = service_cursor_take(consumer->cursor, &one, 0, 0, entries, error);
+        if (code != WALRUS_OK || entries->count == 0)
+            return code;
+        shared->holds_claimed = true;
+    }
+    shared->claimant = consumer;
+    shared->claimed_sequence = entries->items[0].sequence;
+    return is_too_large(room, entries) ? WALRUS_OK : consume_claimed_locked(consumer, error);
+}
+
+enum walrus_code consumer_send_fitting(struct consumer *consumer, struct consumer_room room,
+                                       struct walrus_entries *entries, struct walrus_error *error)
+{
+    const struct walrus_read_limits fitting = {
+        .max_bytes = room.bytes, .max_entries = SEND_ENTRIES_MAX, .count_delimiters = true};
+    begin_call(consumer);
+    share_lock(consumer->shared);
+    prepare_locked(consumer);
+    entries->count = 0;
+    enum walrus_code code = consumer_is_blocked_locked(consumer) ? WALRUS_OK : peek_locked(consumer, entries, error);
+    /* If a trim removes the entry right now, the read may still return one that is too large, alone and consumed. */
+    if (code == WALRUS_OK && entries->count > 0)
+        code = is_too_large(room, entries) ? claim_locked(consumer, room, entries, error)
+                                           : read_locked(consumer, &fitting, 0, entries, error);
+    return end_call_locked(consumer, code);
+}
+
+enum walrus_code consumer_send_claimed(struct consumer *consumer, struct walrus_error *error)
+{
+    begin_call(consumer);
+    share_lock(consumer->shared);
+    prepare_locked(consumer);
+    bool has_claim = consumer->shared->claimant == consumer;
+    return end_call_locked(consumer, has_claim ? consume_claimed_locked(consumer, error) : WALRUS_OK);
+}
+
+enum walrus_code consumer_has_next(struct consumer *consumer, bool *found, struct walrus_error *error)
+{
+    struct walrus_entries next = {0};
+    consumer_lock_to_look(consumer);
+    enum walrus_code code = peek_locked(consumer, &next, error);
+    *found = code == WALRUS_OK && next.count > 0 && !consumer_is_blocked_locked(consumer);
+    consumer_unlock(consumer);
+    walrus_entries_free(&next);
+    return code;
+}

@@ -1,0 +1,338 @@
+/* Consumers that hold entries: settling, deadlines, remote reads, restarts and peeking. */
+#include "service/consumer/consumer_rig.h"
+
+#include <errno.h>
+#include <sched.h>
+
+#include "service/consumer/sequence_runs.h"
+#include "service/core/mutation.h"
+#include "support/random.h"
+#include "support/test_seed.h"
+
+#define HOUR_MS 3600000
+
+static struct consumer_tally settle(struct consumer *consumer, enum consumer_outcome outcome)
+{
+    const struct consumer_rules rules = {.settings = {.max_deliveries = 2, .dead_letter = "dead"}};
+    struct consumer_tally tally = {0};
+    OK(consumer_settle(consumer, outcome, &rules, &tally, NULL));
+    assert_false(consumer_has_unsettled(consumer));
+    return tally;
+}
+
+static uint64_t take_timed(struct consumer *consumer, uint32_t timeout_ms)
+{
+    const struct consumer_rules rules = {.settings.job_timeout_ms = timeout_ms};
+    OK(consumer_take(consumer, &rules, &rig_entries, &(struct consumer_tally){0}, NULL));
+    return rig_first();
+}
+
+static void await_in_flight(uint64_t count)
+{
+    while (rig_report().queue.in_flight != count)
+        sched_yield();
+}
+
+static uint32_t deliveries_of(struct consumer *consumer, uint64_t sequence)
+{
+    uint32_t deliveries = 0;
+    OK(service_cursor_deliveries(consumer_cursor(consumer), sequence, &deliveries, NULL));
+    return deliveries;
+}
+
+static void submit(struct consumer *consumer, enum mutation_kind kind, uint64_t sequence, uint64_t count)
+{
+    OK(consumer_submit(consumer, &(struct mutation){.kind = kind, .sequence = sequence, .count = count}, NULL));
+}
+
+static void each_outcome_has_its_effect(void **state)
+{
+    (void)state;
+    struct consumer *consumer = rig_open(CONSUMER_HOLDS);
+    assert_int_equal(rig_take(consumer), 0);
+    assert_true(consumer_has_unsettled(consumer));
+    (void)settle(consumer, CONSUMER_RELEASE);
+    assert_int_equal(rig_take(consumer), 0);
+    assert_int_equal(deliveries_of(consumer, 0), 1);
+    (void)settle(consumer, CONSUMER_GIVE_BACK);
+    assert_int_equal(rig_take(consumer), 0);
+    assert_int_equal(rig_take(consumer), 1);
+    assert_int_equal(settle(consumer, CONSUMER_REJECT).dead_letters, 1);
+    for (uint64_t sequence = 1; sequence < 4; sequence++)
+        assert_int_equal(rig_take(consumer), sequence);
+    struct consumer_tally tally = settle(consumer, CONSUMER_DEAD_LETTER);
+    assert_int_equal(tally.dead_letters, 3);
+    assert_int_equal(tally.lost, 0);
+    assert_int_equal(rig_take(consumer), 4);
+    (void)settle(consumer, CONSUMER_ACKNOWLEDGE);
+    assert_int_equal(rig_report().cursor.lag_entries, RIG_ENTRIES - 5);
+    OK(consumer_close(consumer, NULL));
+}
+
+static void lost_entries_are_counted_and_the_others_settled(void **state)
+{
+    (void)state;
+    struct consumer *consumer = rig_open(CONSUMER_HOLDS);
+    for (uint64_t sequence = 0; sequence < 7; sequence++)
+        assert_int_equal(rig_take(consumer), sequence);
+    OK(service_cursor_give_back(consumer_cursor(consumer), 2, 2, NULL)); /* as the job timeout does */
+    assert_int_equal(rig_take(consumer), 2);
+    assert_int_equal(settle(consumer, CONSUMER_ACKNOWLEDGE).lost, 1);
+    assert_int_equal(rig_take(consumer), 3);
+    assert_int_equal(rig_take(consumer), 7);
+    OK(consumer_close(consumer, NULL));
+}
+
+static void a_forbidden_limit_leaves_the_entry_in_the_queue(void **state)
+{
+    (void)state;
+    const struct consumer_rules rules = {.forbidden_limit = 1};
+    struct consumer *consumer = rig_open(CONSUMER_HOLDS);
+    struct consumer_tally tally = {0};
+    struct walrus_error error;
+    OK(consumer_take(consumer, &rules, &rig_entries, &tally, NULL));
+    (void)settle(consumer, CONSUMER_GIVE_BACK);
+    assert_int_equal(consumer_take(consumer, &rules, &rig_entries, &tally, &error), WALRUS_E_INVALID);
+    assert_int_equal(error.system_errno, EACCES);
+    assert_false(consumer_has_unsettled(consumer));
+    assert_int_equal(rig_take(consumer), 0);
+    assert_int_equal(deliveries_of(consumer, 0), 2);
+    OK(consumer_close(consumer, NULL));
+}
+
+static void extending_moves_the_deadline(void **state)
+{
+    (void)state;
+    struct consumer *consumer = rig_open(CONSUMER_HOLDS);
+    struct consumer_tally tally = {0};
+    assert_int_equal(take_timed(consumer, HOUR_MS), 0);
+    OK(consumer_extend(consumer, 2 * HOUR_MS, &tally, NULL));
+    assert_int_equal(tally.lost, 0);
+    assert_int_equal(deliveries_of(consumer, 0), 1);
+    OK(consumer_extend(consumer, 1, &tally, NULL));
+    await_in_flight(0);
+    OK(consumer_extend(consumer, HOUR_MS, &tally, NULL));
+    assert_int_equal(tally.lost, 1);
+    assert_int_equal(settle(consumer, CONSUMER_ACKNOWLEDGE).lost, 1);
+    OK(consumer_close(consumer, NULL));
+}
+
+static void a_replaced_group_is_not_consumed(void **state)
+{
+    (void)state;
+    struct walrus_group_info group;
+    struct consumer *consumer = NULL;
+    OK(service_group_create(rig_log, "g", NULL, NULL));
+    OK(service_group_find(rig_log, "g", &group, NULL));
+    OK(service_group_delete(rig_log, "g", NULL));
+    OK(service_group_create(rig_log, "g", NULL, NULL));
+    struct consumer_config config = {.service = rig_log, .topic = rig_topic, .group = "g", .group_id = group.id};
+    assert_int_equal(consumer_open(&config, &consumer, NULL), WALRUS_E_NOT_FOUND);
+    config.style = CONSUMER_SHARES;
+    assert_int_equal(consumer_open(&config, &consumer, NULL), WALRUS_E_NOT_FOUND);
+}
+
+/* ---- remote clients ---- */
+
+static uint64_t read_many(struct consumer *consumer)
+{
+    OK(consumer_read(consumer, &(struct walrus_read_limits){.max_bytes = 4096}, WALRUS_KEEP, &rig_entries, NULL));
+    return rig_first();
+}
+
+static void a_remote_read_counts_when_the_client_goes_on(void **state)
+{
+    (void)state;
+    struct consumer *client = rig_open(CONSUMER_REMOTE);
+    assert_int_equal(read_many(client), 0);
+    assert_int_equal(rig_entries.count, 10);
+    assert_int_equal(read_many(client), 10);
+    OK(consumer_close(client, NULL));
+
+    client = rig_open(CONSUMER_REMOTE);
+    assert_int_equal(read_many(client), 10);
+    submit(client, MUTATION_GIVE_BACK, 13, 2);
+    submit(client, MUTATION_ACKNOWLEDGE, 17, 1);
+    client = rig_restart(client, CONSUMER_REMOTE, NULL);
+    assert_int_equal(rig_report().queue.in_flight, 7);
+    OK(consumer_confirm(client, NULL));
+    OK(consumer_close(client, NULL));
+    assert_int_equal(rig_report().cursor.sequence, 13);
+    assert_int_equal(rig_report().cursor.lag_entries, RIG_ENTRIES - 18);
+}
+
+static uint64_t submit_take(struct consumer *client, uint32_t lease_ms)
+{
+    struct mutation take = {.kind = MUTATION_CURSOR_TAKE, .lease_ms = lease_ms, .result.entries = &rig_entries};
+    OK(consumer_submit(client, &take, NULL));
+    return rig_first();
+}
+
+static void a_remote_take_is_never_confirmed(void **state)
+{
+    (void)state;
+    struct consumer *client = rig_open(CONSUMER_REMOTE);
+    assert_int_equal(read_many(client), 0);
+    submit(client, MUTATION_CURSOR_SET, 0, 0);
+    assert_int_equal(submit_take(client, 0), 0);
+    assert_int_equal(read_many(client), 1);
+    assert_int_equal(submit_take(client, 0), 11);
+    assert_int_equal(rig_report().queue.in_flight, 2);
+    client = rig_restart(client, CONSUMER_REMOTE, NULL);
+    OK(consumer_confirm(client, NULL));
+    assert_int_equal(rig_report().queue.in_flight, 2);
+    submit(client, MUTATION_ACKNOWLEDGE, 11, 1);
+    OK(consumer_close(client, NULL));
+    assert_int_equal(rig_report().cursor.sequence, 0);
+}
+
+/* ---- restarts ---- */
+
+static void trim_two(void)
+{
+    OK(service_topic_trim(rig_topic, 2, NULL));
+}
+
+static void a_restart_keeps_held_entries_and_reports_lost_ones(void **state)
+{
+    (void)state;
+    struct consumer *consumer = rig_open(CONSUMER_HOLDS);
+    struct consumer *other = rig_open(CONSUMER_HOLDS);
+    for (uint64_t sequence = 0; sequence < 8; sequence++)
+        assert_int_equal(rig_take(sequence == 4 ? other : consumer), sequence);
+    OK(service_cursor_give_back(consumer_cursor(consumer), 6, 1, NULL));
+    consumer = rig_restart(consumer, CONSUMER_HOLDS, trim_two);
+    consumer = rig_restart(consumer, CONSUMER_HOLDS, NULL);
+    assert_int_equal(deliveries_of(consumer, 7), 1);
+    assert_int_equal(rig_take(other), 6);
+    assert_int_equal(rig_take(other), 8);
+    assert_int_equal(settle(consumer, CONSUMER_ACKNOWLEDGE).lost, 3);
+    assert_int_equal(rig_report().queue.in_flight, 3);
+    OK(consumer_close(other, NULL));
+    OK(consumer_close(consumer, NULL));
+}
+
+/* The test ends only if the deadlines have survived. */
+static void a_restart_keeps_deadlines(void **state)
+{
+    (void)state;
+    struct consumer *consumer = rig_open(CONSUMER_HOLDS);
+    struct consumer *client = rig_open(CONSUMER_REMOTE);
+    assert_int_equal(take_timed(consumer, 100), 0);
+    assert_int_not_equal(submit_take(client, 100), NONE);
+    consumer = rig_restart(consumer, CONSUMER_HOLDS, NULL);
+    client = rig_restart(client, CONSUMER_REMOTE, NULL);
+    await_in_flight(0);
+    OK(consumer_close(client, NULL));
+    OK(consumer_close(consumer, NULL));
+}
+
+/* ---- against a model ---- */
+
+static struct random_source seeded(void)
+{
+    uint64_t seed = test_seed();
+    print_message("WALRUS_TEST_SEED=%llu\n", (unsigned long long)seed);
+    return (struct random_source){.state = seed};
+}
+
+static void peeking_shows_what_comes_next(void **state)
+{
+    (void)state;
+    static const enum mutation_kind fates[] = {MUTATION_ACKNOWLEDGE, MUTATION_GIVE_BACK, 0 /* stays held */};
+    struct random_source source = seeded();
+    struct consumer *client = rig_open(CONSUMER_REMOTE);
+    struct consumer *consumer = rig_open(CONSUMER_HOLDS);
+    for (unsigned round = 0; round < 30; round++) {
+        const struct walrus_read_limits limits = {.max_bytes = 1 + random_next(&source) % 200};
+        uint64_t taken = random_next(&source) % (RIG_ENTRIES + 1);
+        uint64_t shown[RIG_ENTRIES];
+        size_t count = 0;
+        struct consumer_peek peek;
+        submit(client, MUTATION_CURSOR_SET, 0, 0);
+        for (uint64_t sequence = 0; sequence < taken; sequence++)
+            assert_int_equal(submit_take(client, 0), sequence);
+        for (uint64_t sequence = 0; sequence < taken; sequence++) {
+            enum mutation_kind fate = fates[random_next(&source) % 3];
+            if (fate != 0)
+                submit(client, fate, sequence, 1);
+        }
+        OK(consumer_peek_begin(consumer, &peek, NULL));
+        do {
+            OK(consumer_peek(consumer, rig_topic, &peek, &limits, &rig_entries, NULL));
+            assert_true(count + rig_entries.count <= RIG_ENTRIES);
+            for (size_t i = 0; i < rig_entries.count; i++)
+                shown[count++] = rig_entries.items[i].sequence;
+        } while (rig_entries.count > 0);
+        for (size_t i = 0; i < count; i++)
+            assert_int_equal(rig_take(consumer), shown[i]);
+        assert_int_equal(rig_take(consumer), NONE);
+        (void)settle(consumer, CONSUMER_GIVE_BACK);
+    }
+    OK(consumer_close(consumer, NULL));
+    OK(consumer_close(client, NULL));
+}
+
+static void runs_are_a_set(void **state)
+{
+    (void)state;
+    struct random_source source = seeded();
+    struct sequence_runs runs = {0};
+    bool is_in[40] = {0};
+    for (unsigned step = 0; step < 5000; step++) {
+        uint64_t first = random_next(&source) % 32;
+        uint64_t count = random_next(&source) % 8;
+        assert_true(sequence_runs_reserve(&runs, 8));
+        for (uint64_t sequence = first; sequence < first + count; sequence++) {
+            if (step % 3 != 0 && !is_in[sequence])
+                sequence_runs_add(&runs, (struct sequence_run){sequence, 1});
+            is_in[sequence] = step % 3 != 0;
+        }
+        if (step % 3 == 0)
+            sequence_runs_remove(&runs, (struct sequence_run){first, count});
+        for (uint64_t sequence = 0; sequence < 40; sequence++)
+            assert_int_equal(sequence_runs_contain(&runs, sequence), is_in[sequence]);
+    }
+    sequence_runs_free(&runs);
+}
+
+static void runs_count_against_their_share(void **state)
+{
+    (void)state;
+    static const _Atomic uint64_t batch_bytes_max = 1;
+    struct budget budget;
+    struct budget_share share;
+    struct sequence_runs runs = {.share = &share};
+    uint64_t next = 0;
+    budget_init(&budget, &batch_bytes_max);
+    assert_true(budget_join(&budget, 1000, &share));
+    for (; next < 1000 && sequence_runs_reserve(&runs, 1); next++)
+        sequence_runs_add(&runs, (struct sequence_run){next, 1});
+    assert_int_equal(runs.count, 1);
+    while (runs.count < 100000000 && sequence_runs_reserve(&runs, 1))
+        sequence_runs_add(&runs, (struct sequence_run){next += 2, 1});
+    assert_in_range(runs.count, 1000000, 10000000);
+    sequence_runs_free(&runs);
+    assert_int_equal(budget.used_bytes, 0);
+    budget_leave(&share);
+    budget_fini(&budget);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        RIG_TEST(each_outcome_has_its_effect),
+        RIG_TEST(lost_entries_are_counted_and_the_others_settled),
+        RIG_TEST(a_forbidden_limit_leaves_the_entry_in_the_queue),
+        RIG_TEST(extending_moves_the_deadline),
+        RIG_TEST(a_replaced_group_is_not_consumed),
+        RIG_TEST(a_remote_read_counts_when_the_client_goes_on),
+        RIG_TEST(a_remote_take_is_never_confirmed),
+        RIG_TEST(a_restart_keeps_held_entries_and_reports_lost_ones),
+        RIG_TEST(a_restart_keeps_deadlines),
+        RIG_TEST(peeking_shows_what_comes_next),
+        cmocka_unit_test(runs_are_a_set),
+        cmocka_unit_test(runs_count_against_their_share),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
