@@ -19,6 +19,7 @@
 #include "fs/reload.h"
 #include "fs/restart.h"
 #include "fs/server.h"
+#include "service/base/clock.h"
 #include "service/core/backup.h"
 
 struct daemon {
@@ -261,7 +262,7 @@ static int open_log(struct server *server)
                     options->data_dir);
     }
     server->log_read_only = service_log_info(server->service, &info, NULL) == WALRUS_OK && info.read_only;
-    server->started_ns = fs_now_ns();
+    server->started_ns = realtime_ns();
     server->directory_fd = data_dir_open_log(&options->log);
     if (server->directory_fd < 0) {
         report("cannot open the directory %s: %s", path, strerror(errno));

@@ -5,6 +5,7 @@
 
 #include "fs/ops/operations.h"
 #include "fs/state/open_files.h"
+#include "fs/state/refusal.h"
 #include "fs/state/replay.h"
 #include "fs/transport/request.h"
 #include "fs/views/kinds.h"
@@ -15,7 +16,7 @@
 static bool reply_stale(struct request *request, bool may_wait)
 {
     (void)may_wait;
-    fuse_reply_err(request->req, ESTALE);
+    fuse_reply_err(request->req, refusal(request, NULL, ESTALE, VIEW_DELETED));
     return true;
 }
 

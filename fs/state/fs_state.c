@@ -2,13 +2,13 @@
 
 #include <stdio.h>
 #include <sys/uio.h>
-#include <time.h>
 #include <unistd.h>
 
 #include <linux/fuse.h>
 
-#include "fs/process/report.h"
 #include "fs/transport/request.h"
+#include "service/base/clock.h"
+#include "service/base/say.h"
 
 /* Protocol 7.45, which the headers that we build with lack: FUSE_NOTIFY_PRUNE, struct fuse_notify_prune_out. */
 #define NOTIFY_PRUNE 9
@@ -31,7 +31,7 @@ void fs_note_error(const struct fs *fs, int error_number, const char *text)
         }
         uid = fuse_req_ctx(request->req)->uid;
     }
-    error_list_add(fs->errors, fs_now_ns(), topic_id, uid, error_number, text);
+    error_list_add(fs->errors, realtime_ns(), topic_id, uid, error_number, text);
 }
 
 void fs_note_refusal(const struct request *request, int error_number, const char *text)
@@ -76,13 +76,6 @@ int fs_errno(const struct fs *fs, const struct walrus_error *error)
         fs_note_error(fs, error->system_errno, error->message);
     }
     return error->system_errno;
-}
-
-uint64_t fs_now_ns(void)
-{
-    struct timespec now;
-    clock_gettime(CLOCK_REALTIME, &now);
-    return (uint64_t)now.tv_sec * 1000000000u + (uint64_t)now.tv_nsec;
 }
 
 void fs_prune_nodes(const struct fs *fs, const uint64_t *node_ids, size_t count)

@@ -84,7 +84,4 @@ void fs_note_refusal(const struct request *request, int error_number, const char
 /* Asks the kernel to forget those of the nodes that are only cached. Never waits. Does nothing before Linux 6.18. */
 void fs_prune_nodes(const struct fs *fs, const uint64_t *node_ids, size_t count);
 
-/* Nanoseconds since the epoch. */
-uint64_t fs_now_ns(void);
-
 #endif

@@ -8,10 +8,11 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "fs/process/report.h"
 #include "fs/state/fs_state.h"
 #include "fs/transport/request.h"
 #include "fs/transport/uring_answer.h"
+#include "service/base/clock.h"
+#include "service/base/say.h"
 #include "service/core/handover.h"
 #include "service/core/mutation.h"
 
@@ -135,7 +136,7 @@ void consuming_note(const struct fs *fs, const struct open_file *file, int error
     va_start(arguments, format);
     vsnprintf(text, sizeof text, format, arguments);
     va_end(arguments);
-    error_list_add(fs->errors, fs_now_ns(), file->topic_id, file->uid, error_number, text);
+    error_list_add(fs->errors, realtime_ns(), file->topic_id, file->uid, error_number, text);
     report("%s", text);
 }
 
@@ -171,7 +172,7 @@ static void on_missed(const struct mutation *mutation, void *context)
     char text[ERROR_TEXT_BYTES];
     if (!file_asks) {
         describe_missed(text, mutation->name, mutation->topic, mutation->count);
-        error_list_add(fs->errors, fs_now_ns(), service_topic_id(mutation->topic), geteuid(), ERANGE, text);
+        error_list_add(fs->errors, realtime_ns(), service_topic_id(mutation->topic), geteuid(), ERANGE, text);
     }
 }
 

@@ -16,6 +16,7 @@
 #include "service/parse/offset_text.h"
 #include "fs/transport/request.h"
 #include "service/base/buffer.h"
+#include "service/base/clock.h"
 #include "service/parse/words.h"
 
 static enum walrus_code get_position(const struct open_file *file, uint64_t *sequence, struct walrus_error *error)
@@ -96,7 +97,7 @@ static int resolve(struct fs *fs, struct service_topic *topic, const struct offs
                                          .next_sequence = info.next_sequence,
                                          .plus = now,
                                          .minus = now,
-                                         .now_ns = fs_now_ns()};
+                                         .now_ns = realtime_ns()};
     enum offset_result result = offset_resolve(offset, &origin, sequence);
     if (result == OFFSET_SEEK_TIME) {
         return find_time(fs, topic, *sequence, sequence);
@@ -111,7 +112,9 @@ static void note_range(const struct request *request, struct service_topic *topi
     size_t length = request->size;
     const char *word = word_trim(request->data, &length);
     if (service_topic_info(topic, &info, NULL) == WALRUS_OK) {
-        snprintf(text, sizeof text, "'%.*s' is out of range: the topic has sequences %" PRIu64 " to %" PRIu64,
+        snprintf(text, sizeof text,
+                 "'%.*s' is out of range: the topic has sequences %" PRIu64 " to %" PRIu64
+                 "; a number without a unit counts entries",
                  (int)length, word, info.first_sequence, info.next_sequence);
         fs_note_refusal(request, ERANGE, text);
     }

@@ -17,6 +17,7 @@
 #include "fs/views/consuming.h"
 #include "fs/views/held_entries.h"
 #include "fs/transport/request.h"
+#include "fs/state/refusal.h"
 #include "fs/state/waiting.h"
 
 /* Of memory for an entry that was read, kept for the next one. */
@@ -170,7 +171,12 @@ static bool handle_read(struct request *request, bool may_wait)
     }
     bool takes = !is_within_last(file, (uint64_t)request->offset);
     bool done = false;
-    if (!takes || (may_wait && !waits_for_entries)) {
+    if (takes && (uint64_t)request->offset != file->consuming->last_end) {
+        fuse_reply_err(request->req, refusal(request, NULL, EINVAL,
+                                             "cannot read at another offset: a consuming file can seek only within its "
+                                             "last entry; read the topic or .peek instead"));
+        done = true;
+    } else if (!takes || (may_wait && !waits_for_entries)) {
         done = read_now(request, file, true);
     } else if (overtakes_nobody(file)) {
         done = read_now(request, file, false);

@@ -9,9 +9,9 @@
  *
  * - consumer_send_one() takes an at-least-once entry as a *part*. Whoever locks next after its last piece acknowledges
  *   it. If that fails, the one after tries again.
- * - consumer_send_fitting() leaves the entry in the queue and puts a *claim* on it. The group's other readers and takers
- *   find nothing until the claim ends. Other nodes cannot see a claim, so on a cluster the entry is taken too. Socket
- *   and TCP clients ignore claims; if one gets the entry first, the claim ends without consuming anything.
+ * - consumer_send_fitting() leaves the entry in the queue and puts a *claim* on it. The group's other readers and
+ * takers find nothing until the claim ends. Other nodes cannot see a claim, so on a cluster the entry is taken too.
+ * Socket and TCP clients ignore claims; if one gets the entry first, the claim ends without consuming anything.
  *
  * A trim or a move of the cursor can remove the entry at any time. The reader still gets its remaining pieces.
  */

@@ -15,7 +15,7 @@ bool sequence_runs_reserve(struct sequence_runs *runs, size_t more)
 
 static void insert(struct sequence_runs *runs, size_t index, struct sequence_run run)
 {
-    assert((runs->count + 1) * sizeof run <= runs->capacity_bytes);
+    assert(runs->items != NULL && (runs->count + 1) * sizeof run <= runs->capacity_bytes);
     memmove(runs->items + index + 1, runs->items + index, (runs->count - index) * sizeof run);
     runs->items[index] = run;
     runs->count++;

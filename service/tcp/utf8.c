@@ -1,6 +1,6 @@
 #include "service/tcp/utf8.h"
 
-#include "service/report/escape.h"
+#include "service/base/escape.h"
 
 size_t utf8_valid_prefix(const uint8_t *bytes, size_t size)
 {
