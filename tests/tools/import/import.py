@@ -208,6 +208,12 @@ def refusals(folder):
     subprocess.run([WALRUS, "-D", log, "produce", "good"], input=b"other\n", check=True)
     walrus(log, "import", crate.folder, "--rename", ".hidden=shown", code=65)
     check("what was there", [b"other"], entries(log, "good"))
+    # The old name of a --rename is a whole name, and an entry of the same length is not the same entry.
+    second = f"{folder}/log-similar"
+    walrus(second, "import", crate.folder, "--rename", "goods=wrong", "--rename", ".hidden=shown")
+    check("topics after a rename of a longer name", [b"good", b"shown"], walrus(second, "topic", "ls").stdout.split())
+    subprocess.run([WALRUS, "-D", second, "produce", "similar"], input=b"2\n", check=True)
+    walrus(second, "import", crate.folder, "--rename", ".hidden=similar", code=65)
     walrus(log, "import", f"{folder}/nowhere", code=66)
     os.makedirs(f"{folder}/empty")
     walrus(log, "import", f"{folder}/empty", code=66)
