@@ -12,7 +12,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "service/report/escape.h"
+#include "service/base/escape.h"
 #include "service/host/mount_table.h"
 #include "service/parse/words.h"
 #include "tools/cli/log_notes.h"

@@ -10,8 +10,8 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "service/report/escape.h"
-#include "service/report/json.h"
+#include "service/base/escape.h"
+
 
 struct out std_out;
 
@@ -169,32 +169,17 @@ bool out_printf(struct out *out, const char *format, ...)
     return written;
 }
 
-/* jansson leaves C1 controls as they are, and a terminal would obey them. It never splits a character between calls. */
-static int write_json(const char *data, size_t length, void *context)
+static int write_json(const char *data, size_t length, void *out)
 {
-    const char *end = data + length;
-    const char *lead;
-
-    while ((lead = memchr(data, 0xc2, (size_t)(end - data))) != NULL && lead + 1 < end) {
-        bool is_control = escape_plain_length(lead, 2) == 0;
-
-        out_write(context, data, (size_t)(lead - data) + (is_control ? 0 : 2));
-        if (is_control)
-            out_printf(context, "\\u%04x", (unsigned char)lead[1]);
-        data = lead + 2;
-    }
-    return out_write(context, data, (size_t)(end - data)) ? 0 : -1;
+    return out_write(out, data, length) ? 0 : -1;
 }
 
 bool out_json(struct out *out, json_t *object)
 {
-    if (object == NULL || json_dump_callback(object, write_json, out, JSON_COMPACT | JSON_REAL_PRECISION(9)) != 0) {
-        if (out->error == 0)
-            out->error = ENOMEM;
-    } else {
+    if (json_write(object, write_json, out))
         out_write(out, "\n", 1);
-    }
-    json_decref(object);
+    else if (out->error == 0)
+        out->error = ENOMEM;
     return out->error == 0;
 }
 
@@ -220,42 +205,6 @@ int out_finish(struct out *out, const struct cli *cli, int status)
         return status == CLI_OK ? CLI_BROKEN_PIPE : status;
     cli_error(cli, 0, "cannot write the output: %s", strerror(out->error));
     return status == CLI_OK ? CLI_IO : status;
-}
-
-json_t *json_u64(uint64_t value)
-{
-    return value > INT64_MAX ? json_null() : json_integer((json_int_t)value);
-}
-
-json_t *json_text(const void *data, size_t length)
-{
-    return json_stringn(length == 0 ? "" : data, length);
-}
-
-json_t *json_name(const char *name)
-{
-    json_t *string = json_string(name);
-    struct buffer text = {0};
-
-    if (string != NULL)
-        return string;
-    json_add_name(&text, name);
-    string = text.failed ? NULL : json_loadb(text.chars, text.length, JSON_DECODE_ANY, NULL);
-    buffer_free(&text);
-    return string;
-}
-
-bool json_set_payload(json_t *object, const void *data, size_t length)
-{
-    json_t *string = json_text(data, length);
-    struct buffer text = {0};
-
-    if (string != NULL)
-        return json_object_set_new_nocheck(object, "data", string) == 0;
-    json_add_base64(&text, data, length);
-    string = text.failed ? NULL : json_stringn_nocheck(text.chars, text.length);
-    buffer_free(&text);
-    return string != NULL && json_object_set_new_nocheck(object, "base64", string) == 0;
 }
 
 static const char *scaled_text(double number, double step, const char *units, char text[NUMBER_TEXT_MAX])

@@ -6,12 +6,12 @@
 #ifndef WALRUS_TOOLS_OUTPUT_H
 #define WALRUS_TOOLS_OUTPUT_H
 
-#include <jansson.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
 #include "service/parse/time_text.h"
+#include "service/report/json_value.h"
 #include "tools/cli/cli.h"
 
 struct out {
@@ -55,18 +55,6 @@ bool out_idle(struct out *out, int milliseconds);
  * a word, or CLI_IO with one.
  */
 int out_finish(struct out *out, const struct cli *cli, int status);
-
-/* WALRUS_NOWHERE (and anything above INT64_MAX) becomes null. */
-json_t *json_u64(uint64_t value);
-
-/* A string when the bytes are UTF-8, else NULL. */
-json_t *json_text(const void *data, size_t length);
-
-/* A topic or file name: as it is when it is UTF-8, else with its other bytes as \\xHH. */
-json_t *json_name(const char *name);
-
-/* Sets "data" (a string) or, when the bytes are not UTF-8, "base64". False when out of memory. */
-bool json_set_payload(json_t *object, const void *data, size_t length);
 
 /* Four figures and a unit at most: 0 12 1.5k 999k 12M. `text` has room for NUMBER_TEXT_MAX. */
 #define NUMBER_TEXT_MAX 16

@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "service/parse/topic_config.h"
 #include "service/parse/words.h"
 
 error_t printing_parse(int key, char *argument, struct argp_state *state, struct printing *printing)
@@ -72,7 +73,7 @@ void shared_parse_sync(const char *argument, struct argp_state *state, struct wa
     struct walrus_error error = {0};
 
     sync->mode = WALRUS_SYNC_INHERIT;
-    if (!word_is(argument, strlen(argument), "log") && walrus_sync_policy_parse(argument, sync, &error) != WALRUS_OK)
+    if (!topic_config_inherits(argument) && walrus_sync_policy_parse(argument, sync, &error) != WALRUS_OK)
         argp_error(state, "--sync: %s", error.message);
 }
 
@@ -81,7 +82,7 @@ void shared_parse_retention(const char *argument, struct argp_state *state, stru
     struct walrus_error error = {0};
 
     retention->mode = WALRUS_RETAIN_INHERIT;
-    if (!word_is(argument, strlen(argument), "log") && walrus_retention_parse(argument, retention, &error) != WALRUS_OK)
+    if (!topic_config_inherits(argument) && walrus_retention_parse(argument, retention, &error) != WALRUS_OK)
         argp_error(state, "--retention: %s", error.message);
 }
 

@@ -7,11 +7,11 @@
 #include <strings.h>
 #include <unistd.h>
 
+#include "service/base/escape.h"
 #include "service/core/service.h"
 #include "service/base/clock.h"
 #include "service/net/link.h"
 #include "service/tcp/text_protocol.h"
-#include "service/report/escape.h"
 #include "tools/client/prompt.h"
 
 #define CONNECT_TIMEOUT_MS 10000

@@ -5,6 +5,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "service/parse/topic_config.h"
 #include "tools/cmd/commands.h"
 #include "tools/cli/output.h"
 #include "tools/cli/shared_options.h"
@@ -190,9 +191,12 @@ static int create_topic(const struct create *create, struct service *log, const 
 
 static int create_topics(struct service *log, void *args)
 {
-    const struct create *create = args;
+    struct create *create = args;
+    struct walrus_error error = {0};
     int status = CLI_OK;
 
+    if (topic_config_resolve(log, &create->settings.retention, &error) != WALRUS_OK)
+        return cli_fail(create->cli, &error, NULL);
     for (unsigned i = 0; status == CLI_OK && i < create->cli->argument_count; i++)
         status = create_topic(create, log, create->cli->arguments[i]);
     return status;

@@ -6,7 +6,7 @@
 
 #include <walrus/walrus_inspect.h>
 
-#include "service/report/escape.h"
+#include "service/base/escape.h"
 #include "tools/cli/bench_program.h"
 #include "tools/cli/output.h"
 #include "tools/report/topics.h"

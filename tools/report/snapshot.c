@@ -21,6 +21,8 @@ enum walrus_code snapshot_take(struct service *log, struct snapshot *snapshot, s
     memset(snapshot, 0, sizeof(*snapshot));
     code = service_log_info(log, &snapshot->log, error);
     snapshot->has_space = code == WALRUS_OK && service_space_info(log, &snapshot->space, NULL) == WALRUS_OK;
+    if (snapshot->has_space && snapshot->space.undo.default_retention)
+        snapshot->log.retention.mode = WALRUS_RETAIN_DEFAULT;
     if (code == WALRUS_OK)
         code = topic_names_list(log, NULL, &snapshot->names, error);
     if (code == WALRUS_OK) {

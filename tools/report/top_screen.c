@@ -6,7 +6,8 @@
 #include <string.h>
 #include <wchar.h>
 
-#include "service/report/escape.h"
+#include "service/base/escape.h"
+
 
 #define LINE_BYTES 2048
 #define NAME_COLUMNS_MIN 20

@@ -7,6 +7,8 @@
 
 #include <walrus/walrus_inspect.h>
 
+#include "service/parse/topic_config.h"
+
 #define REPORTS_AT_ONCE 500u /* topics that a daemon is asked for in one request */
 
 bool topic_is_in(const char *name, const char *name_space)
@@ -166,6 +168,7 @@ enum walrus_code topic_reports_visit(struct service *log, const struct topic_nam
     struct portion *portion = malloc(sizeof(*portion));
     const struct service_report_reader reader = {.topic = take_topic, .report = take_cursor, .context = portion};
     enum walrus_code code = portion != NULL ? WALRUS_OK : topics_no_memory(error);
+    bool log_is_default = topic_config_log_is_default(log);
     bool ended = false;
 
     for (size_t i = 0; code == WALRUS_OK && !ended && i < names->count; i += REPORTS_AT_ONCE) {
@@ -176,6 +179,7 @@ enum walrus_code topic_reports_visit(struct service *log, const struct topic_nam
         for (size_t j = 0; j < portion->count; j++) {
             struct topic_report *report = &portion->items[j].report;
 
+            topic_config_name_default(&report->info, log_is_default);
             if (code == WALRUS_OK && !ended)
                 code = finish_report(report, error);
             if (code == WALRUS_OK && !ended)
@@ -213,6 +217,7 @@ enum walrus_code topic_report_read(struct service *log, const char *name, struct
     if (code != WALRUS_OK)
         return code;
     code = service_topic_info(topic, &report->info, error);
+    topic_config_name_default(&report->info, topic_config_log_is_default(log));
     if (code == WALRUS_OK)
         code = service_topic_cursor_reports(topic, take_group, report, error);
     if (code == WALRUS_OK)
@@ -246,25 +251,6 @@ const struct group_report *topic_report_last(const struct topic_report *report)
             last = &report->groups[i];
     }
     return last;
-}
-
-json_t *json_with_figures(json_t *object, const struct figures *figures)
-{
-    for (size_t i = 0; object != NULL && i < figures->count; i++) {
-        const struct figure *figure = &figures->items[i];
-        json_t *value;
-
-        if ((figure->places & FIGURE_IN_JSON) == 0)
-            continue;
-        value = figure->kind == FIGURE_WORDS  ? json_name(figure->words)
-                : figure->kind == FIGURE_FLAG ? json_boolean(figure->number != 0)
-                                              : json_u64(figure->number);
-        if (json_object_set_new_nocheck(object, figure->key, value) != 0) {
-            json_decref(object);
-            object = NULL;
-        }
-    }
-    return object;
 }
 
 json_t *topic_report_json(const char *name, const struct topic_report *report)

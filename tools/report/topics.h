@@ -59,9 +59,6 @@ void topic_report_free(struct topic_report *report);
 /* The group that is furthest behind; NULL: no group has a cursor here. */
 const struct group_report *topic_report_last(const struct topic_report *report);
 
-/* Sets a member for each figure that is in JSON, and returns `object`. Without memory it drops it and returns NULL. */
-json_t *json_with_figures(json_t *object, const struct figures *figures);
-
 /* NULL when out of memory. */
 json_t *topic_report_json(const char *name, const struct topic_report *report);
 

@@ -42,7 +42,7 @@ static const struct argp_option serve_options[] = {
      "use TLS with this key, for peers and for a client port beyond loopback", 0},
     {"insecure", KEY_PASSED + 16, NULL, 0, "allow ports beyond loopback without TLS", 0},
     {NULL, 0, NULL, 0, "Daemon:", 4},
-    {"log-file", KEY_LOG_FILE, "FILE", 0, "append messages to FILE instead of standard error", 0},
+    {"log-file", KEY_LOG_FILE, "FILE", 0, "append messages to FILE instead of standard error; SIGHUP reopens it", 0},
     {"options", 'o', "OPTION[,OPTION...]", 0, "options of the daemon; `walrusfs --help` lists them", 0},
     {0},
 };
@@ -99,11 +99,15 @@ static const char *choose_directory(const struct cli *cli, const struct serve *s
     return path;
 }
 
-static int redirect_messages(const struct cli *cli, const char *path)
+static int redirect_messages(const struct cli *cli, const char *path, struct buffer *options)
 {
+    char directory[PATH_MAX] = "";
+    char absolute[2 * PATH_MAX];
     int fd = open(path, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, 0640);
-    if (fd < 0 || dup2(fd, STDERR_FILENO) < 0)
+    if (fd < 0 || dup2(fd, STDERR_FILENO) < 0 || (path[0] != '/' && getcwd(directory, sizeof directory) == NULL))
         return cli_error(cli, CLI_IO, "cannot open the log file '%s': %s", path, strerror(errno));
+    (void)snprintf(absolute, sizeof absolute, "%s%s%s", directory, path[0] != '/' ? "/" : "", path);
+    pass_option(options, "log_file", absolute);
     return CLI_OK;
 }
 
@@ -130,10 +134,10 @@ static int run_serve(struct cli *cli, int argc, char **argv)
     cli_parse(cli, argc, argv, &serve);
     if (cli->instance_key != NULL)
         pass_option(&serve.options, "key", cli->instance_key);
+    int status = serve.log_file != NULL ? redirect_messages(cli, serve.log_file, &serve.options) : CLI_OK;
     buffer_append(&serve.options, "", 1);
-    int status = serve.options.failed ? cli_error(cli, CLI_UNAVAILABLE, "out of memory") : CLI_OK;
-    if (status == CLI_OK && serve.log_file != NULL)
-        status = redirect_messages(cli, serve.log_file);
+    if (status == CLI_OK && serve.options.failed)
+        status = cli_error(cli, CLI_UNAVAILABLE, "out of memory");
     if (status == CLI_OK)
         status = run_daemon(cli, &serve);
     buffer_free(&serve.options);

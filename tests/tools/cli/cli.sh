@@ -280,7 +280,7 @@ expect 64 "$WALRUS" trim trimmed 200
 expect 64 "$WALRUS" trim trimmed
 expect 66 "$WALRUS" trim nothing-there 1
 expect 0 "$WALRUS" stat --json
-[ "$(jq -r 'select(.type == "log") | .retention' "$tmp/out")" = consumed ] || fail "stat --json: $(head -n 1 "$tmp/out")"
+[ "$(jq -r 'select(.type == "log") | .retention' "$tmp/out")" = default ] || fail "stat --json: $(head -n 1 "$tmp/out")"
 expect 0 "$WALRUS" topic rm trimmed
 
 # ---- bench, small: it runs, verifies what it wrote, and leaves nothing behind

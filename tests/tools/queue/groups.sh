@@ -188,7 +188,7 @@ expect 0 "$WALRUS" check
 
 # ---- settings of a topic
 expect 0 "$WALRUS" topic config events
-printf 'sync=every:200ms (log)\nretention=consumed (log)\nframing=line\n' >"$tmp/wanted"
+printf 'sync=every:200ms (log)\nretention=default (log)\nframing=line\n' >"$tmp/wanted"
 out_is "$tmp/wanted"
 expect 0 "$WALRUS" topic config events --sync each --retention age:7d
 expect 0 "$WALRUS" topic config events --json
@@ -232,7 +232,7 @@ expect 0 "${many[@]}" group rm @g1
 
 # ---- the log's own: what one opener has named, the next goes by
 expect 0 "$WALRUS" stat
-out_has "retention      consumed;"
+out_has "retention      default;"
 WALRUS_RETENTION=all expect 0 "$WALRUS" stat
 expect 0 "$WALRUS" stat
 out_has "retention      all;"
