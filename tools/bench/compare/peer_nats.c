@@ -50,7 +50,7 @@ static const char *take_message(struct wire *wire, char answer[PEER_ANSWER_BYTES
             snprintf(answer, PEER_ANSWER_BYTES, "%s", line); /* -ERR and the reason */
             return NULL;
         }
-        if (!wire_take(wire, (size_t)length, answer, PEER_ANSWER_BYTES)) {
+        if (!wire_take_answer(wire, (size_t)length, answer, PEER_ANSWER_BYTES)) {
             snprintf(answer, PEER_ANSWER_BYTES, "%s", strerror(errno));
             return NULL;
         }

@@ -45,7 +45,7 @@ static const char *take_id(struct bench_load *load, char *answer)
         return strerror(errno);
     if (line[0] != '$' || !cli_parse_u64(line + 1, &length))
         return line; /* -ERR and the reason */
-    return wire_take(wire, (size_t)length, NULL, 0) ? NULL : strerror(errno);
+    return wire_take_answer(wire, (size_t)length, NULL, 0) ? NULL : strerror(errno);
 }
 
 /* ---- its life ---------------------------------------------------------------------------------------------------- */

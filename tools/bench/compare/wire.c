@@ -236,7 +236,7 @@ bool wire_read(struct wire *wire, void *data, size_t length)
     return true;
 }
 
-bool wire_take(struct wire *wire, size_t length, char *data, size_t size)
+bool wire_take_answer(struct wire *wire, size_t length, char *data, size_t size)
 {
     size_t left = length + 2;
     size_t kept = 0;

@@ -48,7 +48,7 @@ bool wire_send(struct wire *wire);
 char *wire_line(struct wire *wire);
 /* Takes `length` bytes and the CR LF behind them, as far as `size` - 1 of them into `data` with a NUL; data may be
  * NULL. false: errno. */
-bool wire_take(struct wire *wire, size_t length, char *data, size_t size);
+bool wire_take_answer(struct wire *wire, size_t length, char *data, size_t size);
 /* Takes exactly `length` bytes. false: errno. */
 bool wire_read(struct wire *wire, void *data, size_t length);
 
