@@ -91,7 +91,9 @@ enum walrus_code walrus_sync_policy_parse(const char *text, struct walrus_sync_p
         (void)value_text_skip(&value, "every");
         if (value_duration(value, VALUE_MS_NS, VALUE_MS_NS, &interval_ms) != VALUE_OK || interval_ms == 0 ||
             interval_ms > INTERVAL_MS_MAX)
-            return invalid("sync policy", text, "expected each, none, async, or every:TIME from 1ms to 1h", error);
+            return invalid("sync policy", text,
+                           "expected each, none, async, or every:TIME from 1ms to 1h; a number without a unit means ms",
+                           error);
         parsed.interval_ms = (uint32_t)interval_ms;
     }
     *policy = parsed;

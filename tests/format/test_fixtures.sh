@@ -12,7 +12,9 @@ for archive in "$here"/fixtures/*.tar.gz; do
     tar -xzf "$archive"
     walrus -D log check >check.txt || fail "$name: check fails: $(cat check.txt)"
     "$here/fixtures/describe.sh" "$WALRUS" log >found.txt
-    same "$name: contents (< expected, > found)" "${archive%.tar.gz}.txt" found.txt
+    # These logs have the default retention, which versions before 0.2.2 showed as "consumed".
+    sed 's/"retention":"consumed"/"retention":"default"/' "${archive%.tar.gz}.txt" >expected.txt
+    same "$name: contents (< expected, > found)" expected.txt found.txt
     echo appended | walrus -D log produce jobs
     same "$name: append" <(echo appended) <(walrus -D log tail -n 1 jobs)
     walrus -D log check >check.txt || fail "$name: check fails after an append: $(cat check.txt)"

@@ -136,7 +136,7 @@ rm -rf "$WALRUS_DATA_DIR"
 expect 0 "$WALRUS" produce t "$tmp/lines"
 expect 0 "$WALRUS" topic config --retention=bytes:1G t
 expect 0 "$WALRUS" stat --json
-json 'any(i.get("retention") == "consumed" for i in o)'
+json 'any(i.get("retention") == "default" for i in o)'
 read -r file offset bytes < <(item 'i["kind"] == "catalog" and "changed" in i["note"]')
 complement "$file" $((offset + 8)) 8
 repaired "a topic's settings"
