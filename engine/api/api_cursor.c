@@ -193,13 +193,18 @@ static enum walrus_code resolve_settings(const struct walrus_cursor *cursor,
 static enum walrus_code open_dead_letter(struct walrus_topic *source, const char *name, struct walrus_topic **target,
                                          struct walrus_error *error)
 {
+    bool keep_private = !source->log->is_replica || atomic_load(&source->log->replica_keeps_dead_letters_private);
     struct walrus_topic_info info;
     enum walrus_code code = walrus_topic_info(source, &info, error);
     if (code == WALRUS_OK) {
         struct walrus_topic_settings settings = {.attributes = info.settings.attributes,
                                                  .framing = info.settings.framing};
+        if (keep_private)
+            dead_letter_restrict(source, name, &settings.attributes);
         code = walrus_topic_open(source->log, name, WALRUS_CREATE | WALRUS_CREATE_PARENTS, &settings, target, error);
     }
+    if (code == WALRUS_OK && keep_private)
+        code = dead_letter_check_readers(source, *target, error);
     return error_prefix(error, code, "open the dead-letter topic '%s'", name);
 }
 

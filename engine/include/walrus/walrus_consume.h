@@ -257,6 +257,10 @@ enum walrus_code walrus_cursor_release(struct walrus_cursor *cursor, uint64_t se
  * and a crash leaves both or neither. A missing topic is created, with its namespaces, and gets the attributes and the
  * framing of the cursor's topic. On failure the handle still holds the entry. WALRUS_E_RANGE if it does not hold it or
  * the entry was trimmed; WALRUS_E_INVALID if `dead_letter` is the cursor's own topic.
+ *
+ * A move never shows the entry to a user who cannot read the cursor's topic. A new topic gets stricter attributes if
+ * the namespaces of the cursor's topic require them. An existing topic that admits more readers is WALRUS_E_INVALID
+ * (EACCES).
  */
 enum walrus_code walrus_cursor_dead_letter(struct walrus_cursor *cursor, uint64_t sequence, const char *dead_letter,
                                            struct walrus_error *error);

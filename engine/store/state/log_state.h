@@ -94,6 +94,8 @@ struct walrus_log {
     struct log_undo undo;
     int read_only_errno; /* constant after the open: why nothing can be changed (`io` is an overlay then), or 0 */
     bool is_replica;     /* constant: opened by walrus_open_replica() */
+    /* The check changes what a move does, so all replicas must turn it on at the same point. */
+    atomic_bool replica_keeps_dead_letters_private;
     uint64_t log_id;
     _Atomic uint64_t salts; /* of the blocks that are made: random at the open, then moved on for each */
     struct catalog catalog;
