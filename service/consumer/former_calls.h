@@ -23,14 +23,14 @@ struct consumer_reader {
     size_t delimiter_length;
 };
 
-static inline enum walrus_code former_open(struct service *service, const struct consumer_place *place,
-                                           struct consumer **consumer, struct walrus_error *error)
+static inline enum walrus_code former_open(struct service *log, const struct consumer_place *place,
+                                           struct consumer **consumer, struct walrus_error *failure)
 {
     struct consumer_config config = {
-        .service = service, .style = CONSUMER_SHARES, .group = place->group, .group_id = place->group_id};
-    enum walrus_code code = service_topic_open(service, place->topic, 0, NULL, &config.topic, error);
+        .service = log, .style = CONSUMER_SHARES, .group = place->group, .group_id = place->group_id};
+    enum walrus_code code = service_topic_open(log, place->topic, 0, NULL, &config.topic, failure);
     if (code == WALRUS_OK) {
-        code = consumer_open(&config, consumer, error);
+        code = consumer_open(&config, consumer, failure);
         service_topic_close(config.topic);
     }
     return code;
@@ -38,20 +38,20 @@ static inline enum walrus_code former_open(struct service *service, const struct
 
 static inline enum walrus_code consumer_take_fitting(struct consumer *consumer, const struct consumer_reader *reader,
                                                      struct walrus_entries *entries, bool *taken, bool *too_large,
-                                                     struct walrus_error *error)
+                                                     struct walrus_error *failure)
 {
     const struct consumer_room room = {reader->bytes, reader->delimiter_length};
-    enum walrus_code code = consumer_send_fitting(consumer, room, entries, error);
+    enum walrus_code code = consumer_send_fitting(consumer, room, entries, failure);
     *taken = consumer_is_sending(consumer);
     *too_large = entries->count > 0 && entries->items[0].length + room.delimiter_length > room.bytes;
     return code;
 }
 
 static inline enum walrus_code consumer_take_claimed(struct consumer *consumer, const struct open_file *file,
-                                                     bool *taken, struct walrus_error *error)
+                                                     bool *taken, struct walrus_error *failure)
 {
     (void)file;
-    enum walrus_code code = consumer_send_claimed(consumer, error);
+    enum walrus_code code = consumer_send_claimed(consumer, failure);
     *taken = consumer_is_sending(consumer);
     return code;
 }
