@@ -311,6 +311,8 @@ enum walrus_code cli_read_options(const struct cli *cli, struct walrus_options *
         options->data_dir = cli->data_dir;
     if (cli->instance_key != NULL)
         options->instance_key = cli->instance_key;
+    if (cli->only_reads)
+        options->access = WALRUS_READ_ONLY;
     return WALRUS_OK;
 }
 

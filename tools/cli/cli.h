@@ -32,6 +32,7 @@ struct cli {
     const char *data_dir;          /* -D, or NULL: what walrus_options_init() says */
     const char *instance_key;      /* -k, or NULL */
     bool json;
+    bool only_reads;  /* set by the command: a log that nobody serves is opened read-only, and nothing in it changes */
     char **arguments; /* what follows the options */
     unsigned argument_count;
     unsigned quoted_from; /* of these, the first after `--`; argument_count: none */

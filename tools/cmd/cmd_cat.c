@@ -142,6 +142,7 @@ static int run_cat(struct cli *cli, int argc, char **argv)
     struct cat cat = {.cli = cli, .range = {.to = {.kind = OFFSET_END}}, .printing = {.count = UINT64_MAX}};
 
     cli_parse(cli, argc, argv, &cat);
+    cli->only_reads = true;
     return cli_on_topic(cli, cli->arguments[0], cat_topic, &cat);
 }
 

@@ -18,6 +18,7 @@ static int print_metrics(struct service *log, void *args)
 static int run_metrics(struct cli *cli, int argc, char **argv)
 {
     cli_parse(cli, argc, argv, NULL);
+    cli->only_reads = true;
     return cli_on_log(cli, false, print_metrics, cli);
 }
 

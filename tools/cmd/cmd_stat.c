@@ -360,6 +360,7 @@ static int run_stat(struct cli *cli, int argc, char **argv)
     const char *terminal = getenv("TERM");
 
     cli_parse(cli, argc, argv, &stat);
+    cli->only_reads = true;
     if (stat.interval_ns == 0)
         return cli_on_log(cli, false, stat_once, &stat);
     stat.clears = !cli->json && isatty(STDOUT_FILENO) && terminal != NULL && strcmp(terminal, "dumb") != 0;

@@ -146,6 +146,7 @@ static int run_tail(struct cli *cli, int argc, char **argv)
     int status;
 
     cli_parse(cli, argc, argv, &tail);
+    cli->only_reads = true;
     tail.topic_name = cli->arguments[0];
     tail.replay.skip_damage = tail.printing.skip_damage;
     cli_catch_signals();

@@ -336,6 +336,7 @@ static int run_top(struct cli *cli, int argc, char **argv)
     top.cli = cli;
     top.look.cli = cli;
     cli_parse(cli, argc, argv, &top);
+    cli->only_reads = true;
     if (!top_terminal_moves())
         return cli_error(cli, CLI_UNAVAILABLE,
                          "this command needs a full-screen terminal; use `walrus stat --watch` instead");

@@ -109,6 +109,7 @@ static int run_topic_ls(struct cli *cli, int argc, char **argv)
     size_t length;
 
     cli_parse(cli, argc, argv, &ls);
+    cli->only_reads = true;
     ls.name_space = cli->argument_count > 0 ? cli->arguments[0] : NULL;
     for (length = ls.name_space != NULL ? strlen(ls.name_space) : 0; length > 1 && ls.name_space[length - 1] == '/';
          length--)
@@ -303,6 +304,7 @@ static int print_topics(struct service *log, void *args)
 static int run_topic_info(struct cli *cli, int argc, char **argv)
 {
     cli_parse(cli, argc, argv, NULL);
+    cli->only_reads = true;
     return cli_on_log(cli, false, print_topics, cli);
 }
 

@@ -75,6 +75,7 @@ static int run_trim(struct cli *cli, int argc, char **argv)
     struct arguments arguments = {.cli = cli};
 
     cli_parse(cli, argc, argv, &arguments);
+    cli->only_reads = arguments.dry_run;
     if (arguments.to.at.from.kind == OFFSET_TIME && check_time(cli, arguments.to.at.from.value) != CLI_OK)
         return CLI_USAGE;
     return cli_on_topic(cli, cli->arguments[0], trim, &arguments);

@@ -495,6 +495,7 @@ static int run(struct consume *consume, struct cli *cli, int argc, char **argv)
     consume->worker.backoff_ns = BACKOFF_DEFAULT_NS;
     consume->worker.limits.kill_after_ns = KILL_AFTER_DEFAULT_NS;
     cli_parse(cli, argc, argv, consume);
+    cli->only_reads = consume->peek;
     consume->holder.cli = cli;
     consume->holder.group = consume->group;
     cli_catch_signals();

@@ -110,6 +110,7 @@ static int run_cursor_get(struct cli *cli, int argc, char **argv)
     struct arguments arguments = {.cli = cli, .group = "default"};
 
     cli_parse(cli, argc, argv, &arguments);
+    cli->only_reads = true;
     return cli_on_topic(cli, cli->arguments[0], get, &arguments);
 }
 
@@ -200,6 +201,7 @@ static int run_cursor_set(struct cli *cli, int argc, char **argv)
     struct arguments arguments = {.cli = cli, .group = "default", .moves = true};
 
     cli_parse(cli, argc, argv, &arguments);
+    cli->only_reads = arguments.dry_run;
     return cli_on_topic(cli, cli->arguments[0], set, &arguments);
 }
 

@@ -203,6 +203,7 @@ static int list(struct service *log, void *args)
 static int run_group_ls(struct cli *cli, int argc, char **argv)
 {
     cli_parse(cli, argc, argv, NULL);
+    cli->only_reads = true;
     return cli_on_log(cli, false, list, cli);
 }
 
@@ -293,6 +294,7 @@ static int run_group_config(struct cli *cli, int argc, char **argv)
     struct groups groups = {.cli = cli, .run = config};
 
     cli_parse(cli, argc, argv, &groups);
+    cli->only_reads = !groups.has_consistency && !queue_options_any(&groups.queue);
     return cli_on_log(cli, false, for_each, &groups);
 }
 

@@ -188,6 +188,7 @@ static int run_group_describe(struct cli *cli, int argc, char **argv)
     struct describe describe = {.cli = cli};
 
     cli_parse(cli, argc, argv, NULL);
+    cli->only_reads = true;
     int status = cli_on_log(cli, false, describe_log, &describe);
     while (describe.count > 0)
         free(describe.rows[--describe.count]);
