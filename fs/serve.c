@@ -88,14 +88,13 @@ static void on_stop(void *context)
 static void start_control(struct daemon *daemon)
 {
     struct server *server = &daemon->server;
-    struct consumer_table *consumers = daemon->mounted != NULL ? &daemon->mounted->fs.consumers : NULL;
     char directory[PATH_MAX];
     bool read_only = server->options->read_only;
     data_dir_log_path(&server->options->log, directory);
-    int status = daemon->restoring != NULL
-                     ? control_server_take_over(&server->control, server->service, consumers, directory, read_only,
-                                                daemon->restoring)
-                     : control_server_start(&server->control, server->service, consumers, directory, read_only);
+    int status =
+        daemon->restoring != NULL
+            ? control_server_take_over(&server->control, server->service, directory, read_only, daemon->restoring)
+            : control_server_start(&server->control, server->service, directory, read_only);
     if (status != 0) {
         report("cannot create the control socket in %s: %s; the walrus command cannot use this log while the daemon "
                "runs",

@@ -1,477 +1,419 @@
 /*
- * control_calls.c - what the control socket does for a request: names, topics, groups, appends, waiting.
- * control_calls_read.c has reading and consuming, control_calls_list.c what there is.
+ * control_calls.c - executes one call of the control socket.
+ *
+ * Apart from HELLO and named requests, every call is decoded into a request (request.h), directly or by the adapter for
+ * released calls. The client's rights are checked against the table of operations. Most requests then go to the service
+ * as they are, and the table says which results the reply has. The exceptions open or close a handle, or wait.
+ *
+ * A wait ends early when the client sends anything or goes. During a restart it gets no reply, and the next daemon
+ * executes the call again.
  */
+#include <assert.h>
 #include <errno.h>
 #include <poll.h>
 #include <stdlib.h>
-#include <string.h>
 #include <sys/eventfd.h>
-#include <time.h>
+#include <sys/param.h>
 #include <unistd.h>
 
+#include "service/base/clock.h"
 #include "service/control/control_session.h"
+#include "service/released/released_calls.h"
 
-static struct service *service_of(const struct control_session *session)
+#define LIST_PART_BYTES ((size_t)256 << 10) /* a long list is sent in parts of about this size */
+#define REPLY_PART_BYTES ((size_t)1 << 20)  /* the same for the reply to a named request */
+#define POLL_MS_MAX 60000
+
+static unsigned rights_of(const struct control_session *session)
 {
-    return session->server->service;
+    return session->rights & (session->server->read_only ? RIGHT_READ : RIGHT_ANY);
 }
 
-static enum walrus_code call_hello(struct control_session *session, const struct control_request *request,
-                                   struct walrus_error *error)
+/* Refuses a client that has none of `rights`. */
+static enum walrus_code require(const struct control_session *session, unsigned rights, const char *action,
+                                struct walrus_error *error)
 {
-    if (request->value != CONTROL_VERSION) {
-        return service_fail(
-            error, WALRUS_E_VERSION, EPROTONOSUPPORT,
-            "the daemon uses another version of the control protocol; use the walrus that came with it");
+    if ((rights & rights_of(session)) != 0)
+        return WALRUS_OK;
+    if ((rights & session->rights) == 0)
+        return service_fail(error, WALRUS_E_PERMISSION, EACCES, "this client may not %s", action);
+    return service_fail(error, WALRUS_E_READ_ONLY, EROFS,
+                        "the log is served read-only (walrusfs -o ro); remount it with -o rw to change it");
+}
+
+/* ---- results ----------------------------------------------------------------------------------------------------- */
+
+/* Copying many small payloads costs less than having the kernel gather them. A single one may be large. */
+static void put_entries(struct control_session *session)
+{
+    const struct walrus_entries *entries = &session->entries;
+    wire_put_number(&session->reply, entries->count);
+    for (size_t i = 0; i < entries->count; i++) {
+        wire_put_number(&session->reply, entries->items[i].length);
+        wire_put_number(&session->reply, entries->items[i].sequence);
+        wire_put_number(&session->reply, entries->items[i].offset);
+        wire_put_number(&session->reply, entries->items[i].time_ns);
     }
-    session->greeted = true;
-    control_put_number(&session->reply, CONTROL_VERSION);
-    control_put_text(&session->reply, walrus_version());
-    control_put_number(&session->reply, (uint64_t)getpid());
-    control_put_number(&session->reply, CONTROL_CALL_END);
-    return WALRUS_OK;
+    if (entries->count == 1)
+        session->payload = (struct walrus_slice){entries->items[0].data, entries->items[0].length};
+    for (size_t i = 0; entries->count > 1 && i < entries->count; i++)
+        buffer_append(&session->reply, entries->items[i].data, entries->items[i].length);
 }
 
-static enum walrus_code call_log_info(struct control_session *session, const struct control_request *request,
+struct listing {
+    struct control_session *session;
+    const struct row_type *type;
+};
+
+static int put_row(const void *row, void *context)
+{
+    const struct listing *listing = context;
+    struct control_session *session = listing->session;
+    /* A replica cannot replace its log during a listing, so there the listing must not wait for the client. */
+    if (session->reply.length >= LIST_PART_BYTES && session->fd >= 0 && !service_lookups_wait(session->server->service))
+        (void)control_session_send_part(session);
+    row_put(&session->reply, listing->type, row);
+    return session->reply.failed;
+}
+
+static void put_topic_report(const char *name, const struct walrus_topic_info *info, void *context)
+{
+    const struct listing *listing = context;
+    (void)name;
+    wire_put_number(&listing->session->reply, 1);
+    (void)put_row(info, &(struct listing){listing->session, &row_topic_info});
+}
+
+static int put_cursor_report(const struct service_cursor_report *report, void *context)
+{
+    const struct listing *listing = context;
+    wire_put_number(&listing->session->reply, 1);
+    return put_row(listing->type == &row_cursor ? (const void *)&report->cursor : report, context);
+}
+
+static enum walrus_code report_topics(struct control_session *session, struct operation_request *request,
                                       struct walrus_error *error)
 {
-    (void)request;
-    struct walrus_log_info info;
-    enum walrus_code code = service_log_info(service_of(session), &info, error);
-    if (code == WALRUS_OK) {
-        control_put_struct(&session->reply, &control_log_info_table, &info);
+    struct listing listing = {session, request->is_brief ? &row_cursor : &row_report};
+    const struct service_report_reader reader = {
+        .topic = put_topic_report, .report = put_cursor_report, .context = &listing};
+    enum walrus_code code = WALRUS_OK;
+    bool may_wait = service_thread_may_wait(true);
+    while (request->name_list.left > 0 && code == WALRUS_OK) {
+        char *name = (char *)row_get_text(&request->name_list);
+        code = service_topic_reports(session->server->service, &name, 1, &reader, error);
+        wire_put_number(&session->reply, 0);  /* ends the cursors, or stands for a topic that is not there */
+        (void)service_thread_may_wait(false); /* one barrier serves all names */
     }
+    (void)service_thread_may_wait(may_wait);
     return code;
 }
 
-static enum walrus_code call_sync(struct control_session *session, const struct control_request *request,
-                                  struct walrus_error *error)
+/* ---- handles ----------------------------------------------------------------------------------------------------- */
+
+static struct service_topic *find_topic(void *session, uint64_t number)
 {
-    (void)request;
-    return service_sync(service_of(session), error);
+    const struct control_handle *handle = control_handle_find(session, number);
+    return handle != NULL ? handle->topic : NULL;
 }
 
-/* ---- topics ------------------------------------------------------------------------------------------------------ */
-
-static enum walrus_code call_topic_open(struct control_session *session, const struct control_request *request,
-                                        struct walrus_error *error)
+static struct service_cursor *find_cursor(void *session, uint64_t number)
 {
-    struct service_topic *topic = NULL;
+    const struct control_handle *handle = control_handle_find(session, number);
+    return handle != NULL && handle->consumer != NULL ? consumer_cursor(handle->consumer) : NULL;
+}
+
+/* A client that may not create a topic can still open one that exists, with the same flags. */
+static enum walrus_code open_topic(struct control_session *session, const struct mutation *open,
+                                   struct control_handle *handle, struct walrus_error *error)
+{
+    const struct operation_type *create = operation_of(MUTATION_TOPIC_CREATE);
+    bool is_denied = (open->flags & WALRUS_CREATE) != 0 && (create->rights & rights_of(session)) == 0;
+    enum walrus_code code = WALRUS_E_NOT_FOUND;
+    if (!is_denied || (open->flags & WALRUS_EXCLUSIVE) == 0)
+        code = service_topic_open(session->server->service, open->name,
+                                  is_denied ? open->flags & ~(unsigned)WALRUS_CREATE : open->flags,
+                                  open->has_settings ? &open->settings : NULL, &handle->topic, error);
+    return is_denied && code == WALRUS_E_NOT_FOUND ? require(session, create->rights, create->name, error) : code;
+}
+
+static enum walrus_code open_handle(struct control_session *session, const struct operation_request *request,
+                                    struct walrus_error *error)
+{
+    const struct mutation *open = &request->arguments;
     uint64_t number;
-    unsigned flags = request->flags;
     struct control_handle *handle = control_handle_new(session, &number, error);
-    if (handle == NULL) {
+    if (handle == NULL)
         return error->code;
-    }
-    bool may_not_make = session->server->read_only && (flags & WALRUS_CREATE) != 0;
-    if (may_not_make && (flags & WALRUS_EXCLUSIVE) != 0) {
-        return control_fail_read_only(error);
-    }
-    flags = may_not_make ? flags & ~(unsigned)WALRUS_CREATE : flags;
-    enum walrus_code code = service_topic_open(service_of(session), request->name, flags,
-                                              request->has_settings ? &request->settings : NULL, &topic, error);
-    if (may_not_make && code == WALRUS_E_NOT_FOUND) {
-        return control_fail_read_only(error);
-    }
-    if (code == WALRUS_OK) {
-        *handle = (struct control_handle){.topic = topic};
-        control_put_number(&session->reply, number);
-    }
-    return code;
+    const struct consumer_config config = {.service = session->server->service,
+                                           .topic = open->topic,
+                                           .style = CONSUMER_REMOTE,
+                                           .group = open->name,
+                                           .consistency = open->has_consistency ? &open->consistency : NULL};
+    wire_put_number(&session->reply, number);
+    return (request->results & RESULT_TOPIC) != 0 ? open_topic(session, open, handle, error)
+                                                  : consumer_open(&config, &handle->consumer, error);
 }
 
-static enum walrus_code call_topic_close(struct control_session *session, const struct control_request *request,
-                                         struct walrus_error *error)
+/* A client that closes its cursor has received its last read. */
+static enum walrus_code close_cursor(struct control_session *session, struct control_handle *cursor,
+                                     struct walrus_error *error)
 {
-    struct control_handle *topic = control_topic_of(session, request);
-    return control_handle_close(session, topic, error);
-}
-
-static enum walrus_code call_topic_delete(struct control_session *session, const struct control_request *request,
-                                          struct walrus_error *error)
-{
-    return service_topic_delete(service_of(session), request->name, error);
-}
-
-static enum walrus_code call_namespace_remove(struct control_session *session, const struct control_request *request,
-                                              struct walrus_error *error)
-{
-    return service_namespace_remove(service_of(session), request->name, error);
-}
-
-static enum walrus_code call_topic_info(struct control_session *session, const struct control_request *request,
-                                        struct walrus_error *error)
-{
-    struct walrus_topic_info info;
-    struct control_handle *topic = control_topic_of(session, request);
-    enum walrus_code code = service_topic_info(topic->topic, &info, error);
-    if (code == WALRUS_OK) {
-        control_put_struct(&session->reply, &control_topic_info_table, &info);
-    }
-    return code;
-}
-
-static enum walrus_code call_topic_sync(struct control_session *session, const struct control_request *request,
-                                        struct walrus_error *error)
-{
-    struct control_handle *topic = control_topic_of(session, request);
-    return service_topic_sync(topic->topic, error);
-}
-
-static enum walrus_code call_topic_trim(struct control_session *session, const struct control_request *request,
-                                        struct walrus_error *error)
-{
-    struct control_handle *topic = control_topic_of(session, request);
-    return service_topic_trim(topic->topic, request->sequence, error);
-}
-
-static enum walrus_code call_topic_configure(struct control_session *session, const struct control_request *request,
-                                             struct walrus_error *error)
-{
-    struct control_handle *topic = control_topic_of(session, request);
-    return service_topic_configure(topic->topic, &request->settings, request->flags, error);
+    enum walrus_code code = consumer_confirm(cursor->consumer, error);
+    enum walrus_code close_code = control_handle_close(session, cursor, code == WALRUS_OK ? error : NULL);
+    return code != WALRUS_OK ? code : close_code;
 }
 
 /* ---- waiting ----------------------------------------------------------------------------------------------------- */
 
-static void wake_eventfd(void *context)
+static void wake_eventfd(void *fd)
 {
-    (void)eventfd_write(*(const int *)context, 1);
+    (void)eventfd_write(*(const int *)fd, 1);
 }
 
-static uint64_t monotonic_ms(void)
-{
-    struct timespec now;
-    clock_gettime(CLOCK_MONOTONIC, &now);
-    return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
-}
-
-/* True if the server is being handed over. The call then gets no reply, and the successor makes it again. */
-static bool leaves_to_successor(struct control_session *session, enum control_call call)
-{
-    if (session->server->handing_over) {
-        session->unanswered.kind = call;
-    }
-    return session->unanswered.kind != 0;
-}
-
-/* As service_topic_wait(), and ends early when the client goes, or asks for something else. */
-static enum walrus_code wait_for(struct control_session *session, struct service_topic *topic, int wake_fd,
-                                 uint64_t sequence, uint32_t timeout_ms, struct walrus_error *error)
+/* Waits for a change of the topic, or for `timeout_ms`. False if the client or the server has ended the wait. */
+static bool await_change(struct control_session *session, int wake_fd, int timeout_ms)
 {
     struct pollfd fds[3] = {{.fd = session->fd, .events = POLLIN | POLLRDHUP},
-                            {.fd = wake_fd, .events = POLLIN},
-                            {.fd = session->server->stop_fd, .events = POLLIN}};
-    uint64_t end_ms = monotonic_ms() + timeout_ms;
-    for (;;) {
-        eventfd_t count;
-        enum walrus_code code = service_topic_wait(topic, sequence, 0, error);
+                            {.fd = session->server->stop_fd, .events = POLLIN},
+                            {.fd = wake_fd, .events = POLLIN}};
+    (void)poll(fds, 3, timeout_ms);
+    (void)eventfd_read(wake_fd, &(eventfd_t){0});
+    session->leaves = fds[0].revents == 0 && fds[1].revents != 0 && session->server->handing_over;
+    return fds[0].revents == 0 && fds[1].revents == 0;
+}
+
+static enum walrus_code wait_for_entry(struct control_session *session, const struct mutation *wait, int wake_fd,
+                                       struct walrus_error *error)
+{
+    uint64_t end_ms = wait->lease_ms == UINT32_MAX ? UINT64_MAX : monotonic_ms() + wait->lease_ms;
+    for (bool goes_on = true;;) {
+        enum walrus_code code = service_topic_wait(wait->topic, wait->sequence, 0, error);
         uint64_t now_ms = monotonic_ms();
-        if (code != WALRUS_E_TIMED_OUT || fds[0].revents != 0 || (timeout_ms != UINT32_MAX && now_ms >= end_ms)) {
+        if (code != WALRUS_E_TIMED_OUT || !goes_on || now_ms >= end_ms)
             return code;
-        }
-        if (fds[2].revents != 0) {
-            return leaves_to_successor(session, CONTROL_TOPIC_WAIT) ? WALRUS_OK : code;
-        }
-        uint64_t left_ms = timeout_ms == UINT32_MAX ? 60 * 1000 : end_ms - now_ms;
-        if (poll(fds, 3, left_ms < 60 * 1000 ? (int)left_ms : 60 * 1000) > 0 && fds[1].revents != 0) {
-            (void)eventfd_read(wake_fd, &count);
-        }
+        goes_on = await_change(session, wake_fd, (int)MIN(end_ms - now_ms, POLL_MS_MAX));
     }
 }
 
-/* Sends an empty part of the reply at once and after each wake, until the client goes or asks for something else. */
-static enum walrus_code send_wakes(struct control_session *session, int wake_fd)
+/* QUERY_TOPIC_WATCH sends an empty part of its reply at once, and another one after each change. */
+static enum walrus_code watch_topic(struct control_session *session, const struct operation_request *request,
+                                    struct walrus_error *error)
 {
-    struct pollfd fds[3] = {{.fd = session->fd, .events = POLLIN | POLLRDHUP},
-                            {.fd = wake_fd, .events = POLLIN},
-                            {.fd = session->server->stop_fd, .events = POLLIN}};
-    eventfd_t count;
-    while (fds[0].revents == 0 && fds[2].revents == 0 && control_session_send_part(session)) {
-        (void)poll(fds, 3, -1);
-        (void)eventfd_read(wake_fd, &count);
-    }
-    if (fds[0].revents == 0) {
-        (void)leaves_to_successor(session, CONTROL_TOPIC_WATCH);
-    }
-    return WALRUS_OK;
-}
-
-static enum walrus_code watch_topic(struct control_session *session, const struct control_request *request,
-                                    bool only_once, struct walrus_error *error)
-{
-    struct control_handle *topic = control_topic_of(session, request);
-    struct service_watch *watch;
+    struct service_watch *watch = NULL;
     int wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
-    if (wake_fd < 0) {
+    if (wake_fd < 0)
         return service_fail(
             error, WALRUS_E_NO_MEMORY, errno,
             "cannot wait for entries: the daemon is out of file descriptors; raise its limit (ulimit -n)");
+    enum walrus_code code = service_watch_create(request->arguments.topic, wake_eventfd, &wake_fd, &watch, error);
+    if (code == WALRUS_OK && request->number == READ_OPERATION(QUERY_TOPIC_WAIT)) {
+        code = wait_for_entry(session, &request->arguments, wake_fd, error);
+    } else {
+        while (code == WALRUS_OK && control_session_send_part(session) && await_change(session, wake_fd, -1)) {
+        }
     }
-    enum walrus_code code = service_watch_create(topic->topic, wake_eventfd, &wake_fd, &watch, error);
-    if (code == WALRUS_OK) {
-        code = only_once ? wait_for(session, topic->topic, wake_fd, request->sequence, request->milliseconds, error)
-                         : send_wakes(session, wake_fd);
-        service_watch_destroy(watch);
-    }
+    service_watch_destroy(watch);
     close(wake_fd);
     return code;
 }
 
-static enum walrus_code call_topic_wait(struct control_session *session, const struct control_request *request,
-                                        struct walrus_error *error)
+/* ---- reads and changes ------------------------------------------------------------------------------------------- */
+
+/* A client's position is never trusted. The handle keeps the last one, so that reading on needs no seek. */
+static enum walrus_code find_position(struct control_handle *topic, struct walrus_position wanted,
+                                      struct walrus_error *error)
 {
-    return watch_topic(session, request, true, error);
+    if (topic->position.sequence == wanted.sequence && topic->position.offset == wanted.offset)
+        return WALRUS_OK;
+    topic->position = (struct walrus_position){0};
+    return service_seek_sequence(topic->topic, wanted.sequence, &topic->position, error);
 }
 
-static enum walrus_code call_topic_watch(struct control_session *session, const struct control_request *request,
-                                         struct walrus_error *error)
-{
-    return watch_topic(session, request, false, error);
-}
-
-/* ---- appending --------------------------------------------------------------------------------------------------- */
-
-static enum walrus_code call_append(struct control_session *session, const struct control_request *request,
+static enum walrus_code read_stream(struct control_session *session, const struct operation_request *request,
                                     struct walrus_error *error)
 {
-    struct walrus_receipt receipt;
-    struct control_handle *topic = control_topic_of(session, request);
-    enum walrus_code code =
-        service_append(topic->topic, request->payload.data, request->payload.length, request->flags, &receipt, error);
-    if (code == WALRUS_OK) {
-        control_put_struct(&session->reply, &control_receipt_table, &receipt);
-    }
+    const struct mutation *read = &request->arguments;
+    struct control_handle *topic = control_handle_find(session, request->topic_number);
+    size_t got = 0;
+    void *room = buffer_reserve(&session->reply, read->count);
+    enum walrus_code code = room == NULL ? request_fail_memory(error)
+                                         : service_read_stream(topic->topic, &topic->stream_position, read->sequence,
+                                                               room, read->count, &got, error);
+    session->reply.length += got;
     return code;
 }
 
-static enum walrus_code too_many(struct walrus_error *error)
+static enum walrus_code answer_query(struct control_session *session, const struct operation_request *request,
+                                     struct walrus_error *error)
 {
-    return service_fail(error, WALRUS_E_TOO_MANY, E2BIG, "cannot append a batch of more than %u entries; split it",
-                        WALRUS_BATCH_ENTRIES_MAX);
+    const struct operation_type *operation = operation_of(request->number);
+    struct control_handle *topic = control_handle_find(session, request->topic_number);
+    struct listing listing = {session, operation->row};
+    struct query query = request_to_query(request);
+    union any_row row = {0};
+    enum walrus_code code = WALRUS_OK;
+    query.position = topic != NULL ? &topic->position : NULL;
+    query.context = &listing;
+    if ((request->results & RESULT_ROWS) != 0)
+        query.visit = put_row;
+    else if ((request->results & RESULT_ENTRIES) != 0)
+        query.entries = &session->entries;
+    else
+        query.row = &row;
+    if (topic != NULL && (operation->fields & FIELD_POSITION) != 0)
+        code = find_position(topic, request->position, error);
+    /* A command must see the settings that an earlier command has changed through another node. */
+    if (query.kind == QUERY_SPACE || query.kind == QUERY_GROUP_QUEUE)
+        code = service_barrier(session->server->service, BARRIER_NAMES, error);
+    if (code != WALRUS_OK || (code = service_query(session->server->service, &query, error)) != WALRUS_OK)
+        return code;
+    if (topic != NULL && (request->results & RESULT_POSITION) != 0) {
+        wire_put_number(&session->reply, topic->position.sequence);
+        wire_put_number(&session->reply, topic->position.offset);
+    }
+    if ((request->results & RESULT_NUMBER) != 0)
+        wire_put_number(&session->reply, row.number);
+    if ((request->results & RESULT_ENTRIES) != 0)
+        put_entries(session);
+    if ((request->results & RESULT_ROW) != 0)
+        row_put(&session->reply, operation->row, &row);
+    return WALRUS_OK;
 }
 
-static enum walrus_code call_append_batch(struct control_session *session, const struct control_request *request,
-                                          struct walrus_error *error)
+static enum walrus_code submit_change(struct control_session *session, const struct operation_request *request,
+                                      struct walrus_error *error)
 {
-    struct walrus_receipt receipt;
-    struct control_handle *topic = control_topic_of(session, request);
-    struct control_batch batch = request->batch;
-    if (batch.count > WALRUS_BATCH_ENTRIES_MAX) {
-        return too_many(error);
-    }
-    struct walrus_slice *slices = calloc(batch.count + 1, sizeof *slices);
-    if (slices == NULL) {
-        return control_fail_memory(error);
-    }
-    for (size_t i = 0; i < batch.count; i++) {
-        (void)control_batch_next(&batch, &slices[i]);
-    }
-    enum walrus_code code = service_append_batch(topic->topic, slices, batch.count, request->flags, &receipt, error);
-    if (code == WALRUS_OK) {
-        control_put_struct(&session->reply, &control_receipt_table, &receipt);
-    }
-    free(slices);
-    return code;
-}
-
-static enum walrus_code call_append_topics(struct control_session *session, const struct control_request *request,
-                                           struct walrus_error *error)
-{
-    struct control_batch batch = request->batch;
-    if (batch.count > WALRUS_BATCH_ENTRIES_MAX) {
-        return too_many(error);
-    }
-    struct service_batch_entry *entries = calloc(batch.count + 1, sizeof *entries);
-    struct walrus_receipt *receipts = calloc(batch.count + 1, sizeof *receipts);
-    if (entries == NULL || receipts == NULL) {
-        free(entries);
+    const struct control_handle *cursor = control_handle_find(session, request->cursor_number);
+    struct mutation mutation = request->arguments;
+    size_t receipt_count = request_receipt_count(request);
+    struct walrus_receipt only;
+    struct walrus_receipt *receipts = receipt_count > 1 ? calloc(receipt_count, sizeof *receipts) : &only;
+    uint64_t number = 0;
+    /* A client must not set the time or the owner of a change, nor make it count as another session's. */
+    assert(mutation.session == 0 && mutation.stamp.time_ns == 0 && mutation.stamp.first_id == 0);
+    if (receipts == NULL)
+        return request_fail_memory(error);
+    mutation.result =
+        (struct mutation_result){.number = &number,
+                                 .receipts = receipt_count > 0 ? receipts : NULL,
+                                 .entries = (request->results & RESULT_ENTRIES) != 0 ? &session->entries : NULL};
+    enum walrus_code code = cursor != NULL ? consumer_submit(cursor->consumer, &mutation, error)
+                                           : service_submit(session->server->service, &mutation, error);
+    if (code == WALRUS_OK && (request->results & RESULT_NUMBER) != 0)
+        wire_put_number(&session->reply, number);
+    for (size_t i = 0; code == WALRUS_OK && i < receipt_count; i++)
+        row_put(&session->reply, &row_receipt, &receipts[i]);
+    if (code == WALRUS_OK && (request->results & RESULT_ENTRIES) != 0)
+        put_entries(session);
+    if (receipts != &only)
         free(receipts);
-        return control_fail_memory(error);
+    return code;
+}
+
+enum walrus_code control_operate(struct control_session *session, struct operation_request *request,
+                                 struct walrus_error *error)
+{
+    const struct operation_type *operation = operation_of(request->number);
+    enum walrus_code code = require(session, operation->rights, operation->name, error);
+    if (code != WALRUS_OK)
+        return code;
+    if ((request->results & (RESULT_TOPIC | RESULT_CURSOR)) != 0)
+        return open_handle(session, request, error);
+    struct control_handle *cursor = control_handle_find(session, request->cursor_number);
+    switch (request->number) {
+    case MUTATION_CURSOR_CLOSE:
+        return close_cursor(session, cursor, error);
+    case READ_OPERATION(QUERY_TOPIC_CLOSE):
+        return control_handle_close(session, control_handle_find(session, request->topic_number), error);
+    case READ_OPERATION(QUERY_TOPIC_WAIT):
+    case READ_OPERATION(QUERY_TOPIC_WATCH):
+        return watch_topic(session, request, error);
+    case READ_OPERATION(QUERY_STREAM):
+        return read_stream(session, request, error);
+    case READ_OPERATION(QUERY_TOPIC_REPORTS):
+        return report_topics(session, request, error);
+    case READ_OPERATION(QUERY_CURSOR_PEEK): /* like any read, it confirms the read before it */
+        request_set_operation(request, MUTATION_CURSOR_READ);
+        request->arguments.flags |= WALRUS_PEEK;
+        break;
+    default:
+        break;
     }
-    for (size_t i = 0; i < batch.count; i++) {
-        struct walrus_slice payload;
-        uint64_t topic = control_batch_next(&batch, &payload);
-        entries[i] = (struct service_batch_entry){
-            .topic = session->handles[topic - 1].topic, .data = payload.data, .length = payload.length};
-    }
+    if (!request_is_read(request))
+        return submit_change(session, request, error);
+    if (cursor != NULL)
+        consumer_lock(cursor->consumer);
+    code = answer_query(session, request, error);
+    if (cursor != NULL)
+        consumer_unlock(cursor->consumer);
+    return code;
+}
+
+/* ---- the calls --------------------------------------------------------------------------------------------------- */
+
+static enum walrus_code greet(struct control_session *session, struct wire_reader *body, struct walrus_error *error)
+{
+    uint64_t version = wire_number(body);
+    if (body->failed || body->left != 0)
+        return request_fail_malformed(error);
+    if (version != CONTROL_VERSION)
+        return service_fail(error, WALRUS_E_VERSION, EPROTONOSUPPORT, CONTROL_OTHER_VERSION);
+    session->greeted = true;
+    wire_put_number(&session->reply, CONTROL_VERSION);
+    row_put_text(&session->reply, walrus_version());
+    wire_put_number(&session->reply, (uint64_t)getpid());
+    wire_put_number(&session->reply, CONTROL_CALL_END);
+    return WALRUS_OK;
+}
+
+static enum walrus_code answer_named(struct control_session *session, struct wire_reader *body,
+                                     struct walrus_error *error)
+{
+    struct service *service = session->server->service;
+    const char *name = row_get_text(body);
+    const struct service_offer *offer = service_find_offer(service, name);
+    struct service_reply reply = {0};
+    if (body->failed)
+        return request_fail_malformed(error);
     enum walrus_code code =
-        service_append_batch_topics(service_of(session), entries, batch.count, request->flags, receipts, error);
-    for (size_t i = 0; code == WALRUS_OK && i < batch.count; i++) {
-        control_put_struct(&session->reply, &control_receipt_table, &receipts[i]);
-    }
-    free(receipts);
-    free(entries);
+        require(session, offer != NULL && offer->changes ? RIGHT_ADMIN : RIGHT_READ, "send this request", error);
+    if (code == WALRUS_OK)
+        code = service_answer(service, &session->caller, name, &(struct walrus_slice){body->at, body->left}, &reply,
+                              error);
+    for (size_t sent = 0; code == WALRUS_OK && sent < reply.length && (sent == 0 || control_session_send_part(session));
+         sent += REPLY_PART_BYTES)
+        buffer_append(&session->reply, (const char *)reply.data + sent, MIN(reply.length - sent, REPLY_PART_BYTES));
+    free(reply.data);
     return code;
 }
 
-/* ---- places ------------------------------------------------------------------------------------------------------ */
-
-static enum walrus_code seek(struct control_session *session, const struct control_request *request,
-                             struct walrus_error *error,
-                             enum walrus_code (*find)(struct service_topic *topic, uint64_t value,
-                                                      struct walrus_position *position, struct walrus_error *error))
+enum walrus_code control_decode(struct control_session *session, uint32_t call, struct operation_request *request,
+                                struct walrus_error *error)
 {
-    struct control_handle *topic = control_topic_of(session, request);
-    enum walrus_code code = find(topic->topic, request->value, &topic->position, error);
-    if (code == WALRUS_OK) {
-        control_put_number(&session->reply, topic->position.sequence);
-        control_put_number(&session->reply, topic->position.offset);
-    }
+    struct operation_source source = {
+        {.at = session->body.bytes, .left = session->body.length}, find_topic, find_cursor, session};
+    *request = (struct operation_request){0};
+    if (call == CONTROL_OPERATE)
+        return request_decode(&source, request, error);
+    enum walrus_code code =
+        released_call_writes(call) ? require(session, RIGHT_WRITE | RIGHT_ADMIN, "change the log", error) : WALRUS_OK;
+    return code == WALRUS_OK ? released_decode(call, &source, request, error) : code;
+}
+
+enum walrus_code control_execute(struct control_session *session, uint32_t call, struct walrus_error *error)
+{
+    struct wire_reader body = {.at = session->body.bytes, .left = session->body.length};
+    struct operation_request request;
+    if (call == CONTROL_HELLO)
+        return greet(session, &body, error);
+    if (!session->greeted)
+        return service_fail(error, WALRUS_E_INVALID, EPROTO, "the first request on the control socket must be HELLO");
+    if (call == CONTROL_REQUEST)
+        return answer_named(session, &body, error);
+    enum walrus_code code = control_decode(session, call, &request, error);
+    if (code == WALRUS_OK)
+        code = control_operate(session, &request, error);
+    free(request.storage);
     return code;
-}
-
-static enum walrus_code call_seek_sequence(struct control_session *session, const struct control_request *request,
-                                           struct walrus_error *error)
-{
-    return seek(session, request, error, service_seek_sequence);
-}
-
-static enum walrus_code call_seek_offset(struct control_session *session, const struct control_request *request,
-                                         struct walrus_error *error)
-{
-    return seek(session, request, error, service_seek_offset);
-}
-
-static enum walrus_code call_seek_time(struct control_session *session, const struct control_request *request,
-                                       struct walrus_error *error)
-{
-    return seek(session, request, error, service_seek_time);
-}
-
-/* ---- groups ------------------------------------------------------------------------------------------------------ */
-
-static enum walrus_code
-give_consistency(struct control_session *session, const struct control_request *request, struct walrus_error *error,
-                 enum walrus_code (*give)(struct service *log, const char *group,
-                                          const struct walrus_consistency *consistency, struct walrus_error *error))
-{
-    return give(service_of(session), request->name, request->has_consistency ? &request->consistency : NULL, error);
-}
-
-static enum walrus_code call_group_create(struct control_session *session, const struct control_request *request,
-                                          struct walrus_error *error)
-{
-    return give_consistency(session, request, error, service_group_create);
-}
-
-static enum walrus_code call_group_configure(struct control_session *session, const struct control_request *request,
-                                             struct walrus_error *error)
-{
-    return give_consistency(session, request, error, service_group_configure);
-}
-
-static enum walrus_code call_group_delete(struct control_session *session, const struct control_request *request,
-                                          struct walrus_error *error)
-{
-    return service_group_delete(service_of(session), request->name, error);
-}
-
-static enum walrus_code call_group_find(struct control_session *session, const struct control_request *request,
-                                        struct walrus_error *error)
-{
-    struct walrus_group_info info;
-    enum walrus_code code = service_group_find(service_of(session), request->name, &info, error);
-    if (code == WALRUS_OK) {
-        control_put_struct(&session->reply, &control_group_info_table, &info);
-    }
-    return code;
-}
-
-static enum walrus_code call_cursors_forget_damaged(struct control_session *session,
-                                                    const struct control_request *request, struct walrus_error *error)
-{
-    (void)request;
-    uint64_t forgotten;
-    enum walrus_code code = service_cursors_forget_damaged(service_of(session), &forgotten, error);
-    if (code == WALRUS_OK) {
-        control_put_number(&session->reply, forgotten);
-    }
-    return code;
-}
-
-static enum walrus_code call_cursor_delete(struct control_session *session, const struct control_request *request,
-                                           struct walrus_error *error)
-{
-    struct control_handle *topic = control_topic_of(session, request);
-    return service_cursor_delete(topic->topic, request->name, error);
-}
-
-control_function *control_call_function(uint32_t call)
-{
-    static control_function *const functions[CONTROL_CALL_END] = {
-        [CONTROL_HELLO] = call_hello,
-        [CONTROL_LOG_INFO] = call_log_info,
-        [CONTROL_SYNC] = call_sync,
-        [CONTROL_TOPIC_LIST] = control_call_topic_list,
-        [CONTROL_TOPIC_OPEN] = call_topic_open,
-        [CONTROL_TOPIC_CLOSE] = call_topic_close,
-        [CONTROL_TOPIC_DELETE] = call_topic_delete,
-        [CONTROL_TOPIC_INFO] = call_topic_info,
-        [CONTROL_TOPIC_SYNC] = call_topic_sync,
-        [CONTROL_TOPIC_TRIM] = call_topic_trim,
-        [CONTROL_TOPIC_CONFIGURE] = call_topic_configure,
-        [CONTROL_TOPIC_WAIT] = call_topic_wait,
-        [CONTROL_APPEND] = call_append,
-        [CONTROL_APPEND_BATCH] = call_append_batch,
-        [CONTROL_APPEND_TOPICS] = call_append_topics,
-        [CONTROL_SEEK_SEQUENCE] = call_seek_sequence,
-        [CONTROL_SEEK_OFFSET] = call_seek_offset,
-        [CONTROL_SEEK_TIME] = call_seek_time,
-        [CONTROL_READ_ENTRIES] = control_call_read_entries,
-        [CONTROL_READ_STREAM] = control_call_read_stream,
-        [CONTROL_SKIP_DAMAGE] = control_call_skip_damage,
-        [CONTROL_GROUP_LIST] = control_call_group_list,
-        [CONTROL_GROUP_CREATE] = call_group_create,
-        [CONTROL_GROUP_CONFIGURE] = call_group_configure,
-        [CONTROL_GROUP_DELETE] = call_group_delete,
-        [CONTROL_CURSOR_LIST] = control_call_cursor_list,
-        [CONTROL_CURSOR_OPEN] = control_call_cursor_open,
-        [CONTROL_CURSOR_CLOSE] = control_call_cursor_close,
-        [CONTROL_CURSOR_READ] = control_call_cursor_read,
-        [CONTROL_CURSOR_TAKE] = control_call_cursor_take,
-        [CONTROL_CURSOR_GET] = control_call_cursor_get,
-        [CONTROL_CURSOR_SET] = control_call_cursor_set,
-        [CONTROL_CURSOR_SKIP_DAMAGE] = control_call_cursor_skip_damage,
-        [CONTROL_CURSOR_ACKNOWLEDGE] = control_call_cursor_acknowledge,
-        [CONTROL_CURSOR_GIVE_BACK] = control_call_cursor_give_back,
-        [CONTROL_CURSOR_DELETE] = call_cursor_delete,
-        [CONTROL_CURSORS_FORGET_DAMAGED] = call_cursors_forget_damaged,
-        [CONTROL_GROUP_FIND] = call_group_find,
-        [CONTROL_TOPIC_REPORTS] = control_call_topic_reports,
-        [CONTROL_NAMESPACE_REMOVE] = call_namespace_remove,
-        [CONTROL_MUTATE] = control_call_mutate,
-        [CONTROL_QUERY] = control_call_query,
-        [CONTROL_REQUEST] = control_call_request,
-        [CONTROL_TOPIC_WATCH] = call_topic_watch,
-        [CONTROL_FULL_REPORTS] = control_call_full_reports,
-    };
-    return call < CONTROL_CALL_END ? functions[call] : NULL;
-}
-
-bool control_call_changes(uint32_t call)
-{
-    switch (call) {
-    case CONTROL_TOPIC_DELETE:
-    case CONTROL_TOPIC_TRIM:
-    case CONTROL_TOPIC_CONFIGURE:
-    case CONTROL_APPEND:
-    case CONTROL_APPEND_BATCH:
-    case CONTROL_APPEND_TOPICS:
-    case CONTROL_GROUP_CREATE:
-    case CONTROL_GROUP_CONFIGURE:
-    case CONTROL_GROUP_DELETE:
-    case CONTROL_CURSOR_TAKE:
-    case CONTROL_CURSOR_SET:
-    case CONTROL_CURSOR_SKIP_DAMAGE:
-    case CONTROL_CURSOR_ACKNOWLEDGE:
-    case CONTROL_CURSOR_DELETE:
-    case CONTROL_CURSORS_FORGET_DAMAGED:
-    case CONTROL_NAMESPACE_REMOVE:
-    case CONTROL_MUTATE:
-        return true;
-    default: /* TOPIC_OPEN and CURSOR_READ look for themselves */
-        return false;
-    }
 }

@@ -1,28 +1,31 @@
+/*
+ * control_server.c - the life of the control socket and of its sessions.
+ *
+ * The server binds the socket, and the listener runs one session for each client that may connect. On a stop, the
+ * sessions answer the requests that have arrived, and end. On a restart, they stop between two requests and are saved
+ * with their sockets. A client that needs more than two seconds for either loses its connection, and so does a client
+ * whose session cannot be restored.
+ */
 #include "service/control/control_server.h"
 
 #include <errno.h>
 #include <fcntl.h>
-#include <poll.h>
-#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 #include <sys/eventfd.h>
 #include <sys/resource.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/un.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "service/control/control_handover.h"
-#include "service/control/control_message.h"
-#include "service/control/control_session.h"
+#include "service/net/listener.h"
 
 #define SERVER_RECORD "control"
 #define LISTEN_BACKLOG 64
 #define STACK_BYTES ((size_t)512 << 10)
-#define LAST_REPLY_SECONDS 2 /* for a client to take the reply to its last request */
+#define LAST_REPLY_MS 2000 /* for a client to take the reply to its last request */
 
 /* ---- the socket -------------------------------------------------------------------------------------------------- */
 
@@ -93,145 +96,62 @@ static bool is_allowed(const struct control_server *server, int fd)
            (peer.uid == 0 || peer.uid == geteuid() || peer.uid == server->owner);
 }
 
-static void *session_main(void *argument)
-{
-    struct control_session *session = argument;
-    struct control_server *server = session->server;
-    pthread_setname_np(pthread_self(), "walrus-control");
-    bool is_kept = control_session_serve(session);
-    if (!is_kept) {
-        control_session_end(session);
-    }
-    pthread_mutex_lock(&server->mutex);
-    struct control_session **link = &server->sessions;
-    while (*link != session) {
-        link = &(*link)->next;
-    }
-    *link = session->next;
-    if (is_kept) {
-        session->next = server->stopped;
-        server->stopped = session;
-    } else {
-        close(session->fd);
-        free(session);
-    }
-    server->session_count--;
-    /* The last word to the server, which may be gone when the mutex is free again. */
-    pthread_cond_broadcast(&server->gone);
-    pthread_mutex_unlock(&server->mutex);
-    return NULL;
-}
-
-static int start_thread(struct control_session *session)
-{
-    pthread_attr_t attributes;
-    pthread_t thread;
-    pthread_attr_init(&attributes);
-    pthread_attr_setdetachstate(&attributes, PTHREAD_CREATE_DETACHED);
-    pthread_attr_setstacksize(&attributes, STACK_BYTES);
-    int status = pthread_create(&thread, &attributes, session_main, session);
-    pthread_attr_destroy(&attributes);
-    return status;
-}
-
-static void refuse(int fd, enum walrus_code code, int system_errno, const char *message)
+static void refuse_client(int fd, void *context)
 {
     struct walrus_error error;
-    service_fail(&error, code, system_errno, "%s", message);
-    control_send_error(fd, &error);
-    close(fd);
-}
-
-/* Starts serving a session. 0, or an errno with the session still the caller's. */
-static int run_session(struct control_server *server, struct control_session *session)
-{
-    pthread_mutex_lock(&server->mutex);
-    int status = server->session_count >= server->clients_max ? EMFILE : start_thread(session);
-    if (status == 0) {
-        session->next = server->sessions;
-        server->sessions = session;
-        server->session_count++;
-    }
-    pthread_mutex_unlock(&server->mutex);
-    return status;
-}
-
-static void admit(struct control_server *server, int fd)
-{
-    if (!is_allowed(server, fd)) {
-        refuse(fd, WALRUS_E_PERMISSION, EACCES,
-               "only the log's owner, the daemon's user and root may use the control socket");
-        return;
-    }
-    struct control_session *session = malloc(sizeof *session);
-    int status = ENOMEM;
-    if (session != NULL) {
-        *session = (struct control_session){.server = server, .fd = fd};
-        status = run_session(server, session);
-    }
-    if (status != 0) {
-        free(session);
-        refuse(fd, WALRUS_E_NO_MEMORY, status,
-               status == EMFILE ? "the daemon has reached its limit of clients; try again later"
-                                : "the daemon is out of memory; try again later");
-    }
+    int status = errno;
+    if (!is_allowed(context, fd))
+        (void)service_fail(&error, WALRUS_E_PERMISSION, EACCES, "only the log's owner, the daemon's user and root may use the control socket");
+    else if (status == EMFILE)
+        (void)service_fail(&error, WALRUS_E_NO_MEMORY, status, "the daemon has reached its limit of clients; try again later");
+    else
+        (void)request_fail_memory(&error);
+    (void)control_send_error(fd, &error);
 }
 
 static void discard_session(struct control_session *session)
 {
+    int fd = session->fd;
     control_session_end(session);
-    close(session->fd);
-    free(session);
+    close(fd);
 }
 
-/* All sessions get their entries back before any of them can take more. */
-static void resume_sessions(struct control_server *server, const struct handover *state)
+static void serve_session(int fd, void *context)
+{
+    struct control_session *session = context;
+    /* The listener closes `fd`, so a session that is handed over needs a duplicate. */
+    if (!control_session_serve(session) || (session->fd = fcntl(fd, F_DUPFD_CLOEXEC, 0)) < 0)
+        control_session_end(session);
+    else
+        session->next = atomic_exchange(&session->server->stopped, session);
+}
+
+static void serve_client(int fd, void *server)
+{
+    struct control_session *session = is_allowed(server, fd) ? control_session_create(server, fd) : NULL;
+    if (session != NULL)
+        serve_session(fd, session);
+    else
+        refuse_client(fd, server);
+}
+
+/* Returns a list. All sessions get their entries back before any client can take more. */
+static struct control_session *restore_sessions(struct control_server *server, const struct handover *state)
 {
     struct control_session *restored = NULL;
     for (const struct handover_record *record = handover_first(state, CONTROL_SESSION_RECORD); record != NULL;
          record = handover_next(record)) {
-        struct control_session *session = malloc(sizeof *session);
-        if (session == NULL) {
+        struct control_session *session = control_session_create(server, -1);
+        if (session == NULL)
             break;
-        }
-        *session = (struct control_session){.server = server, .fd = handover_fd(record, "socket"), .next = restored};
-        if (session->fd >= 0 && control_session_restore(session, record)) {
+        session->fd = handover_fd(record, "socket");
+        session->next = restored;
+        if (session->fd >= 0 && control_session_restore(session, record))
             restored = session;
-        } else {
+        else
             discard_session(session);
-        }
     }
-    while (restored != NULL) {
-        struct control_session *session = restored;
-        restored = session->next;
-        if (run_session(server, session) != 0) {
-            discard_session(session);
-        }
-    }
-}
-
-static void *accept_main(void *argument)
-{
-    struct control_server *server = argument;
-    struct pollfd fds[2] = {{.fd = server->listen_fd, .events = POLLIN}, {.fd = server->stop_fd, .events = POLLIN}};
-    pthread_setname_np(pthread_self(), "walrus-accept");
-    for (;;) {
-        if (poll(fds, 2, -1) < 0 && errno != EINTR) {
-            break;
-        }
-        if (fds[1].revents != 0) {
-            break;
-        }
-        int fd = accept4(server->listen_fd, NULL, NULL, SOCK_CLOEXEC);
-        if (fd >= 0) {
-            admit(server, fd);
-        } else if (errno != EAGAIN && errno != EINTR && errno != ECONNABORTED) {
-            /* Out of descriptors: the client waits in the queue until there is one. */
-            struct timespec pause = {.tv_nsec = 100 * 1000 * 1000};
-            nanosleep(&pause, NULL);
-        }
-    }
-    return NULL;
+    return restored;
 }
 
 /* ---- start and stop ---------------------------------------------------------------------------------------------- */
@@ -254,56 +174,38 @@ static unsigned most_clients(void)
     return limit.rlim_cur / 4 < CONTROL_CLIENTS_MAX ? (unsigned)(limit.rlim_cur / 4) : CONTROL_CLIENTS_MAX;
 }
 
-static void shut_down_all(struct control_server *server, int how)
+static int start_listener(struct control_server *server, const struct handover *state)
 {
-    for (struct control_session *session = server->sessions; session != NULL; session = session->next) {
-        shutdown(session->fd, how);
+    const struct listener_config config = {.fd = server->listen_fd,
+                                           .name = "walrus-control",
+                                           .connections_max = most_clients(),
+                                           .stack_bytes = STACK_BYTES,
+                                           .serve = serve_client,
+                                           .refuse = refuse_client,
+                                           .context = server};
+    struct control_session *restored = state != NULL ? restore_sessions(server, state) : NULL;
+    struct walrus_error error;
+    int status = listener_start(&config, &server->listener, &error) == WALRUS_OK ? 0 : error.system_errno;
+    while (restored != NULL) {
+        struct control_session *session = restored;
+        restored = session->next;
+        if (status != 0 || listener_adopt(server->listener, session->fd, serve_session, session) != 0)
+            discard_session(session);
     }
+    if (status != 0)
+        (void)remove_socket(server->directory_fd);
+    return status;
 }
 
-/*
- * A request that has arrived is answered: what was consumed by it would be lost otherwise, and a client would not know
- * whether its entries were appended. One that has not arrived whole is not carried out, and its sender gets EPIPE.
- */
-static void end_sessions(struct control_server *server)
+int control_server_start(struct control_server *server, struct service *service, const char *directory, bool read_only)
 {
-    struct timespec end;
-    clock_gettime(CLOCK_MONOTONIC, &end);
-    end.tv_sec += LAST_REPLY_SECONDS;
-    pthread_mutex_lock(&server->mutex);
-    if (!server->handing_over) {
-        shut_down_all(server, SHUT_RD);
-    }
-    while (server->session_count > 0 && pthread_cond_timedwait(&server->gone, &server->mutex, &end) == 0) {
-    }
-    shut_down_all(server, SHUT_RDWR);
-    while (server->session_count > 0) {
-        pthread_cond_wait(&server->gone, &server->mutex);
-    }
-    pthread_mutex_unlock(&server->mutex);
+    return control_server_take_over(server, service, directory, read_only, NULL);
 }
 
-static void close_server(struct control_server *server)
-{
-    pthread_cond_destroy(&server->gone);
-    pthread_mutex_destroy(&server->mutex);
-    close_all(server);
-    server->running = false;
-}
-
-int control_server_start(struct control_server *server, struct service *service, struct consumer_table *consumers,
-                         const char *directory, bool read_only)
-{
-    return control_server_take_over(server, service, consumers, directory, read_only, NULL);
-}
-
-int control_server_take_over(struct control_server *server, struct service *service, struct consumer_table *consumers,
-                             const char *directory, bool read_only, const struct handover *state)
+int control_server_take_over(struct control_server *server, struct service *service, const char *directory, bool read_only, const struct handover *state)
 {
     *server = (struct control_server){.service = service,
-                                      .consumers = consumers,
                                       .read_only = read_only,
-                                      .clients_max = most_clients(),
                                       .listen_fd = -1,
                                       .stop_fd = -1};
     server->directory_fd = open(directory, O_PATH | O_DIRECTORY | O_CLOEXEC);
@@ -324,56 +226,43 @@ int control_server_take_over(struct control_server *server, struct service *serv
     }
     if (status == 0) {
         server->stop_fd = eventfd(0, EFD_CLOEXEC);
-        status = server->stop_fd >= 0 ? 0 : errno;
+        status = server->stop_fd >= 0 ? start_listener(server, state) : errno;
     }
     if (status != 0) {
         close_all(server);
-        return status;
     }
-    pthread_mutex_init(&server->mutex, NULL);
-    pthread_condattr_t attributes;
-    pthread_condattr_init(&attributes);
-    pthread_condattr_setclock(&attributes, CLOCK_MONOTONIC);
-    pthread_cond_init(&server->gone, &attributes);
-    pthread_condattr_destroy(&attributes);
-    if (state != NULL) {
-        resume_sessions(server, state);
-    }
-    status = pthread_create(&server->thread, NULL, accept_main, server);
-    if (status != 0) {
-        (void)remove_socket(server->directory_fd);
-        end_sessions(server);
-        close_server(server);
-        return status;
-    }
-    server->running = true;
-    return 0;
+    return status;
 }
 
-static void stop_threads(struct control_server *server)
+/*
+ * A request that has arrived is answered. Otherwise the entries that it consumed would be lost, and a client would not
+ * know whether its entries were appended. A request that has not arrived whole is not executed; its sender gets EPIPE.
+ */
+static void stop_sessions(struct control_server *server)
 {
     (void)eventfd_write(server->stop_fd, 1);
-    pthread_join(server->thread, NULL);
-    end_sessions(server);
+    listener_drain(server->listener, !server->handing_over, LAST_REPLY_MS);
+    listener_stop(server->listener);
+    server->listener = NULL;
 }
 
 void control_server_stop(struct control_server *server)
 {
-    if (!server->running) {
+    if (server->listener == NULL) {
         return;
     }
     (void)remove_socket(server->directory_fd);
-    stop_threads(server);
-    close_server(server);
+    stop_sessions(server);
+    close_all(server);
 }
 
 void control_server_hand_over(struct control_server *server, struct handover *state)
 {
-    if (!server->running) {
+    if (server->listener == NULL) {
         return;
     }
     server->handing_over = true;
-    stop_threads(server);
+    stop_sessions(server);
     handover_begin(state, SERVER_RECORD);
     handover_put_fd(state, "socket", server->listen_fd);
     while (server->stopped != NULL) {
@@ -382,5 +271,5 @@ void control_server_hand_over(struct control_server *server, struct handover *st
         control_session_save(session, state);
         discard_session(session);
     }
-    close_server(server);
+    close_all(server);
 }

@@ -17,11 +17,10 @@ struct handover;
 
 /*
  * Makes the socket in `directory` and serves `service` until control_server_stop(); with `read_only` only what changes
- * nothing, and WALRUS_E_READ_ONLY for all else. `consumers`: as above. A socket that a process left there is replaced:
+ * nothing, and WALRUS_E_READ_ONLY for all else. A socket that a process left there is replaced:
  * the caller holds the log, so nobody else serves it. 0, or an errno with nothing left behind.
  */
-int control_server_start(struct control_server *server, struct service *service, struct consumer_table *consumers,
-                         const char *directory, bool read_only);
+int control_server_start(struct control_server *server, struct service *service, const char *directory, bool read_only);
 
 /* Removes the socket, ends all clients, and returns when none of their calls runs any more. Nothing if it did not
  * start.
@@ -39,7 +38,6 @@ void control_server_hand_over(struct control_server *server, struct handover *st
  * As control_server_start(), and goes on with the socket and the sessions in `state`, if it has any. Call it before
  * other consumers run, so that clients get back the entries that they held.
  */
-int control_server_take_over(struct control_server *server, struct service *service, struct consumer_table *consumers,
-                             const char *directory, bool read_only, const struct handover *state);
+int control_server_take_over(struct control_server *server, struct service *service, const char *directory, bool read_only, const struct handover *state);
 
 #endif

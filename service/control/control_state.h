@@ -2,37 +2,27 @@
 #ifndef WALRUS_SERVICE_CONTROL_STATE_H
 #define WALRUS_SERVICE_CONTROL_STATE_H
 
-#include <pthread.h>
 #include <stdatomic.h>
-#include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <sys/types.h>
 
 #include "service/core/service.h"
 
-struct consumer_table;
 struct control_session;
 
 struct control_server {
-    struct service *service;          /* constant while it runs, as all up to the mutex */
-    struct consumer_table *consumers; /* of the mount that reads for the same groups; NULL: there is none */
-    atomic_bool read_only;            /* may change; calls that change something are refused */
-    unsigned clients_max;
-    int directory_fd; /* of the log's directory; ours */
-    uid_t owner;      /* of that directory */
+    /* Constant while it runs. */
+    struct service *service;
+    struct listener *listener; /* NULL unless it runs */
+    int directory_fd;          /* of the log's directory */
+    uid_t owner;               /* of that directory */
     gid_t owners_group;
     int listen_fd;
-    int stop_fd;      /* an eventfd that ends the accepting thread */
-    pthread_t thread; /* accepts */
-    bool running;
-    atomic_bool handing_over; /* set before stop_fd is signalled */
-    pthread_mutex_t mutex;
-    pthread_cond_t gone;              /* a session has ended */
-    struct control_session *sessions; /* guarded by mutex, as the next */
-    unsigned session_count;
-    struct control_session *stopped; /* guarded by mutex: sessions that wait to be handed over */
-    atomic_size_t large_bytes;       /* memory of large messages, of all clients */
+    int stop_fd; /* an eventfd that ends the waits of the sessions */
+
+    atomic_bool read_only;                   /* clients have only the right to read */
+    atomic_bool handing_over;                /* set before stop_fd is signalled */
+    atomic_size_t large_bytes;               /* memory of the large requests of all clients */
+    struct control_session *_Atomic stopped; /* the sessions that wait to be handed over */
 };
 
 #endif

@@ -2,8 +2,8 @@
 #include "service/control/remote.h"
 
 #include <errno.h>
-#include <time.h>
 
+#include "service/base/clock.h"
 #include "service/control/remote_calls.h"
 
 #define ATTEMPT_WAIT_MS 50
@@ -13,13 +13,11 @@ static enum walrus_code remote_request(struct service *service, const char *name
                                        struct service_reply *reply, struct walrus_error *error)
 {
     struct connection *remote = service->own;
-    const struct iovec payload = {.iov_base = (void *)argument->data, .iov_len = argument->length};
-    struct control_reader body;
-    control_put_text(connection_begin(remote), name);
-    enum walrus_code code = connection_call(remote, CONTROL_REQUEST, &payload, 1, error);
+    row_put_text(connection_begin(remote), name);
+    enum walrus_code code = connection_call(remote, CONTROL_REQUEST, argument, 1, error);
     if (code == WALRUS_OK) {
-        reply->data = connection_take_reply(remote, &body);
-        reply->length = body.left;
+        *reply = (struct service_reply){.data = remote->body.bytes, .length = remote->body.length};
+        remote->body = (struct buffer){0};
     }
     return code;
 }
@@ -31,8 +29,13 @@ static enum walrus_code remote_close(struct service *service, struct walrus_erro
     return WALRUS_OK;
 }
 
-static const struct service_backend remote_backend = {
-    .reads = &remote_reads, .submit = remote_submit, .request = remote_request, .close = remote_close};
+static const struct service_reads remote_reads = {remote_query, remote_topic_close, remote_watch_create,
+                                                  remote_watch_destroy};
+static const struct service_backend remote_backend = {.reads = &remote_reads,
+                                                      .is_remote = true,
+                                                      .submit = remote_submit,
+                                                      .request = remote_request,
+                                                      .close = remote_close};
 
 enum walrus_code service_open_served(const struct walrus_options *options, struct service **service,
                                      struct walrus_error *error)
@@ -65,13 +68,6 @@ static enum walrus_code try_to_open(const struct walrus_options *options, struct
     return service_open_local(&attempt, service, error);
 }
 
-static uint64_t monotonic_ms(void)
-{
-    struct timespec now;
-    clock_gettime(CLOCK_MONOTONIC, &now);
-    return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
-}
-
 enum walrus_code service_open(const struct walrus_options *options, struct service **service,
                               struct walrus_error *error)
 {
@@ -93,7 +89,12 @@ enum walrus_code service_open(const struct walrus_options *options, struct servi
 
 bool service_is_remote(const struct service *service)
 {
-    return service->backend == &remote_backend;
+    return service->backend->is_remote;
+}
+
+int service_connection_fd(const struct service *service)
+{
+    return service_is_remote(service) ? ((const struct connection *)service->own)->fd : -1;
 }
 
 bool service_is_cut_off(const struct service *service)

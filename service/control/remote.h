@@ -20,6 +20,10 @@ enum walrus_code service_open_served(const struct walrus_options *options, struc
 /* True if a daemon does the work. The log then runs with the daemon's options. */
 bool service_is_remote(const struct service *service);
 
+/* A descriptor on which poll() reports POLLRDHUP, POLLHUP or POLLERR once the daemon is gone; -1 for a local service.
+ */
+int service_connection_fd(const struct service *service);
+
 /* True once the daemon has ended the connection. Only closing works then. */
 bool service_is_cut_off(const struct service *service);
 

@@ -15,26 +15,28 @@ struct remote_watch {
 static void *listen_for_wakes(void *argument)
 {
     const struct remote_watch *watch = argument;
+    struct control_header header;
     bool goes_on;
     do { /* the end of the connection is a change too */
-        goes_on = connection_next_signal(watch->connection, NULL) == WALRUS_OK;
+        goes_on = connection_receive(watch->connection, &header) == 0 && (header.flags & CONTROL_MORE) != 0;
         watch->wake(watch->context);
     } while (goes_on);
     return NULL;
 }
 
+/* The daemon answers a watch with an empty part at once, and with another one after each change. */
 static enum walrus_code subscribe(struct connection *connection, const char *name, struct walrus_error *error)
 {
-    struct control_writer *request = connection_begin(connection);
-    uint64_t number = 0;
-    control_put_text(request, name);
-    control_put_number(request, 0);
-    control_put_optional(request, &control_topic_settings_table, NULL);
-    enum walrus_code code = connection_ask_number(connection, CONTROL_TOPIC_OPEN, &number, error);
+    struct service_topic topic = {0};
+    struct operation_request request;
+    request_from_query(&request, &(struct query){QUERY_TOPIC_OPEN, .name = name});
+    enum walrus_code code = remote_call(connection, &request, error);
     if (code != WALRUS_OK)
         return code;
-    control_put_number(connection_begin(connection), number);
-    return connection_subscribe(connection, CONTROL_TOPIC_WATCH, error);
+    topic.number = wire_number(&connection->reply);
+    connection->by_parts = true;
+    request_from_query(&request, &(struct query){QUERY_TOPIC_WATCH, .topic = &topic});
+    return remote_call(connection, &request, error);
 }
 
 static enum walrus_code start_thread(struct remote_watch *watch, struct walrus_error *error)
@@ -56,7 +58,8 @@ enum walrus_code remote_watch_create(struct service_topic *topic, void (*wake)(v
     if (watch == NULL)
         return service_fail_memory(error, "watch a topic");
     *watch = (struct remote_watch){.wake = wake, .context = context};
-    enum walrus_code code = connection_open_another(topic->service->own, &watch->connection, error);
+    const struct walrus_options options = {.data_dir = ((const struct connection *)topic->service->own)->directory};
+    enum walrus_code code = connection_open(&options, &watch->connection, error);
     if (code == WALRUS_OK)
         code = subscribe(watch->connection, topic->name, error);
     if (code == WALRUS_OK)

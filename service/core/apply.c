@@ -198,27 +198,12 @@ static enum walrus_code execute(struct service *service, struct mutation *mutati
 {
     struct walrus_error *error = mutation->result.error;
     struct walrus_log *log = service->log;
-    switch (mutation->kind) {
-    case MUTATION_APPEND:
-    case MUTATION_TOPIC_CONFIGURE:
-    case MUTATION_TOPIC_SYNC:
-    case MUTATION_TOPIC_TRIM:
-    case MUTATION_CURSOR_OPEN:
-    case MUTATION_CURSOR_DELETE:
+    unsigned fields = operation_of(mutation->kind)->fields;
+    if ((fields & FIELD_TOPIC) != 0)
         return apply_to_topic(service, mutation);
-    case MUTATION_CURSOR_READ:
-    case MUTATION_CURSOR_TAKE:
-    case MUTATION_ACKNOWLEDGE:
-    case MUTATION_GIVE_BACK:
-    case MUTATION_CURSOR_SET:
-    case MUTATION_CURSOR_SKIP:
-    case MUTATION_TAKE_JOBS:
-    case MUTATION_REJECT:
-    case MUTATION_RELEASE:
-    case MUTATION_DEAD_LETTER:
-    case MUTATION_CLAIM:
-    case MUTATION_TAKE_MISSED:
+    if ((fields & FIELD_CURSOR) != 0 && mutation->kind != MUTATION_CURSOR_CLOSE)
         return apply_to_cursor(service, mutation, affected);
+    switch (mutation->kind) {
     case MUTATION_GROUP_SET_QUEUE:
         return apply_group_queue(log, mutation);
     case MUTATION_EXPIRE:
@@ -261,10 +246,9 @@ static enum walrus_code execute(struct service *service, struct mutation *mutati
         return holders_end_session(service->holders, mutation->holder.session, mutation->result.number, error);
     case MUTATION_RELOADED:
         return WALRUS_OK;
-    case MUTATION_KIND_END:
-        break;
+    default:
+        return service_fail(error, WALRUS_E_INVALID, EINVAL, "cannot %s: no kind given", mutation_name(mutation->kind));
     }
-    return mutation_check(mutation, error);
 }
 
 static void forget_deleted(struct service *service, const char *topic, const char *group)

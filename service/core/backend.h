@@ -5,8 +5,7 @@
 #include <pthread.h>
 #include <stdatomic.h>
 
-#include "service/core/mutation.h"
-#include "service/core/query.h"
+#include "service/core/operation.h"
 
 /* A topic in a decoded mutation has only `id` and `name`. */
 struct service_topic {
@@ -31,46 +30,14 @@ struct service_watch {
     void *own; /* the back end's */
 };
 
-enum seek_key { SEEK_BY_SEQUENCE, SEEK_BY_OFFSET, SEEK_BY_TIME };
-
-/* The operations that change nothing. Each has the contract of the call in service.h with the same name. */
+/* The operations that change nothing. */
 struct service_reads {
-    enum walrus_code (*log_info)(struct service *service, struct walrus_log_info *info, struct walrus_error *error);
+    /* Answers every kind except QUERY_TOPIC_CLOSE and QUERY_TOPIC_WATCH, which have the entries below. */
     enum walrus_code (*query)(struct service *service, struct query *query, struct walrus_error *error);
-    /* `flags` never has WALRUS_CREATE. */
-    enum walrus_code (*topic_open)(struct service *service, const char *name, unsigned flags,
-                                   const struct walrus_topic_settings *settings, struct service_topic **topic,
-                                   struct walrus_error *error);
     void (*topic_close)(struct service_topic *topic);
-    enum walrus_code (*topic_info)(struct service_topic *topic, struct walrus_topic_info *info,
-                                   struct walrus_error *error);
-    enum walrus_code (*topic_wait)(struct service_topic *topic, uint64_t sequence, uint32_t timeout_ms,
-                                   struct walrus_error *error);
     enum walrus_code (*watch_create)(struct service_topic *topic, void (*wake)(void *context), void *context,
                                      void **own, struct walrus_error *error);
     void (*watch_destroy)(void *own);
-    enum walrus_code (*seek)(struct service_topic *topic, enum seek_key key, uint64_t value,
-                             struct walrus_position *position, struct walrus_error *error);
-    enum walrus_code (*read_entries)(struct service_topic *topic, struct walrus_position *position,
-                                     const struct walrus_read_limits *limits, struct walrus_entries *entries,
-                                     struct walrus_error *error);
-    enum walrus_code (*skip_damage)(struct service_topic *topic, struct walrus_position *position,
-                                    uint64_t *skipped_entries, struct walrus_error *error);
-    enum walrus_code (*read_stream)(struct service_topic *topic, struct walrus_position *position, uint64_t offset,
-                                    void *buffer, size_t size, size_t *got, bool cached_only,
-                                    struct walrus_error *error);
-    enum walrus_code (*group_find)(struct service *service, const char *group, struct walrus_group_info *info,
-                                   struct walrus_error *error);
-    enum walrus_code (*group_list)(struct service *service, service_group_visitor *visit, void *context,
-                                   struct walrus_error *error);
-    /* service_cursor_read() with WALRUS_PEEK. */
-    enum walrus_code (*cursor_peek)(struct service_cursor *cursor, const struct walrus_read_limits *limits,
-                                    unsigned flags, struct walrus_entries *entries, struct walrus_error *error);
-    enum walrus_code (*cursor_get)(struct service_cursor *cursor, uint64_t *sequence, struct walrus_error *error);
-    enum walrus_code (*cursor_list)(struct service_topic *topic, service_cursor_visitor *visit, void *context,
-                                    struct walrus_error *error);
-    enum walrus_code (*topic_reports)(struct service *service, char *const *names, size_t count,
-                                      const struct service_report_reader *reader, struct walrus_error *error);
 };
 
 enum submit_outcome {
@@ -83,16 +50,12 @@ enum submit_outcome {
     SUBMIT_PENDING
 };
 
-/* Why a barrier is asked for. */
-enum barrier_reason {
-    BARRIER_NAMES,  /* an open, a lookup or a listing */
-    BARRIER_FIGURES /* the info of the log or of a topic, or the position of a cursor; these calls are frequent */
-};
-
 struct service_backend {
     const struct service_reads *reads;
     /* Submitting is mutation_apply() on the caller's thread, and submit() is not used. */
     bool applies_inline;
+    /* `own` starts with a struct connection (service/control/client_connection.h). */
+    bool is_remote;
     /* Gets mutations that have passed mutation_check(). */
     enum submit_outcome (*submit)(struct service *service, struct mutation *mutation);
     /*
@@ -163,11 +126,7 @@ enum walrus_code service_submit(struct service *service, struct mutation *mutati
 enum walrus_code service_submit_held(struct service_cursor *cursor, struct mutation *mutation,
                                      struct walrus_error *error);
 
-/* Copies the first row of the answer, if there is one, to `row`. Calls no barrier. */
-enum walrus_code service_query_row(struct service *service, struct query query, void *row, size_t bytes,
-                                   struct walrus_error *error);
-
-/* Calls the barrier, then has the back end answer. */
+/* Calls the barrier that the table of operations names, then has the back end answer. */
 enum walrus_code service_query(struct service *service, struct query *query, struct walrus_error *error);
 
 /* Calls the back end's barrier, if it has one and this thread may wait. */

@@ -7,21 +7,21 @@
 #define HASH_NONFATAL_OOM 1
 #include <uthash.h>
 
-struct holder {
+struct cursor_handle {
     struct holder_id id;
     struct walrus_cursor *cursor;
     struct walrus_topic *topic; /* kept open by `cursor` */
     uint64_t topic_id;
     bool has_consistency;
     struct walrus_consistency consistency;
-    struct holder *next_ended;
+    struct cursor_handle *next_ended;
     UT_hash_handle hh;
     char group[];
 };
 
 struct holder_table {
     pthread_rwlock_t lock; /* never held for writing while a handle is opened or closed: that waits for the disk */
-    struct holder *index;
+    struct cursor_handle *index;
 };
 
 struct holder_table *holders_create(void)
@@ -41,14 +41,14 @@ void holders_destroy(struct holder_table *table)
     free(table);
 }
 
-static struct holder *find_locked(struct holder_table *table, struct holder_id id)
+static struct cursor_handle *find_locked(struct holder_table *table, struct holder_id id)
 {
-    struct holder *holder;
+    struct cursor_handle *holder;
     HASH_FIND(hh, table->index, &id, sizeof id, holder);
     return holder;
 }
 
-static enum walrus_code close_holder(struct holder *holder, struct walrus_error *error)
+static enum walrus_code close_holder(struct cursor_handle *holder, struct walrus_error *error)
 {
     enum walrus_code code = walrus_cursor_close(holder->cursor, error);
     free(holder);
@@ -61,7 +61,7 @@ static uint64_t engine_id(struct holder_id id)
     return (id.session * UINT64_C(0x9e3779b97f4a7c15) + id.number) | (UINT64_C(1) << 63);
 }
 
-static enum walrus_code add(struct holder_table *table, struct holder *holder, struct walrus_error *error)
+static enum walrus_code add(struct holder_table *table, struct cursor_handle *holder, struct walrus_error *error)
 {
     enum walrus_code code = WALRUS_OK;
     pthread_rwlock_wrlock(&table->lock);
@@ -80,7 +80,7 @@ enum walrus_code holders_open(struct holder_table *table, const struct mutation 
                               struct walrus_cursor **cursor, struct walrus_error *error)
 {
     size_t group_bytes = strlen(open->name) + 1;
-    struct holder *holder = calloc(1, sizeof *holder + group_bytes);
+    struct cursor_handle *holder = calloc(1, sizeof *holder + group_bytes);
     struct walrus_cursor *opened = NULL;
     if (holder == NULL)
         return service_fail_memory(error, "open a cursor");
@@ -107,7 +107,7 @@ enum walrus_code holders_open(struct holder_table *table, const struct mutation 
 enum walrus_code holders_close(struct holder_table *table, struct holder_id id, struct walrus_error *error)
 {
     pthread_rwlock_wrlock(&table->lock);
-    struct holder *holder = find_locked(table, id);
+    struct cursor_handle *holder = find_locked(table, id);
     if (holder != NULL)
         HASH_DEL(table->index, holder);
     pthread_rwlock_unlock(&table->lock);
@@ -121,7 +121,7 @@ struct pattern {
     const char *group;
 };
 
-static bool matches(const struct holder *holder, struct pattern pattern)
+static bool matches(const struct cursor_handle *holder, struct pattern pattern)
 {
     return (pattern.session == 0 || holder->id.session == pattern.session) &&
            (pattern.topic == NULL || strcmp(walrus_topic_name(holder->topic), pattern.topic) == 0) &&
@@ -131,10 +131,10 @@ static bool matches(const struct holder *holder, struct pattern pattern)
 static enum walrus_code close_matching(struct holder_table *table, struct pattern pattern, uint64_t *closed,
                                        struct walrus_error *error)
 {
-    struct holder *ended = NULL;
-    struct holder **last = &ended;
-    struct holder *holder;
-    struct holder *next;
+    struct cursor_handle *ended = NULL;
+    struct cursor_handle **last = &ended;
+    struct cursor_handle *holder;
+    struct cursor_handle *next;
     enum walrus_code first_failure = WALRUS_OK;
     uint64_t count = 0;
     pthread_rwlock_wrlock(&table->lock);
@@ -173,7 +173,7 @@ enum walrus_code holders_enter(struct holder_table *table, struct holder_id id, 
                                struct walrus_error *error)
 {
     pthread_rwlock_rdlock(&table->lock);
-    struct holder *holder = find_locked(table, id);
+    struct cursor_handle *holder = find_locked(table, id);
     if (holder == NULL) {
         pthread_rwlock_unlock(&table->lock);
         return service_fail(error, WALRUS_E_DELETED, ESTALE,
@@ -193,7 +193,7 @@ int holders_list(struct holder_table *table,
 {
     int result = 0;
     pthread_rwlock_rdlock(&table->lock);
-    for (struct holder *holder = table->index; holder != NULL && result == 0; holder = holder->hh.next) {
+    for (struct cursor_handle *holder = table->index; holder != NULL && result == 0; holder = holder->hh.next) {
         struct service_topic topic = {.id = holder->topic_id, .name = walrus_topic_name(holder->topic)};
         const struct mutation open = {.kind = MUTATION_CURSOR_OPEN,
                                       .holder = holder->id,

@@ -1,6 +1,7 @@
 /* local.c - the back end for a log that this process has open: reads go to the engine, mutations apply inline. */
 #include "service/core/local.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
@@ -11,25 +12,6 @@
 #include "service/core/last_consumers.h"
 
 #define LOCAL_SESSION 1
-
-/* ---- log and groups ---------------------------------------------------------------------------------------------- */
-
-static enum walrus_code log_info(struct service *service, struct walrus_log_info *info, struct walrus_error *error)
-{
-    return walrus_log_info(service->log, info, error);
-}
-
-static enum walrus_code group_find(struct service *service, const char *group, struct walrus_group_info *info,
-                                   struct walrus_error *error)
-{
-    return walrus_group_find(service->log, group, info, error);
-}
-
-static enum walrus_code group_list(struct service *service, service_group_visitor *visit, void *context,
-                                   struct walrus_error *error)
-{
-    return walrus_group_list(service->log, visit, context, error);
-}
 
 /* ---- topics ------------------------------------------------------------------------------------------------------ */
 
@@ -53,31 +35,18 @@ enum walrus_code local_wrap_topic(struct service *service, struct walrus_topic *
     return WALRUS_OK;
 }
 
-static enum walrus_code topic_open(struct service *service, const char *name, unsigned flags,
-                                   const struct walrus_topic_settings *settings, struct service_topic **topic,
-                                   struct walrus_error *error)
+static enum walrus_code open_topic(struct service *service, const struct query *query, struct walrus_error *error)
 {
     struct walrus_topic *engine;
-    enum walrus_code code = walrus_topic_open(service->log, name, flags, settings, &engine, error);
-    return code == WALRUS_OK ? local_wrap_topic(service, engine, topic, error) : code;
+    assert((query->flags & WALRUS_CREATE) == 0); /* a topic that a read creates would exist on one replica only */
+    enum walrus_code code = walrus_topic_open(service->log, query->name, query->flags, query->settings, &engine, error);
+    return code == WALRUS_OK ? local_wrap_topic(service, engine, query->opened, error) : code;
 }
 
 static void topic_close(struct service_topic *topic)
 {
     walrus_topic_close(topic->engine);
     free(topic);
-}
-
-static enum walrus_code topic_info(struct service_topic *topic, struct walrus_topic_info *info,
-                                   struct walrus_error *error)
-{
-    return walrus_topic_info(topic->engine, info, error);
-}
-
-static enum walrus_code topic_wait(struct service_topic *topic, uint64_t sequence, uint32_t timeout_ms,
-                                   struct walrus_error *error)
-{
-    return walrus_topic_wait(topic->engine, sequence, timeout_ms, error);
 }
 
 static enum walrus_code watch_create(struct service_topic *topic, void (*wake)(void *context), void *context,
@@ -94,90 +63,7 @@ static void watch_destroy(void *own)
     walrus_watch_destroy(own);
 }
 
-static enum walrus_code seek(struct service_topic *topic, enum seek_key key, uint64_t value,
-                             struct walrus_position *position, struct walrus_error *error)
-{
-    if (key == SEEK_BY_SEQUENCE)
-        return walrus_seek_sequence(topic->engine, value, position, error);
-    return key == SEEK_BY_OFFSET ? walrus_seek_offset(topic->engine, value, position, error)
-                                 : walrus_seek_time(topic->engine, value, position, error);
-}
-
-static enum walrus_code read_entries(struct service_topic *topic, struct walrus_position *position,
-                                     const struct walrus_read_limits *limits, struct walrus_entries *entries,
-                                     struct walrus_error *error)
-{
-    return walrus_read_entries(topic->engine, position, limits, entries, error);
-}
-
-static enum walrus_code skip_damage(struct service_topic *topic, struct walrus_position *position,
-                                    uint64_t *skipped_entries, struct walrus_error *error)
-{
-    return walrus_skip_damage(topic->engine, position, skipped_entries, error);
-}
-
-static enum walrus_code read_stream(struct service_topic *topic, struct walrus_position *position, uint64_t offset,
-                                    void *buffer, size_t size, size_t *got, bool cached_only,
-                                    struct walrus_error *error)
-{
-    return cached_only ? walrus_read_stream_cached(topic->engine, position, offset, buffer, size, got, error)
-                       : walrus_read_stream(topic->engine, position, offset, buffer, size, got, error);
-}
-
-/* ---- cursors ----------------------------------------------------------------------------------------------------- */
-
-static enum walrus_code enter_cursor(const struct service_cursor *cursor, struct walrus_cursor **engine,
-                                     struct walrus_error *error)
-{
-    struct holder_view holder = {.cursor = cursor->engine};
-    enum walrus_code code =
-        holder.cursor != NULL ? WALRUS_OK : holders_enter(cursor->service->holders, cursor->holder, &holder, error);
-    *engine = holder.cursor;
-    return code;
-}
-
-static enum walrus_code leave_cursor(const struct service_cursor *cursor, enum walrus_code code)
-{
-    if (cursor->engine == NULL)
-        holders_leave(cursor->service->holders);
-    return code;
-}
-
-static enum walrus_code cursor_peek(struct service_cursor *cursor, const struct walrus_read_limits *limits,
-                                    unsigned flags, struct walrus_entries *entries, struct walrus_error *error)
-{
-    struct walrus_cursor *engine;
-    enum walrus_code code = enter_cursor(cursor, &engine, error);
-    entries->count = 0;
-    return code == WALRUS_OK ? leave_cursor(cursor, walrus_cursor_read(engine, limits, flags, entries, error)) : code;
-}
-
-static enum walrus_code cursor_get(struct service_cursor *cursor, uint64_t *sequence, struct walrus_error *error)
-{
-    struct walrus_cursor *engine;
-    enum walrus_code code = enter_cursor(cursor, &engine, error);
-    return code == WALRUS_OK ? leave_cursor(cursor, walrus_cursor_get(engine, sequence, error)) : code;
-}
-
-static enum walrus_code cursor_list(struct service_topic *topic, service_cursor_visitor *visit, void *context,
-                                    struct walrus_error *error)
-{
-    return walrus_cursor_list(topic->engine, visit, context, error);
-}
-
-/* ---- rows of queries --------------------------------------------------------------------------------------------- */
-
-static enum walrus_code give_row(const struct query *query, enum walrus_code code, const void *row)
-{
-    if (code == WALRUS_OK)
-        (void)query->visit(row, query->context);
-    return code;
-}
-
-static enum walrus_code give_number(const struct query *query, uint64_t number)
-{
-    return give_row(query, WALRUS_OK, &number);
-}
+/* ---- rows -------------------------------------------------------------------------------------------------------- */
 
 static int pass_node(const struct walrus_node *node, void *context)
 {
@@ -191,15 +77,27 @@ static int pass_deleted(const struct walrus_deleted_topic *topic, void *context)
     return query->visit(topic, query->context);
 }
 
-static enum walrus_code give_space(struct service *service, const struct query *query, struct walrus_error *error)
+static int pass_group(const struct walrus_group_info *group, void *context)
 {
-    struct service_space space = {0};
+    const struct query *query = context;
+    return query->visit(group, query->context);
+}
+
+static int pass_cursor(const struct walrus_cursor_info *cursor, void *context)
+{
+    const struct query *query = context;
+    return query->visit(cursor, query->context);
+}
+
+static enum walrus_code get_space(struct service *service, struct service_space *space, struct walrus_error *error)
+{
     struct statvfs disk;
+    *space = (struct service_space){0};
     if (service->directory_fd >= 0 && fstatvfs(service->directory_fd, &disk) == 0) {
-        space.free_bytes = (uint64_t)disk.f_bavail * disk.f_frsize;
-        space.total_bytes = (uint64_t)disk.f_blocks * disk.f_frsize;
+        space->free_bytes = (uint64_t)disk.f_bavail * disk.f_frsize;
+        space->total_bytes = (uint64_t)disk.f_blocks * disk.f_frsize;
     }
-    return give_row(query, walrus_undo_info(service->log, &space.undo, error), &space);
+    return walrus_undo_info(service->log, &space->undo, error);
 }
 
 /* ---- reports ----------------------------------------------------------------------------------------------------- */
@@ -289,8 +187,8 @@ static int pass_report(const void *row, void *context)
     return service_give_report(context, row);
 }
 
-static enum walrus_code local_topic_reports(struct service *service, char *const *names, size_t count,
-                                            const struct service_report_reader *reader, struct walrus_error *error)
+static enum walrus_code topic_reports(struct service *service, char *const *names, size_t count,
+                                      const struct service_report_reader *reader, struct walrus_error *error)
 {
     const struct query query = {.visit = pass_report, .context = (void *)reader};
     struct report_walk walk = {.service = service, .query = &query, .error = error};
@@ -313,90 +211,123 @@ static enum walrus_code local_topic_reports(struct service *service, char *const
 
 /* ---- cursor handles ---------------------------------------------------------------------------------------------- */
 
-static enum walrus_code ask_holder(struct service *service, const struct query *query, struct walrus_error *error)
+static enum walrus_code ask_cursor(const struct query *query, const struct holder_view *holder,
+                                   struct walrus_error *error)
 {
     struct walrus_cursor_info cursor;
     struct walrus_queue_info queue = {0};
-    struct holder_view holder;
     uint32_t deliveries = 0;
+    enum walrus_code code = WALRUS_OK;
+    if (query->kind == QUERY_CURSOR_PEEK) /* a read never consumes, whatever its flags are */
+        return walrus_cursor_read(holder->cursor, query->limits, query->flags | WALRUS_PEEK, query->entries, error);
+    if (query->kind == QUERY_CURSOR_GET)
+        return walrus_cursor_get(holder->cursor, query->number, error);
+    if (query->kind == QUERY_CURSOR_RUN)
+        return walrus_cursor_find_run(holder->cursor, (enum walrus_run_kind)query->flags, query->start, query->row,
+                                      error);
+    if (query->kind == QUERY_DELIVERIES)
+        code = walrus_cursor_deliveries(holder->cursor, query->start, &deliveries, error);
+    else /* a cursor that does not exist yet has missed nothing */
+        (void)walrus_cursor_find(holder->topic, holder->group, &cursor, &queue, NULL);
+    *(uint64_t *)query->row = query->kind == QUERY_DELIVERIES ? deliveries : queue.missed_entries;
+    return code;
+}
+
+static enum walrus_code ask_holder(struct service *service, const struct query *query, struct walrus_error *error)
+{
+    struct holder_view holder = {.cursor = query->cursor->engine};
+    if (holder.cursor != NULL && query->kind != QUERY_MISSED)
+        return ask_cursor(query, &holder, error);
     enum walrus_code code = holders_enter(service->holders, query->cursor->holder, &holder, error);
     if (code != WALRUS_OK)
         return code;
-    if (query->kind == QUERY_DELIVERIES)
-        code = walrus_cursor_deliveries(holder.cursor, query->numbers[0], &deliveries, error);
-    else /* a cursor that does not exist yet has missed nothing */
-        (void)walrus_cursor_find(holder.topic, holder.group, &cursor, &queue, NULL);
+    code = ask_cursor(query, &holder, error);
     holders_leave(service->holders);
-    return code == WALRUS_OK ? give_number(query, query->kind == QUERY_DELIVERIES ? deliveries : queue.missed_entries)
-                             : code;
+    return code;
 }
 
 /* ---- all queries ------------------------------------------------------------------------------------------------- */
 
-static enum walrus_code local_query(struct service *service, struct query *query, struct walrus_error *error)
+/* Not inlined, so that the frequent reads of a topic need no stack frame. */
+__attribute__((noinline)) static enum walrus_code ask_log(struct service *service, struct query *query,
+                                                          struct walrus_error *error)
 {
     struct walrus_log *log = service->log;
-    const uint64_t *numbers = query->numbers;
-    struct walrus_queue_settings settings;
-    struct walrus_node node;
     switch (query->kind) {
-    case QUERY_LOOKUP:
-        return give_row(query, walrus_lookup(log, query->name, &node, error), &node);
-    case QUERY_LIST:
-        return query->name != NULL ? walrus_list(log, query->name, pass_node, query, error)
-                                   : walrus_list_topics(log, pass_node, query, error);
-    case QUERY_STREAM_AFTER:
-        if (query->topic == NULL)
-            break;
-        return give_number(query, walrus_stream_after(query->topic->engine, numbers[0], numbers[1]));
-    case QUERY_STREAM_GONE:
-        if (query->topic == NULL)
-            break;
-        return give_number(query, walrus_stream_gone(query->topic->engine, numbers[0], numbers[1]));
-    case QUERY_CURSOR_REPORTS:
-        return cursor_reports(service, query, error);
+    case QUERY_LOG_INFO:
+        return walrus_log_info(log, query->row, error);
     case QUERY_SPACE:
-        return give_space(service, query, error);
-    case QUERY_DELETED:
-        return walrus_deleted_list(log, pass_deleted, query, error);
-    case QUERY_GROUP_QUEUE:
-        return give_row(query, walrus_group_get_queue(log, query->name, &settings, error), &settings);
-    case QUERY_DELIVERIES:
-    case QUERY_MISSED:
-        if (query->cursor == NULL)
-            break;
-        return ask_holder(service, query, error);
+        return get_space(service, query->row, error);
     case QUERY_RELEASE_MEMORY:
         walrus_log_release_memory(log);
         return WALRUS_OK;
-    case QUERY_KIND_END:
-        break;
+    case QUERY_LOOKUP:
+        return walrus_lookup(log, query->name, query->row, error);
+    case QUERY_LIST:
+        return query->name != NULL ? walrus_list(log, query->name, pass_node, query, error)
+                                   : walrus_list_topics(log, pass_node, query, error);
+    case QUERY_DELETED:
+        return walrus_deleted_list(log, pass_deleted, query, error);
+    case QUERY_TOPIC_OPEN:
+        return open_topic(service, query, error);
+    case QUERY_GROUP_FIND:
+        return walrus_group_find(log, query->name, query->row, error);
+    case QUERY_GROUP_LIST:
+        return walrus_group_list(log, pass_group, query, error);
+    case QUERY_GROUP_QUEUE:
+        return walrus_group_get_queue(log, query->name, query->row, error);
+    case QUERY_CURSOR_REPORTS:
+        return cursor_reports(service, query, error);
+    case QUERY_TOPIC_REPORTS:
+        return topic_reports(service, query->names, query->count, query->reader, error);
+    case QUERY_CURSOR_PEEK:
+    case QUERY_CURSOR_GET:
+    case QUERY_CURSOR_RUN:
+    case QUERY_DELIVERIES:
+    case QUERY_MISSED:
+        return ask_holder(service, query, error);
+    default:
+        return service_fail(error, WALRUS_E_INVALID, EINVAL, "query %d is unknown", (int)query->kind);
     }
-    return service_fail(error, WALRUS_E_INVALID, EINVAL, "query %d is unknown or lacks an argument", (int)query->kind);
+}
+
+static enum walrus_code local_query(struct service *service, struct query *query, struct walrus_error *error)
+{
+    struct walrus_topic *topic = query->topic != NULL ? query->topic->engine : NULL;
+    switch (query->kind) {
+    case QUERY_ENTRIES:
+        return walrus_read_entries(topic, query->position, query->limits, query->entries, error);
+    case QUERY_STREAM:
+        return (query->at_hand ? walrus_read_stream_cached : walrus_read_stream)(
+            topic, query->position, query->start, query->bytes, query->count, query->got, error);
+    case QUERY_TOPIC_INFO:
+        return walrus_topic_info(topic, query->row, error);
+    case QUERY_TOPIC_WAIT:
+        return walrus_topic_wait(topic, query->start, query->timeout_ms, error);
+    case QUERY_SEEK_SEQUENCE:
+        return walrus_seek_sequence(topic, query->start, query->position, error);
+    case QUERY_SEEK_OFFSET:
+        return walrus_seek_offset(topic, query->start, query->position, error);
+    case QUERY_SEEK_TIME:
+        return walrus_seek_time(topic, query->start, query->position, error);
+    case QUERY_SKIP_DAMAGE:
+        return walrus_skip_damage(topic, query->position, query->number, error);
+    case QUERY_STREAM_AFTER:
+        *(uint64_t *)query->row = walrus_stream_after(topic, query->start, query->count);
+        return WALRUS_OK;
+    case QUERY_STREAM_GONE:
+        *(uint64_t *)query->row = walrus_stream_gone(topic, query->start, query->count);
+        return WALRUS_OK;
+    case QUERY_CURSOR_LIST:
+        return walrus_cursor_list(topic, pass_cursor, query, error);
+    default:
+        return ask_log(service, query, error);
+    }
 }
 
 /* ---- the back end ------------------------------------------------------------------------------------------------ */
 
-const struct service_reads local_reads = {
-    .log_info = log_info,
-    .topic_open = topic_open,
-    .topic_close = topic_close,
-    .topic_info = topic_info,
-    .topic_wait = topic_wait,
-    .watch_create = watch_create,
-    .watch_destroy = watch_destroy,
-    .seek = seek,
-    .read_entries = read_entries,
-    .skip_damage = skip_damage,
-    .read_stream = read_stream,
-    .group_find = group_find,
-    .group_list = group_list,
-    .cursor_peek = cursor_peek,
-    .cursor_get = cursor_get,
-    .cursor_list = cursor_list,
-    .topic_reports = local_topic_reports,
-    .query = local_query,
-};
+const struct service_reads local_reads = {local_query, topic_close, watch_create, watch_destroy};
 
 static const struct service_backend local_backend = {.reads = &local_reads, .applies_inline = true};
 

@@ -2,7 +2,8 @@
  * mutation.h - one change of a log as a value.
  *
  * The calls of service.h build a mutation and submit it to the back end (backend.h). mutation_apply() (local.h) is the
- * only code that executes one. mutation_codec.h turns it into bytes and back.
+ * only code that executes one. operation.c lists the fields and results of each kind, and mutation_codec.h turns a
+ * mutation into the bytes that a cluster replicates.
  */
 #ifndef WALRUS_SERVICE_MUTATION_H
 #define WALRUS_SERVICE_MUTATION_H
@@ -11,47 +12,47 @@
 
 #include "service/core/service.h"
 
-/* The numbers are encoded and stored: never change or reuse one. Each comment lists the arguments, then the results. */
+/* The numbers are encoded and stored: never change or reuse one. */
 enum mutation_kind {
-    MUTATION_APPEND = 1,           /* topic, slices, count, flags; one receipt */
-    MUTATION_APPEND_TOPICS = 2,    /* batch, count, flags; a receipt for each entry */
-    MUTATION_SYNC = 3,             /* nothing */
-    MUTATION_LOG_CONFIGURE = 4,    /* settings.sync, settings.retention, flags (enum walrus_topic_setting) */
-    MUTATION_NAMESPACE_CREATE = 5, /* name, settings.attributes if has_settings */
-    MUTATION_NAMESPACE_REMOVE = 6, /* name */
-    MUTATION_SET_ATTRIBUTES = 7,   /* name, id or 0, settings.attributes, flags (enum walrus_attribute) */
-    MUTATION_TOPIC_CREATE = 8,     /* name, flags, settings if has_settings; topic */
-    MUTATION_TOPIC_DELETE = 9,     /* name */
-    MUTATION_TOPIC_CONFIGURE = 10, /* topic, settings, flags (enum walrus_topic_setting) */
-    MUTATION_TOPIC_SYNC = 11,      /* topic */
-    MUTATION_TOPIC_TRIM = 12,      /* topic, sequence */
-    MUTATION_GROUP_CREATE = 13,    /* name, consistency if has_consistency */
-    MUTATION_GROUP_CONFIGURE = 14, /* name, consistency if has_consistency */
-    MUTATION_GROUP_DELETE = 15,    /* name */
-    MUTATION_CURSOR_OPEN = 16,     /* holder, topic, name (the group), consistency if has_consistency */
-    MUTATION_CURSOR_CLOSE = 17,    /* holder */
-    MUTATION_CURSOR_READ = 18,     /* holder, limits, flags; entries */
-    MUTATION_CURSOR_TAKE = 19,     /* holder, limits, flags, lease_ms; entries */
-    MUTATION_ACKNOWLEDGE = 20,     /* holder, sequence, count */
-    MUTATION_GIVE_BACK = 21,       /* holder, sequence, count */
-    MUTATION_CURSOR_SET = 22,      /* holder, sequence */
-    MUTATION_CURSOR_SKIP = 23,     /* holder; number of damaged entries skipped */
-    MUTATION_CURSOR_DELETE = 24,   /* topic, name (the group) */
-    MUTATION_FORGET_DAMAGED = 25,  /* nothing; number of cursors forgotten */
-    MUTATION_END_SESSION = 26,     /* holder.session, whose holders are all closed; number closed */
-    MUTATION_RELOADED = 27,        /* nothing; changes nothing, and tells listeners that anything may have changed */
-    MUTATION_UNDO_CONFIGURE = 28,  /* undo */
-    MUTATION_TOPIC_UNLINK = 29,    /* name; number: 1 if it can be restored */
-    MUTATION_TOPIC_RESTORE = 30,   /* name or id, other_name (the new name) or NULL */
-    MUTATION_TOPIC_PURGE = 31,     /* name or NULL, id or 0; number purged */
-    MUTATION_GROUP_SET_QUEUE = 32, /* name, queue settings */
-    MUTATION_TAKE_JOBS = 33,       /* holder, limits, flags, queue settings if has_queue; entries, number moved */
-    MUTATION_REJECT = 34,          /* holder, sequence, count, queue settings if has_queue; number moved */
-    MUTATION_RELEASE = 35,         /* holder, sequence, count */
-    MUTATION_DEAD_LETTER = 36,     /* holder, sequence, other_name (the dead-letter topic) */
-    MUTATION_CLAIM = 37,           /* holder, sequence, count, lease_ms */
-    MUTATION_TAKE_MISSED = 38,     /* holder; number missed */
-    MUTATION_EXPIRE = 39,          /* nothing; ends the leases and job timeouts that are due */
+    MUTATION_APPEND = 1,
+    MUTATION_APPEND_TOPICS = 2,
+    MUTATION_SYNC = 3,
+    MUTATION_LOG_CONFIGURE = 4,    /* flags: enum walrus_topic_setting */
+    MUTATION_NAMESPACE_CREATE = 5, /* uses settings.attributes */
+    MUTATION_NAMESPACE_REMOVE = 6,
+    MUTATION_SET_ATTRIBUTES = 7, /* uses settings.attributes; flags: enum walrus_attribute */
+    MUTATION_TOPIC_CREATE = 8,
+    MUTATION_TOPIC_DELETE = 9,
+    MUTATION_TOPIC_CONFIGURE = 10, /* flags: enum walrus_topic_setting */
+    MUTATION_TOPIC_SYNC = 11,
+    MUTATION_TOPIC_TRIM = 12,
+    MUTATION_GROUP_CREATE = 13,
+    MUTATION_GROUP_CONFIGURE = 14,
+    MUTATION_GROUP_DELETE = 15,
+    MUTATION_CURSOR_OPEN = 16, /* name: the group; holder: the new handle */
+    MUTATION_CURSOR_CLOSE = 17,
+    MUTATION_CURSOR_READ = 18,
+    MUTATION_CURSOR_TAKE = 19,
+    MUTATION_ACKNOWLEDGE = 20,
+    MUTATION_GIVE_BACK = 21,
+    MUTATION_CURSOR_SET = 22,
+    MUTATION_CURSOR_SKIP = 23,    /* number: damaged entries skipped */
+    MUTATION_CURSOR_DELETE = 24,  /* name: the group */
+    MUTATION_FORGET_DAMAGED = 25, /* number: cursors forgotten */
+    MUTATION_END_SESSION = 26,    /* closes all holders of holder.session; number: how many */
+    MUTATION_RELOADED = 27,       /* changes nothing; tells listeners that anything may have changed */
+    MUTATION_UNDO_CONFIGURE = 28,
+    MUTATION_TOPIC_UNLINK = 29,  /* number: 1 if the topic can be restored */
+    MUTATION_TOPIC_RESTORE = 30, /* by name or id; other_name: the new name */
+    MUTATION_TOPIC_PURGE = 31,   /* by name or id, or all; number: topics purged */
+    MUTATION_GROUP_SET_QUEUE = 32,
+    MUTATION_TAKE_JOBS = 33, /* number: entries moved to the dead-letter topic */
+    MUTATION_REJECT = 34,    /* number: likewise */
+    MUTATION_RELEASE = 35,
+    MUTATION_DEAD_LETTER = 36, /* other_name: the dead-letter topic */
+    MUTATION_CLAIM = 37,
+    MUTATION_TAKE_MISSED = 38, /* number: entries missed */
+    MUTATION_EXPIRE = 39,      /* ends the leases and job timeouts that are due */
     MUTATION_KIND_END
 };
 
@@ -119,32 +120,5 @@ struct mutation {
     struct mutation_result result;
     void (*complete)(struct mutation *mutation); /* see SUBMIT_PENDING */
 };
-
-/* A short constant name for messages, for example "append". */
-const char *mutation_name(enum mutation_kind kind);
-
-/* The flags of the mutation that only say "do not wait". They are not encoded. */
-uint32_t mutation_haste_flags(const struct mutation *mutation);
-
-/* True if the submitter's thread must not wait for the outcome. A back end that needs time answers SUBMIT_WOULD_WAIT.
- */
-bool mutation_must_not_wait(const struct mutation *mutation);
-
-/* WALRUS_E_INVALID if the kind is unknown or an argument that it needs is missing. Call this before encoding. */
-enum walrus_code mutation_check(const struct mutation *mutation, struct walrus_error *error);
-
-/*
- * Makes the decisions that the engine would otherwise make from its own process: the time, and the owner of a new name.
- * Call this before encoding a mutation for replicas. New ids follow from the order of mutations, unless the back end
- * raises stamp.first_id.
- */
-void mutation_resolve(struct mutation *mutation, uint64_t time_ns);
-
-/*
- * Tells a failure of this node (I/O, damage, space, memory) from a refusal. Every replica gives the same refusal and
- * changes nothing. After a failure of the node, its log may differ from the others, so it must apply nothing more.
- * Quotas count as failures of the node; walrus_open_replica() does not enforce them.
- */
-bool mutation_failed_locally(enum walrus_code code);
 
 #endif

@@ -1,3 +1,10 @@
+/*
+ * mutation_codec.c - the bytes of a mutation in a cluster's Raft log.
+ *
+ * The node that is asked encodes the mutation, and every node decodes and applies it, also nodes of other versions and
+ * after a restart. So the bytes of a mutation never change, and the decoder accepts fields that the kind does not use.
+ * A version, kind or field from a newer program gives WALRUS_E_VERSION. Any other bad input gives WALRUS_E_INVALID.
+ */
 #include "service/core/mutation_codec.h"
 
 #include <errno.h>
@@ -61,81 +68,48 @@ _Static_assert(FIRST_NUMBER_BIT + NUMBER_COUNT < 64, "the set of fields is one w
 
 static uint64_t load_number(const struct mutation *mutation, const struct number_field *field)
 {
-    const uint8_t *place = (const uint8_t *)mutation + field->offset;
-    uint64_t wide;
-    uint32_t narrow;
     if (field->offset == offsetof(struct mutation, flags))
         return mutation->flags & ~mutation_haste_flags(mutation);
-    if (field->bytes == sizeof wide) {
-        memcpy(&wide, place, sizeof wide);
-        return wide;
-    }
-    if (field->bytes == sizeof narrow) {
-        memcpy(&narrow, place, sizeof narrow);
-        return narrow;
-    }
-    return *place;
-}
-
-/* False if the number does not fit the field. If this is inlined, GCC 12 warns of stores that cannot happen. */
-__attribute__((noinline)) static bool store_number(struct mutation *mutation, const struct number_field *field,
-                                                   uint64_t number)
-{
-    uint8_t *place = (uint8_t *)mutation + field->offset;
-    uint32_t narrow = (uint32_t)number;
-    if (field->bytes == sizeof number) {
-        memcpy(place, &number, sizeof number);
-        return true;
-    }
-    if (field->bytes == sizeof narrow) {
-        memcpy(place, &narrow, sizeof narrow);
-        return narrow == number;
-    }
-    *place = number != 0;
-    return number <= 1;
+    return row_load_number((const char *)mutation + field->offset, field->bytes);
 }
 
 /* ---- encoding ---------------------------------------------------------------------------------------------------- */
 
-struct output {
-    uint8_t *bytes; /* NULL: only count */
-    size_t used;
-};
-
-static void put_bytes(struct output *output, const void *data, size_t length)
+/* Without bytes, the buffer only counts. */
+static void put_bytes(struct buffer *output, const void *data, size_t length)
 {
-    if (output->bytes != NULL && length > 0)
-        memcpy(output->bytes + output->used, data, length);
-    output->used += length;
+    if (output->bytes != NULL)
+        buffer_append(output, data, length);
+    else
+        output->length += length;
 }
 
-static void put_number(struct output *output, uint64_t number)
+static void put_number(struct buffer *output, uint64_t number)
 {
-    do {
-        uint8_t byte = (uint8_t)((number & 0x7f) | (number > 0x7f ? 0x80 : 0));
-        put_bytes(output, &byte, 1);
-        number >>= 7;
-    } while (number != 0);
+    if (output->bytes != NULL)
+        wire_put_varint(output, number);
+    else
+        output->length += (size_t)(70 - __builtin_clzll(number | 1)) / 7;
 }
 
-static void put_text(struct output *output, const char *text)
+static void put_text(struct buffer *output, const char *text)
 {
     put_bytes(output, text, strlen(text) + 1);
 }
 
-static void put_topic(struct output *output, const struct service_topic *topic)
+static void put_topic(struct buffer *output, const struct service_topic *topic)
 {
     put_number(output, topic->id);
     put_text(output, topic->name);
 }
 
-static void put_payload(struct output *output, const void *data, size_t length)
+static void put_payload(struct buffer *output, const void *data, size_t length)
 {
     put_number(output, length);
     put_bytes(output, data, length);
 }
 
-static void put_batch(struct output *output, const struct service_batch_entry *batch, uint64_t count)
+static void put_batch(struct buffer *output, const struct service_batch_entry *batch, uint64_t count)
 {
     for (uint64_t i = 0; i < count; i++) {
         bool names_topic = i == 0 || batch[i].topic != batch[i - 1].topic;
@@ -148,7 +122,7 @@ static void put_batch(struct output *output, const struct service_batch_entry *b
 
 static size_t put_mutation(const struct mutation *mutation, void *bytes)
 {
-    struct output output = {.bytes = bytes};
+    struct buffer output = {.bytes = bytes, .capacity = SIZE_MAX}; /* the caller has made room */
     uint64_t values[NUMBER_COUNT];
     uint64_t present = (mutation->topic != NULL ? HAS_TOPIC : 0) | (mutation->name != NULL ? HAS_NAME : 0) |
                        (mutation->other_name != NULL ? HAS_OTHER_NAME : 0);
@@ -175,7 +149,7 @@ static size_t put_mutation(const struct mutation *mutation, void *bytes)
     } else if (mutation->kind == MUTATION_APPEND_TOPICS) {
         put_batch(&output, mutation->batch, mutation->count);
     }
-    return output.used;
+    return output.length;
 }
 
 size_t mutation_encoded_size(const struct mutation *mutation)
@@ -190,62 +164,28 @@ size_t mutation_encode(const struct mutation *mutation, void *bytes)
 
 /* ---- decoding ---------------------------------------------------------------------------------------------------- */
 
-/* Once `failed` is set it stays, and what is read is 0, "" or empty. */
-struct input {
-    const uint8_t *bytes;
-    size_t left;
-    bool failed;
-};
-
-static const void *get_bytes(struct input *input, uint64_t length)
+static const char *get_text(struct wire_reader *input)
 {
-    const uint8_t *bytes = input->bytes;
-    if (input->failed || length > input->left) {
-        input->failed = true;
-        return NULL;
-    }
-    input->bytes += length;
-    input->left -= (size_t)length;
-    return bytes;
-}
-
-static uint64_t get_number(struct input *input)
-{
-    uint64_t number = 0;
-    for (unsigned shift = 0; shift < 64; shift += 7) {
-        const uint8_t *byte = get_bytes(input, 1);
-        if (byte == NULL || (shift == 63 && *byte > 1))
-            break;
-        number |= (uint64_t)(*byte & 0x7f) << shift;
-        if ((*byte & 0x80) == 0)
-            return number;
-    }
-    input->failed = true;
-    return 0;
-}
-
-static const char *get_text(struct input *input)
-{
-    const uint8_t *end = input->left > 0 ? memchr(input->bytes, '\0', input->left) : NULL;
-    const char *text = get_bytes(input, end != NULL ? (uint64_t)(end - input->bytes) + 1 : UINT64_MAX);
+    const uint8_t *end = input->left > 0 ? memchr(input->at, '\0', input->left) : NULL;
+    const char *text = (const char *)wire_take(input, end != NULL ? (uint64_t)(end - input->at) + 1 : UINT64_MAX);
     return text != NULL ? text : "";
 }
 
-static void get_topic(struct input *input, struct service_topic *topic)
+static void get_topic(struct wire_reader *input, struct service_topic *topic)
 {
-    uint64_t id = get_number(input);
+    uint64_t id = wire_varint(input);
     *topic = (struct service_topic){.id = id, .name = get_text(input)};
 }
 
-static struct walrus_slice get_payload(struct input *input)
+static struct walrus_slice get_payload(struct wire_reader *input)
 {
-    uint64_t length = get_number(input);
-    const void *data = get_bytes(input, length);
+    uint64_t length = wire_varint(input);
+    const void *data = wire_take(input, length);
     return (struct walrus_slice){.data = data, .length = data != NULL ? (size_t)length : 0};
 }
 
 /* False without memory, as the next. */
-static bool get_slices(struct input *input, struct decoded_mutation *decoded, size_t count)
+static bool get_slices(struct wire_reader *input, struct decoded_mutation *decoded, size_t count)
 {
     struct walrus_slice *slices = &decoded->only_slice;
     if (count > 1) {
@@ -259,7 +199,7 @@ static bool get_slices(struct input *input, struct decoded_mutation *decoded, si
     return true;
 }
 
-static bool get_batch(struct input *input, struct decoded_mutation *decoded, size_t count)
+static bool get_batch(struct wire_reader *input, struct decoded_mutation *decoded, size_t count)
 {
     struct service_batch_entry *batch = calloc(count, sizeof *batch + sizeof(struct service_topic));
     if (batch == NULL)
@@ -267,7 +207,7 @@ static bool get_batch(struct input *input, struct decoded_mutation *decoded, siz
     struct service_topic *free_topic = (struct service_topic *)(batch + count);
     struct service_topic *topic = NULL;
     for (size_t i = 0; i < count; i++) {
-        uint64_t names_topic = get_number(input);
+        uint64_t names_topic = wire_varint(input);
         if (names_topic == 1) {
             topic = free_topic++;
             get_topic(input, topic);
@@ -282,7 +222,7 @@ static bool get_batch(struct input *input, struct decoded_mutation *decoded, siz
     return true;
 }
 
-static bool get_entries(struct input *input, struct decoded_mutation *decoded)
+static bool get_entries(struct wire_reader *input, struct decoded_mutation *decoded)
 {
     enum mutation_kind kind = decoded->mutation.kind;
     uint64_t count = decoded->mutation.count;
@@ -296,7 +236,7 @@ static bool get_entries(struct input *input, struct decoded_mutation *decoded)
                                    : get_batch(input, decoded, (size_t)count);
 }
 
-static void get_fields(struct input *input, uint64_t present, struct decoded_mutation *decoded)
+static void get_fields(struct wire_reader *input, uint64_t present, struct decoded_mutation *decoded)
 {
     struct mutation *mutation = &decoded->mutation;
     if ((present & HAS_TOPIC) != 0) {
@@ -308,7 +248,8 @@ static void get_fields(struct input *input, uint64_t present, struct decoded_mut
     if ((present & HAS_OTHER_NAME) != 0)
         mutation->other_name = get_text(input);
     for (size_t i = 0; i < NUMBER_COUNT; i++) {
-        if (((present >> (FIRST_NUMBER_BIT + i)) & 1) != 0 && !store_number(mutation, &numbers[i], get_number(input)))
+        if (((present >> (FIRST_NUMBER_BIT + i)) & 1) != 0 &&
+            !row_store_number((char *)mutation + numbers[i].offset, numbers[i].bytes, wire_varint(input)))
             input->failed = true;
     }
     /* Whether a call would wait differs between replicas. */
@@ -319,10 +260,10 @@ static void get_fields(struct input *input, uint64_t present, struct decoded_mut
 enum walrus_code mutation_decode(const void *bytes, size_t length, struct decoded_mutation *decoded,
                                  struct walrus_error *error)
 {
-    struct input input = {.bytes = bytes, .left = length};
-    uint64_t version = get_number(&input);
-    uint64_t kind = get_number(&input);
-    uint64_t present = get_number(&input);
+    struct wire_reader input = {.at = bytes, .left = length};
+    uint64_t version = wire_varint(&input);
+    uint64_t kind = wire_varint(&input);
+    uint64_t present = wire_varint(&input);
     enum walrus_code code;
     *decoded = (struct decoded_mutation){0};
     if (!input.failed &&

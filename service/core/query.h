@@ -1,38 +1,74 @@
-/*
- * query.h - a question about a log as a value. The answer is a series of rows of one struct type.
- *
- * A back end answers all kinds through one entry of its table, and the control socket carries them in one request. The
- * frequent reads, and those that older daemons serve, have entries of their own (backend.h).
- */
+/* query.h - one read of a log as a value. operation.c lists the fields and results of each kind. */
 #ifndef WALRUS_SERVICE_QUERY_H
 #define WALRUS_SERVICE_QUERY_H
 
 #include "service/core/service.h"
 
-/* The numbers travel over the control socket: never change or reuse one. Comments list the arguments, then the rows. */
+/* The numbers travel over the control socket: never change or reuse one. */
 enum query_kind {
-    QUERY_LOOKUP = 1,         /* name; one struct walrus_node */
-    QUERY_LIST = 2,           /* name (NULL: all topics); struct walrus_node */
-    QUERY_STREAM_AFTER = 3,   /* topic, numbers (offset, bytes); one uint64_t */
-    QUERY_STREAM_GONE = 4,    /* topic, numbers (from, to); one uint64_t */
-    QUERY_CURSOR_REPORTS = 5, /* topic (NULL: all), name (the group; NULL: all); struct service_cursor_report */
-    QUERY_RELEASE_MEMORY = 6, /* nothing; no rows */
-    QUERY_SPACE = 7,          /* nothing; one struct service_space */
-    QUERY_DELETED = 8,        /* nothing; struct walrus_deleted_topic */
-    QUERY_GROUP_QUEUE = 9,    /* name (NULL: "default"); one struct walrus_queue_settings */
-    QUERY_DELIVERIES = 10,    /* cursor, numbers (sequence); one uint64_t */
-    QUERY_MISSED = 11,        /* cursor; one uint64_t, which is not reset */
+    QUERY_LOOKUP = 1,
+    QUERY_LIST = 2, /* without a name: all topics */
+    QUERY_STREAM_AFTER = 3,
+    QUERY_STREAM_GONE = 4,    /* count: the offset at which the range ends */
+    QUERY_CURSOR_REPORTS = 5, /* name: the group; without a topic or a name: all of them */
+    QUERY_RELEASE_MEMORY = 6,
+    QUERY_SPACE = 7,
+    QUERY_DELETED = 8,
+    QUERY_GROUP_QUEUE = 9,
+    QUERY_DELIVERIES = 10,
+    QUERY_MISSED = 11, /* does not reset the count */
+    QUERY_LOG_INFO = 12,
+    QUERY_TOPIC_OPEN = 13, /* a back end never gets WALRUS_CREATE */
+    QUERY_TOPIC_CLOSE = 14,
+    QUERY_TOPIC_INFO = 15,
+    QUERY_TOPIC_WAIT = 16,
+    QUERY_TOPIC_WATCH = 17,
+    QUERY_SEEK_SEQUENCE = 18,
+    QUERY_SEEK_OFFSET = 19,
+    QUERY_SEEK_TIME = 20,
+    QUERY_ENTRIES = 21,
+    QUERY_STREAM = 22,
+    QUERY_SKIP_DAMAGE = 23,
+    QUERY_GROUP_FIND = 24,
+    QUERY_GROUP_LIST = 25,
+    QUERY_CURSOR_PEEK = 26,
+    QUERY_CURSOR_GET = 27,
+    QUERY_CURSOR_LIST = 28,
+    QUERY_TOPIC_REPORTS = 29,
+    QUERY_CURSOR_RUN = 30, /* flags: enum walrus_run_kind */
     QUERY_KIND_END
 };
 
+/* Fields that the kind does not use are zero. A query owns nothing that it points to. */
 struct query {
     enum query_kind kind;
-    const struct service_topic *topic;
-    const struct service_cursor *cursor;
+    uint32_t flags; /* those of the engine's call */
+    uint32_t timeout_ms;
+    bool at_hand; /* QUERY_STREAM must not wait */
+    struct service_topic *topic;
+    struct service_cursor *cursor;
     const char *name;
-    uint64_t numbers[2];
-    int (*visit)(const void *row, void *context); /* non-zero ends the series */
-    void *context;
+    char *const *names; /* `count` of them */
+    uint64_t start;     /* a sequence, an offset or a time */
+    uint64_t count;
+    const struct walrus_read_limits *limits;
+    const struct walrus_topic_settings *settings;
+    struct walrus_position *position; /* an argument, a result, or both */
+
+    /* Where the results go. No kind has two of these. */
+    union {
+        struct service_topic **opened;
+        uint64_t *number;
+        struct walrus_entries *entries;
+        void *bytes;
+        void *row;
+        const struct service_report_reader *reader;
+        int (*visit)(const void *row, void *context); /* non-zero ends the series */
+    };
+    union {
+        size_t *got;   /* with `bytes` */
+        void *context; /* with `visit` */
+    };
 };
 
 #endif

@@ -242,6 +242,8 @@ enum walrus_code service_cursor_give_back(struct service_cursor *cursor, uint64_
 enum walrus_code service_cursor_skip_damage(struct service_cursor *cursor, uint64_t *skipped_entries,
                                             struct walrus_error *error);
 enum walrus_code service_cursor_get(struct service_cursor *cursor, uint64_t *sequence, struct walrus_error *error);
+enum walrus_code service_cursor_find_run(struct service_cursor *cursor, enum walrus_run_kind kind, uint64_t from,
+                                         struct walrus_run *run, struct walrus_error *error);
 enum walrus_code service_cursor_set(struct service_cursor *cursor, uint64_t sequence, struct walrus_error *error);
 enum walrus_code service_cursor_list(struct service_topic *topic, service_cursor_visitor *visit, void *context,
                                      struct walrus_error *error);

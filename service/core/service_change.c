@@ -228,9 +228,9 @@ enum walrus_code service_topic_open(struct service *service, const char *name, u
     if (!creates || (flags & WALRUS_EXCLUSIVE) == 0) {
         struct walrus_error own;
         unsigned read_flags = creates ? flags & ~(unsigned)(WALRUS_CREATE | WALRUS_CREATE_PARENTS) : flags;
-        enum walrus_code code = service_barrier(service, BARRIER_NAMES, &own);
-        if (code == WALRUS_OK)
-            code = service->backend->reads->topic_open(service, name, read_flags, settings, topic, &own);
+        struct query open = {QUERY_TOPIC_OPEN, .name = name, .flags = read_flags, .settings = settings,
+                             .opened = topic};
+        enum walrus_code code = service_query(service, &open, &own);
         if (!creates || code != WALRUS_E_NOT_FOUND) {
             if (code != WALRUS_OK && error != NULL)
                 *error = own;
@@ -415,8 +415,11 @@ enum walrus_code service_cursor_read(struct service_cursor *cursor, const struct
 {
     if (limits == NULL || entries == NULL)
         return refuse_read(entries, error);
-    if ((flags & WALRUS_PEEK) != 0)
-        return cursor->service->backend->reads->cursor_peek(cursor, limits, flags, entries, error);
+    if ((flags & WALRUS_PEEK) != 0) {
+        struct query peek = {QUERY_CURSOR_PEEK, .cursor = cursor, .flags = flags, .limits = limits, .entries = entries};
+        entries->count = 0;
+        return service_query(cursor->service, &peek, error);
+    }
     struct mutation read = {.kind = MUTATION_CURSOR_READ, .limits = *limits, .flags = flags, .result.entries = entries};
     return service_submit_held(cursor, &read, error);
 }

@@ -85,52 +85,12 @@ enum walrus_code service_cursor_missed(struct service_cursor *cursor, uint64_t *
 {
     /* Consumers ask after every read, and the answer is nearly always 0. Only another answer needs a mutation. */
     if (!cursor->service->backend->applies_inline) {
-        const struct query query = {.kind = QUERY_MISSED, .cursor = cursor};
-        enum walrus_code code =
-            service_query_row(cursor->service, query, missed_entries, sizeof *missed_entries, error);
+        struct query query = {QUERY_MISSED, .cursor = cursor, .row = missed_entries};
+        enum walrus_code code = service_query(cursor->service, &query, error);
         if (code != WALRUS_OK || *missed_entries == 0)
             return code;
     }
     struct mutation reset = {.kind = MUTATION_TAKE_MISSED};
     reset.result.number = missed_entries;
     return service_submit_held(cursor, &reset, error);
-}
-
-enum walrus_code service_cursor_deliveries(struct service_cursor *cursor, uint64_t sequence, uint32_t *deliveries,
-                                           struct walrus_error *error)
-{
-    const struct query query = {.kind = QUERY_DELIVERIES, .cursor = cursor, .numbers = {sequence}};
-    uint64_t count = 0;
-    enum walrus_code code = service_query_row(cursor->service, query, &count, sizeof count, error);
-    if (code == WALRUS_OK)
-        *deliveries = (uint32_t)count;
-    return code;
-}
-
-enum walrus_code service_group_get_queue(struct service *service, const char *group,
-                                         struct walrus_queue_settings *settings, struct walrus_error *error)
-{
-    const struct query query = {.kind = QUERY_GROUP_QUEUE, .name = group};
-    enum walrus_code code = service_barrier(service, BARRIER_FIGURES, error);
-    return code == WALRUS_OK ? service_query_row(service, query, settings, sizeof *settings, error) : code;
-}
-
-enum walrus_code service_cursor_find(struct service_topic *topic, const char *group,
-                                     struct service_cursor_report *report, struct walrus_error *error)
-{
-    const struct query query = {
-        .kind = QUERY_CURSOR_REPORTS, .topic = topic, .name = group != NULL ? group : "default"};
-    struct service_cursor_report found = {0};
-    enum walrus_code code = service_barrier(topic->service, BARRIER_FIGURES, error);
-    if (code == WALRUS_OK)
-        code = service_query_row(topic->service, query, &found, sizeof found, error);
-    if (code != WALRUS_OK)
-        return code;
-    if (found.topic == NULL)
-        return service_fail(error, WALRUS_E_NOT_FOUND, ENOENT, "group '%s' has no cursor on topic '%s'", query.name,
-                            topic->name);
-    *report = found;
-    report->topic = topic->name;
-    report->cursor.group = query.name;
-    return WALRUS_OK;
 }

@@ -1,100 +1,133 @@
+/*
+ * listener.c - the connection server of the control socket, the TCP port and the cluster's peers.
+ *
+ * One thread accepts. It starts a thread for each connection, or refuses the connection at the limit or without memory.
+ * Without a free descriptor, a connection waits in the socket's queue. A thread that has served its connection closes
+ * it and joins the thread that ended before it, so that no thread has to wake up to tidy.
+ */
 #include "service/net/listener.h"
 
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
-#include <pthread.h>
-#include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/eventfd.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
 #include <utlist.h>
 
-#include "service/core/service.h"
-#include "service/net/address.h"
 #include "service/base/clock.h"
+#include "service/core/failure.h"
+#include "service/net/address.h"
 
-#define TIDY_INTERVAL_MS 100
+#define RETRY_MS 50
 
 struct connection {
     struct listener *listener;
     int fd;
+    listener_serve *serve;
+    void *context;
     pthread_t thread;
-    atomic_bool ended;
-    struct connection *next;
+    struct connection *prev, *next;
 };
 
-/* Only the accepting thread uses the list, until it has ended. */
 struct listener {
     struct listener_config config;
     pthread_t thread;
-    atomic_bool stopping;
+    int stop_fd;           /* an eventfd; -1 once the accepting thread has ended */
+    pthread_mutex_t mutex; /* guards the rest */
+    pthread_cond_t ended;
     struct connection *connections;
+    struct connection *last_ended; /* its thread has not been joined */
     unsigned count;
 };
 
-static void *serve(void *argument)
+static void join(struct connection *connection)
+{
+    if (connection != NULL)
+        pthread_join(connection->thread, NULL);
+    free(connection);
+}
+
+static void *serve_one(void *argument)
 {
     struct connection *connection = argument;
-    const struct listener_config *config = &connection->listener->config;
-    config->serve(connection->fd, config->context);
-    atomic_store(&connection->ended, true);
+    struct listener *listener = connection->listener;
+    (void)pthread_setname_np(pthread_self(), listener->config.name);
+    connection->serve(connection->fd, connection->context);
+    pthread_mutex_lock(&listener->mutex);
+    struct connection *previous = listener->last_ended;
+    listener->last_ended = connection;
+    DL_DELETE(listener->connections, connection);
+    close(connection->fd);
+    listener->count--;
+    pthread_cond_broadcast(&listener->ended);
+    pthread_mutex_unlock(&listener->mutex);
+    join(previous);
     return NULL;
 }
 
-static void reap(struct listener *listener, bool all)
+int listener_adopt(struct listener *listener, int fd, listener_serve *serve, void *context)
 {
-    struct connection *kept = NULL;
-    struct connection *next = NULL;
-    for (struct connection *connection = listener->connections; connection != NULL; connection = next) {
-        next = connection->next;
-        if (!all && !atomic_load(&connection->ended)) {
-            LL_PREPEND(kept, connection);
-            continue;
-        }
-        pthread_join(connection->thread, NULL);
-        close(connection->fd);
+    struct connection *connection = malloc(sizeof *connection);
+    pthread_attr_t attributes;
+    if (connection == NULL)
+        return ENOMEM;
+    *connection = (struct connection){.listener = listener, .fd = fd, .serve = serve, .context = context};
+    pthread_attr_init(&attributes);
+    if (listener->config.stack_bytes != 0)
+        pthread_attr_setstacksize(&attributes, listener->config.stack_bytes);
+    pthread_mutex_lock(&listener->mutex);
+    int status = pthread_create(&connection->thread, &attributes, serve_one, connection);
+    if (status == 0) {
+        DL_APPEND(listener->connections, connection);
+        listener->count++;
+    } else {
         free(connection);
-        listener->count--;
     }
-    listener->connections = kept;
+    pthread_mutex_unlock(&listener->mutex);
+    pthread_attr_destroy(&attributes);
+    return status;
+}
+
+unsigned listener_count(struct listener *listener)
+{
+    pthread_mutex_lock(&listener->mutex);
+    unsigned count = listener->count;
+    pthread_mutex_unlock(&listener->mutex);
+    return count;
 }
 
 static void admit(struct listener *listener, int fd)
 {
-    struct connection *connection =
-        listener->count < listener->config.connections_max ? calloc(1, sizeof *connection) : NULL;
-    address_tune(fd);
-    if (connection != NULL) {
-        connection->listener = listener;
-        connection->fd = fd;
-        if (pthread_create(&connection->thread, NULL, serve, connection) == 0) {
-            LL_PREPEND(listener->connections, connection);
-            listener->count++;
-            return;
-        }
-    }
-    if (listener->config.refuse != NULL)
-        listener->config.refuse(fd, listener->config.context);
-    free(connection);
+    const struct listener_config *config = &listener->config;
+    int status = listener_count(listener) < config->connections_max
+                     ? listener_adopt(listener, fd, config->serve, config->context)
+                     : EMFILE;
+    if (status == 0)
+        return;
+    errno = status;
+    if (config->refuse != NULL)
+        config->refuse(fd, config->context);
     close(fd);
 }
 
 static void *accept_all(void *argument)
 {
     struct listener *listener = argument;
-    struct pollfd wanted = {.fd = listener->config.fd, .events = POLLIN};
+    struct pollfd fds[2] = {{.fd = listener->config.fd, .events = POLLIN}, {.fd = listener->stop_fd, .events = POLLIN}};
     (void)pthread_setname_np(pthread_self(), listener->config.name);
-    while (!atomic_load(&listener->stopping)) {
-        bool ready = poll(&wanted, 1, TIDY_INTERVAL_MS) > 0;
-        reap(listener, false);
-        int fd = ready ? accept4(wanted.fd, NULL, NULL, SOCK_CLOEXEC) : -1;
+    while (poll(fds, 2, -1) < 0 || fds[1].revents == 0) {
+        struct sockaddr peer = {0};
+        int fd = accept4(fds[0].fd, &peer, &(socklen_t){sizeof peer}, SOCK_CLOEXEC);
+        if (fd >= 0 && peer.sa_family != AF_UNIX)
+            address_tune(fd);
         if (fd >= 0)
             admit(listener, fd);
-        else if (ready && errno != EAGAIN)
-            sleep_ms(10); /* out of descriptors: the connection stays queued */
+        else if (errno != EAGAIN && errno != EINTR && errno != ECONNABORTED)
+            sleep_ms(RETRY_MS);
     }
     return NULL;
 }
@@ -102,13 +135,18 @@ static void *accept_all(void *argument)
 enum walrus_code listener_start(const struct listener_config *config, struct listener **listener,
                                 struct walrus_error *error)
 {
-    struct listener *made = calloc(1, sizeof *made);
+    struct listener *made = malloc(sizeof *made);
     if (made == NULL)
         return service_fail_memory(error, "accept connections");
-    made->config = *config;
-    int status =
-        fcntl(config->fd, F_SETFL, O_NONBLOCK) == 0 ? pthread_create(&made->thread, NULL, accept_all, made) : errno;
+    *made = (struct listener){.config = *config,
+                              .stop_fd = eventfd(0, EFD_CLOEXEC),
+                              .mutex = PTHREAD_MUTEX_INITIALIZER,
+                              .ended = PTHREAD_COND_INITIALIZER};
+    bool is_ready = made->stop_fd >= 0 && fcntl(config->fd, F_SETFL, O_NONBLOCK) == 0;
+    int status = is_ready ? pthread_create(&made->thread, NULL, accept_all, made) : errno;
     if (status != 0) {
+        if (made->stop_fd >= 0)
+            close(made->stop_fd);
         free(made);
         return service_fail(error, WALRUS_E_IO, status, "cannot accept connections: %s", strerror(status));
     }
@@ -116,14 +154,41 @@ enum walrus_code listener_start(const struct listener_config *config, struct lis
     return WALRUS_OK;
 }
 
+static void shut_down_all(struct listener *listener, int how)
+{
+    for (struct connection *connection = listener->connections; connection != NULL; connection = connection->next)
+        (void)shutdown(connection->fd, how);
+}
+
+void listener_drain(struct listener *listener, bool ends_input, uint64_t ms)
+{
+    uint64_t end_ms = monotonic_ms() + ms;
+    if (listener->stop_fd >= 0) {
+        (void)eventfd_write(listener->stop_fd, 1);
+        pthread_join(listener->thread, NULL);
+        close(listener->stop_fd);
+        listener->stop_fd = -1;
+    }
+    pthread_mutex_lock(&listener->mutex);
+    if (ends_input)
+        shut_down_all(listener, SHUT_RD);
+    for (uint64_t now_ms = monotonic_ms(); listener->count > 0 && now_ms < end_ms; now_ms = monotonic_ms())
+        wait_ms(&listener->ended, &listener->mutex, end_ms - now_ms);
+    pthread_mutex_unlock(&listener->mutex);
+}
+
 void listener_stop(struct listener *listener)
 {
     if (listener == NULL)
         return;
-    atomic_store(&listener->stopping, true);
-    pthread_join(listener->thread, NULL);
-    for (struct connection *connection = listener->connections; connection != NULL; connection = connection->next)
-        (void)shutdown(connection->fd, SHUT_RDWR);
-    reap(listener, true);
+    listener_drain(listener, false, 0);
+    pthread_mutex_lock(&listener->mutex);
+    shut_down_all(listener, SHUT_RDWR);
+    while (listener->count > 0)
+        pthread_cond_wait(&listener->ended, &listener->mutex);
+    pthread_mutex_unlock(&listener->mutex);
+    join(listener->last_ended);
+    pthread_cond_destroy(&listener->ended);
+    pthread_mutex_destroy(&listener->mutex);
     free(listener);
 }

@@ -6,19 +6,34 @@
 
 struct listener;
 
+/* Serves a connection. The listener closes the descriptor afterwards. */
+typedef void listener_serve(int fd, void *context);
+
 struct listener_config {
     int fd;           /* a listening socket, which stays the caller's */
     const char *name; /* of the threads; at most 15 characters */
     unsigned connections_max;
-    /* Serves a connection. The listener closes the descriptor a moment later; shutdown() ends it at once. */
-    void (*serve)(int fd, void *context);
-    /* Tells a connection above the limit why it is closed. It must not block. May be NULL. */
+    size_t stack_bytes; /* of a connection's thread; 0: the default */
+    listener_serve *serve;
+    /* Tells a connection why it is closed: errno is EMFILE above the limit. It must not block. May be NULL. */
     void (*refuse)(int fd, void *context);
     void *context;
 };
 
 enum walrus_code listener_start(const struct listener_config *config, struct listener **listener,
                                 struct walrus_error *error);
+
+/* Serves a connection that was accepted earlier, even above the limit. Returns 0, or an errno with `fd` still open. */
+int listener_adopt(struct listener *listener, int fd, listener_serve *serve, void *context);
+
+/* The number of connections that are being served. */
+unsigned listener_count(struct listener *listener);
+
+/*
+ * Stops accepting, and gives the connections up to `ms` to end by themselves. With `ends_input` they first read the end
+ * of their input. listener_stop() must follow.
+ */
+void listener_drain(struct listener *listener, bool ends_input, uint64_t ms);
 
 /* Shuts all connections down and waits for their threads. NULL is allowed. */
 void listener_stop(struct listener *listener);

@@ -72,13 +72,6 @@ void replica_topic_opened(struct service_topic *topic)
     pthread_mutex_unlock(&handles->topics_mutex);
 }
 
-static enum walrus_code topic_open(struct service *service, const char *name, unsigned flags,
-                                   const struct walrus_topic_settings *settings, struct service_topic **topic,
-                                   struct walrus_error *error)
-{
-    return WITH_LOG(service, NULL, error, local_reads.topic_open(service, name, flags, settings, topic, error));
-}
-
 static void topic_close(struct service_topic *topic)
 {
     struct service *service = topic->service;
@@ -190,14 +183,12 @@ void replica_handles_wake(struct service *service)
 }
 
 /* In steps, so that a long wait does not keep the log from being replaced. */
-static enum walrus_code topic_wait(struct service_topic *topic, uint64_t sequence, uint32_t timeout_ms,
-                                   struct walrus_error *error)
+static enum walrus_code topic_wait(struct service *service, struct query wait, struct walrus_error *error)
 {
-    for (;;) {
-        uint32_t step = timeout_ms < WAIT_STEP_MS ? timeout_ms : WAIT_STEP_MS;
-        enum walrus_code code =
-            WITH_LOG(topic->service, topic, error, local_reads.topic_wait(topic, sequence, step, error));
-        timeout_ms -= timeout_ms == UINT32_MAX ? 0 : step;
+    for (uint32_t timeout_ms = wait.timeout_ms;;) {
+        wait.timeout_ms = timeout_ms < WAIT_STEP_MS ? timeout_ms : WAIT_STEP_MS;
+        enum walrus_code code = WITH_LOG(service, wait.topic, error, local_reads.query(service, &wait, error));
+        timeout_ms -= timeout_ms == UINT32_MAX ? 0 : wait.timeout_ms;
         if (code != WALRUS_E_TIMED_OUT || timeout_ms == 0)
             return code;
     }
@@ -205,108 +196,27 @@ static enum walrus_code topic_wait(struct service_topic *topic, uint64_t sequenc
 
 /* ---- positions: their hints name places in the blocks of one log, so they carry its generation ---- */
 
-static struct walrus_position *unmark(const struct service_topic *topic, struct walrus_position *position)
+static void unmark(const struct service *service, struct walrus_position *position)
 {
-    if (position == NULL)
-        return NULL;
-    if (position->hint_block >> GENERATION_SHIFT != (uint16_t)handles_of(topic->service)->generation)
+    if (position->hint_block >> GENERATION_SHIFT != (uint16_t)handles_of(service)->generation)
         *position = (struct walrus_position){
             .sequence = position->sequence, .offset = position->offset, .entry_end = position->entry_end};
     position->hint_block &= ((uint64_t)1 << GENERATION_SHIFT) - 1;
-    return position;
 }
 
-static enum walrus_code mark(const struct service_topic *topic, struct walrus_position *position, enum walrus_code code)
+static enum walrus_code ask_at_position(struct service *service, struct query *query, struct walrus_error *error)
 {
-    if (position != NULL)
-        position->hint_block |= handles_of(topic->service)->generation << GENERATION_SHIFT;
+    bool seeks =
+        query->kind == QUERY_SEEK_SEQUENCE || query->kind == QUERY_SEEK_OFFSET || query->kind == QUERY_SEEK_TIME;
+    if (!seeks)
+        unmark(service, query->position);
+    enum walrus_code code = local_reads.query(service, query, error);
+    if (!seeks || code == WALRUS_OK)
+        query->position->hint_block |= handles_of(service)->generation << GENERATION_SHIFT;
     return code;
 }
 
-static enum walrus_code seek(struct service_topic *topic, enum seek_key key, uint64_t value,
-                             struct walrus_position *position, struct walrus_error *error)
-{
-    enum walrus_code code = replica_enter(topic->service, topic, error);
-    if (code == WALRUS_OK)
-        code = local_reads.seek(topic, key, value, position, error);
-    return leave(topic->service, code == WALRUS_OK ? mark(topic, position, code) : code);
-}
-
-static enum walrus_code read_entries(struct service_topic *topic, struct walrus_position *position,
-                                     const struct walrus_read_limits *limits, struct walrus_entries *entries,
-                                     struct walrus_error *error)
-{
-    return WITH_LOG(
-        topic->service, topic, error,
-        mark(topic, position, local_reads.read_entries(topic, unmark(topic, position), limits, entries, error)));
-}
-
-static enum walrus_code skip_damage(struct service_topic *topic, struct walrus_position *position, uint64_t *skipped,
-                                    struct walrus_error *error)
-{
-    return WITH_LOG(topic->service, topic, error,
-                    mark(topic, position, local_reads.skip_damage(topic, unmark(topic, position), skipped, error)));
-}
-
-static enum walrus_code read_stream(struct service_topic *topic, struct walrus_position *position, uint64_t offset,
-                                    void *buffer, size_t size, size_t *got, bool cached_only,
-                                    struct walrus_error *error)
-{
-    return WITH_LOG(
-        topic->service, topic, error,
-        mark(topic, position,
-             local_reads.read_stream(topic, unmark(topic, position), offset, buffer, size, got, cached_only, error)));
-}
-
-/* ---- the other reads ---- */
-
-static enum walrus_code log_info(struct service *service, struct walrus_log_info *info, struct walrus_error *error)
-{
-    return WITH_LOG(service, NULL, error, local_reads.log_info(service, info, error));
-}
-
-static enum walrus_code answer(struct service *service, struct query *query, struct walrus_error *error)
-{
-    return WITH_LOG(service, query->topic, error, local_reads.query(service, query, error));
-}
-
-static enum walrus_code topic_info(struct service_topic *topic, struct walrus_topic_info *info,
-                                   struct walrus_error *error)
-{
-    enum walrus_code code = WITH_LOG(topic->service, topic, error, local_reads.topic_info(topic, info, error));
-    if (code == WALRUS_OK) /* what is applied is durable in the Raft log */
-        info->durable_sequence = info->next_sequence;
-    return code;
-}
-
-static enum walrus_code group_find(struct service *service, const char *group, struct walrus_group_info *info,
-                                   struct walrus_error *error)
-{
-    return WITH_LOG(service, NULL, error, local_reads.group_find(service, group, info, error));
-}
-
-static enum walrus_code group_list(struct service *service, service_group_visitor *visit, void *context,
-                                   struct walrus_error *error)
-{
-    return WITH_LOG(service, NULL, error, local_reads.group_list(service, visit, context, error));
-}
-
-static enum walrus_code cursor_peek(struct service_cursor *cursor, const struct walrus_read_limits *limits,
-                                    unsigned flags, struct walrus_entries *entries, struct walrus_error *error)
-{
-    return WITH_LOG(cursor->service, NULL, error, local_reads.cursor_peek(cursor, limits, flags, entries, error));
-}
-
-static enum walrus_code cursor_get(struct service_cursor *cursor, uint64_t *sequence, struct walrus_error *error)
-{
-    return WITH_LOG(cursor->service, NULL, error, local_reads.cursor_get(cursor, sequence, error));
-}
-
-static enum walrus_code cursor_list(struct service_topic *topic, service_cursor_visitor *visit, void *context,
-                                    struct walrus_error *error)
-{
-    return WITH_LOG(topic->service, topic, error, local_reads.cursor_list(topic, visit, context, error));
-}
+/* ---- the other reads: what is applied is durable in the Raft log ---- */
 
 static void report_as_durable(const char *name, const struct walrus_topic_info *info, void *context)
 {
@@ -321,31 +231,26 @@ static int pass_report(const struct service_cursor_report *report, void *reader)
     return service_give_report(reader, report);
 }
 
-static enum walrus_code topic_reports(struct service *service, char *const *names, size_t count,
-                                      const struct service_report_reader *reader, struct walrus_error *error)
+static enum walrus_code ask_log(struct service *service, struct query query, struct walrus_error *error)
 {
-    const struct service_report_reader own = {
-        .topic = report_as_durable, .report = pass_report, .context = (void *)reader};
-    return WITH_LOG(service, NULL, error, local_reads.topic_reports(service, names, count, &own, error));
+    const struct service_report_reader durable = {
+        .topic = report_as_durable, .report = pass_report, .context = (void *)query.reader};
+    if (query.kind == QUERY_TOPIC_REPORTS)
+        query.reader = &durable;
+    enum walrus_code code =
+        query.position != NULL ? ask_at_position(service, &query, error) : local_reads.query(service, &query, error);
+    if (code == WALRUS_OK && query.kind == QUERY_TOPIC_INFO) {
+        struct walrus_topic_info *info = query.row;
+        info->durable_sequence = info->next_sequence;
+    }
+    return code;
 }
 
-const struct service_reads replica_reads = {
-    .log_info = log_info,
-    .query = answer,
-    .topic_open = topic_open,
-    .topic_close = topic_close,
-    .topic_info = topic_info,
-    .topic_wait = topic_wait,
-    .watch_create = watch_create,
-    .watch_destroy = watch_destroy,
-    .seek = seek,
-    .read_entries = read_entries,
-    .skip_damage = skip_damage,
-    .read_stream = read_stream,
-    .group_find = group_find,
-    .group_list = group_list,
-    .cursor_peek = cursor_peek,
-    .cursor_get = cursor_get,
-    .cursor_list = cursor_list,
-    .topic_reports = topic_reports,
-};
+static enum walrus_code answer(struct service *service, struct query *query, struct walrus_error *error)
+{
+    if (query->kind == QUERY_TOPIC_WAIT)
+        return topic_wait(service, *query, error);
+    return WITH_LOG(service, query->topic, error, ask_log(service, *query, error));
+}
+
+const struct service_reads replica_reads = {answer, topic_close, watch_create, watch_destroy};

@@ -7,6 +7,7 @@
 
 #include "service/control/control_server.h"
 #include "service/control/control_session.h"
+#include "service/control/released_numbers.h"
 #include "service/core/local.h"
 #include "fault/corrupt_sample.h"
 #include "fuzz.h"
@@ -40,36 +41,33 @@ static struct service *open_service(struct memory_disk *disk)
     return service;
 }
 
-static void ask(struct control_session *session, uint8_t call, const uint8_t *body, size_t length)
+/* A wait would find no end here. */
+static bool waits(uint8_t call, const uint8_t *body, size_t length)
+{
+    uint64_t number = call == CONTROL_OPERATE && length >= 8 ? wire_load64(body) : 0;
+    return call == CONTROL_TOPIC_WAIT || call == CONTROL_TOPIC_WATCH || number == READ_OPERATION(QUERY_TOPIC_WAIT) ||
+           number == READ_OPERATION(QUERY_TOPIC_WATCH);
+}
+
+static enum walrus_code ask(struct control_session *session, uint8_t call, const void *body, size_t length)
 {
     struct walrus_error error = {0};
-    control_function *function = control_call_function(call);
-    if (!function || call == CONTROL_TOPIC_WAIT || call == CONTROL_TOPIC_WATCH) {
-        return; /* these wait */
-    }
-    uint8_t *exact = malloc(length > 0 ? length : 1);
-    MUST(exact);
-    memcpy(exact, body, length);
-    struct control_request request;
-    if (control_request_decode(call, exact, length, &request) && control_session_has(session, &request)) {
-        session->reply.used = 0;
-        session->reply.failed = false;
-        session->payload = (struct iovec){0};
-        (void)function(session, &request, &error);
-    }
-    free(exact);
+    buffer_free(&session->body);
+    session->body = (struct buffer){.bytes = malloc(length > 0 ? length : 1), .length = length, .capacity = length};
+    MUST(session->body.bytes);
+    memcpy(session->body.bytes, body, length);
+    buffer_clear(&session->reply);
+    session->payload = (struct walrus_slice){0};
+    return waits(call, body, length) ? WALRUS_OK : control_execute(session, call, &error);
 }
 
 /* A topic and a cursor on it, as numbers 1 and 2. */
 static void open_handles(struct control_session *session)
 {
-    struct walrus_error error;
-    uint64_t number;
-    struct control_handle *handle = control_handle_new(session, &number, &error);
-    MUST(handle && service_topic_open(session->server->service, "t", 0, NULL, &handle->topic, &error) == WALRUS_OK);
-    struct service_topic *topic = handle->topic;
-    handle = control_handle_new(session, &number, &error);
-    MUST(handle && service_cursor_open(topic, NULL, NULL, &handle->cursor, &error) == WALRUS_OK);
+    static const char topic[26] = {1, [8] = 't'};
+    static const char cursor[32] = {1, [8] = 7, [16] = 'd', 'e', 'f', 'a', 'u', 'l', 't'};
+    MUST(ask(session, CONTROL_TOPIC_OPEN, topic, sizeof topic) == WALRUS_OK);
+    MUST(ask(session, CONTROL_CURSOR_OPEN, cursor, sizeof cursor) == WALRUS_OK);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
@@ -78,24 +76,18 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     base = base ? base : make_disk();
     struct memory_disk *disk = memory_disk_clone(base);
     struct control_server server = {.service = open_service(disk), .directory_fd = -1, .listen_fd = -1, .stop_fd = -1};
-    struct control_session session = {.server = &server, .fd = -1, .greeted = true};
+    struct control_session *session = control_session_create(&server, -1);
     struct walrus_error error;
-    open_handles(&session);
+    MUST(session);
+    session->greeted = true;
+    open_handles(session);
     while (size >= 2) {
         size_t length = data[1] < size - 2 ? data[1] : size - 2;
-        ask(&session, data[0], data + 2, length);
+        (void)ask(session, data[0], data + 2, length);
         data += 2 + length;
         size -= 2 + length;
     }
-    for (size_t i = 0; i < session.handle_count; i++) {
-        if (session.handles[i].topic || session.handles[i].cursor) {
-            (void)control_handle_close(&session, &session.handles[i], &error);
-        }
-    }
-    free(session.handles);
-    free(session.body);
-    control_writer_fini(&session.reply);
-    walrus_entries_free(&session.entries);
+    control_session_end(session);
     (void)service_close(server.service, &error);
     memory_disk_destroy(disk);
     return 0;

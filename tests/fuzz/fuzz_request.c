@@ -4,7 +4,8 @@
  */
 #include <string.h>
 
-#include "service/control/control_request.h"
+#include "service/control/control_message.h"
+#include "service/released/released_calls.h"
 #include "fuzz.h"
 
 /* What the request gives out lies in its body. */
@@ -14,85 +15,90 @@ static void inside(const uint8_t *body, size_t length, const void *part, size_t 
     MUST(begin >= body && begin <= body + length && part_bytes <= (size_t)(body + length - begin));
 }
 
-static void look_at_batch(const uint8_t *body, size_t length, struct control_batch batch)
+/* The client has the odd numbers open as topics, and the even ones as cursors. */
+static struct service_topic *find_topic(void *context, uint64_t number)
 {
-    const uint8_t *next = batch.payload.data;
-    for (size_t i = 0; i < batch.count; i++) {
-        struct walrus_slice entry;
-        uint64_t topic = control_batch_next(&batch, &entry);
-        MUST(batch.names_topics == (topic != 0) && topic <= CONTROL_HANDLES_MAX);
-        MUST(entry.data == next);
-        inside(body, length, entry.data, entry.length);
-        next += entry.length;
+    static struct service_topic topic = {.name = "t", .number = 1};
+    (void)context;
+    return number % 2 == 1 ? &topic : NULL;
+}
+
+static struct service_cursor *find_cursor(void *context, uint64_t number)
+{
+    static struct service_cursor cursor = {.holder = {1, 1}, .number = 2};
+    (void)context;
+    return number > 0 && number % 2 == 0 ? &cursor : NULL;
+}
+
+static void look_at_fields(struct operation_request *request, const uint8_t *body, size_t length)
+{
+    const struct mutation *arguments = &request->arguments;
+    MUST(request_is_read(request) || request->number == MUTATION_CURSOR_OPEN ||
+         operation_of(request->number)->rights == 0 || mutation_check(arguments, NULL) == WALRUS_OK);
+    MUST(arguments->session == 0 && arguments->stamp.time_ns == 0 && arguments->stamp.uid == 0);
+    MUST((request->results & RESULT_BYTES) == 0 || arguments->count <= REQUEST_READ_BYTES_MAX);
+    MUST(arguments->limits.max_bytes <= REQUEST_READ_BYTES_MAX);
+    MUST(arguments->limits.max_entries <= WALRUS_BATCH_ENTRIES_MAX);
+    if (arguments->name) {
+        inside(body, length, arguments->name, strlen(arguments->name) + 1);
     }
-    MUST(!batch.heads.failed && control_reader_is_done(&batch.payload));
+    for (size_t i = 0; arguments->slices && i < arguments->count; i++) {
+        inside(body, length, arguments->slices[i].data, arguments->slices[i].length);
+    }
+    for (size_t i = 0; arguments->batch && i < arguments->count; i++) {
+        inside(body, length, arguments->batch[i].data, arguments->batch[i].length);
+    }
+    while (request->name_list.left > 0) {
+        const char *name = row_get_text(&request->name_list);
+        MUST(!request->name_list.failed);
+        inside(body, length, name, strlen(name) + 1);
+    }
 }
 
 static void look_at_request(uint32_t call, const uint8_t *body, size_t length)
 {
-    struct control_request request;
-    if (!control_request_decode(call, body, length, &request)) {
-        return;
+    struct operation_source source = {{.at = body, .left = length}, find_topic, find_cursor};
+    struct operation_request request = {0};
+    if ((call == CONTROL_OPERATE ? request_decode(&source, &request, NULL)
+                                 : released_decode(call, &source, &request, NULL)) == WALRUS_OK) {
+        look_at_fields(&request, body, length);
     }
-    MUST(request.topic <= CONTROL_HANDLES_MAX && request.cursor <= CONTROL_HANDLES_MAX);
-    MUST(request.size <= CONTROL_READ_BYTES_MAX && request.limits.max_bytes <= CONTROL_READ_BYTES_MAX);
-    MUST(request.limits.max_entries <= WALRUS_BATCH_ENTRIES_MAX);
-    if (request.name) {
-        inside(body, length, request.name, strlen(request.name) + 1);
-    }
-    if (call == CONTROL_APPEND) {
-        inside(body, length, request.payload.data, request.payload.length);
-    }
-    if (request.batch.count > 0 && request.batch.count <= WALRUS_BATCH_ENTRIES_MAX) {
-        look_at_batch(body, length, request.batch);
-    }
-    while (request.names.left > 0) {
-        const char *name = control_get_text(&request.names);
-        MUST(!request.names.failed);
-        inside(body, length, name, strlen(name) + 1);
-    }
+    free(request.storage);
 }
 
 /* What was read of a structure is read again from what is written of it. */
 static void look_at_reply(uint32_t kind, const uint8_t *body, size_t length)
 {
-    static const struct control_table *const tables[] = {
-        &control_error_table,   &control_log_info_table,    &control_topic_info_table, &control_topic_settings_table,
-        &control_node_table,    &control_consistency_table, &control_group_info_table, &control_cursor_info_table,
-        &control_receipt_table, &control_limits_table};
-    const struct control_table *table = tables[kind % (sizeof(tables) / sizeof(*tables))];
-    static struct control_writer first, second; /* kept, for speed */
+    static const struct row_type *const tables[] = {
+        &row_error,   &row_log_info,    &row_topic_info, &row_settings,
+        &row_node,    &row_consistency, &row_group, &row_cursor,
+        &row_receipt, &row_limits};
+    const struct row_type *table = tables[kind % (sizeof(tables) / sizeof(*tables))];
+    static struct buffer first, second; /* kept, for speed */
     uint64_t read[128], again[128];
-    MUST(table->struct_bytes <= sizeof(read));
-    struct control_reader reader = {.data = body, .left = length};
-    control_get_struct(&reader, table, read);
+    MUST(table->bytes <= sizeof(read));
+    struct wire_reader reader = {.at = body, .left = length};
+    row_get(&reader, table, read);
     if (reader.failed) {
         return;
     }
-    first.used = second.used = 0;
-    control_put_struct(&first, table, read);
-    reader = (struct control_reader){.data = first.data, .left = first.used};
-    control_get_struct(&reader, table, again);
-    MUST(control_reader_is_done(&reader));
-    control_put_struct(&second, table, again);
-    MUST(first.used == second.used && memcmp(first.data, second.data, first.used) == 0);
+    first.length = second.length = 0;
+    row_put(&first, table, read);
+    reader = (struct wire_reader){.at = first.bytes, .left = first.length};
+    row_get(&reader, table, again);
+    MUST(!reader.failed && reader.left == 0);
+    row_put(&second, table, again);
+    MUST(first.length == second.length && memcmp(first.bytes, second.bytes, first.length) == 0);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    struct control_header header;
     if (size < CONTROL_HEADER_BYTES) {
         return 0;
     }
-    control_header_decode(data, &header);
-    data += CONTROL_HEADER_BYTES;
-    size -= CONTROL_HEADER_BYTES;
     /* The body is what is there: its length in the header decides only whether a session would wait for it. */
-    if (control_request_may_begin(&header)) {
-        MUST(header.body_bytes <= CONTROL_BODY_MAX);
-        look_at_request(header.kind, data, size);
-    } else {
-        look_at_reply(header.kind, data, size);
-    }
+    uint32_t kind = wire_load32(data + 4);
+    (kind < CONTROL_CALL_END && wire_load32(data + 8) == 0 ? look_at_request : look_at_reply)(
+        kind, data + CONTROL_HEADER_BYTES, size - CONTROL_HEADER_BYTES);
     return 0;
 }

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Checks that every field of the structs that the control socket sends is in the tables of service/control/control_message.c.
+"""Checks that every field of the structs that the control socket sends is in the tables of service/core/rows.c.
 
 test_control_fields.py ROOT           checks the tree
 test_control_fields.py ROOT --self    takes each field out of the tables in turn, which must be noticed
@@ -10,7 +10,8 @@ import sys
 
 # Fields that stand in a table by their own fields, or only mean something in the process that fills them in.
 NESTED = {"sync": "sync.mode", "consistency": "consistency.mode", "retention": "retention.mode",
-          "settings": "settings.framing", "attributes": "attributes.mode"}
+          "settings": "settings.framing", "attributes": "attributes.mode", "undo": "undo.configured",
+          "cursor": "cursor.group", "queue": "queue.in_flight", "last_consumer": "last_consumer.pid"}
 
 
 def fields_of(headers, struct):
@@ -37,7 +38,8 @@ def missing(headers, source):
 def main():
     root = pathlib.Path(sys.argv[1])
     headers = "".join(path.read_text() for path in sorted((root / "engine/include/walrus").glob("*.h")))
-    source = (root / "service/control/control_message.c").read_text()
+    headers += (root / "service/core/service.h").read_text()
+    source = (root / "service/core/rows.c").read_text()
     found = missing(headers, source)
     if "--self" in sys.argv[2:]:
         fields = list(re.finditer(r"(?:NUMBER|FLAG|CHARACTERS|POINTER)\((\w+)\)(?=,|\})", source))

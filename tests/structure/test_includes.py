@@ -18,7 +18,7 @@ FOLDERS = {
     "engine": ["include/walrus", "base", "format", "io", "store/files", "store/block", "store/state", "store/topic",
                "store/read", "store/write", "store/consume", "store/retain", "store/log", "store/check", "store/backup",
                "api"],
-    "service": ["base", "host", "core", "net", "consumer", "parse", "report", "control", "released", "replica",
+    "service": ["base", "host", "core", "net", "consumer", "parse", "report", "released", "control", "replica",
                 "cluster", "tcp"],
     "fs": ["process", "transport", "state", "views", "ops", ""],
     "tools": ["cli", "report", "queue", "server", "cmd", "client", "import",

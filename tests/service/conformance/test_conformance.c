@@ -4,11 +4,9 @@
 #include "queued_backend.h"
 #include "service/control/control_server.h"
 #include "service/control/remote.h"
-#include "service/consumer/consumer.h"
 
 static struct service *served;
 static struct control_server server;
-static struct consumer_table consumers;
 
 static struct service *open_local(const struct walrus_options *options)
 {
@@ -26,8 +24,7 @@ static struct service *connect_to(struct service *holder, const struct walrus_op
 {
     struct service *opened = NULL;
     served = holder;
-    consumer_table_init(&consumers, NULL, NULL, NULL);
-    assert_int_equal(control_server_start(&server, served, &consumers, options->data_dir, false), 0);
+    assert_int_equal(control_server_start(&server, served, options->data_dir, false), 0);
     OK(service_open(options, &opened, &error));
     assert_true(service_is_remote(opened));
     return opened;
@@ -48,7 +45,6 @@ static void close_remote(struct service *opened)
     assert_false(service_is_cut_off(opened));
     close_plainly(opened);
     control_server_stop(&server);
-    consumer_table_fini(&consumers);
     close_plainly(served);
 }
 

@@ -15,10 +15,11 @@
 
 #include <cmocka.h>
 
+#include "service/net/listener.h"
+
 char rig_directory[80];
 struct service *rig_log;
 struct control_server rig_server;
-struct consumer_table rig_consumers;
 
 /* WALRUS_TEST_SEED repeats a run. */
 struct random_source rig_seed(void)
@@ -56,8 +57,7 @@ int rig_start(void **state)
     struct walrus_options options = rig_log_options();
     struct walrus_error error;
     assert_int_equal(service_open_local(&options, &rig_log, &error), WALRUS_OK);
-    consumer_table_init(&rig_consumers, NULL, NULL, NULL);
-    assert_int_equal(control_server_start(&rig_server, rig_log, &rig_consumers, rig_directory, false), 0);
+    assert_int_equal(control_server_start(&rig_server, rig_log, rig_directory, false), 0);
     return 0;
 }
 
@@ -67,14 +67,24 @@ int rig_stop(void **state)
     struct walrus_error error;
     control_server_stop(&rig_server);
     assert_int_equal(atomic_load(&rig_server.large_bytes), 0);
-    assert_null(rig_consumers.index);
-    consumer_table_fini(&rig_consumers);
     assert_int_equal(service_close(rig_log, &error), WALRUS_OK);
     remove_directory();
     return 0;
 }
 
 /* ---- a client ---------------------------------------------------------------------------------------------------- */
+
+void control_header_encode(const struct control_header *header, uint8_t bytes[CONTROL_HEADER_BYTES])
+{
+    wire_store32(bytes, header->body_bytes);
+    wire_store32(bytes + 4, header->kind);
+    wire_store32(bytes + 8, header->flags);
+}
+
+void control_header_decode(const uint8_t bytes[CONTROL_HEADER_BYTES], struct control_header *header)
+{
+    *header = (struct control_header){wire_load32(bytes), wire_load32(bytes + 4), wire_load32(bytes + 8)};
+}
 
 int client_try_to_connect(void)
 {
@@ -122,16 +132,16 @@ bool client_receive_bytes(int fd, void *bytes, size_t length)
     return true;
 }
 
-bool client_send(int fd, uint32_t call, const struct control_writer *body)
+bool client_send(int fd, uint32_t call, const struct buffer *body)
 {
     uint8_t head[CONTROL_HEADER_BYTES];
-    struct control_header header = {.body_bytes = (uint32_t)body->used, .kind = call};
+    struct control_header header = {.body_bytes = (uint32_t)body->length, .kind = call};
     control_header_encode(&header, head);
-    return client_send_bytes(fd, head, sizeof head) && client_send_bytes(fd, body->data, body->used);
+    return client_send_bytes(fd, head, sizeof head) && client_send_bytes(fd, body->bytes, body->length);
 }
 
 /* The last part of a reply, whose body is the caller's to free; -1: the daemon ended the connection. */
-int client_receive(int fd, uint8_t **body, struct control_reader *reply)
+int client_receive(int fd, uint8_t **body, struct wire_reader *reply)
 {
     struct control_header header;
     *body = NULL;
@@ -152,20 +162,20 @@ int client_receive(int fd, uint8_t **body, struct control_reader *reply)
             return -1;
         }
     } while ((header.flags & CONTROL_MORE) != 0);
-    *reply = (struct control_reader){.data = *body, .left = header.body_bytes};
+    *reply = (struct wire_reader){.at = *body, .left = header.body_bytes};
     return (int)header.kind;
 }
 
 /* Asks for what is in `request`, which is emptied. The code; the first number of the reply. */
-int client_ask(int fd, uint32_t call, struct control_writer *request, uint64_t *number)
+int client_ask(int fd, uint32_t call, struct buffer *request, uint64_t *number)
 {
-    struct control_reader reply;
+    struct wire_reader reply;
     uint8_t *body;
     assert_true(client_send(fd, call, request));
-    request->used = 0;
+    request->length = 0;
     int code = client_receive(fd, &body, &reply);
     if (number != NULL && code == WALRUS_OK) {
-        *number = control_get_number(&reply);
+        *number = wire_number(&reply);
         assert_false(reply.failed);
     }
     free(body);
@@ -174,25 +184,25 @@ int client_ask(int fd, uint32_t call, struct control_writer *request, uint64_t *
 
 int client_greet(void)
 {
-    struct control_writer request = {0};
+    struct buffer request = {0};
     uint64_t version;
     int fd = client_connect();
-    control_put_number(&request, CONTROL_VERSION);
+    wire_put_number(&request, CONTROL_VERSION);
     assert_int_equal(client_ask(fd, CONTROL_HELLO, &request, &version), WALRUS_OK);
     assert_int_equal(version, CONTROL_VERSION);
-    control_writer_fini(&request);
+    buffer_free(&request);
     return fd;
 }
 
 uint64_t client_open_topic(int fd, const char *name)
 {
-    struct control_writer request = {0};
+    struct buffer request = {0};
     uint64_t topic;
-    control_put_text(&request, name);
-    control_put_number(&request, WALRUS_CREATE);
-    control_put_number(&request, 0);
+    row_put_text(&request, name);
+    wire_put_number(&request, WALRUS_CREATE);
+    wire_put_number(&request, 0);
     assert_int_equal(client_ask(fd, CONTROL_TOPIC_OPEN, &request, &topic), WALRUS_OK);
-    control_writer_fini(&request);
+    buffer_free(&request);
     return topic;
 }
 
@@ -200,37 +210,31 @@ uint64_t client_open_cursor(int fd, uint64_t topic, enum walrus_consistency_mode
 {
     const struct walrus_consistency consistency = {.mode = mode,
                                                    .interval_entries = mode == WALRUS_AT_LEAST_ONCE ? 100 : 0};
-    struct control_writer request = {0};
+    struct buffer request = {0};
     uint64_t cursor;
-    control_put_number(&request, topic);
-    control_put_text(&request, "default");
-    control_put_number(&request, 1);
-    control_put_struct(&request, &control_consistency_table, &consistency);
+    wire_put_number(&request, topic);
+    row_put_text(&request, "default");
+    wire_put_number(&request, 1);
+    row_put(&request, &row_consistency, &consistency);
     assert_int_equal(client_ask(fd, CONTROL_CURSOR_OPEN, &request, &cursor), WALRUS_OK);
-    control_writer_fini(&request);
+    buffer_free(&request);
     return cursor;
 }
 
 void client_append(int fd, uint64_t topic, const char *text)
 {
-    struct control_writer request = {0};
-    control_put_number(&request, topic);
-    control_put_number(&request, 0);
-    control_put_bytes(&request, text, strlen(text));
+    struct buffer request = {0};
+    wire_put_number(&request, topic);
+    wire_put_number(&request, 0);
+    buffer_append(&request, text, strlen(text));
     assert_int_equal(client_ask(fd, CONTROL_APPEND, &request, NULL), WALRUS_OK);
-    control_writer_fini(&request);
+    buffer_free(&request);
 }
 
 /* Until no client is left: the daemon notices in its own time that one has gone. */
 void rig_wait_until_alone(void)
 {
-    for (;;) {
-        pthread_mutex_lock(&rig_server.mutex);
-        unsigned count = rig_server.session_count;
-        pthread_mutex_unlock(&rig_server.mutex);
-        if (count == 0) {
-            return;
-        }
+    while (listener_count(rig_server.listener) > 0) {
         usleep(1000);
     }
 }

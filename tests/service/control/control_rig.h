@@ -5,15 +5,15 @@
 #ifndef WALRUS_TESTS_CONTROL_RIG_H
 #define WALRUS_TESTS_CONTROL_RIG_H
 
-#include "service/consumer/consumer.h"
 #include "service/control/control_message.h"
 #include "service/control/control_server.h"
+#include "service/control/released_numbers.h"
+#include "service/core/request.h"
 #include "support/random.h"
 
 extern char rig_directory[80];
 extern struct service *rig_log;
 extern struct control_server rig_server;
-extern struct consumer_table rig_consumers; /* of a mount that there is not */
 
 /* Set-up and tear-down of a test: a new log, served. */
 int rig_start(void **state);
@@ -31,6 +31,9 @@ void rig_wait_until_alone(void);
 /* A client that behaves is served. */
 void rig_still_serves(void);
 
+void control_header_encode(const struct control_header *header, uint8_t bytes[CONTROL_HEADER_BYTES]);
+void control_header_decode(const uint8_t bytes[CONTROL_HEADER_BYTES], struct control_header *header);
+
 /* A connected socket; -1 when nobody listens. */
 int client_try_to_connect(void);
 int client_connect(void);
@@ -38,13 +41,13 @@ int client_connect(void);
 /* False when the daemon ended the connection. */
 bool client_send_bytes(int fd, const void *bytes, size_t length);
 bool client_receive_bytes(int fd, void *bytes, size_t length);
-bool client_send(int fd, uint32_t call, const struct control_writer *body);
+bool client_send(int fd, uint32_t call, const struct buffer *body);
 
 /* The last part of a reply, whose body is the caller's to free; -1: the daemon ended the connection. */
-int client_receive(int fd, uint8_t **body, struct control_reader *reply);
+int client_receive(int fd, uint8_t **body, struct wire_reader *reply);
 
 /* Asks for what is in `request`, which is emptied. The code; the first number of the reply. */
-int client_ask(int fd, uint32_t call, struct control_writer *request, uint64_t *number);
+int client_ask(int fd, uint32_t call, struct buffer *request, uint64_t *number);
 
 /* Connects and greets. */
 int client_greet(void);

@@ -32,24 +32,24 @@
 static void send_read(int fd, uint64_t cursor, uint64_t most)
 {
     const struct walrus_read_limits limits = {.max_bytes = 1000, .max_entries = most};
-    struct control_writer request = {0};
-    control_put_number(&request, cursor);
-    control_put_number(&request, 0);
-    control_put_struct(&request, &control_limits_table, &limits);
+    struct buffer request = {0};
+    wire_put_number(&request, cursor);
+    wire_put_number(&request, 0);
+    row_put(&request, &row_limits, &limits);
     assert_true(client_send(fd, CONTROL_CURSOR_READ, &request));
-    control_writer_fini(&request);
+    buffer_free(&request);
 }
 
 /* How many entries have come; the sequence of the first. */
 static uint64_t receive_entries(int fd, uint64_t *first)
 {
-    struct control_reader reply;
+    struct wire_reader reply;
     uint8_t *body;
     assert_int_equal(client_receive(fd, &body, &reply), WALRUS_OK);
-    uint64_t count = control_get_number(&reply);
+    uint64_t count = wire_number(&reply);
     if (count > 0) {
-        (void)control_get_number(&reply);
-        *first = control_get_number(&reply);
+        (void)wire_number(&reply);
+        *first = wire_number(&reply);
     }
     free(body);
     return count;
@@ -79,8 +79,8 @@ static void the_socket_is_for_its_owner(void **state)
     if (child == 0) {
         uint8_t head[CONTROL_HEADER_BYTES];
         struct control_header header;
-        struct control_writer request = {0};
-        control_put_number(&request, CONTROL_VERSION);
+        struct buffer request = {0};
+        wire_put_number(&request, CONTROL_VERSION);
         if (setgid(65534) != 0 || setuid(65534) != 0) {
             _exit(2);
         }
@@ -122,8 +122,8 @@ static void a_killed_client_loses_nothing_at_least_once(void **state)
     cursor = client_open_cursor(fd, topic, WALRUS_AT_LEAST_ONCE);
     assert_int_equal(consume(fd, cursor, 2, &first), 2);
     assert_int_equal(first, 3);
-    struct control_writer request = {0};
-    control_put_number(&request, cursor);
+    struct buffer request = {0};
+    wire_put_number(&request, cursor);
     assert_int_equal(client_ask(fd, CONTROL_CURSOR_CLOSE, &request, NULL), WALRUS_OK);
     cursor = client_open_cursor(fd, topic, WALRUS_STRICTLY_AT_ONCE);
     assert_int_equal(consume(fd, cursor, 1, &first), 1);
@@ -137,7 +137,7 @@ static void a_killed_client_loses_nothing_at_least_once(void **state)
     cursor = client_open_cursor(fd, topic, WALRUS_STRICTLY_AT_ONCE);
     assert_int_equal(consume(fd, cursor, 1, &first), 1);
     assert_int_equal(first, 6);
-    control_writer_fini(&request);
+    buffer_free(&request);
     close(fd);
 }
 
@@ -158,74 +158,18 @@ static void no_more_comes_again_than_the_consistency_says(void **state)
     close(fd);
 }
 
-/* What a reader of the mount got may be on its way: nobody makes the cursor durable behind it. */
-static void readers_of_the_mount_are_waited_for(void **state)
+static void put_wait(struct buffer *request, uint64_t topic, uint64_t sequence, uint64_t timeout_ms)
 {
-    (void)state;
-    struct consumer *consumer;
-    struct walrus_entries entries = {0};
-    struct walrus_error error;
-    struct service_topic *handle;
-    struct walrus_topic_info info;
-    uint64_t first;
-    int fd = client_greet();
-    uint64_t topic = client_open_topic(fd, "t");
-    for (unsigned i = 0; i < 3; i++) {
-        client_append(fd, topic, "entry");
-    }
-    uint64_t cursor = client_open_cursor(fd, topic, WALRUS_AT_LEAST_ONCE);
-    assert_int_equal(service_topic_open(rig_log, "t", 0, NULL, &handle, &error), WALRUS_OK);
-    assert_int_equal(service_topic_info(handle, &info, &error), WALRUS_OK);
-    const struct consumer_place place = {.topic = "t", .topic_id = info.id};
-    assert_int_equal(consumer_open(&rig_consumers, rig_log, &place, &consumer, &error), WALRUS_OK);
-    const struct consumer_reader reader = {.bytes = 100, .delimiter_length = 1};
-    struct consumer_part *part;
-    assert_int_equal(consumer_take_one(consumer, &reader, true, &entries, &part, &error), WALRUS_OK);
-    assert_int_equal(entries.count, 1);
-
-    send_read(fd, cursor, 1);
-    struct pollfd answer = {.fd = fd, .events = POLLIN};
-    assert_int_equal(poll(&answer, 1, 100), 0);
-    consumer_unlock_answered(consumer);
-    assert_int_equal(receive_entries(fd, &first), 1);
-    assert_int_equal(first, 1);
-
-    /* An entry that is leaving in pieces: who took it meanwhile has it, and the next one is nobody's yet. */
-    bool taken;
-    bool claimed;
-    struct open_file *file = (struct open_file *)&claimed; /* a name, no more */
-    client_append(fd, topic, "entry");
-    assert_int_equal(consume(fd, cursor, 1, &first), 1);
-    const struct consumer_reader small = {.file = file, .bytes = 2, .delimiter_length = 1};
-    assert_int_equal(consumer_take_fitting(consumer, &small, &entries, &taken, &claimed, &error), WALRUS_OK);
-    assert_true(claimed);
-    assert_int_equal(entries.items[0].sequence, 3);
-    assert_int_equal(consume(fd, cursor, 1, &first), 1);
-    assert_int_equal(first, 3);
-    client_append(fd, topic, "entry");
-    assert_int_equal(consumer_take_claimed(consumer, file, &taken, &error), WALRUS_OK);
-    assert_false(taken);
-    assert_int_equal(consume(fd, cursor, 1, &first), 1);
-    assert_int_equal(first, 4);
-
-    walrus_entries_free(&entries);
-    assert_int_equal(consumer_close(&rig_consumers, consumer, NULL, &error), WALRUS_OK);
-    service_topic_close(handle);
-    close(fd);
-}
-
-static void put_wait(struct control_writer *request, uint64_t topic, uint64_t sequence, uint64_t timeout_ms)
-{
-    control_put_number(request, topic);
-    control_put_number(request, sequence);
-    control_put_number(request, timeout_ms);
+    wire_put_number(request, topic);
+    wire_put_number(request, sequence);
+    wire_put_number(request, timeout_ms);
 }
 
 static void waiting_ends(void **state)
 {
     (void)state;
-    struct control_writer request = {0};
-    struct control_reader reply;
+    struct buffer request = {0};
+    struct wire_reader reply;
     uint8_t *body;
     int waiter = client_greet();
     int other = client_greet();
@@ -243,10 +187,10 @@ static void waiting_ends(void **state)
     free(body);
 
     /* by another request */
-    request.used = 0;
+    request.length = 0;
     put_wait(&request, topic, 1, UINT32_MAX);
     assert_true(client_send(waiter, CONTROL_TOPIC_WAIT, &request));
-    request.used = 0;
+    request.length = 0;
     assert_true(client_send(waiter, CONTROL_SYNC, &request));
     assert_int_equal(client_receive(waiter, &body, &reply), WALRUS_E_TIMED_OUT);
     free(body);
@@ -262,19 +206,19 @@ static void waiting_ends(void **state)
 
     /* by the daemon's end: rig_stop() would hang here */
     waiter = client_greet();
-    request.used = 0;
+    request.length = 0;
     put_wait(&request, client_open_topic(waiter, "t"), 1, UINT32_MAX);
     assert_true(client_send(waiter, CONTROL_TOPIC_WAIT, &request));
     control_server_stop(&rig_server);
     close(waiter);
-    control_writer_fini(&request);
+    buffer_free(&request);
 }
 
 /* ---- clients that do not ----------------------------------------------------------------------------------------- */
 
 static void expect_end(int fd)
 {
-    struct control_reader reply;
+    struct wire_reader reply;
     uint8_t *body;
     int code = client_receive(fd, &body, &reply);
     free(body);
@@ -288,7 +232,7 @@ static void expect_end(int fd)
 static void what_is_no_request_ends_the_connection(void **state)
 {
     (void)state;
-    struct control_writer request = {0};
+    struct buffer request = {0};
     int fd = client_connect();
     assert_true(client_send_bytes(fd, "GET / HTTP/1.1\r\n\r\n", 18));
     expect_end(fd);
@@ -298,38 +242,38 @@ static void what_is_no_request_ends_the_connection(void **state)
     expect_end(fd);
 
     fd = client_greet(); /* handles that are not open, and of the other kind */
-    control_put_number(&request, 1);
+    wire_put_number(&request, 1);
     assert_true(client_send(fd, CONTROL_TOPIC_INFO, &request));
     expect_end(fd);
 
     fd = client_greet();
     uint64_t topic = client_open_topic(fd, "t");
-    request.used = 0;
-    control_put_number(&request, topic);
+    request.length = 0;
+    wire_put_number(&request, topic);
     assert_true(client_send(fd, CONTROL_CURSOR_GET, &request));
     expect_end(fd);
 
     fd = client_greet(); /* more than the call takes */
-    request.used = 0;
-    control_put_number(&request, 1);
+    request.length = 0;
+    wire_put_number(&request, 1);
     assert_true(client_send(fd, CONTROL_SYNC, &request));
     expect_end(fd);
 
     fd = client_greet(); /* more entries than there are bytes */
     topic = client_open_topic(fd, "t");
-    request.used = 0;
-    control_put_number(&request, topic);
-    control_put_number(&request, 0);
-    control_put_number(&request, UINT64_MAX / 8);
+    request.length = 0;
+    wire_put_number(&request, topic);
+    wire_put_number(&request, 0);
+    wire_put_number(&request, UINT64_MAX / 8);
     assert_true(client_send(fd, CONTROL_APPEND_BATCH, &request));
     expect_end(fd);
 
     fd = client_connect(); /* another version is told so */
-    request.used = 0;
-    control_put_number(&request, CONTROL_VERSION + 1);
+    request.length = 0;
+    wire_put_number(&request, CONTROL_VERSION + 1);
     assert_int_equal(client_ask(fd, CONTROL_HELLO, &request, NULL), WALRUS_E_VERSION);
     close(fd);
-    control_writer_fini(&request);
+    buffer_free(&request);
     rig_still_serves();
 }
 
@@ -362,8 +306,8 @@ static void promises_cost_nothing(void **state)
 static void a_client_that_never_reads_holds_nobody_up(void **state)
 {
     (void)state;
-    const struct walrus_read_limits limits = {.max_bytes = CONTROL_READ_BYTES_MAX};
-    struct control_writer request = {0};
+    const struct walrus_read_limits limits = {.max_bytes = REQUEST_READ_BYTES_MAX};
+    struct buffer request = {0};
     char *large = malloc(600001);
     assert_non_null(large);
     memset(large, 'x', 600000);
@@ -371,10 +315,10 @@ static void a_client_that_never_reads_holds_nobody_up(void **state)
     int fd = client_greet();
     uint64_t topic = client_open_topic(fd, "t");
     client_append(fd, topic, large);
-    control_put_number(&request, topic);
-    control_put_number(&request, 0);
-    control_put_number(&request, 0);
-    control_put_struct(&request, &control_limits_table, &limits);
+    wire_put_number(&request, topic);
+    wire_put_number(&request, 0);
+    wire_put_number(&request, 0);
+    row_put(&request, &row_limits, &limits);
     for (unsigned i = 0; i < 20; i++) {
         assert_true(client_send(fd, CONTROL_READ_ENTRIES, &request));
     }
@@ -382,7 +326,7 @@ static void a_client_that_never_reads_holds_nobody_up(void **state)
     control_server_stop(&rig_server);
     close(fd);
     free(large);
-    control_writer_fini(&request);
+    buffer_free(&request);
 }
 
 static void *stop_server(void *argument)
@@ -397,7 +341,7 @@ static void the_last_request_is_answered(void **state)
     (void)state;
     const struct walrus_read_limits limits = {.max_entries = 1};
     const size_t length = 4000000; /* more than a socket holds */
-    struct control_writer request = {0};
+    struct buffer request = {0};
     struct control_header header;
     uint8_t head[CONTROL_HEADER_BYTES];
     pthread_t stopper;
@@ -408,9 +352,9 @@ static void the_last_request_is_answered(void **state)
     int fd = client_greet();
     uint64_t topic = client_open_topic(fd, "t");
     client_append(fd, topic, large);
-    control_put_number(&request, client_open_cursor(fd, topic, WALRUS_STRICTLY_AT_ONCE));
-    control_put_number(&request, 0);
-    control_put_struct(&request, &control_limits_table, &limits);
+    wire_put_number(&request, client_open_cursor(fd, topic, WALRUS_STRICTLY_AT_ONCE));
+    wire_put_number(&request, 0);
+    row_put(&request, &row_limits, &limits);
     assert_true(client_send(fd, CONTROL_CURSOR_READ, &request));
     assert_true(client_receive_bytes(fd, head, sizeof head));
     control_header_decode(head, &header);
@@ -428,14 +372,14 @@ static void the_last_request_is_answered(void **state)
     close(fd);
     free(body);
     free(large);
-    control_writer_fini(&request);
+    buffer_free(&request);
 }
 
 static void there_is_an_end_to_clients(void **state)
 {
     (void)state;
     int fds[CONTROL_CLIENTS_MAX];
-    struct control_reader reply;
+    struct wire_reader reply;
     uint8_t *body;
     for (unsigned i = 0; i < CONTROL_CLIENTS_MAX; i++) {
         fds[i] = client_greet();
@@ -446,9 +390,9 @@ static void there_is_an_end_to_clients(void **state)
     close(fd);
     close(fds[7]);
     for (int code = -1; code != WALRUS_OK; usleep(1000)) {
-        struct control_writer request = {0};
+        struct buffer request = {0};
         fds[7] = client_connect();
-        control_put_number(&request, CONTROL_VERSION);
+        wire_put_number(&request, CONTROL_VERSION);
         if (client_send(fds[7], CONTROL_HELLO, &request)) {
             code = client_receive(fds[7], &body, &reply);
             free(body);
@@ -456,7 +400,7 @@ static void there_is_an_end_to_clients(void **state)
         if (code != WALRUS_OK) {
             close(fds[7]);
         }
-        control_writer_fini(&request);
+        buffer_free(&request);
     }
     for (unsigned i = 0; i < CONTROL_CLIENTS_MAX; i++) {
         close(fds[i]);
@@ -466,28 +410,28 @@ static void there_is_an_end_to_clients(void **state)
 static void there_is_an_end_to_handles(void **state)
 {
     (void)state;
-    struct control_writer request = {0};
+    struct buffer request = {0};
     uint64_t number = 0;
     int code = WALRUS_OK;
     unsigned count = 0;
     int fd = client_greet();
     (void)client_open_topic(fd, "t");
     for (; code == WALRUS_OK && count <= CONTROL_HANDLES_MAX; count++) {
-        control_put_text(&request, "t");
-        control_put_number(&request, 0);
-        control_put_number(&request, 0);
+        row_put_text(&request, "t");
+        wire_put_number(&request, 0);
+        wire_put_number(&request, 0);
         code = client_ask(fd, CONTROL_TOPIC_OPEN, &request, &number);
     }
     assert_int_equal(code, WALRUS_E_TOO_MANY);
     assert_int_equal(count, CONTROL_HANDLES_MAX);
-    control_put_number(&request, 17);
+    wire_put_number(&request, 17);
     assert_int_equal(client_ask(fd, CONTROL_TOPIC_CLOSE, &request, NULL), WALRUS_OK);
-    control_put_text(&request, "t");
-    control_put_number(&request, 0);
-    control_put_number(&request, 0);
+    row_put_text(&request, "t");
+    wire_put_number(&request, 0);
+    wire_put_number(&request, 0);
     assert_int_equal(client_ask(fd, CONTROL_TOPIC_OPEN, &request, &number), WALRUS_OK);
     assert_int_equal(number, 17);
-    control_writer_fini(&request);
+    buffer_free(&request);
     close(fd);
 }
 
@@ -503,14 +447,14 @@ static void a_stale_socket_is_replaced_and_nothing_else(void **state)
     assert_int_equal(bind(stale, (struct sockaddr *)&address, sizeof address), 0);
     close(stale);
     assert_int_equal(client_try_to_connect(), -1);
-    assert_int_equal(control_server_start(&rig_server, rig_log, &rig_consumers, rig_directory, false), 0);
+    assert_int_equal(control_server_start(&rig_server, rig_log, rig_directory, false), 0);
     rig_still_serves();
     control_server_stop(&rig_server);
 
     int file = open(address.sun_path, O_CREAT | O_EXCL | O_WRONLY | O_CLOEXEC, 0600);
     assert_true(file >= 0);
     close(file);
-    assert_int_equal(control_server_start(&rig_server, rig_log, &rig_consumers, rig_directory, false), EEXIST);
+    assert_int_equal(control_server_start(&rig_server, rig_log, rig_directory, false), EEXIST);
     assert_int_equal(stat(address.sun_path, &st), 0);
     assert_true(S_ISREG(st.st_mode));
     control_server_stop(&rig_server); /* of what did not start: nothing */
@@ -519,32 +463,32 @@ static void a_stale_socket_is_replaced_and_nothing_else(void **state)
 /* The code of a call whose arguments do not matter: it is refused before they are looked at. */
 static int ask_blindly(int fd, uint32_t call)
 {
-    struct control_writer request = {0};
+    struct buffer request = {0};
     int code = client_ask(fd, call, &request, NULL);
-    control_writer_fini(&request);
+    buffer_free(&request);
     return code;
 }
 
 static int open_topic_with(int fd, const char *name, unsigned flags, uint64_t *topic)
 {
-    struct control_writer request = {0};
-    control_put_text(&request, name);
-    control_put_number(&request, flags);
-    control_put_number(&request, 0);
+    struct buffer request = {0};
+    row_put_text(&request, name);
+    wire_put_number(&request, flags);
+    wire_put_number(&request, 0);
     int code = client_ask(fd, CONTROL_TOPIC_OPEN, &request, topic);
-    control_writer_fini(&request);
+    buffer_free(&request);
     return code;
 }
 
 static int read_cursor_with(int fd, uint64_t cursor, unsigned flags)
 {
     const struct walrus_read_limits limits = {.max_entries = 10};
-    struct control_writer request = {0};
-    control_put_number(&request, cursor);
-    control_put_number(&request, flags);
-    control_put_struct(&request, &control_limits_table, &limits);
+    struct buffer request = {0};
+    wire_put_number(&request, cursor);
+    wire_put_number(&request, flags);
+    row_put(&request, &row_limits, &limits);
     int code = client_ask(fd, CONTROL_CURSOR_READ, &request, NULL);
-    control_writer_fini(&request);
+    buffer_free(&request);
     return code;
 }
 
@@ -564,7 +508,7 @@ static void what_is_served_read_only_stays_as_it_is(void **state)
     client_append(fd, client_open_topic(fd, "t"), "entry");
     close(fd);
     control_server_stop(&rig_server);
-    assert_int_equal(control_server_start(&rig_server, rig_log, &rig_consumers, rig_directory, true), 0);
+    assert_int_equal(control_server_start(&rig_server, rig_log, rig_directory, true), 0);
     fd = client_greet();
     for (size_t i = 0; i < sizeof changing / sizeof changing[0]; i++) {
         assert_int_equal(ask_blindly(fd, changing[i]), WALRUS_E_READ_ONLY);
@@ -604,7 +548,6 @@ int main(void)
         SERVED(the_socket_is_for_its_owner),
         SERVED(a_killed_client_loses_nothing_at_least_once),
         SERVED(no_more_comes_again_than_the_consistency_says),
-        SERVED(readers_of_the_mount_are_waited_for),
         SERVED(waiting_ends),
         SERVED(what_is_no_request_ends_the_connection),
         SERVED(promises_cost_nothing),

@@ -26,10 +26,10 @@
 static void bytes_at_random_are_read_safely(void **state)
 {
     (void)state;
-    static const struct control_table *const tables[] = {
-        &control_error_table,   &control_log_info_table,    &control_topic_info_table, &control_topic_settings_table,
-        &control_node_table,    &control_consistency_table, &control_group_info_table, &control_cursor_info_table,
-        &control_receipt_table, &control_limits_table};
+    static const struct row_type *const tables[] = {
+        &row_error,   &row_log_info,    &row_topic_info, &row_settings,
+        &row_node,    &row_consistency, &row_group, &row_cursor,
+        &row_receipt, &row_limits};
     struct random_source seed = rig_seed();
     for (unsigned round = 0; round < 20000; round++) {
         size_t length = random_below(&seed, 200);
@@ -40,17 +40,17 @@ static void bytes_at_random_are_read_safely(void **state)
             bytes[i] = random_below(&seed, 3) == 0 ? (uint8_t)random_next(&seed) : (uint8_t)random_below(&seed, 12);
         }
         uint8_t *exact = realloc(bytes, length > 0 ? length : 1);
-        struct control_reader reader = {.data = exact, .left = length};
+        struct wire_reader reader = {.at = exact, .left = length};
         while (!reader.failed && reader.left > 0) {
             switch (random_below(&seed, 3)) {
             case 0:
-                (void)control_get_number(&reader);
+                (void)wire_number(&reader);
                 break;
             case 1:
-                assert_true(strlen(control_get_text(&reader)) <= length);
+                assert_true(strlen(row_get_text(&reader)) <= length);
                 break;
             default:
-                control_get_struct(&reader, tables[random_below(&seed, sizeof tables / sizeof tables[0])], to);
+                row_get(&reader, tables[random_below(&seed, sizeof tables / sizeof tables[0])], to);
                 break;
             }
         }
@@ -61,7 +61,8 @@ static void bytes_at_random_are_read_safely(void **state)
 /* ---- fuzzing ----------------------------------------------------------------------------------------------------- */
 
 /* What each call takes: h a topic, k a cursor, n a number, t a text, f a number of flags, s settings, c a consistency
- * behind its flag, l limits, e entries with their lengths, E with their topics too, p payload, T a text behind its flag. */
+ * behind its flag, l limits, e entries with their lengths, E with their topics too, p payload, T a text behind its flag,
+ * o any operation with its fields. */
 static const char *const shapes[CONTROL_CALL_END] = {
     [CONTROL_HELLO] = "n",
     [CONTROL_LOG_INFO] = "",
@@ -108,6 +109,7 @@ static const char *const shapes[CONTROL_CALL_END] = {
     [CONTROL_REQUEST] = "tp",
     [CONTROL_TOPIC_WATCH] = "h",
     [CONTROL_FULL_REPORTS] = "t",
+    [CONTROL_OPERATE] = "o",
 };
 
 static uint64_t any_number(struct random_source *seed)
@@ -124,40 +126,57 @@ static uint64_t any_number(struct random_source *seed)
     }
 }
 
-static void put_any_bytes(struct control_writer *body, struct random_source *seed)
+static void put_any_bytes(struct buffer *body, struct random_source *seed)
 {
     for (uint64_t left = random_below(seed, 60); left > 0; left--) {
         uint8_t byte = (uint8_t)random_next(seed);
-        control_put_bytes(body, &byte, 1);
+        buffer_append(body, &byte, 1);
     }
 }
 
-static void put_any_settings(struct control_writer *body, struct random_source *seed)
+static void put_any_settings(struct buffer *body, struct random_source *seed)
 {
     struct walrus_topic_settings settings = {
         .attributes = {.mode = (uint32_t)any_number(seed)},
         .sync = {.mode = (enum walrus_sync_mode)random_below(seed, 5), .interval_ms = (uint32_t)any_number(seed)},
         .framing = (enum walrus_framing)random_below(seed, 4),
         .retention = {.mode = (enum walrus_retention_mode)random_below(seed, 6), .limit = any_number(seed)}};
-    control_put_struct(body, &control_topic_settings_table, &settings);
+    row_put(body, &row_settings, &settings);
 }
 
-static void put_any_entries(struct control_writer *body, struct random_source *seed, bool with_topics)
+static void put_any_entries(struct buffer *body, struct random_source *seed, bool with_topics)
 {
     uint64_t count = random_below(seed, 9);
-    control_put_number(body, random_below(seed, 8) == 0 ? any_number(seed) : count);
+    wire_put_number(body, random_below(seed, 8) == 0 ? any_number(seed) : count);
     for (uint64_t i = 0; i < count; i++) {
         if (with_topics) {
-            control_put_number(body, 1 + random_below(seed, 3));
+            wire_put_number(body, 1 + random_below(seed, 3));
         }
-        control_put_number(body, random_below(seed, 20) == 0 ? any_number(seed) : 4);
+        wire_put_number(body, random_below(seed, 20) == 0 ? any_number(seed) : 4);
     }
     for (uint64_t i = 0; i < count; i++) {
-        control_put_bytes(body, "four", 4);
+        buffer_append(body, "four", 4);
     }
 }
 
-static void put_any(struct control_writer *body, struct random_source *seed, char kind)
+static void put_any(struct buffer *body, struct random_source *seed, char kind);
+
+static void put_any_operation(struct buffer *body, struct random_source *seed)
+{
+    static const char *const field_shapes[32] = {"h", "k", "t", "t",   "n", "f",        "n",        "n",       "f", "nn",
+                                                 "l", "l", "s", "s", "fft", "l", [27] = "t", [28] = "e", [29] = "E"};
+    uint64_t number = random_below(seed, 2) * READ_OPERATION(0) + random_below(seed, MUTATION_KIND_END + 1);
+    uint64_t fields = operation_of(number)->fields & (random_below(seed, 4) == 0 ? random_next(seed) : UINT64_MAX);
+    wire_put_number(body, number);
+    wire_put_number(body, fields);
+    for (unsigned bit = 0; bit < 32; bit++) {
+        for (const char *shape = (fields >> bit & 1) != 0 ? field_shapes[bit] : ""; *shape != '\0'; shape++) {
+            put_any(body, seed, *shape);
+        }
+    }
+}
+
+static void put_any(struct buffer *body, struct random_source *seed, char kind)
 {
     static const char *const texts[] = {"t",       "a/b", "default", "g",        "",     "..",
                                         ".hidden", "@g",  "new",     "\x01\x02", "a/b/c"};
@@ -165,27 +184,30 @@ static void put_any(struct control_writer *body, struct random_source *seed, cha
                                              .interval_entries = (uint32_t)any_number(seed)};
     struct walrus_read_limits limits = {.max_bytes = (size_t)any_number(seed), .max_entries = (size_t)any_number(seed)};
     switch (kind) {
+    case 'o':
+        put_any_operation(body, seed);
+        break;
     case 'T':
-        control_put_number(body, 1);
+        wire_put_number(body, 1);
         /* fall through */
     case 't':
-        control_put_text(body, texts[random_below(seed, sizeof texts / sizeof texts[0])]);
+        row_put_text(body, texts[random_below(seed, sizeof texts / sizeof texts[0])]);
         break;
     case 'h':
-        control_put_number(body, random_below(seed, 10) == 0 ? any_number(seed) : 1 + random_below(seed, 3));
+        wire_put_number(body, random_below(seed, 10) == 0 ? any_number(seed) : 1 + random_below(seed, 3));
         break;
     case 'k':
-        control_put_number(body, random_below(seed, 10) == 0 ? any_number(seed) : 4);
+        wire_put_number(body, random_below(seed, 10) == 0 ? any_number(seed) : 4);
         break;
     case 'f':
-        control_put_number(body, random_below(seed, 16));
+        wire_put_number(body, random_below(seed, 16));
         break;
     case 's':
         put_any_settings(body, seed);
         break;
     case 'S': {
         bool given = random_below(seed, 2) == 0;
-        control_put_number(body, given);
+        wire_put_number(body, given);
         if (given) {
             put_any_settings(body, seed);
         }
@@ -193,14 +215,14 @@ static void put_any(struct control_writer *body, struct random_source *seed, cha
     }
     case 'c': {
         bool given = random_below(seed, 2) == 0;
-        control_put_number(body, given);
+        wire_put_number(body, given);
         if (given) {
-            control_put_struct(body, &control_consistency_table, &consistency);
+            row_put(body, &row_consistency, &consistency);
         }
         break;
     }
     case 'l':
-        control_put_struct(body, &control_limits_table, &limits);
+        row_put(body, &row_limits, &limits);
         break;
     case 'e':
     case 'E':
@@ -210,7 +232,7 @@ static void put_any(struct control_writer *body, struct random_source *seed, cha
         put_any_bytes(body, seed);
         break;
     default:
-        control_put_number(body, any_number(seed));
+        wire_put_number(body, any_number(seed));
         break;
     }
 }
@@ -218,10 +240,10 @@ static void put_any(struct control_writer *body, struct random_source *seed, cha
 /* True as long as the connection is worth another request. */
 static bool fuzz_request(int fd, struct random_source *seed, uint64_t *served)
 {
-    struct control_writer body = {0};
-    struct control_reader reply;
+    struct buffer body = {0};
+    struct wire_reader reply;
     uint8_t *reply_body;
-    uint32_t call = (uint32_t)(1 + random_below(seed, CONTROL_CALL_END));
+    uint32_t call = random_below(seed, 2) == 0 ? CONTROL_OPERATE : (uint32_t)(1 + random_below(seed, CONTROL_CALL_END));
     const char *shape = call < CONTROL_CALL_END ? shapes[call] : "nn";
     bool goes_on = true;
     for (; *shape != '\0'; shape++) {
@@ -230,29 +252,32 @@ static bool fuzz_request(int fd, struct random_source *seed, uint64_t *served)
     if (random_below(seed, 12) == 0) {
         put_any_bytes(&body, seed);
     }
-    if (body.used > 0 && random_below(seed, 12) == 0) {
-        body.data[random_below(seed, body.used)] ^= (uint8_t)(1u << random_below(seed, 8));
+    if (body.length > 0 && random_below(seed, 12) == 0) {
+        body.bytes[random_below(seed, body.length)] ^= (uint8_t)(1u << random_below(seed, 8));
     }
-    if (body.used > 0 && random_below(seed, 12) == 0) {
-        body.used = random_below(seed, body.used);
+    if (body.length > 0 && random_below(seed, 12) == 0) {
+        body.length = random_below(seed, body.length);
     }
     uint8_t head[CONTROL_HEADER_BYTES];
-    struct control_header header = {.body_bytes = (uint32_t)body.used, .kind = call};
+    struct control_header header = {.body_bytes = (uint32_t)body.length, .kind = call};
     bool honest = random_below(seed, 25) != 0;
     if (!honest) {
         header.body_bytes = (uint32_t)any_number(seed);
         header.flags = (uint32_t)random_below(seed, 2);
     }
     control_header_encode(&header, head);
-    goes_on = client_send_bytes(fd, head, sizeof head) && client_send_bytes(fd, body.data, body.used) && honest;
+    goes_on = client_send_bytes(fd, head, sizeof head) && client_send_bytes(fd, body.bytes, body.length) && honest;
     /* A wait with a long time-out, and a length that is not true, have no answer that one could wait for. */
-    if (goes_on && call != CONTROL_TOPIC_WAIT && call != CONTROL_TOPIC_WATCH) {
+    uint64_t number = call == CONTROL_OPERATE && body.length >= 8 ? wire_load64(body.bytes) : 0;
+    goes_on = goes_on && call != CONTROL_TOPIC_WAIT && call != CONTROL_TOPIC_WATCH &&
+              number != READ_OPERATION(QUERY_TOPIC_WAIT) && number != READ_OPERATION(QUERY_TOPIC_WATCH);
+    if (goes_on) {
         int code = client_receive(fd, &reply_body, &reply);
         free(reply_body);
         goes_on = code >= 0;
         *served += code == WALRUS_OK;
     }
-    control_writer_fini(&body);
+    buffer_free(&body);
     return goes_on;
 }
 

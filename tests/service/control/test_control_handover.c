@@ -33,7 +33,7 @@ static void start_daemon(struct handover *saved)
 {
     struct walrus_options options = rig_log_options();
     OK(service_open_local(&options, &rig_log, NULL));
-    assert_int_equal(control_server_take_over(&rig_server, rig_log, &rig_consumers, rig_directory, false, saved), 0);
+    assert_int_equal(control_server_take_over(&rig_server, rig_log, rig_directory, false, saved), 0);
     handover_free(saved);
 }
 
@@ -106,15 +106,15 @@ static void test_reader_gets_nothing_twice(void **state)
 
 static void test_wait_goes_on_and_newcomers_queue(void **state)
 {
-    struct control_writer request = {0};
-    struct control_reader reply;
+    struct buffer request = {0};
+    struct wire_reader reply;
     uint8_t *body;
     int waiter = client_greet();
     int unread = 0;
     (void)state;
-    control_put_number(&request, client_open_topic(waiter, "t"));
-    control_put_number(&request, 0);
-    control_put_number(&request, UINT32_MAX);
+    wire_put_number(&request, client_open_topic(waiter, "t"));
+    wire_put_number(&request, 0);
+    wire_put_number(&request, UINT32_MAX);
     assert_true(client_send(waiter, CONTROL_TOPIC_WAIT, &request));
     while (ioctl(waiter, SIOCOUTQ, &unread) == 0 && unread > 0)
         sched_yield();
@@ -123,21 +123,21 @@ static void test_wait_goes_on_and_newcomers_queue(void **state)
     int newcomer = client_connect();
     start_daemon(saved);
 
-    request.used = 0;
-    control_put_number(&request, CONTROL_VERSION);
+    request.length = 0;
+    wire_put_number(&request, CONTROL_VERSION);
     OK(client_ask(newcomer, CONTROL_HELLO, &request, &(uint64_t){0}));
     assert_int_equal(poll(&(struct pollfd){.fd = waiter, .events = POLLIN}, 1, 0), 0);
     client_append(newcomer, client_open_topic(newcomer, "t"), "entry");
     OK(client_receive(waiter, &body, &reply));
     free(body);
-    control_writer_fini(&request);
+    buffer_free(&request);
     close(waiter);
     close(newcomer);
 }
 
 static void test_client_of_a_deleted_topic_is_disconnected(void **state)
 {
-    struct control_reader reply;
+    struct wire_reader reply;
     uint8_t *body;
     int fd = client_greet();
     (void)state;

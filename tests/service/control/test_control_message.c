@@ -10,7 +10,7 @@
 
 #include <cmocka.h>
 
-#include "service/control/control_message.h"
+#include "service/core/rows.h"
 
 static void structures_survive(void **state)
 {
@@ -23,14 +23,14 @@ static void structures_survive(void **state)
                                    .deleted = true,
                                    .first_offset = (uint64_t)1 << 40};
     struct walrus_topic_info out;
-    struct control_writer writer = {0};
+    struct buffer writer = {0};
     memset(&out, 0xa5, sizeof out);
-    control_put_struct(&writer, &control_topic_info_table, &in);
-    control_put_number(&writer, 42);
-    struct control_reader reader = {.data = writer.data, .left = writer.used};
-    control_get_struct(&reader, &control_topic_info_table, &out);
-    assert_int_equal(control_get_number(&reader), 42);
-    assert_true(control_reader_is_done(&reader));
+    row_put(&writer, &row_topic_info, &in);
+    wire_put_number(&writer, 42);
+    struct wire_reader reader = {.at = writer.bytes, .left = writer.length};
+    row_get(&reader, &row_topic_info, &out);
+    assert_int_equal(wire_number(&reader), 42);
+    assert_true(!reader.failed && reader.left == 0);
     assert_int_equal(out.id, in.id);
     assert_int_equal(out.settings.attributes.gid, UINT32_MAX);
     assert_int_equal(out.settings.sync.interval_ms, 5);
@@ -38,7 +38,7 @@ static void structures_survive(void **state)
     assert_true(out.deleted);
     assert_false(out.refuses_appends);
     assert_int_equal(out.first_offset, in.first_offset);
-    control_writer_fini(&writer);
+    buffer_free(&writer);
 }
 
 /* An older sender knows fewer fields, a newer one more. */
@@ -46,22 +46,22 @@ static void structures_grow(void **state)
 {
     (void)state;
     struct walrus_receipt receipt;
-    struct control_writer writer = {0};
-    control_put_number(&writer, 8);
-    control_put_number(&writer, 11);
-    control_put_number(&writer, 24);
-    control_put_number(&writer, 12);
-    control_put_number(&writer, 13);
-    control_put_number(&writer, 14);
-    struct control_reader reader = {.data = writer.data, .left = writer.used};
-    control_get_struct(&reader, &control_receipt_table, &receipt);
+    struct buffer writer = {0};
+    wire_put_number(&writer, 8);
+    wire_put_number(&writer, 11);
+    wire_put_number(&writer, 24);
+    wire_put_number(&writer, 12);
+    wire_put_number(&writer, 13);
+    wire_put_number(&writer, 14);
+    struct wire_reader reader = {.at = writer.bytes, .left = writer.length};
+    row_get(&reader, &row_receipt, &receipt);
     assert_int_equal(receipt.sequence, 11);
     assert_int_equal(receipt.offset, 0);
-    control_get_struct(&reader, &control_receipt_table, &receipt);
+    row_get(&reader, &row_receipt, &receipt);
     assert_int_equal(receipt.sequence, 12);
     assert_int_equal(receipt.offset, 13);
-    assert_true(control_reader_is_done(&reader));
-    control_writer_fini(&writer);
+    assert_true(!reader.failed && reader.left == 0);
+    buffer_free(&writer);
 }
 
 /* A text ends where it says, and nowhere else. */
@@ -75,14 +75,14 @@ static void texts_are_texts(void **state)
     } cases[] = {{"abc", 3, true},   {"", 0, true},     {"abcd", 3, false},
                  {"a\0b", 3, false}, {"abc", 4, false}, {"abc", UINT64_MAX, false}};
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
-        struct control_writer writer = {0};
-        control_put_number(&writer, cases[i].length);
-        control_put_bytes(&writer, cases[i].bytes, cases[i].length < 4 ? cases[i].length + 1 : 4);
-        struct control_reader reader = {.data = writer.data, .left = writer.used};
-        const char *text = control_get_text(&reader);
+        struct buffer writer = {0};
+        wire_put_number(&writer, cases[i].length);
+        buffer_append(&writer, cases[i].bytes, cases[i].length < 4 ? cases[i].length + 1 : 4);
+        struct wire_reader reader = {.at = writer.bytes, .left = writer.length};
+        const char *text = row_get_text(&reader);
         assert_int_equal(reader.failed, !cases[i].good);
         assert_string_equal(text, cases[i].good ? cases[i].bytes : "");
-        control_writer_fini(&writer);
+        buffer_free(&writer);
     }
 }
 

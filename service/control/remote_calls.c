@@ -1,0 +1,224 @@
+/*
+ * remote_calls.c - sends mutations and queries to the daemon, and reads their results.
+ *
+ * Each operation becomes one request, and the table of operations says what its reply holds. An older daemon gets the
+ * released call instead; if it has none, the operation fails with WALRUS_E_VERSION. A malformed reply breaks the
+ * connection, so that entries which did not reach the caller are never acknowledged by a later call.
+ */
+#include "service/control/remote_calls.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <sys/param.h>
+
+#include "service/released/released_calls.h"
+
+enum walrus_code remote_call(struct connection *remote, struct operation_request *request, struct walrus_error *error)
+{
+    const struct mutation *arguments = &request->arguments;
+    uint32_t call = CONTROL_OPERATE;
+    if (call < remote->call_end)
+        request_encode(connection_begin(remote), request);
+    else
+        call = released_encode(connection_begin(remote), request, remote->call_end);
+    if (arguments->batch == NULL)
+        return connection_call(remote, call, arguments->slices, arguments->slices != NULL ? arguments->count : 0,
+                               error);
+    struct walrus_slice *payloads = calloc(arguments->count + 1, sizeof *payloads);
+    if (payloads == NULL)
+        return service_fail_memory(error, "append a batch");
+    for (size_t i = 0; i < arguments->count; i++)
+        payloads[i] = (struct walrus_slice){arguments->batch[i].data, arguments->batch[i].length};
+    enum walrus_code code = connection_call(remote, call, payloads, arguments->count, error);
+    free(payloads);
+    return code;
+}
+
+/* ---- results ----------------------------------------------------------------------------------------------------- */
+
+static void get_number(struct wire_reader *reply, uint64_t *number)
+{
+    uint64_t received = wire_number(reply);
+    if (number != NULL && !reply->failed)
+        *number = received;
+}
+
+/* On failure the daemon keeps its handle until the connection ends. */
+static enum walrus_code get_topic(struct service *service, const char *name, struct service_topic **topic,
+                                  struct walrus_error *error)
+{
+    struct connection *remote = service->own;
+    uint64_t number = wire_number(&remote->reply);
+    if (remote->reply.failed || name == NULL) /* a daemon refuses to open a topic without a name */
+        return connection_break(remote, EPROTO, error);
+    size_t name_bytes = strlen(name) + 1;
+    struct service_topic *made = malloc(sizeof *made + name_bytes);
+    if (made == NULL)
+        return service_fail_memory(error, "open a topic");
+    *made = (struct service_topic){.service = service, .name = memcpy(made + 1, name, name_bytes), .number = number};
+    *topic = made;
+    return WALRUS_OK;
+}
+
+/* Swaps the memory of the reply with that of `entries`, so that no payload is copied. */
+static enum walrus_code get_entries(struct connection *remote, struct walrus_entries *entries,
+                                    struct walrus_error *error)
+{
+    struct wire_reader *reply = &remote->reply;
+    const struct buffer body = remote->body;
+    size_t count = (size_t)row_get_bounded(reply, WALRUS_BATCH_ENTRIES_MAX);
+    if (count > entries->items_capacity) {
+        struct walrus_entry *items = reallocarray(entries->items, count, sizeof *items);
+        if (items == NULL)
+            return connection_break(remote, ENOMEM, error);
+        entries->items = items;
+        entries->items_capacity = count;
+    }
+    for (size_t i = 0; i < count; i++) {
+        entries->items[i].length = (size_t)row_get_bounded(reply, CONTROL_BODY_MAX);
+        entries->items[i].sequence = wire_number(reply);
+        entries->items[i].offset = wire_number(reply);
+        entries->items[i].time_ns = wire_number(reply);
+    }
+    for (size_t i = 0; i < count; i++)
+        entries->items[i].data = wire_take(reply, entries->items[i].length);
+    if (reply->failed)
+        return connection_break(remote, EPROTO, error);
+    remote->body = (struct buffer){.bytes = entries->buffer, .capacity = entries->buffer_capacity};
+    entries->buffer = body.bytes;
+    entries->buffer_capacity = body.capacity;
+    entries->count = count;
+    return WALRUS_OK;
+}
+
+static bool next_row(struct wire_reader *reply, const struct row_type *type, void *row)
+{
+    if (reply->left == 0)
+        return false;
+    row_get(reply, type, row);
+    return !reply->failed;
+}
+
+/* For each name: 0, or 1 and the topic's info, then 1 and a row for each cursor, then 0. */
+static void get_reports(struct wire_reader *reply, const struct query *query, bool is_brief)
+{
+    const struct service_report_reader *reader = query->reader;
+    struct walrus_topic_info info;
+    for (size_t i = 0; i < query->count; i++) {
+        if (wire_number(reply) == 0 || !next_row(reply, &row_topic_info, &info))
+            continue;
+        struct service_cursor_report report = {.topic = query->names[i], .next_sequence = info.next_sequence};
+        bool wants_more = true;
+        if (reader->topic != NULL)
+            reader->topic(query->names[i], &info, reader->context);
+        while (wire_number(reply) != 0 &&
+               (is_brief ? next_row(reply, &row_cursor, &report.cursor) : next_row(reply, &row_report, &report))) {
+            if (is_brief)
+                report.queue.in_flight = report.cursor.taken_entries;
+            wants_more = wants_more && service_give_report(reader, &report) == 0;
+        }
+    }
+}
+
+/* Takes the reply away from the connection first, so that the visitor may make further calls. */
+static enum walrus_code get_rows(struct connection *remote, const struct operation_request *request,
+                                 const struct query *query, struct walrus_error *error)
+{
+    struct wire_reader reply = remote->reply;
+    struct buffer body = remote->body;
+    union any_row row;
+    remote->body = (struct buffer){0};
+    if ((request->results & RESULT_REPORTS) != 0) {
+        get_reports(&reply, query, request->is_brief);
+    } else {
+        while (next_row(&reply, operation_of(request->number)->row, &row) && query->visit(&row, query->context) == 0) {
+        }
+    }
+    buffer_free(&body);
+    return reply.failed ? service_fail(error, WALRUS_E_IO, EPROTO, "the daemon sent a malformed list") : WALRUS_OK;
+}
+
+static enum walrus_code end_reply(struct connection *remote, struct walrus_error *error)
+{
+    return remote->reply.failed ? connection_break(remote, EPROTO, error) : WALRUS_OK;
+}
+
+/* ---- mutations --------------------------------------------------------------------------------------------------- */
+
+static enum walrus_code send_mutation(struct service *service, const struct mutation *mutation)
+{
+    const struct mutation_result *result = &mutation->result;
+    struct connection *remote = service->own;
+    struct operation_request request;
+    request_from_mutation(&request, mutation);
+    enum walrus_code code = remote_call(remote, &request, result->error);
+    if (code != WALRUS_OK)
+        return code;
+    if ((request.results & RESULT_TOPIC) != 0)
+        return get_topic(service, mutation->name, result->topic, result->error);
+    if ((request.results & (RESULT_CURSOR | RESULT_NUMBER)) != 0)
+        get_number(&remote->reply, (request.results & RESULT_CURSOR) != 0 ? &mutation->cursor->number : result->number);
+    for (size_t i = 0; result->receipts != NULL && i < request_receipt_count(&request); i++)
+        row_get(&remote->reply, &row_receipt, &result->receipts[i]);
+    return (request.results & RESULT_ENTRIES) != 0 ? get_entries(remote, result->entries, result->error)
+                                                   : end_reply(remote, result->error);
+}
+
+enum submit_outcome remote_submit(struct service *service, struct mutation *mutation)
+{
+    mutation->result.code = send_mutation(service, mutation);
+    if (mutation->result.code == WALRUS_OK)
+        service_tell_applied(service, mutation);
+    return mutation->result.code == WALRUS_E_WOULD_BLOCK ? SUBMIT_WOULD_WAIT : SUBMIT_DONE;
+}
+
+/* ---- queries ----------------------------------------------------------------------------------------------------- */
+
+/* The position moves only if the whole reply was good. */
+static enum walrus_code get_values(struct connection *remote, const struct operation_request *request,
+                                   const struct query *query, struct walrus_error *error)
+{
+    struct wire_reader *reply = &remote->reply;
+    struct walrus_position position = {0};
+    if ((request->results & RESULT_POSITION) != 0) {
+        position.sequence = wire_number(reply);
+        position.offset = wire_number(reply);
+    }
+    if ((request->results & RESULT_NUMBER) != 0)
+        get_number(reply, query->number);
+    if ((request->results & RESULT_ROW) != 0)
+        row_get(reply, operation_of(request->number)->row, query->row);
+    if ((request->results & RESULT_BYTES) != 0 && (*query->got = MIN(reply->left, query->count)) > 0)
+        memcpy(query->bytes, reply->at, *query->got);
+    enum walrus_code code = (request->results & RESULT_ENTRIES) != 0 ? get_entries(remote, query->entries, error)
+                                                                     : end_reply(remote, error);
+    if (code == WALRUS_OK && (request->results & RESULT_POSITION) != 0)
+        *query->position = position;
+    return code;
+}
+
+enum walrus_code remote_query(struct service *service, struct query *query, struct walrus_error *error)
+{
+    struct connection *remote = service->own;
+    struct operation_request request;
+    if (query->at_hand)
+        return service_fail(error, WALRUS_E_WOULD_BLOCK, EAGAIN, "cannot read through a daemon without waiting");
+    if (query->kind == QUERY_CURSOR_REPORTS && remote->call_end <= RELEASED_0_2_0_CALL_END)
+        return released_cursor_reports(service, query, error);
+    request_from_query(&request, query);
+    if ((request.results & RESULT_ENTRIES) != 0)
+        query->entries->count = 0;
+    enum walrus_code code = remote_call(remote, &request, error);
+    if (code != WALRUS_OK)
+        return code;
+    if ((request.results & RESULT_TOPIC) != 0)
+        return get_topic(service, query->name, query->opened, error);
+    return (request.results & (RESULT_ROWS | RESULT_REPORTS)) != 0 ? get_rows(remote, &request, query, error)
+                                                                   : get_values(remote, &request, query, error);
+}
+
+void remote_topic_close(struct service_topic *topic)
+{
+    (void)remote_query(topic->service, &(struct query){QUERY_TOPIC_CLOSE, .topic = topic}, NULL);
+    free(topic);
+}

@@ -1,0 +1,219 @@
+#include "service/core/operation.h"
+
+#include <errno.h>
+#include <unistd.h>
+
+_Static_assert(MUTATION_KIND_END <= READ_OPERATION(0), "reads follow the changes; listeners name kinds by 64 bits");
+
+#define READ(kind) [READ_OPERATION(QUERY_##kind)]
+#define CHANGE(kind) [MUTATION_##kind]
+#define RUN (FIELD_CURSOR | FIELD_START | FIELD_COUNT)
+#define TAKE (FIELD_CURSOR | FIELD_FLAGS | FIELD_LIMITS)
+
+/* The columns are name, rights, fields, results and optional fields. */
+static const struct operation_type operations[READ_OPERATION(QUERY_KIND_END)] = {
+    CHANGE(APPEND) = {"append", RIGHT_WRITE, FIELD_TOPIC | FIELD_FLAGS | FIELD_ENTRIES, RESULT_RECEIPTS,
+                      .haste = WALRUS_NONBLOCK},
+    CHANGE(APPEND_TOPICS) = {"append a batch", RIGHT_WRITE, FIELD_FLAGS | FIELD_BATCH, RESULT_RECEIPTS,
+                             .haste = WALRUS_NONBLOCK},
+    CHANGE(SYNC) = {"sync the log", RIGHT_ANY},
+    CHANGE(LOG_CONFIGURE) = {"configure the log", RIGHT_ADMIN, FIELD_FLAGS | FIELD_DEFAULTS},
+    CHANGE(NAMESPACE_CREATE) = {"create a namespace", RIGHT_WRITE, FIELD_NAME | FIELD_SETTINGS, 0, FIELD_SETTINGS},
+    CHANGE(NAMESPACE_REMOVE) = {"remove a namespace", RIGHT_ADMIN, FIELD_NAME},
+    CHANGE(SET_ATTRIBUTES) = {"set attributes", RIGHT_ADMIN, FIELD_NAME | FIELD_ID | FIELD_FLAGS | FIELD_SETTINGS},
+    CHANGE(TOPIC_CREATE) = {"create a topic", RIGHT_WRITE, FIELD_NAME | FIELD_FLAGS | FIELD_SETTINGS, RESULT_TOPIC,
+                            FIELD_SETTINGS},
+    CHANGE(TOPIC_DELETE) = {"delete a topic", RIGHT_ADMIN, FIELD_NAME},
+    CHANGE(TOPIC_CONFIGURE) = {"configure a topic", RIGHT_ADMIN, FIELD_TOPIC | FIELD_FLAGS | FIELD_SETTINGS},
+    CHANGE(TOPIC_SYNC) = {"sync a topic", RIGHT_ANY, FIELD_TOPIC},
+    CHANGE(TOPIC_TRIM) = {"trim a topic", RIGHT_ADMIN, FIELD_TOPIC | FIELD_START},
+    CHANGE(GROUP_CREATE) = {"create a group", RIGHT_ADMIN, FIELD_NAME | FIELD_CONSISTENCY, 0, FIELD_CONSISTENCY},
+    CHANGE(GROUP_CONFIGURE) = {"configure a group", RIGHT_ADMIN, FIELD_NAME | FIELD_CONSISTENCY, 0, FIELD_CONSISTENCY},
+    CHANGE(GROUP_DELETE) = {"delete a group", RIGHT_ADMIN, FIELD_NAME},
+    CHANGE(CURSOR_OPEN) = {"open a cursor", RIGHT_ANY, FIELD_TOPIC | FIELD_NAME | FIELD_CONSISTENCY, RESULT_CURSOR,
+                           FIELD_CONSISTENCY},
+    CHANGE(CURSOR_CLOSE) = {"close a cursor", RIGHT_ANY, FIELD_CURSOR},
+    CHANGE(CURSOR_READ) = {"consume", RIGHT_WRITE, TAKE, RESULT_ENTRIES, .haste = WALRUS_NONBLOCK | WALRUS_AT_HAND},
+    CHANGE(CURSOR_TAKE) = {"take entries", RIGHT_WRITE, TAKE | FIELD_MILLISECONDS, RESULT_ENTRIES,
+                           .haste = WALRUS_NONBLOCK},
+    CHANGE(ACKNOWLEDGE) = {"acknowledge entries", RIGHT_WRITE, RUN},
+    CHANGE(GIVE_BACK) = {"give entries back", RIGHT_ANY, RUN},
+    CHANGE(CURSOR_SET) = {"move a cursor", RIGHT_WRITE, FIELD_CURSOR | FIELD_START},
+    CHANGE(CURSOR_SKIP) = {"skip damaged entries", RIGHT_WRITE, FIELD_CURSOR, RESULT_NUMBER},
+    CHANGE(CURSOR_DELETE) = {"delete a cursor", RIGHT_ADMIN, FIELD_TOPIC | FIELD_NAME},
+    CHANGE(FORGET_DAMAGED) = {"forget damaged cursors", RIGHT_ADMIN, 0, RESULT_NUMBER},
+    CHANGE(END_SESSION) = {"end a session", 0, 0, RESULT_NUMBER},
+    CHANGE(RELOADED) = {"announce a reloaded log", 0},
+    CHANGE(UNDO_CONFIGURE) = {"configure undo", RIGHT_ADMIN, FIELD_UNDO},
+    CHANGE(TOPIC_UNLINK) = {"unlink a topic", RIGHT_ADMIN, FIELD_NAME, RESULT_NUMBER},
+    CHANGE(TOPIC_RESTORE) = {"restore a topic", RIGHT_ADMIN, FIELD_NAME | FIELD_OTHER_NAME | FIELD_ID, 0,
+                             FIELD_NAME | FIELD_OTHER_NAME},
+    CHANGE(TOPIC_PURGE) = {"purge deleted topics", RIGHT_ADMIN, FIELD_NAME | FIELD_ID, RESULT_NUMBER, FIELD_NAME},
+    CHANGE(GROUP_SET_QUEUE) = {"configure a work queue", RIGHT_ADMIN, FIELD_NAME | FIELD_QUEUE},
+    CHANGE(TAKE_JOBS) = {"take jobs", RIGHT_WRITE, TAKE | FIELD_QUEUE, RESULT_NUMBER | RESULT_ENTRIES, FIELD_QUEUE,
+                         .haste = WALRUS_NONBLOCK},
+    CHANGE(REJECT) = {"reject jobs", RIGHT_WRITE, RUN | FIELD_QUEUE, RESULT_NUMBER, FIELD_QUEUE},
+    CHANGE(RELEASE) = {"release jobs", RIGHT_WRITE, RUN},
+    CHANGE(DEAD_LETTER) = {"move a job to a dead-letter topic", RIGHT_WRITE,
+                           FIELD_CURSOR | FIELD_OTHER_NAME | FIELD_START},
+    CHANGE(CLAIM) = {"claim entries", RIGHT_WRITE, RUN | FIELD_MILLISECONDS},
+    CHANGE(TAKE_MISSED) = {"count missed entries", RIGHT_WRITE, FIELD_CURSOR, RESULT_NUMBER},
+    CHANGE(EXPIRE) = {"end expired leases", RIGHT_ADMIN},
+
+    READ(LOOKUP) = {"look a name up", RIGHT_ANY, FIELD_NAME, RESULT_ROW, .barrier = BARRIER_NAMES, &row_node},
+    READ(LIST) = {"list", RIGHT_READ, FIELD_NAME, RESULT_ROWS, FIELD_NAME, .barrier = BARRIER_NAMES, &row_node},
+    READ(STREAM_AFTER) = {"find an offset", RIGHT_READ, FIELD_TOPIC | FIELD_START | FIELD_COUNT, RESULT_ROW,
+                          .row = &row_number},
+    READ(STREAM_GONE) = {"count lost bytes", RIGHT_READ, FIELD_TOPIC | FIELD_START | FIELD_COUNT, RESULT_ROW,
+                         .row = &row_number},
+    READ(CURSOR_REPORTS) = {"report on cursors", RIGHT_READ, FIELD_TOPIC | FIELD_NAME, RESULT_ROWS,
+                            FIELD_TOPIC | FIELD_NAME, .barrier = BARRIER_NAMES, &row_report},
+    READ(RELEASE_MEMORY) = {"release memory", RIGHT_READ},
+    READ(SPACE) = {"report on space", RIGHT_READ, 0, RESULT_ROW, .barrier = BARRIER_FIGURES, &row_space},
+    READ(DELETED) = {"list deleted topics", RIGHT_READ, 0, RESULT_ROWS, .barrier = BARRIER_NAMES, &row_deleted},
+    READ(GROUP_QUEUE) = {"describe a work queue", RIGHT_ANY, FIELD_NAME, RESULT_ROW, FIELD_NAME,
+                         .barrier = BARRIER_FIGURES, &row_queue},
+    READ(DELIVERIES) = {"count deliveries", RIGHT_ANY, FIELD_CURSOR | FIELD_START, RESULT_ROW, .row = &row_number},
+    READ(MISSED) = {"count missed entries", RIGHT_ANY, FIELD_CURSOR, RESULT_ROW, .row = &row_number},
+    READ(LOG_INFO) = {"describe the log", RIGHT_ANY, 0, RESULT_ROW, .barrier = BARRIER_FIGURES, &row_log_info},
+    READ(TOPIC_OPEN) = {"open a topic", RIGHT_ANY, FIELD_NAME | FIELD_FLAGS | FIELD_SETTINGS, RESULT_TOPIC,
+                        FIELD_SETTINGS, .barrier = BARRIER_NAMES},
+    READ(TOPIC_CLOSE) = {"close a topic", RIGHT_ANY, FIELD_TOPIC},
+    READ(TOPIC_INFO) = {"describe a topic", RIGHT_ANY, FIELD_TOPIC, RESULT_ROW, .barrier = BARRIER_FIGURES,
+                        &row_topic_info},
+    READ(TOPIC_WAIT) = {"wait for entries", RIGHT_ANY, FIELD_TOPIC | FIELD_START | FIELD_MILLISECONDS},
+    READ(TOPIC_WATCH) = {"watch a topic", RIGHT_ANY, FIELD_TOPIC},
+    READ(SEEK_SEQUENCE) = {"seek", RIGHT_READ, FIELD_TOPIC | FIELD_START, RESULT_POSITION},
+    READ(SEEK_OFFSET) = {"seek", RIGHT_READ, FIELD_TOPIC | FIELD_START, RESULT_POSITION},
+    READ(SEEK_TIME) = {"seek", RIGHT_READ, FIELD_TOPIC | FIELD_START, RESULT_POSITION},
+    READ(ENTRIES) = {"read entries", RIGHT_READ, FIELD_TOPIC | FIELD_POSITION | FIELD_LIMITS,
+                     RESULT_POSITION | RESULT_ENTRIES},
+    READ(STREAM) = {"read", RIGHT_READ, FIELD_TOPIC | FIELD_START | FIELD_COUNT, RESULT_BYTES},
+    READ(SKIP_DAMAGE) = {"skip damaged entries", RIGHT_READ, FIELD_TOPIC | FIELD_POSITION,
+                         RESULT_POSITION | RESULT_NUMBER},
+    READ(GROUP_FIND) = {"find a group", RIGHT_ANY, FIELD_NAME, RESULT_ROW, .barrier = BARRIER_NAMES, &row_group},
+    READ(GROUP_LIST) = {"list groups", RIGHT_READ, 0, RESULT_ROWS, .barrier = BARRIER_NAMES, &row_group},
+    READ(CURSOR_PEEK) = {"peek", RIGHT_READ | RIGHT_WRITE, TAKE, RESULT_ENTRIES},
+    READ(CURSOR_GET) = {"locate a cursor", RIGHT_ANY, FIELD_CURSOR, RESULT_NUMBER, .barrier = BARRIER_FIGURES},
+    READ(CURSOR_LIST) = {"list cursors", RIGHT_READ, FIELD_TOPIC, RESULT_ROWS, .barrier = BARRIER_NAMES, &row_cursor},
+    READ(CURSOR_RUN) = {"find a run of entries", RIGHT_ANY, FIELD_CURSOR | FIELD_FLAGS | FIELD_START, RESULT_ROW,
+                        .row = &row_run},
+    READ(TOPIC_REPORTS) = {"report on topics", RIGHT_READ, FIELD_NAMES, RESULT_REPORTS, .barrier = BARRIER_NAMES},
+};
+
+bool operation_is_known(uint64_t number)
+{
+    return number < sizeof operations / sizeof operations[0] && operations[number].name != NULL;
+}
+
+const struct operation_type *operation_of(uint64_t number)
+{
+    static const struct operation_type unknown = {"make an unknown change"};
+    return operation_is_known(number) ? &operations[number] : &unknown;
+}
+
+unsigned operation_absent_fields(const struct mutation *arguments)
+{
+    return (arguments->topic == NULL ? FIELD_TOPIC : 0) | (arguments->holder.number == 0 ? FIELD_CURSOR : 0) |
+           (arguments->name == NULL ? FIELD_NAME : 0) | (arguments->other_name == NULL ? FIELD_OTHER_NAME : 0) |
+           (arguments->has_consistency ? 0 : FIELD_CONSISTENCY) | (arguments->has_settings ? 0 : FIELD_SETTINGS) |
+           (arguments->has_queue ? 0 : FIELD_QUEUE);
+}
+
+static enum walrus_code refuse(const struct operation_type *operation, const char *missing, struct walrus_error *error)
+{
+    return service_fail(error, WALRUS_E_INVALID, EINVAL, "cannot %s: no %s given", operation->name, missing);
+}
+
+enum walrus_code operation_check(const struct operation_type *operation, unsigned absent, struct walrus_error *error)
+{
+    unsigned missing = operation->fields & ~operation->optional & absent;
+    if ((missing & (FIELD_TOPIC | FIELD_CURSOR)) != 0)
+        return refuse(operation, (missing & FIELD_TOPIC) != 0 ? "topic" : "cursor", error);
+    if ((missing & (FIELD_NAME | FIELD_OTHER_NAME)) != 0)
+        return refuse(operation, "name", error);
+    if (missing != 0)
+        return refuse(operation, (missing & (FIELD_SETTINGS | FIELD_QUEUE)) != 0 ? "settings" : "value", error);
+    return WALRUS_OK;
+}
+
+/* ---- mutations --------------------------------------------------------------------------------------------------- */
+
+const char *mutation_name(enum mutation_kind kind)
+{
+    return operation_of(kind)->name;
+}
+
+uint32_t mutation_haste_flags(const struct mutation *mutation)
+{
+    return mutation->flags & operation_of(mutation->kind)->haste;
+}
+
+bool mutation_must_not_wait(const struct mutation *mutation)
+{
+    return !mutation->deferred && mutation_haste_flags(mutation) != 0;
+}
+
+static bool has_payloads(const struct mutation *mutation)
+{
+    if (mutation->kind == MUTATION_APPEND) {
+        for (uint64_t i = 0; i < mutation->count; i++) {
+            if (mutation->slices == NULL || (mutation->slices[i].data == NULL && mutation->slices[i].length > 0))
+                return false;
+        }
+    } else if (mutation->kind == MUTATION_APPEND_TOPICS) {
+        for (uint64_t i = 0; i < mutation->count; i++) {
+            if (mutation->batch == NULL || mutation->batch[i].topic == NULL ||
+                (mutation->batch[i].data == NULL && mutation->batch[i].length > 0))
+                return false;
+        }
+    }
+    return true;
+}
+
+enum walrus_code mutation_check(const struct mutation *mutation, struct walrus_error *error)
+{
+    const struct operation_type *operation = operation_of(mutation->kind);
+    if (mutation->kind >= MUTATION_KIND_END || !operation_is_known(mutation->kind))
+        return refuse(operation, "kind", error);
+    if ((operation->results & RESULT_CURSOR) != 0 && mutation->holder.number == 0)
+        return refuse(operation, "cursor", error);
+    if (mutation->kind == MUTATION_END_SESSION && mutation->holder.session == 0)
+        return refuse(operation, "session", error);
+    if (!has_payloads(mutation))
+        return refuse(operation, "data", error);
+    return operation_check(operation, operation_absent_fields(mutation), error);
+}
+
+void mutation_resolve(struct mutation *mutation, uint64_t time_ns)
+{
+    mutation->stamp.time_ns = time_ns;
+    /* Only these can create a name; the frequent kinds are spared two system calls. */
+    if (mutation->name != NULL || mutation->other_name != NULL || mutation->kind == MUTATION_TAKE_JOBS ||
+        mutation->kind == MUTATION_REJECT || mutation->kind == MUTATION_TOPIC_RESTORE) {
+        mutation->stamp.uid = geteuid();
+        mutation->stamp.gid = getegid();
+    }
+}
+
+bool mutation_failed_locally(enum walrus_code code)
+{
+    switch (code) {
+    case WALRUS_OK:
+    case WALRUS_E_INVALID:
+    case WALRUS_E_BUSY:
+    case WALRUS_E_NOT_FOUND:
+    case WALRUS_E_EXISTS:
+    case WALRUS_E_NOT_TOPIC:
+    case WALRUS_E_NOT_NAMESPACE:
+    case WALRUS_E_NOT_EMPTY:
+    case WALRUS_E_TOO_MANY:
+    case WALRUS_E_TOO_LARGE:
+    case WALRUS_E_NAME_TOO_LONG:
+    case WALRUS_E_RANGE:
+    case WALRUS_E_DELETED:
+        return false;
+    default:
+        return true;
+    }
+}

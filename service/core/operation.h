@@ -1,0 +1,117 @@
+/*
+ * operation.h - the one table of everything that can be done with a log: each change (mutation.h) and each read
+ * (query.h), with its fields, its results and the right that it needs.
+ *
+ * The check of a mutation, the bytes of a request (request.h) and of its reply, the barrier before a read and the
+ * refusal of a client all follow from this table.
+ */
+#ifndef WALRUS_SERVICE_OPERATION_H
+#define WALRUS_SERVICE_OPERATION_H
+
+#include "service/core/mutation.h"
+#include "service/core/query.h"
+#include "service/core/rows.h"
+
+/* An operation's number is its mutation kind, or READ_OPERATION() of its query kind. */
+#define READ_OPERATION(kind) (64 + (kind))
+
+/* The arguments. Requests carry these bits: never change or reuse one. */
+enum operation_field {
+    FIELD_TOPIC = 1 << 0,
+    FIELD_CURSOR = 1 << 1,
+    FIELD_NAME = 1 << 2,
+    FIELD_OTHER_NAME = 1 << 3,
+    FIELD_ID = 1 << 4,
+    FIELD_FLAGS = 1 << 5,
+    FIELD_START = 1 << 6, /* mutation.sequence or query.start */
+    FIELD_COUNT = 1 << 7,
+    FIELD_MILLISECONDS = 1 << 8, /* mutation.lease_ms or query.timeout_ms */
+    FIELD_POSITION = 1 << 9,
+    FIELD_LIMITS = 1 << 10,
+    FIELD_CONSISTENCY = 1 << 11,
+    FIELD_SETTINGS = 1 << 12,
+    FIELD_DEFAULTS = 1 << 13, /* mutation.settings, without has_settings */
+    FIELD_QUEUE = 1 << 14,    /* lease_ms, max_deliveries and other_name */
+    FIELD_UNDO = 1 << 15,
+    /* Each of these runs to the end of a request, so it has a higher bit than all other fields. */
+    FIELD_NAMES = 1 << 27,
+    FIELD_ENTRIES = 1 << 28, /* slices and count */
+    FIELD_BATCH = 1 << 29,   /* batch and count */
+};
+
+/* The results, in the order in which a reply has them. */
+enum operation_result {
+    RESULT_TOPIC = 1 << 0,  /* a new handle */
+    RESULT_CURSOR = 1 << 1, /* a new handle */
+    RESULT_POSITION = 1 << 2,
+    RESULT_NUMBER = 1 << 3,
+    RESULT_RECEIPTS = 1 << 4, /* one for each entry of FIELD_BATCH; otherwise one */
+    RESULT_ENTRIES = 1 << 5,
+    RESULT_BYTES = 1 << 6,
+    RESULT_ROW = 1 << 7,
+    RESULT_ROWS = 1 << 8,
+    RESULT_REPORTS = 1 << 9,
+};
+
+enum right {
+    RIGHT_READ = 1 << 0,
+    RIGHT_WRITE = 1 << 1, /* appending, consuming, and creating topics and namespaces */
+    RIGHT_ADMIN = 1 << 2,
+    RIGHT_ANY = RIGHT_READ | RIGHT_WRITE | RIGHT_ADMIN
+};
+
+/* What a read must have seen. A back end with replicas decides whether it waits for that. */
+enum barrier_reason {
+    BARRIER_NONE,
+    BARRIER_NAMES,  /* an open, a lookup or a listing */
+    BARRIER_FIGURES /* the info of the log or of a topic, or the position of a cursor; these calls are frequent */
+};
+
+struct operation_type {
+    const char *name;  /* completes "cannot ..." */
+    unsigned rights;   /* a client needs one of these; 0: no client may ask for it */
+    unsigned fields;   /* enum operation_field */
+    unsigned results;  /* enum operation_result */
+    unsigned optional; /* the fields that may be absent */
+    uint32_t haste;    /* the flags that only say "do not wait" */
+    enum barrier_reason barrier;
+    const struct row_type *row; /* of RESULT_ROW and RESULT_ROWS */
+};
+
+/* For an unknown number, an operation without fields, results or rights. */
+const struct operation_type *operation_of(uint64_t number);
+bool operation_is_known(uint64_t number);
+
+/* The handles, names and settings that `arguments` lacks. A number is never absent. */
+unsigned operation_absent_fields(const struct mutation *arguments);
+
+/* WALRUS_E_INVALID if a field that is not optional is in `absent`. */
+enum walrus_code operation_check(const struct operation_type *operation, unsigned absent, struct walrus_error *error);
+
+/* A short constant name for messages, for example "append". */
+const char *mutation_name(enum mutation_kind kind);
+
+/* The flags of the mutation that only say "do not wait". They are not replicated. */
+uint32_t mutation_haste_flags(const struct mutation *mutation);
+
+/* True if the submitter must not wait for the outcome. A back end that needs time answers SUBMIT_WOULD_WAIT. */
+bool mutation_must_not_wait(const struct mutation *mutation);
+
+/* WALRUS_E_INVALID if the kind is unknown or an argument that it needs is missing. Call this before encoding. */
+enum walrus_code mutation_check(const struct mutation *mutation, struct walrus_error *error);
+
+/*
+ * Makes the decisions that the engine would otherwise make from its own process: the time, and the owner of a new name.
+ * Call this before encoding a mutation for replicas. New ids follow from the order of mutations, unless the back end
+ * raises stamp.first_id.
+ */
+void mutation_resolve(struct mutation *mutation, uint64_t time_ns);
+
+/*
+ * Tells a failure of this node (I/O, damage, space, memory) from a refusal. Every replica gives the same refusal and
+ * changes nothing. After a failure of the node, its log may differ from the others, so it must apply nothing more.
+ * Quotas count as failures of the node; walrus_open_replica() does not enforce them.
+ */
+bool mutation_failed_locally(enum walrus_code code);
+
+#endif

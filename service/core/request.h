@@ -1,0 +1,84 @@
+/*
+ * request.h - an operation as a client sends it to the process that holds the log. No I/O.
+ *
+ * A request is the operation's number, the set of fields that are present, and those fields in the order of their bits.
+ * It names topics and cursors by the numbers that the server gave them. It has no stamp and no session, because the
+ * server decides both. docs/internals/control-socket.md has the bytes.
+ */
+#ifndef WALRUS_SERVICE_REQUEST_H
+#define WALRUS_SERVICE_REQUEST_H
+
+#include "service/core/backend.h"
+
+#define REQUEST_READ_BYTES_MAX ((uint64_t)1 << 20) /* payload that one read returns, unless one entry is larger */
+
+struct operation_request {
+    unsigned number;           /* of the operation */
+    unsigned results;          /* what the reply has; normally the operation's results */
+    bool is_brief;             /* RESULT_REPORTS has a row_cursor for each cursor, not a row_report */
+    struct mutation arguments; /* also those of a read, whose kind is 0 here */
+    struct walrus_position position;
+    char *const *names; /* to send: arguments.count of them */
+
+    /* Only in a decoded request. Its pointers point into the message and into itself. */
+    uint64_t topic_number;
+    uint64_t cursor_number;
+    struct wire_reader name_list;
+    struct walrus_slice only_entry;
+    void *storage; /* of a batch; end it with free() */
+};
+
+static inline bool request_is_read(const struct operation_request *request)
+{
+    return request->number >= READ_OPERATION(0);
+}
+
+static inline size_t request_receipt_count(const struct operation_request *request)
+{
+    return request->number == MUTATION_APPEND_TOPICS ? request->arguments.count
+                                                     : (request->results & RESULT_RECEIPTS) != 0;
+}
+
+/* Sets the number, and what follows from it. */
+void request_set_operation(struct operation_request *request, unsigned number);
+
+void request_from_mutation(struct operation_request *request, const struct mutation *mutation);
+void request_from_query(struct operation_request *request, const struct query *query);
+
+/* The arguments of a read, except its position and names. */
+struct query request_to_query(const struct operation_request *request);
+
+/* The fields of the operation that the request has. */
+unsigned request_fields(const struct operation_request *request);
+
+/* These leave out the payloads of an append, which the caller sends after them. */
+void request_encode(struct buffer *wire, const struct operation_request *request);
+void request_encode_field(struct buffer *wire, const struct operation_request *request, enum operation_field field);
+
+/* A received message, and the handles that its sender has open. The functions return NULL for other numbers. */
+struct operation_source {
+    struct wire_reader reader;
+    struct service_topic *(*topic)(void *context, uint64_t number);
+    struct service_cursor *(*cursor)(void *context, uint64_t number);
+    void *context;
+};
+
+/*
+ * Decodes and checks a request; `request` starts zeroed. WALRUS_E_VERSION for an unknown operation or field. The error
+ * of request_fail_malformed() for bad bytes or a handle that is not open.
+ */
+enum walrus_code request_decode(struct operation_source *source, struct operation_request *request,
+                                struct walrus_error *error);
+
+/* For other layouts: decodes one field; and checks that the message was well-formed and has ended. */
+void request_decode_field(struct operation_source *source, struct operation_request *request,
+                          enum operation_field field);
+enum walrus_code request_end(struct operation_source *source, struct operation_request *request,
+                             struct walrus_error *error);
+
+/* WALRUS_E_INVALID with EPROTO. The server ends the connection after it. */
+enum walrus_code request_fail_malformed(struct walrus_error *error);
+enum walrus_code request_fail_too_new(struct walrus_error *error);
+enum walrus_code request_fail_memory(struct walrus_error *error);
+
+#endif

@@ -1,0 +1,317 @@
+#include "service/core/rows.h"
+
+#include <string.h>
+
+enum form { FORM_NUMBER, FORM_FLAG, FORM_CHARACTERS, FORM_POINTER };
+
+struct row_field {
+    uint16_t offset;
+    uint16_t bytes;
+    enum form form;
+};
+
+#define FIELD(field, form)                                                                                             \
+    {                                                                                                                  \
+        offsetof(STRUCT, field), sizeof(((STRUCT *)NULL)->field), form                                                 \
+    }
+#define NUMBER(field) FIELD(field, FORM_NUMBER)
+#define FLAG(field) FIELD(field, FORM_FLAG)
+#define CHARACTERS(field) FIELD(field, FORM_CHARACTERS)
+#define POINTER(field) FIELD(field, FORM_POINTER)
+
+/*
+ * If a struct grows, append the new field to its list and correct the size. tests/structure/test_control_fields.py
+ * finds a new field that fits in the padding.
+ */
+#define TABLE(name, size)                                                                                              \
+    _Static_assert(sizeof(STRUCT) == (size), "a field of this struct is not sent");                                    \
+    const struct row_type row_##name = {name##_fields, sizeof name##_fields / sizeof name##_fields[0], sizeof(STRUCT)}
+
+static const struct row_field number_field = {.bytes = sizeof(uint64_t), .form = FORM_NUMBER};
+const struct row_type row_number = {&number_field, 1, sizeof(uint64_t)};
+
+#define STRUCT struct walrus_error
+static const struct row_field error_fields[] = {
+    NUMBER(code), NUMBER(system_errno), NUMBER(segment), NUMBER(segment_offset), NUMBER(sequence), CHARACTERS(message),
+};
+TABLE(error, 432);
+#undef STRUCT
+
+#define STRUCT struct walrus_log_info
+static const struct row_field log_info_fields[] = {
+    NUMBER(topic_count),
+    NUMBER(namespace_count),
+    NUMBER(segment_count),
+    NUMBER(block_count),
+    NUMBER(block_bytes),
+    NUMBER(sync.mode),
+    NUMBER(sync.interval_ms),
+    NUMBER(consistency.mode),
+    NUMBER(consistency.interval_entries),
+    NUMBER(retention.mode),
+    NUMBER(retention.limit),
+    NUMBER(backend),
+    CHARACTERS(backend_reason),
+    FLAG(io_uring_active),
+    FLAG(io_uring_writes),
+    FLAG(io_uring_reads),
+    CHARACTERS(io_uring_reason),
+    NUMBER(appended_entries),
+    NUMBER(batches),
+    NUMBER(syncs),
+    NUMBER(sync_failures),
+    NUMBER(checkpoints),
+    NUMBER(freed_blocks),
+    NUMBER(freed_bytes),
+    NUMBER(clean_marks),
+    NUMBER(recovery_ns),
+    NUMBER(recovery_walked_bytes),
+    NUMBER(recovered_torn_tails),
+    NUMBER(recovered_batches_dropped),
+    NUMBER(recovered_damages),
+    NUMBER(recovered_adopted),
+    CHARACTERS(recovery_note),
+    NUMBER(damaged_cursors),
+    NUMBER(sync_p50_ns),
+    NUMBER(sync_p99_ns),
+    NUMBER(sync_max_ns),
+    NUMBER(reserved_bytes),
+    FLAG(read_only),
+};
+TABLE(log_info, 672);
+#undef STRUCT
+
+#define STRUCT struct walrus_topic_info
+static const struct row_field topic_info_fields[] = {
+    NUMBER(id),
+    NUMBER(settings.attributes.mode),
+    NUMBER(settings.attributes.uid),
+    NUMBER(settings.attributes.gid),
+    NUMBER(settings.sync.mode),
+    NUMBER(settings.sync.interval_ms),
+    NUMBER(settings.framing),
+    NUMBER(settings.retention.mode),
+    NUMBER(settings.retention.limit),
+    FLAG(sync_inherited),
+    FLAG(retention_inherited),
+    FLAG(deleted),
+    FLAG(refuses_appends),
+    NUMBER(first_sequence),
+    NUMBER(next_sequence),
+    NUMBER(first_offset),
+    NUMBER(next_offset),
+    NUMBER(durable_sequence),
+    NUMBER(block_count),
+    NUMBER(block_bytes),
+    NUMBER(created_ns),
+    NUMBER(appended_ns),
+    NUMBER(damages),
+    NUMBER(last_error),
+    NUMBER(last_errno),
+    NUMBER(last_error_ns),
+    CHARACTERS(last_error_message),
+    NUMBER(gone_entries),
+    NUMBER(gone_bytes),
+};
+TABLE(topic_info, 368);
+#undef STRUCT
+
+#define STRUCT struct walrus_topic_settings
+static const struct row_field settings_fields[] = {
+    NUMBER(attributes.mode),  NUMBER(attributes.uid), NUMBER(attributes.gid), NUMBER(sync.mode),
+    NUMBER(sync.interval_ms), NUMBER(framing),        NUMBER(retention.mode), NUMBER(retention.limit),
+};
+TABLE(settings, 40);
+#undef STRUCT
+
+#define STRUCT struct walrus_node
+static const struct row_field node_fields[] = {
+    NUMBER(kind),           NUMBER(id),         POINTER(name),      NUMBER(attributes.mode), NUMBER(attributes.uid),
+    NUMBER(attributes.gid), NUMBER(created_ns), NUMBER(changed_ns),
+};
+TABLE(node, 56);
+#undef STRUCT
+
+#define STRUCT struct walrus_consistency
+static const struct row_field consistency_fields[] = {NUMBER(mode), NUMBER(interval_entries)};
+TABLE(consistency, 8);
+#undef STRUCT
+
+#define STRUCT struct walrus_group_info
+static const struct row_field group_fields[] = {
+    POINTER(name),
+    NUMBER(id),
+    NUMBER(consistency.mode),
+    NUMBER(consistency.interval_entries),
+    FLAG(consistency_inherited),
+    NUMBER(created_ns),
+};
+TABLE(group, 40);
+#undef STRUCT
+
+#define STRUCT struct walrus_cursor_info
+static const struct row_field cursor_fields[] = {
+    POINTER(group),
+    NUMBER(sequence),
+    NUMBER(durable_sequence),
+    NUMBER(lag_entries),
+    NUMBER(lag_bytes),
+    NUMBER(taken_entries),
+    NUMBER(overtaken_entries),
+    NUMBER(checkpointed_ns),
+    NUMBER(handle_count),
+    NUMBER(consistency.mode),
+    NUMBER(consistency.interval_entries),
+    FLAG(damaged),
+};
+TABLE(cursor, 80);
+#undef STRUCT
+
+#define STRUCT struct walrus_receipt
+static const struct row_field receipt_fields[] = {NUMBER(sequence), NUMBER(offset)};
+TABLE(receipt, 16);
+#undef STRUCT
+
+#define STRUCT struct walrus_read_limits
+static const struct row_field limits_fields[] = {NUMBER(max_bytes), NUMBER(max_entries), FLAG(count_delimiters)};
+TABLE(limits, 24);
+#undef STRUCT
+
+#define STRUCT struct service_cursor_report
+static const struct row_field report_fields[] = {
+    POINTER(topic),
+    NUMBER(next_sequence),
+    POINTER(cursor.group),
+    NUMBER(cursor.sequence),
+    NUMBER(cursor.durable_sequence),
+    NUMBER(cursor.lag_entries),
+    NUMBER(cursor.lag_bytes),
+    NUMBER(cursor.taken_entries),
+    NUMBER(cursor.overtaken_entries),
+    NUMBER(cursor.checkpointed_ns),
+    NUMBER(cursor.handle_count),
+    NUMBER(cursor.consistency.mode),
+    NUMBER(cursor.consistency.interval_entries),
+    FLAG(cursor.damaged),
+    NUMBER(queue.in_flight),
+    NUMBER(queue.oldest_age_ns),
+    NUMBER(queue.waiting_again),
+    NUMBER(queue.redeliveries),
+    NUMBER(queue.dead_letters),
+    NUMBER(queue.missed_entries),
+    CHARACTERS(last_consumer.program),
+    NUMBER(last_consumer.pid),
+    NUMBER(last_consumer.time_ns),
+    NUMBER(last_consumer.first_sequence),
+};
+TABLE(report, 232);
+#undef STRUCT
+
+#define STRUCT struct service_space
+static const struct row_field space_fields[] = {
+    NUMBER(free_bytes),          NUMBER(total_bytes),        NUMBER(undo.settings.time_ms),
+    NUMBER(undo.settings.bytes), FLAG(undo.configured),      FLAG(undo.default_retention),
+    NUMBER(undo.consumed_bytes), NUMBER(undo.deleted_bytes), NUMBER(undo.deleted_topics),
+};
+TABLE(space, 64);
+#undef STRUCT
+
+#define STRUCT struct walrus_deleted_topic
+static const struct row_field deleted_fields[] = {
+    POINTER(name),          NUMBER(id),           NUMBER(attributes.mode), NUMBER(attributes.uid),
+    NUMBER(attributes.gid), NUMBER(deleted_ns),   NUMBER(expires_ns),      NUMBER(first_sequence),
+    NUMBER(next_sequence),  NUMBER(stream_bytes), NUMBER(block_bytes),
+};
+TABLE(deleted, 80);
+#undef STRUCT
+
+#define STRUCT struct walrus_queue_settings
+static const struct row_field queue_fields[] = {NUMBER(job_timeout_ms), NUMBER(max_deliveries),
+                                                CHARACTERS(dead_letter)};
+TABLE(queue, 1032);
+#undef STRUCT
+
+#define STRUCT struct walrus_undo_settings
+static const struct row_field undo_fields[] = {NUMBER(time_ms), NUMBER(bytes)};
+TABLE(undo, 16);
+#undef STRUCT
+
+#define STRUCT struct walrus_run
+static const struct row_field run_fields[] = {NUMBER(first), NUMBER(end)};
+TABLE(run, 16);
+#undef STRUCT
+
+void row_put_text(struct buffer *wire, const char *text)
+{
+    wire_put_block(wire, text, strlen(text));
+    buffer_append(wire, "", 1);
+}
+
+const char *row_get_text(struct wire_reader *reader)
+{
+    struct walrus_slice text = wire_block(reader);
+    const uint8_t *end = wire_take(reader, 1);
+    reader->failed |= end == NULL || memchr(text.data, '\0', text.length + 1) != end;
+    return reader->failed ? "" : text.data;
+}
+
+uint64_t row_get_bounded(struct wire_reader *reader, uint64_t most)
+{
+    uint64_t number = wire_number(reader);
+    reader->failed |= number > most;
+    return reader->failed ? 0 : number;
+}
+
+uint64_t row_load_number(const void *place, size_t bytes)
+{
+    if (bytes == sizeof(bool))
+        return *(const bool *)place;
+    return bytes == sizeof(uint32_t) ? *(const uint32_t *)place : *(const uint64_t *)place;
+}
+
+bool row_store_number(void *place, size_t bytes, uint64_t number)
+{
+    if (bytes == sizeof(bool))
+        *(bool *)place = number != 0;
+    else if (bytes == sizeof(uint32_t))
+        *(uint32_t *)place = (uint32_t)number;
+    else
+        *(uint64_t *)place = number;
+    return row_load_number(place, bytes) == number;
+}
+
+void row_put(struct buffer *wire, const struct row_type *type, const void *row)
+{
+    size_t start = wire->length;
+    wire_put_number(wire, 0);
+    for (const struct row_field *field = type->fields; field < type->fields + type->field_count; field++) {
+        const void *place = (const char *)row + field->offset;
+        if (field->form == FORM_CHARACTERS)
+            row_put_text(wire, place);
+        else if (field->form == FORM_POINTER)
+            row_put_text(wire, *(const char *const *)place != NULL ? *(const char *const *)place : "");
+        else
+            wire_put_number(wire, row_load_number(place, field->bytes));
+    }
+    if (!wire->failed)
+        wire_store64(wire->bytes + start, wire->length - start - sizeof(uint64_t));
+}
+
+void row_get(struct wire_reader *reader, const struct row_type *type, void *row)
+{
+    struct walrus_slice block = wire_block(reader);
+    struct wire_reader fields = {.at = block.data, .left = block.length};
+    memset(row, 0, type->bytes);
+    for (const struct row_field *field = type->fields; field < type->fields + type->field_count; field++) {
+        void *place = (char *)row + field->offset;
+        if (field->form == FORM_POINTER) {
+            *(const char **)place = fields.left > 0 ? row_get_text(&fields) : "";
+        } else if (fields.left > 0 && field->form == FORM_CHARACTERS) {
+            const char *text = row_get_text(&fields);
+            memcpy(place, text, strnlen(text, field->bytes - 1U));
+        } else if (fields.left > 0) {
+            (void)row_store_number(place, field->bytes, wire_number(&fields));
+        }
+    }
+    reader->failed |= fields.failed;
+}

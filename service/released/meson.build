@@ -1,0 +1,1 @@
+service_sources += files('released_calls.c')
