@@ -8,6 +8,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "service/base/clock.h"
 #include "tools/cli/bench_program.h"
 #include "tools/cmd/commands.h"
 #include "tools/cli/output.h"
@@ -134,12 +135,12 @@ static pid_t start(const struct all_run *run, const struct all_step *step, struc
 /* Waits, and tells of the time that goes by; a signal that asks us to stop is passed on. */
 static int wait_for(pid_t child, struct progress *progress, uint64_t done_s, unsigned expected_s)
 {
-    uint64_t begin_ns = cli_clock_ns();
+    uint64_t begin_ns = monotonic_ns();
     bool passed_on = false;
     int ended = 0;
 
     for (;;) {
-        uint64_t seconds = (cli_clock_ns() - begin_ns) / 1000000000u;
+        uint64_t seconds = (monotonic_ns() - begin_ns) / 1000000000u;
         pid_t got = waitpid(child, &ended, WNOHANG);
 
         if (got == child || (got < 0 && errno != EINTR))
@@ -158,7 +159,7 @@ static int run_step(struct all_run *run, size_t index, struct progress *progress
     const struct all_step *step = &all_steps[index];
     struct all_result *result = &run->results[index];
     struct words *words = calloc(1, sizeof(*words));
-    uint64_t begin_ns = cli_clock_ns();
+    uint64_t begin_ns = monotonic_ns();
     int status;
     pid_t child;
 
@@ -171,7 +172,7 @@ static int run_step(struct all_run *run, size_t index, struct progress *progress
     if (child < 0)
         return cli_error(run->cli, CLI_IO, "cannot write %s: %s", run->output, strerror(errno));
     status = wait_for(child, progress, done_s, step->seconds[run->length]);
-    result->seconds = (double)(cli_clock_ns() - begin_ns) / 1e9;
+    result->seconds = (double)(monotonic_ns() - begin_ns) / 1e9;
     result->state = status == CLI_OK ? ALL_DONE : status == CLI_UNAVAILABLE ? ALL_UNAVAILABLE : ALL_FAILED;
     if (cli_stop_signal() != 0)
         return CLI_TIMEOUT; /* main() ends by the signal */

@@ -4,6 +4,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "service/base/clock.h"
 #include "tools/cli/bench_program.h"
 #include "tools/cmd/commands.h"
 #include "tools/cli/output.h"
@@ -67,7 +68,7 @@ struct limits {
 
 void limit_begin(struct limit_run *run)
 {
-    run->begin_ns = cli_clock_ns();
+    run->begin_ns = monotonic_ns();
     run->end_ns = run->begin_ns;
 }
 
@@ -76,12 +77,12 @@ bool limit_goes_on(const struct limit_run *run, uint64_t written)
     /* The clock costs as much as a short entry does. */
     if ((run->count & 15) != 0)
         return true;
-    return written < LIMIT_WRITES_BYTES && cli_clock_ns() - run->begin_ns < run->duration_ns && cli_stop_signal() == 0;
+    return written < LIMIT_WRITES_BYTES && monotonic_ns() - run->begin_ns < run->duration_ns && cli_stop_signal() == 0;
 }
 
 void limit_end(struct limit_run *run)
 {
-    run->end_ns = cli_clock_ns();
+    run->end_ns = monotonic_ns();
 }
 
 /* ---- the table --------------------------------------------------------------------------------------------------- */

@@ -7,6 +7,7 @@
 #include <sys/uio.h>
 #include <unistd.h>
 
+#include "service/base/clock.h"
 #include "tools/bench/limits/limits.h"
 
 #define DIRECT_DEPTH 8u
@@ -14,7 +15,7 @@
 
 static void note(struct limit_run *run, uint64_t begin_ns)
 {
-    histogram_add(&run->latency, cli_clock_ns() - begin_ns);
+    histogram_add(&run->latency, monotonic_ns() - begin_ns);
 }
 
 static uint8_t *aligned(size_t bytes)
@@ -59,7 +60,7 @@ static int overwrite(struct limit_run *run, int fd, enum durability durability)
         error = LIMIT_MISSING; /* a file system without O_DIRECT */
     limit_begin(run);
     while (error == 0 && limit_goes_on(run, 0)) {
-        uint64_t begin_ns = cli_clock_ns();
+        uint64_t begin_ns = monotonic_ns();
 
         if (pwritev2(fd, &part, 1, (off_t)offset, durability == BY_DSYNC ? RWF_DSYNC : 0) != (ssize_t)run->bytes ||
             (durability == BY_FDATASYNC && fdatasync(fd) != 0))
@@ -108,7 +109,7 @@ static int append(struct limit_run *run, bool synced)
 
     limit_begin(run);
     while (error == 0 && limit_goes_on(run, offset)) {
-        uint64_t begin_ns = cli_clock_ns();
+        uint64_t begin_ns = monotonic_ns();
 
         if (pwrite(fd, data, run->bytes, (off_t)offset) != (ssize_t)run->bytes || (synced && fdatasync(fd) != 0))
             error = errno;
@@ -161,7 +162,7 @@ int limit_direct_deep(struct limit_run *run)
     }
     limit_begin(run);
     while (error == 0 && limit_goes_on(run, 0)) {
-        uint64_t begin_ns = cli_clock_ns();
+        uint64_t begin_ns = monotonic_ns();
 
         for (; under_way < DIRECT_DEPTH; under_way++) {
             io_uring_prep_write(io_uring_get_sqe(&ring), fd, data, (unsigned)run->bytes, offset);

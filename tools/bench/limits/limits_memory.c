@@ -9,6 +9,7 @@
 #include <sys/uio.h>
 #include <unistd.h>
 
+#include "service/base/clock.h"
 #include "tools/bench/compare/bench.h"
 #include "tools/bench/compare/populated.h"
 #include "tools/bench/limits/limits.h"
@@ -34,7 +35,7 @@ static uint8_t *payload_of(size_t bytes)
 
 static void note(struct limit_run *run, uint64_t begin_ns)
 {
-    histogram_add(&run->latency, cli_clock_ns() - begin_ns);
+    histogram_add(&run->latency, monotonic_ns() - begin_ns);
 }
 
 int limit_pwritev(struct limit_run *run)
@@ -49,7 +50,7 @@ int limit_pwritev(struct limit_run *run)
 
     limit_begin(run);
     while (error == 0 && limit_goes_on(run, offset)) {
-        uint64_t begin_ns = SAMPLED(run) ? cli_clock_ns() : 0;
+        uint64_t begin_ns = SAMPLED(run) ? monotonic_ns() : 0;
 
         bench_put_header(header, run->count, run->bytes);
         if (pwritev(fd, parts, 2, (off_t)offset) != total)
@@ -78,7 +79,7 @@ static int staged(struct limit_run *run, size_t stage)
 
     limit_begin(run);
     while (error == 0 && limit_goes_on(run, offset)) {
-        uint64_t begin_ns = SAMPLED(run) ? cli_clock_ns() : 0;
+        uint64_t begin_ns = SAMPLED(run) ? monotonic_ns() : 0;
 
         bench_put_header(buffer + used, run->count, run->bytes);
         memcpy(buffer + used + BENCH_HEADER_BYTES, payload, run->bytes);
@@ -127,7 +128,7 @@ static int mapped(struct limit_run *run, bool warm)
         memset(memory, 1, size);
     limit_begin(run);
     while (error == 0 && limit_goes_on(run, 0)) {
-        uint64_t begin_ns = SAMPLED(run) ? cli_clock_ns() : 0;
+        uint64_t begin_ns = SAMPLED(run) ? monotonic_ns() : 0;
 
         if (offset + entry > size && !warm)
             break;
@@ -167,7 +168,7 @@ int limit_populated(struct limit_run *run)
 
     limit_begin(run);
     while (room && limit_goes_on(run, 0)) {
-        uint64_t begin_ns = SAMPLED(run) ? cli_clock_ns() : 0;
+        uint64_t begin_ns = SAMPLED(run) ? monotonic_ns() : 0;
 
         room = populated_append(mapping, run->count, payload, run->bytes);
         if (begin_ns != 0)
@@ -198,7 +199,7 @@ static int gathered(struct limit_run *run, bool over)
     }
     limit_begin(run);
     while (error == 0 && limit_goes_on(run, over ? 0 : offset)) {
-        uint64_t begin_ns = cli_clock_ns();
+        uint64_t begin_ns = monotonic_ns();
 
         if (over && offset + (uint64_t)total > LIMIT_FILE_BYTES)
             offset = 0;
@@ -261,7 +262,7 @@ static int ring_writes(struct limit_run *run, bool kept)
         error = LIMIT_MISSING;
     limit_begin(run);
     while (error == 0 && limit_goes_on(run, offset)) {
-        uint64_t begin_ns = cli_clock_ns();
+        uint64_t begin_ns = monotonic_ns();
 
         error = ring_batch(&ring, fd, entries, entry, offset);
         if (!kept && error == 0) {
@@ -304,11 +305,11 @@ int limit_crc_isal(struct limit_run *run)
         return errno;
     limit_begin(run);
     while (limit_goes_on(run, 0)) {
-        uint64_t begin_ns = cli_clock_ns();
+        uint64_t begin_ns = monotonic_ns();
 
         for (unsigned i = 0; i < CRC_ROUNDS; i++) /* independent of each other, as entries are */
             crc_result = crc32_iscsi(payload, (int)run->bytes, i);
-        histogram_add(&run->latency, (cli_clock_ns() - begin_ns) / CRC_ROUNDS);
+        histogram_add(&run->latency, (monotonic_ns() - begin_ns) / CRC_ROUNDS);
         run->count += CRC_ROUNDS;
     }
     limit_end(run);
@@ -340,11 +341,11 @@ int limit_crc_sse42(struct limit_run *run)
     }
     limit_begin(run);
     while (limit_goes_on(run, 0)) {
-        uint64_t begin_ns = cli_clock_ns();
+        uint64_t begin_ns = monotonic_ns();
 
         for (unsigned i = 0; i < CRC_ROUNDS; i++)
             crc_result = (unsigned)crc_words(payload, run->bytes, i);
-        histogram_add(&run->latency, (cli_clock_ns() - begin_ns) / CRC_ROUNDS);
+        histogram_add(&run->latency, (monotonic_ns() - begin_ns) / CRC_ROUNDS);
         run->count += CRC_ROUNDS;
     }
     limit_end(run);

@@ -5,6 +5,7 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
+#include "service/base/clock.h"
 #include "tools/bench/limits/limits.h"
 
 #define WINDOW_BYTES ((size_t)2 << 20) /* of the mapping: so much is there at a time */
@@ -37,10 +38,10 @@ static int read_round(struct limit_run *run, int fd, uint8_t *mapped)
 
     limit_begin(run);
     while (error == 0 && limit_goes_on(run, 0)) {
-        uint64_t begin_ns = cli_clock_ns();
+        uint64_t begin_ns = monotonic_ns();
 
         error = read_at(fd, mapped, buffer, run->bytes, offset);
-        histogram_add(&run->latency, cli_clock_ns() - begin_ns);
+        histogram_add(&run->latency, monotonic_ns() - begin_ns);
         offset = (offset + run->bytes) % LIMIT_FILE_BYTES;
         run->count++;
     }

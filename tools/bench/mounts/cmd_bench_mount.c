@@ -16,9 +16,9 @@
 #include <sys/prctl.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
-#include <time.h>
 #include <unistd.h>
 
+#include "service/base/clock.h"
 #include "tools/cli/bench_program.h"
 #include "tools/cmd/commands.h"
 #include "tools/cli/programs.h"
@@ -59,11 +59,9 @@ struct mount_bench {
     struct bars bars;
 };
 
-static double seconds_now(void)
+static double rate_since(uint64_t begun_ns, uint64_t count)
 {
-    struct timespec now;
-    clock_gettime(CLOCK_MONOTONIC, &now);
-    return (double)now.tv_sec + (double)now.tv_nsec / 1e9;
+    return (double)count * 1e9 / (double)(monotonic_ns() - begun_ns);
 }
 
 /* ---- mounts ---- */
@@ -127,12 +125,12 @@ static int start(struct mount_bench *bench, const struct mount_side *side)
         exec_server(bench, side, data);
     for (unsigned i = 0; bench->server > 0 && i < MOUNT_WAIT_MS; i++) {
         if (stat(bench->target, &now) == 0 && now.st_dev != before.st_dev) {
-            usleep(50000); /* the handshake of its transport */
+            sleep_ms(50); /* the handshake of its transport */
             return CLI_OK;
         }
         if (waitpid(bench->server, NULL, WNOHANG) != 0)
             break;
-        usleep(1000);
+        sleep_ms(1);
     }
     return cli_error(bench->cli, CLI_UNAVAILABLE,
                      "%s did not mount; check that it is installed and that you may use /dev/fuse",
@@ -205,7 +203,7 @@ static int run_writers(struct mount_bench *bench, const struct mount_side *side,
             exit(cli_error(bench->cli, CLI_UNAVAILABLE, "cannot start a thread"));
     }
     pthread_barrier_wait(&barrier);
-    double begun = seconds_now();
+    uint64_t begun_ns = monotonic_ns();
     usleep((useconds_t)(bench->duration_ns / 1000));
     atomic_store(&end, true);
     for (unsigned i = 0; i < started; i++) {
@@ -213,7 +211,7 @@ static int run_writers(struct mount_bench *bench, const struct mount_side *side,
         count += writers[i].count;
         status = status != 0 ? status : writers[i].status;
     }
-    *rate = (double)count / (seconds_now() - begun);
+    *rate = rate_since(begun_ns, count);
     pthread_barrier_destroy(&barrier);
     free(writers);
     return status == 0 ? CLI_OK
@@ -277,10 +275,10 @@ static int run_side(struct mount_bench *bench, const struct mount_row *row, stru
         uint64_t count = row->count == 0 || (row->before != NULL && row->count > lines) ? lines : row->count;
         if (row->before != NULL)
             status = run_script(bench, row->before, count);
-        double begun = seconds_now();
+        uint64_t begun_ns = monotonic_ns();
         if (status == CLI_OK)
             status = run_script(bench, script, count);
-        side->rates[run] = (double)count / (seconds_now() - begun);
+        side->rates[run] = rate_since(begun_ns, count);
     }
     stop(bench);
     return status;

@@ -18,8 +18,8 @@
 
 #include "fs/process/daemon.h"
 #include "fs/state/fs_state.h"
-#include "fs/process/report.h"
 #include "fs/transport/request.h"
+#include "service/base/say.h"
 
 #define LINE_BYTES 100
 #define LINES_NAME "lines"

@@ -4,6 +4,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "service/base/clock.h"
 #include "tools/bench/reference/reference.h"
 
 #define BURST_FIRST 50000u
@@ -16,16 +17,16 @@
 /* Sleeps, but no longer than the benchmark goes on. */
 static void pause_ms(const struct bench_load *load, unsigned milliseconds)
 {
-    uint64_t until_ns = cli_clock_ns() + milliseconds * (uint64_t)1000000;
+    uint64_t until_ns = monotonic_ns() + milliseconds * (uint64_t)1000000;
 
-    while (!bench_stopped(load) && cli_clock_ns() < until_ns)
-        usleep(milliseconds < 10 ? milliseconds * 1000 : 10000);
+    while (!bench_stopped(load) && monotonic_ns() < until_ns)
+        sleep_ms(milliseconds < 10 ? milliseconds : 10);
 }
 
 static bool append(struct bench_load *load, uint64_t *entries, uint64_t *bytes)
 {
     struct walrus_topic *topic = load->bench->topics[load->index % load->bench->topic_count];
-    uint64_t begin_ns = cli_clock_ns();
+    uint64_t begin_ns = monotonic_ns();
     size_t length = bench_next_size(load);
     uint64_t number = (uint64_t)load->index << 48 | *entries;
 
@@ -34,7 +35,7 @@ static bool append(struct bench_load *load, uint64_t *entries, uint64_t *bytes)
         return false;
     *bytes += length;
     bench_count(load, ++*entries, *bytes);
-    histogram_add(&load->latency, cli_clock_ns() - begin_ns);
+    histogram_add(&load->latency, monotonic_ns() - begin_ns);
     return true;
 }
 
@@ -56,13 +57,13 @@ static int append_bursts(struct bench_load *load)
 static int append_ramp(struct bench_load *load)
 {
     double ramp_ns = RAMP_SHARE * (double)load->bench->options->write_duration_ns;
-    uint64_t begin_ns = cli_clock_ns();
+    uint64_t begin_ns = monotonic_ns();
     uint64_t entries = 0;
     uint64_t bytes = 0;
     bool ramping = true;
 
     while (!bench_stopped(load)) {
-        double done = ramping ? (double)(cli_clock_ns() - begin_ns) / ramp_ns : 1;
+        double done = ramping ? (double)(monotonic_ns() - begin_ns) / ramp_ns : 1;
 
         ramping = done < 1;
         if (ramping)
@@ -85,14 +86,14 @@ static int append_large(struct bench_load *load)
     for (size_t i = 0; i < count; i++)
         slices[i] = (struct walrus_slice){load->payload, (size_t)load->bench->options->max_bytes};
     while (!bench_stopped(load)) {
-        uint64_t begin_ns = cli_clock_ns();
+        uint64_t begin_ns = monotonic_ns();
 
         if (walrus_append_batch(topic, slices, count, 0, NULL, &load->error) != WALRUS_OK)
             return cli_exit_code(load->error.code);
         entries += count;
         bytes += count * slices[0].length;
         bench_count(load, entries, bytes);
-        histogram_add(&load->latency, cli_clock_ns() - begin_ns);
+        histogram_add(&load->latency, monotonic_ns() - begin_ns);
     }
     return CLI_OK;
 }
@@ -108,7 +109,7 @@ static int read_large(struct bench_load *load)
     int status = CLI_OK;
 
     do {
-        uint64_t begin_ns = cli_clock_ns();
+        uint64_t begin_ns = monotonic_ns();
 
         if (walrus_cursor_read(bench->cursors[load->index], &limits, 0, &batch, &load->error) != WALRUS_OK) {
             status = cli_exit_code(load->error.code);
@@ -128,7 +129,7 @@ static int read_large(struct bench_load *load)
         entries += batch.count;
         bench_count(load, entries, bytes);
         if (batch.count > 0)
-            histogram_add(&load->latency, cli_clock_ns() - begin_ns);
+            histogram_add(&load->latency, monotonic_ns() - begin_ns);
     } while (status == CLI_OK && batch.count > 0 && !bench_stopped(load));
     walrus_entries_free(&batch);
     return status;

@@ -14,6 +14,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "service/base/clock.h"
 #include "tools/cli/bench_program.h"
 #include "tools/cmd/commands.h"
 #include "tools/cli/output.h"
@@ -65,14 +66,6 @@ static uint64_t most_memory(void)
     return getrusage(RUSAGE_SELF, &usage) == 0 ? (uint64_t)usage.ru_maxrss * 1024 : 0;
 }
 
-static uint64_t cpu_time_ns(void)
-{
-    struct timespec used = {0};
-
-    clock_gettime(CLOCK_PROCESS_CPUTIME_ID, &used);
-    return (uint64_t)used.tv_sec * 1000000000u + (uint64_t)used.tv_nsec;
-}
-
 static enum walrus_code open_log(const struct bench_open *bench, struct walrus_log **log, struct walrus_error *error)
 {
     struct walrus_options options;
@@ -100,12 +93,12 @@ static int in_child(struct bench_open *bench, child_work *work, bool die, struct
     if (child == 0) {
         struct walrus_log *log = NULL;
         struct walrus_error error = {0};
-        uint64_t begin_ns = cli_clock_ns();
-        uint64_t cpu_begin_ns = cpu_time_ns();
+        uint64_t begin_ns = monotonic_ns();
+        uint64_t cpu_begin_ns = clock_ns(CLOCK_PROCESS_CPUTIME_ID);
         enum walrus_code code = open_log(bench, &log, &error);
 
-        outcome->work_ns = cli_clock_ns() - begin_ns;
-        outcome->cpu_ns = cpu_time_ns() - cpu_begin_ns;
+        outcome->work_ns = monotonic_ns() - begin_ns;
+        outcome->cpu_ns = clock_ns(CLOCK_PROCESS_CPUTIME_ID) - cpu_begin_ns;
         outcome->memory_bytes = most_memory();
         if (code == WALRUS_OK && work != NULL)
             code = work(bench, log, outcome, &error);
@@ -197,12 +190,12 @@ static enum walrus_code append_bytes(struct bench_open *bench, struct walrus_log
         snprintf(name, sizeof(name), "t%" PRIu64, made);
         code = walrus_topic_open(log, name, WALRUS_CREATE, NULL, &topics[made], error);
     }
-    uint64_t begin_ns = cli_clock_ns();
+    uint64_t begin_ns = monotonic_ns();
     for (uint64_t i = 0; code == WALRUS_OK && done < bench->since_bytes && cli_stop_signal() == 0; i++) {
         code = walrus_append_batch(topics[i % bench->topics], slices, BATCH, 0, NULL, error);
         done += (uint64_t)BATCH * ENTRY_BYTES;
     }
-    outcome->work_ns = cli_clock_ns() - begin_ns;
+    outcome->work_ns = monotonic_ns() - begin_ns;
     free(topics);
     return code;
 }
@@ -274,11 +267,11 @@ static int count_node(const struct walrus_node *node, void *context)
 static enum walrus_code list(struct bench_open *bench, struct walrus_log *log, struct outcome *outcome,
                              struct walrus_error *error)
 {
-    uint64_t begin_ns = cli_clock_ns();
+    uint64_t begin_ns = monotonic_ns();
     enum walrus_code code = walrus_list(log, "", count_node, &outcome->topics, error);
 
     (void)bench;
-    outcome->list_ns = cli_clock_ns() - begin_ns;
+    outcome->list_ns = monotonic_ns() - begin_ns;
     return code;
 }
 
@@ -286,8 +279,8 @@ static enum walrus_code make_topics(struct bench_open *bench, struct walrus_log 
                                     struct walrus_error *error)
 {
     static char payload[SMALL_BYTES];
-    uint64_t begin_ns = cli_clock_ns();
-    uint64_t cpu_begin_ns = cpu_time_ns();
+    uint64_t begin_ns = monotonic_ns();
+    uint64_t cpu_begin_ns = clock_ns(CLOCK_PROCESS_CPUTIME_ID);
     enum walrus_code code = WALRUS_OK;
     struct walrus_topic_settings settings; /* whose topics they are is asked for once, as by the daemon, who knows it */
     char name[32];
@@ -303,8 +296,8 @@ static enum walrus_code make_topics(struct bench_open *bench, struct walrus_log 
             code = walrus_append(topic, payload, sizeof(payload), 0, NULL, error);
         walrus_topic_close(topic);
     }
-    outcome->work_ns = cli_clock_ns() - begin_ns;
-    outcome->cpu_ns = cpu_time_ns() - cpu_begin_ns;
+    outcome->work_ns = monotonic_ns() - begin_ns;
+    outcome->cpu_ns = clock_ns(CLOCK_PROCESS_CPUTIME_ID) - cpu_begin_ns;
     outcome->memory_bytes = most_memory();
     return code == WALRUS_OK ? list(bench, log, outcome, error) : code;
 }
@@ -337,16 +330,16 @@ static enum walrus_code make_barely(struct bench_open *bench, struct walrus_log 
         good = good && files[i] >= 0 &&
                (i == 0 || fallocate(files[i], 0, 0, (off_t)(bench->topics / BLOCK_FILES + 1) * PAGE) == 0);
     }
-    uint64_t begin_ns = cli_clock_ns();
-    uint64_t cpu_begin_ns = cpu_time_ns();
+    uint64_t begin_ns = monotonic_ns();
+    uint64_t cpu_begin_ns = clock_ns(CLOCK_PROCESS_CPUTIME_ID);
     for (uint64_t i = 0; good && i < bench->topics && cli_stop_signal() == 0; i++) {
         char *volatile topic = calloc(1, TOPIC_BYTES); /* stays, as the topic does */
 
         good = topic != NULL && pwrite(files[0], payload, NAME_BYTES, (off_t)(i * NAME_BYTES)) == NAME_BYTES &&
                pwrite(files[1 + i % BLOCK_FILES], payload, BLOCK_BYTES, (off_t)(i / BLOCK_FILES * PAGE)) == BLOCK_BYTES;
     }
-    outcome->work_ns = cli_clock_ns() - begin_ns;
-    outcome->cpu_ns = cpu_time_ns() - cpu_begin_ns;
+    outcome->work_ns = monotonic_ns() - begin_ns;
+    outcome->cpu_ns = clock_ns(CLOCK_PROCESS_CPUTIME_ID) - cpu_begin_ns;
     for (int i = 0; i < FILES; i++) {
         snprintf(path, sizeof(path), "%s-bare-%d", bench->dir, i);
         unlink(path);

@@ -5,6 +5,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "service/base/clock.h"
 #include "tools/bench/compare/bench.h"
 #include "tools/bench/scale/scale.h"
 
@@ -79,38 +80,38 @@ static enum walrus_code measure_topic(struct scale *scale, uint64_t size, struct
     struct walrus_position position = {0};
     struct walrus_entries entries = {0};
     uint64_t state = 88172645463325252u;
-    uint64_t begin_ns = cli_clock_ns();
+    uint64_t begin_ns = monotonic_ns();
     enum walrus_code code = append_many(topic, APPENDS, ENTRY_BYTES, error);
 
-    scale_add(scale, SCALE_BYTES, size, "append", cli_clock_ns() - begin_ns, APPENDS);
+    scale_add(scale, SCALE_BYTES, size, "append", monotonic_ns() - begin_ns, APPENDS);
     if (code == WALRUS_OK)
         code = walrus_topic_info(topic, &info, error);
-    begin_ns = cli_clock_ns();
+    begin_ns = monotonic_ns();
     for (unsigned i = 0; i < PROBES && code == WALRUS_OK; i++)
         code = walrus_seek_sequence(topic, next_number(&state, info.next_sequence), &position, error);
-    scale_add(scale, SCALE_BYTES, size, "seek by sequence", cli_clock_ns() - begin_ns, PROBES);
-    begin_ns = cli_clock_ns();
+    scale_add(scale, SCALE_BYTES, size, "seek by sequence", monotonic_ns() - begin_ns, PROBES);
+    begin_ns = monotonic_ns();
     for (unsigned i = 0; i < PROBES && code == WALRUS_OK; i++)
         code = walrus_seek_offset(topic, next_number(&state, info.next_offset), &position, error);
-    scale_add(scale, SCALE_BYTES, size, "seek by offset", cli_clock_ns() - begin_ns, PROBES);
-    begin_ns = cli_clock_ns();
+    scale_add(scale, SCALE_BYTES, size, "seek by offset", monotonic_ns() - begin_ns, PROBES);
+    begin_ns = monotonic_ns();
     for (unsigned i = 0; i < PROBES && code == WALRUS_OK; i++)
         code = walrus_seek_time(topic, info.created_ns + next_number(&state, info.appended_ns - info.created_ns + 1),
                                 &position, error);
-    scale_add(scale, SCALE_BYTES, size, "seek by time", cli_clock_ns() - begin_ns, PROBES);
+    scale_add(scale, SCALE_BYTES, size, "seek by time", monotonic_ns() - begin_ns, PROBES);
 
     uint64_t read = 0;
     position = (struct walrus_position){0};
     if (code == WALRUS_OK)
         code = walrus_seek_sequence(topic, info.next_sequence - APPENDS, &position, error);
-    begin_ns = cli_clock_ns();
+    begin_ns = monotonic_ns();
     do {
         if (code == WALRUS_OK)
             code = walrus_read_entries(topic, &position, &(struct walrus_read_limits){.max_bytes = 512u << 10},
                                        &entries, error);
         read += code == WALRUS_OK ? entries.count : 0;
     } while (code == WALRUS_OK && entries.count > 0);
-    scale_add(scale, SCALE_BYTES, size, "replay, per entry", cli_clock_ns() - begin_ns, read);
+    scale_add(scale, SCALE_BYTES, size, "replay, per entry", monotonic_ns() - begin_ns, read);
     walrus_entries_free(&entries);
     return code;
 }
@@ -147,9 +148,9 @@ int scale_by_bytes(struct scale *scale, uint64_t bytes)
 
     if (status != CLI_OK)
         return status;
-    uint64_t begin_ns = cli_clock_ns();
+    uint64_t begin_ns = monotonic_ns();
     enum walrus_code code = open_log(scale, &log, &error);
-    scale_add(scale, SCALE_BYTES, bytes, "open after a kill", cli_clock_ns() - begin_ns, 1);
+    scale_add(scale, SCALE_BYTES, bytes, "open after a kill", monotonic_ns() - begin_ns, 1);
     if (code == WALRUS_OK)
         code = walrus_topic_open(log, "t", 0, NULL, &topic, &error);
     if (code == WALRUS_OK)
@@ -160,9 +161,9 @@ int scale_by_bytes(struct scale *scale, uint64_t bytes)
     code = code == WALRUS_OK ? closed : code;
     if (code == WALRUS_OK) {
         log = NULL;
-        begin_ns = cli_clock_ns();
+        begin_ns = monotonic_ns();
         code = open_log(scale, &log, &error);
-        scale_add(scale, SCALE_BYTES, bytes, "open after a close", cli_clock_ns() - begin_ns, 1);
+        scale_add(scale, SCALE_BYTES, bytes, "open after a close", monotonic_ns() - begin_ns, 1);
         closed = walrus_close(log, code == WALRUS_OK ? &error : &second);
         code = code == WALRUS_OK ? closed : code;
     }
@@ -207,11 +208,11 @@ static enum walrus_code measure_topics(struct scale *scale, struct walrus_log *l
     uint64_t state = 88172645463325252u;
     uint64_t listed = 0;
     char name[32];
-    uint64_t begin_ns = cli_clock_ns();
+    uint64_t begin_ns = monotonic_ns();
     enum walrus_code code = make_topics(log, topics, error);
 
-    scale_add(scale, SCALE_TOPICS, topics, "create with one entry, per topic", cli_clock_ns() - begin_ns, topics);
-    begin_ns = cli_clock_ns();
+    scale_add(scale, SCALE_TOPICS, topics, "create with one entry, per topic", monotonic_ns() - begin_ns, topics);
+    begin_ns = monotonic_ns();
     for (unsigned i = 0; i < PROBES && code == WALRUS_OK; i++) {
         topic_name(next_number(&state, topics), name);
         code = walrus_topic_open(log, name, 0, NULL, &topic, error);
@@ -219,18 +220,18 @@ static enum walrus_code measure_topics(struct scale *scale, struct walrus_log *l
             walrus_topic_close(topic);
         topic = NULL;
     }
-    scale_add(scale, SCALE_TOPICS, topics, "open a topic", cli_clock_ns() - begin_ns, PROBES);
+    scale_add(scale, SCALE_TOPICS, topics, "open a topic", monotonic_ns() - begin_ns, PROBES);
     if (code == WALRUS_OK)
         code = walrus_topic_open(log, "topic-000000", 0, NULL, &topic, error);
-    begin_ns = cli_clock_ns();
+    begin_ns = monotonic_ns();
     if (code == WALRUS_OK)
         code = append_many(topic, APPENDS, ENTRY_BYTES, error);
-    scale_add(scale, SCALE_TOPICS, topics, "append to one", cli_clock_ns() - begin_ns, APPENDS);
+    scale_add(scale, SCALE_TOPICS, topics, "append to one", monotonic_ns() - begin_ns, APPENDS);
     walrus_topic_close(topic);
-    begin_ns = cli_clock_ns();
+    begin_ns = monotonic_ns();
     if (code == WALRUS_OK)
         code = walrus_list_topics(log, count_node, &listed, error);
-    scale_add(scale, SCALE_TOPICS, topics, "list, per topic", cli_clock_ns() - begin_ns, listed);
+    scale_add(scale, SCALE_TOPICS, topics, "list, per topic", monotonic_ns() - begin_ns, listed);
     return code;
 }
 
@@ -245,11 +246,11 @@ int scale_by_topics(struct scale *scale, uint64_t topics)
     enum walrus_code closed = walrus_close(log, code == WALRUS_OK ? &error : &second);
     code = code == WALRUS_OK ? closed : code;
     if (code == WALRUS_OK) {
-        uint64_t begin_ns = cli_clock_ns();
+        uint64_t begin_ns = monotonic_ns();
 
         log = NULL;
         code = open_log(scale, &log, &error);
-        scale_add(scale, SCALE_TOPICS, topics, "open the log, per topic", cli_clock_ns() - begin_ns, topics);
+        scale_add(scale, SCALE_TOPICS, topics, "open the log, per topic", monotonic_ns() - begin_ns, topics);
         closed = walrus_close(log, code == WALRUS_OK ? &error : &second);
         code = code == WALRUS_OK ? closed : code;
     }
@@ -287,23 +288,23 @@ static enum walrus_code measure_groups(struct scale *scale, struct walrus_log *l
 
     if (code == WALRUS_OK)
         code = append_many(topic, 1, ENTRY_BYTES, error);
-    uint64_t begin_ns = cli_clock_ns();
+    uint64_t begin_ns = monotonic_ns();
     for (uint64_t i = 0; i < groups && code == WALRUS_OK; i++) {
         snprintf(name, sizeof(name), "group-%" PRIu64, i);
         code = walrus_group_create(log, name, NULL, error);
         if (code == WALRUS_OK)
             code = read_all(topic, name, &count, error);
     }
-    scale_add(scale, SCALE_GROUPS, groups, "create and first checkpoint, per group", cli_clock_ns() - begin_ns, groups);
-    begin_ns = cli_clock_ns();
+    scale_add(scale, SCALE_GROUPS, groups, "create and first checkpoint, per group", monotonic_ns() - begin_ns, groups);
+    begin_ns = monotonic_ns();
     if (code == WALRUS_OK)
         code = append_many(topic, APPENDS, ENTRY_BYTES, error);
-    scale_add(scale, SCALE_GROUPS, groups, "append", cli_clock_ns() - begin_ns, APPENDS);
+    scale_add(scale, SCALE_GROUPS, groups, "append", monotonic_ns() - begin_ns, APPENDS);
     count = 0;
-    begin_ns = cli_clock_ns();
+    begin_ns = monotonic_ns();
     if (code == WALRUS_OK)
         code = read_all(topic, "group-0", &count, error);
-    scale_add(scale, SCALE_GROUPS, groups, "consume, per entry", cli_clock_ns() - begin_ns, count);
+    scale_add(scale, SCALE_GROUPS, groups, "consume, per entry", monotonic_ns() - begin_ns, count);
     walrus_topic_close(topic);
     return code;
 }
