@@ -1,12 +1,15 @@
 #!/bin/bash
 # Consumers go on across `walrus restart`: held entries, half-read entries and blocked readers.
+# With WALRUSFS_RELEASED, the daemon of an earlier release, the restarts alternate between the two versions.
 # shellcheck source=tests/fs/lib.sh
 . "$(dirname "$0")/../lib.sh"
 : "${WALRUS:?}"
 export WALRUS_RETENTION=all
 setup
 export WALRUS_DATA_DIR=$DATA
-"$WALRUSFS" "$DATA" "$MNT" -o transport=plain 2>>"$WORK/stderr" || exit 1
+export WALRUSFS PROGRAM=$WORK/walrusfs
+ln -s "${WALRUSFS_RELEASED:-$WALRUSFS}" "$PROGRAM"
+"$PROGRAM" "$DATA" "$MNT" -o transport=plain 2>>"$WORK/stderr" || exit 1
 
 timeout 100 python3 - "$MNT" <<'PY' || fail "across a restart"
 import errno, json, os, subprocess, sys
@@ -23,6 +26,14 @@ def fill(topic, text):
 def opened(path, flags=os.O_RDONLY):
     return os.open(f'{mount}/{path}', flags)
 
+def restart_with(program):
+    os.unlink(os.environ['PROGRAM'])
+    os.symlink(program, os.environ['PROGRAM'])
+    walrus('restart', mount)
+
+def client(*arguments):
+    return subprocess.Popen([os.environ['WALRUS'], *arguments], stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+
 def fails(number, call, *arguments):
     try:
         call(*arguments)
@@ -34,7 +45,7 @@ def fails(number, call, *arguments):
 def described(group, topic):
     return next(c for c in map(json.loads, walrus('group', 'describe', group, '--json').splitlines()) if c['topic'] == topic)
 
-for topic in 'held', 'strict', 'part', 'pieces', 'timed', 'peeked':
+for topic in 'held', 'strict', 'part', 'pieces', 'timed', 'peeked', 'manual':
     fill(topic, b'first\nsecond\nthird\n')
 fill('empty', b'')
 walrus('group', 'create', 'loose', '--consistency', 'at-least-once:100')
@@ -57,9 +68,26 @@ cursor, orphan = opened('.cursor/peeked', os.O_RDWR), opened('.consume/@gone/hel
 walrus('group', 'rm', 'gone')
 blocked = ThreadPoolExecutor().submit(os.read, opened('.consume/empty'), 99)
 
-for _ in range(2):
-    walrus('restart', mount)
+# Clients of the socket: one holds a job, and one is stuck in printing what it has read.
+manual = client('consume', '--ack=manual', '-n', '1', 'manual')
+assert manual.stdout.readline() == b'first\n'
+lines = [b'%d' % i * 3000 + b'\n' for i in range(150)]
+fill('stuck', b''.join(lines))
+stuck = client('consume', '-g', 'loose', 'stuck')
+assert stuck.stdout.readline() == lines[0]
+unconfirmed = described('loose', 'stuck')['in_flight']
+assert unconfirmed > 0
 
+current = os.environ['WALRUSFS']
+for program in current, os.environ.get('WALRUSFS_RELEASED', current), current:
+    restart_with(program)
+    assert described('default', 'manual')['in_flight'] == 1
+    assert described('loose', 'stuck')['in_flight'] == unconfirmed
+
+manual.communicate(b'ack\n')
+assert (manual.returncode, described('default', 'manual')['lag']) == (0, 2)
+assert stuck.stdout.readlines() == lines[1:]
+assert (stuck.wait(), described('loose', 'stuck')['lag']) == (0, 0)
 state = described('default', 'held')
 assert (state['in_flight'], state['lag'], state['redeliveries']) == (2, 2, 0), state
 fails(errno.EAGAIN, os.read, opened('.consume/held', os.O_RDWR | os.O_NONBLOCK), 99)
