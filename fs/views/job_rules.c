@@ -3,8 +3,8 @@
 #include <string.h>
 
 /* The caller must reach the topic and write it or, if it is missing, create names in its deepest existing namespace. */
-static enum walrus_code check_append(struct service *service, const struct caller *caller, const char *name,
-                                     bool *allowed, struct walrus_error *error)
+enum walrus_code job_rules_check_append(struct service *service, const struct caller *caller, const char *name,
+                                        bool *allowed, struct walrus_error *error)
 {
     char path[WALRUS_NAME_MAX + 1];
     size_t length = 0;
@@ -39,7 +39,7 @@ enum walrus_code job_rules_read(struct service *service, const char *group, cons
         return WALRUS_OK;
     }
     if (code == WALRUS_OK && settings->max_deliveries > 0 && strcmp(settings->dead_letter, topic) != 0) {
-        code = check_append(service, caller, settings->dead_letter, &allowed, error);
+        code = job_rules_check_append(service, caller, settings->dead_letter, &allowed, error);
     }
     if (!allowed) {
         rules->forbidden_limit = settings->max_deliveries;
