@@ -15,8 +15,12 @@ import signal
 import socket
 import struct
 import subprocess
+import sys
 import tempfile
 import time
+import unittest
+import urllib.error
+import urllib.request
 
 PATIENCE_SECONDS = 90
 WALRUS = os.environ.get("WALRUS", "walrus")
@@ -60,6 +64,20 @@ def faketime_library():
     return run("faketime", "-m", "-f", "+0", "printenv", "LD_PRELOAD").strip() if shutil.which("faketime") else None
 
 
+def run_tests():
+    """The main function of a file of unit tests that mount."""
+    if not os.access("/dev/fuse", os.W_OK):
+        print(f"skipped: {WALRUS} cannot mount here")
+        sys.exit(77)
+    signal.signal(signal.SIGTERM, signal.default_int_handler)  # so that the clusters are cleaned up
+    result = unittest.main(warnings="ignore", exit=False).result
+    sys.exit(1 if not result.wasSuccessful() else 77 if result.skipped else 0)
+
+
+def numbered(prefix, count):
+    return "".join(f"{prefix}-{number:03}\n" for number in range(count))
+
+
 class Client:
     """A client of the TCP protocol."""
 
@@ -67,9 +85,15 @@ class Client:
         self.socket = socket.create_connection(("127.0.0.1", node.port), timeout=PATIENCE_SECONDS)
         self.replies = self.socket.makefile("rb")
 
-    def send(self, *requests):
+    def submit(self, *requests):
         self.socket.sendall(b"".join(struct.pack("<I", len(r.encode())) + r.encode() for r in requests))
-        return [self.replies.read(struct.unpack("<I", self.replies.read(4))[0]).decode() for _ in requests]
+
+    def reply(self):
+        return self.replies.read(struct.unpack("<I", self.replies.read(4))[0]).decode()
+
+    def send(self, *requests):
+        self.submit(*requests)
+        return [self.reply() for _ in requests]
 
     def ask(self, request):
         return self.send(request)[0]
@@ -86,7 +110,7 @@ class Node:
         self.program, self.environment, self.flags = cluster.program, {}, []
         self.host, self.enter = "127.0.0.1", []
         self.port, self.raft_port = cluster.reserve_port(), cluster.reserve_port()
-        self.join = None
+        self.join = self.http_port = None
         self.process = None
         self.disk.mkdir()
         self.mount.mkdir()
@@ -152,6 +176,28 @@ class Node:
 
     def own_status(self):
         return next(member for member in self.status()["nodes"] if member["id"] == self.id)
+
+    def serve_metrics(self):
+        """Call this before the node starts."""
+        self.http_port = self.cluster.reserve_port()
+        self.flags += ["-o", f"metrics=127.0.0.1:{self.http_port}"]
+
+    def http(self, path, timeout=PATIENCE_SECONDS):
+        """Returns the status and the body."""
+        opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+        try:
+            with opener.open(f"http://127.0.0.1:{self.http_port}{path}", timeout=timeout) as reply:
+                return reply.status, reply.read().decode()
+        except urllib.error.HTTPError as error:
+            return error.code, error.read().decode()
+
+    def attempt(self, *words, **options):
+        """Like walrus(), but returns the finished process, whatever its exit code."""
+        return subprocess.run([str(word) for word in (self.program, "-D", self.data, *words)], capture_output=True,
+                              text=True, timeout=PATIENCE_SECONDS, **options)
+
+    def lead(self):
+        wait_until(lambda: self.attempt("cluster", "transfer", self.id).returncode == 0, f"node {self.id} leads")
 
     def set_clock(self, offset_seconds):
         """Moves the node's wall clock, also while it runs. The first call must come before the node starts."""
@@ -235,6 +281,12 @@ class Cluster(contextlib.ExitStack):
         expect(keeper.stdout.readline(), "cannot create a network namespace")
         return keeper, ["nsenter", f"--net=/proc/{keeper.pid}/ns/net"]
 
+    def private_loopback(self):
+        """The words that enter a new network namespace, which has only a loopback device."""
+        enter = self.namespace()[1]
+        run(*enter, "ip", "link", "set", "lo", "up")
+        return enter
+
     def isolate(self, node):
         if self.switch is None:
             self.switch = self.namespace()[1]
@@ -281,10 +333,25 @@ class Cluster(contextlib.ExitStack):
         for node in nodes or self.nodes:
             node.await_mount()
 
+    def found(self, count=3):
+        """Starts the members of prepare_peers(), or else new ones, and returns them once they all vote."""
+        if not self.nodes:
+            self.prepare_peers(*range(1, count + 1))
+        self.start_all()
+        self.await_voters()
+        return list(self.nodes)
+
+    def mark(self, text):
+        """Adds a line to the messages of every node, for whoever reads them after a failure."""
+        for node in self.nodes:
+            with open(node.log, "a") as log:
+                print(f"==== {text}", file=log)
+
     def await_voters(self):
         def all_vote():
             members = self.nodes[-1].status()["nodes"]
-            return len(members) == len(self.nodes) and all(m["voter"] and m["role"] != "learner" for m in members)
+            return len(members) == len(self.nodes) and all(m["voter"] and m["role"] != "learner" and
+                                                           m.get("votes", True) for m in members)
         wait_until(all_vote, "every node votes")
 
     def leader(self):

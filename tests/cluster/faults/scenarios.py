@@ -7,11 +7,10 @@ import os
 import signal
 import socket
 import subprocess
-import sys
 import unittest
 
 from load import Load
-from nodes import WALRUS, Client, Cluster, run, wait_until
+from nodes import Client, Cluster, can_unshare, run_tests, wait_until
 from verdict import judge, settle
 
 # Elections are quick. Writes get much time, so that a busy machine fails no test.
@@ -307,12 +306,11 @@ class Refusals(unittest.TestCase):
             self.assertEqual(Client(second).ask("REGISTER t"), "OK")
 
     def test_an_open_port_needs_a_key(self):
-        if subprocess.run(["unshare", "--net", "true"], stderr=subprocess.DEVNULL).returncode != 0:
+        if not can_unshare("--net"):
             self.skipTest("needs a network namespace")
         with Cluster() as cluster:
             node = cluster.prepare(1)
-            node.enter = cluster.namespace()[1]
-            run(*node.enter, "ip", "link", "set", "lo", "up")
+            node.enter = cluster.private_loopback()
             for flag in ("--client-host", "--raft-host"):
                 said = node.refusal(flag, "0.0.0.0", "--raft-advertise-host", "localhost")
                 self.assertRegex(said, "--cluster-key.*--insecure")
@@ -321,7 +319,4 @@ class Refusals(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    if not os.access("/dev/fuse", os.W_OK):
-        print(f"skipped: {WALRUS} cannot mount here")
-        sys.exit(77)
-    unittest.main(warnings="ignore")
+    run_tests()

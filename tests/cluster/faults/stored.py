@@ -18,8 +18,7 @@ GROUPS = ("default", "audit", "workers")
 
 def prepare(cluster):
     """The members' addresses are stored, so the nodes use fixed ports in a network namespace."""
-    enter = cluster.namespace()[1]
-    run(*enter, "ip", "link", "set", "lo", "up")
+    enter = cluster.private_loopback()
     for number in (1, 2, 3):
         node = cluster.prepare(number)
         node.enter, node.raft_port, node.port = enter, 6000 + number, 8000 + number
