@@ -56,8 +56,8 @@ static bool parse_batch_bytes(const char *text, void *field, struct walrus_error
     }
     if (bytes == 0 || bytes > WALRUS_BATCH_BYTES_MAX) {
         snprintf(error->message, sizeof error->message,
-                 "'%.100s' is %llu bytes, which is out of range (expected 1 byte to %lluG)", text,
-                 (unsigned long long)bytes, (unsigned long long)(WALRUS_BATCH_BYTES_MAX >> 30));
+                 "invalid value '%.100s' (expected a size from 1 to %lluG); a number without a unit means bytes", text,
+                 (unsigned long long)(WALRUS_BATCH_BYTES_MAX >> 30));
         return false;
     }
     atomic_store((_Atomic uint64_t *)field, bytes);

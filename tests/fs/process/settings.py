@@ -108,7 +108,7 @@ class Settings(rig.MountTest):
         done = subprocess.run(self.mount_command("-o", "batch_bytes=99999999999"), cwd=self.work, capture_output=True,
                               text=True, check=False)
         self.assertEqual(done.returncode, 64)
-        self.assertIn("is 99999999999 bytes", done.stderr)
+        self.assertIn("a number without a unit means bytes", done.stderr)
 
 
 rig.main()
