@@ -1,3 +1,8 @@
+/*
+ * metrics_http.c - the socket is opened before the sandbox and outlives a restart. One thread renders each answer when
+ * the request's headers have arrived, and sends it as fast as the client reads. A client is disconnected when it is
+ * idle, or when its page is dropped (metrics_pages.h); Content-Length then shows that the answer is incomplete.
+ */
 #include "fs/metrics_http.h"
 
 #include <errno.h>

@@ -1,5 +1,19 @@
+/*
+ * restart.c - the exchange between a daemon and its successor; restart.h has the steps. On the channel:
+ *
+ *   daemon     HANDOVER_VERSION
+ *   successor  its process id, then STARTED once it is in its sandbox
+ *   daemon     the saved state, with the FUSE device and the log's locks
+ *   successor  READY once the log is open and the state is restored
+ *   daemon     GO
+ *
+ * Only one of the two may use the log. The daemon closes it before it sends the state, and the successor serves nobody
+ * before GO. If the successor exits, sends another byte or times out, the daemon kills it, waits until the channel
+ * closes, and only then opens the log again. If the daemon dies before GO, the successor exits too.
+ */
 #include "fs/restart.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
@@ -23,7 +37,6 @@
 #define TIMEOUT_MS_DEFAULT 30000
 #define NS_PER_MS 1000000U
 
-/* The bytes on the channel. Before them, the daemon sends its HANDOVER_VERSION. */
 #define SUCCESSOR_STARTED 'S'
 #define SUCCESSOR_READY 'R'
 #define SUCCESSOR_GO 'G'
@@ -305,6 +318,7 @@ struct handover *restart_save(struct restart *restart)
 {
     struct server *server = restart->server;
     struct handover *state = restart->state;
+    assert(restart_is_due(restart) && state != NULL);
     restart->state = NULL;
     handover_begin(state, "daemon");
     handover_put_number(state, "read_only", server->options->read_only);
@@ -323,6 +337,8 @@ struct handover *restart_save(struct restart *restart)
 
 bool restart_hand_over(struct restart *restart, const struct handover *state)
 {
+    /* Without the process id, a failed successor could not be stopped before the log is opened again. */
+    assert(restart->successor > 0);
     struct timeval timeout = {.tv_sec = restart->timeout_ms / 1000 + 1};
     (void)setsockopt(restart->channel_fd, SOL_SOCKET, SO_SNDTIMEO, &timeout, sizeof timeout);
     int status = handover_send(state, restart->channel_fd);

@@ -6,7 +6,7 @@
  *   2. The daemon stops reading requests, saves its state and closes the log. The log stays locked.
  *   3. The successor opens the log, restores the state and says that it is ready. It has not served anyone yet.
  *   4. The daemon tells the successor to go on, and exits. If the successor failed instead, the daemon waits until it
- * is gone and then restores the same state itself.
+ *      is gone and then restores the same state itself.
  *
  * The client learns the outcome from the request "restart.status": "pending", "serving PID" or "failed: REASON".
  */

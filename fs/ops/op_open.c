@@ -5,6 +5,7 @@
  * with O_TRUNC, is EPERM. Whoever creates it by `>` holds a descriptor without O_APPEND, which writes one piece behind
  * the other (file_append.c: check_position).
  */
+#include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
 
@@ -112,6 +113,7 @@ static int open_node(struct request *request, const struct node *node, bool may_
         return status;
     }
     if (has_topic) {
+        assert(info.id == node->id); /* the topic whose mode the kernel has checked */
         open_files_set_topic(request->fs, *file, topic, &info);
     }
     return open_kind(request, *file, node);

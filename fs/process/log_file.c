@@ -1,3 +1,7 @@
+/*
+ * log_file.c - the daemon sends one byte. walrus-log opens the path and answers with an errno and, on success, the
+ * descriptor, which becomes the daemon's standard error. After any failure the daemon keeps the file that it has.
+ */
 #include "fs/process/log_file.h"
 
 #include <errno.h>
@@ -31,7 +35,7 @@ static int open_for_appending(const char *path)
     return fd;
 }
 
-/* Answers each byte with an errno and, on success, a descriptor. Keeps no rotated file and no directory in use. */
+/* This process keeps no rotated file and no directory in use. */
 static void run_opener(int channel)
 {
     char order;

@@ -1,3 +1,8 @@
+/*
+ * spawn.c - the mounter forks twice, and the grandchild writes its process id to the channel, moves its descriptors to
+ * the numbers of spawn.h, and runs the installed program. After a failure it writes the reason to the file of messages
+ * and exits. The daemon then sees the channel close.
+ */
 #include "fs/process/spawn.h"
 
 #include <errno.h>

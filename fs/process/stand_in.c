@@ -1,3 +1,8 @@
+/*
+ * stand_in.c - each successor writes its process id to the pipe when it takes over, and the last daemon writes its
+ * negated exit code. Each message is one int. If the pipe closes without an exit code, the daemon was killed or
+ * crashed.
+ */
 #include "fs/process/stand_in.h"
 
 #include <errno.h>
@@ -13,7 +18,6 @@
 
 #define PIPE_FD 3
 
-/* A message is one int: a process id if it is positive, else a negated exit code. */
 static void tell(int fd, int message)
 {
     if (fd >= 0) {

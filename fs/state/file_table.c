@@ -1,5 +1,6 @@
 #include "fs/state/file_table.h"
 
+#include <assert.h>
 #include <stdlib.h>
 
 #define FIRST_CHUNK_SLOTS UINT64_C(64)
@@ -74,6 +75,7 @@ static uint64_t take_free_locked(struct file_table *table, struct open_file *fil
     uint64_t handle = table->first_free;
     struct file_slot *slot = slot_of(table, handle);
     if (slot != NULL) {
+        assert(atomic_load(&slot->file) == NULL);
         table->first_free = slot->next_free;
         atomic_store(&slot->file, file);
     }

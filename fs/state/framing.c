@@ -1,5 +1,6 @@
 #include "fs/state/framing.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <stdbool.h>
 #include <stdlib.h>
@@ -108,6 +109,7 @@ static int prepare_lines(struct framing *framing, const uint8_t *data, size_t le
         return ENOMEM;
     }
     if (joined > 0) {
+        assert(joined <= framing->held_capacity);
         memcpy(framing->held + framing->held_length, first->data, first->length);
         *first = (struct walrus_slice){.data = framing->held, .length = joined};
     }
@@ -116,8 +118,8 @@ static int prepare_lines(struct framing *framing, const uint8_t *data, size_t le
 
 int framing_prepare(struct framing *framing, const void *data, size_t length)
 {
-    framing->slice_count = 0;
-    framing->tail_length = 0;
+    /* The last write was committed or abandoned; otherwise its bytes would vanish here. */
+    assert(framing->slice_count == 0 && framing->tail_length == 0);
     int status;
     if (framing->refusal.status != 0) {
         drop_line_unless_repeated(framing, data, length);
@@ -163,6 +165,7 @@ void framing_commit(struct framing *framing)
         framing->held_length = 0;
     }
     if (framing->tail_length > 0) {
+        assert(framing->held_length + framing->tail_length <= framing->held_capacity);
         memcpy(framing->held + framing->held_length, framing->tail, framing->tail_length);
         framing->held_length += framing->tail_length;
     }

@@ -1,3 +1,10 @@
+/*
+ * notify_process.c - the daemon sends a node id in one packet. The child sets the mtime of .walrus/ID through the
+ * mount, which raises the inotify event, and answers with an errno.
+ *
+ * That call is a request to the daemon, so only the notifier's thread may wait for the answer. A stop cancels the wait,
+ * and the next call discards the late answer. If the child has died, events are lost and the mount goes on.
+ */
 #include "fs/state/notify_process.h"
 
 #include <errno.h>
@@ -21,8 +28,7 @@ static struct {
     int start_errno;
 } child = {.fd = -1, .start_errno = ESRCH};
 
-/* Follows no symbolic link below the mount point, because the daemon that answers lacks CAP_FOWNER.
- */
+/* Follows no symbolic link below the mount point, because the daemon that answers lacks CAP_FOWNER. */
 static int touch(const char *directory, uint64_t node_id)
 {
     const struct timespec only_mtime[2] = {{.tv_nsec = UTIME_OMIT}, {.tv_nsec = UTIME_NOW}};

@@ -1,5 +1,6 @@
 #include "fs/state/open_files.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
 
@@ -66,6 +67,8 @@ void open_files_set_kind(struct fs *fs, struct open_file *file, const struct fil
 void open_files_set_topic(struct fs *fs, struct open_file *file, struct service_topic *topic,
                           const struct walrus_topic_info *info)
 {
+    /* A file has one topic for its whole life. */
+    assert(file->topic == NULL && service_topic_id(topic) == info->id);
     /* open_files_topic_info() may be looking at the file. */
     pthread_mutex_lock(&fs->files.mutex);
     file->topic = topic;
@@ -87,6 +90,8 @@ void open_files_close(struct fs *fs, struct open_file *file)
     if (file == NULL) {
         return;
     }
+    /* A second close would give this handle to two later files. */
+    assert(file_table_find(&fs->files, file->handle) == file);
     /* The locks go first, because the next open may get the same handle. */
     file_lock_close(&fs->locks, file->handle);
     file_table_remove(&fs->files, file->handle);

@@ -1,3 +1,8 @@
+/*
+ * parked.c - a request is copied when it starts to wait, and the copy goes when the request is answered. For a restart,
+ * the daemon answers every waiting request with ERESTART. That answer stops here, and the copies that remain are saved.
+ * A request that was interrupted, or is too long to copy, gets EINTR instead, so no caller waits for ever.
+ */
 #include "fs/transport/parked.h"
 
 #include <errno.h>

@@ -6,6 +6,7 @@
  */
 #include "fs/views/file_append.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -71,6 +72,7 @@ static enum walrus_code append_prepared(struct open_file *file, unsigned flags, 
     if (pending != NULL && framing->slice_count > 0) {
         code = service_append_start(file->topic, framing->slices, framing->slice_count, flags, pending, NULL, error);
     } else if (framing->slice_count > 0) {
+        assert(framing->slice_count == 1);
         code = service_append(file->topic, framing->slices[0].data, framing->slices[0].length, flags, NULL, error);
     }
     if (code == WALRUS_OK) {

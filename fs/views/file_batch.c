@@ -4,6 +4,7 @@
  * The write(2) that holds the COMMIT carries its errno; on a read-write descriptor a read returns the same in words,
  * one line per COMMIT, ABORT or error.
  */
+#include <assert.h>
 #include <errno.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -259,6 +260,8 @@ static int append_staged(struct fs *fs, struct batch_session *session, struct se
     }
     for (size_t i = 0; i < parser->entry_count; i++) {
         const struct batch_staged_entry *entry = &parser->entries[i];
+        assert(entry->topic < parser->topic_count && topics[entry->topic] != NULL);
+        assert(entry->offset + entry->length <= parser->data_length);
         entries[i] = (struct service_batch_entry){.topic = topics[entry->topic],
                                                   .data = entry->length > 0 ? parser->data + entry->offset : NULL,
                                                   .length = entry->length};
@@ -283,6 +286,7 @@ static int commit(struct fs *fs, struct batch_session *session)
 {
     size_t topic_count = session->parser.topic_count;
     int status = 0;
+    assert(session->parser.failed_errno == 0); /* a batch with a refused line is never appended in part */
     if (session->parser.entry_count == 0) {
         add_reply(session, "OK entries=0");
     } else {

@@ -1,3 +1,9 @@
+/*
+ * link.c - each step (handshake, read or write) is tried on the non-blocking socket, and poll() waits between the tries
+ * until the deadline. After an error or a timeout, part of a frame may have passed, so the caller must close the link.
+ * A frame's length comes from the peer: it is checked against the caller's limit, and memory grows only as bytes
+ * arrive.
+ */
 #include "service/net/link.h"
 
 #include <ctype.h>

@@ -1,3 +1,8 @@
+/*
+ * tls.c - TLS 1.3 with an external pre-shared key: the SHA-256 of the cluster key, under the identity "walrus". There
+ * are no certificates and no session tickets. A handshake counts only if it used that key, so each side knows that the
+ * other has it. Another key, or a peer that does not speak TLS, gives EPROTO.
+ */
 #include "service/net/tls.h"
 
 #include <errno.h>
