@@ -1,3 +1,10 @@
+/*
+ * mounted.c - the life of a mount: prepare, open, connect, run, and then either save or disconnect, close and finish.
+ *
+ * A first start connects by mounting; a successor resumes the saved connection. At the end, requests stop arriving
+ * first, blocked requests are answered next, and files are closed last. A stop answers blocked requests with ENOTCONN
+ * and appends unfinished lines. A restart saves both instead, and its close must leave the log unchanged.
+ */
 #include "fs/mounted.h"
 
 #include <errno.h>
@@ -11,6 +18,7 @@
 #include "fs/ops/fs_handover.h"
 #include "fs/ops/fs_life.h"
 #include "service/base/say.h"
+#include "service/consumer/consumer.h"
 #include "service/core/handover.h"
 
 int mounted_prepare(struct mounted *mounted, struct server *server, bool is_successor)
@@ -58,19 +66,6 @@ static void on_read_only(void *context, bool read_only)
     atomic_store(&server->control.read_only, read_only);
 }
 
-static struct consumer_answer last_answer(void)
-{
-    struct uring_answer answer = uring_last_answer();
-    return (struct consumer_answer){answer.entry, answer.number};
-}
-
-static bool has_arrived(struct consumer_answer answer)
-{
-    return uring_answer_has_arrived(&(struct uring_answer){answer.entry, answer.number});
-}
-
-static const struct consumer_transport ring_answers = {last_answer, has_arrived};
-
 int mounted_open(struct mounted *mounted)
 {
     struct server *server = mounted->server;
@@ -93,8 +88,6 @@ int mounted_open(struct mounted *mounted)
     struct request_host host = {fs->session, fs, &fs->changers, on_activity, on_failure, mounted};
     transport_init(&fs->transport, &host, server->options);
     server_set_transport(server, &fs->transport);
-    consumer_table_init(&fs->consumers, fs, waiting_close, waiting_wake);
-    fs->consumers.transport = &ring_answers;
     int status = fs_init(fs);
     if (status != 0) {
         report("cannot set up the mount: %s", strerror(status));
@@ -188,7 +181,7 @@ static void quiesce(struct mounted *mounted, int status)
         mounted->has_threads = false;
     }
     file_lock_cancel_all(&fs->locks, status);
-    consumer_table_settle(&fs->consumers);
+    consumers_await_answers();
 }
 
 void mounted_save(struct mounted *mounted, struct handover *state)
@@ -224,7 +217,6 @@ void mounted_close(struct mounted *mounted, bool handed_over)
     } else {
         fs_fini(fs);
     }
-    consumer_table_fini(&fs->consumers);
     transport_fini(&fs->transport);
     fuse_session_destroy(fs->session);
 }

@@ -8,7 +8,6 @@
 #include <sysexits.h>
 #include <unistd.h>
 
-#include "fs/process/report.h"
 #include "fs/reclaim.h"
 #include "fs/reload.h"
 #include "fs/serve_settings.h"

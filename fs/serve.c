@@ -14,12 +14,12 @@
 #include "fs/process/daemon.h"
 #include "fs/process/log_file.h"
 #include "fs/process/notify.h"
-#include "fs/process/report.h"
 #include "fs/process/spawn.h"
 #include "fs/reload.h"
 #include "fs/restart.h"
 #include "fs/server.h"
 #include "service/base/clock.h"
+#include "service/base/say.h"
 #include "service/core/backup.h"
 
 struct daemon {

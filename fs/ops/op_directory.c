@@ -12,6 +12,7 @@
 #include "fs/ops/operations.h"
 #include "fs/transport/request.h"
 #include "fs/views/view.h"
+#include "service/base/buffer.h"
 #include "service/core/handover.h"
 
 struct directory_item {
@@ -23,50 +24,31 @@ struct directory_item {
 /* Guarded by the open file's mutex. */
 struct open_directory {
     size_t counted_bytes; /* of the listing, in the share */
-    struct directory_item *items;
-    size_t item_count;
-    size_t item_capacity;
-    char *names; /* one after the other, each with its NUL */
-    size_t names_length;
-    size_t names_capacity;
+    struct buffer items;  /* of struct directory_item */
+    struct buffer names;  /* one after the other, each with its NUL */
 };
 
 static void free_snapshot(struct open_directory *directory)
 {
-    free(directory->items);
-    free(directory->names);
-    directory->items = NULL;
-    directory->names = NULL;
-    directory->item_count = directory->item_capacity = 0;
-    directory->names_length = directory->names_capacity = 0;
+    buffer_free(&directory->items);
+    buffer_free(&directory->names);
+}
+
+/* NULL after the last item. */
+static const struct directory_item *item_at(const struct open_directory *directory, size_t index)
+{
+    const struct directory_item *items = (const void *)directory->items.bytes;
+    return index < directory->items.length / sizeof *items ? &items[index] : NULL;
 }
 
 static bool add_item(struct open_directory *directory, const char *name, uint64_t inode_number, mode_t type)
 {
-    size_t length = strlen(name) + 1;
-    if (directory->item_count == directory->item_capacity) {
-        size_t capacity = directory->item_capacity > 0 ? directory->item_capacity * 2 : 64;
-        struct directory_item *items = realloc(directory->items, capacity * sizeof *items);
-        if (items == NULL) {
-            return false;
-        }
-        directory->items = items;
-        directory->item_capacity = capacity;
+    const struct directory_item item = {directory->names.length, inode_number, type};
+    buffer_append(&directory->names, name, strlen(name) + 1);
+    if (!directory->names.failed) {
+        buffer_append(&directory->items, &item, sizeof item);
     }
-    if (directory->names_capacity - directory->names_length < length) {
-        size_t capacity = directory->names_capacity * 2 + 1024;
-        char *names = realloc(directory->names, capacity);
-        if (names == NULL) {
-            return false;
-        }
-        directory->names = names;
-        directory->names_capacity = capacity;
-    }
-    memcpy(directory->names + directory->names_length, name, length);
-    directory->items[directory->item_count++] =
-        (struct directory_item){.name_offset = directory->names_length, .inode_number = inode_number, .type = type};
-    directory->names_length += length;
-    return true;
+    return !directory->names.failed && !directory->items.failed;
 }
 
 struct listing {
@@ -116,8 +98,8 @@ static int take_snapshot(struct fs *fs, const struct node *node, struct open_dir
 {
     struct listing listing = {.directory = directory, .node = node};
     struct walrus_error error;
-    directory->item_count = 0;
-    directory->names_length = 0;
+    buffer_clear(&directory->items);
+    buffer_clear(&directory->names);
     if (!add_item(directory, ".", node->inode_number, S_IFDIR) ||
         !add_item(directory, "..", node->inode_number, S_IFDIR)) {
         return ENOMEM;
@@ -142,7 +124,7 @@ static int take_snapshot(struct fs *fs, const struct node *node, struct open_dir
 static int count_snapshot(struct fs *fs, struct open_file *file)
 {
     struct open_directory *directory = file->state;
-    size_t size = directory->item_capacity * sizeof *directory->items + directory->names_capacity;
+    size_t size = directory->items.capacity + directory->names.capacity;
     if (budget_count(&file->share, &directory->counted_bytes, size)) {
         return 0;
     }
@@ -172,11 +154,12 @@ static void close_directory(struct fs *fs, struct open_file *file)
 static void save_directory(struct open_file *file, struct handover *state)
 {
     const struct open_directory *directory = file->state;
-    for (size_t i = 0; i < directory->item_count; i++) {
+    const struct directory_item *item;
+    for (size_t i = 0; (item = item_at(directory, i)) != NULL; i++) {
         handover_begin(state, "directory_item");
-        handover_put_text(state, "name", directory->names + directory->items[i].name_offset);
-        handover_put_number(state, "inode", directory->items[i].inode_number);
-        handover_put_number(state, "type", directory->items[i].type);
+        handover_put_text(state, "name", directory->names.chars + item->name_offset);
+        handover_put_number(state, "inode", item->inode_number);
+        handover_put_number(state, "type", item->type);
     }
 }
 
@@ -232,11 +215,11 @@ static void reply_items(struct request *request, const struct open_directory *di
     char *reply = request->reply;
     size_t limit = request->size < request->fs->read_bytes_max ? request->size : request->fs->read_bytes_max;
     size_t used = 0;
-    for (size_t i = (size_t)request->offset; i < directory->item_count; i++) {
-        const struct directory_item *item = &directory->items[i];
+    const struct directory_item *item;
+    for (size_t i = (size_t)request->offset; (item = item_at(directory, i)) != NULL; i++) {
         struct stat st = {.st_ino = item->inode_number, .st_mode = item->type};
         size_t needed = fuse_add_direntry(request->req, reply + used, limit - used,
-                                          directory->names + item->name_offset, &st, (off_t)i + 1);
+                                          directory->names.chars + item->name_offset, &st, (off_t)i + 1);
         if (needed > limit - used) {
             break;
         }

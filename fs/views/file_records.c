@@ -14,6 +14,7 @@
 #include "fs/views/file_topic.h"
 #include "fs/state/fs_state.h"
 #include "fs/views/kinds.h"
+#include "service/base/escape.h"
 #include "service/core/handover.h"
 #include "service/report/json.h"
 #include "fs/transport/request.h"
@@ -35,9 +36,7 @@ struct place {
 
 /* All guarded by the open file's mutex. */
 struct records {
-    struct place *places; /* by growing offset; the first is the beginning */
-    size_t place_count;
-    size_t place_capacity;
+    struct buffer places; /* of struct place, by growing offset; the first is the beginning */
 
     struct buffer text;     /* what was made last */
     uint64_t text_offset; /* where in the file it begins */
@@ -52,16 +51,24 @@ struct records {
     size_t counted_bytes; /* of both, in the file's share: one entry may be large */
 };
 
+static struct place *first_place(const struct records *records)
+{
+    return (void *)records->places.bytes;
+}
+
+static const struct place *last_place(const struct records *records)
+{
+    return first_place(records) + records->places.length / sizeof(struct place) - 1;
+}
+
 static struct records *attach(struct open_file *file)
 {
     struct records *records = calloc(1, sizeof *records);
     file->state = records;
-    if (records == NULL || (records->places = calloc(16, sizeof *records->places)) == NULL) {
-        return NULL;
+    if (records != NULL) {
+        buffer_append(&records->places, &(struct place){0}, sizeof(struct place));
     }
-    records->place_capacity = 16;
-    records->place_count = 1;
-    return records;
+    return records != NULL && !records->places.failed ? records : NULL;
 }
 
 static int open_records(struct request *request, struct open_file *file, const struct node *node)
@@ -77,9 +84,8 @@ static int open_records(struct request *request, struct open_file *file, const s
     if (service_topic_info(file->topic, &info, &error) != WALRUS_OK) {
         return fs_errno(request->fs, &error);
     }
-    records->places[0].position.sequence = info.first_sequence;
-    records->places[0].position.offset = info.first_offset;
-    records->position = records->places[0].position;
+    records->position = (struct walrus_position){.sequence = info.first_sequence, .offset = info.first_offset};
+    first_place(records)->position = records->position;
     return 0;
 }
 
@@ -99,7 +105,7 @@ static void close_records(struct fs *fs, struct open_file *file)
     struct records *records = file->state;
     if (records != NULL) {
         free_text(fs, file, records);
-        free(records->places);
+        buffer_free(&records->places);
         free(records);
     }
 }
@@ -108,34 +114,24 @@ static void close_records(struct fs *fs, struct open_file *file)
  * away. */
 static void note_place(struct records *records, uint64_t offset, const struct walrus_position *position)
 {
-    const struct place *last = &records->places[records->place_count - 1];
-    if (offset < last->offset + PLACE_DISTANCE_BYTES) {
-        return;
+    if (offset >= last_place(records)->offset + PLACE_DISTANCE_BYTES) {
+        buffer_append(&records->places, &(struct place){offset, *position}, sizeof(struct place));
     }
-    if (records->place_count == records->place_capacity) {
-        struct place *places = realloc(records->places, 2 * records->place_capacity * sizeof *places);
-        if (places == NULL) {
-            return;
-        }
-        records->places = places;
-        records->place_capacity *= 2;
-    }
-    records->places[records->place_count++] = (struct place){.offset = offset, .position = *position};
 }
 
 /* Goes on from the nearest place at or before `offset`. */
 static void go_back(struct records *records, uint64_t offset)
 {
-    size_t i = records->place_count;
-    while (i > 1 && records->places[i - 1].offset > offset) {
-        i--;
+    const struct place *place = last_place(records);
+    while (place > first_place(records) && place->offset > offset) {
+        place--;
     }
-    records->position = records->places[i - 1].position;
+    records->position = place->position;
     records->entries.count = 0;
     records->entry_index = 0;
     records->is_inside = false;
     buffer_clear(&records->text);
-    records->text_offset = records->places[i - 1].offset;
+    records->text_offset = place->offset;
 }
 
 /* Reads the next entries; where they are gone, those that are left. 0 or an errno; no entries: the end. */
@@ -160,7 +156,7 @@ static void begin_line(struct records *records, const struct walrus_entry *entry
 {
     struct buffer *text = &records->text;
     records->is_inside = true;
-    records->is_text = json_is_text(entry->data, entry->length);
+    records->is_text = utf8_is_valid(entry->data, entry->length);
     records->payload_done = 0;
     add_literal(text, "{\"sequence\":");
     buffer_add_number(text, entry->sequence);
@@ -314,10 +310,10 @@ static void save_records(struct open_file *file, struct handover *state)
     handover_put_number(state, "inside_line", records->is_inside);
     handover_put_number(state, "payload_is_text", records->is_text);
     handover_put_number(state, "payload_done", records->payload_done);
-    for (size_t i = 0; i < records->place_count; i++) {
+    for (const struct place *place = first_place(records); place <= last_place(records); place++) {
         handover_begin(state, "records_place");
-        handover_put_number(state, "file_offset", records->places[i].offset);
-        save_position(state, records->places[i].position.sequence, records->places[i].position.offset);
+        handover_put_number(state, "file_offset", place->offset);
+        save_position(state, place->position.sequence, place->position.offset);
     }
 }
 
@@ -331,7 +327,7 @@ static int restore_records(struct fs *fs, struct open_file *file, const struct n
         return ENOMEM;
     }
     const struct handover_record *place = handover_following(record, "records_place");
-    records->places[0].position = saved_position(place);
+    first_place(records)->position = saved_position(place);
     for (; place != NULL; place = handover_following(place, "records_place")) {
         const struct walrus_position position = saved_position(place);
         note_place(records, handover_number(place, "file_offset"), &position);

@@ -8,7 +8,7 @@
 #include <jansson.h>
 
 #include "service/base/clock.h"
-#include "service/report/escape.h"
+#include "service/base/escape.h"
 
 #define RETRY_MS 50
 

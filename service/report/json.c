@@ -3,13 +3,7 @@
 #include <stdint.h>
 #include <string.h>
 
-#include "service/base/escape.h"
 
-
-bool json_is_text(const void *bytes, size_t length)
-{
-    return utf8_is_valid(bytes, length);
-}
 
 static bool stands_for_itself(uint8_t byte)
 {
@@ -65,25 +59,4 @@ void json_add_base64(struct buffer *text, const void *bytes, size_t length)
         *next++ = left > 2 ? digits[group & 63] : '=';
     }
     text->length += (length + 2) / 3 * 4;
-}
-
-void json_add_name(struct buffer *text, const char *name)
-{
-    const uint8_t *at = (const uint8_t *)name;
-    size_t left = strlen(name);
-    buffer_append(text, "\"", 1);
-    while (left > 0) {
-        size_t step = utf8_character_length(at, left);
-        if (step == 2 && escape_plain_length(at, step) == 0) {
-            buffer_printf(text, "\\u%04x", at[1]);
-        } else if (step > 0) {
-            json_add_escaped(text, at, step);
-        } else {
-            buffer_printf(text, "\\\\x%02x", at[0]);
-            step = 1;
-        }
-        at += step;
-        left -= step;
-    }
-    buffer_append(text, "\"", 1);
 }

@@ -10,16 +10,10 @@
 
 #include "service/base/buffer.h"
 
-/* Well-formed UTF-8, which a JSON string can hold whatever it says. */
-bool json_is_text(const void *bytes, size_t length);
-
 /* Adds the inside of a JSON string: escaped, without the quotes. What is added in parts must be UTF-8 as a whole. */
 void json_add_escaped(struct buffer *text, const void *bytes, size_t length);
 
 /* Adds base64. All parts of one value but the last must be a multiple of 3 bytes long. */
 void json_add_base64(struct buffer *text, const void *bytes, size_t length);
-
-/* Adds a name as a string with its quotes; what is not UTF-8 in it stands as \xHH. */
-void json_add_name(struct buffer *text, const char *name);
 
 #endif

@@ -16,9 +16,7 @@ struct page {
     enum walrus_code code;
 
     char path[WALRUS_NAME_MAX + 1]; /* of the namespace being listed */
-    char **names;
-    size_t name_count;
-    size_t name_capacity;
+    struct buffer names;            /* of char *, each allocated */
 
     /* The format keeps all lines of one metric together, so each metric has a text of its own. */
     const char *topic;
@@ -145,19 +143,12 @@ static int add_cursor(const struct service_cursor_report *report, void *context)
 
 static void keep_name(struct page *page, const char *name)
 {
-    if (page->name_count == page->name_capacity) {
-        size_t capacity = page->name_capacity * 2 + 64;
-        char **names = realloc(page->names, capacity * sizeof *names);
-        if (names != NULL) {
-            page->names = names;
-            page->name_capacity = capacity;
-        }
-    }
-    if (page->name_count == page->name_capacity || (page->names[page->name_count] = strdup(name)) == NULL) {
+    char **place = buffer_reserve(&page->names, sizeof *place);
+    if (place == NULL || (*place = strdup(name)) == NULL) {
         page->code = service_fail_memory(page->error, "list the topics");
         return;
     }
-    page->name_count++;
+    page->names.length += sizeof *place;
 }
 
 static int keep_topic(const struct walrus_node *node, void *context)
@@ -205,14 +196,19 @@ static enum walrus_code collect(struct page *page)
         (void)keep_if_shown(&root, page);
     }
     code = code != WALRUS_OK ? code : page->code;
-    if (page->name_count > 0) {
-        qsort(page->names, page->name_count, sizeof *page->names, compare_names);
+    char **names = (void *)page->names.bytes;
+    size_t count = page->names.length / sizeof *names;
+    if (count > 0) {
+        qsort(names, count, sizeof *names, compare_names);
     }
-    for (size_t done = 0; code == WALRUS_OK && done < page->name_count; done += TOPICS_PER_REQUEST) {
-        size_t left = page->name_count - done;
-        code = service_topic_reports(page->service, page->names + done,
-                                     left < TOPICS_PER_REQUEST ? left : TOPICS_PER_REQUEST, &reader, page->error);
+    for (size_t done = 0; code == WALRUS_OK && done < count; done += TOPICS_PER_REQUEST) {
+        size_t step = count - done < TOPICS_PER_REQUEST ? count - done : TOPICS_PER_REQUEST;
+        code = service_topic_reports(page->service, names + done, step, &reader, page->error);
     }
+    for (size_t i = 0; i < count; i++) {
+        free(names[i]);
+    }
+    buffer_free(&page->names);
     return code;
 }
 
@@ -236,9 +232,5 @@ enum walrus_code prometheus_add_all(struct buffer *text, struct service *service
     }
     move_lines(page.of_topics, text);
     move_lines(page.of_cursors, text);
-    for (size_t i = 0; i < page.name_count; i++) {
-        free(page.names[i]);
-    }
-    free(page.names);
     return code == WALRUS_OK && text->failed ? service_fail_memory(error, "format the metrics") : code;
 }

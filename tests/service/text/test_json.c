@@ -8,10 +8,12 @@
 
 #include <cmocka.h>
 
+#include "service/base/escape.h"
 #include "service/report/json.h"
 #include "service/parse/time_text.h"
+#include "service/report/json_value.h"
 
-#define IS_TEXT(literal) json_is_text(literal, sizeof(literal) - 1)
+#define IS_TEXT(literal) utf8_is_valid(literal, sizeof(literal) - 1)
 
 static void text_is_utf8(void **state)
 {
@@ -41,7 +43,7 @@ static void text_is_utf8(void **state)
                                         "12345678\x80",
                                         "1234567\xc3\xa9\xc3"};
     for (size_t i = 0; i < sizeof wrong / sizeof wrong[0]; i++) {
-        assert_false(json_is_text(wrong[i], strlen(wrong[i])));
+        assert_false(utf8_is_valid(wrong[i], strlen(wrong[i])));
     }
 }
 
@@ -59,9 +61,9 @@ static void strings_are_escaped(void **state)
     struct buffer text = {0};
     json_add_escaped(&text, "a\"b\\c\b\f\n\r\t\0\x01\x1f /\x7f\xc3\xa9", 18);
     expect(&text, "a\\\"b\\\\c\\b\\f\\n\\r\\t\\u0000\\u0001\\u001f /\x7f\xc3\xa9");
-    json_add_name(&text, "caf\xc3\xa9 \xff\"");
+    json_add(&text, json_name("caf\xc3\xa9 \xff\""));
     expect(&text, "\"caf\xc3\xa9 \\\\xff\\\"\"");
-    json_add_name(&text, "");
+    json_add(&text, json_name(""));
     expect(&text, "\"\"");
 }
 

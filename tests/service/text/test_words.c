@@ -8,8 +8,8 @@
 #include <cmocka.h>
 
 #include "service/base/escape.h"
-#include "service/report/json.h"
 #include "service/parse/words.h"
+#include "service/report/json_value.h"
 
 static bool is(const char *typed, const char *word)
 {
@@ -46,9 +46,9 @@ static void test_escaping(void **state)
     assert_string_equal(escape_string(name, buffer, sizeof buffer), "\xc3\xa9\\x1b[\\xc2\\x9b\\xff\\x0a");
     assert_string_equal(escape_string(name, buffer, 6), "\xc3\xa9");
     escape_add_lines(&text, name, strlen(name));
-    json_add_name(&text, name);
+    json_add(&text, json_name(name));
     buffer_append(&text, "", 1);
-    assert_string_equal(text.bytes, "\xc3\xa9\\x1b[\\xc2\\x9b\\xff\n\"\xc3\xa9\\u001b[\\u009b\\\\xff\\n\"");
+    assert_string_equal(text.bytes, "\xc3\xa9\\x1b[\\xc2\\x9b\\xff\n\"\xc3\xa9\\u001B[\\u009b\\\\xff\\n\"");
     buffer_free(&text);
 }
 

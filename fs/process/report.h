@@ -1,2 +1,0 @@
-/* Include service/base/say.h instead. */
-#include "service/base/say.h"

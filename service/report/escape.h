@@ -1,2 +1,0 @@
-/* Include service/base/escape.h instead. */
-#include "service/base/escape.h"
