@@ -12,6 +12,7 @@
 #include <sys/prctl.h>
 #include <unistd.h>
 
+#include "service/base/clock.h"
 #include "tools/bench/cluster/sides.h"
 #include "tools/bench/compare/peers.h"
 #include "tools/bench/compare/wire.h"
@@ -123,7 +124,7 @@ static void on_applied(struct raft_apply *apply, int status, void *result)
 
     (void)result;
     require(status);
-    histogram_add(&load->latency, cli_clock_ns() - request->begin_ns);
+    histogram_add(&load->latency, monotonic_ns() - request->begin_ns);
     bench_count(load, load->entries + request->entries, load->bytes + request->bytes);
     free(request);
     node->in_flight--;
@@ -140,7 +141,7 @@ static void submit(struct node *node)
     while (has_more(node) && node->in_flight < (node->many ? PACKED_IN_FLIGHT : 1)) {
         struct request *request = allocated(malloc(sizeof(*request)));
 
-        *request = (struct request){.apply.data = request, .node = node, .begin_ns = cli_clock_ns()};
+        *request = (struct request){.apply.data = request, .node = node, .begin_ns = monotonic_ns()};
         struct raft_buffer entry = pack(node, request);
         uint64_t entries = request->entries;
         int status = raft_apply(&node->raft, &request->apply, &entry, 1, on_applied);

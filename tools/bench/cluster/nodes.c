@@ -6,6 +6,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "service/base/clock.h"
 #include "service/control/remote.h"
 #include "tools/bench/cluster/sides.h"
 #include "tools/bench/compare/peers.h"
@@ -246,7 +247,7 @@ static int append_batches(struct bench_load *load)
     if (code != WALRUS_OK)
         return cli_exit_code(code);
     while (code == WALRUS_OK && load->entries < load->limit && !bench_stopped_with_result(load)) {
-        uint64_t begin_ns = cli_clock_ns();
+        uint64_t begin_ns = monotonic_ns();
         uint64_t bytes = 0;
         size_t count = 0;
 
@@ -257,7 +258,7 @@ static int append_batches(struct bench_load *load)
         code = service_append_batch(topic, slices, count, 0, NULL, &load->error);
         if (code == WALRUS_OK)
             bench_count(load, load->entries + count, load->bytes + bytes);
-        histogram_add(&load->latency, cli_clock_ns() - begin_ns);
+        histogram_add(&load->latency, monotonic_ns() - begin_ns);
     }
     close_topic(log, topic);
     return code == WALRUS_OK ? CLI_OK : cli_exit_code(code);
@@ -318,12 +319,12 @@ static int time_listing(struct bench *bench, const struct server *server, double
     if (!wire_find_program("ls", ls, sizeof(ls)))
         return cli_error(bench->cli, CLI_UNAVAILABLE, "cannot find ls");
     snprintf(output, sizeof(output), "%s.listing", server->dir);
-    uint64_t begin_ns = cli_clock_ns();
+    uint64_t begin_ns = monotonic_ns();
     if (wire_start((char *[]){ls, "-l", (char *)server->mount, NULL}, output, &pid) == 0) {
         while (waitpid(pid, &exit_status, 0) < 0 && errno == EINTR) {
         }
     }
-    *seconds = (double)(cli_clock_ns() - begin_ns) / 1e9;
+    *seconds = (double)(monotonic_ns() - begin_ns) / 1e9;
     if (exit_status != 0 || count_topics(output) != LISTED_TOPICS)
         return cli_error(bench->cli, CLI_IO, "ls -l did not list all %u topics in %s", LISTED_TOPICS, server->mount);
     return CLI_OK;
@@ -369,11 +370,11 @@ int nodes_measure_failover(struct bench *bench, double *seconds)
     if (status != CLI_OK)
         return status;
     status = servers_await(bench, "a first write", SERVERS_START_S, takes_write, node(bench, 1));
-    uint64_t begin_ns = cli_clock_ns();
+    uint64_t begin_ns = monotonic_ns();
     server_kill(node(bench, 0));
     if (status == CLI_OK)
         status = servers_await(bench, "writes to resume", SERVERS_START_S, takes_write, node(bench, 1));
-    *seconds = (double)(cli_clock_ns() - begin_ns) / 1e9;
+    *seconds = (double)(monotonic_ns() - begin_ns) / 1e9;
     return servers_end(bench, status);
 }
 
@@ -413,12 +414,12 @@ int nodes_measure_memory(struct bench *bench, struct nodes_memory *memory)
     for (unsigned i = 0; i < bench->threads; i++)
         memory->payload_bytes += bench->loads[i].bytes;
 
-    uint64_t begin_ns = cli_clock_ns();
+    uint64_t begin_ns = monotonic_ns();
     if (status == CLI_OK)
         status = start_node(bench, REPLICAS);
     if (status == CLI_OK)
         status = check_replica(bench, REPLICAS, CATCH_UP_S);
-    memory->catch_up_s = (double)(cli_clock_ns() - begin_ns) / 1e9;
+    memory->catch_up_s = (double)(monotonic_ns() - begin_ns) / 1e9;
     memory->joining_bytes = highest_peak_bytes(bench, SERVERS_MAX);
     return servers_end(bench, status);
 }

@@ -7,6 +7,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "service/base/clock.h"
 #include "tools/bench/compare/wire.h"
 
 /* Returns a socket that keeps the port taken, or -1. */
@@ -123,7 +124,7 @@ int servers_await(struct bench *bench, const char *what, unsigned limit_s,
                   bool (*is_done)(struct bench *bench, void *argument), void *argument)
 {
     struct servers *servers = bench->context;
-    uint64_t end_ns = cli_clock_ns() + (uint64_t)limit_s * 1000000000u;
+    uint64_t end_ns = monotonic_ns() + (uint64_t)limit_s * 1000000000u;
 
     while (!is_done(bench, argument)) {
         if (cli_stop_signal() != 0)
@@ -132,7 +133,7 @@ int servers_await(struct bench *bench, const char *what, unsigned limit_s,
             if (servers->list[i].pid > 0 && wire_has_ended(servers->list[i].pid))
                 return report_exit(bench, what, &servers->list[i]);
         }
-        if (cli_clock_ns() > end_ns)
+        if (monotonic_ns() > end_ns)
             return cli_error(bench->cli, CLI_UNAVAILABLE, "gave up waiting for %s after %u seconds", what, limit_s);
         usleep(5000);
     }
