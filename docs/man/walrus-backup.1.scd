@@ -14,15 +14,16 @@ See *walrus*(1) for global options, exit codes and environment variables.
 @command backup@
 # EXAMPLES
 
-The second backup copies only the new entries. To restore, use the copy as the data directory.
+The second backup copies only the new entries. To restore, back up the copy to a new data directory.
 
 ```
 $ seq 10 | walrus produce orders
 $ walrus backup copy
 $ seq 11 20 | walrus produce orders
 $ walrus backup copy
-$ walrus check -D copy
-$ walrus cat -D copy orders
+$ walrus backup --verify copy
+$ walrus backup -D copy restored
+$ walrus cat -D restored orders
 ```
 
 # SEE ALSO

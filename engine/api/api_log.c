@@ -18,6 +18,7 @@
 #include "format/block_header.h"
 #include "format/name.h"
 #include "io/io.h"
+#include "io/io_overlay.h"
 #include "store/files/file_names.h"
 #include "store/check/inspect.h"
 #include "store/log/log.h"
@@ -56,7 +57,7 @@ enum walrus_code api_check_options(const struct walrus_options *options, struct 
     if (options->backend > WALRUS_BACKEND_MMAP)
         return error_set(error, WALRUS_E_INVALID, 0,
                          "invalid backend (expected WALRUS_BACKEND_FD or WALRUS_BACKEND_MMAP)");
-    if (options->access > WALRUS_READ_WRITE_IF_POSSIBLE)
+    if (options->access > WALRUS_READ_UNTIL_CHANGED)
         return error_set(error, WALRUS_E_INVALID, 0, "invalid access mode (see enum walrus_access)");
     if (options->batch_entries_max == 0)
         return error_set(error, WALRUS_E_INVALID, 0, "batch_entries_max must be at least 1");
@@ -119,7 +120,8 @@ static enum walrus_code open_log(const struct walrus_options *options, bool is_r
                                  struct walrus_error *error)
 {
     const char *data_dir = options->data_dir, *key = options->instance_key;
-    bool writes = options->access != WALRUS_READ_ONLY, create = writes && options->create;
+    bool writes = options->access != WALRUS_READ_ONLY && options->access != WALRUS_READ_UNTIL_CHANGED;
+    bool create = writes && options->create;
     if (writes && !is_replica && is_of_cluster(data_dir, key))
         return error_set(error, WALRUS_E_READ_ONLY, EROFS, "the log is a replica");
     struct io *io = NULL;
@@ -152,6 +154,20 @@ static enum walrus_code open_as_possible(const struct walrus_options *options, b
     return error_pass(error, second, &for_reading);
 }
 
+static enum walrus_code open_until_changed(const struct walrus_options *options, bool is_replica,
+                                           struct walrus_log **log, struct walrus_error *error)
+{
+    struct walrus_error own;
+    struct walrus_options attempt = *options;
+    if (!is_replica && is_of_cluster(options->data_dir, options->instance_key))
+        attempt.access = WALRUS_READ_ONLY;
+    enum walrus_code code = open_log(&attempt, is_replica, log, &own);
+    if (code != WALRUS_E_NOT_FOUND)
+        return error_pass(error, code, &own);
+    attempt.access = WALRUS_READ_WRITE_IF_POSSIBLE;
+    return open_as_possible(&attempt, is_replica, log, error);
+}
+
 static enum walrus_code open_checked(const struct walrus_options *options, bool is_replica, struct walrus_log **log,
                                      struct walrus_error *error)
 {
@@ -159,7 +175,9 @@ static enum walrus_code open_checked(const struct walrus_options *options, bool 
         return error_set(error, WALRUS_E_INVALID, 0, "the options or the pointer for the log are NULL");
     enum walrus_code code = api_check_options(options, error);
     bool may_fall_back = options->access == WALRUS_READ_WRITE_IF_POSSIBLE;
-    if (code == WALRUS_OK)
+    if (code == WALRUS_OK && options->access == WALRUS_READ_UNTIL_CHANGED)
+        code = open_until_changed(options, is_replica, log, error);
+    else if (code == WALRUS_OK)
         code = (may_fall_back ? open_as_possible : open_log)(options, is_replica, log, error);
     return prefix_log("open", options->data_dir, options->instance_key, code, error);
 }
@@ -208,11 +226,26 @@ enum walrus_code walrus_log_configure(struct walrus_log *log, const struct walru
     return code == WALRUS_OK ? log_configure(log, sync, retention, error) : code;
 }
 
-/* A log that nobody serves, for those who look at its files or mend them: *io is the caller's to destroy. */
-static enum walrus_code open_files(const char *data_dir, const char *key, struct io **io, struct walrus_error *error)
+void walrus_log_pause_retention(struct walrus_log *log, bool paused)
+{
+    if (log->is_replica)
+        return;
+    janitor_pause(&log->janitor, paused);
+    if (!paused)
+        (void)log_check_writable(log, NULL);
+}
+
+/*
+ * A log that nobody serves, for those who look at its files or mend them: *io is the caller's to destroy. Locking a log
+ * finishes an interrupted backup. With `overlaid`, that happens only in memory.
+ */
+static enum walrus_code open_files(const char *data_dir, const char *key, bool overlaid, struct io **io,
+                                   struct walrus_error *error)
 {
     enum walrus_code code = check_place(data_dir, key, error);
     int rc = code == WALRUS_OK ? io_fd_open(data_dir, key, false, false, io) : 0;
+    if (code == WALRUS_OK && rc == 0 && overlaid && !(*io = io_overlay_open(*io)))
+        rc = -ENOMEM;
     return rc < 0 ? open_failed(rc, false, error) : code;
 }
 
@@ -223,7 +256,7 @@ enum walrus_code walrus_inspect(const char *data_dir, const char *instance_key, 
     struct io *io = NULL;
     enum walrus_code code = api_check_flags(flags, WALRUS_INSPECT_UNLOCKED, error);
     if (code == WALRUS_OK)
-        code = open_files(data_dir, instance_key, &io, error);
+        code = open_files(data_dir, instance_key, !(flags & WALRUS_INSPECT_UNLOCKED), &io, error);
     if (code == WALRUS_OK) {
         code = inspect_on(io, flags, visit, context, summary, error);
         io->ops->destroy(io);
@@ -238,7 +271,7 @@ enum walrus_code walrus_inspect_names(const char *data_dir, const char *instance
     struct io *io = NULL;
     if (!visit)
         return error_set(error, WALRUS_E_INVALID, 0, "the visit function is NULL");
-    enum walrus_code code = open_files(data_dir, instance_key, &io, error);
+    enum walrus_code code = open_files(data_dir, instance_key, false, &io, error);
     if (code == WALRUS_OK) {
         code = inspect_names_on(io, visit, context, error);
         io->ops->destroy(io);
@@ -253,7 +286,7 @@ enum walrus_code walrus_repair(const char *data_dir, const char *instance_key, u
     struct io *io = NULL;
     enum walrus_code code = api_check_flags(flags, WALRUS_REPAIR_DRY_RUN, error);
     if (code == WALRUS_OK)
-        code = open_files(data_dir, instance_key, &io, error);
+        code = open_files(data_dir, instance_key, (flags & WALRUS_REPAIR_DRY_RUN) != 0, &io, error);
     if (code == WALRUS_OK) {
         if (!(flags & WALRUS_REPAIR_DRY_RUN))
             code = keep_others_out(io, data_dir, instance_key, false, error);

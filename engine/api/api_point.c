@@ -7,16 +7,20 @@
  */
 #include <walrus/walrus_backup.h>
 
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "base/bytes.h"
+#include "base/checksum.h"
 #include "base/error.h"
 #include "base/random.h"
+#include "io/io_overlay.h"
 #include "store/files/rollback.h"
 #include "store/log/log.h"
 
 #define CAPTURE_ATTEMPTS 20
+#define CHECKSUM_PIECE_BYTES ((size_t)32 << 10)
 
 struct held_block {
     struct walrus_topic *topic;
@@ -28,6 +32,8 @@ struct walrus_point {
     size_t held_count;
     uint8_t *manifest;
     size_t manifest_bytes;
+    bool differs_from_files;   /* a read-only open has recovered some of its bytes in memory */
+    struct segment *last_read; /* by its source, or NULL */
 };
 
 struct capture {
@@ -89,6 +95,9 @@ static void add_blocks_locked(struct capture *capture, struct walrus_topic *topi
             .block = identity(block),
             .successor = last ? 0 : identity(topic->blocks.items[i + 1]),
         };
+        capture->point->differs_from_files |=
+            io_overlay_hides(block->segment->file, block->segment_offset,
+                             capture->manifest.ranges[capture->manifest.range_count - 1].length);
     }
 }
 
@@ -174,11 +183,9 @@ static enum walrus_code capture_once(struct walrus_log *log, struct walrus_point
     return capture.rc < 0 ? error_system(error, capture.rc, "capture a point") : code;
 }
 
-enum walrus_code walrus_point_create(struct walrus_log *log, struct walrus_point **point, struct walrus_error *error)
+static enum walrus_code capture_point(struct walrus_log *log, struct walrus_point **point, struct walrus_error *error)
 {
-    if (!log || !point)
-        return error_set(error, WALRUS_E_INVALID, 0, "the log or the place for the point is NULL");
-    enum walrus_code code = log_check_writable(log, error);
+    enum walrus_code code = WALRUS_OK;
     for (int attempt = 0; code == WALRUS_OK && attempt < CAPTURE_ATTEMPTS; attempt++) {
         struct walrus_point *made = calloc(1, sizeof(*made));
         uint64_t before = catalog_state(log);
@@ -191,6 +198,62 @@ enum walrus_code walrus_point_create(struct walrus_log *log, struct walrus_point
     }
     return code != WALRUS_OK ? code
                              : error_set(error, WALRUS_E_BUSY, 0, "cannot capture a point: the catalog keeps changing");
+}
+
+enum walrus_code walrus_point_create(struct walrus_log *log, struct walrus_point **point, struct walrus_error *error)
+{
+    struct walrus_point *made = NULL;
+    if (!log || !point)
+        return error_set(error, WALRUS_E_INVALID, 0, "the log or the place for the point is NULL");
+    enum walrus_code code = capture_point(log, &made, error);
+    if (made && made->differs_from_files) {
+        walrus_point_release(made);
+        return error_set(error, WALRUS_E_READ_ONLY, EROFS,
+                         "the log was opened read-only and recovered in memory, so its files cannot be copied");
+    }
+    if (made)
+        *point = made;
+    return code;
+}
+
+static enum walrus_code read_held(void *context, uint64_t segment, uint64_t offset, void *buffer, size_t size,
+                                  struct walrus_error *error)
+{
+    struct walrus_point *point = context;
+    if (point->last_read && point->last_read->id != segment)
+        point->last_read = NULL;
+    for (size_t i = 0; !point->last_read && i < point->held_count; i++) {
+        if (point->held[i].block && point->held[i].block->segment->id == segment)
+            point->last_read = point->held[i].block->segment;
+    }
+    int rc = point->last_read ? io_full_read(point->last_read->file, buffer, size, offset) : -ENOENT;
+    return rc < 0 ? error_system(error, rc, "read segment %" PRIu64, segment) : WALRUS_OK;
+}
+
+static enum walrus_code checksum_held(void *context, uint64_t segment, uint64_t offset, uint64_t size, uint32_t *crc,
+                                      struct walrus_error *error)
+{
+    uint8_t piece[CHECKSUM_PIECE_BYTES];
+    *crc = 0;
+    for (uint64_t done = 0; done < size; done += sizeof(piece)) {
+        size_t length = min_u64(size - done, sizeof(piece));
+        enum walrus_code code = read_held(context, segment, offset + done, piece, length, error);
+        if (code != WALRUS_OK)
+            return code;
+        *crc = crc32c(*crc, piece, length);
+    }
+    return WALRUS_OK;
+}
+
+enum walrus_code walrus_point_create_source(struct walrus_log *log, struct walrus_point **point,
+                                            struct walrus_point_source *source, struct walrus_error *error)
+{
+    if (!log || !point || !source)
+        return error_set(error, WALRUS_E_INVALID, 0, "the log, or the place for the point or its source is NULL");
+    enum walrus_code code = capture_point(log, point, error);
+    if (code == WALRUS_OK)
+        *source = (struct walrus_point_source){.read = read_held, .checksum = checksum_held, .context = *point};
+    return code;
 }
 
 struct walrus_slice walrus_point_manifest(const struct walrus_point *point)

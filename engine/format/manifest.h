@@ -10,6 +10,7 @@
 
 #define MANIFEST_FILES_MAX 8U
 #define MANIFEST_NAME_BYTES 24U
+#define MANIFEST_POINT_ID_AT 24U /* the offset of point_id in the encoding */
 
 struct manifest_segment {
     uint64_t id;

@@ -95,6 +95,8 @@ struct io {
     const struct io_ops *ops;
     bool no_threads; /* what is else done in the background is done by whom it comes from: a simulated disk then sees
                         the same operations in the same order each time */
+    bool only_read;      /* set by an overlay above: destroy() gives the lock file its earlier text back */
+    bool refuses_writes; /* set by lock(): the file system is read-only, and the lock may not have been taken */
     bool uring_active;
     _Atomic int uring_error; /* errno of a submission that was refused: from then on system calls serve */
     char uring_reason[120];  /* why io_uring is not used, or not for all; or empty */

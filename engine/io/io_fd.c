@@ -437,6 +437,7 @@ static int fd_lock(struct io *io, uint32_t wait_ms, char *holder, size_t holder_
         fd = open_beneath(self->directory_fd, IO_LOCK_NAME, O_RDWR | O_NONBLOCK, 0);
     /* Who only looks can do so on a read-only mount as well. Where nobody has ever locked, nobody does now. */
     if (fd == -EROFS) {
+        io->refuses_writes = true;
         fd = open_beneath(self->directory_fd, IO_LOCK_NAME, O_RDONLY | O_NONBLOCK, 0);
         if (fd == -ENOENT)
             return 0;
@@ -461,6 +462,7 @@ static int fd_lock(struct io *io, uint32_t wait_ms, char *holder, size_t holder_
         lock_file_release(&self->directory_lock);
         return rc;
     }
+    self->earlier_holder_bytes = pread(self->lock.fd, self->earlier_holder, sizeof(self->earlier_holder), 0);
     write_holder(self);
     if (self->uring_defers && self->rings)
         snprintf(
@@ -473,6 +475,10 @@ static void fd_destroy(struct io *io)
 {
     struct io_fd *self = of(io);
     uring_pool_destroy(self->rings);
+    if (io->only_read && self->lock.fd >= 0 && !self->lock.shared && self->earlier_holder_bytes >= 0 &&
+        (ftruncate(self->lock.fd, self->earlier_holder_bytes) < 0 ||
+         pwrite(self->lock.fd, self->earlier_holder, (size_t)self->earlier_holder_bytes, 0) < 0))
+        errno = 0;
     lock_file_release(&self->directory_lock); /* first: who finds the lock file free finds the directory free */
     lock_file_release(&self->lock);
     close(self->directory_fd);

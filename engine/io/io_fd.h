@@ -11,6 +11,8 @@ struct io_fd {
     struct io io;
     int directory_fd; /* everything is reached through it */
     struct lock_file lock, directory_lock;
+    char earlier_holder[128]; /* the text of the lock file before it was taken */
+    ssize_t earlier_holder_bytes;
     unsigned births;          /* lock_file_births when it was made */
     struct uring_pool *rings; /* NULL: io_uring is not used */
     /* The file system has no buffered writes that do not wait: io_uring would hand each to a thread of the kernel. */

@@ -14,7 +14,16 @@
 /* Becomes the owner of `below`, also on failure (NULL: out of memory). Locking is passed on to it. */
 struct io *io_overlay_open(struct io *below);
 
-/* From here on files that are open can be read by any thread, and all that would change or open something is -EROFS. */
+/* From here on any thread can read files and open them read-only. All that would change something is -EROFS. */
 void io_overlay_freeze(struct io *overlay);
+
+/*
+ * Repeats the changes and syncs of a frozen overlay in the directory below, in their order. From then on the overlay
+ * and its open files pass every operation through. Call it once. After a failure it stays frozen. 0 or a negated errno.
+ */
+int io_overlay_thaw(struct io *overlay);
+
+/* Whether `file` belongs to an overlay that may show other bytes in this range than the file of its name below. */
+bool io_overlay_hides(struct io_file *file, uint64_t offset, uint64_t length);
 
 #endif

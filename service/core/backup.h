@@ -13,13 +13,15 @@ struct service_backup {
     const char *data_dir; /* of the service's log: this process reads the segment files itself */
     const char *instance_key;
     const char *destination;
+    unsigned flags;                      /* enum walrus_backup_flags */
+    struct walrus_backup_report *report; /* may be NULL */
     /* As in struct walrus_copy. May be NULL. */
     enum walrus_code (*progress)(void *context, const struct walrus_copy_progress *progress,
                                  struct walrus_error *error);
     void *context;
 };
 
-/* See walrus_point_copy(). The point stays held until the next backup, or until the service is closed. */
+/* See walrus_backup_run(). The point stays held until the next backup, or until the service is closed. */
 enum walrus_code service_backup(struct service *service, const struct service_backup *backup,
                                 struct walrus_error *error);
 

@@ -12,6 +12,7 @@
 struct held_point {
     struct points *points;
     struct walrus_point *point; /* NULL once the log was replaced */
+    struct walrus_point_source source;
     struct held_point *next;
 };
 
@@ -75,22 +76,41 @@ void points_replace_log(struct points *points)
     }
 }
 
-enum walrus_code points_hold(struct points *points, struct walrus_log *log, struct held_point **held,
+static enum walrus_code hold(struct points *points, struct walrus_log *log, bool with_source, struct held_point **held,
                              struct walrus_error *error)
 {
     struct walrus_point *point = NULL;
-    enum walrus_code code = walrus_point_create(log, &point, error);
+    struct walrus_point_source source = {0};
+    enum walrus_code code =
+        with_source ? walrus_point_create_source(log, &point, &source, error) : walrus_point_create(log, &point, error);
     struct held_point *made = code == WALRUS_OK ? malloc(sizeof *made) : NULL;
     if (made == NULL) {
         walrus_point_release(point);
         return code != WALRUS_OK ? code : service_fail_memory(error, "capture a point");
     }
-    *made = (struct held_point){.points = points, .point = point};
+    *made = (struct held_point){.points = points, .point = point, .source = source};
     pthread_mutex_lock(&points->mutex);
     LL_PREPEND(points->held, made);
     pthread_mutex_unlock(&points->mutex);
     *held = made;
     return WALRUS_OK;
+}
+
+enum walrus_code points_hold(struct points *points, struct walrus_log *log, struct held_point **held,
+                             struct walrus_error *error)
+{
+    return hold(points, log, false, held, error);
+}
+
+enum walrus_code points_hold_with_source(struct points *points, struct walrus_log *log, struct held_point **held,
+                                         struct walrus_error *error)
+{
+    return hold(points, log, true, held, error);
+}
+
+const struct walrus_point_source *held_point_source(const struct held_point *held)
+{
+    return held != NULL && held->point != NULL && held->source.read != NULL ? &held->source : NULL;
 }
 
 struct walrus_slice held_point_manifest(const struct held_point *held)

@@ -30,6 +30,13 @@ void points_replace_log(struct points *points);
 enum walrus_code points_hold(struct points *points, struct walrus_log *log, struct held_point **held,
                              struct walrus_error *error);
 
+/* The same with walrus_point_create_source(). */
+enum walrus_code points_hold_with_source(struct points *points, struct walrus_log *log, struct held_point **held,
+                                         struct walrus_error *error);
+
+/* NULL unless the point is held and has a source. Valid while the log is not replaced. */
+const struct walrus_point_source *held_point_source(const struct held_point *held);
+
 /* Valid while the log is not replaced. */
 struct walrus_slice held_point_manifest(const struct held_point *held);
 

@@ -271,16 +271,16 @@ BROKEN = [
     },
     {
         "name": "requests that are too short are taken",
-        "file": "service/control/control_message.c",
-        "old": "return !reader->failed && reader->left == 0;",
-        "new": "return reader->left == 0;",
+        "file": "service/core/request.c",
+        "old": "if (source->reader.failed || source->reader.left != 0 ||",
+        "new": "if (source->reader.left != 0 ||",
         "fuzzer": "request",
     },
     {
         "name": "topics that are closed are used",
-        "file": "service/control/control_session.c",
-        "old": "number <= session->handle_count && session->handles[number - 1].topic != NULL;",
-        "new": "number <= session->handle_count;",
+        "file": "service/core/request.c",
+        "old": "source->reader.failed |= topic == NULL;",
+        "new": "(void)0;",
         "fuzzer": "control",
     },
     {

@@ -1,5 +1,6 @@
 /* walrus backup - copies a log at one consistent point. */
 #include <errno.h>
+#include <inttypes.h>
 #include <libgen.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -15,7 +16,21 @@ struct backup {
     struct walrus_options options;
     struct progress shown;
     struct walrus_copy_progress last;
+    bool verifies;
+    struct walrus_backup_report found;
 };
+
+enum { KEY_VERIFY = CLI_KEY_PRIVATE };
+
+/* NOLINTNEXTLINE(readability-non-const-parameter): argp defines the signature */
+static error_t parse(int key, char *argument, struct argp_state *state)
+{
+    (void)argument;
+    if (key != KEY_VERIFY)
+        return ARGP_ERR_UNKNOWN;
+    ((struct backup *)state->input)->verifies = true;
+    return 0;
+}
 
 static enum walrus_code on_progress(void *context, const struct walrus_copy_progress *progress,
                                     struct walrus_error *error)
@@ -31,14 +46,20 @@ static void report(const struct backup *backup, const char *destination)
 {
     char total[NUMBER_TEXT_MAX];
     char copied[NUMBER_TEXT_MAX];
-    if (backup->cli->json)
+    if (backup->cli->json) {
         out_json(&std_out,
-                 json_pack("{s:o, s:o, s:o}", "destination", json_name(destination), "bytes",
-                           json_u64(backup->last.total_bytes), "copied_bytes", json_u64(backup->last.copied_bytes)));
-    else
-        out_printf(&std_out, "%s: the backup is complete; copied %s of %s bytes\n", destination,
-                   bytes_text((double)backup->last.copied_bytes, copied),
-                   bytes_text((double)backup->last.total_bytes, total));
+                 json_pack("{s:o, s:o, s:o, s:o, s:o}", "destination", json_name(destination), "bytes",
+                           json_u64(backup->last.total_bytes), "copied_bytes", json_u64(backup->last.copied_bytes),
+                           "verified_entries", json_u64(backup->found.verified_entries), "repaired_bytes",
+                           json_u64(backup->found.repaired_bytes)));
+        return;
+    }
+    out_printf(&std_out, "%s: the backup is complete; copied %s of %s bytes\n", destination,
+               bytes_text((double)backup->last.copied_bytes, copied),
+               bytes_text((double)backup->last.total_bytes, total));
+    if (backup->verifies)
+        out_printf(&std_out, "%s: verified %" PRIu64 " entries; replaced %s bytes of damaged blocks\n", destination,
+                   backup->found.verified_entries, bytes_text((double)backup->found.repaired_bytes, copied));
 }
 
 static int copy_log(struct service *log, void *context)
@@ -47,6 +68,8 @@ static int copy_log(struct service *log, void *context)
     const struct service_backup request = {.data_dir = backup->options.data_dir,
                                            .instance_key = backup->options.instance_key,
                                            .destination = backup->cli->arguments[0],
+                                           .flags = backup->verifies ? WALRUS_BACKUP_VERIFY : 0,
+                                           .report = &backup->found,
                                            .progress = on_progress,
                                            .context = backup};
     struct walrus_error error;
@@ -99,11 +122,18 @@ static int run_backup(struct cli *cli, int argc, char **argv)
 {
     struct backup backup = {.cli = cli};
     cli_parse(cli, argc, argv, &backup);
+    cli->only_reads = true;
     int status = cli_options(cli, &backup.options);
     if (status == CLI_OK)
         status = check_destination(&backup);
     return status == CLI_OK ? cli_on_log(cli, false, copy_log, &backup) : status;
 }
+
+static const struct argp_option backup_options[] = {
+    {"verify", KEY_VERIFY, NULL, 0, "check every entry of the log and of the copy, and copy damaged parts of DIR again",
+     0},
+    {0},
+};
 
 const struct command cmd_backup = {
     .name = "backup",
@@ -114,6 +144,9 @@ const struct command cmd_backup = {
     .doc = "Copies the log to DIR, with whole batches, cursors and settings. The log may be mounted or belong to "
            "a running cluster node. The copy is an ordinary log. A later backup to the same directory copies only what "
            "is new, and an interrupted one leaves the previous backup intact.\v"
-           "--json: one object: destination, bytes, copied_bytes.",
+           "With --verify, damage in the log ends the command with exit code 65 before DIR is changed.\n"
+           "--json: one object: destination, bytes, copied_bytes, verified_entries, repaired_bytes.",
+    .options = backup_options,
+    .parse = parse,
     .run = run_backup,
 };

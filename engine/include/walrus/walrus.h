@@ -106,7 +106,7 @@ struct walrus_retention {
 enum walrus_access {
     WALRUS_READ_WRITE = 0,
     /*
-     * Shows the same data as an open for writing, but recovers in memory and changes no file except `lock`. Calls that
+     * Shows the same data as an open for writing, but recovers in memory and changes no file of the log. Calls that
      * change something, consuming included, return WALRUS_E_READ_ONLY. It creates no log, and it takes the lock.
      */
     WALRUS_READ_ONLY,
@@ -114,7 +114,13 @@ enum walrus_access {
      * Falls back to read-only if the file system is read-only or too full for recovery. walrus_log_info() reports that.
      * Changes then fail with WALRUS_E_READ_ONLY or WALRUS_E_NO_SPACE until the log is reopened.
      */
-    WALRUS_READ_WRITE_IF_POSSIBLE
+    WALRUS_READ_WRITE_IF_POSSIBLE,
+    /*
+     * Opens an existing log like WALRUS_READ_ONLY, so no file changes and nothing is freed. The first call that changes
+     * something stores what recovery did, and the log is writable from then on, without io_uring. If that fails, the log
+     * stays read-only. Where there is no log, this is WALRUS_READ_WRITE_IF_POSSIBLE.
+     */
+    WALRUS_READ_UNTIL_CHANGED
 };
 
 struct walrus_options {
@@ -294,6 +300,13 @@ enum walrus_code walrus_log_info(struct walrus_log *log, struct walrus_log_info 
 
 /* Frees the buffers that the log keeps after large batches and reads, up to 32 MiB. Never waits. */
 void walrus_log_release_memory(struct walrus_log *log);
+
+/*
+ * Pauses or resumes the background work that frees entries, expired topics and their disk space. An append that needs
+ * room still frees what undo keeps. Resuming counts as a change for WALRUS_READ_UNTIL_CHANGED. The call has no effect
+ * on a replica.
+ */
+void walrus_log_pause_retention(struct walrus_log *log, bool paused);
 
 /* ---- names: topics and namespaces -------------------------------------------------------------------------------- */
 

@@ -19,7 +19,8 @@ struct walrus_point;
 /*
  * Captures the present state of the log. No other thread may change the log during the call, which waits for no sync.
  * Call walrus_sync() afterwards, before relying on the point. Release every point before walrus_close().
- * WALRUS_E_READ_ONLY for a log that was opened read-only.
+ * WALRUS_E_READ_ONLY if a read-only open has recovered entries in memory, so that the files differ from the point.
+ * walrus_point_create_source() works in that case too.
  */
 enum walrus_code walrus_point_create(struct walrus_log *log, struct walrus_point **point, struct walrus_error *error);
 
@@ -53,6 +54,13 @@ enum walrus_code walrus_point_source_open(const char *data_dir, const char *inst
 /* Closes a source of walrus_point_source_open(). */
 void walrus_point_source_close(struct walrus_point_source *source);
 
+/*
+ * Captures a point like walrus_point_create(), and fills `source` with functions that read it through the open log. The
+ * source is not thread-safe. It ends with the point and must not be closed.
+ */
+enum walrus_code walrus_point_create_source(struct walrus_log *log, struct walrus_point **point,
+                                            struct walrus_point_source *source, struct walrus_error *error);
+
 struct walrus_copy_progress {
     uint64_t total_bytes;  /* of all ranges of the point */
     uint64_t done_bytes;   /* of these, how many the destination has */
@@ -73,9 +81,38 @@ struct walrus_copy {
 /*
  * Makes the destination an ordinary log with the state of the point, durably. If it is an earlier copy of the same log,
  * only new bytes are read. After a failure or a crash it opens with its earlier state. WALRUS_E_EXISTS if it holds
- * another log or entries that the point lacks, WALRUS_E_NOT_EMPTY if it holds other files, WALRUS_E_BUSY if it is open.
+ * another log, another history of this log or entries that the point lacks, WALRUS_E_NOT_EMPTY if it holds other files,
+ * WALRUS_E_BUSY if it is open.
  */
 enum walrus_code walrus_point_copy(const struct walrus_copy *copy, struct walrus_error *error);
+
+enum walrus_backup_flags {
+    /*
+     * Verifies every record of the source before anything is written, fetches again what differs in the destination,
+     * and verifies the finished copy. WALRUS_E_DAMAGED if either has damage.
+     */
+    WALRUS_BACKUP_VERIFY = 1 << 0
+};
+
+struct walrus_backup {
+    struct walrus_copy copy;
+    unsigned flags;
+    /*
+     * Called with copy.context after the bytes of a point were read, or after that failed. It leaves *manifest empty if
+     * the point was held all the time. Otherwise it captures a new point and sets *manifest, which must stay valid
+     * until it sets the next one. The backup then copies that point, and reuses the bytes that it has. May be NULL.
+     */
+    enum walrus_code (*renew)(void *context, struct walrus_slice *manifest, struct walrus_error *error);
+};
+
+struct walrus_backup_report {
+    uint64_t verified_entries; /* 0 without WALRUS_BACKUP_VERIFY */
+    uint64_t repaired_bytes;   /* of blocks that the destination had with other bytes than the source */
+};
+
+/* Copies like walrus_point_copy(), with verification, or from a source whose hold can end. `report` may be NULL. */
+enum walrus_code walrus_backup_run(const struct walrus_backup *backup, struct walrus_backup_report *report,
+                                   struct walrus_error *error);
 
 /*
  * The first half of replacing a log: fetches the point's bytes into separate files of the destination, durably. The

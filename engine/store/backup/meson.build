@@ -1,3 +1,6 @@
 store_sources += files(
+  'point_files.c',
+  'succession.c',
   'transfer.c',
+  'verification.c',
 )

@@ -9,20 +9,7 @@
 #include "store/files/rollback.h"
 #include "store/files/segment_set.h"
 
-#define PIECE_BYTES ((size_t)1 << 20)
 #define WRITE_BACK_BYTES ((uint64_t)8 << 20)
-
-struct transfer {
-    struct io *io;
-    const struct walrus_copy *copy;
-    const struct manifest *wanted;
-    const struct manifest *present;
-    bool in_place;
-    struct walrus_copy_progress progress;
-    uint64_t reported_bytes;
-    uint8_t *piece;
-    struct walrus_error *error;
-};
 
 /* The work for one segment. */
 struct plan {
@@ -33,6 +20,8 @@ struct plan {
     bool collides;       /* the segment cannot be updated without changing a present range */
     bool lacks;          /* some bytes must come from the source */
     struct io_file *old; /* NULL: the directory has no such segment */
+    uint64_t old_bytes;
+    bool is_staged; /* `old` is an incoming file, so any of it may be overwritten */
     struct io_file *target;
     uint64_t written_back;
     char name[INCOMING_NAME_BYTES];
@@ -41,8 +30,8 @@ struct plan {
 static enum walrus_code report(struct transfer *transfer)
 {
     const struct walrus_copy *copy = transfer->copy;
-    if (!copy->progress ||
-        (!transfer->progress.complete && transfer->progress.done_bytes - transfer->reported_bytes < PIECE_BYTES))
+    if (!copy->progress || (!transfer->progress.complete &&
+                            transfer->progress.done_bytes - transfer->reported_bytes < TRANSFER_PIECE_BYTES))
         return WALRUS_OK;
     transfer->reported_bytes = transfer->progress.done_bytes;
     return copy->progress(copy->context, &transfer->progress, transfer->error);
@@ -58,11 +47,11 @@ static enum walrus_code same_beginning(struct transfer *transfer, struct plan *p
     const struct walrus_point_source *source = &transfer->copy->source;
     uint64_t length = min_u64(range->length, old->length);
     uint32_t ours = 0, theirs = 0;
-    *same = old->offset == range->offset && old->block == range->block;
-    if (!*same || (old->successor != 0 && old->successor == range->successor))
+    *same = old->offset == range->offset && old->block == range->block && range->offset + length <= plan->old_bytes;
+    if (!*same || (!transfer->distrusts && old->successor != 0 && old->successor == range->successor))
         return WALRUS_OK;
-    for (uint64_t done = 0; *same && done < length; done += PIECE_BYTES) {
-        size_t size = min_u64(length - done, PIECE_BYTES);
+    for (uint64_t done = 0; *same && done < length; done += TRANSFER_PIECE_BYTES) {
+        size_t size = min_u64(length - done, TRANSFER_PIECE_BYTES);
         *same = io_full_read(plan->old, transfer->piece, size, range->offset + done) == 0;
         ours = crc32c(ours, transfer->piece, size);
     }
@@ -72,10 +61,10 @@ static enum walrus_code same_beginning(struct transfer *transfer, struct plan *p
     return code;
 }
 
-static enum walrus_code compare(struct transfer *transfer, struct plan *plan)
+static enum walrus_code compare(struct transfer *transfer, struct plan *plan, const struct manifest *had)
 {
     size_t old_count = 0, first = 0;
-    const struct manifest_range *old = manifest_ranges_of(transfer->present, plan->segment->id, &old_count);
+    const struct manifest_range *old = manifest_ranges_of(had, plan->segment->id, &old_count);
     for (size_t i = 0; i < plan->count; i++) {
         const struct manifest_range *range = &plan->ranges[i];
         while (first < old_count && old[first].offset + old[first].length <= range->offset)
@@ -87,6 +76,8 @@ static enum walrus_code compare(struct transfer *transfer, struct plan *plan)
                 return code;
             if (same)
                 plan->had_bytes[i] = min_u64(range->length, old[j].length);
+            else if (!plan->is_staged && old[j].block == range->block)
+                transfer->repaired_bytes += min_u64(range->length, old[j].length);
             plan->collides |= !same;
         }
         plan->lacks |= plan->had_bytes[i] < range->length;
@@ -98,8 +89,8 @@ static enum walrus_code copy_bytes(struct transfer *transfer, struct plan *plan,
 {
     const struct walrus_point_source *source = &transfer->copy->source;
     enum walrus_code code = WALRUS_OK;
-    for (uint64_t at = from; code == WALRUS_OK && at < to; at += PIECE_BYTES) {
-        size_t size = min_u64(to - at, PIECE_BYTES);
+    for (uint64_t at = from; code == WALRUS_OK && at < to; at += TRANSFER_PIECE_BYTES) {
+        size_t size = min_u64(to - at, TRANSFER_PIECE_BYTES);
         int rc = had ? io_full_read(plan->old, transfer->piece, size, at) : 0;
         if (!had)
             code = source->read(source->context, plan->segment->id, at, transfer->piece, size, transfer->error);
@@ -141,7 +132,7 @@ static enum walrus_code fill(struct transfer *transfer, struct plan *plan)
 static enum walrus_code choose_target(struct transfer *transfer, struct plan *plan)
 {
     struct io *io = transfer->io;
-    if (plan->old && !plan->collides && (transfer->in_place || !plan->lacks)) {
+    if (plan->is_staged || (plan->old && !plan->collides && (transfer->in_place || !plan->lacks))) {
         plan->target = plan->old;
         return WALRUS_OK;
     }
@@ -150,24 +141,56 @@ static enum walrus_code choose_target(struct transfer *transfer, struct plan *pl
     return rc < 0 ? error_system(transfer->error, rc, "create %s", plan->name) : WALRUS_OK;
 }
 
+/* Opens plan->name as plan->old, if `had` describes the same segment. */
+static bool open_old(struct transfer *transfer, struct plan *plan, const struct manifest *had, unsigned flags)
+{
+    const struct manifest_segment *old = manifest_find_segment(had, plan->segment->id);
+    if (!old || memcmp(old->header, plan->segment->header, FILE_HEADER_BYTES) != 0 ||
+        transfer->io->ops->open(transfer->io, plan->name, flags, &plan->old) != 0)
+        return false;
+    if (plan->old->ops->size(plan->old, &plan->old_bytes) < 0)
+        plan->old_bytes = 0;
+    if (transfer->distrusts) /* the disk counts, not the page cache */
+        (void)plan->old->ops->drop_cache(plan->old, 0, 0);
+    return true;
+}
+
+static bool adopt_staged(struct transfer *transfer, struct plan *plan)
+{
+    char earlier[INCOMING_NAME_BYTES];
+    struct io *io = transfer->io;
+    if (!manifest_find_segment(transfer->staged, plan->segment->id))
+        return false;
+    rollback_incoming_name(transfer->staged->point_id, plan->segment->id, earlier);
+    rollback_incoming_name(transfer->wanted->point_id, plan->segment->id, plan->name);
+    if (io->ops->rename(io, earlier, plan->name) != 0)
+        return false;
+    plan->is_staged = open_old(transfer, plan, transfer->staged, 0);
+    if (!plan->is_staged)
+        (void)io->ops->unlink(io, plan->name);
+    return plan->is_staged;
+}
+
 static enum walrus_code transfer_segment(struct transfer *transfer, const struct manifest_segment *segment)
 {
     struct plan plan = {.segment = segment};
-    const struct manifest_segment *old = manifest_find_segment(transfer->present, segment->id);
     plan.ranges = manifest_ranges_of(transfer->wanted, segment->id, &plan.count);
     if (plan.count == 0)
         return WALRUS_OK;
     plan.had_bytes = calloc(plan.count, sizeof(*plan.had_bytes));
     if (!plan.had_bytes)
         return error_system(transfer->error, -ENOMEM, "copy the log");
-    segment_name(segment->id, plan.name);
-    bool has_old = old && memcmp(old->header, segment->header, FILE_HEADER_BYTES) == 0 &&
-                   transfer->io->ops->open(transfer->io, plan.name, 0, &plan.old) == 0;
-    enum walrus_code code = has_old ? compare(transfer, &plan) : WALRUS_OK;
+    const struct manifest *had = adopt_staged(transfer, &plan) ? transfer->staged : transfer->present;
+    if (!plan.is_staged)
+        segment_name(segment->id, plan.name);
+    enum walrus_code code =
+        plan.is_staged || open_old(transfer, &plan, had, 0) ? compare(transfer, &plan, had) : WALRUS_OK;
     if (code == WALRUS_OK)
         code = choose_target(transfer, &plan);
     if (code == WALRUS_OK && plan.target)
         code = fill(transfer, &plan);
+    if (code != WALRUS_OK && (plan.is_staged || (plan.target && plan.target != plan.old)))
+        (void)transfer->io->ops->unlink(transfer->io, plan.name);
     if (plan.target && plan.target != plan.old)
         plan.target->ops->close(plan.target);
     if (plan.old)
@@ -176,26 +199,81 @@ static enum walrus_code transfer_segment(struct transfer *transfer, const struct
     return code;
 }
 
+enum walrus_code transfer_fetch(struct transfer *transfer, struct walrus_error *error)
+{
+    const struct manifest *wanted = transfer->wanted;
+    transfer->error = error;
+    transfer->progress.total_bytes = transfer->progress.done_bytes = transfer->reported_bytes = 0;
+    for (size_t i = 0; i < wanted->range_count; i++)
+        transfer->progress.total_bytes += wanted->ranges[i].length;
+    transfer->piece = malloc(TRANSFER_PIECE_BYTES);
+    int rc = transfer->piece ? rollback_remove_incoming(transfer->io, transfer->staged->point_id) : -ENOMEM;
+    enum walrus_code code = rc < 0 ? error_system(error, rc, "prepare the copy") : WALRUS_OK;
+    for (size_t i = 0; code == WALRUS_OK && i < wanted->segment_count; i++)
+        code = transfer_segment(transfer, &wanted->segments[i]);
+    free(transfer->piece);
+    rc = code == WALRUS_OK ? transfer->io->ops->sync_directory(transfer->io) : 0;
+    return rc < 0 ? error_system(error, rc, "sync the directory") : code;
+}
+
+enum walrus_code transfer_end(struct transfer *transfer, enum walrus_code code, struct walrus_error *error)
+{
+    transfer->error = error;
+    transfer->progress.complete = true;
+    transfer->progress.copied_bytes = min_u64(transfer->progress.copied_bytes, transfer->progress.done_bytes);
+    if (code == WALRUS_OK)
+        code = report(transfer);
+    /* Without `present` nothing was fetched, and the incoming files belong to a rollback that is still to finish. */
+    if (code != WALRUS_OK && transfer->present)
+        (void)rollback_remove_incoming(transfer->io, 0);
+    return code;
+}
+
 enum walrus_code transfer_point(struct io *io, const struct walrus_copy *copy, const struct manifest *wanted,
                                 const struct manifest *present, bool in_place, struct walrus_error *error)
 {
+    const struct manifest none = {0};
     struct transfer transfer = {
-        .io = io, .copy = copy, .wanted = wanted, .present = present, .in_place = in_place, .error = error};
-    for (size_t i = 0; i < wanted->range_count; i++)
-        transfer.progress.total_bytes += wanted->ranges[i].length;
-    transfer.piece = malloc(PIECE_BYTES);
-    int rc = transfer.piece ? rollback_remove_incoming(io, 0) : -ENOMEM;
-    enum walrus_code code = rc < 0 ? error_system(error, rc, "prepare the copy") : WALRUS_OK;
-    for (size_t i = 0; code == WALRUS_OK && i < wanted->segment_count; i++)
-        code = transfer_segment(&transfer, &wanted->segments[i]);
+        .io = io, .copy = copy, .wanted = wanted, .present = present, .staged = &none, .in_place = in_place};
+    return transfer_end(&transfer, transfer_fetch(&transfer, error), error);
+}
+
+static int by_offset(const void *key, const void *item)
+{
+    const struct manifest_range *a = key, *b = item;
+    return (a->offset > b->offset) - (a->offset < b->offset);
+}
+
+static enum walrus_code continues_range(struct transfer *transfer, const struct manifest_range *old, bool *continues)
+{
+    struct plan plan = {.segment = manifest_find_segment(transfer->wanted, old->segment)};
+    plan.ranges = manifest_ranges_of(transfer->wanted, old->segment, &plan.count);
+    const struct manifest_range *range =
+        plan.count > 0 ? bsearch(old, plan.ranges, plan.count, sizeof(*old), by_offset) : NULL;
+    segment_name(old->segment, plan.name);
+    *continues = range && range->length >= old->length && open_old(transfer, &plan, transfer->present, IO_READ_ONLY);
+    if (!*continues)
+        return WALRUS_OK;
+    enum walrus_code code = same_beginning(transfer, &plan, range, old, continues);
+    plan.old->ops->close(plan.old);
+    return code;
+}
+
+enum walrus_code transfer_continues(struct io *io, const struct walrus_copy *copy, const struct manifest *wanted,
+                                    const struct manifest *present, bool *continues, struct walrus_error *error)
+{
+    struct transfer transfer = {.io = io,
+                                .copy = copy,
+                                .wanted = wanted,
+                                .present = present,
+                                .piece = malloc(TRANSFER_PIECE_BYTES),
+                                .error = error};
+    enum walrus_code code = transfer.piece ? WALRUS_OK : error_system(error, -ENOMEM, "compare the logs");
+    *continues = true;
+    for (size_t i = 0; code == WALRUS_OK && *continues && i < present->range_count; i++) {
+        if (present->ranges[i].successor == 0)
+            code = continues_range(&transfer, &present->ranges[i], continues);
+    }
     free(transfer.piece);
-    rc = code == WALRUS_OK ? io->ops->sync_directory(io) : 0;
-    if (rc < 0)
-        code = error_system(error, rc, "sync the directory");
-    transfer.progress.complete = true;
-    if (code == WALRUS_OK)
-        code = report(&transfer);
-    if (code != WALRUS_OK)
-        (void)rollback_remove_incoming(io, 0);
     return code;
 }

@@ -8,7 +8,7 @@
 #include "base/error.h"
 #include "store/files/segment_set.h"
 
-const char *const rollback_small_files[] = {"catalog", "cursors", "queue.state", NULL};
+const char *const rollback_small_files[] = {"catalog", "cursors", "queue.state", HISTORY_NAME, NULL};
 
 /* Files that describe another state of the log. The open needs none of them. */
 static const char *const stale_files[] = {"mark", "mark.new", "catalog.new", "queue.state.new", "acknowledged", NULL};
@@ -67,13 +67,17 @@ static int write_file(struct io *io, const char *name, const void *bytes, size_t
     return rc;
 }
 
+int rollback_replace_file(struct io *io, const char *name, const char *new_name, struct walrus_slice bytes)
+{
+    int rc = write_file(io, new_name, bytes.data, bytes.length);
+    if (rc == 0)
+        rc = io->ops->rename(io, new_name, name);
+    return rc == 0 ? io->ops->sync_directory(io) : rc;
+}
+
 enum walrus_code rollback_decide(struct io *io, struct walrus_slice manifest, struct walrus_error *error)
 {
-    int rc = write_file(io, ROLLBACK_NEW_NAME, manifest.data, manifest.length);
-    if (rc == 0)
-        rc = io->ops->rename(io, ROLLBACK_NEW_NAME, ROLLBACK_NAME);
-    if (rc == 0)
-        rc = io->ops->sync_directory(io);
+    int rc = rollback_replace_file(io, ROLLBACK_NAME, ROLLBACK_NEW_NAME, manifest);
     return rc < 0 ? error_system(error, rc, "write %s", ROLLBACK_NAME) : WALRUS_OK;
 }
 

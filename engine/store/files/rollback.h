@@ -16,6 +16,8 @@
 #define ROLLBACK_NAME ".rollback"
 #define ROLLBACK_NEW_NAME ".rollback.new"
 #define ROLLBACK_DONE_NAME ".point" /* the manifest of the last completed rollback */
+#define HISTORY_NAME ".history"     /* log/history.h */
+#define HISTORY_NEW_NAME ".history.new"
 #define INCOMING_PREFIX ".incoming-"
 #define INCOMING_NAME_BYTES 48U
 
@@ -30,6 +32,9 @@ enum walrus_code rollback_decode(struct walrus_slice bytes, struct manifest *man
 
 /* Reads a whole file into memory from malloc(). Returns 0 or a negated errno. */
 int rollback_read_file(struct io *io, const char *name, uint8_t **bytes, uint64_t *size);
+
+/* Writes the file `new_name` and renames it to `name`, durably. Returns 0 or a negated errno. */
+int rollback_replace_file(struct io *io, const char *name, const char *new_name, struct walrus_slice bytes);
 
 /* Stores the manifest durably, in place of any earlier one. The caller holds the directory's lock. */
 enum walrus_code rollback_decide(struct io *io, struct walrus_slice manifest, struct walrus_error *error);

@@ -17,6 +17,7 @@
 #include "store/consume/group_table.h"
 #include "store/consume/read_ahead.h"
 #include "store/files/rollback.h"
+#include "store/log/history.h"
 #include "store/log/recovery.h"
 #include "store/topic/sync.h"
 #include "store/topic/watch.h"
@@ -153,6 +154,7 @@ static void free_log(struct walrus_log *log)
 {
     batch_order_fini(&log->batch_order);
     log_settings_fini(log);
+    pthread_mutex_destroy(&log->thaw_lock);
     log_free_spare_buffers(log);
     log->io->ops->destroy(log->io);
     free(log);
@@ -175,10 +177,30 @@ static void release_parts(struct walrus_log *log)
         cursor_file_fini(&log->cursors);
 }
 
+static void start_writing(struct walrus_log *log)
+{
+    janitor_start(&log->janitor);
+    marker_start(&log->marker);
+}
+
+static void make_writable(struct walrus_log *log)
+{
+    pthread_mutex_lock(&log->thaw_lock);
+    if (log->awaits_change) {
+        int rc = io_overlay_thaw(log->io);
+        log->read_only_errno = -rc;
+        log->awaits_change = false;
+        if (rc == 0)
+            start_writing(log);
+    }
+    pthread_mutex_unlock(&log->thaw_lock);
+}
+
 static enum walrus_code open_on(struct io *io, const struct walrus_options *options, bool is_replica,
                                 struct walrus_log **log, struct walrus_error *error)
 {
-    bool read_only = options->access == WALRUS_READ_ONLY, create = options->create && !read_only;
+    bool until_changed = options->access == WALRUS_READ_UNTIL_CHANGED;
+    bool read_only = options->access == WALRUS_READ_ONLY || until_changed, create = options->create && !read_only;
     if (read_only)
         io = io_overlay_open(io);
     struct walrus_log *made = io ? log_allocate() : NULL;
@@ -189,7 +211,8 @@ static enum walrus_code open_on(struct io *io, const struct walrus_options *opti
     }
     made->io = io;
     made->is_replica = is_replica;
-    made->hooks = (struct log_hooks){detach_topic, topic_consumed_locked};
+    made->hooks = (struct log_hooks){detach_topic, topic_consumed_locked, make_writable};
+    pthread_mutex_init(&made->thaw_lock, NULL);
     made->options = *options;
     made->options.data_dir = made->options.instance_key = NULL;
     batch_order_init(&made->batch_order);
@@ -227,12 +250,14 @@ static enum walrus_code open_on(struct io *io, const struct walrus_options *opti
     }
     made->births = lock_file_births;
     flusher_start(&made->flusher, &made->catalog, &made->segments, options->sync);
+    made->awaits_change = until_changed && !io->refuses_writes;
+    if (!read_only || made->awaits_change)
+        history_note_fork(made);
     if (read_only) {
         io_overlay_freeze(io);
         made->read_only_errno = EROFS;
     } else {
-        janitor_start(&made->janitor);
-        marker_start(&made->marker);
+        start_writing(made);
     }
     *log = made;
     return WALRUS_OK;
@@ -364,7 +389,7 @@ void log_fill_info(struct walrus_log *log, struct walrus_log_info *info)
     info->consistency = log->options.consistency;
     info->retention = log_retention(log);
     fill_io_info(log, info);
-    info->read_only = log->read_only_errno != 0;
+    info->read_only = !log->awaits_change && log->read_only_errno != 0;
     info->batches = atomic_load(&log->batches);
     info->syncs = atomic_load(&log->syncs.count);
     info->sync_failures = atomic_load(&log->syncs.failures);

@@ -1,6 +1,7 @@
 store_sources += files(
   'clean_mark.c',
   'file_records.c',
+  'history.c',
   'journal_contents.c',
   'journal_replay.c',
   'log.c',

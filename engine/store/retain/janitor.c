@@ -305,8 +305,8 @@ static void sleep_locked(struct janitor *janitor, uint64_t sleep_ns)
 
 static void wait_for_work_locked(struct janitor *janitor)
 {
-    while (!janitor->worker.ending && !is_due_locked(janitor)) {
-        if (janitor->date_count == 0) {
+    while (!janitor->worker.ending && (janitor->paused || !is_due_locked(janitor))) {
+        if (janitor->paused || janitor->date_count == 0) {
             worker_thread_sleep_locked(&janitor->worker, UINT64_MAX);
             continue;
         }
@@ -319,6 +319,15 @@ static void wait_for_work_locked(struct janitor *janitor)
     }
 }
 
+/* False: something is to be tried again. */
+static bool work(struct janitor *janitor)
+{
+    queue_all_if_due(janitor);
+    (void)look_at_topics(janitor, clock_realtime_ns(), 0);
+    release_undo(janitor, clock_realtime_ns(), 0, false);
+    return clear(janitor);
+}
+
 static void *run(void *argument)
 {
     struct janitor *janitor = argument;
@@ -329,10 +338,7 @@ static void *run(void *argument)
             break;
         pthread_mutex_unlock(&janitor->worker.lock);
         pthread_mutex_lock(&janitor->round_lock);
-        queue_all_if_due(janitor);
-        (void)look_at_topics(janitor, clock_realtime_ns(), 0);
-        release_undo(janitor, clock_realtime_ns(), 0, false);
-        bool all = clear(janitor);
+        bool all = janitor->paused || work(janitor);
         pthread_mutex_unlock(&janitor->round_lock);
         pthread_mutex_lock(&janitor->worker.lock);
         if (!all && !janitor->worker.ending)
@@ -357,6 +363,17 @@ void janitor_start(struct janitor *janitor)
     if (is_due_locked(janitor) || janitor->date_count > 0)
         janitor_wake_locked(janitor);
     pthread_mutex_unlock(&janitor->worker.lock);
+}
+
+void janitor_pause(struct janitor *janitor, bool paused)
+{
+    pthread_mutex_lock(&janitor->round_lock);
+    pthread_mutex_lock(&janitor->worker.lock);
+    janitor->paused = paused;
+    if (!paused && (is_due_locked(janitor) || janitor->date_count > 0))
+        janitor_wake_locked(janitor);
+    pthread_mutex_unlock(&janitor->worker.lock);
+    pthread_mutex_unlock(&janitor->round_lock);
 }
 
 void janitor_stop(struct janitor *janitor)

@@ -19,6 +19,8 @@ void janitor_init(struct janitor *janitor, struct walrus_log *log);
 /* The log is whole: the thread may be made from here on. Without threads (io.h) blocks and files are cleared by whom
  * they come from, and topics are looked at by janitor_look() only. */
 void janitor_start(struct janitor *janitor);
+/* The thread frees nothing from the return of the call until it is resumed. */
+void janitor_pause(struct janitor *janitor, bool paused);
 /* Ends the thread, if there is one, and clears what was handed over. */
 void janitor_stop(struct janitor *janitor);
 void janitor_fini(struct janitor *janitor);

@@ -23,6 +23,7 @@ struct janitor {
     struct worker_thread worker;
     /* its lock */
     bool started;         /* by janitor_start() */
+    bool paused;          /* the thread frees nothing; changed with round_lock held too */
     bool files_due;       /* a segment file may be without blocks */
     bool undo_due;        /* an unlinked topic has expired */
     uint64_t room_wanted; /* bytes that an append needs, which could not wait for them */

@@ -84,6 +84,7 @@ struct log_undo {
 struct log_hooks {
     void (*detach_topic)(struct walrus_topic *topic); /* frees its cursors and watches; NULL in an inspection */
     bool (*consumed_locked)(const struct walrus_topic *topic, uint64_t *sequence); /* topic_consumed_locked() */
+    void (*make_writable)(struct walrus_log *log);                                 /* ends awaits_change */
 };
 
 struct walrus_log {
@@ -92,8 +93,10 @@ struct walrus_log {
     struct walrus_options options; /* strings are not kept; sync and retention: as they were at the open */
     struct log_settings settings;
     struct log_undo undo;
-    int read_only_errno; /* constant after the open: why nothing can be changed (`io` is an overlay then), or 0 */
-    bool is_replica;     /* constant: opened by walrus_open_replica() */
+    _Atomic int read_only_errno; /* why nothing can be changed (`io` is a frozen overlay then), or 0 */
+    _Atomic bool awaits_change;  /* WALRUS_READ_UNTIL_CHANGED, and nothing was changed yet */
+    pthread_mutex_t thaw_lock;   /* held to end that; before the janitor's and the marker's lock */
+    bool is_replica;             /* constant: opened by walrus_open_replica() */
     /* The check changes what a move does, so all replicas must turn it on at the same point. */
     atomic_bool replica_keeps_dead_letters_private;
     uint64_t log_id;
@@ -140,11 +143,15 @@ static inline struct read_ahead *log_read_ahead(const struct walrus_log *log)
     return log->read_ahead;
 }
 
-/* For whatever is about to change the log: the error, if it is open read-only. */
-static inline enum walrus_code log_check_writable(const struct walrus_log *log, struct walrus_error *error)
+/* For whatever is about to change the log: the error, if it stays read-only. */
+static inline enum walrus_code log_check_writable(struct walrus_log *log, struct walrus_error *error)
 {
-    return log->read_only_errno == 0 ? WALRUS_OK
-                                     : error_system(error, log->read_only_errno, "the log was opened read-only");
+    if (atomic_load(&log->read_only_errno) == 0)
+        return WALRUS_OK;
+    if (atomic_load(&log->awaits_change))
+        log->hooks.make_writable(log);
+    int reason = atomic_load(&log->read_only_errno);
+    return reason == 0 ? WALRUS_OK : error_system(error, reason, "the log was opened read-only");
 }
 
 struct walrus_sync_policy log_sync_policy(const struct walrus_log *log);

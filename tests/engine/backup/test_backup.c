@@ -1,10 +1,7 @@
 /* test_backup.c - points of an open log, copied to another directory. */
 #include <pthread.h>
 
-#include <walrus/walrus_backup.h>
-#include <walrus/walrus_inspect.h>
-
-#include "undoing.h"
+#include "backing_up.h"
 
 /* A source log and the directory of its copy. */
 struct pair {
@@ -21,13 +18,6 @@ static void begin(void **state, struct pair *pair)
     snprintf(pair->directory, sizeof(pair->directory), "%s/copy", pair->source->dir);
     pair->copy.options = pair->source->options;
     pair->copy.options.data_dir = pair->directory;
-}
-
-static struct walrus_point *point_of(struct temp_log *temp)
-{
-    struct walrus_point *point = NULL;
-    OK(walrus_point_create(temp->log, &point, &failure));
-    return point;
 }
 
 static enum walrus_code note_progress(void *context, const struct walrus_copy_progress *progress,
@@ -59,29 +49,6 @@ static enum walrus_code back_up(struct pair *pair)
     enum walrus_code code = transfer(pair, point, NULL);
     walrus_point_release(point);
     return code;
-}
-
-static void check_and_open(struct temp_log *temp)
-{
-    struct walrus_inspect_summary found;
-    OK(walrus_inspect(temp->options.data_dir, NULL, 0, NULL, NULL, &found, &failure));
-    assert_int_equal(found.damaged + found.missing + found.unknown + found.torn + found.uncommitted, 0);
-    temp_log_open(temp);
-    assert_string_equal(log_info_of(temp).recovery_note, "");
-}
-
-static void assert_topic(struct temp_log *temp, const char *name, uint64_t first, uint64_t end)
-{
-    struct walrus_topic *topic;
-    OK(walrus_topic_open(temp->log, name, 0, NULL, &topic, &failure));
-    assert_int_equal(info_of(topic).first_sequence, first);
-    assert_keyed(topic, first, end);
-    walrus_topic_close(topic);
-}
-
-static void add_entries(struct temp_log *temp, const char *name, size_t count)
-{
-    walrus_topic_close(filled_topic(temp, name, count));
 }
 
 static void the_copy_has_the_state_of_the_point(void **state)
@@ -315,6 +282,36 @@ static void a_staged_point_replaces_a_log_that_was_open(void **state)
     temp_log_close(pair.source);
 }
 
+/* Both logs filled the same last block, each with other bytes. */
+static void a_staged_point_replaces_a_last_block_that_differs(void **state)
+{
+    struct pair pair;
+    begin(state, &pair);
+    add_entries(pair.source, "t", 1);
+    OK(back_up(&pair));
+    temp_log_open(&pair.copy);
+    struct walrus_topic *topic = line_topic(&pair.copy, "t");
+    append_text(topic, "discarded");
+    assert_int_equal(info_of(topic).block_count, 1);
+    walrus_topic_close(topic);
+    topic = filled_topic(pair.source, "t", 1);
+    assert_int_equal(info_of(topic).block_count, 1);
+    walrus_topic_close(topic);
+
+    struct walrus_point *wanted = point_of(pair.source);
+    struct walrus_point *present = point_of(&pair.copy);
+    struct walrus_slice present_manifest = walrus_point_manifest(present);
+    OK(transfer(&pair, wanted, &present_manifest));
+    walrus_point_release(present);
+    temp_log_close(&pair.copy);
+    OK(walrus_point_restore(pair.directory, walrus_point_manifest(wanted), &failure));
+    walrus_point_release(wanted);
+    temp_log_close(pair.source);
+    check_and_open(&pair.copy);
+    assert_topic(&pair.copy, "t", 0, 2);
+    temp_log_close(&pair.copy);
+}
+
 static void a_log_returns_to_its_own_preserved_point(void **state)
 {
     struct pair pair;
@@ -346,7 +343,7 @@ int main(void)
         LOG_TEST(batches_stay_whole_while_retention_frees), LOG_TEST(other_directories_are_left_alone),
         LOG_TEST(a_copy_that_is_ahead_is_refused),          LOG_TEST(a_copy_with_other_entries_is_refused),
         LOG_TEST(a_copy_with_another_topic_is_refused),     LOG_TEST(a_staged_point_replaces_a_log_that_was_open),
-        LOG_TEST(a_log_returns_to_its_own_preserved_point),
+        LOG_TEST(a_log_returns_to_its_own_preserved_point), LOG_TEST(a_staged_point_replaces_a_last_block_that_differs),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,11 +1,10 @@
 /*
  * test_backup_crash.c - a backup with a power cut or an error at every operation of the destination's disk.
  *
- * meson.build compiles api_backup.c into this test with the three calls that open a directory renamed, so that the
+ * meson.build compiles api_backup*.c into this test with the three calls that open a directory renamed, so that the
  * destination is a simulated disk.
  */
 #include <walrus/walrus_backup.h>
-#include <walrus/walrus_replica.h>
 
 #include "undoing.h"
 
@@ -30,10 +29,10 @@ int simulated_keep_others_out(struct io *io, bool make, unsigned *mode)
     return 0;
 }
 
-enum walrus_code simulated_open_replica(const struct walrus_options *options, struct walrus_log **log,
-                                        struct walrus_error *error)
+enum walrus_code simulated_open_log(const struct walrus_options *options, struct walrus_log **log,
+                                    struct walrus_error *error)
 {
-    return log_open_replica_on(memory_disk_open(destination), options, log, error);
+    return log_open_on(memory_disk_open(destination), options, log, error);
 }
 
 enum state { NO_LOG, EARLIER_BACKUP, LATER_BACKUP };

@@ -200,6 +200,24 @@ static void a_full_disk_can_be_drained(void **state)
     close_jobs(temp, jobs);
 }
 
+/* An acknowledgement that outlived its entry would finish the next entry with that sequence. */
+static void an_entry_is_durable_before_its_acknowledgement(void **state)
+{
+    struct temp_log *temp = *state;
+    NEEDS_FAULTS(temp);
+    temp->options.sync = (struct walrus_sync_policy){.mode = WALRUS_SYNC_NONE};
+    struct jobs jobs = open_jobs(temp, 1);
+    take_expect(jobs.cursor, 1, 0, 0, 1);
+    OK(walrus_topic_sync(jobs.topic, &failure));
+    append_keyed(jobs.topic, 10, 1);
+    take_expect(jobs.cursor, 1, 0, 1, 1);
+    acknowledge(jobs.cursor, 1, 1);
+    jobs = cut_power(temp, jobs);
+    assert_int_equal(info_of(jobs.topic).next_sequence, 2);
+    assert_int_equal(take_rest(jobs), 0x1);
+    close_jobs(temp, jobs);
+}
+
 /* A call that fails leaves the entry with its holder, and a crash then leaves it in exactly one topic. */
 static void every_operation_of_a_move_fails(void **state)
 {
@@ -238,6 +256,7 @@ int main(void)
         LOG_TEST(counts_do_not_pass_to_other_entries),
         LOG_TEST(a_kept_entry_that_is_given_back_survives),
         LOG_TEST(a_full_disk_can_be_drained),
+        LOG_TEST(an_entry_is_durable_before_its_acknowledgement),
         LOG_TEST(every_operation_of_a_move_fails),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

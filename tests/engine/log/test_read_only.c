@@ -59,9 +59,24 @@ static void try_to_change(struct walrus_log *log, struct walrus_topic *topic, st
     walrus_entries_free(&entries);
 }
 
+/* Frees `before`. */
+static void assert_unchanged(struct temp_log *temp, struct image *before)
+{
+    struct image after;
+    image_take(temp, &after);
+    assert_int_equal(after.count, before->count);
+    for (size_t i = 0; i < before->count; i++) {
+        assert_string_equal(after.names[i], before->names[i]);
+        assert_int_equal(after.sizes[i], before->sizes[i]);
+        assert_memory_equal(after.bytes[i], before->bytes[i], before->sizes[i]);
+    }
+    image_free(before);
+    image_free(&after);
+}
+
 static void use_read_only(struct temp_log *temp)
 {
-    struct image before, after;
+    struct image before;
     image_take(temp, &before);
     temp->options.access = WALRUS_READ_ONLY;
     temp->options.retention = (struct walrus_retention){WALRUS_RETAIN_BYTES, 1};
@@ -78,17 +93,7 @@ static void use_read_only(struct temp_log *temp)
     close_cursor(cursor);
     walrus_topic_close(topic);
     temp_log_close(temp);
-    image_take(temp, &after);
-    assert_int_equal(after.count, before.count);
-    for (size_t i = 0; i < before.count; i++) {
-        assert_string_equal(after.names[i], before.names[i]);
-        if (strcmp(before.names[i], "lock") == 0)
-            continue;
-        assert_int_equal(after.sizes[i], before.sizes[i]);
-        assert_memory_equal(after.bytes[i], before.bytes[i], before.sizes[i]);
-    }
-    image_free(&before);
-    image_free(&after);
+    assert_unchanged(temp, &before);
 }
 
 static void a_closed_log_stays_as_it_is(void **state)
@@ -106,6 +111,49 @@ static void a_killed_log_stays_as_it_is(void **state)
 {
     in_child(*state, fill_and_consume, NULL);
     use_read_only(*state);
+}
+
+static void a_log_is_only_read_until_its_first_change(void **state)
+{
+    struct temp_log *temp = *state;
+    struct image before;
+    temp->options.block_bytes_max = 4096;
+    temp->options.segment_bytes = 64 << 10;
+    temp->options.sync = (struct walrus_sync_policy){.mode = WALRUS_SYNC_EACH};
+    in_child(temp, fill_and_consume, NULL);
+    image_take(temp, &before);
+    temp->options.access = WALRUS_READ_UNTIL_CHANGED;
+    temp->options.retention = (struct walrus_retention){WALRUS_RETAIN_BYTES, 10000};
+    temp_log_open(temp);
+    assert_false(log_info_of(temp).read_only);
+    struct walrus_topic *topic = line_topic(temp, "t");
+    assert_keyed(topic, 0, COUNT);
+    walrus_topic_close(topic);
+    temp_log_close(temp);
+    assert_unchanged(temp, &before);
+
+    temp_log_open(temp);
+    topic = line_topic(temp, "t");
+    struct walrus_cursor *cursor = open_cursor(topic, "g");
+    walrus_log_pause_retention(temp->log, true);
+    read_expect(cursor, 7, 3);
+    append_keyed(topic, 999, COUNT);
+    assert_keyed(topic, 0, (uint64_t)2 * COUNT);
+    walrus_log_pause_retention(temp->log, false);
+    EVENTUALLY(!file_exists(temp, "segment-0000000000000001"));
+    close_cursor(cursor);
+    walrus_topic_close(topic);
+    temp_log_close(temp);
+
+    temp->options.access = WALRUS_READ_ONLY;
+    temp->options.retention.mode = WALRUS_RETAIN_INHERIT;
+    temp_log_open(temp);
+    assert_string_equal(log_info_of(temp).recovery_note, "");
+    assert_int_equal(log_info_of(temp).retention.limit, 10000);
+    topic = line_topic(temp, "t");
+    assert_keyed(topic, info_of(topic).first_sequence, (uint64_t)2 * COUNT);
+    walrus_topic_close(topic);
+    temp_log_close(temp);
 }
 
 static void it_makes_no_log_and_shares_none(void **state)
@@ -154,6 +202,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         LOG_TEST(a_closed_log_stays_as_it_is),
         LOG_TEST(a_killed_log_stays_as_it_is),
+        LOG_TEST(a_log_is_only_read_until_its_first_change),
         LOG_TEST(it_makes_no_log_and_shares_none),
         LOG_TEST(no_room_for_a_lock_file_keeps_nobody_from_it_but_a_second),
     };

@@ -1,0 +1,140 @@
+#include "store/backup/succession.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/error.h"
+#include "store/backup/point_files.h"
+#include "store/backup/transfer.h"
+#include "store/log/history.h"
+#include "store/log/log.h"
+#include "store/read/read.h"
+#include "store/read/seek.h"
+
+static enum walrus_code refuse(const struct succession *succession, const char *reason, struct walrus_error *error)
+{
+    return error_set(error, WALRUS_E_EXISTS, 0, "'%s' %s; copy to a new directory", succession->copy->destination,
+                     reason);
+}
+
+static enum walrus_code refuse_history(const struct succession *succession, struct walrus_error *error)
+{
+    return refuse(succession,
+                  "holds another history of this log, with entries or topics that the source never had (was the "
+                  "source restored from an older copy?)",
+                  error);
+}
+
+struct comparison {
+    const struct succession *succession;
+    struct walrus_topic **topics; /* of the destination: references, at the indexes of present->topics */
+    struct walrus_entries ours, theirs;
+};
+
+static struct walrus_topic **place_of(const struct comparison *comparison, uint64_t id)
+{
+    const struct manifest *present = comparison->succession->present;
+    const struct manifest_topic *found = manifest_find_topic(present, id);
+    return found ? &comparison->topics[found - present->topics] : NULL;
+}
+
+static enum walrus_code keep_topic(struct walrus_topic *topic, void *context, struct walrus_error *error)
+{
+    struct walrus_topic **place = place_of(context, topic->id);
+    (void)error;
+    if (place) {
+        topic_acquire(topic);
+        *place = topic;
+    }
+    return WALRUS_OK;
+}
+
+/* Leaves `entries` empty if the entry is damaged or no longer retained, because such an entry proves nothing. */
+static enum walrus_code read_entry(struct walrus_topic *topic, uint64_t sequence, struct walrus_entries *entries,
+                                   struct walrus_error *error)
+{
+    const struct walrus_read_limits one = {.max_entries = 1};
+    struct walrus_position position;
+    struct walrus_error own;
+    enum walrus_code code = topic_seek_sequence(topic, sequence, &position, &own);
+    if (code == WALRUS_OK)
+        code = topic_read_entries(topic, &position, &one, entries, &own);
+    if (code != WALRUS_OK || (entries->count > 0 && entries->items[0].sequence != sequence))
+        entries_reset(entries);
+    return code == WALRUS_E_NO_MEMORY ? error_pass(error, code, &own) : WALRUS_OK;
+}
+
+/* An entry's time has nanoseconds, so two histories that agree on the destination's last entry parted after it. */
+static enum walrus_code compare_topic(struct walrus_topic *theirs, void *context, struct walrus_error *error)
+{
+    struct comparison *comparison = context;
+    struct walrus_topic **ours = place_of(comparison, theirs->id);
+    if (!ours || !*ours || (*ours)->writer.next_sequence == 0)
+        return WALRUS_OK;
+    uint64_t last = (*ours)->writer.next_sequence - 1;
+    enum walrus_code code = read_entry(*ours, last, &comparison->ours, error);
+    if (code == WALRUS_OK)
+        code = read_entry(theirs, last, &comparison->theirs, error);
+    if (code != WALRUS_OK || comparison->ours.count == 0 || comparison->theirs.count == 0)
+        return code;
+    const struct walrus_entry *a = comparison->ours.items, *b = comparison->theirs.items;
+    bool same = a->time_ns == b->time_ns && a->offset == b->offset && a->length == b->length &&
+                (a->length == 0 || memcmp(a->data, b->data, a->length) == 0);
+    return same ? WALRUS_OK : refuse_history(comparison->succession, error);
+}
+
+static enum walrus_code compare_with(const struct succession *succession, struct walrus_log *source,
+                                     struct walrus_error *error)
+{
+    size_t count = succession->present->topic_count;
+    struct comparison comparison = {.succession = succession, .topics = calloc(count + 1, sizeof(void *))};
+    if (!comparison.topics)
+        return error_system(error, -ENOMEM, "compare the logs");
+    enum walrus_code code = topic_table_each(&succession->log->names, keep_topic, &comparison, error);
+    if (code == WALRUS_OK)
+        code = topic_table_each(&source->names, compare_topic, &comparison, error);
+    for (size_t i = 0; i < count; i++) {
+        if (comparison.topics[i])
+            topic_release(comparison.topics[i]);
+    }
+    free(comparison.topics);
+    free(comparison.ours.items);
+    free(comparison.ours.buffer);
+    free(comparison.theirs.items);
+    free(comparison.theirs.buffer);
+    return code;
+}
+
+/* Opens the point as a log, because the nodes of a cluster store equal entries at different places. */
+static enum walrus_code compare_last_entries(const struct succession *succession, struct walrus_error *error)
+{
+    struct walrus_error source_error = {0};
+    struct walrus_log *source = NULL;
+    enum walrus_code code = point_log_open(succession->wanted, &succession->copy->source, &source_error,
+                                           &succession->log->options, &source, error);
+    if (code == WALRUS_OK) {
+        code = compare_with(succession, source, error);
+        (void)log_close(source, NULL);
+    }
+    return source_error.code != WALRUS_OK ? error_pass(error, source_error.code, &source_error) : code;
+}
+
+enum walrus_code succession_check(const struct succession *succession, struct walrus_error *error)
+{
+    const struct manifest *present = succession->present, *wanted = succession->wanted;
+    if (present->log_id != wanted->log_id)
+        return refuse(succession, "holds another log", error);
+    /* A copy that was put to use has entries of its own, however far the source has come since. */
+    if (!history_is_within(present, wanted) || !history_is_within(present, succession->received))
+        return refuse(succession, "has entries or topics that the source lacks", error);
+    int shared = history_is_shared(present, succession->received, wanted);
+    if (shared <= 0)
+        return shared < 0 ? error_system(error, shared, "compare the logs") : refuse_history(succession, error);
+    /* No fork is on record for a copy by cp or a snapshot, or for a cluster. */
+    if (!succession->log)
+        return WALRUS_OK;
+    bool continues = false;
+    enum walrus_code code =
+        transfer_continues(succession->log->io, succession->copy, wanted, present, &continues, error);
+    return code != WALRUS_OK || continues ? code : compare_last_entries(succession, error);
+}
