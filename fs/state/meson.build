@@ -3,7 +3,6 @@ fs_sources += files(
   'caller_kind.c',
   'cut_entry.c',
   'durable_writes.c',
-  'entry_runs.c',
   'error_list.c',
   'file_lock.c',
   'file_table.c',

@@ -1,5 +1,6 @@
 #include "service/consumer/consumer_rig.h"
 
+#include <errno.h>
 #include <ftw.h>
 #include <limits.h>
 #include <stdio.h>
@@ -10,7 +11,24 @@
 struct service *rig_log;
 struct service_topic *rig_topic;
 struct walrus_entries rig_entries;
+uint64_t rig_failing_sequence = NONE;
 static char directory[PATH_MAX];
+
+/* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp): the linker chooses these names */
+enum walrus_code __real_walrus_cursor_acknowledge(struct walrus_cursor *cursor, uint64_t sequence, uint64_t count,
+                                                  struct walrus_error *error);
+enum walrus_code __wrap_walrus_cursor_acknowledge(struct walrus_cursor *cursor, uint64_t sequence, uint64_t count,
+                                                  struct walrus_error *error);
+
+enum walrus_code __wrap_walrus_cursor_acknowledge(struct walrus_cursor *cursor, uint64_t sequence, uint64_t count,
+                                                  struct walrus_error *error)
+{
+    if (sequence != rig_failing_sequence)
+        return __real_walrus_cursor_acknowledge(cursor, sequence, count, error);
+    rig_failing_sequence = NONE;
+    return service_fail(error, WALRUS_E_IO, EIO, "the disk failed");
+}
+/* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 
 int rig_start(void **state)
 {

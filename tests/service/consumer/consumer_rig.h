@@ -19,6 +19,7 @@
 extern struct service *rig_log;
 extern struct service_topic *rig_topic;
 extern struct walrus_entries rig_entries;
+extern uint64_t rig_failing_sequence; /* the next acknowledgement from it on fails with WALRUS_E_IO; or NONE */
 
 /* The default group is at-least-once:10. */
 int rig_start(void **state);

@@ -2,8 +2,8 @@
 #include "service/consumer/consumer_rig.h"
 
 #include <errno.h>
-#include <sched.h>
 
+#include "service/base/clock.h"
 #include "service/consumer/sequence_runs.h"
 #include "service/core/mutation.h"
 #include "support/random.h"
@@ -29,8 +29,9 @@ static uint64_t take_timed(struct consumer *consumer, uint32_t timeout_ms)
 
 static void await_in_flight(uint64_t count)
 {
-    while (rig_report().queue.in_flight != count)
-        sched_yield();
+    for (unsigned looks = 0; rig_report().queue.in_flight != count && looks < 30000; looks++)
+        sleep_ms(1);
+    assert_int_equal(rig_report().queue.in_flight, count);
 }
 
 static uint32_t deliveries_of(struct consumer *consumer, uint64_t sequence)
@@ -80,6 +81,22 @@ static void lost_entries_are_counted_and_the_others_settled(void **state)
     assert_int_equal(settle(consumer, CONSUMER_ACKNOWLEDGE).lost, 1);
     assert_int_equal(rig_take(consumer), 3);
     assert_int_equal(rig_take(consumer), 7);
+    OK(consumer_close(consumer, NULL));
+}
+
+static void a_failed_settle_can_be_repeated(void **state)
+{
+    (void)state;
+    struct consumer *consumer = rig_open(CONSUMER_HOLDS);
+    struct consumer *other = rig_open(CONSUMER_HOLDS);
+    struct consumer_tally tally = {0};
+    for (uint64_t sequence = 0; sequence < 6; sequence++)
+        assert_int_equal(rig_take(sequence % 2 == 0 ? consumer : other), sequence);
+    rig_failing_sequence = 2;
+    assert_int_equal(consumer_settle(consumer, CONSUMER_ACKNOWLEDGE, NULL, &tally, NULL), WALRUS_E_IO);
+    assert_int_equal(settle(consumer, CONSUMER_ACKNOWLEDGE).lost, 0);
+    assert_int_equal(rig_report().queue.in_flight, 3);
+    OK(consumer_close(other, NULL));
     OK(consumer_close(consumer, NULL));
 }
 
@@ -146,6 +163,8 @@ static void a_remote_read_counts_when_the_client_goes_on(void **state)
     struct consumer *client = rig_open(CONSUMER_REMOTE);
     assert_int_equal(read_many(client), 0);
     assert_int_equal(rig_entries.count, 10);
+    rig_failing_sequence = 0;
+    assert_int_equal(consumer_confirm(client, NULL), WALRUS_E_IO);
     assert_int_equal(read_many(client), 10);
     OK(consumer_close(client, NULL));
 
@@ -212,7 +231,6 @@ static void a_restart_keeps_held_entries_and_reports_lost_ones(void **state)
     OK(consumer_close(consumer, NULL));
 }
 
-/* The test ends only if the deadlines have survived. */
 static void a_restart_keeps_deadlines(void **state)
 {
     (void)state;
@@ -225,6 +243,25 @@ static void a_restart_keeps_deadlines(void **state)
     await_in_flight(0);
     OK(consumer_close(client, NULL));
     OK(consumer_close(consumer, NULL));
+}
+
+static void a_restart_keeps_the_terms_of_a_client(void **state)
+{
+    (void)state;
+    struct consumer_config config = rig_config(CONSUMER_REMOTE);
+    struct mutation take = {.kind = MUTATION_TAKE_JOBS, .result.entries = &rig_entries};
+    struct consumer *client = NULL;
+    config.consistency = &(struct walrus_consistency){.mode = WALRUS_AT_LEAST_ONCE, .interval_entries = 3};
+    OK(consumer_open(&config, &client, NULL));
+    OK(service_group_set_queue(rig_log, NULL, &(struct walrus_queue_settings){.job_timeout_ms = HOUR_MS}, NULL));
+    OK(consumer_submit(client, &take, NULL));
+    OK(service_group_set_queue(rig_log, NULL, &(struct walrus_queue_settings){.job_timeout_ms = 1}, NULL));
+    client = rig_restart(client, CONSUMER_REMOTE, NULL);
+    await_in_flight(0); /* the group's job timeout has started again */
+    assert_int_equal(read_many(client), 0);
+    assert_int_equal(read_many(client), 1);
+    assert_int_equal(rig_entries.count, 3);
+    OK(consumer_close(client, NULL));
 }
 
 /* ---- against a model ---- */
@@ -323,6 +360,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         RIG_TEST(each_outcome_has_its_effect),
         RIG_TEST(lost_entries_are_counted_and_the_others_settled),
+        RIG_TEST(a_failed_settle_can_be_repeated),
         RIG_TEST(a_forbidden_limit_leaves_the_entry_in_the_queue),
         RIG_TEST(extending_moves_the_deadline),
         RIG_TEST(a_replaced_group_is_not_consumed),
@@ -330,6 +368,7 @@ int main(void)
         RIG_TEST(a_remote_take_is_never_confirmed),
         RIG_TEST(a_restart_keeps_held_entries_and_reports_lost_ones),
         RIG_TEST(a_restart_keeps_deadlines),
+        RIG_TEST(a_restart_keeps_the_terms_of_a_client),
         RIG_TEST(peeking_shows_what_comes_next),
         cmocka_unit_test(runs_are_a_set),
         cmocka_unit_test(runs_count_against_their_share),

@@ -27,11 +27,13 @@ static bool has_arrived(struct consumer_answer answer)
     return looks_left == 0 || --looks_left == 0;
 }
 
-static struct consumer *open_with_late_replies(void)
+static struct consumer *open_with_late_replies(const char *group, uint64_t group_id)
 {
     static const struct consumer_transport transport = {last_answer, has_arrived};
     struct consumer_config config = rig_config(CONSUMER_SHARES);
     struct consumer *reader = NULL;
+    config.group = group;
+    config.group_id = group_id;
     config.transport = &transport;
     OK(consumer_open(&config, &reader, NULL));
     return reader;
@@ -48,7 +50,7 @@ static void every_call_that_may_sync_waits_for_replies(void **state)
 {
     (void)state;
     struct consumer *holder = rig_open(CONSUMER_HOLDS); /* before the reader, which must still find it */
-    struct consumer *reader = open_with_late_replies();
+    struct consumer *reader = open_with_late_replies(NULL, 0);
     struct consumer *client = rig_open(CONSUMER_REMOTE);
     struct mutation take = {.kind = MUTATION_CURSOR_TAKE, .result.entries = &rig_entries};
     for (unsigned call = 0; call < 9; call++) {
@@ -71,6 +73,30 @@ static void every_call_that_may_sync_waits_for_replies(void **state)
             OK(consumer_close(call == 7 ? client : reader, NULL));
         assert_int_equal(looks_left, 0);
     }
+}
+
+static void only_the_same_group_and_topic_wait(void **state)
+{
+    (void)state;
+    struct walrus_group_info group;
+    struct consumer_config config = {.service = rig_log, .topic = rig_topic, .group = "g"};
+    struct consumer *same = NULL;
+    struct consumer *other_topic = NULL;
+    struct consumer *other_group = rig_open(CONSUMER_HOLDS);
+    OK(service_group_create(rig_log, "g", NULL, NULL));
+    OK(service_group_find(rig_log, "g", &group, NULL));
+    struct consumer *reader = open_with_late_replies("g", group.id);
+    OK(consumer_open(&config, &same, NULL));
+    OK(service_topic_open(rig_log, "other", WALRUS_CREATE, NULL, &config.topic, NULL));
+    OK(consumer_open(&config, &other_topic, NULL));
+    service_topic_close(config.topic);
+    send_and_reply(reader, large);
+    OK(consumer_close(other_group, NULL));
+    OK(consumer_close(other_topic, NULL));
+    assert_int_not_equal(looks_left, 0);
+    OK(consumer_close(same, NULL));
+    assert_int_equal(looks_left, 0);
+    OK(consumer_close(reader, NULL));
 }
 
 static atomic_bool has_read;
@@ -124,6 +150,8 @@ static void a_part_is_consumed_with_its_last_piece(void **state)
     assert_int_equal(lag_when_settled(reader), RIG_ENTRIES);
     assert_int_equal(rig_report().queue.in_flight, 1);
     consumer_sent(reader, true);
+    rig_failing_sequence = 0;
+    assert_int_equal(lag_when_settled(reader), RIG_ENTRIES);
     assert_int_equal(lag_when_settled(reader), RIG_ENTRIES - 1);
 
     /* Reading on and closing end a part too. */
@@ -298,13 +326,10 @@ static void a_slow_close_blocks_no_other_topic(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        RIG_TEST(every_call_that_may_sync_waits_for_replies),
-        RIG_TEST(the_group_is_locked_until_the_reply),
-        RIG_TEST(a_part_is_consumed_with_its_last_piece),
-        RIG_TEST(a_claim_keeps_the_entry_from_others),
-        RIG_TEST(a_lost_claim_consumes_nothing),
-        RIG_TEST(a_trim_can_bring_an_entry_that_is_too_large),
-        RIG_TEST(a_slow_close_blocks_no_other_topic),
+        RIG_TEST(every_call_that_may_sync_waits_for_replies),  RIG_TEST(only_the_same_group_and_topic_wait),
+        RIG_TEST(the_group_is_locked_until_the_reply),         RIG_TEST(a_part_is_consumed_with_its_last_piece),
+        RIG_TEST(a_claim_keeps_the_entry_from_others),         RIG_TEST(a_lost_claim_consumes_nothing),
+        RIG_TEST(a_trim_can_bring_an_entry_that_is_too_large), RIG_TEST(a_slow_close_blocks_no_other_topic),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
