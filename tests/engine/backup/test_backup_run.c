@@ -224,7 +224,7 @@ static void a_log_that_was_recovered_in_memory_is_copied_through_its_source(void
     struct walrus_copy copy = {.destination = to->options.data_dir};
     uint8_t entry[SMALL_BYTES];
     temp->options.sync = (struct walrus_sync_policy){.mode = WALRUS_SYNC_EACH};
-    temp->options.journal_bytes = 1 << 20;
+    temp->options.journal_bytes = 64 << 10; /* so small that it is created at once */
     in_child(temp, append_durably, NULL);
     /* After a power cut, only the journal may have the last entry. */
     payload_fill(entry, sizeof(entry), 9);
