@@ -1,9 +1,12 @@
 /* Runs the conformance tests against each back end. */
-#include "cases.h"
 #include "conformance.h"
 #include "queued_backend.h"
+#include "service/control/client_connection.h"
 #include "service/control/control_server.h"
 #include "service/control/remote.h"
+#include "service/core/backend.h"
+
+#include "cases.h"
 
 static struct service *served;
 static struct control_server server;
@@ -35,6 +38,14 @@ static struct service *open_remote(const struct walrus_options *options)
     return connect_to(open_local(options), options);
 }
 
+/* The client believes that the daemon is of 0.2.1, and makes only the released calls. */
+static struct service *open_remote_released(const struct walrus_options *options)
+{
+    struct service *opened = open_remote(options);
+    ((struct connection *)opened->own)->call_end = CONTROL_OPERATE;
+    return opened;
+}
+
 static struct service *open_remote_queued(const struct walrus_options *options)
 {
     return connect_to(queued_backend_open(options), options);
@@ -58,6 +69,7 @@ int main(void)
     static const struct conformance_backend backends[] = {
         {"local", open_local, close_plainly, NULL},
         {"remote", open_remote, close_remote, served_service},
+        {"remote with released calls", open_remote_released, close_remote, served_service},
         {"queued", queued_backend_open, close_plainly, NULL},
         {"remote to queued", open_remote_queued, close_remote, served_service},
     };
