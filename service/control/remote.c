@@ -63,7 +63,8 @@ static enum walrus_code try_to_open(const struct walrus_options *options, struct
         return code;
     if (attempt.lock_wait_ms > ATTEMPT_WAIT_MS)
         attempt.lock_wait_ms = ATTEMPT_WAIT_MS;
-    if (!attempt.create) /* a caller that would create the log has something to write */
+    if (!attempt.create &&
+        attempt.access == WALRUS_READ_WRITE) /* a caller that would create the log has something to write */
         attempt.access = WALRUS_READ_WRITE_IF_POSSIBLE;
     return service_open_local(&attempt, service, error);
 }

@@ -37,6 +37,9 @@ enum walrus_code service_log_configure(struct service *service, const struct wal
                                        const struct walrus_retention *retention, struct walrus_error *error);
 void service_log_release_memory(struct service *service);
 
+/* walrus_log_pause_retention(), if the log is in this process. */
+void service_pause_retention(struct service *service, bool paused);
+
 /*
  * True if opens, lookups, listings and info calls may wait for other nodes, so that they see every acknowledged change.
  * A front end then makes these calls on threads that may wait.

@@ -69,6 +69,14 @@ void service_pause(struct service *service)
     gate_close(service->gate);
 }
 
+void service_pause_retention(struct service *service, bool paused)
+{
+    points_use_log(service->points);
+    if (service->log != NULL)
+        walrus_log_pause_retention(service->log, paused);
+    points_leave_log(service->points);
+}
+
 void service_resume(struct service *service)
 {
     gate_open(service->gate);
