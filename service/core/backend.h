@@ -52,7 +52,7 @@ enum submit_outcome {
 
 struct service_backend {
     const struct service_reads *reads;
-    /* Submitting is mutation_apply() on the caller's thread, and submit() is not used. */
+    /* Submitting is mutation_apply() on the caller's thread, and submit() is not used. `reads` is local_reads. */
     bool applies_inline;
     /* `own` starts with a struct connection (service/control/client_connection.h). */
     bool is_remote;

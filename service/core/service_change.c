@@ -415,6 +415,8 @@ enum walrus_code service_cursor_read(struct service_cursor *cursor, const struct
 {
     if (limits == NULL || entries == NULL)
         return refuse_read(entries, error);
+    if ((flags & WALRUS_PEEK) != 0 && cursor->engine != NULL) /* see service_read.c */
+        return walrus_cursor_read(cursor->engine, limits, flags, entries, error);
     if ((flags & WALRUS_PEEK) != 0) {
         struct query peek = {QUERY_CURSOR_PEEK, .cursor = cursor, .flags = flags, .limits = limits, .entries = entries};
         entries->count = 0;
