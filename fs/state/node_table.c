@@ -371,7 +371,7 @@ void node_table_find_watchable(struct node_table *table, unsigned view, uint64_t
     const struct node_file *file = find_file_locked(table, view, topic_id);
     for (const struct node_entry *entry = file != NULL ? file->entries : NULL; entry != NULL; entry = entry->next) {
         bool opening = settled && entry->awaits_open && now_ns < entry->last_lookup_ns + ABOUT_TO_OPEN_NS;
-        if (entry->lookup_count > entry->write_opens + (opening ? 1 : 0)) {
+        if (entry->node.kind == WALRUS_NODE_TOPIC && entry->lookup_count > entry->write_opens + (opening ? 1 : 0)) {
             (void)node_ids_add(ids, entry->node.node_id);
         }
     }

@@ -124,6 +124,7 @@ walrus('produce', 'watched', input=b'new\n')
 assert poller.poll(30) and os.read(follow, 100) == b'new\n'
 assert select.select([watch], [], [], 30)[0]
 PY
+expect "errors of libfuse" "" "$(grep "^fuse:" "$WORK/stderr" | sort -u)"
 "$WALRUS" umount "$MNT" || fail "unmount"
 wait "$DAEMON"
 DAEMON=
