@@ -17,6 +17,7 @@
 #include "fs/extension.h"
 #include "fs/ops/fs_handover.h"
 #include "fs/ops/fs_life.h"
+#include "fs/reload.h"
 #include "service/base/say.h"
 #include "service/consumer/consumer.h"
 #include "service/core/handover.h"
@@ -62,7 +63,10 @@ static void on_read_only(void *context, bool read_only)
 {
     struct server *server = context;
     read_only = read_only || server->log_read_only;
-    atomic_store(&server->options->read_only, read_only);
+    if (atomic_exchange(&server->options->read_only, read_only) != read_only) {
+        (void)reload_undo(server->service, server->options);
+        service_pause_retention(server->service, read_only);
+    }
     atomic_store(&server->control.read_only, read_only);
 }
 

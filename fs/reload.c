@@ -71,7 +71,7 @@ bool reload_undo(struct service *service, const struct fs_options *options)
     struct walrus_log_info log;
     struct walrus_undo_info stored;
     struct walrus_error error;
-    if (service_log_info(service, &log, NULL) != WALRUS_OK || log.read_only ||
+    if (options->read_only || service_log_info(service, &log, NULL) != WALRUS_OK || log.read_only ||
         service_undo_info(service, &stored, NULL) != WALRUS_OK) {
         return false;
     }

@@ -60,7 +60,8 @@ A _SIZE_ is like 64K or 1.5GiB, and a _TIME_ like 500ms or 7d. Put a value that 
 	Keep the bare mount point unwritable while nothing is mounted, until a mount without this option.
 
 *-o ro*
-	Refuse writing, consuming and moving cursors. This also mounts a log on a read-only or full file system.
+	Refuse writing, consuming and moving cursors. No file of the log changes, and retention frees nothing. This also
+	mounts a log on a read-only or full file system.
 
 *-o remount*
 	Make an existing mount read-only (with *ro*) or writable. Needs root.

@@ -96,6 +96,7 @@ static int run_topic_config(struct cli *cli, int argc, char **argv)
     struct config config = {.cli = cli};
 
     cli_parse(cli, argc, argv, &config);
+    cli->only_reads = config.which == 0;
     return cli_on_topic(cli, cli->arguments[0], configure, &config);
 }
 
