@@ -167,7 +167,8 @@ static int refusal_of(fuse_req_t req, fuse_ino_t node_id, const char *name)
 {
     bool unsupported =
         strncmp(name, "system.", sizeof "system." - 1) == 0 || strncmp(name, PREFIX, sizeof PREFIX - 1) == 0;
-    return refusal(operation_begin(req, node_id), NULL, unsupported ? EOPNOTSUPP : EPERM,
+    /* Those tools try it on every file. Without a path the notes are equal, and take one line of .walrus/errors. */
+    return refusal(operation_begin(req, unsupported ? FUSE_ROOT_ID : node_id), NULL, unsupported ? EOPNOTSUPP : EPERM,
                    "cannot change extended attributes or ACLs; use chmod and chown, or .config for settings");
 }
 

@@ -4,6 +4,7 @@ import ctypes
 import errno
 import fcntl
 import os
+import subprocess
 
 import rig
 
@@ -42,7 +43,7 @@ MISTAKES = [
     (lambda: os.mkfifo("fifo"), "EPERM", "fifo", "elsewhere"),
     (lambda: os.rmdir("dir"), "ENOTEMPTY", "dir", "rm -r"),
     (lambda: os.setxattr("t", "user.x", b"1"), "EPERM", "t", ".config"),
-    (lambda: os.removexattr("t", "user.walrus.sync"), "EOPNOTSUPP", "t", ".config"),
+    (lambda: os.removexattr("t", "user.walrus.sync"), "EOPNOTSUPP", ".", ".config"),
     (lambda: fallocate("t", APPEND, 0, 0), "EPERM", "t", "free_bytes_min"),
     (lambda: fallocate("t", APPEND, KEEP_SIZE, 0), "EOPNOTSUPP", "t", "free_bytes_min"),
     (lambda: fallocate("t", APPEND, PUNCH, 4), "EOPNOTSUPP", "t", "offset 0"),
@@ -94,6 +95,11 @@ class Refusals(rig.MountTest):
                 self.assertIn(advice, added[0].split(": ", 1)[1])
         self.assertEqual((self.mnt / "t").read_text(), "one\ntwo\nthree\n")
         self.assertNotIn("last_error", (self.mnt / ".stat/t").read_text())
+
+    def test_copying_many_files_does_not_push_other_errors_out(self):
+        for number in range(20):
+            subprocess.run(["cp", "-a", "t", f"copy{number}"], check=True)
+        self.assertLessEqual(len(self.errors()), 1)
 
 
 if __name__ == "__main__":
