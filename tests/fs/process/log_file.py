@@ -46,6 +46,11 @@ class LogFile(rig.MountTest):
         self.assertEqual(self.walrus("umount", "mnt").returncode, 0)
         wait_for(lambda: not any(map(is_running, processes)), "all processes to exit")
 
+    def test_walrus_serve_with_a_relative_path(self):
+        self.spawn(rig.WALRUS, "serve", "-D", "data", "--port", "0", "--log-file", "logs/messages", "-o", "config=none")
+        wait_for(lambda: self.path.exists() and "serving" in self.path.read_text(), "the server to start")
+        self.rotate()
+
     def test_a_failure_keeps_the_old_file(self):
         self.mount("-o", self.option)
         wait_for(lambda: self.daemon() in holders(self.path), "the daemon to use the file")
