@@ -1,19 +1,40 @@
 #!/usr/bin/env python3
 """Chooses tests for tests/run from meson's description of a build directory.
 
-choose.py tests|targets DIRECTORY SUITE...    the tests of these suites, or the files that they need, one on each line
-choose.py unknown DIRECTORY SUITE...          the tests that are in none of these suites
+choose.py tests BUILD [SEED]      the tests of a build, in the order in which to start them
+choose.py targets BUILD [SEED]    the files that those tests need
+choose.py unknown BUILD           the tests that no build runs
 
-The suite "quick" stands for the choice of `tests/run --quick`.
+BUILD is a key of SUITES, and its directory is build-BUILD. With a seed, the choice is a sample of the repetitive tests.
 """
+import collections
+import hashlib
 import json
+import math
 import os
+import re
 import sys
+
+# Each property is tested in the build that shows most, and not everything three times.
+SUITES = {
+    "release": {"structure", "library", "crash", "format", "model", "long"},
+    "asan": {"unit", "property", "fault", "tools", "fs", "asan", "cluster"},
+    "tsan": {"threads", "fs"},
+    "checks": {"lint", "packaging"},
+    "quick": {"quick"},
+}
+BY_HAND = {"sweeps", "campaign", "by-hand"}
 
 # One backend and one transport, without the tests that mostly wait or that repeat others with more data.
 QUICK_SUITES = {"structure", "unit", "fs", "tools"}
 NOT_QUICK_SUITES = {"on-fd", "on-fd-no-uring", "on-mmap", "cluster"}
 NOT_QUICK_TESTS = {"mount waiting", "mount writers", "tools locked", "tools random arguments"}
+
+# A sample has this share of each family of twins and controls, and at least one test of it.
+SHARE = 1 / 4
+TWIN = re.compile(r" on (fd-no-uring|mmap)$")
+CONTROL = re.compile(r"^(.*), control, ")
+VARIANT = re.compile(r" (on (fd|fd-no-uring|mmap|memory)|through io_uring)$")
 
 
 def suites_of(test):
@@ -22,19 +43,69 @@ def suites_of(test):
     return suites | {"quick"} if suites & QUICK_SUITES and not slow else suites
 
 
-def main(what, directory, *wanted):
+def shuffled_families(tests, family_of, seed):
+    """The names of the tests that have a family, by family. Each list is in an order that the seed decides."""
+    families = collections.defaultdict(list)
+    for test in sorted(tests, key=lambda test: hashlib.sha256(f"{seed} {test['name']}".encode()).digest()):
+        if family := family_of(test):
+            families[family].append(test["name"])
+    return families.values()
+
+
+def twin_or_control(test):
+    """A twin repeats a test on a backend that differs in a few lines. A control shows that a rig can fail."""
+    match = TWIN.search(test["name"]) or CONTROL.search(test["name"])
+    return match and match[1]
+
+
+def body_under_both_sanitizers(test):
+    suites = suites_of(test)
+    return suites & SUITES["asan"] and suites & SUITES["tsan"] and VARIANT.sub("", test["name"])
+
+
+def left_out(tests, build, seed):
+    """The names that a sample does not run in this build."""
+    names = set()
+    if build == "release":
+        for family in shuffled_families(tests, twin_or_control, seed):
+            names.update(family[math.ceil(len(family) * SHARE):])
+    elif build in ("asan", "tsan"):
+        # The variants of one test are dealt out in turn: each still runs, and the test meets both sanitizers.
+        for family in shuffled_families(tests, body_under_both_sanitizers, seed):
+            if len(family) > 1:
+                names.update(family[build == "asan"::2])
+    return names
+
+
+def place_in_order(test):
+    """Tests that wait long come first, so that the run does not end with idle processors. Lone tests come last."""
+    name = test["name"]
+    return not test["is_parallel"], not name.startswith("cluster "), not name.startswith(("mount ", "tools ")), \
+        -test["timeout"], name
+
+
+def choose(tests, build, seed=None):
+    tests = [test for test in tests if suites_of(test) & SUITES[build]]
+    spared = set() if seed is None else left_out(tests, build, seed)
+    return sorted((test for test in tests if test["name"] not in spared), key=place_in_order)
+
+
+def main(what, build, seed=None):
+    directory = f"build-{build}"
+
     def load(name):
         with open(f"{directory}/meson-info/intro-{name}.json") as file:
             return json.load(file)
 
-    tests = [test for test in load("tests") if suites_of(test).isdisjoint(wanted) == (what == "unknown")]
-    if what == "targets":
+    if what == "unknown":
+        lines = [test["name"] for test in load("tests") if suites_of(test).isdisjoint(BY_HAND.union(*SUITES.values()))]
+    elif what == "targets":
         files = {target["id"]: target["filename"] for target in load("targets")}
-        lines = {os.path.relpath(file, directory)
-                 for test in tests for target in test["depends"] for file in files.get(target, [])}
+        lines = [os.path.relpath(file, directory) for test in choose(load("tests"), build, seed)
+                 for target in test["depends"] for file in files.get(target, [])]
     else:
-        lines = {test["name"] for test in tests}
-    for line in sorted(lines):
+        lines = [test["name"] for test in choose(load("tests"), build, seed)]
+    for line in dict.fromkeys(lines):
         print(line)
 
 

@@ -20,6 +20,7 @@ test('links self test', python, args: [links_check, meson.project_source_root(),
 controls_check = files('structure/test_controls.py')
 test('controls fit', python, args: [controls_check, meson.project_source_root()], suite: 'structure')
 test('controls fit self test', python, args: [controls_check, meson.project_source_root(), '--self'], suite: 'structure')
+test('test runner', python, args: ['-B', files('structure/test_run.py'), meson.project_build_root()], suite: 'long', timeout: 200)
 
 test('lint', python, args: [files('lint/run'), '--build', meson.project_build_root()], suite: 'lint', timeout: 600)
 test('lint self test', bash, args: files('lint/self_test.sh'), suite: 'lint', timeout: 120)
