@@ -72,6 +72,10 @@ if get_option('examples')
 endif
 if get_option('mount')
   subdir('fs')
+  # The daemon looks for its configuration file here, whatever the prefix. A private installation leaves /etc alone.
+  if get_option('prefix') in ['/usr', '/usr/local']
+    install_emptydir('/etc/walrus', install_mode: 'rwxr-xr-x')
+  endif
 endif
 if get_option('tools')
   subdir('tools')

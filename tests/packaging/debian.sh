@@ -58,6 +58,16 @@ for file in bin/walrus-cli share/walrus/prometheus/walrus.rules.yml share/man/ma
     [ -s "$root/usr/$file" ] || fail "no package has $file"
 done
 expect "units" 2 "$(find "$root" -name 'walrusfs@.service' -o -name 'walrus-node@.service' | wc -l)"
+[ -d "$root/etc/walrus" ] || fail "no package has /etc/walrus"
+for package in walrusfs walrus-tools; do
+    dpkg-deb -f "$package"_*.deb Depends | grep libraft && fail "$package needs a libraft that Debian 12 lacks"
+    dpkg-deb -f "$package"_*.deb Static-Built-Using | grep -q '^raft (= ' || fail "$package does not name its libraft"
+done
+fast_crc() {
+    nm -D "$root/usr/$1" | grep -c ' crc32_ieee$'
+}
+expect "nodes use ISA-L's CRC" 1 "$(fast_crc bin/walrusfs)"
+expect "the benchmark's reference uses libraft's CRC" 0 "$(fast_crc libexec/walrus/walrus-bench)"
 walrus bench cluster --runs=1 --duration=10ms --no-nats --dir="$WORK" single >/dev/null || fail "the installed cluster"
 
 # The real `walrus restart --all` would reach every mount on this machine, so a stand-in records the call and fails.
@@ -70,6 +80,21 @@ postinst() {
 }
 expect "first installation" "" "$(postinst '')"
 expect "upgrade" "restart --all" "$(postinst 0.2.1)"
+
+# Purging, below a root of its own. campaign.py tries it on a running system.
+mkdir -p system/srv/walrus/{orders,used} system/{queue,other} system/etc/systemd/system/multi-user.target.wants
+touch system/srv/walrus/used/file
+ln -s /nonexistent system/etc/systemd/system/multi-user.target.wants/walrusfs@orders.service
+ln -s /nonexistent system/etc/systemd/system/multi-user.target.wants/walrus-node@main.service
+printf '%s\n' '/data /queue walrusfs guard,nofail 0 0' '/dev/sdx /other ext4 defaults 0 0' >system/etc/fstab
+guarded=(system/srv/walrus/{orders,used} system/{queue,other})
+immutable=
+! chattr +i "${guarded[@]}" 2>/dev/null || immutable=system/other
+DPKG_ROOT=$WORK/system /bin/sh "$top/debian/walrusfs.postrm" purge || fail "purge"
+expect "immutable after a purge" "$immutable" "$(lsattr -d "${guarded[@]}" 2>/dev/null | awk '$1 ~ /i/ { print $2 }')"
+expect "left by a purge" "etc/fstab other queue srv/walrus/used/file" \
+    "$(find system \( ! -type d -o -empty \) ! -name '*.wants' -printf '%P\n' | sort | xargs)"
+chattr -f -i "${guarded[@]}"
 
 export AUTOPKGTEST_TMP=$WORK/autopkgtest
 mkdir "$AUTOPKGTEST_TMP"

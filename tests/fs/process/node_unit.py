@@ -43,6 +43,15 @@ class NodeUnit(rig.MountTest):
         self.assertEqual(done.returncode, 0, done.stderr)
         self.assertNotIn("walrus-node@", done.stderr)
 
+    def test_other_users_reach_the_mount_point_of_each_unit(self):
+        for unit in map(settings, (UNIT, MOUNT_UNIT)):
+            srv = self.work / "srv"
+            srv.mkdir()
+            command = unit["ExecStartPre"].lstrip("-+").replace("/srv/", f"{srv}/").replace("%i", "orders")
+            subprocess.run(command.split(), umask=int(unit["UMask"], 8), check=True)
+            self.assertEqual([(srv / name).stat().st_mode & 0o777 for name in ("walrus", "walrus/orders")], [0o755] * 2)
+            shutil.rmtree(srv)
+
     def test_a_node_joins_and_serves_within_the_restrictions(self):
         unit = settings(UNIT)
         first, second = free_port(), free_port()

@@ -102,14 +102,14 @@ fi
 if systemctl --version >/dev/null 2>&1; then
     mkdir -p "$WORK/root/usr/lib/systemd/system"
     cp "$SYSTEMD_UNIT" "$WORK/root/usr/lib/systemd/system/walrusfs@.service"
-    enable=$(sed -n 's/^systemctl enable --now //p' "$(dirname "$0")/../../../docs/running.md")
+    enable=$(sed -n 's/^systemctl enable --now walrusfs/walrusfs/p' "$(dirname "$0")/../../../docs/running.md")
     systemctl --root="$WORK/root" enable "$enable" 2>"$WORK/message" || fail "systemctl enable $enable: $(cat "$WORK/message")"
     [ -L "$WORK/root/etc/systemd/system/multi-user.target.wants/$enable.service" ] || fail "$enable is not enabled"
     grep -q '^ExecReload=.*-HUP' "$SYSTEMD_UNIT" || fail "nothing to reload by"
 fi
 # It starts again after a crash while somebody has a topic open, so that the dead mount stays where it is.
 unit_commands() { # KEY: of the unit, for our directories
-    sed -n "s/^$1=//p" "$SYSTEMD_UNIT" | sed "s|/var/lib/walrus/%i|$DATA|g; s|/srv/walrus/%i|$MNT|g"
+    sed -n "s/^$1=//p" "$SYSTEMD_UNIT" | sed "s|/var/lib/walrus/%i|$DATA|g; s|/srv/walrus/%i|$MNT|g; s|/srv/walrus|$WORK|g"
 }
 run_unit() { # KEY: each of its commands has to work, unless the unit has a dash before it
     local command
