@@ -1,0 +1,332 @@
+#!/usr/bin/python3
+"""Builds and installs walrus on a stock Debian 12, and runs the commands of running.md and cluster.md there.
+
+It needs root, debootstrap, systemd-container and a Debian mirror. The commands are read from the pages, and a section
+whose commands no step has run fails the campaign. The trees stay in the cache directory with their ccache, so a second
+run downloads nothing. Delete that directory to try the installation of the build's packages again.
+"""
+import argparse
+import concurrent.futures
+import contextlib
+import os
+import pathlib
+import re
+import shlex
+import shutil
+import signal
+import sys
+import tempfile
+
+from machines import Failure, bootstrap, copy_tree, in_chroot, kept_tree, run, start_machines, wait_for
+
+TOP = pathlib.Path(__file__).resolve().parents[2]
+SOURCES = "/root/walrus"
+AS_NOBODY = "setpriv --reuid=nobody --regid=nogroup --clear-groups"
+
+
+class Page:
+    """The code blocks of a page, by section."""
+
+    def __init__(self, name):
+        self.name, self.text = name, (TOP / "docs" / name).read_text()
+        self.sections, heading = {}, None
+        for title, language, block in re.findall(r"^#+ ([^\n]+)$|^```(\w*)\n(.*?)^```$", self.text, re.M | re.S):
+            heading = title or heading
+            if block and language != "sh":  # tests/docs/pages.py runs those
+                self.sections.setdefault(heading, []).append(re.sub(r"\s*\\\n\s*", " ", block))
+        self.unused = set(self.sections)
+
+    def blocks(self, heading):
+        self.unused.discard(heading)
+        return self.sections[heading]
+
+    def quoted(self, command):
+        """A command that the page has in its text."""
+        if f"`{command}`" not in " ".join(self.text.split()):
+            raise Failure(f"{self.name} no longer has `{command}`")
+        return command
+
+
+RUNNING, CLUSTER = Page("running.md"), Page("cluster.md")
+
+
+def step(text):
+    print(f"== {text}", flush=True)
+
+
+def expect(what, wanted, got):
+    if wanted != got:
+        raise Failure(f"{what}: wanted {wanted!r}, got {got!r}")
+
+
+def copy_sources(tree):
+    target = tree / SOURCES.lstrip("/")
+    shutil.rmtree(target, ignore_errors=True)
+    for name in run("git", "ls-files", "-z", "--cached", "--others", "--exclude-standard", cwd=TOP).split("\0"):
+        if os.path.lexists(TOP / name) and name:
+            (target / name).parent.mkdir(parents=True, exist_ok=True)
+            shutil.copy2(TOP / name, target / name, follow_symlinks=False)
+
+
+def build(cache, name, commands):
+    """Runs the commands in a tree of their own, so that no other way of building has installed anything there."""
+    def create(tree):
+        copy_tree(cache / "stock", tree)
+        in_chroot(tree, "apt-get update && apt-get install -y --no-install-recommends ccache", network=True)
+
+    tree = kept_tree(cache / name, create)
+    copy_sources(tree)
+    for old in tree.glob("root/*.deb"):
+        old.unlink()
+    for command in commands:
+        step(f"{name}: {command}")
+        in_chroot(tree, f"cd {SOURCES}; {command}", network=command.startswith("tools/install-packages"))
+    expect("backports among the apt sources", "", in_chroot(tree, "grep -rs backports /etc/apt || true"))
+    return tree
+
+
+def build_packages(cache):
+    commands = RUNNING.blocks("Installing")[0].splitlines()[:-1]
+    return build(cache, "packages", ["tools/install-packages raft-source", *commands]) / "root"
+
+
+def install_from_source(cache):
+    tree = build(cache, "source", ["find /usr/local ! -type d -delete; rm -rf /etc/walrus",
+                                   *RUNNING.blocks("Installing")[1].splitlines()])
+    in_chroot(tree, "walrus --version; walrusfs --version; ldconfig -p | grep libwalrus.so.0; test -d /etc/walrus; "
+                    "ls /sbin/mount.walrusfs /usr/local/lib/systemd/system/walrus-node@.service "
+                    "/usr/local/share/man/man1/walrus.1; grep -q crc32_ieee /usr/local/bin/walrusfs")
+
+
+def prepare_machine_tree(cache, packages):
+    """A stock tree whose apt has downloaded what the packages need, because the machines reach no mirror."""
+    tree = kept_tree(cache / "machine", lambda path: copy_tree(cache / "stock", path))
+    copy_sources(tree)
+    for old in tree.glob("root/*.deb"):
+        old.unlink()
+    for package in packages.glob("*.deb"):
+        shutil.copy(package, tree / "root")
+    (tree / "etc/apt/apt.conf.d/90yes").write_text('APT::Get::Assume-Yes "true";\n')
+    install = RUNNING.blocks("Installing")[0].splitlines()[-1]
+    download = f"{install} --download-only && apt-get install --download-only python3-minimal libpython3-stdlib"
+    in_chroot(tree, f"cd {SOURCES}; ({download}) || (apt-get update && {download})", network=True)
+    return tree
+
+
+def on_all(machines, action):
+    with concurrent.futures.ThreadPoolExecutor(len(machines)) as pool:
+        return list(pool.map(action, machines))
+
+
+def install(machine):
+    machine.sh(f"cd {SOURCES}; {RUNNING.blocks('Installing')[0].splitlines()[-1]}")
+
+
+def main_pid(machine, unit):
+    return machine.sh(f"systemctl show --value -p MainPID {unit}")
+
+
+def edit_unit(machine, unit, settings):
+    """What `systemctl edit` does, without its editor."""
+    machine.write(f"/etc/systemd/system/{unit}.service.d/override.conf", settings)
+    machine.sh("systemctl daemon-reload")
+
+
+def try_examples(machine):
+    step("running.md: the examples")
+    machine.sh("apt-get install python3-minimal libpython3-stdlib")
+    machine.sh(f"WALRUS=/usr/bin/walrus WALRUSFS=/usr/bin/walrusfs python3 {SOURCES}/tests/docs/pages.py "
+               f"{SOURCES}/docs/running.md 2")
+
+
+def try_unit(machine):
+    step("running.md: systemd")
+    start, add_user, settings = RUNNING.blocks("systemd")
+    unit, topic = "walrusfs@orders", "/srv/walrus/orders/new"
+    machine.sh(f"echo 'retention = all' >/etc/walrus/walrusfs.conf; {start}")
+    machine.sh(f"echo one >>{topic}")
+    killed = main_pid(machine, unit)
+    machine.sh(f"kill -9 {killed}")
+    wait_for(lambda: main_pid(machine, unit) != killed and machine.succeeds(f"grep one {topic}"), "a new daemon")
+
+    step("running.md: an upgrade keeps files open")
+    old = main_pid(machine, unit)
+    machine.sh(f"exec 3>>{topic}; echo two >&3; dpkg -i walrusfs_*.deb 3>&-; echo three >&3")
+    wait_for(lambda: main_pid(machine, unit) not in (old, "0"), "systemd to follow the new daemon")
+
+    step("running.md: another user")
+    machine.sh(add_user)
+    edit_unit(machine, unit, settings)
+    machine.sh(f"systemctl restart {unit}; chmod 666 {topic}; {AS_NOBODY} sh -c 'echo four >>{topic}'")
+    expect("the daemon's user", "walrus", machine.sh(f"stat -c %U /proc/{main_pid(machine, unit)}/"))
+    expect("entries", "one two three four", machine.sh(f"{AS_NOBODY} cat {topic} | xargs"))
+    machine.sh(f"systemctl stop {unit}")
+    expect("a write to the bare mount point works", False, machine.succeeds(f"echo lost >>{topic}"))
+    machine.sh(f"systemctl start {unit}")
+
+
+def try_fstab(machine):
+    step("running.md: fstab")
+    line, mount = RUNNING.blocks("fstab")
+    place = line.split()[1]
+    machine.sh("cat >>/etc/fstab", input=line)
+    machine.sh(f"{mount}echo one >>{place}/new")
+
+    step("running.md: both mounts return after a reboot")
+    machine.power_off()
+    machine.boot()
+    wait_for(lambda: machine.succeeds(f"{AS_NOBODY} ls {place}/new /srv/walrus/orders/new"), "both mounts")
+
+    step("running.md: read-only mounts")
+    machine.sh(f"{RUNNING.quoted('mount -o remount,ro MOUNTPOINT').replace('MOUNTPOINT', place)}")
+    expect("a write to a read-only mount works", False, machine.succeeds(f"echo lost >>{place}/new"))
+    machine.sh(f"mount -o remount,rw {place}; echo two >>{place}/orders; walrus umount {place}")
+    overlay, = RUNNING.blocks("Read-only mounts")
+    expect("consumed from an overlay", "two", machine.sh(overlay.replace("SNAPSHOT/DATADIR", line.split()[0])))
+    machine.sh(f"umount open; rm -r {line.split()[0]}")
+
+
+def for_node(machine, text):
+    """The page's flags with this machine's id and address."""
+    text = re.sub(r"--node-id \d+", f"--node-id {machine.number}", text)
+    return re.sub(r"--raft-host [\d.]+", f"--raft-host {machine.address}", text)
+
+
+def check_cluster(machines, place, entry):
+    on_all(machines, lambda machine: wait_for(lambda: machine.succeeds(f"mountpoint {place}"), "a node's mount"))
+    machines[0].sh(f"echo {entry} >>{place}/orders")
+    for machine in machines:
+        expect(f"the last entry on node {machine.number}", entry, machine.sh(f"tail -n 1 {place}/orders"))
+    expect("consumed", entry, machines[-1].sh(f"cat {place}/.drain/orders"))
+
+
+def try_cluster_by_hand(machines):
+    step("cluster.md: on one machine")
+    first = machines[0]
+    first.sh(CLUSTER.quoted("walrus cluster up DIR").replace("DIR", "demo") + " >up.log 2>&1 || { cat up.log; false; }")
+    expect("consumed", "one", first.sh("echo one >>demo/mnt1/orders; cat demo/mnt3/.drain/orders"))
+    first.sh(CLUSTER.quoted("walrus cluster down DIR").replace("DIR", "demo"))
+
+    step("cluster.md: setting up")
+    commands = "".join(CLUSTER.blocks("Setting up")).splitlines()
+    serves = [command for command in commands if command.startswith("walrus serve")]
+    for command in commands:
+        if command.startswith("walrus cluster key"):
+            key = command.split()[-1]
+            first.sh(command)
+            for machine in machines[1:]:
+                shutil.copy(first.root / key[1:], machine.root / key[1:])
+        elif command not in serves:
+            on_all(machines, lambda machine: machine.sh(command))
+
+    def start(machine):
+        command = for_node(machine, serves[min(machine.number, len(serves)) - 1])
+        machine.sh(f"systemd-run --collect --unit=by-hand -p KillMode=mixed sh -c {shlex.quote('exec ' + command)}")
+
+    data, place = (re.search(rf" {flag} (\S+)", serves[0])[1] for flag in ("-D", "--mount"))
+    on_all(machines, start)
+    check_cluster(machines, place, "one")
+
+    step("cluster.md: watching it")
+    status = f"walrus -D {data} cluster status"
+    wait_for(lambda: len(re.findall(r":6000 .*(leader|follower)", first.sh(status))) == 3, "three voters")
+    for line in "".join(CLUSTER.blocks("Watching it")).splitlines():
+        if line.startswith("$ "):
+            first.sh(line[2:])
+
+    step("cluster.md: changing the nodes")
+
+    def control(command, node=""):
+        return first.sh(f"WALRUS_DATA_DIR={data} {CLUSTER.quoted(command).replace('ID', str(node))}")
+
+    control("walrus cluster transfer ID", 2)
+    wait_for(lambda: "led by node 2" in first.sh(status), "node 2 to lead")
+    control("walrus cluster remove ID", 3)
+    machines[2].sh(f"systemctl stop by-hand || true; rm -r {data}")
+    check_cluster(machines[:2], place, "two")
+    start(machines[2])
+    check_cluster(machines, place, "three")
+    on_all(machines, lambda machine: machine.sh(f"systemctl stop by-hand; rm -r {data}"))
+
+
+def try_node_unit(machines):
+    step("running.md: cluster nodes")
+    settings, start = RUNNING.blocks("Cluster nodes")
+    unit = re.search(r"walrus-node@\w+", start)[0]
+    place = f"/srv/walrus/{unit.split('@')[1]}"
+    on_all(machines, lambda machine: edit_unit(machine, unit, for_node(machine, settings)))
+    on_all(machines, lambda machine: machine.sh(start))
+    check_cluster(machines, place, "one")
+    machines[1].power_off()
+    check_cluster(machines[::2], place, "two")
+    machines[1].boot()
+    check_cluster(machines, place, "three")
+
+
+def try_purge(machine):
+    step(f"running.md: removing the packages from machine {machine.number}")
+    kept = "find /var/lib/walrus /etc/walrus -mindepth 1 -maxdepth 1 | sort"
+    before = machine.sh(kept)
+    purge, = RUNNING.blocks("Removing the packages")
+    machine.sh(purge)
+    expect("logs and keys", before, machine.sh(kept))
+    expect("daemons", "", machine.sh("grep -sl walrus /proc/[0-9]*/comm || true"))
+    expect("mounts", "", machine.sh("findmnt -t fuse.walrusfs || true"))
+    expect("enabled units", "", machine.sh("find /etc/systemd/system -type l -name 'walrus*'"))
+    expect("mount points", "", machine.sh("find /srv -mindepth 1"))
+
+
+def campaign(arguments):
+    cache = arguments.cache.resolve()
+    cache.mkdir(parents=True, exist_ok=True)
+    step("debootstrap")
+    kept_tree(cache / "stock", lambda tree: bootstrap(tree, arguments.mirror))
+    packages = arguments.packages or build_packages(cache)
+    if not arguments.packages:
+        install_from_source(cache)
+    tree = prepare_machine_tree(cache, packages)
+    with contextlib.ExitStack() as stack:
+        work = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory(dir=cache)))
+        step("booting three machines")
+        machines = start_machines(stack, 3, tree, work)
+        try:
+            step("running.md: installing")
+            on_all(machines, install)
+            for part in (try_examples, try_unit, try_fstab):
+                part(machines[0])
+            try_cluster_by_hand(machines)
+            try_node_unit(machines)
+            for machine in machines:
+                try_purge(machine)
+        except Failure:
+            for machine in machines:
+                if machine.init:
+                    print(f"-- journal of machine {machine.number}")
+                    print(machine.sh("journalctl -o cat -n 15 -u 'walrus*' -u by-hand || true"), flush=True)
+            raise
+    for page in (RUNNING, CLUSTER):
+        expect(f"sections of {page.name} whose commands were not run", set(), page.unused)
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--cache", type=pathlib.Path, default=pathlib.Path("/var/tmp/walrus-debian12"),
+                        metavar="DIRECTORY", help="where the trees stay (default: %(default)s)")
+    parser.add_argument("--mirror", default="http://deb.debian.org/debian", help="default: %(default)s")
+    parser.add_argument("--packages", type=pathlib.Path, metavar="DIRECTORY",
+                        help="build nothing, and install the packages in DIRECTORY")
+    arguments = parser.parse_args()
+    if os.geteuid() != 0 or not all(map(shutil.which, ("debootstrap", "systemd-nspawn", "ip"))):
+        print("skipped: needs root and the packages debootstrap, systemd-container and iproute2", file=sys.stderr)
+        return 77
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
+    try:
+        campaign(arguments)
+    except Failure as failure:
+        print(f"FAILED: {failure}", file=sys.stderr)
+        return 1
+    print("ok")
+    return 0
+
+
+sys.exit(main())
