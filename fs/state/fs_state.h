@@ -14,7 +14,6 @@
 
 #include "service/core/service.h"
 #include "service/host/budget.h"
-#include "service/consumer/consumer.h"
 #include "fs/state/durable_writes.h"
 #include "fs/state/error_list.h"
 #include "fs/state/file_lock.h"
@@ -56,7 +55,6 @@ struct fs {
     struct budget budget; /* what clients have begun and not finished */
     struct budget opens;  /* open files and directories: apart, so that whoever has much in hand can still open more */
     struct topic_uses uses;
-    struct consumer_table consumers;
     struct waiting_list waitings;
     struct error_list *errors;   /* constant; what it points to has a lock of its own */
     bool abandoning;             /* files are closed for a restart: closing must not change the log */

@@ -228,6 +228,4 @@ enum walrus_code consumer_abandon(struct consumer *consumer, struct walrus_error
 enum walrus_code consumer_restore(const struct consumer_config *config, const struct handover_record **record,
                                   struct consumer **consumer, struct walrus_error *error);
 
-#include "service/consumer/former_calls.h"
-
 #endif

@@ -298,7 +298,7 @@ enum walrus_code consumer_read(struct consumer *consumer, const struct walrus_re
                                struct walrus_entries *entries, struct walrus_error *error)
 {
     bool takes = consumer->style == CONSUMER_REMOTE && consumer->consistency.mode == WALRUS_AT_LEAST_ONCE &&
-                 (flags & WALRUS_PEEK) == 0;
+                 consumer->consistency.interval_entries > 0 && (flags & WALRUS_PEEK) == 0;
     consumer_lock(consumer);
     enum walrus_code code = confirm_locked(consumer, error);
     if (code == WALRUS_OK)

@@ -13,8 +13,6 @@
 #include "service/consumer/consumer.h"
 #include "service/consumer/sequence_runs.h"
 
-#include "service/consumer/former_find_run.h"
-
 /* The number of replies that may be on their way at a time. */
 #define ANSWERS_MAX 32U
 
