@@ -1,6 +1,7 @@
 /* walrus-cli - a client for the TCP protocol of `walrus serve`, with the subcommands of Distributed Walrus. */
 #include <argp.h>
 #include <errno.h>
+#include <jansson.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -68,6 +69,47 @@ static enum walrus_code connect_client(struct client *client, struct walrus_erro
     return link_connect(&client->link, client->address, client->key, CONNECT_TIMEOUT_MS, error);
 }
 
+static bool reply_begins(const struct client *client, const char *text)
+{
+    return client->reply.length >= strlen(text) && memcmp(client->reply.bytes, text, strlen(text)) == 0;
+}
+
+static bool reply_is(const struct client *client, const char *text)
+{
+    return client->reply.length == strlen(text) && reply_begins(client, text);
+}
+
+static bool has_verb(const char *request, size_t size, const char *verb)
+{
+    size_t length = strlen(verb);
+    return size >= length && memcmp(request, verb, length) == 0 && (size == length || request[length] == ' ');
+}
+
+static bool reply_is_json_object(const struct client *client)
+{
+    /* Distributed Walrus sends unsigned 64-bit numbers, which do not fit jansson's integers. */
+    json_t *value = json_loadb(client->reply.chars, client->reply.length, JSON_DECODE_INT_AS_REAL, NULL);
+    bool is_object = json_is_object(value);
+    json_decref(value);
+    return is_object;
+}
+
+/* Whether the protocol allows this reply to the request. Other services, such as the Raft port, use frames too. */
+static bool reply_is_valid(const struct client *client, const char *request, size_t size)
+{
+    if (reply_begins(client, "ERR"))
+        return true;
+    if (has_verb(request, size, "PUT") || has_verb(request, size, "REGISTER"))
+        return reply_is(client, "OK");
+    if (has_verb(request, size, "GET"))
+        return reply_begins(client, "OK ") || reply_is(client, "OK") || reply_is(client, "EMPTY");
+    if (has_verb(request, size, "STATE") || has_verb(request, size, "METRICS"))
+        return reply_is_json_object(client);
+    /* The shell sends any line, and another server may know more verbs. */
+    return reply_begins(client, "OK ") || reply_is(client, "OK") || reply_is(client, "EMPTY") ||
+           reply_is_json_object(client);
+}
+
 /* Leaves the reply in client->reply, or prints why there is none. */
 static bool exchange(struct client *client, const char *request, size_t size)
 {
@@ -86,15 +128,16 @@ static bool exchange(struct client *client, const char *request, size_t size)
                             closed ? "it closed the connection" : strerror(status),
                             closed && client->key == NULL ? "; if it uses TLS, add --cluster-key" : "");
         link_close(&client->link);
+    } else if (code == WALRUS_OK && !reply_is_valid(client, request, size)) {
+        code = service_fail(&error, WALRUS_E_IO, EPROTO,
+                            "invalid reply from %s; --addr must name the client port (--port) of `walrus serve`, not "
+                            "its Raft port",
+                            client->address);
+        link_close(&client->link);
     }
     if (code != WALRUS_OK)
         print(stderr, "walrus-cli: ", error.message, strlen(error.message));
     return code == WALRUS_OK;
-}
-
-static bool reply_begins(const struct client *client, const char *text)
-{
-    return client->reply.length >= strlen(text) && memcmp(client->reply.bytes, text, strlen(text)) == 0;
 }
 
 static bool run_subcommand(struct client *client)
