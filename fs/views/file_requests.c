@@ -1,0 +1,451 @@
+/*
+ * file_requests.c - .requests and .walrus/requests: the `walrus` command of a user who may not use the control socket.
+ *
+ * Each open file is a control session without a socket (service/mounted/request_file.h has the transport). The session
+ * has the file's topic and at most one cursor on it, and a request cannot name anything else. The kernel has checked
+ * the open, so its access mode decides: reading a topic needs O_RDONLY, changing it O_WRONLY, and consuming both.
+ * Requests that create, list or remove names are refused. The client makes system calls for those.
+ */
+#include "fs/views/file_requests.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdlib.h>
+#include <sys/param.h>
+#include <unistd.h>
+
+#include "fs/state/access.h"
+#include "fs/state/fs_state.h"
+#include "fs/transport/request.h"
+#include "fs/views/held_entries.h"
+#include "service/control/control_handover.h"
+
+enum { TOPIC_HANDLE = 1, CURSOR_HANDLE = 2 };
+
+#define FIELDS_BYTES_MAX ((size_t)64 << 10) /* of a request, beside its payloads */
+#define NEVER (~0U)
+
+/* Guarded by the file's mutex. */
+struct requests {
+    struct control_server server; /* stands in for the socket's, which may start later or not at all */
+    struct control_session *session;
+    unsigned access;       /* ACCESS_READ and ACCESS_WRITE, from the open */
+    struct buffer message; /* a long request that is being written, or a long reply that is being read */
+    size_t counted_bytes;  /* of `message`, in the file's share */
+};
+
+/* ---- what a request may do ---- */
+
+static unsigned access_to_read(enum query_kind kind, bool has_handle)
+{
+    switch (kind) {
+    case QUERY_LOG_INFO: /* .walrus/stats.json and the directories of the groups show as much to everybody */
+    case QUERY_SPACE:
+    case QUERY_GROUP_FIND:
+    case QUERY_GROUP_LIST:
+    case QUERY_GROUP_QUEUE:
+    case QUERY_TOPIC_INFO:
+        return 0;
+    case QUERY_TOPIC_CLOSE:
+    case QUERY_TOPIC_WAIT:
+    case QUERY_TOPIC_WATCH:
+        return NEVER;
+    default:
+        return has_handle ? ACCESS_READ : NEVER;
+    }
+}
+
+static unsigned access_needed(const struct operation_request *request)
+{
+    const struct mutation *arguments = &request->arguments;
+    if (request_is_read(request)) {
+        return access_to_read(request->number - READ_OPERATION(0),
+                              arguments->topic != NULL || arguments->cursor != NULL);
+    }
+    switch (arguments->kind) {
+    case MUTATION_TOPIC_SYNC:
+        return 0;
+    case MUTATION_APPEND:
+    case MUTATION_APPEND_TOPICS:
+    case MUTATION_TOPIC_CONFIGURE:
+    case MUTATION_TOPIC_TRIM:
+        return ACCESS_WRITE;
+    case MUTATION_CURSOR_OPEN:
+    case MUTATION_CURSOR_CLOSE:
+        return ACCESS_READ;
+    case MUTATION_CLAIM:
+        return NEVER;
+    default:
+        return arguments->cursor != NULL ? ACCESS_READ | ACCESS_WRITE : NEVER;
+    }
+}
+
+static enum walrus_code check_access(const struct open_file *file, const struct operation_request *request,
+                                     struct walrus_error *error)
+{
+    struct requests *requests = file->state;
+    unsigned needed = access_needed(request);
+    const char *action = operation_of(request->number)->name;
+    if ((needed & ~requests->access) == 0) {
+        return WALRUS_OK;
+    }
+    if (needed == NEVER || file->topic == NULL) {
+        return service_fail(error, WALRUS_E_PERMISSION, EPERM,
+                            "cannot %s through the mount; only root and the log's owner may, with -D DATA_DIRECTORY",
+                            action);
+    }
+    if ((needed & ACCESS_WRITE) != 0 && atomic_load(&requests->server.read_only)) {
+        return service_fail(error, WALRUS_E_READ_ONLY, EROFS, "cannot %s: the mount is read-only", action);
+    }
+    return service_fail(error, WALRUS_E_PERMISSION, EPERM, "cannot %s: you have no %s permission on the topic '%s'",
+                        action, (needed & ~requests->access & ACCESS_READ) != 0 ? "read" : "write",
+                        service_topic_name(file->topic));
+}
+
+/* ---- dead letters ---- */
+
+/*
+ * The daemon appends a dead letter on behalf of the caller, who must be allowed to append there. A missing topic would
+ * get the owner of its source, so the daemon creates only the one that the log's owner has set for the group.
+ */
+static enum walrus_code check_dead_letter(struct request *request, const char *name, const char *groups_name,
+                                          struct walrus_error *error)
+{
+    struct service *log = request->fs->log;
+    struct walrus_node node;
+    struct caller caller;
+    bool allowed = false;
+    if (!walrus_name_is_valid(name)) {
+        return service_fail(error, WALRUS_E_INVALID, EINVAL, "invalid name of the dead-letter topic");
+    }
+    if (caller_init(&caller, request->req) != 0) {
+        return request_fail_memory(error);
+    }
+    enum walrus_code code = held_entries_check_append(log, &caller, name, &allowed, error);
+    if (code == WALRUS_OK && !allowed) {
+        code = service_fail(error, WALRUS_E_PERMISSION, EPERM,
+                            "uid %u may not write the dead-letter topic '%s'; create that topic and grant write access",
+                            (unsigned)caller.uid, name);
+    }
+    caller_fini(&caller);
+    return code == WALRUS_OK && strcmp(name, groups_name) != 0 ? service_lookup(log, name, &node, error) : code;
+}
+
+/* Returns false if the entry has reached the limit. It is then back in the queue, as on .consume. */
+static bool may_keep(struct control_session *session, struct consumer *consumer, uint32_t max_deliveries)
+{
+    struct mutation release = {.kind = MUTATION_RELEASE, .count = 1};
+    uint32_t deliveries = 0;
+    if (session->entries.count == 0) {
+        return true;
+    }
+    release.sequence = session->entries.items[0].sequence;
+    (void)service_cursor_deliveries(consumer_cursor(consumer), release.sequence, &deliveries, NULL);
+    if (deliveries > max_deliveries) {
+        (void)consumer_submit(consumer, &release, NULL);
+    }
+    return deliveries <= max_deliveries;
+}
+
+/* A worker that may not move entries still works until one of them has to move. */
+static enum walrus_code operate_moving(struct request *request, struct operation_request *operation,
+                                       struct walrus_error *error)
+{
+    struct open_file *file = open_file_of(request);
+    struct control_session *session = ((struct requests *)file->state)->session;
+    struct consumer *consumer = control_handle_find(session, CURSOR_HANDLE)->consumer;
+    struct mutation *arguments = &operation->arguments;
+    struct walrus_queue_settings groups;
+    struct walrus_error refusal;
+    enum walrus_code code = service_group_get_queue(request->fs->log, consumer_group(consumer), &groups, error);
+    if (code != WALRUS_OK) {
+        return code == WALRUS_E_NOT_FOUND
+                   ? service_fail(error, WALRUS_E_DELETED, ESTALE, "group '%s' was deleted", consumer_group(consumer))
+                   : code;
+    }
+    if (arguments->kind == MUTATION_DEAD_LETTER) {
+        code = check_dead_letter(request, arguments->other_name, groups.dead_letter, error);
+        return code == WALRUS_OK ? control_operate(session, operation, error) : code;
+    }
+    if (!arguments->has_queue) {
+        arguments->has_queue = true;
+        arguments->lease_ms = groups.job_timeout_ms;
+        arguments->max_deliveries = groups.max_deliveries;
+        arguments->other_name = groups.dead_letter;
+    }
+    uint32_t limit = arguments->max_deliveries;
+    if (limit == 0 || strcmp(arguments->other_name, service_topic_name(file->topic)) == 0 ||
+        check_dead_letter(request, arguments->other_name, groups.dead_letter, &refusal) == WALRUS_OK) {
+        return control_operate(session, operation, error);
+    }
+    arguments->max_deliveries = 0;
+    arguments->limits.max_entries = 1;
+    code = control_operate(session, operation, error);
+    if (code != WALRUS_OK || arguments->kind == MUTATION_REJECT || may_keep(session, consumer, limit)) {
+        return code;
+    }
+    *error = refusal;
+    return refusal.code;
+}
+
+/* ---- one request ---- */
+
+/* Whatever number a client gives, it means the file's topic or cursor. */
+static struct service_topic *find_topic(void *session, uint64_t number)
+{
+    const struct control_handle *handle = control_handle_find(session, TOPIC_HANDLE);
+    (void)number;
+    return handle != NULL ? handle->topic : NULL;
+}
+
+static struct service_cursor *find_cursor(void *session, uint64_t number)
+{
+    const struct control_handle *handle = control_handle_find(session, CURSOR_HANDLE);
+    (void)number;
+    return handle != NULL && handle->consumer != NULL ? consumer_cursor(handle->consumer) : NULL;
+}
+
+static enum walrus_code operate(struct request *request, struct operation_request *operation,
+                                struct walrus_error *error)
+{
+    struct open_file *file = open_file_of(request);
+    struct requests *requests = file->state;
+    enum mutation_kind kind = operation->arguments.kind;
+    enum walrus_code code = check_access(file, operation, error);
+    if (code != WALRUS_OK) {
+        return code;
+    }
+    operation->topic_number = operation->arguments.topic != NULL ? TOPIC_HANDLE : 0;
+    operation->cursor_number = operation->arguments.cursor != NULL ? CURSOR_HANDLE : 0;
+    if (kind == MUTATION_CURSOR_OPEN && find_cursor(requests->session, 0) != NULL) {
+        return service_fail(error, WALRUS_E_TOO_MANY, EMFILE, "a file in .requests has only one cursor");
+    }
+    if ((operation->results & (RESULT_ENTRIES | RESULT_BYTES)) != 0 &&
+        !budget_is_kept(&file->share, requests->counted_bytes)) {
+        return service_fail(error, WALRUS_E_NO_MEMORY, ENOMEM, "cannot read: " BUDGET_REFUSAL);
+    }
+    bool may_move = kind == MUTATION_TAKE_JOBS || kind == MUTATION_REJECT || kind == MUTATION_DEAD_LETTER;
+    return may_move ? operate_moving(request, operation, error) : control_operate(requests->session, operation, error);
+}
+
+static void drop_message(struct open_file *file)
+{
+    struct requests *requests = file->state;
+    buffer_free(&requests->message);
+    (void)budget_count(&file->share, &requests->counted_bytes, 0);
+}
+
+/* Leaves the reply in requests->message. */
+static enum walrus_code answer(struct request *request, const uint8_t *bytes, size_t length)
+{
+    struct open_file *file = open_file_of(request);
+    struct requests *requests = file->state;
+    struct control_session *session = requests->session;
+    struct operation_source source = {{.at = bytes, .left = length}, find_topic, find_cursor, session};
+    struct operation_request operation = {0};
+    struct walrus_error error;
+    atomic_store(&requests->server.read_only, request->fs->options->read_only || request->fs->log_read_only);
+    enum walrus_code code = request_decode(&source, &operation, &error);
+    if (code == WALRUS_OK) {
+        code = operate(request, &operation, &error);
+    }
+    free(operation.storage);
+    if (code == WALRUS_OK) {
+        buffer_append(&session->reply, session->payload.data, session->payload.length);
+    } else {
+        buffer_clear(&session->reply);
+        row_put(&session->reply, &row_error, &error);
+    }
+    drop_message(file);
+    requests->message = session->reply;
+    (void)budget_count(&file->share, &requests->counted_bytes, requests->message.capacity);
+    session->reply = (struct buffer){0};
+    session->payload = (struct walrus_slice){0};
+    walrus_entries_free(&session->entries);
+    return code;
+}
+
+static int exchange(struct request *request, struct request_frame *frame)
+{
+    struct open_file *file = open_file_of(request);
+    struct requests *requests = file->state;
+    bool is_inline = frame->length <= sizeof frame->bytes;
+    if (!is_inline && (requests->message.length != frame->length || requests->message.failed)) {
+        return EINVAL;
+    }
+    frame->code = WALRUS_OK;
+    frame->daemon = (uint32_t)getpid();
+    frame->flags = service_lookups_wait(request->fs->log) ? REQUEST_FILE_REPLICA : 0;
+    if (frame->length == 0) {
+        return 0;
+    }
+    frame->code = answer(request, is_inline ? frame->bytes : requests->message.bytes, frame->length);
+    int status = requests->message.failed ? ENOMEM : 0;
+    frame->length = requests->message.length;
+    if (frame->length > 0) {
+        memcpy(frame->bytes, requests->message.bytes, MIN(frame->length, sizeof frame->bytes));
+    }
+    if (status != 0 || frame->length <= sizeof frame->bytes) {
+        drop_message(file);
+    }
+    return status;
+}
+
+bool file_requests_ioctl(struct request *request, bool may_wait)
+{
+    struct open_file *file = open_file_of(request);
+    struct request_frame frame;
+    if (!may_wait) {
+        return false;
+    }
+    memcpy(&frame, request->data, sizeof frame);
+    open_file_lock(file, true);
+    int status = exchange(request, &frame);
+    open_file_unlock(file);
+    if (status == 0) {
+        fuse_reply_ioctl(request->req, 0, &frame,
+                         offsetof(struct request_frame, bytes) + MIN(frame.length, sizeof frame.bytes));
+    } else {
+        fuse_reply_err(request->req, status);
+    }
+    return true;
+}
+
+/* ---- long messages ---- */
+
+static int add_to_request(struct request *request, struct open_file *file)
+{
+    struct requests *requests = file->state;
+    if (request->offset == 0) {
+        drop_message(file);
+    }
+    if ((uint64_t)request->offset != requests->message.length) {
+        return EINVAL;
+    }
+    if (requests->message.length + request->size > request->fs->options->batch_bytes_max + FIELDS_BYTES_MAX) {
+        return EFBIG;
+    }
+    buffer_append(&requests->message, request->data, request->size);
+    bool is_kept = budget_count(&file->share, &requests->counted_bytes, requests->message.length);
+    return is_kept && !requests->message.failed ? 0 : ENOMEM;
+}
+
+static bool write_request(struct request *request, bool may_wait)
+{
+    struct open_file *file = open_file_of(request);
+    if (!open_file_lock(file, may_wait)) {
+        return false;
+    }
+    int status = add_to_request(request, file);
+    if (status != 0) {
+        drop_message(file);
+    }
+    open_file_unlock(file);
+    if (status == 0) {
+        fuse_reply_write(request->req, request->size);
+    } else {
+        fuse_reply_err(request->req, status);
+    }
+    return true;
+}
+
+static bool read_reply(struct request *request, bool may_wait)
+{
+    struct open_file *file = open_file_of(request);
+    const struct buffer *message = &((struct requests *)file->state)->message;
+    if (!open_file_lock(file, may_wait)) {
+        return false;
+    }
+    size_t start = MIN((uint64_t)request->offset, message->length);
+    size_t size = MIN(request->size, message->length - start);
+    fuse_reply_buf(request->req, size > 0 ? message->chars + start : NULL, size);
+    if (start + size == message->length) {
+        drop_message(file);
+    }
+    open_file_unlock(file);
+    return true;
+}
+
+/* ---- opening, closing and restarts ---- */
+
+static struct requests *attach(struct fs *fs, struct open_file *file, unsigned access)
+{
+    struct requests *requests = calloc(1, sizeof *requests);
+    file->state = requests;
+    if (requests == NULL) {
+        return NULL;
+    }
+    requests->server.service = fs->log;
+    requests->access = access;
+    requests->session = control_session_create(&requests->server, -1);
+    return requests->session != NULL ? requests : NULL;
+}
+
+static int open_requests(struct request *request, struct open_file *file, const struct node *node)
+{
+    int mode = request->file_info.flags & O_ACCMODE;
+    struct walrus_error error;
+    (void)node;
+    struct requests *requests =
+        attach(request->fs, file, (mode != O_WRONLY ? ACCESS_READ : 0) | (mode != O_RDONLY ? ACCESS_WRITE : 0));
+    if (requests == NULL || file->topic == NULL) {
+        return requests == NULL ? ENOMEM : 0;
+    }
+    struct control_handle *handle = control_handle_at(requests->session, TOPIC_HANDLE);
+    if (handle == NULL) {
+        return ENOMEM;
+    }
+    if (service_topic_open(request->fs->log, service_topic_name(file->topic), 0, NULL, &handle->topic, &error) !=
+        WALRUS_OK) {
+        return fs_errno(request->fs, &error);
+    }
+    return service_topic_id(handle->topic) == file->topic_id ? 0 : ESTALE;
+}
+
+static void close_requests(struct fs *fs, struct open_file *file)
+{
+    struct requests *requests = file->state;
+    (void)fs;
+    if (requests == NULL) {
+        return;
+    }
+    if (requests->session != NULL) {
+        control_session_end(requests->session);
+    }
+    drop_message(file);
+    free(requests);
+}
+
+static void save_requests(struct open_file *file, struct handover *state)
+{
+    const struct requests *requests = file->state;
+    handover_put_number(state, "access", requests->access);
+    handover_put_bytes(state, "message", requests->message.bytes, requests->message.length);
+    control_session_save(requests->session, state);
+}
+
+static int restore_requests(struct fs *fs, struct open_file *file, const struct node *node,
+                            const struct handover_record *record)
+{
+    size_t length = 0;
+    const void *message = handover_bytes(record, "message", &length);
+    struct requests *requests = attach(fs, file, (unsigned)handover_number(record, "access"));
+    (void)node;
+    if (requests == NULL) {
+        return ENOMEM;
+    }
+    buffer_append(&requests->message, message, length);
+    (void)budget_count(&file->share, &requests->counted_bytes, length);
+    return control_session_restore(requests->session, handover_following(record, CONTROL_SESSION_RECORD)) ? 0 : ESTALE;
+}
+
+const struct file_kind file_kind_requests = {
+    .open_waits = true,
+    .open = open_requests,
+    .read = read_reply,
+    .write = write_request,
+    .close_waits = open_file_close_waits,
+    .close = close_requests,
+    .save = save_requests,
+    .restore = restore_requests,
+};

@@ -1,0 +1,4 @@
+service_sources += files(
+  'mounted.c',
+  'mounted_files.c',
+)

@@ -1,0 +1,378 @@
+/*
+ * mounted.c - sends each operation the way that the mount offers for it.
+ *
+ * A topic or cursor handle is an open file in .requests, and its operations are requests on that file. Names are
+ * created, listed and removed with ordinary system calls. When the daemon dies, every call fails with ENOTCONN, which
+ * counts as a broken connection.
+ */
+#include "service/mounted/mounted.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "service/control/remote_calls.h"
+#include "service/mounted/mounted_files.h"
+
+#define MOUNTED_SESSION 1
+#define CONTROL_PATH_MAX (WALRUS_NAME_MAX + 16)
+
+struct mounted_topic {
+    struct service_topic topic; /* first */
+    char name[];
+};
+
+static enum walrus_code refuse(const char *action, struct walrus_error *error)
+{
+    return service_fail(error, WALRUS_E_PERMISSION, EPERM,
+                        "cannot %s through the mount; only root and the log's owner may, with -D DATA_DIRECTORY",
+                        action);
+}
+
+static void choose_file(struct mounted *mounted, const struct service_topic *topic, const struct service_cursor *cursor)
+{
+    mounted->request_fd = cursor != NULL  ? (int)cursor->number
+                          : topic != NULL ? (int)topic->number
+                                          : mounted->connection.fd;
+}
+
+/* ---- topics ------------------------------------------------------------------------------------------------------ */
+
+/* With all the access that the user has. */
+static enum walrus_code open_topic(struct service *service, const char *name, struct service_topic **topic,
+                                   struct walrus_error *error)
+{
+    static const int modes[] = {O_RDWR, O_RDONLY, O_WRONLY};
+    struct mounted *mounted = service->own;
+    char path[CONTROL_PATH_MAX];
+    int fd = -1;
+    if (mounted_check_name(name, error) != WALRUS_OK)
+        return WALRUS_E_INVALID;
+    (void)snprintf(path, sizeof path, ".requests/%s", name);
+    for (size_t i = 0; fd < 0 && i < 3 && (i == 0 || errno == EACCES || errno == EROFS); i++)
+        fd = openat(mounted->root_fd, path, modes[i] | O_CLOEXEC);
+    if (fd < 0)
+        return mounted_fail(mounted, errno, "open the topic", name, error);
+    struct mounted_topic *made = malloc(sizeof *made + strlen(name) + 1);
+    if (made == NULL) {
+        close(fd);
+        return service_fail_memory(error, "open a topic");
+    }
+    memcpy(made->name, name, strlen(name) + 1);
+    made->topic = (struct service_topic){.service = service, .name = made->name, .number = (uint64_t)fd};
+    *topic = &made->topic;
+    return WALRUS_OK;
+}
+
+static void close_topic(struct service_topic *topic)
+{
+    close((int)topic->number);
+    free(topic);
+}
+
+/* The topic starts private, so that nobody appends before it has its framing. */
+static enum walrus_code create_topic(struct service *service, const char *name, unsigned flags,
+                                     const struct walrus_topic_settings *settings, struct service_topic **topic,
+                                     struct walrus_error *error)
+{
+    struct mounted *mounted = service->own;
+    enum walrus_code code = mounted_check_name(name, error);
+    if (code == WALRUS_OK && (flags & WALRUS_CREATE_PARENTS) != 0)
+        code = mounted_create_parents(mounted, name, error);
+    if (code != WALRUS_OK)
+        return code;
+    int fd = openat(mounted->root_fd, name, O_WRONLY | O_APPEND | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    if (fd < 0 && (errno != EEXIST || (flags & WALRUS_EXCLUSIVE) != 0))
+        return mounted_fail(mounted, errno, "create the topic", name, error);
+    if (fd < 0)
+        return open_topic(service, name, topic, error);
+    struct service_topic *made = NULL;
+    code = open_topic(service, name, &made, error);
+    if (code == WALRUS_OK && settings != NULL)
+        code =
+            service_topic_configure(made, settings, WALRUS_SET_SYNC | WALRUS_SET_RETENTION | WALRUS_SET_FRAMING, error);
+    if (code == WALRUS_OK && fchmod(fd, settings != NULL ? settings->attributes.mode : 0644) != 0)
+        code = mounted_fail(mounted, errno, "set the mode of", name, error);
+    close(fd);
+    if (code == WALRUS_OK)
+        *topic = made;
+    else
+        service_topic_close(made);
+    return code;
+}
+
+/* ---- mutations --------------------------------------------------------------------------------------------------- */
+
+static enum walrus_code send(struct service *service, struct mutation *mutation)
+{
+    choose_file(service->own, mutation->topic, mutation->cursor);
+    (void)remote_submit(service, mutation);
+    return mutation->result.code;
+}
+
+/* A file has one cursor. Opening the topic's descriptor again reaches the same topic, even if its name was reused. */
+static enum walrus_code open_cursor(struct service *service, struct mutation *open_it)
+{
+    char path[40];
+    (void)snprintf(path, sizeof path, "/proc/self/fd/%d", (int)open_it->topic->number);
+    int fd = open(path, (fcntl((int)open_it->topic->number, F_GETFL) & O_ACCMODE) | O_CLOEXEC);
+    if (fd < 0)
+        return mounted_fail(service->own, errno, "open a cursor on", open_it->topic->name, open_it->result.error);
+    open_it->cursor->number = (uint64_t)fd;
+    enum walrus_code code = send(service, open_it);
+    open_it->cursor->number = (uint64_t)fd; /* the reply has replaced it */
+    if (code != WALRUS_OK)
+        close(fd);
+    return code;
+}
+
+/*
+ * The daemon creates only the group's own dead-letter topic. Any other belongs to the user who names it. It gets the
+ * source's framing, and its mode as far as the daemon accepts that.
+ */
+static enum walrus_code send_moving(struct service *service, struct mutation *mutation)
+{
+    struct walrus_error *error = mutation->result.error;
+    struct walrus_topic_info source;
+    struct service_topic *created = NULL;
+    enum walrus_code code = send(service, mutation);
+    if (code != WALRUS_E_NOT_FOUND || mutation->other_name == NULL || mutation->other_name[0] == '\0')
+        return code;
+    struct service_topic cursors_topic = {.service = service, .number = mutation->cursor->number};
+    code = service_topic_info(&cursors_topic, &source, error);
+    if (code != WALRUS_OK)
+        return code;
+    const struct walrus_topic_settings settings = {.attributes = source.settings.attributes,
+                                                   .framing = source.settings.framing};
+    code = create_topic(service, mutation->other_name, WALRUS_CREATE_PARENTS, &settings, &created, error);
+    service_topic_close(created);
+    return code == WALRUS_OK ? send(service, mutation) : code;
+}
+
+static enum walrus_code change_name(struct mounted *mounted, const struct mutation *mutation)
+{
+    enum mutation_kind kind = mutation->kind;
+    bool is_group = kind == MUTATION_GROUP_CREATE || kind == MUTATION_GROUP_DELETE;
+    char path[CONTROL_PATH_MAX];
+    if (mounted_check_name(mutation->name, mutation->result.error) != WALRUS_OK)
+        return WALRUS_E_INVALID;
+    if (mutation->has_consistency)
+        return refuse("choose a group's consistency", mutation->result.error);
+    (void)snprintf(path, sizeof path, "%s%s", is_group ? ".consume/@" : "", mutation->name);
+    int result = kind == MUTATION_GROUP_CREATE
+                     ? mkdirat(mounted->root_fd, path, 0777)
+                     : unlinkat(mounted->root_fd, path, kind == MUTATION_TOPIC_DELETE ? 0 : AT_REMOVEDIR);
+    return result == 0 ? WALRUS_OK
+                       : mounted_fail(mounted, errno, mutation_name(kind), mutation->name, mutation->result.error);
+}
+
+static enum walrus_code append_topics(struct service *service, const struct mutation *append)
+{
+    for (size_t i = 1; i < append->count; i++) {
+        if (append->batch[i].topic != append->batch[0].topic)
+            return mounted_append_topics(service->own, append);
+    }
+    struct mutation to_one = *append;
+    to_one.topic = append->count > 0 ? append->batch[0].topic : NULL;
+    return to_one.topic != NULL ? send(service, &to_one) : WALRUS_OK;
+}
+
+static enum walrus_code route(struct service *service, struct mutation *mutation)
+{
+    enum walrus_code code;
+    switch (mutation->kind) {
+    case MUTATION_TOPIC_CREATE:
+        return create_topic(service, mutation->name, mutation->flags,
+                            mutation->has_settings ? &mutation->settings : NULL, mutation->result.topic,
+                            mutation->result.error);
+    case MUTATION_TOPIC_DELETE:
+    case MUTATION_NAMESPACE_REMOVE:
+    case MUTATION_GROUP_CREATE:
+    case MUTATION_GROUP_DELETE:
+        return change_name(service->own, mutation);
+    case MUTATION_APPEND_TOPICS:
+        return append_topics(service, mutation);
+    case MUTATION_CURSOR_OPEN:
+        return open_cursor(service, mutation);
+    case MUTATION_CURSOR_CLOSE:
+        code = send(service, mutation);
+        close((int)mutation->cursor->number);
+        return code;
+    case MUTATION_TAKE_JOBS:
+    case MUTATION_DEAD_LETTER:
+        return send_moving(service, mutation);
+    default:
+        return send(service, mutation); /* the daemon refuses what the file does not allow */
+    }
+}
+
+static enum submit_outcome submit(struct service *service, struct mutation *mutation)
+{
+    mutation->result.code = route(service, mutation);
+    return mutation->result.code == WALRUS_E_WOULD_BLOCK ? SUBMIT_WOULD_WAIT : SUBMIT_DONE;
+}
+
+/* ---- queries ----------------------------------------------------------------------------------------------------- */
+
+/* Reports on many topics. They leave out the topics that the user may not read, or that have just been deleted. */
+struct reporting {
+    struct service *service;
+    const char *group;
+    const struct service_report_reader *reader;
+    bool ended;
+    enum walrus_code code;
+    struct walrus_error *error;
+};
+
+static int pass_report(const void *report, void *context)
+{
+    struct reporting *reporting = context;
+    reporting->ended = service_give_report(reporting->reader, report) != 0;
+    return reporting->ended;
+}
+
+static void report_topic(struct reporting *reporting, const char *name)
+{
+    struct service_topic *topic = NULL;
+    struct walrus_topic_info info;
+    enum walrus_code code = open_topic(reporting->service, name, &topic, reporting->error);
+    if (topic != NULL && (fcntl((int)topic->number, F_GETFL) & O_ACCMODE) == O_WRONLY)
+        code = WALRUS_E_PERMISSION;
+    if (code == WALRUS_OK && reporting->reader->topic != NULL)
+        code = service_topic_info(topic, &info, reporting->error);
+    if (code == WALRUS_OK && reporting->reader->topic != NULL)
+        reporting->reader->topic(name, &info, reporting->reader->context);
+    struct query cursors = {
+        .kind = QUERY_CURSOR_REPORTS, .topic = topic, .name = reporting->group, .visit = pass_report};
+    cursors.context = reporting;
+    if (code == WALRUS_OK)
+        code = service_query(reporting->service, &cursors, reporting->error);
+    service_topic_close(topic);
+    bool is_skipped = code == WALRUS_E_PERMISSION || code == WALRUS_E_NOT_FOUND || code == WALRUS_E_NOT_TOPIC;
+    reporting->code = is_skipped ? WALRUS_OK : code;
+}
+
+static int report_listed(const void *node, void *context)
+{
+    struct reporting *reporting = context;
+    report_topic(reporting, ((const struct walrus_node *)node)->name);
+    return reporting->ended || reporting->code != WALRUS_OK;
+}
+
+static int visit_report(const struct service_cursor_report *report, void *context)
+{
+    const struct query *query = context;
+    return query->visit(report, query->context);
+}
+
+static enum walrus_code report(struct service *service, struct query *query, struct walrus_error *error)
+{
+    const struct service_report_reader only_cursors = {.report = visit_report, .context = query};
+    struct reporting reporting = {.service = service, .group = query->name, .reader = &only_cursors, .error = error};
+    enum walrus_code code = WALRUS_OK;
+    if (query->kind == QUERY_CURSOR_REPORTS) {
+        code = mounted_list_topics(service->own, report_listed, &reporting, error);
+    } else {
+        reporting.reader = query->reader;
+        for (size_t i = 0; i < query->count && reporting.code == WALRUS_OK; i++)
+            report_topic(&reporting, query->names[i]);
+    }
+    return code != WALRUS_OK ? code : reporting.code;
+}
+
+static enum walrus_code answer(struct service *service, struct query *query, struct walrus_error *error)
+{
+    if (query->kind == QUERY_TOPIC_OPEN)
+        return open_topic(service, query->name, query->opened, error);
+    if (query->kind == QUERY_LIST && query->name == NULL)
+        return mounted_list_topics(service->own, query->visit, query->context, error);
+    if (query->kind == QUERY_TOPIC_REPORTS || (query->kind == QUERY_CURSOR_REPORTS && query->topic == NULL))
+        return report(service, query, error);
+    choose_file(service->own, query->topic, query->cursor);
+    return remote_query(service, query, error);
+}
+
+/* ---- the service ------------------------------------------------------------------------------------------------- */
+
+static enum walrus_code refuse_watch(struct service_topic *topic, void (*wake)(void *context), void *context,
+                                     void **own, struct walrus_error *error)
+{
+    (void)topic, (void)wake, (void)context, (void)own;
+    return refuse("watch a topic", error);
+}
+
+static enum walrus_code refuse_request(struct service *service, const char *name, const struct walrus_slice *argument,
+                                       struct service_reply *reply, struct walrus_error *error)
+{
+    (void)service, (void)name, (void)argument, (void)reply;
+    return refuse("control the daemon", error);
+}
+
+static void free_mounted(struct mounted *mounted)
+{
+    if (mounted->connection.fd >= 0)
+        close(mounted->connection.fd);
+    if (mounted->root_fd >= 0)
+        close(mounted->root_fd);
+    buffer_free(&mounted->connection.request);
+    buffer_free(&mounted->connection.body);
+    free(mounted);
+}
+
+static enum walrus_code close_mounted(struct service *service, struct walrus_error *error)
+{
+    (void)error;
+    free_mounted(service->own);
+    return WALRUS_OK;
+}
+
+static const struct service_reads reads = {.query = answer, .topic_close = close_topic, .watch_create = refuse_watch};
+static const struct service_backend backend = {
+    .reads = &reads, .is_remote = true, .submit = submit, .request = refuse_request, .close = close_mounted};
+
+static enum walrus_code greet(struct mounted *mounted, const char *root, struct walrus_error *error)
+{
+    struct control_header header;
+    mounted->root_fd = open(root, O_PATH | O_DIRECTORY | O_CLOEXEC);
+    if (mounted->root_fd >= 0)
+        mounted->connection.fd = openat(mounted->root_fd, ".walrus/requests", O_RDONLY | O_CLOEXEC);
+    mounted->request_fd = mounted->connection.fd;
+    int status = mounted->request_fd < 0 ? errno : mounted_exchange(&mounted->connection, NULL, 0, &header);
+    if (status == 0)
+        return WALRUS_OK;
+    if (status == EACCES)
+        return service_fail(error, WALRUS_E_PERMISSION, EPERM,
+                            "cannot use the mount %s: Permission denied; other users need the mount option allow_other",
+                            root);
+    if (status == ENOENT && faccessat(mounted->root_fd, ".walrus/version", F_OK, 0) == 0)
+        return service_fail(error, WALRUS_E_VERSION, EPROTO,
+                            "the daemon of %s is too old to take commands through its mount", root);
+    return service_fail(error, WALRUS_E_NOT_FOUND, status, "no daemon serves the mount %s", root);
+}
+
+enum walrus_code service_open_mounted(const char *root, struct service **service, struct walrus_error *error)
+{
+    struct mounted *mounted = malloc(sizeof *mounted);
+    if (mounted == NULL)
+        return service_fail_memory(error, "use the mount");
+    *mounted = (struct mounted){.connection = {.fd = -1, .call_end = CONTROL_CALL_END, .exchange = mounted_exchange}};
+    enum walrus_code code = greet(mounted, root, error);
+    if (code == WALRUS_OK)
+        code = service_create(&backend, mounted, NULL, MOUNTED_SESSION, service, error);
+    if (code != WALRUS_OK)
+        free_mounted(mounted);
+    return code;
+}
+
+pid_t service_mounted_daemon(const struct service *service)
+{
+    return ((const struct mounted *)service->own)->daemon;
+}
+
+bool service_mounted_is_replica(const struct service *service)
+{
+    return ((const struct mounted *)service->own)->is_replica;
+}

@@ -1,0 +1,39 @@
+/* mounted_files.h - the system calls of the mounted back end: requests, names and batches. */
+#ifndef WALRUS_SERVICE_MOUNTED_FILES_H
+#define WALRUS_SERVICE_MOUNTED_FILES_H
+
+#include "service/control/client_connection.h"
+#include "service/core/backend.h"
+
+/* The `number` of a topic or cursor handle is the descriptor of its file in .requests. */
+struct mounted {
+    struct connection connection; /* first, for remote_calls.h. Its descriptor is .walrus/requests */
+    int root_fd;
+    int request_fd; /* gets the next request */
+    pid_t daemon;
+    bool is_replica;
+};
+
+/* The `exchange` of the connection. With an empty request, it only sets `daemon` and `is_replica`. */
+int mounted_exchange(struct connection *connection, const struct walrus_slice *payloads, size_t payload_count,
+                     struct control_header *header);
+
+/* Reports the errno of a system call on the mount, as "cannot ACTION 'NAME'". */
+enum walrus_code mounted_fail(struct mounted *mounted, int status, const char *action, const char *name,
+                              struct walrus_error *error);
+
+/* WALRUS_E_INVALID unless the name is valid. Any other name could reach a control file, or leave the mount. */
+enum walrus_code mounted_check_name(const char *name, struct walrus_error *error);
+
+/* Creates the missing namespaces above a topic. */
+enum walrus_code mounted_create_parents(struct mounted *mounted, const char *name, struct walrus_error *error);
+
+/* Visits the topics in all directories that the user may list. */
+enum walrus_code mounted_list_topics(struct mounted *mounted, int (*visit)(const void *node, void *context),
+                                     void *context, struct walrus_error *error);
+
+/* Commits a MUTATION_APPEND_TOPICS through .batch, which does not tell the sequences: all receipts are WALRUS_NOWHERE.
+ */
+enum walrus_code mounted_append_topics(struct mounted *mounted, const struct mutation *append);
+
+#endif
