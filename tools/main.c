@@ -8,12 +8,13 @@
 
 #include "tools/cmd/commands.h"
 #include "tools/cli/output.h"
+#include "tools/cli/suggest.h"
 
 static void print_commands(FILE *stream)
 {
     fputs("Usage: walrus [-D DIR] [-k KEY] [--json] COMMAND [OPTION...] [ARGUMENT...]\nwalrus is a message log whose "
           "topics are files. Commands work with or without a mount.\nThe log is in -D DIR, or else $WALRUS_DATA_DIR, "
-          "or else ./wal_files.\n\n",
+          "or else ./wal_files.\nDIR may be a mount point, and a TOPIC may be a path in a mount, such as ./mnt/jobs.\n\n",
           stream);
     for (size_t i = 0; i < command_count; i++) {
         if (!commands[i]->hidden)
@@ -54,14 +55,19 @@ static int unknown_command(const struct cli *cli, int argc, char **argv)
 
     for (size_t i = 0; i < command_count; i++)
         group = group || (strncmp(commands[i]->name, argv[0], length) == 0 && commands[i]->name[length] == ' ');
-    if (!group)
-        return cli_error(cli, CLI_USAGE, "unknown command '%s'; `walrus help` lists the commands", argv[0]);
-    bool asked = argc > 1 && is_help_option(argv[1]);
+    bool asked = group && argc > 1 && is_help_option(argv[1]);
     FILE *to = asked ? stdout : stderr;
-    if (!asked && argc > 1)
-        cli_error(cli, 0, "unknown command '%s %s'; use one of these:", argv[0], argv[1]);
+    struct buffer guess = {0};
+    if (!group || argc > 1)
+        suggest_command(&guess, group ? argv[0] : NULL, argv[group]);
+    const char *question = guess.length > 1 && !guess.failed ? guess.chars : NULL;
+    if (!group)
+        cli_error(cli, 0, "unknown command '%s'%s `walrus help` lists the commands", argv[0], question ? question : ";");
+    else if (!asked && argc > 1)
+        cli_error(cli, 0, "unknown command '%s %s'%s", argv[0], argv[1], question ? question : "; use one of these:");
     else if (!asked)
         cli_error(cli, 0, "'%s' needs a subcommand; use one of these:", argv[0]);
+    buffer_free(&guess);
     for (size_t i = 0; i < command_count; i++) {
         if (strncmp(commands[i]->name, argv[0], length) == 0 && commands[i]->name[length] == ' ')
             fprintf(to, "  walrus %-17s %s\n", commands[i]->name, commands[i]->summary);

@@ -23,7 +23,9 @@ Data goes to standard output and messages to standard error.
 These options may come before or after the command.
 
 *-D*, *--data-dir*=_DIR_
-	The data directory. The default is *$WALRUS\_DATA\_DIR*, or else _wal\_files_.
+	The data directory, or a mount point of the log. The default is *$WALRUS\_DATA\_DIR*, or else _wal\_files_. A TOPIC
+	that starts with /, ./ or ../ is a path in a mount, and selects that mount's log. Users other than root and the
+	log's owner then work through the mount, with the permissions that they have there.
 
 *-k*, *--key*=_KEY_
 	Use the separate log in DIR/KEY. The default is *$WALRUS\_INSTANCE\_KEY*. This is not a message key. KEY must not be
@@ -58,7 +60,7 @@ These options may come before or after the command.
 	1 or true turns io\_uring off.
 
 *WALRUS\_QUIET*
-	1 or true hides the notes about recovery and about a new log created by *-k*.
+	1 or true hides the notes about recovery and about a new log.
 
 *NO\_COLOR*
 	Any non-empty value turns color off. Color and progress appear only on a terminal.

@@ -1,21 +1,17 @@
 #include "tools/cli/cli.h"
 
+#include <ctype.h>
 #include <errno.h>
-#include <libgen.h>
 #include <limits.h>
 #include <signal.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
-#include <time.h>
 #include <unistd.h>
 
-#include "service/base/escape.h"
-#include "service/host/mount_table.h"
+#include "service/base/clock.h"
 #include "service/parse/words.h"
-#include "tools/cli/log_notes.h"
 
 static volatile sig_atomic_t stop_signal;
 
@@ -39,7 +35,8 @@ static error_t parse_global(int key, char *argument, struct argp_state *state)
 }
 
 static const struct argp_option global_options[] = {
-    {"data-dir", 'D', "DIR", 0, "data directory of the log (default: $WALRUS_DATA_DIR, or else wal_files)", 90},
+    {"data-dir", 'D', "DIR", 0,
+     "data directory or mount point of the log (default: $WALRUS_DATA_DIR, or else wal_files)", 90},
     {"key", 'k', "KEY", 0, "use the separate log in DIR/KEY; this is not a message key (default: $WALRUS_INSTANCE_KEY)",
      90},
     {"json", CLI_KEY_JSON, NULL, 0, "print reports as JSON, one object per line", 90},
@@ -154,12 +151,15 @@ void cli_parse(struct cli *cli, int argc, char **argv, void *args)
                               .doc = cli->command->doc,
                               .children = children};
     struct parse_input input = {cli, args};
+    struct walrus_error error;
     error_t failed;
 
     argp_err_exit_status = CLI_USAGE;
     failed = argp_parse(&argp, argc, argv, 0, NULL, &input);
     if (failed != 0)
         exit(cli_error(cli, failed == ENOMEM ? CLI_UNAVAILABLE : CLI_USAGE, "%s", strerror(failed)));
+    if (!cli->command->waits_for_mount && cli_resolve_paths(cli, &error) != WALRUS_OK)
+        exit(cli_fail_path(cli, &error));
 }
 
 int cli_exit_code(enum walrus_code code)
@@ -224,8 +224,8 @@ static const char *default_hint(enum walrus_code code)
         return "the log is read-only; `cat` and `peek` still work, but changes need both walrusfs and the disk mounted "
                "without -o ro";
     case WALRUS_E_PERMISSION:
-        return "the data directory and its files must belong to one user; run as that user, or fix the owner with "
-               "`chown -R`";
+        return "only root and the owner of the data directory may open it; other users name a mount of the log, with -D "
+               "MOUNTPOINT or a path in place of the topic";
     default:
         return NULL;
     }
@@ -280,6 +280,9 @@ int cli_fail(const struct cli *cli, const struct walrus_error *error, const char
     cli_error(cli, 0, "%s", error->message[0] != '\0' ? error->message : walrus_code_name(error->code));
     if (hint != NULL)
         fprintf(stderr, "  hint: %s\n", hint);
+    /* The library's refusals on behalf of a topic's permissions. */
+    if (error->code == WALRUS_E_INVALID && error->system_errno == EACCES)
+        return CLI_PERMISSION;
     return daemon_is_gone(error) ? CLI_UNAVAILABLE : cli_exit_code(error->code);
 }
 
@@ -301,184 +304,6 @@ int cli_fail_log(const struct cli *cli, const struct walrus_error *error, const 
                         : hint);
 }
 
-enum walrus_code cli_read_options(const struct cli *cli, struct walrus_options *options, struct walrus_error *error)
-{
-    enum walrus_code code = walrus_options_init(options, error);
-
-    if (code != WALRUS_OK)
-        return code;
-    if (cli->data_dir != NULL)
-        options->data_dir = cli->data_dir;
-    if (cli->instance_key != NULL)
-        options->instance_key = cli->instance_key;
-    if (cli->only_reads)
-        options->access = WALRUS_READ_ONLY;
-    return WALRUS_OK;
-}
-
-struct enclosing_mount {
-    char path[PATH_MAX];
-    size_t longest;
-    char *log_dir;
-};
-
-static bool note_mount(const struct mount_entry *mount, void *context)
-{
-    struct enclosing_mount *found = context;
-    size_t length = strlen(mount->path);
-
-    if (length >= found->longest && strncmp(found->path, mount->path, length) == 0 &&
-        (found->path[length] == '\0' || found->path[length] == '/')) {
-        found->longest = length;
-        snprintf(found->log_dir, PATH_MAX, "%s", mount->is_walrus ? mount->source : "");
-    }
-    return false;
-}
-
-bool cli_is_in_mount(const char *dir, char log_dir[PATH_MAX])
-{
-    struct enclosing_mount found = {.log_dir = log_dir};
-    char copy[PATH_MAX];
-
-    log_dir[0] = '\0';
-    snprintf(copy, sizeof(copy), "%s", dir);
-    if (realpath(dir, found.path) != NULL || realpath(dirname(copy), found.path) != NULL)
-        (void)mount_table_walk(note_mount, &found);
-    return log_dir[0] != '\0';
-}
-
-int cli_options(const struct cli *cli, struct walrus_options *options)
-{
-    char mounted[PATH_MAX];
-    struct walrus_error error = {0};
-
-    if (cli_read_options(cli, options, &error) != WALRUS_OK)
-        return cli_fail(cli, &error, "correct or unset that environment variable");
-    if (!cli_is_in_mount(options->data_dir, mounted))
-        return CLI_OK;
-    cli_error(cli, 0, "'%s' is inside a walrus mount, so it cannot be a data directory", options->data_dir);
-    fprintf(stderr, "  hint: to use the mounted log, give -D %s (and -k KEY if it was mounted with a key)\n", mounted);
-    return CLI_USAGE;
-}
-
-/* holder: as cli_try_log(); NULL: waits a while if another process has it, and says so. */
-static int open_log(const struct cli *cli, bool create, pid_t *holder, struct service **log)
-{
-    struct walrus_options options;
-    struct walrus_error error = {0};
-    int status = cli_options(cli, &options);
-
-    if (status != CLI_OK)
-        return status;
-    options.create = create;
-    if (holder != NULL)
-        options.lock_wait_ms = 0;
-    bool is_second = create && !options.quiet && log_is_new_beside_another(&options);
-    if (service_open(&options, log, &error) == WALRUS_OK) {
-        struct walrus_log_info info;
-        if (is_second)
-            cli_note(cli,
-                     "created a new log in '%s/%s' beside an existing one; -k (WALRUS_INSTANCE_KEY) selects a separate "
-                     "log and is not a message key",
-                     options.data_dir, options.instance_key);
-        if (!options.quiet && !service_is_remote(*log) && service_log_info(*log, &info, &error) == WALRUS_OK &&
-            info.recovered_damages > 0)
-            cli_note(cli, "%s (run `walrus check` for details)", info.recovery_note);
-        return CLI_OK;
-    }
-    if (holder != NULL && error.code == WALRUS_E_BUSY) {
-        const char *who = strstr(error.message, "held by process ");
-
-        *holder = who != NULL ? (pid_t)atoi(who + strlen("held by process ")) : 0;
-        return CLI_LOCKED;
-    }
-    if (error.code == WALRUS_E_PERMISSION && strstr(error.message, "held by process ") != NULL)
-        return cli_fail(cli, &error, "run as the user who owns that process, or as root");
-    if (error.code == WALRUS_E_NOT_FOUND && create)
-        return cli_fail(cli, &error, "the parent of the data directory must exist");
-    /* Most often nobody named a log, and the current directory is somebody else's. */
-    if (error.code == WALRUS_E_PERMISSION && create && access(options.data_dir, F_OK) != 0 && errno == ENOENT)
-        return cli_fail(cli, &error,
-                        "you cannot create the log there; choose another directory with -D DIR or WALRUS_DATA_DIR");
-    return cli_fail_log(cli, &error, NULL);
-}
-
-int cli_open_log(const struct cli *cli, bool create, struct service **log)
-{
-    return open_log(cli, create, NULL, log);
-}
-
-int cli_try_log(const struct cli *cli, bool create, struct service **log, pid_t *holder)
-{
-    return open_log(cli, create, holder, log);
-}
-
-int cli_close_log(const struct cli *cli, struct service *log, int status)
-{
-    struct walrus_error error = {0};
-
-    if (service_close(log, &error) == WALRUS_OK)
-        return status;
-    cli_fail(cli, &error, NULL);
-    return status == CLI_OK ? cli_exit_code(error.code) : status;
-}
-
-int cli_check_topic_name(const struct cli *cli, const char *name)
-{
-    char shown[128];
-
-    if (walrus_name_is_valid(name))
-        return CLI_OK;
-    escape_string(name, shown, sizeof(shown));
-    return cli_error(cli, CLI_USAGE, "invalid topic name '%s%s': %s", shown, strlen(name) >= sizeof(shown) ? "..." : "",
-                     word_name_problem(name));
-}
-
-struct walrus_attributes cli_new_attributes(void)
-{
-    mode_t mask = umask(0); /* there is no other way to ask */
-
-    umask(mask);
-    return (struct walrus_attributes){.mode = 0666 & ~mask, .uid = geteuid(), .gid = getegid()};
-}
-
-int cli_open_topic(const struct cli *cli, struct service *log, const char *name, unsigned flags,
-                   const struct walrus_topic_settings *settings, struct service_topic **topic)
-{
-    struct walrus_error error = {0};
-
-    if (cli_check_topic_name(cli, name) != CLI_OK)
-        return CLI_USAGE;
-    if (service_topic_open(log, name, flags, settings, topic, &error) != WALRUS_OK)
-        return cli_fail(cli, &error, NULL);
-    return CLI_OK;
-}
-
-int cli_on_log(const struct cli *cli, bool create, int (*work)(struct service *log, void *args), void *args)
-{
-    struct service *log = NULL;
-    int status = cli_open_log(cli, create, &log);
-
-    if (status == CLI_OK)
-        status = work(log, args);
-    return cli_close_log(cli, log, status);
-}
-
-int cli_on_topic(const struct cli *cli, const char *name,
-                 int (*work)(struct service *log, struct service_topic *topic, void *args), void *args)
-{
-    struct service *log = NULL;
-    struct service_topic *topic = NULL;
-    int status = cli_open_log(cli, false, &log);
-
-    if (status == CLI_OK)
-        status = cli_open_topic(cli, log, name, 0, NULL, &topic);
-    if (status == CLI_OK)
-        status = work(log, topic, args);
-    service_topic_close(topic);
-    return cli_close_log(cli, log, status);
-}
-
 bool cli_parse_u64(const char *text, uint64_t *value)
 {
     return walrus_count_parse(text, value, NULL) == WALRUS_OK;
@@ -490,6 +315,26 @@ bool cli_parse_duration_ns(const char *text, uint64_t *duration_ns)
 
     return walrus_duration_parse(text, second_ns, duration_ns, NULL) == WALRUS_OK &&
            *duration_ns < 1000000000u * second_ns;
+}
+
+/* True if the text ends with a digit, so that the default unit applies. */
+static bool lacks_unit(const char *text)
+{
+    size_t length = strlen(text);
+
+    text = word_trim(text, &length);
+    return length > 0 && isdigit((unsigned char)text[length - 1]);
+}
+
+uint64_t cli_duration_option(struct argp_state *state, const char *option, const char *text, uint64_t least_ns,
+                             uint64_t most_ns, const char *expected)
+{
+    uint64_t duration_ns = 0;
+
+    if (!cli_parse_duration_ns(text, &duration_ns) || duration_ns < least_ns || duration_ns > most_ns)
+        argp_error(state, "invalid value '%s' for %s: expected %s%s", text, option, expected,
+                   lacks_unit(text) ? "; a number without a unit means seconds" : "");
+    return duration_ns;
 }
 
 bool cli_parse_bytes(const char *text, uint64_t *bytes)
@@ -548,8 +393,5 @@ int cli_stop_signal(void)
 
 uint64_t cli_clock_ns(void)
 {
-    struct timespec now;
-
-    clock_gettime(CLOCK_MONOTONIC, &now);
-    return (uint64_t)now.tv_sec * 1000000000u + (uint64_t)now.tv_nsec;
+    return monotonic_ns();
 }

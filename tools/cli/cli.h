@@ -51,6 +51,18 @@ enum { CLI_KEY_JSON = 0x1000, CLI_KEY_SHARED = 0x1080, CLI_KEY_PRIVATE = 0x1100 
  */
 void cli_parse(struct cli *cli, int argc, char **argv, void *args);
 
+/*
+ * Replaces paths in the place of topics by the topics' names, and selects the log of their mount. cli_parse() does
+ * this. After a failure nothing has changed. WALRUS_E_NOT_FOUND means that the mount may still come.
+ */
+enum walrus_code cli_resolve_paths(struct cli *cli, struct walrus_error *error);
+
+/* The same for the value of an option, after that call. `name` is a copy of `typed` unless that is a path. */
+enum walrus_code cli_resolve_name(const char *typed, char name[PATH_MAX], struct walrus_error *error);
+
+/* Prints an error of these calls, or of cli_read_options(), and returns its exit code. */
+int cli_fail_path(const struct cli *cli, const struct walrus_error *error);
+
 /* The exit code that stands for a code of the library. */
 int cli_exit_code(enum walrus_code code);
 
@@ -72,10 +84,20 @@ int cli_fail_log(const struct cli *cli, const struct walrus_error *error, const 
 /* True if the directory is, or would be created, inside a mount. `log_dir` is then the log that is mounted there. */
 bool cli_is_in_mount(const char *dir, char log_dir[PATH_MAX]);
 
-/* The library's defaults, the environment, then -D and -k. */
+/* The library's defaults, the environment, then -D and -k. A mount stands for the log that is mounted there. */
 enum walrus_code cli_read_options(const struct cli *cli, struct walrus_options *options, struct walrus_error *error);
-/* The same; returns an exit code, having printed the reason. */
+/* The same for a command that uses the data directory itself. Returns an exit code, having printed the reason. */
 int cli_options(const struct cli *cli, struct walrus_options *options);
+
+/* With those options: service_open() or service_open_served(), or else the way through the mount. */
+enum walrus_code cli_connect(const struct walrus_options *options, bool only_served, struct service **log,
+                             struct walrus_error *error);
+
+/* True if the log is reached through the files of a mount. It can then be opened only while it is mounted. */
+bool cli_goes_through_mount(void);
+
+/* True if a cluster node serves the open log. */
+bool cli_log_is_replica(const struct cli *cli, const struct service *log);
 
 /* Opens the log, or reaches it through the daemon that serves it; makes it when `create`. Returns an exit code, having
  * printed the reason. */
@@ -112,6 +134,13 @@ bool cli_parse_u64(const char *text, uint64_t *value);
 
 /* walrus_duration_parse(), below 10^9 seconds. A bare number means seconds. */
 bool cli_parse_duration_ns(const char *text, uint64_t *duration_ns);
+
+/*
+ * The value of an option, from `least_ns` to `most_ns`. Anything else exits with a usage error that says what is
+ * `expected`, and how a number without a unit was read.
+ */
+uint64_t cli_duration_option(struct argp_state *state, const char *option, const char *text, uint64_t least_ns,
+                             uint64_t most_ns, const char *expected);
 
 /* walrus_size_parse(). */
 bool cli_parse_bytes(const char *text, uint64_t *bytes);

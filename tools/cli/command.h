@@ -17,6 +17,7 @@ struct command {
     const char *name;    /* one or two words */
     const char *summary; /* a line of `walrus help` */
     bool hidden;         /* not shown there: programs use it */
+    bool waits_for_mount; /* it calls cli_resolve_paths() itself, since the mount may not be there yet */
     /* What follows the options, as the usage line shows it ("TOPIC [FILE...]"); each form on a line of its own. NULL:
      * nothing. The words are those that completion knows: TOPIC, GROUP, NAMESPACE, FILE, MOUNTPOINT, COMMAND. */
     const char *arguments;

@@ -7,6 +7,14 @@
 #include <string.h>
 #include <unistd.h>
 
+bool log_has_file(const struct walrus_options *options, const char *name)
+{
+    char path[PATH_MAX];
+    (void)snprintf(path, sizeof path, "%s/%s/%s", options->data_dir,
+                   options->instance_key != NULL ? options->instance_key : "", name);
+    return access(path, F_OK) == 0;
+}
+
 static bool holds_log(DIR *parent, const char *name)
 {
     char path[PATH_MAX];

@@ -1,15 +1,8 @@
 #include "tools/cli/offsets.h"
 
 #include <inttypes.h>
-#include <time.h>
 
-uint64_t offset_now_ns(void)
-{
-    struct timespec now;
-
-    clock_gettime(CLOCK_REALTIME, &now);
-    return (uint64_t)now.tv_sec * 1000000000u + (uint64_t)now.tv_nsec;
-}
+#include "service/base/clock.h"
 
 /* The first entry not older than time_ns. */
 static enum walrus_code find_time(struct service_topic *topic, uint64_t time_ns, uint64_t *sequence,
@@ -47,7 +40,7 @@ static enum walrus_code resolve(struct service_topic *topic, const struct walrus
                                    .next_sequence = info->next_sequence,
                                    .plus = base,
                                    .minus = info->next_sequence,
-                                   .now_ns = offset_now_ns()};
+                                   .now_ns = realtime_ns()};
 
     if (offset->kind == OFFSET_STORED)
         return find_stored(topic, group, sequence, error);

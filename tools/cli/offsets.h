@@ -22,9 +22,6 @@ struct offset_range {
     const char *group; /* whose cursor "stored" is; NULL: the default group's */
 };
 
-/* The time from which ages count. */
-uint64_t offset_now_ns(void);
-
 /*
  * Turns the words into sequences of `topic`, from <= to. A sequence before the retained range, or `from` past the end,
  * is an error; counts (+N, -N), times and `to` are clipped to what is there. Returns an exit code, having printed the

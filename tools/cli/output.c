@@ -10,6 +10,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "service/base/clock.h"
 #include "service/base/escape.h"
 
 
@@ -45,7 +46,8 @@ void out_escape_stderr(void)
 void out_init(struct out *out, int fd)
 {
     out->fd = fd;
-    out->is_terminal = isatty(fd);
+    out->memory = NULL;
+    out->is_terminal = fd >= 0 && isatty(fd);
     out->error = 0;
     out->queued = 0;
     out->written = 0;
@@ -58,14 +60,14 @@ void out_init(struct out *out, int fd)
 static bool has_grace(struct out *out)
 {
     struct pollfd reader = {.fd = out->fd, .events = POLLOUT};
-    uint64_t now_ns = cli_clock_ns();
+    uint64_t now_ns = monotonic_ns();
     int ready = -1;
 
     if (out->grace_ns > 0 && out->grace_end_ns == 0)
         out->grace_end_ns = now_ns + out->grace_ns;
     while (ready < 0 && now_ns < out->grace_end_ns) { /* more signals may come */
         ready = poll(&reader, 1, (int)((out->grace_end_ns - now_ns) / 1000000u) + 1);
-        now_ns = cli_clock_ns();
+        now_ns = monotonic_ns();
     }
     return ready > 0;
 }
@@ -113,6 +115,10 @@ bool out_write(struct out *out, const void *data, size_t length)
     out->queued += length;
     if (out->error != 0)
         return false;
+    if (out->memory != NULL) {
+        buffer_append(out->memory, data, length);
+        return true;
+    }
     if (length > sizeof(out->buffer) - out->used) {
         if (!out_flush(out))
             return false;

@@ -10,12 +10,14 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "service/base/buffer.h"
 #include "service/parse/time_text.h"
 #include "service/report/json_value.h"
 #include "tools/cli/cli.h"
 
 struct out {
     int fd;
+    struct buffer *memory; /* if set, the bytes are added here instead */
     bool is_terminal;
     int error;         /* errno of the first failed write; everything after it is dropped */
     uint64_t queued;   /* bytes given to out_*() */

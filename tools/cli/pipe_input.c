@@ -10,6 +10,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "service/base/clock.h"
+
 #define KEPT_BYTES_MAX ((uint64_t)1 << 30)
 #define LOOK_AGAIN_MS 20
 /* Whoever wrote the input closes the log, which may take a sync or two, after his end of the pipe. */
@@ -280,7 +282,7 @@ static bool is_long_ago(uint64_t then_ns, uint64_t now_ns)
 
 static int wait_for_log(struct pipe_input *input, const struct cli *cli, struct service **log)
 {
-    uint64_t begun_ns = cli_clock_ns();
+    uint64_t begun_ns = monotonic_ns();
     uint64_t ended_ns = 0;
     bool keeps = input->is_read && is_pipe();
     uint64_t signalled_ns = 0;
@@ -289,8 +291,8 @@ static int wait_for_log(struct pipe_input *input, const struct cli *cli, struct 
     pid_t holder;
     int status;
 
-    while (input->asked_ns = cli_clock_ns(), (status = cli_try_log(cli, true, log, &holder)) == CLI_LOCKED) {
-        uint64_t now_ns = cli_clock_ns();
+    while (input->asked_ns = monotonic_ns(), (status = cli_try_log(cli, true, log, &holder)) == CLI_LOCKED) {
+        uint64_t now_ns = monotonic_ns();
 
         if (holder == 0 && now_ns - begun_ns < SILENCE_NS) /* one that has not put down its name yet */
             holder = getpid();
@@ -309,12 +311,12 @@ static int wait_for_log(struct pipe_input *input, const struct cli *cli, struct 
             usleep(LOOK_AGAIN_MS * 1000); /* what is more than that waits in the pipe, and its writer with it */
             continue;
         }
-        for (int more = 1; more > 0 && has_come(LOOK_AGAIN_MS) && cli_clock_ns() - now_ns < LOOK_AGAIN_MS * 1000000u;) {
+        for (int more = 1; more > 0 && has_come(LOOK_AGAIN_MS) && monotonic_ns() - now_ns < LOOK_AGAIN_MS * 1000000u;) {
             more = keep(input);
             if (more < 0)
                 return fail(cli);
             if (more == 0)
-                ended_ns = cli_clock_ns();
+                ended_ns = monotonic_ns();
         }
     }
     return status == CLI_OK ? read_kept(input, cli) : status;

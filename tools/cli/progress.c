@@ -5,6 +5,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "service/base/clock.h"
 #include "tools/cli/output.h"
 
 #define PATIENCE_NS 1000000000u /* what is done by then needs no line */
@@ -14,7 +15,7 @@ void progress_begin(struct progress *progress, const char *what, bool bytes, uin
 {
     const char *terminal = getenv("TERM");
 
-    *progress = (struct progress){.what = what, .bytes = bytes, .total = total, .begun_ns = cli_clock_ns()};
+    *progress = (struct progress){.what = what, .bytes = bytes, .total = total, .begun_ns = monotonic_ns()};
     progress->visible = isatty(STDERR_FILENO) && terminal != NULL && strcmp(terminal, "dumb") != 0;
 }
 
@@ -49,7 +50,7 @@ void progress_update(struct progress *progress, uint64_t done)
 
     if (!progress->visible)
         return;
-    now_ns = cli_clock_ns();
+    now_ns = monotonic_ns();
     if (now_ns - progress->begun_ns < PATIENCE_NS || now_ns - progress->drawn_ns < REDRAW_NS)
         return;
     progress->drawn_ns = now_ns;

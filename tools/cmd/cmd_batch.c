@@ -76,7 +76,8 @@ static void report(const struct batch *batch, const struct walrus_receipt *recei
         out_json(&std_out,
                  json_pack("{s:o, s:o, s:o, s:o, s:o, s:o}", "batch", json_u64(batch->committed_batches + 1), "topic",
                            json_name(parser->topics[topic]), "entries", json_u64(count), "bytes", json_u64(bytes),
-                           "first_sequence", json_u64(first), "next_sequence", json_u64(first + count)));
+                           "first_sequence", json_u64(first), "next_sequence",
+                           json_u64(first != WALRUS_NOWHERE ? first + count : first)));
     }
 }
 

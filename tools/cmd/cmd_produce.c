@@ -13,6 +13,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "service/base/clock.h"
 #include "service/parse/words.h"
 #include "tools/cmd/commands.h"
 #include "tools/cli/output.h"
@@ -133,7 +134,7 @@ static int open_topic(struct produce *produce)
 {
     struct cli *cli = produce->cli;
     struct walrus_topic_settings settings = {.attributes = cli_new_attributes()};
-    uint64_t begun_ns = cli_clock_ns();
+    uint64_t begun_ns = monotonic_ns();
     uint64_t opening_ns;
     int status = reads_standard_input(produce) || produce->standard_input.began
                      ? pipe_input_open_log(&produce->standard_input, cli, &produce->log)
@@ -147,7 +148,7 @@ static int open_topic(struct produce *produce)
         status = cli_open_topic(cli, produce->log, produce->topic_name, WALRUS_CREATE | WALRUS_CREATE_PARENTS,
                                 &settings, &produce->topic);
     produce->was_served = produce->was_served || (status == CLI_OK && service_is_remote(produce->log));
-    produce->opened_ns = cli_clock_ns();
+    produce->opened_ns = monotonic_ns();
     if (produce->standard_input.asked_ns > begun_ns)
         begun_ns = produce->standard_input.asked_ns;
     opening_ns = produce->opened_ns - begun_ns;
@@ -280,7 +281,7 @@ static int make_way(struct produce *produce)
     int status;
 
     if (!produce->was_served || produce->log == NULL || service_is_remote(produce->log) ||
-        cli_clock_ns() - produce->opened_ns < OWN_NS)
+        monotonic_ns() - produce->opened_ns < OWN_NS)
         return CLI_OK;
     status = close_topic(produce, make_durable(produce));
     usleep(WAY_MS * 1000);

@@ -191,10 +191,8 @@ static error_t parse(int key, char *argument, struct argp_state *state)
         restart->all = true;
         return 0;
     case OPTION_TIMEOUT:
-        if (!cli_parse_duration_ns(argument, &restart->timeout_ns) || restart->timeout_ns == 0 ||
-            restart->timeout_ns > TIMEOUT_SECONDS_MAX * NS_PER_SECOND) {
-            argp_error(state, "invalid --timeout '%s' (expected a duration up to 1d, such as 30s)", argument);
-        }
+        restart->timeout_ns = cli_duration_option(state, "--timeout", argument, 1, TIMEOUT_SECONDS_MAX * NS_PER_SECOND,
+                                                  "a duration up to 1d, such as 30s");
         return 0;
     default:
         return ARGP_ERR_UNKNOWN;

@@ -2,9 +2,9 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 #include <unistd.h>
 
+#include "service/base/clock.h"
 #include "tools/cmd/commands.h"
 #include "tools/report/look.h"
 #include "tools/cli/shared_options.h"
@@ -45,11 +45,9 @@ static error_t parse(int key, char *argument, struct argp_state *state)
     case KEY_WATCH:
         stat->interval_ns = WATCH_DEFAULT_NS;
         stat->bare_watch = argument == NULL;
-        if (argument != NULL &&
-            (!cli_parse_duration_ns(argument, &stat->interval_ns) || stat->interval_ns < WATCH_LEAST_NS))
-            argp_error(state,
-                       "invalid value '%s' for --watch: expected a duration of at least 50ms, such as 500ms, 30s or 2m",
-                       argument);
+        if (argument != NULL)
+            stat->interval_ns = cli_duration_option(state, "--watch", argument, WATCH_LEAST_NS, UINT64_MAX,
+                                                    "a duration of at least 50ms, such as 500ms, 30s or 2m");
         return 0;
     case 'n':
         if (!cli_parse_u64(argument, &stat->rounds) || stat->rounds == 0)
@@ -165,10 +163,8 @@ static void print_log_rates(const struct stat_command *stat)
     struct log_rates rates;
     char texts[5][NUMBER_TEXT_MAX];
     char time[TIME_TEXT_MAX];
-    struct timespec now;
 
-    clock_gettime(CLOCK_REALTIME, &now);
-    time_text((uint64_t)now.tv_sec * 1000000000u, time);
+    time_text(realtime_ns(), time);
     snapshot_log_rates(&stat->before, &stat->now, &rates);
     out_printf(&std_out, "%.19sZ  in %s/s, %sB/s; disk %s, %" PRIu64 " topics", time,
                number_text(rates.entries, texts[0]), bytes_text(rates.bytes, texts[1]),

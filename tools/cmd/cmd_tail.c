@@ -4,6 +4,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "service/base/clock.h"
 #include "tools/cmd/commands.h"
 #include "tools/report/look.h"
 #include "tools/report/replay.h"
@@ -117,7 +118,7 @@ static int open_again(struct tail *tail)
 
 static int follow(struct tail *tail)
 {
-    uint64_t opened_ns = cli_clock_ns();
+    uint64_t opened_ns = monotonic_ns();
     int status = CLI_OK;
 
     while (status == CLI_OK) {
@@ -126,11 +127,11 @@ static int follow(struct tail *tail)
 
         if (!served) { /* who appends has the log for most of the time, also where it takes long to open */
             status = let_go(tail, CLI_OK);
-            pause_ms = ALONE_POLL_MS + (int)((cli_clock_ns() - opened_ns) / 1000000u) * ALONE_SHARE;
+            pause_ms = ALONE_POLL_MS + (int)((monotonic_ns() - opened_ns) / 1000000u) * ALONE_SHARE;
         }
         if (status != CLI_OK || !out_idle(&std_out, pause_ms))
             break;
-        opened_ns = cli_clock_ns();
+        opened_ns = monotonic_ns();
         bool reopens = tail->look.log == NULL;
         if (reopens)
             status = open_again(tail);

@@ -4,9 +4,9 @@
 #include <locale.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 #include <unistd.h>
 
+#include "service/base/clock.h"
 #include "tools/cmd/commands.h"
 #include "tools/report/look.h"
 #include "tools/cli/shared_options.h"
@@ -63,7 +63,7 @@ static void look(struct top *top)
     top->error = error;
     top->looked = true;
     top->next_look_ns =
-        cli_clock_ns() + top->interval_ns; /* between two there is time for keys, however long they take */
+        monotonic_ns() + top->interval_ns; /* between two there is time for keys, however long they take */
 }
 
 /* ---- the screen -------------------------------------------------------------------------------------------------- */
@@ -74,14 +74,12 @@ static void draw_head(const struct top *top)
     struct walrus_options options = {0};
     struct walrus_error error = {0};
     struct log_rates rates;
-    struct timespec now;
     char time[TIME_TEXT_MAX];
     char texts[7][NUMBER_TEXT_MAX];
     char syncs[96] = "";
 
     (void)cli_read_options(top->cli, &options, &error);
-    clock_gettime(CLOCK_REALTIME, &now);
-    time_text((uint64_t)now.tv_sec * 1000000000u, time);
+    time_text(realtime_ns(), time);
     top_line(0, "walrus top  %s%s%s  %.19sZ  every %s  %s%s", options.data_dir != NULL ? options.data_dir : "",
              options.instance_key != NULL ? "/" : "", options.instance_key != NULL ? options.instance_key : "", time,
              duration_text(top->interval_ns, texts[0]),
@@ -192,7 +190,7 @@ static void change_interval(struct top *top, bool longer)
     if (interval_ns < INTERVAL_LEAST_NS || interval_ns > INTERVAL_MOST_NS)
         return;
     top->interval_ns = interval_ns;
-    top->next_look_ns = cli_clock_ns() + interval_ns;
+    top->next_look_ns = monotonic_ns() + interval_ns;
 }
 
 static void take_key(struct top *top, int key)
@@ -278,7 +276,7 @@ static void run_loop(struct top *top)
     while (!top->done && cli_stop_signal() == 0) {
         int key;
 
-        if (!top->paused && cli_clock_ns() >= top->next_look_ns) {
+        if (!top->paused && monotonic_ns() >= top->next_look_ns) {
             look(top);
             stale = true;
         }
@@ -302,11 +300,8 @@ static error_t parse(int key, char *argument, struct argp_state *state)
 
     switch (key) {
     case 'i':
-        if (!cli_parse_duration_ns(argument, &top->interval_ns) || top->interval_ns < INTERVAL_LEAST_NS ||
-            top->interval_ns > INTERVAL_MOST_NS)
-            argp_error(state,
-                       "invalid value '%s' for -i: expected a duration from 100ms to 1h, such as 500ms, 30s or 2m",
-                       argument);
+        top->interval_ns = cli_duration_option(state, "-i", argument, INTERVAL_LEAST_NS, INTERVAL_MOST_NS,
+                                               "a duration from 100ms to 1h, such as 500ms, 30s or 2m");
         return 0;
     case 's':
         if (!top_column_parse(argument, &top->order.column))

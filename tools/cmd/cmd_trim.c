@@ -1,8 +1,8 @@
 /* walrus trim - gives up the oldest entries of a topic. */
 #include <inttypes.h>
-#include <time.h>
 #include <unistd.h>
 
+#include "service/base/clock.h"
 #include "tools/cmd/commands.h"
 #include "tools/cli/output.h"
 #include "tools/cli/shared_options.h"
@@ -60,11 +60,11 @@ static int check_time(const struct cli *cli, uint64_t time_ns)
     struct tm local;
 
     time_text(time_ns, given);
-    if (time_ns > offset_now_ns())
+    if (time_ns > realtime_ns())
         return cli_error(cli, CLI_USAGE,
                          "%.19sZ is in the future (it is now %.19sZ), so nothing was removed. Times without a zone are "
                          "UTC: add a zone such as +01:00, or use `end` to remove all entries",
-                         given, time_text(offset_now_ns(), now));
+                         given, time_text(realtime_ns(), now));
     if (localtime_r(&seconds, &local) != NULL && local.tm_gmtoff != 0)
         cli_note(cli, "the time was read as %.19sZ (times without a zone are UTC)", given);
     return CLI_OK;

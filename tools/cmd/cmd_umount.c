@@ -256,7 +256,8 @@ static int run_fusermount(const struct umount *umount, bool quiet)
 /* Any path lookup makes a mount busy for a moment, so a failure is tried again. Only the last try prints its reason. */
 static int unmount(const struct umount *umount)
 {
-    int tries = umount->mounted && !umount->lazy && !umount->force ? BUSY_TRIES : 1;
+    bool may_unmount = getuid() == 0 || getuid() == umount->user;
+    int tries = umount->mounted && may_unmount && !umount->lazy && !umount->force ? BUSY_TRIES : 1;
     int result;
 
     while ((result = run_fusermount(umount, --tries > 0)) > 0 && tries > 0)

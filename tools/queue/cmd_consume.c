@@ -9,8 +9,13 @@
  *
  * --peek reads by position and leaves the cursor alone.
  *
- * --ack=manual takes one entry at a time and acknowledges it or gives it back, through holder.c. A kill gives it
+ * --ack=manual takes one entry at a time and acknowledges it or gives it back, through job_source.c. A kill gives it
  * back.
+ *
+ * --follow --served outlasts a cluster without a majority. A call that times out there may still be applied later, and
+ * a late read would consume entries that nobody gets. So on a cluster the command takes each batch, and acknowledges it
+ * once it is written. After a take has timed out, it opens the cursor anew; the close gives back whatever a late take
+ * got. An acknowledgement that has timed out is repeated.
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -18,9 +23,12 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "service/base/clock.h"
 #include "service/parse/words.h"
 #include "service/control/remote.h"
+#include "service/core/mutation.h"
 #include "tools/cli/cli.h"
+#include "tools/cli/location.h"
 #include "tools/report/look.h"
 #include "tools/report/replay.h"
 #include "tools/cli/shared_options.h"
@@ -32,6 +40,7 @@
 #define ALONE_POLL_MS 200    /* between two looks at a log that no daemon serves */
 #define GRACE_NS 2000000000u /* for the reader to take what was begun, when a signal ends the program */
 #define BACKOFF_DEFAULT_NS 1000000000u
+#define BACKOFF_LIMIT_NS ((uint64_t)3600 * 1000000000u)
 #define KILL_AFTER_DEFAULT_NS ((uint64_t)5 * 1000000000u)
 #define MISSED_CHECK_NS 1000000000u /* between two checks for entries that the group has missed */
 
@@ -50,16 +59,19 @@ struct consume {
     bool has_ack;
     bool takes;           /* rather than reads: each entry is acknowledged or given back by itself */
     struct worker worker; /* --exec: its command, or NULL */
-    struct holder holder;
+    struct job_source source;
+    const char *dead_letter_path; /* --dead-letter, if that is a path */
     bool has_worker_option;
     bool has_timeout;
     uint64_t timeout_ns;
     bool has_consistency;
     struct walrus_consistency consistency;
 
+    bool on_cluster; /* with --follow --served, a cluster node serves the log */
+    bool in_outage;  /* the user knows that it has no majority */
     struct service_topic *topic;
-    struct service_cursor *cursor;
-    struct walrus_position position; /* --peek: where we are; its sequence outlives the handles */
+    struct consumer *consumer;
+    struct consumer_peek place; /* --peek: where we are; its sequence outlives the handles */
     bool has_position;
     uint64_t topic_id; /* of the topic that it is in */
     uint64_t seen_ns;  /* no entry before the position is newer */
@@ -81,36 +93,31 @@ enum {
     KEY_BACKOFF,
     KEY_STOP_TIMEOUT,
     KEY_KILL_AFTER,
+    KEY_STDIN,
 };
 
 static uint64_t parse_time(const char *option, const char *argument, struct argp_state *state)
 {
-    uint64_t time_ns = 0;
-
-    if (!cli_parse_duration_ns(argument, &time_ns))
-        argp_error(state, "invalid value '%s' for %s (expected a time such as 500ms, 30s or 2m)", argument, option);
-    return time_ns;
+    return cli_duration_option(state, option, argument, 0, UINT64_MAX, "a time such as 500ms, 30s or 2m");
 }
 
 static void check_options(struct consume *consume, struct argp_state *state)
 {
-    const struct queue_options *queue = &consume->holder.options;
+    const struct queue_options *queue = &consume->source.options;
     bool runs_jobs = consume->worker.command != NULL;
 
     if (consume->printing.count == 0)
         argp_error(state, "-n must be 1 or more");
     if (!runs_jobs && consume->has_worker_option)
-        argp_error(state, "--retries, --backoff, --stop-timeout and --kill-after need --exec");
+        argp_error(state, "--stdin, --retries, --backoff, --stop-timeout and --kill-after need --exec");
     if (runs_jobs && consume->has_ack && !consume->takes)
         argp_error(state, "--exec cannot be combined with --ack=auto: the command's exit code acknowledges the entry");
     consume->takes = consume->takes || runs_jobs;
-    consume->holder.runs_jobs = runs_jobs;
+    consume->source.runs_jobs = runs_jobs;
     if (!consume->takes && queue_options_any(queue))
         argp_error(state, "--job-timeout, --max-deliveries and --dead-letter need --exec or --ack=manual");
     if (!runs_jobs && queue->has_dead_letter && !queue->has_max_deliveries)
         argp_error(state, "without --exec, --dead-letter needs --max-deliveries");
-    if (queue->has_dead_letter && strcmp(queue->settings.dead_letter, consume->cli->arguments[0]) == 0)
-        argp_error(state, "--dead-letter cannot be '%s', the topic that is consumed", consume->cli->arguments[0]);
     if (consume->peek && consume->takes)
         argp_error(state, "--peek cannot be combined with --exec or --ack=manual");
 }
@@ -153,15 +160,20 @@ static error_t parse(int key, char *argument, struct argp_state *state)
     case KEY_EXEC:
         consume->worker.command = argument;
         return 0;
+    case KEY_STDIN:
+        consume->worker.input_kind = word_is(argument, strlen(argument), "file") ? JOB_INPUT_FILE : JOB_INPUT_PIPE;
+        if (consume->worker.input_kind == JOB_INPUT_PIPE && !word_is(argument, strlen(argument), "pipe"))
+            argp_error(state, "invalid value '%s' for --stdin (expected pipe or file)", argument);
+        consume->has_worker_option = true;
+        return 0;
     case KEY_RETRIES:
         if (!cli_parse_u64(argument, &consume->worker.retries))
             argp_error(state, "invalid value '%s' for --retries (expected a number)", argument);
         consume->has_worker_option = true;
         return 0;
     case KEY_BACKOFF:
-        consume->worker.backoff_ns = parse_time("--backoff", argument, state);
-        if (consume->worker.backoff_ns > (uint64_t)3600 * 1000000000u)
-            argp_error(state, "invalid value '%s' for --backoff (the limit is 1h)", argument);
+        consume->worker.backoff_ns = cli_duration_option(state, "--backoff", argument, 0, BACKOFF_LIMIT_NS,
+                                                         "a time such as 500ms or 30s; the limit is 1h");
         consume->has_worker_option = true;
         return 0;
     case KEY_STOP_TIMEOUT:
@@ -172,10 +184,12 @@ static error_t parse(int key, char *argument, struct argp_state *state)
         consume->worker.limits.kill_after_ns = parse_time("--kill-after", argument, state);
         consume->has_worker_option = true;
         return 0;
+    case KEY_DEAD_LETTER:
+        consume->dead_letter_path = location_is_path(argument) ? argument : NULL;
+        return queue_options_parse(key, location_is_path(argument) ? "" : argument, state, &consume->source.options);
     case KEY_JOB_TIMEOUT:
     case KEY_MAX_DELIVERIES:
-    case KEY_DEAD_LETTER:
-        return queue_options_parse(key, argument, state, &consume->holder.options);
+        return queue_options_parse(key, argument, state, &consume->source.options);
     case ARGP_KEY_END:
         check_options(consume, state);
         return 0;
@@ -184,6 +198,65 @@ static error_t parse(int key, char *argument, struct argp_state *state)
     }
 }
 
+/* ---- outages of a cluster ---- */
+
+static bool has_timed_out(const struct consume *consume)
+{
+    return consume->has_timeout && monotonic_ns() - consume->last_ns >= consume->timeout_ns;
+}
+
+/* The cluster closes the cursors of a node that was out of reach. Opening the cursor again tells that from a deletion. */
+static bool is_outage(struct consume *consume, const struct walrus_error *error)
+{
+    if (!consume->on_cluster || (error->code != WALRUS_E_TIMED_OUT && error->code != WALRUS_E_DELETED))
+        return false;
+    if (!consume->in_outage && error->code == WALRUS_E_TIMED_OUT)
+        cli_note(consume->cli, "%s; waiting for a majority", error->message);
+    consume->in_outage |= error->code == WALRUS_E_TIMED_OUT;
+    return true;
+}
+
+/* After a call that settles entries: whether to make it again. The work is done, so --timeout does not apply. */
+static bool repeats(struct consume *consume, enum walrus_code code, const struct walrus_error *error)
+{
+    return code == WALRUS_E_TIMED_OUT && is_outage(consume, error) && out_idle(&std_out, ALONE_POLL_MS);
+}
+
+static int fail(struct consume *consume, const struct walrus_error *error)
+{
+    return is_outage(consume, error) ? ALONE : cli_fail(consume->cli, error, NULL);
+}
+
+static enum walrus_code take_batch(struct consume *consume, struct walrus_read_limits limits,
+                                   struct walrus_error *error)
+{
+    if (consume->consistency.mode == WALRUS_AT_LEAST_ONCE && consume->consistency.interval_entries < limits.max_entries)
+        limits.max_entries = consume->consistency.interval_entries;
+    struct mutation take = {.kind = MUTATION_CURSOR_TAKE, .limits = limits, .result.entries = &consume->entries};
+    return consumer_submit(consume->consumer, &take, error);
+}
+
+/* Acknowledges the first `count` entries of the batch. The close gives back the others. */
+static enum walrus_code acknowledge_batch(struct consume *consume, size_t count, struct walrus_error *error)
+{
+    const struct walrus_entry *items = consume->entries.items;
+    enum walrus_code code = WALRUS_OK;
+
+    for (size_t first = 0, end = 1; code == WALRUS_OK && first < count; first = end++) {
+        while (end < count && items[end].sequence == items[end - 1].sequence + 1)
+            end++;
+        struct mutation done = {.kind = MUTATION_ACKNOWLEDGE, .sequence = items[first].sequence, .count = end - first};
+        do
+            code = consumer_submit(consume->consumer, &done, error);
+        while (repeats(consume, code, error));
+        /* An earlier attempt was applied, or the cursor was moved. */
+        code = code == WALRUS_E_RANGE ? WALRUS_OK : code;
+    }
+    return code;
+}
+
+/* ---- consuming ---- */
+
 static enum walrus_code read_batch(struct consume *consume, struct walrus_error *error)
 {
     struct walrus_read_limits limits = {.max_bytes = READ_BYTES, .max_entries = WALRUS_BATCH_ENTRIES_MAX};
@@ -191,22 +264,25 @@ static enum walrus_code read_batch(struct consume *consume, struct walrus_error 
     if (consume->printing.count < limits.max_entries)
         limits.max_entries = (size_t)consume->printing.count;
     if (consume->peek)
-        return service_read_entries(consume->topic, &consume->position, &limits, &consume->entries, error);
+        return consumer_peek(consume->consumer, consume->topic, &consume->place, &limits, &consume->entries, error);
     if (consume->takes)
-        return holder_take(&consume->holder, &consume->entries, error);
-    return service_cursor_read(consume->cursor, &limits, WALRUS_KEEP, &consume->entries, error);
+        return job_source_take(&consume->source, &consume->entries, error);
+    if (consume->on_cluster)
+        return take_batch(consume, limits, error);
+    return consumer_read(consume->consumer, &limits, WALRUS_KEEP, &consume->entries, error);
 }
 
 static enum walrus_code skip_damage(struct consume *consume, struct walrus_error *error)
 {
     struct walrus_error damage = *error;
     uint64_t skipped = 0;
+    struct mutation skip = {.kind = MUTATION_CURSOR_SKIP, .result.number = &skipped};
     enum walrus_code code;
 
     if (consume->peek)
-        code = service_skip_damage(consume->topic, &consume->position, &skipped, error);
+        code = service_skip_damage(consume->topic, &consume->place.position, &skipped, error);
     else
-        code = service_cursor_skip_damage(consume->cursor, &skipped, error);
+        code = consumer_submit(consume->consumer, &skip, error);
     if (code == WALRUS_OK)
         cli_note(consume->cli, "skipped %" PRIu64 " entries: %s", skipped, damage.message);
     return code;
@@ -217,7 +293,8 @@ static enum walrus_code give_back(struct consume *consume, size_t from, struct w
 {
     const struct walrus_entries *entries = &consume->entries;
     uint64_t first = entries->items[from].sequence, last = entries->items[entries->count - 1].sequence;
-    enum walrus_code code = service_cursor_give_back(consume->cursor, first, last + 1 - first, error);
+    struct mutation back = {.kind = MUTATION_GIVE_BACK, .sequence = first, .count = last + 1 - first};
+    enum walrus_code code = consumer_submit(consume->consumer, &back, error);
 
     if (code != WALRUS_E_RANGE)
         return code;
@@ -251,6 +328,8 @@ static enum walrus_code deliver(struct consume *consume, struct walrus_error *er
     consume->taken += complete;
     consume->seen_ns = entries->items[entries->count - 1].time_ns;
     consume->printing.count -= consume->printing.count == UINT64_MAX ? 0 : complete;
+    if (consume->on_cluster && !consume->peek)
+        return acknowledge_batch(consume, consume->consistency.mode == WALRUS_AT_LEAST_ONCE ? complete : begun, error);
     if (consume->peek || complete == entries->count)
         return WALRUS_OK;
     if (consume->consistency.mode == WALRUS_AT_LEAST_ONCE)
@@ -259,17 +338,17 @@ static enum walrus_code deliver(struct consume *consume, struct walrus_error *er
 }
 
 /* Prints the entry and reads the answer. Without one, this entry is the last. */
-static enum outcome ask(struct consume *consume, const struct walrus_entry *entry, int *status)
+static enum consumer_outcome ask(struct consume *consume, const struct walrus_entry *entry, int *status)
 {
     print_entry(&std_out, &consume->printer, entry);
     if (!out_flush(&std_out))
-        return OUTCOME_INTERRUPTED;
+        return CONSUMER_RELEASE;
     enum ack_answer answer = ack_input_read(consume->cli, &consume->input);
     if (answer == ANSWER_ACK || answer == ANSWER_NACK)
-        return answer == ANSWER_ACK ? OUTCOME_DONE : OUTCOME_FAILED;
+        return answer == ANSWER_ACK ? CONSUMER_ACKNOWLEDGE : CONSUMER_REJECT;
     if (answer == ANSWER_INVALID)
         *status = CLI_DATA;
-    return cli_stop_signal() != 0 ? OUTCOME_INTERRUPTED : OUTCOME_ABANDONED;
+    return cli_stop_signal() != 0 ? CONSUMER_RELEASE : CONSUMER_GIVE_BACK;
 }
 
 /* Hands the entry that was taken on, and settles it. *status is not CLI_OK when that is the end. */
@@ -277,15 +356,20 @@ static enum walrus_code settle(struct consume *consume, int *status, struct walr
 {
     const struct walrus_entry *entry = &consume->entries.items[0];
     bool runs_jobs = consume->worker.command != NULL;
-    enum outcome outcome = runs_jobs ? worker_run(&consume->worker, &consume->holder, &consume->printer, entry, status)
+    enum consumer_outcome outcome = runs_jobs ? worker_run(&consume->worker, &consume->source, &consume->printer, entry, status)
                                      : ask(consume, entry, status);
 
     consume->taken++;
-    consume->printing.count -= consume->printing.count == UINT64_MAX ? 0 : 1;
-    if (outcome == OUTCOME_ABANDONED || outcome == OUTCOME_INTERRUPTED)
+    /* A job that was lost with its daemon does not count for -n. */
+    if (!consume->worker.cut_off && (outcome == CONSUMER_GIVE_BACK || outcome == CONSUMER_RELEASE))
         consume->printing.count = 0;
-    return holder_settle(&consume->holder, entry, outcome,
-                         runs_jobs ? consume->worker.why : "it has reached the limit of --max-deliveries", error);
+    else if (!consume->worker.cut_off && consume->printing.count != UINT64_MAX)
+        consume->printing.count--;
+    const char *why = runs_jobs ? consume->worker.why : "it has reached the limit of --max-deliveries";
+    enum walrus_code code = job_source_settle(&consume->source, entry, outcome, why, error);
+    while (repeats(consume, code, error))
+        code = job_source_settle(&consume->source, entry, outcome, why, error);
+    return code;
 }
 
 static void note_missed(struct consume *consume)
@@ -293,8 +377,8 @@ static void note_missed(struct consume *consume)
     struct walrus_error error;
     uint64_t missed = 0;
 
-    consume->missed_checked_ns = cli_clock_ns();
-    if (!consume->peek && service_cursor_missed(consume->cursor, &missed, &error) == WALRUS_OK && missed > 0)
+    consume->missed_checked_ns = monotonic_ns();
+    if (!consume->peek && service_cursor_missed(consumer_cursor(consume->consumer), &missed, &error) == WALRUS_OK && missed > 0)
         cli_note(consume->cli,
                  "group '%s' missed %" PRIu64 " %s of '%s', which retention or a trim removed before %s consumed",
                  consume->group, missed, missed == 1 ? "entry" : "entries", service_topic_name(consume->topic),
@@ -307,10 +391,10 @@ static int wait_for_more(struct consume *consume)
     struct walrus_topic_info info;
     struct walrus_error error = {0};
 
-    if (consume->has_timeout && cli_clock_ns() - consume->last_ns >= consume->timeout_ns)
+    if (has_timed_out(consume))
         return CLI_TIMEOUT;
     if (service_topic_info(consume->topic, &info, &error) != WALRUS_OK)
-        return cli_fail(consume->cli, &error, NULL);
+        return fail(consume, &error);
     if (info.deleted)
         return cli_error(consume->cli, CLI_NO_INPUT, "topic '%s' was deleted", service_topic_name(consume->topic));
     consume->seen_ns = info.appended_ns;
@@ -333,12 +417,14 @@ static int consume_all(struct consume *consume)
 
     while (consume->printing.count > 0 && std_out.error == 0 && cli_stop_signal() == 0) {
         code = read_batch(consume, &error);
-        if (code == WALRUS_OK && cli_clock_ns() - consume->missed_checked_ns >= MISSED_CHECK_NS)
+        if (code == WALRUS_OK)
+            consume->in_outage = false;
+        if (code == WALRUS_OK && monotonic_ns() - consume->missed_checked_ns >= MISSED_CHECK_NS)
             note_missed(consume);
         if (code == WALRUS_E_DAMAGED && consume->printing.skip_damage)
             code = skip_damage(consume, &error);
         else if (code == WALRUS_E_RANGE && consume->peek)
-            code = replay_pass_freed(consume->cli, consume->topic, &consume->position, UINT64_MAX, &error);
+            code = replay_pass_freed(consume->cli, consume->topic, &consume->place.position, UINT64_MAX, &error);
         else if (code == WALRUS_OK && consume->entries.count > 0 && consume->takes)
             code = settle(consume, &status, &error);
         else if (code == WALRUS_OK && consume->entries.count > 0)
@@ -351,9 +437,11 @@ static int consume_all(struct consume *consume)
                 return status;
             continue;
         }
+        if (code != WALRUS_OK && is_outage(consume, &error))
+            return consume->printing.count > 0 ? ALONE : status;
         if (code != WALRUS_OK)
             return cli_fail(consume->cli, &error, NULL);
-        consume->last_ns = cli_clock_ns();
+        consume->last_ns = monotonic_ns();
     }
     return status != CLI_OK ? status : ended(consume);
 }
@@ -373,31 +461,36 @@ static int open_cursor(struct consume *consume, struct service *log)
 {
     struct walrus_error error = {0};
     struct walrus_topic_info info;
-    uint64_t sequence;
+    const struct consumer_config config = {.service = log,
+                                           .topic = consume->topic,
+                                           .style = CONSUMER_HOLDS,
+                                           .group = consume->group,
+                                           .consistency = &consume->consistency};
 
     if ((!consume->has_consistency && inherit_consistency(consume, log, &error) != WALRUS_OK) ||
         service_topic_info(consume->topic, &info, &error) != WALRUS_OK)
-        return cli_fail(consume->cli, &error, NULL);
+        return fail(consume, &error);
     consume->printer = (struct entry_printer){.topic = service_topic_name(consume->topic),
                                               .json = consume->cli->json,
                                               .format = consume->printing.format,
                                               .framing = info.settings.framing};
-    if (service_cursor_open(consume->topic, consume->group, &consume->consistency, &consume->cursor, &error) !=
-        WALRUS_OK)
-        return cli_fail_group(consume->cli, &error);
+    if (consumer_open(&config, &consume->consumer, &error) != WALRUS_OK)
+        return error.code == WALRUS_E_TIMED_OUT && is_outage(consume, &error) ? ALONE
+                                                                              : cli_fail_group(consume->cli, &error);
     if (!consume->peek)
         return CLI_OK;
-    sequence = consume->position.sequence;
     if (!consume->has_position || consume->topic_id != info.id) {
         /* In this order, so that nothing before the cursor is newer. */
-        if (service_cursor_get(consume->cursor, &sequence, &error) != WALRUS_OK ||
+        if (consumer_peek_begin(consume->consumer, &consume->place, &error) != WALRUS_OK ||
             service_topic_info(consume->topic, &info, &error) != WALRUS_OK)
             return cli_fail(consume->cli, &error, NULL);
         consume->seen_ns = info.appended_ns;
     } else {
-        sequence = replay_resume(consume->cli, consume->topic, sequence, consume->seen_ns);
+        uint64_t sequence = replay_resume(consume->cli, consume->topic, consume->place.position.sequence, consume->seen_ns);
+
+        /* Only a follower comes back, and it had reached the end of the topic. */
+        consume->place = (struct consumer_peek){.position = {.sequence = sequence}, .run = {0, UINT64_MAX}};
     }
-    consume->position = (struct walrus_position){.sequence = sequence};
     consume->has_position = true;
     consume->topic_id = info.id;
     return CLI_OK;
@@ -411,15 +504,17 @@ static int consume_topic(struct consume *consume)
 
     if (status != CLI_OK)
         return status;
+    consume->on_cluster = consume->served && consume->follow && cli_log_is_replica(consume->cli, log);
     status = open_cursor(consume, log);
     if (status == CLI_OK) {
-        holder_begin(&consume->holder, log, consume->topic, consume->cursor);
+        job_source_begin(&consume->source, log, consume->topic, consume->consumer);
         status = consume_all(consume);
         note_missed(consume);
     }
-    if (service_cursor_close(consume->cursor, &error) != WALRUS_OK && (status == CLI_OK || !service_is_cut_off(log)))
+    if (consumer_close(consume->consumer, &error) != WALRUS_OK && !is_outage(consume, &error) &&
+        (status == CLI_OK || !service_is_cut_off(log)))
         status = cli_fail(consume->cli, &error, NULL);
-    consume->cursor = NULL;
+    consume->consumer = NULL;
     worker_end(&consume->worker);
     service_topic_close(consume->topic);
     consume->topic = NULL;
@@ -431,7 +526,7 @@ static enum walrus_code open_served(struct consume *consume, struct walrus_error
     struct walrus_options options;
     enum walrus_code code = cli_read_options(consume->cli, &options, error);
 
-    return code == WALRUS_OK ? service_open_served(&options, &consume->look.log, error) : code;
+    return code == WALRUS_OK ? cli_connect(&options, true, &consume->look.log, error) : code;
 }
 
 /* A daemon that is away, about to end, or has more clients than it takes. */
@@ -450,7 +545,7 @@ static int look_again(struct consume *consume)
     do {
         enum walrus_code code;
 
-        if (consume->has_timeout && cli_clock_ns() - consume->last_ns >= consume->timeout_ns)
+        if (has_timed_out(consume))
             return CLI_TIMEOUT;
         if (!consume->served && look_is_same(&consume->look))
             continue;
@@ -487,6 +582,36 @@ static int consume_log(struct consume *consume)
     return status;
 }
 
+/* With --follow --served, a path may lead into a mount that is not there yet. */
+static int resolve_paths(struct consume *consume)
+{
+    struct walrus_queue_settings *queue = &consume->source.options.settings;
+    struct walrus_error error;
+    char name[PATH_MAX];
+
+    for (bool told = false; cli_resolve_paths(consume->cli, &error) != WALRUS_OK; told = true) {
+        if (error.code != WALRUS_E_NOT_FOUND || !consume->served || !consume->follow)
+            return cli_fail_path(consume->cli, &error);
+        if (!told)
+            cli_note(consume->cli, "%s; waiting for a daemon", error.message);
+        if (has_timed_out(consume))
+            return CLI_TIMEOUT;
+        if (!out_idle(&std_out, ALONE_POLL_MS))
+            return CLI_NOTHING;
+    }
+    if (consume->dead_letter_path != NULL) {
+        if (cli_resolve_name(consume->dead_letter_path, name, &error) != WALRUS_OK)
+            return cli_fail_path(consume->cli, &error);
+        if (cli_check_topic_name(consume->cli, name) != CLI_OK)
+            return CLI_USAGE;
+        memcpy(queue->dead_letter, name, strlen(name) + 1);
+    }
+    if (consume->source.options.has_dead_letter && strcmp(queue->dead_letter, consume->cli->arguments[0]) == 0)
+        return cli_error(consume->cli, CLI_USAGE, "--dead-letter cannot be '%s', the topic that is consumed",
+                         queue->dead_letter);
+    return CLI_OK;
+}
+
 static int run(struct consume *consume, struct cli *cli, int argc, char **argv)
 {
     consume->cli = cli;
@@ -496,13 +621,14 @@ static int run(struct consume *consume, struct cli *cli, int argc, char **argv)
     consume->worker.limits.kill_after_ns = KILL_AFTER_DEFAULT_NS;
     cli_parse(cli, argc, argv, consume);
     cli->only_reads = consume->peek;
-    consume->holder.cli = cli;
-    consume->holder.group = consume->group;
+    consume->source.cli = cli;
+    consume->source.group = consume->group;
     cli_catch_signals();
     std_out.grace_ns = GRACE_NS;
     consume->look.cli = cli;
-    consume->last_ns = cli_clock_ns();
-    return consume_log(consume);
+    consume->last_ns = monotonic_ns();
+    int status = resolve_paths(consume);
+    return status == CLI_OK ? consume_log(consume) : status;
 }
 
 static int run_consume(struct cli *cli, int argc, char **argv)
@@ -519,7 +645,9 @@ static const struct argp_option consume_options[] = {
     {"follow", CLI_KEY_FOLLOW, NULL, 0, "wait for new entries; other processes can use the log meanwhile", 0},
     {"timeout", KEY_TIMEOUT, "TIME", 0, "like --follow, but exit with code 124 after TIME without a new entry", 0},
     {"served", KEY_SERVED, NULL, 0,
-     "use the log only through its daemon; with --follow, wait for the daemon whenever it is down", 0},
+     "use the log only through its daemon; with --follow, wait whenever the daemon is down or its cluster has no "
+     "majority",
+     0},
     CONSISTENCY_OPTION("strict: never deliver an entry twice, but a kill can lose entries. at-least-once:N: never lose "
                        "an entry, but a kill can repeat up to N (default: the group's setting)"),
     {"peek", 'p', NULL, 0, "print the next entries without moving the cursor", 0},
@@ -533,6 +661,8 @@ static const struct argp_option consume_options[] = {
      "run `sh -c CMD` for each entry, with the entry on its standard input. Exit code 0 acknowledges the entry. If the "
      "job fails and there is no dead-letter topic, give the entry back and exit with code 69",
      1},
+    {"stdin", KEY_STDIN, "pipe|file", 0,
+     "give the job its entry through a pipe (the default), or as a file in memory, in which it can seek", 1},
     {"retries", KEY_RETRIES, "N", 0, "run a failed job up to N more times", 1},
     {"backoff", KEY_BACKOFF, "TIME", 0, "pause before the first retry (default 1s); it then doubles, up to 1m", 1},
     {"job-timeout", KEY_JOB_TIMEOUT, "TIME", 0, "end a job that runs longer than TIME, and count it as failed", 1},
@@ -550,6 +680,7 @@ static const struct argp_option consume_options[] = {
 const struct command cmd_consume = {
     .name = "consume",
     .summary = "print the next entries of a topic, or run a job for each",
+    .waits_for_mount = true,
     .parse = parse,
     .arguments = "TOPIC",
     .arguments_min = 1,
@@ -562,7 +693,7 @@ const struct command cmd_consume = {
         "While the log is mounted, several workers of one group share the entries.\n"
         "A job finds WALRUS_ENTRY_TOPIC, WALRUS_ENTRY_SEQUENCE, WALRUS_ENTRY_DELIVERY (1, 2, ... across workers) and "
         "WALRUS_ENTRY_ATTEMPT (1, 2, ... within one delivery) in its environment. The worker ends all processes of "
-        "a job before it gives the entry back.\n"
+        "a job before it gives the entry back, and kills them if it loses its daemon.\n"
         "--job-timeout, --max-deliveries and --dead-letter default to the settings of `walrus group config`.\n"
         "--json: one object per entry: sequence, offset, time_ns, length, and data (text) or base64.",
     .options = consume_options,
@@ -589,8 +720,7 @@ const struct command cmd_peek = {
     .arguments_max = 1,
     .doc = "Prints the entries that a group would get next, without moving its cursor. The exit code is 1 if there are "
            "none.\v"
-           "The output starts at the first entry that no consumer holds. Later entries are printed even if they are "
-           "held or acknowledged.\n"
+           "Entries that a consumer holds or has acknowledged are left out.\n"
            "--json: one object per entry: sequence, offset, time_ns, length, and data (text) or base64.",
     .options = peek_options,
     .run = run_peek,

@@ -8,6 +8,7 @@
 
 #include <utlist.h>
 
+#include "service/parse/topic_config.h"
 #include "service/parse/words.h"
 #include "tools/cli/cli.h"
 #include "tools/cli/output.h"
@@ -41,7 +42,7 @@ static error_t parse_option(int key, char *argument, struct argp_state *state)
     if (key != CLI_KEY_CONSISTENCY)
         return queue_options_parse(key, argument, state, &groups->queue);
     groups->has_consistency = true;
-    groups->inherits = word_is(argument, strlen(argument), "log");
+    groups->inherits = topic_config_inherits(argument);
     if (!groups->inherits)
         shared_parse_consistency(argument, state, &groups->consistency);
     return 0;

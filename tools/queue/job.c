@@ -12,6 +12,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "service/base/clock.h"
 #include "tools/cli/output.h"
 
 #define NEVER UINT64_MAX
@@ -21,13 +22,16 @@
 struct job {
     struct job_processes processes;
     int pidfd; /* of the leader; -1 where the kernel has none */
+    struct job_input *input;
+    const struct job_limits *limits;
+    struct job_result *result;
 };
 
 static volatile sig_atomic_t interrupted_again;
 
 static uint64_t after(uint64_t duration_ns)
 {
-    uint64_t now_ns = cli_clock_ns();
+    uint64_t now_ns = monotonic_ns();
 
     return duration_ns < NEVER - now_ns ? now_ns + duration_ns : NEVER;
 }
@@ -41,7 +45,7 @@ static bool has_terminal(void)
     return terminal >= 0;
 }
 
-static int spawn(const char *command, int input, struct job_identity *identity)
+static int spawn(const char *command, const struct job_input *input, struct job_identity *identity)
 {
     char *arguments[] = {"/bin/sh", "-c", (char *)command, NULL};
     posix_spawn_file_actions_t actions;
@@ -56,7 +60,9 @@ static int spawn(const char *command, int input, struct job_identity *identity)
     posix_spawnattr_setsigdefault(&attributes, &defaults);
     posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETSIGDEF | (identity->own_session ? POSIX_SPAWN_SETSID : 0));
     posix_spawn_file_actions_init(&actions);
-    int failure = posix_spawn_file_actions_adddup2(&actions, input, STDIN_FILENO);
+    int failure = posix_spawn_file_actions_adddup2(&actions, input->fd, STDIN_FILENO);
+    if (failure == 0 && input->anchor >= 0) /* this only clears close-on-exec */
+        failure = posix_spawn_file_actions_adddup2(&actions, input->anchor, input->anchor);
     if (failure == 0)
         failure = posix_spawn(&identity->leader, arguments[0], &actions, &attributes, arguments, environ);
     posix_spawn_file_actions_destroy(&actions);
@@ -85,15 +91,38 @@ static bool is_interrupted_again(void)
     return interrupted_again != 0;
 }
 
+bool job_daemon_is_lost(const struct job_limits *limits, int ms)
+{
+    return poll(&(struct pollfd){.fd = limits->daemon_fd, .events = POLLRDHUP}, 1, ms) > 0;
+}
+
+/* Sleeps until the leader exits, the daemon is lost, the feeder exits, or `ms` have passed. */
+static void watch(const struct job *job, int ms)
+{
+    struct pollfd events[] = {{.fd = job->limits->daemon_fd, .events = POLLRDHUP},
+                              {.fd = job->input->anchor},
+                              {.fd = job->pidfd, .events = POLLIN}};
+
+    if (poll(events, 3, ms) <= 0)
+        return;
+    job->result->cut_off = events[0].revents != 0;
+    job->result->starved = events[1].revents != 0 && !job_input_complete(job->input);
+}
+
+static bool is_broken(const struct job *job)
+{
+    return job->result->cut_off || job->result->starved;
+}
+
 static void await_leader(const struct job *job, uint64_t deadline_ns, bool (*give_up)(void))
 {
     uint64_t now_ns;
 
-    while (!leader_exited(job, NULL) && !give_up() && (now_ns = cli_clock_ns()) < deadline_ns) {
+    while (!leader_exited(job, NULL) && !give_up() && !is_broken(job) && (now_ns = monotonic_ns()) < deadline_ns) {
         uint64_t left_ms = (deadline_ns - now_ns) / 1000000U + 1;
         uint64_t most_ms = job->pidfd >= 0 ? SIGNAL_POLL_MS : POLL_MS;
 
-        poll(&(struct pollfd){.fd = job->pidfd, .events = POLLIN}, 1, (int)(left_ms < most_ms ? left_ms : most_ms));
+        watch(job, (int)(left_ms < most_ms ? left_ms : most_ms));
     }
 }
 
@@ -126,7 +155,7 @@ static void end_processes(const struct cli *cli, struct job *job, int signal_num
         return;
     (void)job_processes_signal(&job->processes, SIGCONT);
     while (job_processes_signal(&job->processes, 0) > 0) {
-        if (cli_clock_ns() >= kill_at_ns) {
+        if (monotonic_ns() >= kill_at_ns) {
             cli_note(cli, "the job did not exit within %s (--kill-after); sending SIGKILL",
                      kill_after_ns > 0 ? duration_text(kill_after_ns, time) : "0s");
             job_processes_kill(&job->processes);
@@ -137,45 +166,51 @@ static void end_processes(const struct cli *cli, struct job *job, int signal_num
             signal_number = SIGTERM;
             (void)job_processes_signal(&job->processes, SIGTERM);
         }
-        poll(NULL, 0, POLL_MS);
+        if (job_daemon_is_lost(job->limits, POLL_MS)) {
+            job->result->cut_off = true;
+            job_processes_kill(&job->processes);
+        }
     }
 }
 
-static void supervise(const struct cli *cli, struct job *job, const struct job_limits *limits,
-                      struct job_result *result)
+static void supervise(const struct cli *cli, struct job *job)
 {
+    const struct job_limits *limits = job->limits;
+    struct job_result *result = job->result;
     uint64_t timeout_at_ns = limits->timeout_ns > 0 ? after(limits->timeout_ns) : NEVER;
     bool succeeded;
 
     await_leader(job, timeout_at_ns, is_told_to_stop);
-    if (limits->stop_ns > 0 && is_told_to_stop() && !leader_exited(job, NULL))
+    if (limits->stop_ns > 0 && is_told_to_stop() && !leader_exited(job, NULL) && !is_broken(job))
         let_finish(cli, job, limits->stop_ns, timeout_at_ns);
     bool exited = leader_exited(job, &succeeded);
     if (exited && succeeded)
         return;
-    result->timed_out = !exited && cli_clock_ns() >= timeout_at_ns;
+    /* No time to clean up: the next daemon hands the entry out again as soon as it runs. */
+    if (is_broken(job)) {
+        job_processes_kill(&job->processes);
+        return;
+    }
+    result->timed_out = !exited && monotonic_ns() >= timeout_at_ns;
     result->stopped = is_told_to_stop() && !result->timed_out && (!exited || limits->stop_ns == 0);
     end_processes(cli, job, result->stopped ? cli_stop_signal() : SIGTERM, limits->kill_after_ns);
 }
 
-int job_run(const struct cli *cli, struct job_guard *guard, const char *command, int input,
+int job_run(const struct cli *cli, struct job_guard *guard, const char *command, struct job_input *input,
             const struct job_limits *limits, struct job_result *result)
 {
-    struct job job = {0};
+    struct job job = {.input = input, .limits = limits, .result = result};
     struct job_identity *identity = &job.processes.identity;
-    int failure = job_guard_start(guard);
 
-    if (failure != 0)
-        return failure;
     *result = (struct job_result){.wait_status = -1};
-    snprintf(identity->mark, sizeof(identity->mark), "%d-%" PRIu64, (int)getpid(), cli_clock_ns());
+    snprintf(identity->mark, sizeof(identity->mark), "%d-%" PRIu64, (int)getpid(), monotonic_ns());
     identity->own_session = limits->stop_ns > 0 || !has_terminal();
     job_guard_watch(guard, identity);
-    failure = spawn(command, input, identity);
+    int failure = spawn(command, input, identity);
     if (failure == 0) {
         job_guard_watch(guard, identity);
         job.pidfd = (int)syscall(SYS_pidfd_open, identity->leader, 0);
-        supervise(cli, &job, limits, result);
+        supervise(cli, &job);
         if (job.pidfd >= 0)
             close(job.pidfd);
     }

@@ -12,12 +12,10 @@ static bool is_off(const char *argument)
 
 static uint32_t parse_job_timeout(const char *argument, struct argp_state *state)
 {
-    uint64_t timeout_ns = 0;
-
-    if (!is_off(argument) && (!cli_parse_duration_ns(argument, &timeout_ns) || timeout_ns / 1000000U >= UINT32_MAX))
-        argp_error(state,
-                   "invalid value '%s' for --job-timeout (expected a time such as 30s or 2h, at most 49d, or none)",
-                   argument);
+    if (is_off(argument))
+        return 0;
+    uint64_t timeout_ns = cli_duration_option(state, "--job-timeout", argument, 0, UINT32_MAX * UINT64_C(1000000) - 1,
+                                              "a time such as 30s or 2h, at most 49d, or none");
     return (uint32_t)((timeout_ns + 999999U) / 1000000U);
 }
 

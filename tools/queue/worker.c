@@ -2,13 +2,11 @@
 
 #include <errno.h>
 #include <inttypes.h>
-#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/mman.h>
-#include <unistd.h>
 
+#include "service/base/clock.h"
 #include "tools/cli/child.h"
 
 #define BACKOFF_MOST_NS ((uint64_t)60 * 1000000000u)
@@ -21,9 +19,9 @@ static void set_number(const char *name, uint64_t value)
     setenv(name, number, 1);
 }
 
-static void set_environment(const struct holder *holder, const char *topic, uint64_t sequence)
+static void set_environment(const struct job_source *source, const char *topic, uint64_t sequence)
 {
-    uint32_t deliveries = holder_deliveries(holder, sequence);
+    uint32_t deliveries = job_source_deliveries(source, sequence);
 
     setenv("WALRUS_ENTRY_TOPIC", topic, 1);
     set_number("WALRUS_ENTRY_SEQUENCE", sequence);
@@ -33,26 +31,27 @@ static void set_environment(const struct holder *holder, const char *topic, uint
         unsetenv("WALRUS_ENTRY_DELIVERY");
 }
 
-/* The input is a file in memory. With a pipe, a job that does not read would block the worker, and a worker that dies
- * would leave the job half an entry. Returns 0 or an errno. */
+/* Returns 0 or an errno. */
 static int run_once(struct worker *worker, const struct cli *cli, const struct entry_printer *printer,
                     const struct walrus_entry *entry, struct job_result *result)
 {
-    static struct out input;
-    int fd = memfd_create("walrus-entry", MFD_CLOEXEC);
-    int failure;
+    static struct out printed;
+    struct buffer bytes = {0};
+    struct job_input input;
+    /* First, so that the guard inherits nothing of the input. */
+    int failure = job_guard_start(&worker->guard);
 
-    if (fd < 0)
-        return errno;
-    out_init(&input, fd);
-    print_entry(&input, printer, entry);
-    if (!out_flush(&input))
-        failure = input.error;
-    else if (lseek(fd, 0, SEEK_SET) != 0)
-        failure = errno;
-    else
-        failure = job_run(cli, &worker->guard, worker->command, fd, &worker->limits, result);
-    close(fd);
+    if (failure != 0)
+        return failure;
+    out_init(&printed, -1);
+    printed.memory = &bytes;
+    if (!print_entry(&printed, printer, entry))
+        bytes.failed = true;
+    failure = job_input_open(&input, worker->input_kind, &bytes);
+    buffer_free(&bytes);
+    if (failure == 0)
+        failure = job_run(cli, &worker->guard, worker->command, &input, &worker->limits, result);
+    job_input_close(&input);
     return failure;
 }
 
@@ -63,59 +62,78 @@ static void explain(struct worker *worker, const struct job_result *result)
     if (result->timed_out)
         snprintf(worker->why, sizeof(worker->why), "the command did not finish within %s (--job-timeout)",
                  duration_text(worker->limits.timeout_ns, text));
+    else if (result->starved)
+        snprintf(worker->why, sizeof(worker->why), "the process that wrote the entry to the command was killed");
     else
         snprintf(worker->why, sizeof(worker->why), "the command %s", child_end_text(result->wait_status, text));
 }
 
-/* A stop signal ends the pause. */
-static void back_off(uint64_t wait_ns)
+/* A stop signal, or the loss of the daemon, ends the pause. */
+static void back_off(const struct worker *worker, uint64_t wait_ns)
 {
-    uint64_t until_ns = cli_clock_ns() + wait_ns;
+    uint64_t until_ns = monotonic_ns() + wait_ns;
     uint64_t now_ns;
 
-    while (cli_stop_signal() == 0 && (now_ns = cli_clock_ns()) < until_ns)
-        poll(NULL, 0, (int)((until_ns - now_ns) / 1000000u) + 1);
+    while (cli_stop_signal() == 0 && (now_ns = monotonic_ns()) < until_ns &&
+           !job_daemon_is_lost(&worker->limits, (int)((until_ns - now_ns) / 1000000u) + 1))
+        continue;
 }
 
-enum outcome worker_run(struct worker *worker, const struct holder *holder, const struct entry_printer *printer,
+static enum consumer_outcome give_up(struct worker *worker, const struct cli *cli, const struct walrus_entry *entry,
+                            const char *what)
+{
+    cli_note(cli, "entry %" PRIu64 ": the daemon is gone, so the job %s; the entry will be delivered again",
+             entry->sequence, what);
+    snprintf(worker->why, sizeof(worker->why), "the daemon was lost");
+    worker->cut_off = true;
+    return CONSUMER_RELEASE;
+}
+
+enum consumer_outcome worker_run(struct worker *worker, const struct job_source *source, const struct entry_printer *printer,
                         const struct walrus_entry *entry, int *status)
 {
     uint64_t wait_ns = worker->backoff_ns;
     struct job_result result = {0};
     char wait[NUMBER_TEXT_MAX];
 
-    worker->limits.timeout_ns = (uint64_t)holder->rules.job_timeout_ms * 1000000u;
-    set_environment(holder, printer->topic, entry->sequence);
+    worker->limits.timeout_ns = (uint64_t)source->rules.job_timeout_ms * 1000000u;
+    worker->limits.daemon_fd = service_connection_fd(source->service);
+    worker->cut_off = false;
+    set_environment(source, printer->topic, entry->sequence);
     for (uint64_t attempt = 1;; attempt++) {
         if (cli_stop_signal() != 0) {
             snprintf(worker->why, sizeof(worker->why), "the worker was stopped");
-            return OUTCOME_INTERRUPTED;
+            return CONSUMER_RELEASE;
         }
+        if (job_daemon_is_lost(&worker->limits, 0))
+            return give_up(worker, source->cli, entry, attempt > 1 ? "is not retried" : "was not started");
         set_number("WALRUS_ENTRY_ATTEMPT", attempt);
-        int failure = run_once(worker, holder->cli, printer, entry, &result);
+        int failure = run_once(worker, source->cli, printer, entry, &result);
         if (failure != 0) {
             snprintf(worker->why, sizeof(worker->why), "cannot start the command: %s", strerror(failure));
             *status = CLI_UNAVAILABLE;
-            return OUTCOME_INTERRUPTED;
+            return CONSUMER_RELEASE;
         }
+        if (result.cut_off && !child_succeeded(result.wait_status))
+            return give_up(worker, source->cli, entry, "was killed");
         if (!result.timed_out && child_succeeded(result.wait_status))
-            return OUTCOME_DONE;
+            return CONSUMER_ACKNOWLEDGE;
         explain(worker, &result);
         if (cli_stop_signal() != 0)
-            return result.stopped ? OUTCOME_INTERRUPTED : OUTCOME_ABANDONED;
+            return result.stopped ? CONSUMER_RELEASE : CONSUMER_GIVE_BACK;
         if (attempt > worker->retries)
             break;
-        cli_note(holder->cli, "entry %" PRIu64 ": %s; retry %" PRIu64 " of %" PRIu64 " in %s", entry->sequence,
+        cli_note(source->cli, "entry %" PRIu64 ": %s; retry %" PRIu64 " of %" PRIu64 " in %s", entry->sequence,
                  worker->why, attempt, worker->retries, duration_text(wait_ns, wait));
-        back_off(wait_ns);
+        back_off(worker, wait_ns);
         wait_ns = wait_ns * 2 < BACKOFF_MOST_NS ? wait_ns * 2 : BACKOFF_MOST_NS;
     }
-    if (holder->rules.max_deliveries > 0)
-        return OUTCOME_FAILED;
-    if (holder->rules.dead_letter[0] != '\0')
-        return OUTCOME_DEAD;
+    if (source->rules.max_deliveries > 0)
+        return CONSUMER_REJECT;
+    if (source->rules.dead_letter[0] != '\0')
+        return CONSUMER_DEAD_LETTER;
     *status = CLI_UNAVAILABLE;
-    return OUTCOME_ABANDONED;
+    return CONSUMER_GIVE_BACK;
 }
 
 void worker_end(struct worker *worker)

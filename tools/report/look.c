@@ -5,7 +5,8 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
-#include <time.h>
+
+#include "service/base/clock.h"
 
 #define TICK_NS 100000000 /* far above the grain of a file's times */
 
@@ -36,7 +37,6 @@ static uint64_t sum_of_log(const struct look *look)
     struct walrus_options options;
     struct walrus_error error;
     char path[4352];
-    struct timespec now;
     struct dirent *entry;
     uint64_t sum = 0;
     DIR *directory;
@@ -46,7 +46,7 @@ static uint64_t sum_of_log(const struct look *look)
                          options.instance_key != NULL ? options.instance_key : "") >= sizeof(path))
         return 0;
     directory = opendir(path);
-    clock_gettime(CLOCK_REALTIME, &now);
+    int64_t now_ns = (int64_t)realtime_ns();
     while (directory != NULL && (entry = readdir(directory)) != NULL) {
         struct stat file;
         int64_t age_ns;
@@ -57,7 +57,7 @@ static uint64_t sum_of_log(const struct look *look)
             sum = 0;
             break;
         }
-        age_ns = (int64_t)(now.tv_sec - file.st_mtim.tv_sec) * 1000000000 + now.tv_nsec - file.st_mtim.tv_nsec;
+        age_ns = now_ns - (int64_t)file.st_mtim.tv_sec * 1000000000 - file.st_mtim.tv_nsec;
         if (age_ns < TICK_NS) {
             sum = 0;
             break;
@@ -87,7 +87,11 @@ enum walrus_code look_begin(struct look *look, bool first, struct walrus_error *
     options.create = false;
     if (!first)
         options.lock_wait_ms = 0;
-    return service_open(&options, &look->log, error);
+    code = cli_connect(&options, false, &look->log, error);
+    /* Without its mount the log is out of reach for the moment. */
+    if (!first && code == WALRUS_E_NOT_FOUND && cli_goes_through_mount())
+        code = error->code = WALRUS_E_BUSY;
+    return code;
 }
 
 bool look_is_served(const struct look *look)

@@ -3,6 +3,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "service/base/clock.h"
+
 static int keep(const char *name, struct topic_report *report, void *context)
 {
     struct snapshot *snapshot = context;
@@ -30,7 +32,7 @@ enum walrus_code snapshot_take(struct service *log, struct snapshot *snapshot, s
         code = snapshot->topics != NULL ? topic_reports_visit(log, &snapshot->names, keep, snapshot, error)
                                         : topics_no_memory(error);
     }
-    snapshot->taken_ns = cli_clock_ns();
+    snapshot->taken_ns = monotonic_ns();
     return code;
 }
 
@@ -46,7 +48,7 @@ void snapshot_free(struct snapshot *snapshot)
 void snapshot_holds(struct snapshot *snapshot)
 {
     snapshot->still = true;
-    snapshot->taken_ns = cli_clock_ns();
+    snapshot->taken_ns = monotonic_ns();
 }
 
 static int compare_name(const void *name, const void *topic)

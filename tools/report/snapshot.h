@@ -4,6 +4,8 @@
 
 #include "tools/report/topics.h"
 
+#include "service/base/clock.h"
+
 struct snapshot_topic {
     const char *name; /* in the names of the snapshot */
     struct topic_report report;
@@ -11,7 +13,7 @@ struct snapshot_topic {
 
 /* Zero-initialise. */
 struct snapshot {
-    uint64_t taken_ns; /* cli_clock_ns(); 0: none was taken */
+    uint64_t taken_ns; /* monotonic_ns(); 0: none was taken */
     struct walrus_log_info log;
     struct service_space space;
     bool has_space; /* an older daemon does not report it */

@@ -6,10 +6,12 @@ tool_tests += {
 }
 
 test('tools pipe input', executable('test_pipe_input', 'test_pipe_input.c', '../../../tools/cli/pipe_input.c',
-  dependencies: [service_dep, cmocka]),
+  dependencies: [service_dep, cmocka], link_args: '-Wl,--wrap=clock_gettime'),
   suite: 'tools')
 
 foreach self : [[], ['--self']]
   test(' '.join(['tools random arguments'] + self), python, args: [files('random_arguments.py')] + self, env: tool_environment,
     depends: walrus_tool, suite: 'tools', timeout: 180)
 endforeach
+
+test('tools client replies', python, args: [files('client_replies.py'), walrus_cli], suite: 'tools', timeout: 120)

@@ -13,6 +13,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "service/base/clock.h"
 #include "tools/cli/pipe_input.h"
 
 static struct pipe_input input;
@@ -47,10 +48,15 @@ void cli_note(const struct cli *cli, const char *format, ...)
     (void)cli, (void)format;
 }
 
-uint64_t cli_clock_ns(void)
+/* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp): the linker chooses this name */
+int __wrap_clock_gettime(clockid_t clock, struct timespec *time);
+int __wrap_clock_gettime(clockid_t clock, struct timespec *time)
 {
-    return now_ns;
+    (void)clock;
+    *time = timespec_of(now_ns);
+    return 0;
 }
+/* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 
 int cli_stop_signal(void)
 {

@@ -68,7 +68,7 @@ err_has "not a message key"
 expect 0 "$WALRUS" -k user42 topic create u
 [ ! -s "$tmp/err" ] || fail "a note for a log that exists: $(cat "$tmp/err")"
 expect 0 "$WALRUS" -D "$tmp/keys" -k first topic create t
-[ ! -s "$tmp/err" ] || fail "a note for the only log: $(cat "$tmp/err")"
+! grep -q "message key" "$tmp/err" || fail "a note about keys for the only log: $(cat "$tmp/err")"
 expect 0 env WALRUS_QUIET=false WALRUS_INSTANCE_KEY=second "$WALRUS" -D "$tmp/keys" topic create t
 err_has "not a message key"
 
@@ -102,5 +102,35 @@ for command in "topic ls" "topic ls -l" "topic ls --json" stat dump metrics; do
 done
 expect 0 "$WALRUS" topic ls
 out_has "$name"
+
+# ---- a message about a number names the unit that was assumed
+for words in "consume t --exec cat --backoff 5000" "consume t --exec cat --job-timeout 5000000" "stat --watch=0" \
+    "restart --timeout 90000" "consume t --timeout 2000000000"; do
+    # shellcheck disable=SC2086
+    expect 64 "$WALRUS" $words
+    err_has "a number without a unit means seconds"
+done
+expect 64 "$WALRUS" topic create --sync every:5000000 t
+err_has "a number without a unit means ms"
+
+# ---- did you mean
+while IFS=: read -r words guess; do
+    # shellcheck disable=SC2086
+    expect 64 "$WALRUS" $words
+    err_has "$guess"
+done <<'TABLE'
+prodcue t:did you mean `walrus produce`?
+topics:did you mean `walrus topic`?
+ls:did you mean `walrus topic ls` or `walrus group ls`?
+topic delete t:did you mean `walrus topic rm`?
+group descibe:did you mean `walrus group describe`?
+xyzzy:unknown command 'xyzzy'; `walrus help`
+TABLE
+
+# ---- a new log is announced once
+echo 1 | expect 0 "$WALRUS" -D "$tmp/fresh" produce t
+err_has "created a new log in '$tmp/fresh'"
+echo 2 | expect 0 "$WALRUS" -D "$tmp/fresh" produce t
+[ ! -s "$tmp/err" ] || fail "a log that exists was announced: $(cat "$tmp/err")"
 
 finish

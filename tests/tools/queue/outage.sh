@@ -1,0 +1,52 @@
+#!/bin/bash
+# consume --follow --served waits while a cluster has no majority, and loses no entry by a call that is applied late.
+# shellcheck source=tests/fs/lib.sh
+# shellcheck disable=SC2317 # conditions are called by name
+. "$(dirname "$0")/../../fs/lib.sh"
+: "${WALRUS:=walrus}"
+setup
+cd "$WORK" || exit 99
+pids=() consumers=()
+trap '{ kill -CONT "${pids[@]}"; kill "${consumers[@]}"; "$WALRUS" cluster down c; } >/dev/null 2>&1; cleanup' EXIT
+mapfile -t pids < <("$WALRUS" cluster up --json c -- --election-timeout=500ms --write-timeout=1500ms | jq .pid)
+[ "${#pids[@]}" = 3 ] || { fail "no cluster"; finish; }
+export WALRUS_DATA_DIR=c/data1
+
+follow() { # TOPIC OPTION...
+    "$WALRUS" consume --follow --served "${@:2}" "$1" >"$1.out" 2>"$1.said" &
+    consumers+=($!)
+}
+has() { [ "$(xargs <"$1.out")" = "$2" ]; }
+append() { seq "$2" "$3" | "$WALRUS" produce "$1"; }
+
+# `slow` is blocked by its reader, so its next call after the outage has begun finds entries.
+printf '%100000s\n' 1 | "$WALRUS" produce slow
+mkfifo pipe
+"$WALRUS" consume --follow --served slow >pipe 2>slow.said &
+consumers+=($!)
+exec 5<pipe
+read -rn 1 _ <&5
+eventually append slow 2 4
+for topic in idle busy late; do eventually append $topic 1 1; done
+follow idle --exec cat
+follow busy --exec 'cat; until [ -e go ]; do sleep 0.02; done'
+eventually has idle 1
+eventually has busy 1
+
+kill -STOP "${pids[1]}" "${pids[2]}"
+touch go
+cat <&5 >slow.out &
+exec 5<&-
+follow late
+for topic in slow busy late; do eventually grep -q 'waiting for a majority' $topic.said; done
+kill -CONT "${pids[1]}" "${pids[2]}"
+
+eventually has slow "1 2 3 4"
+for topic in idle busy late; do
+    until append $topic 2 2 2>/dev/null; do sleep 0.1; done
+    eventually has $topic "$(xargs <c/mnt1/$topic)"
+done
+is_settled() { "$WALRUS" stat --json | jq -se 'all(.[] | select(.topic); .lag == 0)'; }
+eventually is_settled
+kill "${consumers[@]}" || fail "a consumer has exited: $(cat ./*.said)"
+finish

@@ -1,0 +1,341 @@
+/* cli_log.c - the calls of cli.h that find a log, open it and open its topics. */
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "service/base/buffer.h"
+#include "service/mounted/mounted.h"
+#include "service/parse/words.h"
+#include "service/base/escape.h"
+#include "tools/cli/cli.h"
+#include "tools/cli/location.h"
+#include "tools/cli/log_notes.h"
+
+static struct location location; /* a process uses one log */
+
+/* ---- paths ---- */
+
+static bool arguments_begin(const struct command *command, const char *words)
+{
+    return command->arguments != NULL && strncmp(command->arguments, words, strlen(words)) == 0;
+}
+
+static unsigned count_names(const struct cli *cli)
+{
+    const struct command *command = cli->command;
+
+    if (arguments_begin(command, "TOPIC...") || arguments_begin(command, "NAME"))
+        return cli->argument_count;
+    return cli->argument_count > 0 && (arguments_begin(command, "TOPIC") || arguments_begin(command, "[NAMESPACE"));
+}
+
+static enum walrus_code find_name(const char *path, const char *root, char name[PATH_MAX], struct walrus_error *error)
+{
+    struct location found;
+    enum walrus_code code = location_find(path, &found, name, error);
+
+    if (code == WALRUS_OK && strcmp(found.root, root) != 0)
+        return service_fail(error, WALRUS_E_INVALID, EINVAL,
+                            "'%s' is in the mount %s; name the other topics by paths in that mount too", path,
+                            found.root);
+    return code;
+}
+
+enum walrus_code cli_resolve_name(const char *typed, char name[PATH_MAX], struct walrus_error *error)
+{
+    snprintf(name, PATH_MAX, "%s", typed);
+    return location_is_path(typed) ? find_name(typed, location.root, name, error) : WALRUS_OK;
+}
+
+static enum walrus_code use_location(const struct cli *cli, struct location *found, struct walrus_error *error)
+{
+    enum walrus_code code = location_choose_way(found, error);
+
+    if (code == WALRUS_OK && cli->instance_key != NULL && strcmp(cli->instance_key, found->key) != 0)
+        return service_fail(error, WALRUS_E_INVALID, EINVAL, "%s does not show the log with the key '%s'; leave out -k",
+                            found->root, cli->instance_key);
+    if (code == WALRUS_OK)
+        location = *found;
+    return code;
+}
+
+enum walrus_code cli_resolve_paths(struct cli *cli, struct walrus_error *error)
+{
+    static struct buffer names; /* the arguments point into it until the process exits */
+    unsigned count = count_names(cli);
+    unsigned paths = 0;
+    struct location found;
+    char name[PATH_MAX];
+
+    for (unsigned i = 0; i < count; i++)
+        paths += location_is_path(cli->arguments[i]);
+    if (paths == 0)
+        return WALRUS_OK;
+    if (paths < count)
+        return service_fail(error, WALRUS_E_INVALID, EINVAL, "give all topics as paths, or all by name");
+    enum walrus_code code = location_find(cli->arguments[0], &found, name, error);
+    buffer_clear(&names);
+    for (unsigned i = 0; i < count && code == WALRUS_OK; i++) {
+        code = find_name(cli->arguments[i], found.root, name, error);
+        buffer_append(&names, name, code == WALRUS_OK ? strlen(name) + 1 : 0);
+    }
+    if (code == WALRUS_OK)
+        code = names.failed ? service_fail_memory(error, "resolve the paths") : use_location(cli, &found, error);
+    if (code != WALRUS_OK)
+        return code;
+    for (size_t i = 0, at = 0; i < count; at += strlen(cli->arguments[i++]) + 1)
+        cli->arguments[i] = names.chars + at;
+    if (names.chars[0] == '\0' && arguments_begin(cli->command, "[NAMESPACE"))
+        cli->argument_count = 0;
+    return WALRUS_OK;
+}
+
+int cli_fail_path(const struct cli *cli, const struct walrus_error *error)
+{
+    bool is_outside = error->code == WALRUS_E_NOT_FOUND && error->system_errno == ENOENT;
+
+    if (error->code == WALRUS_E_NOT_FOUND && !is_outside)
+        return cli_error(cli, CLI_UNAVAILABLE, "%s", error->message);
+    /* A path that leads to no mount is an invalid topic name. */
+    if (is_outside)
+        return cli_error(cli, CLI_USAGE, "%s; mount the log, or give the topic's name and -D DIR", error->message);
+    return cli_fail(cli, error, NULL);
+}
+
+/* ---- opening the log ---- */
+
+enum walrus_code cli_read_options(const struct cli *cli, struct walrus_options *options, struct walrus_error *error)
+{
+    enum walrus_code code = walrus_options_init(options, error);
+    struct walrus_error not_mounted;
+    struct location found;
+    char name[PATH_MAX];
+
+    if (code != WALRUS_OK)
+        return code;
+    if (cli->data_dir != NULL)
+        options->data_dir = cli->data_dir;
+    if (cli->instance_key != NULL)
+        options->instance_key = cli->instance_key;
+    if (cli->only_reads)
+        options->access = WALRUS_READ_ONLY;
+    if (location.root[0] == '\0' && location_find(options->data_dir, &found, name, &not_mounted) == WALRUS_OK &&
+        name[0] == '\0')
+        code = use_location(cli, &found, error);
+    if (location.root[0] != '\0') {
+        options->data_dir = location.data_dir;
+        options->instance_key = location.key[0] != '\0' ? location.key : NULL;
+    }
+    return code;
+}
+
+bool cli_is_in_mount(const char *dir, char log_dir[PATH_MAX])
+{
+    struct walrus_error not_mounted;
+    struct location found;
+    char name[PATH_MAX];
+    bool is_inside = location_find(dir, &found, name, &not_mounted) == WALRUS_OK;
+
+    snprintf(log_dir, PATH_MAX, "%s", is_inside ? found.data_dir : "");
+    return is_inside;
+}
+
+static int read_options(const struct cli *cli, struct walrus_options *options)
+{
+    char mounted[PATH_MAX];
+    struct walrus_error error = {0};
+
+    if (walrus_options_init(options, &error) != WALRUS_OK)
+        return cli_fail(cli, &error, "correct or unset that environment variable");
+    if (cli_read_options(cli, options, &error) != WALRUS_OK)
+        return cli_fail_path(cli, &error);
+    if (location.root[0] != '\0' || !cli_is_in_mount(options->data_dir, mounted))
+        return CLI_OK;
+    cli_error(cli, 0, "'%s' is inside a walrus mount, so it cannot be a data directory", options->data_dir);
+    fprintf(stderr, "  hint: to use the mounted log, give -D MOUNTPOINT or -D %s\n", mounted);
+    return CLI_USAGE;
+}
+
+int cli_options(const struct cli *cli, struct walrus_options *options)
+{
+    int status = read_options(cli, options);
+
+    if (status == CLI_OK && location.through_mount)
+        return cli_error(cli, CLI_PERMISSION,
+                         "this command needs the data directory of %s; only root and the log's owner may use it, with "
+                         "-D DATA_DIRECTORY",
+                         location.root);
+    return status;
+}
+
+enum walrus_code cli_connect(const struct walrus_options *options, bool only_served, struct service **log,
+                             struct walrus_error *error)
+{
+    if (location.through_mount)
+        return service_open_mounted(location.root, log, error);
+    return only_served ? service_open_served(options, log, error) : service_open(options, log, error);
+}
+
+bool cli_goes_through_mount(void)
+{
+    return location.through_mount;
+}
+
+bool cli_log_is_replica(const struct cli *cli, const struct service *log)
+{
+    struct walrus_options options;
+    struct walrus_error error;
+
+    if (location.through_mount)
+        return service_mounted_is_replica(log);
+    return cli_read_options(cli, &options, &error) == WALRUS_OK && log_has_file(&options, "replica");
+}
+
+static void note_opened(const struct cli *cli, const struct walrus_options *options, struct service *log, bool is_new,
+                        bool is_second)
+{
+    const char *key = options->instance_key != NULL ? options->instance_key : "";
+    struct walrus_log_info info;
+    struct walrus_error error;
+
+    if (is_second)
+        cli_note(cli,
+                 "created a new log in '%s/%s' beside an existing one; -k (WALRUS_INSTANCE_KEY) selects a separate "
+                 "log and is not a message key",
+                 options->data_dir, key);
+    else if (is_new)
+        cli_note(cli, "created a new log in '%s%s%s'", options->data_dir, key[0] != '\0' ? "/" : "", key);
+    if (service_log_info(log, &info, &error) == WALRUS_OK && info.recovered_damages > 0)
+        cli_note(cli, "%s (run `walrus check` for details)", info.recovery_note);
+}
+
+static int fail_to_open(const struct cli *cli, const struct walrus_options *options, const struct walrus_error *error)
+{
+    char root[PATH_MAX];
+
+    if (location.through_mount)
+        return cli_error(cli, error->code == WALRUS_E_PERMISSION ? CLI_PERMISSION : CLI_UNAVAILABLE, "%s",
+                         error->message);
+    if (error->code == WALRUS_E_PERMISSION && location_of_data_dir(options->data_dir, root)) {
+        cli_error(cli, 0, "%s", error->message);
+        fprintf(stderr, "  hint: run as the log's owner or as root, or use its mount with -D %s\n", root);
+        return CLI_PERMISSION;
+    }
+    if (error->code == WALRUS_E_PERMISSION && strstr(error->message, "held by process ") != NULL)
+        return cli_fail(cli, error, "run as the user who owns that process, or as root");
+    if (error->code == WALRUS_E_NOT_FOUND && options->create)
+        return cli_fail(cli, error, "the parent of the data directory must exist");
+    /* Most often nobody named a log, and the current directory is somebody else's. */
+    if (error->code == WALRUS_E_PERMISSION && options->create && access(options->data_dir, F_OK) != 0 &&
+        errno == ENOENT)
+        return cli_fail(cli, error,
+                        "you cannot create the log there; choose another directory with -D DIR or WALRUS_DATA_DIR");
+    return cli_fail_log(cli, error, NULL);
+}
+
+/* holder: as cli_try_log(); NULL: waits a while if another process has it, and says so. */
+static int open_log(const struct cli *cli, bool create, pid_t *holder, struct service **log)
+{
+    struct walrus_options options;
+    struct walrus_error error = {0};
+    int status = read_options(cli, &options);
+
+    if (status != CLI_OK)
+        return status;
+    options.create = create;
+    if (holder != NULL)
+        options.lock_wait_ms = 0;
+    bool is_new = create && !log_has_file(&options, "catalog");
+    bool is_second = is_new && log_is_new_beside_another(&options);
+    if (cli_connect(&options, false, log, &error) == WALRUS_OK) {
+        if (!options.quiet && !service_is_remote(*log))
+            note_opened(cli, &options, *log, is_new, is_second);
+        return CLI_OK;
+    }
+    if (holder != NULL && error.code == WALRUS_E_BUSY) {
+        const char *who = strstr(error.message, "held by process ");
+
+        *holder = who != NULL ? (pid_t)atoi(who + strlen("held by process ")) : 0;
+        return CLI_LOCKED;
+    }
+    return fail_to_open(cli, &options, &error);
+}
+
+int cli_open_log(const struct cli *cli, bool create, struct service **log)
+{
+    return open_log(cli, create, NULL, log);
+}
+
+int cli_try_log(const struct cli *cli, bool create, struct service **log, pid_t *holder)
+{
+    return open_log(cli, create, holder, log);
+}
+
+int cli_close_log(const struct cli *cli, struct service *log, int status)
+{
+    struct walrus_error error = {0};
+
+    if (service_close(log, &error) == WALRUS_OK)
+        return status;
+    cli_fail(cli, &error, NULL);
+    return status == CLI_OK ? cli_exit_code(error.code) : status;
+}
+
+int cli_check_topic_name(const struct cli *cli, const char *name)
+{
+    char shown[128];
+
+    if (walrus_name_is_valid(name))
+        return CLI_OK;
+    escape_string(name, shown, sizeof(shown));
+    return cli_error(cli, CLI_USAGE, "invalid topic name '%s%s': %s", shown, strlen(name) >= sizeof(shown) ? "..." : "",
+                     word_name_problem(name));
+}
+
+struct walrus_attributes cli_new_attributes(void)
+{
+    mode_t mask = umask(0); /* there is no other way to ask */
+
+    umask(mask);
+    return (struct walrus_attributes){.mode = 0666 & ~mask, .uid = geteuid(), .gid = getegid()};
+}
+
+int cli_open_topic(const struct cli *cli, struct service *log, const char *name, unsigned flags,
+                   const struct walrus_topic_settings *settings, struct service_topic **topic)
+{
+    struct walrus_error error = {0};
+
+    if (cli_check_topic_name(cli, name) != CLI_OK)
+        return CLI_USAGE;
+    if (service_topic_open(log, name, flags, settings, topic, &error) != WALRUS_OK)
+        return cli_fail(cli, &error, NULL);
+    return CLI_OK;
+}
+
+int cli_on_log(const struct cli *cli, bool create, int (*work)(struct service *log, void *args), void *args)
+{
+    struct service *log = NULL;
+    int status = cli_open_log(cli, create, &log);
+
+    if (status == CLI_OK)
+        status = work(log, args);
+    return cli_close_log(cli, log, status);
+}
+
+int cli_on_topic(const struct cli *cli, const char *name,
+                 int (*work)(struct service *log, struct service_topic *topic, void *args), void *args)
+{
+    struct service *log = NULL;
+    struct service_topic *topic = NULL;
+    int status = cli_open_log(cli, false, &log);
+
+    if (status == CLI_OK)
+        status = cli_open_topic(cli, log, name, 0, NULL, &topic);
+    if (status == CLI_OK)
+        status = work(log, topic, args);
+    service_topic_close(topic);
+    return cli_close_log(cli, log, status);
+}

@@ -1,0 +1,33 @@
+/*
+ * job_input.h - the standard input of a job: a pipe, or a file in memory. Neither makes the worker wait for the job.
+ *
+ * A job must never see the end of its input before the end of the entry. An entry that fits into the pipe is there
+ * before the job starts. A larger one is written by a process of its own, the feeder, which outlives the worker.
+ * The feeder may be killed too, so a copy of the pipe's write end waits in the queue of a socket, the anchor, until the
+ * last byte is written. The worker and the job hold the anchor. A job whose feeder dies therefore blocks, and the
+ * worker ends it. Not thread-safe.
+ */
+#ifndef WALRUS_TOOLS_JOB_INPUT_H
+#define WALRUS_TOOLS_JOB_INPUT_H
+
+#include <stdbool.h>
+
+#include "service/base/buffer.h"
+
+enum job_input_kind { JOB_INPUT_PIPE, JOB_INPUT_FILE };
+
+struct job_input {
+    int fd;     /* for the job's standard input */
+    int anchor; /* the job must inherit it; -1 if there is no feeder. poll() reports POLLHUP when the feeder exits */
+};
+
+/* Returns 0 or an errno. Call job_input_close() in both cases. */
+int job_input_open(struct job_input *input, enum job_input_kind kind, const struct buffer *bytes);
+
+/* Call it once the feeder has exited. Returns false if it left the entry incomplete. */
+bool job_input_complete(struct job_input *input);
+
+/* A feeder goes on for as long as a process that the job left behind can read. */
+void job_input_close(struct job_input *input);
+
+#endif

@@ -1,0 +1,143 @@
+#include "tools/queue/job_source.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <string.h>
+
+#include "service/base/clock.h"
+
+#define RULES_MAX_AGE_NS 1000000000U /* a running worker follows `group config` within this time */
+
+void job_source_begin(struct job_source *source, struct service *service, struct service_topic *topic,
+                      struct consumer *consumer)
+{
+    source->service = service;
+    source->topic = topic;
+    source->consumer = consumer;
+    source->rules_ns = 0;
+    source->old_daemon = false;
+    source->is_repeat = false;
+}
+
+static enum walrus_code read_rules(struct job_source *source, struct walrus_error *error)
+{
+    struct walrus_queue_settings *rules = &source->rules;
+    enum walrus_code code = service_group_get_queue(source->service, source->group, rules, error);
+
+    source->old_daemon = code == WALRUS_E_VERSION;
+    /* The take reports a group that was deleted. */
+    if (source->old_daemon || code == WALRUS_E_NOT_FOUND)
+        *rules = (struct walrus_queue_settings){0};
+    else if (code != WALRUS_OK)
+        return code;
+    queue_options_apply(&source->options, rules);
+    if (source->old_daemon && rules->max_deliveries > 0)
+        return code;
+    if (rules->max_deliveries > 0 && rules->dead_letter[0] == '\0')
+        return service_fail(error, WALRUS_E_INVALID, EINVAL,
+                            "--max-deliveries needs --dead-letter, because group '%s' has no dead-letter topic",
+                            source->group);
+    if (strcmp(rules->dead_letter, service_topic_name(source->topic)) == 0) {
+        rules->max_deliveries = 0;
+        rules->dead_letter[0] = '\0';
+    }
+    source->rules_ns = monotonic_ns();
+    return WALRUS_OK;
+}
+
+enum walrus_code job_source_take(struct job_source *source, struct walrus_entries *entries, struct walrus_error *error)
+{
+    enum walrus_code code = WALRUS_OK;
+    struct consumer_tally tally = {0};
+
+    if (source->rules_ns == 0 || monotonic_ns() - source->rules_ns >= RULES_MAX_AGE_NS)
+        code = read_rules(source, error);
+    if (code != WALRUS_OK)
+        return code;
+    struct consumer_rules rules = {.settings = source->rules,
+                                   .stores_deliveries = source->runs_jobs && !source->old_daemon};
+    /* Nobody else may get the entry until the worker has ended the job. */
+    if (source->runs_jobs)
+        rules.settings.job_timeout_ms = 0;
+    code = consumer_take(source->consumer, &rules, entries, &tally, error);
+    if (tally.dead_letters > 0)
+        cli_note(source->cli, "moved %" PRIu64 " %s to '%s' after %" PRIu32 " deliveries (--max-deliveries)",
+                 tally.dead_letters, tally.dead_letters == 1 ? "entry" : "entries", rules.settings.dead_letter,
+                 rules.settings.max_deliveries);
+    return code;
+}
+
+uint32_t job_source_deliveries(const struct job_source *source, uint64_t sequence)
+{
+    struct walrus_error error;
+    uint32_t deliveries;
+
+    if (source->old_daemon ||
+        service_cursor_deliveries(consumer_cursor(source->consumer), sequence, &deliveries, &error) != WALRUS_OK)
+        return 0;
+    return deliveries;
+}
+
+/* For a daemon of 0.2.0. A kill before the acknowledgement leaves the entry in both topics. */
+static enum walrus_code append_dead_letter(const struct job_source *source, const struct walrus_entry *entry,
+                                           struct walrus_error *error)
+{
+    struct walrus_topic_info info;
+    struct walrus_receipt receipt;
+    struct service_topic *dead;
+    enum walrus_code code = service_topic_info(source->topic, &info, error);
+
+    if (code != WALRUS_OK)
+        return code;
+    const struct walrus_topic_settings settings = {.attributes = info.settings.attributes,
+                                                   .framing = info.settings.framing};
+    code = service_topic_open(source->service, source->rules.dead_letter, WALRUS_CREATE | WALRUS_CREATE_PARENTS,
+                              &settings, &dead, error);
+    if (code != WALRUS_OK)
+        return code;
+    code = service_append(dead, entry->data, entry->length, WALRUS_DURABLE, &receipt, error);
+    service_topic_close(dead);
+    return code;
+}
+
+static enum walrus_code submit(const struct job_source *source, const struct walrus_entry *entry,
+                               enum consumer_outcome outcome, struct consumer_tally *tally, struct walrus_error *error)
+{
+    const struct consumer_rules rules = {.settings = source->rules};
+
+    if (outcome == CONSUMER_DEAD_LETTER && source->old_daemon) {
+        enum walrus_code code = append_dead_letter(source, entry, error);
+
+        if (code != WALRUS_OK)
+            return code;
+        tally->dead_letters++;
+        outcome = CONSUMER_ACKNOWLEDGE;
+    }
+    if ((outcome == CONSUMER_REJECT && rules.settings.max_deliveries == 0) ||
+        (outcome == CONSUMER_RELEASE && source->old_daemon))
+        outcome = CONSUMER_GIVE_BACK;
+    return consumer_settle(source->consumer, outcome, &rules, tally, error);
+}
+
+enum walrus_code job_source_settle(struct job_source *source, const struct walrus_entry *entry,
+                                   enum consumer_outcome outcome, const char *why, struct walrus_error *error)
+{
+    struct consumer_tally tally = {0};
+    enum walrus_code code = submit(source, entry, outcome, &tally, error);
+    bool was_applied = tally.lost > 0 && source->is_repeat;
+
+    source->is_repeat = code == WALRUS_E_TIMED_OUT;
+    if (tally.lost > 0 && !was_applied) {
+        cli_note(source->cli,
+                 "entry %" PRIu64 " is no longer held by this consumer: %sthe cursor of group '%s' was moved",
+                 entry->sequence, source->rules.job_timeout_ms > 0 && !source->runs_jobs ? "it timed out, or " : "",
+                 source->group);
+        return WALRUS_OK;
+    }
+    if (code == WALRUS_OK && tally.dead_letters > 0)
+        cli_note(source->cli, "entry %" PRIu64 " was moved to '%s': %s", entry->sequence, source->rules.dead_letter,
+                 why);
+    else if (code == WALRUS_OK && outcome != CONSUMER_ACKNOWLEDGE && source->runs_jobs)
+        cli_note(source->cli, "entry %" PRIu64 " was given back: %s", entry->sequence, why);
+    return code;
+}

@@ -1,0 +1,46 @@
+/*
+ * job_source.h - applies the command line's and the group's rules to a consumer that takes one entry at a time,
+ * and reports what happens to the entries. Falls back to the older calls if the daemon has no work queue.
+ */
+#ifndef WALRUS_TOOLS_JOB_SOURCE_H
+#define WALRUS_TOOLS_JOB_SOURCE_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "service/consumer/consumer.h"
+#include "tools/cli/cli.h"
+#include "tools/queue/queue_options.h"
+
+struct job_source {
+    const struct cli *cli;
+    const char *group;
+    struct queue_options options; /* they override the group's settings */
+    bool runs_jobs;               /* the caller enforces the job timeout itself */
+
+    /* Set by job_source_begin() and job_source_take(). */
+    struct service *service;
+    struct service_topic *topic;
+    struct consumer *consumer;
+    struct walrus_queue_settings rules; /* in force */
+    uint64_t rules_ns;                  /* when the group's settings were read */
+    bool old_daemon;
+    bool is_repeat; /* the last attempt to settle timed out, and may have been applied since */
+};
+
+/* The handles must outlive the source's use. */
+void job_source_begin(struct job_source *source, struct service *service, struct service_topic *topic,
+                      struct consumer *consumer);
+
+/* Takes the next entry, if there is one. Reports entries that it moves to the dead-letter topic on the way. */
+enum walrus_code job_source_take(struct job_source *source, struct walrus_entries *entries, struct walrus_error *error);
+
+/* How often the group has taken the held entry, this time included. 0 if that is not known. */
+uint32_t job_source_deliveries(const struct job_source *source, uint64_t sequence);
+
+/* Ends the hold. `why` says how a job failed, for the notes. An entry that was lost meanwhile is only reported.
+ * The call may be repeated after a failure. */
+enum walrus_code job_source_settle(struct job_source *source, const struct walrus_entry *entry,
+                                   enum consumer_outcome outcome, const char *why, struct walrus_error *error);
+
+#endif
