@@ -8,6 +8,7 @@
 #include "fs/state/refusal.h"
 #include "fs/state/replay.h"
 #include "fs/transport/request.h"
+#include "fs/views/file_requests.h"
 #include "fs/views/kinds.h"
 #include "fs/views/notifier.h"
 #include "fs/views/view.h"
@@ -45,6 +46,7 @@ static const struct {
     {"options", &file_kind_options},
     {"peek", &file_kind_peek},
     {"records", &file_kind_records},
+    {"requests", &file_kind_requests},
     {"stale", &file_kind_stale},
     {"stat", &file_kind_stat},
     {"stats", &file_kind_stats},

@@ -9,11 +9,13 @@
 
 #include <walrus/walrus.h>
 
+struct caller;
 struct fs;
 struct handover;
 struct handover_record;
 struct open_file;
 struct request;
+struct service;
 
 /* These four keep the opener. Opening and restoring return 0 or an errno. */
 int held_entries_open(struct request *request, struct open_file *file);
@@ -27,5 +29,9 @@ enum walrus_code held_entries_take(struct fs *fs, struct open_file *file, struct
 
 /* The `write` of such a kind: `ack` acknowledges all that was read, and `nack` gives it back. */
 bool held_entries_write(struct request *request, bool may_wait);
+
+/* Whether `caller` may append to the topic `name` or, if it is missing, create it. May wait. */
+enum walrus_code held_entries_check_append(struct service *service, const struct caller *caller, const char *name,
+                                        bool *allowed, struct walrus_error *error);
 
 #endif
