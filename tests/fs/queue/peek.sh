@@ -22,6 +22,7 @@ def peeks(topic):
     return {
         'cat': run('cat', f'.peek/{topic}'),
         'the shell, which seeks back': run('bash', '-c', f'while read -r l; do echo "$l"; done <.peek/{topic}'),
+        'walrus peek': run(os.environ['WALRUS'], 'peek', topic),
         'O_NONBLOCK': read_all(os.open(topic, os.O_RDONLY | os.O_NONBLOCK), 65536),
     }
 
@@ -42,6 +43,8 @@ for fates in 'hah', 'nah', 'hnnahnan', 'nhhhhhhhaa':
         assert got == wanted, (fates, way, got)
     assert run('cat', f'.drain/{fates}') == wanted
 
+mix('closed', [b'%d\n' % i for i in range(10)], 'hah')
+
 # Several windows, one of them a single large entry.
 entries = [b'%d' % i * (300000 if i == 2 else 30000) + b'\n' for i in range(20)]
 wanted = mix('large', entries, 'nhnanhnan')
@@ -56,4 +59,7 @@ assert begun[0] + read_all(file, 50000) == wanted
 assert begun[1] + read_all(pieces, 50000) == wanted
 PY
 "$WALRUS" umount "$MNT" || fail "umount"
+# The close has given back what was held. The acknowledgements out of order are stored.
+expect "peeking at a closed log" "0 2 3 4 5 6 7 8 9" "$("$WALRUS" peek closed | xargs)"
+expect "-n counts what is shown" "0 2" "$("$WALRUS" peek -n 2 closed | xargs)"
 finish
