@@ -47,6 +47,7 @@ static enum walrus_code require(const struct control_session *session, unsigned 
 static void put_entries(struct control_session *session)
 {
     const struct walrus_entries *entries = &session->entries;
+    assert(entries->count <= WALRUS_BATCH_ENTRIES_MAX); /* the client would drop entries that are consumed */
     wire_put_number(&session->reply, entries->count);
     for (size_t i = 0; i < entries->count; i++) {
         wire_put_number(&session->reply, entries->items[i].length);

@@ -2,8 +2,8 @@
  * control_server.h - the control socket: a Unix socket in the directory of the log, through which the command line
  * works while this process holds the log. docs/internals/control-socket.md has the messages.
  *
- * A thread accepts, and each client has a thread of its own: what a client asks for may wait for a disk, and neither
- * the mount nor other clients wait with it. Only the directory's owner, the user of this process and root are let in.
+ * Each client has a thread of its own, so a request that waits for the disk delays neither the mount nor other
+ * clients. Only the directory's owner, the user of this process and root are let in.
  */
 #ifndef WALRUSFS_CONTROL_SERVER_H
 #define WALRUSFS_CONTROL_SERVER_H

@@ -1,6 +1,13 @@
-/* apply.c - executes a mutation on the engine. No other code of the front ends or the service changes a log. */
+/*
+ * apply.c - executes a mutation on the engine. No other code of the front ends or the service changes a log.
+ *
+ * A mutation passes the gate, finds its topic or cursor handle, and makes one engine call under its stamp. After a
+ * success the listeners are told. A refusal changes nothing. Entries that went to a dead-letter topic or were missed
+ * are reported also after a failure. Replicas of different versions must agree, so the effect of a kind never changes.
+ */
 #include "service/core/local.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
 
@@ -35,6 +42,7 @@ static enum walrus_code find_topic(struct service *service, const struct service
     struct walrus_topic_info info;
     struct walrus_topic *found = NULL;
     if (topic->engine != NULL) {
+        assert(topic->service == service); /* the change would go to another log */
         *engine = topic->engine;
         return WALRUS_OK;
     }

@@ -1,5 +1,6 @@
 #include "service/core/apply_cursor.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
@@ -92,6 +93,7 @@ enum walrus_code apply_to_cursor(struct service *service, const struct mutation 
 {
     struct walrus_entries *entries = mutation->result.entries;
     struct holder_view holder;
+    assert(mutation->cursor == NULL || mutation->cursor->service == service); /* holder ids repeat between logs */
     if (mutation->cursor != NULL && mutation->cursor->engine != NULL)
         return change_cursor(mutation, mutation->cursor->engine, entries, affected);
     enum walrus_code code = holders_enter(service->holders, mutation->holder, &holder, mutation->result.error);

@@ -1,15 +1,24 @@
+/*
+ * gate.c - pauses the mutations of a log, at almost no cost while there is no pause.
+ *
+ * A mutation counts itself in, and then looks whether the gate is closed. The closer closes the gate, and then waits
+ * until all counts are 0. If a slow mutation keeps it waiting, the closer opens the gate for a moment and tries again,
+ * so that the other mutations are not held up for as long.
+ */
 #include "service/core/gate.h"
 
+#include <assert.h>
 #include <pthread.h>
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
+
+#include "service/base/clock.h"
 
 #define LANES 16
 #define LOOK_PAUSE_NS 100000L
-#define FIRST_LOOKS 50      /* about 5 ms */
-#define REOPEN_NS 20000000L /* for those who queued up behind a slow mutation */
+#define FIRST_LOOKS 50 /* about 5 ms */
+#define REOPEN_MS 20   /* for the mutations that queued up behind a slow mutation */
 
 /* Threads count themselves on different cache lines. */
 struct lane {
@@ -73,7 +82,8 @@ bool gate_enter(struct gate *gate, bool may_wait)
 
 void gate_leave(struct gate *gate)
 {
-    atomic_fetch_sub_explicit(own_count(gate), 1, memory_order_release);
+    unsigned inside = atomic_fetch_sub_explicit(own_count(gate), 1, memory_order_release);
+    assert(inside > 0); /* otherwise a later pause could miss a mutation */
 }
 
 static bool becomes_empty(struct gate *gate, unsigned long looks)
@@ -112,7 +122,7 @@ void gate_close(struct gate *gate)
         if (becomes_empty(gate, looks))
             return;
         let_through(gate, true);
-        nanosleep(&(struct timespec){.tv_nsec = REOPEN_NS}, NULL);
+        sleep_ms(REOPEN_MS);
     }
 }
 

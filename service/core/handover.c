@@ -1,5 +1,13 @@
+/*
+ * handover.c - writes a daemon's state to a memory file, and passes the file and the saved descriptors on.
+ *
+ * The old daemon writes records, seals the state and sends each descriptor over a socket, the memory file first. The
+ * successor maps the file and indexes its records. Writing can run out of memory or descriptors, which sealing reports.
+ * Receiving fails if the sender exits, if the successor has too few descriptors, or if an item is malformed.
+ */
 #include "service/core/handover.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -107,6 +115,7 @@ void handover_free(struct handover *state)
 static void put_item(struct handover *state, bool is_record, const char *name, const void *value, size_t length)
 {
     struct item_header header = {is_record, (uint32_t)strlen(name) + 1, length};
+    assert(state->stream != NULL); /* the successor would never see what is saved after sealing */
     if (state->status == 0 && (fwrite(&header, sizeof header, 1, state->stream) != 1 ||
                                fwrite(name, header.name_bytes, 1, state->stream) != 1 ||
                                (length > 0 && fwrite(value, length, 1, state->stream) != 1))) {
@@ -287,6 +296,7 @@ union fd_message {
 
 int handover_send(const struct handover *state, int socket_fd)
 {
+    assert(state->stream == NULL && state->status == 0); /* a successor must not start from half of the state */
     for (size_t i = 0; i < state->fd_count;) {
         unsigned char more = i + 1 < state->fd_count;
         union fd_message control = {.bytes = {0}};

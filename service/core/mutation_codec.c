@@ -7,6 +7,7 @@
  */
 #include "service/core/mutation_codec.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -154,6 +155,7 @@ static size_t put_mutation(const struct mutation *mutation, void *bytes)
 
 size_t mutation_encoded_size(const struct mutation *mutation)
 {
+    assert(mutation_check(mutation, NULL) == WALRUS_OK); /* no replica could decode it, and it stays in the log */
     return put_mutation(mutation, NULL);
 }
 

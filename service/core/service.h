@@ -2,7 +2,7 @@
  * service.h - everything that a front end does with a log, whichever back end holds it.
  *
  * service_X() has the contract of walrus_X() in <walrus/walrus.h>, with the same value structs and errors. Comments
- * here state only what differs. Every call that changes the log builds one mutation (mutation.h) and submits it.
+ * here state only what differs. Each call builds one mutation or query; operation.h has the table of them.
  *
  * Back ends: local (service_open_local) and remote (service/control/remote.h). The local one is thread-safe. The remote
  * one serves one thread at a time. See docs/internals/service.md.

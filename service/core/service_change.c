@@ -1,6 +1,13 @@
-/* service_change.c - the calls of service.h that change the log: each builds one mutation and submits it. */
+/*
+ * service_change.c - the calls of service.h that change the log: each builds one mutation and submits it.
+ *
+ * An inline back end applies the mutation on the caller's thread. Any other gets a checked copy. It answers at once, or
+ * completes the copy later on a thread of its own while the caller waits. After WALRUS_E_TIMED_OUT or a lost connection
+ * the outcome is unknown: the mutation may still be applied.
+ */
 #include "service/core/backend.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <semaphore.h>
 #include <stdlib.h>
@@ -34,6 +41,9 @@ static bool begin(struct service *service, struct awaited *awaited, const struct
     own->result.code = mutation_check(own, &awaited->error);
     if (own->result.code != WALRUS_OK)
         return false;
+    /* Another service's id or handle number could name a topic or cursor here by accident. */
+    assert(own->topic == NULL || own->topic->service == NULL || own->topic->service == service);
+    assert(own->cursor == NULL || own->cursor->service == service);
     enum submit_outcome outcome = service->backend->submit(service, own);
     if (outcome == SUBMIT_WOULD_WAIT && own->result.code == WALRUS_OK)
         own->result.code = service_fail(&awaited->error, WALRUS_E_WOULD_BLOCK, EAGAIN, "cannot %s without waiting",
