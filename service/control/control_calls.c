@@ -14,6 +14,7 @@
 #include <stdlib.h>
 #include <sys/eventfd.h>
 #include <sys/param.h>
+#include <sys/socket.h>
 #include <unistd.h>
 
 #include "service/base/clock.h"
@@ -360,6 +361,10 @@ static enum walrus_code greet(struct control_session *session, struct wire_reade
         return request_fail_malformed(error);
     if (version != CONTROL_VERSION)
         return service_fail(error, WALRUS_E_VERSION, EPROTONOSUPPORT, CONTROL_OTHER_VERSION);
+    /* In this order: either the server sees this client, or the client finds no daemon and opens the log itself. */
+    session->server->last_hello_ms = monotonic_ms();
+    if (session->server->stopping)
+        (void)shutdown(session->fd, SHUT_RDWR);
     session->greeted = true;
     wire_put_number(&session->reply, CONTROL_VERSION);
     row_put_text(&session->reply, walrus_version());

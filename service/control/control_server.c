@@ -1,10 +1,10 @@
 /*
  * control_server.c - the life of the control socket and of its sessions.
  *
- * The server binds the socket, and the listener runs one session for each client that may connect. On a stop, the
- * sessions answer the requests that have arrived, and end. On a restart, they stop between two requests and are saved
- * with their sockets. A client that needs more than two seconds for either loses its connection, and so does a client
- * whose session cannot be restored.
+ * The server binds the socket, and the listener runs one session for each client that may connect. On a stop, new clients
+ * get a second to finish. Then the sessions answer the requests that have arrived, and end. On a restart, they stop
+ * between two requests and are saved with their sockets. A client that needs more than two seconds for either loses its
+ * connection, and so does a client whose session cannot be restored.
  */
 #include "service/control/control_server.h"
 
@@ -19,12 +19,14 @@
 #include <sys/un.h>
 #include <unistd.h>
 
+#include "service/base/clock.h"
 #include "service/control/control_handover.h"
 #include "service/net/listener.h"
 
 #define SERVER_RECORD "control"
 #define LISTEN_BACKLOG 64
 #define STACK_BYTES ((size_t)512 << 10)
+#define FINISH_MS 1000
 #define LAST_REPLY_MS 2000 /* for a client to take the reply to its last request */
 
 /* ---- the socket -------------------------------------------------------------------------------------------------- */
@@ -206,6 +208,7 @@ int control_server_take_over(struct control_server *server, struct service *serv
 {
     *server = (struct control_server){.service = service,
                                       .read_only = read_only,
+                                      .finish_ms = FINISH_MS,
                                       .listen_fd = -1,
                                       .stop_fd = -1};
     server->directory_fd = open(directory, O_PATH | O_DIRECTORY | O_CLOEXEC);
@@ -246,12 +249,22 @@ static void stop_sessions(struct control_server *server)
     server->listener = NULL;
 }
 
+/* A command that starts right after `umount` can still reach this daemon. It must not fail between two requests. */
+static void let_new_clients_finish(struct control_server *server)
+{
+    server->stopping = true;
+    uint64_t end_ms = server->last_hello_ms + server->finish_ms;
+    uint64_t now_ms = monotonic_ms();
+    listener_drain(server->listener, false, end_ms > now_ms ? end_ms - now_ms : 0);
+}
+
 void control_server_stop(struct control_server *server)
 {
     if (server->listener == NULL) {
         return;
     }
     (void)remove_socket(server->directory_fd);
+    let_new_clients_finish(server);
     stop_sessions(server);
     close_all(server);
 }

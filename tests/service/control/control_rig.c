@@ -58,6 +58,7 @@ int rig_start(void **state)
     struct walrus_error error;
     assert_int_equal(service_open_local(&options, &rig_log, &error), WALRUS_OK);
     assert_int_equal(control_server_start(&rig_server, rig_log, rig_directory, false), 0);
+    rig_server.finish_ms = 0;
     return 0;
 }
 

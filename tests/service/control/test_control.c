@@ -375,6 +375,28 @@ static void the_last_request_is_answered(void **state)
     buffer_free(&request);
 }
 
+/* As after `umount`: a command that has reached the daemon finishes, and one that comes later finds no daemon. */
+static void a_new_client_finishes_before_the_daemon_stops(void **state)
+{
+    (void)state;
+    struct buffer request = {0};
+    pthread_t stopper;
+    int late = client_connect();
+    int fd = client_greet();
+    rig_server.finish_ms = 600000;
+    assert_int_equal(pthread_create(&stopper, NULL, stop_server, &rig_server), 0);
+    while (!rig_server.stopping) {
+        usleep(1000);
+    }
+    wire_put_number(&request, CONTROL_VERSION);
+    assert_int_equal(client_ask(late, CONTROL_HELLO, &request, NULL), -1);
+    client_append(fd, client_open_topic(fd, "t"), "entry");
+    close(late);
+    close(fd);
+    pthread_join(stopper, NULL);
+    buffer_free(&request);
+}
+
 static void there_is_an_end_to_clients(void **state)
 {
     (void)state;
@@ -553,6 +575,7 @@ int main(void)
         SERVED(promises_cost_nothing),
         SERVED(a_client_that_never_reads_holds_nobody_up),
         SERVED(the_last_request_is_answered),
+        SERVED(a_new_client_finishes_before_the_daemon_stops),
         SERVED(there_is_an_end_to_clients),
         SERVED(there_is_an_end_to_handles),
         SERVED(a_stale_socket_is_replaced_and_nothing_else),
