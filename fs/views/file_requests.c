@@ -313,6 +313,7 @@ bool file_requests_ioctl(struct request *request, bool may_wait)
 
 /* ---- long messages ---- */
 
+/* A failure keeps what came before: the kernel reports a short write, and the client learns the errno from the next. */
 static int add_to_request(struct request *request, struct open_file *file)
 {
     struct requests *requests = file->state;
@@ -325,9 +326,12 @@ static int add_to_request(struct request *request, struct open_file *file)
     if (requests->message.length + request->size > request->fs->options->batch_bytes_max + FIELDS_BYTES_MAX) {
         return EFBIG;
     }
+    if (!budget_count(&file->share, &requests->counted_bytes, requests->message.length + request->size)) {
+        (void)budget_count(&file->share, &requests->counted_bytes, requests->message.length);
+        return ENOMEM;
+    }
     buffer_append(&requests->message, request->data, request->size);
-    bool is_kept = budget_count(&file->share, &requests->counted_bytes, requests->message.length);
-    return is_kept && !requests->message.failed ? 0 : ENOMEM;
+    return requests->message.failed ? ENOMEM : 0;
 }
 
 static bool write_request(struct request *request, bool may_wait)
@@ -337,9 +341,6 @@ static bool write_request(struct request *request, bool may_wait)
         return false;
     }
     int status = add_to_request(request, file);
-    if (status != 0) {
-        drop_message(file);
-    }
     open_file_unlock(file);
     if (status == 0) {
         fuse_reply_write(request->req, request->size);

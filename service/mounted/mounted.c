@@ -165,8 +165,8 @@ static enum walrus_code change_name(struct mounted *mounted, const struct mutati
     int result = kind == MUTATION_GROUP_CREATE
                      ? mkdirat(mounted->root_fd, path, 0777)
                      : unlinkat(mounted->root_fd, path, kind == MUTATION_TOPIC_DELETE ? 0 : AT_REMOVEDIR);
-    return result == 0 ? WALRUS_OK
-                       : mounted_fail(mounted, errno, mutation_name(kind), mutation->name, mutation->result.error);
+    const char *action = !is_group ? "remove" : kind == MUTATION_GROUP_CREATE ? "create the group" : "remove the group";
+    return result == 0 ? WALRUS_OK : mounted_fail(mounted, errno, action, mutation->name, mutation->result.error);
 }
 
 static enum walrus_code append_topics(struct service *service, const struct mutation *append)

@@ -74,6 +74,7 @@ enum walrus_code location_find(const char *path, struct location *location, char
     int status = resolve(path, resolved);
 
     location->root[0] = '\0';
+    location->through_mount = false;
     if (status == EACCES)
         return service_fail(error, WALRUS_E_PERMISSION, EPERM,
                             "cannot reach '%s': Permission denied; check its directories, and that the mount has the "
