@@ -142,6 +142,8 @@ struct found_node {
     uint64_t cut_sequence; /* the first entry of a batch that does not count, or UINT64_MAX; the walk ends there */
     uint64_t cut_end;      /* behind that batch's last entry */
     uint64_t lost_part_end; /* a durable batch had entries of this topic up to here at least; 0: no part is missing */
+    uint64_t lost_part_ns;  /* the time of that batch */
+    uint64_t proven_end;    /* set by a repair before a walk: other topics prove that entries below it were durable */
     bool deletion_needed;  /* the record that it was deleted must stay, for the sake of a batch */
 };
 
@@ -173,6 +175,7 @@ struct found_part {
     uint32_t entry_count;
     uint32_t block; /* of the mark, in node->blocks */
     uint64_t place;
+    uint64_t time_ns;
     struct shared_commit commit;
     enum next_part next;
 };

@@ -375,8 +375,10 @@ static void note_lost_parts(struct recovery *recovery)
         bool durable = was_durable(&ring);
         for (size_t i = 0; durable && i < ring.count; i++) {
             struct found_node *node = ring.parts[i].next == NEXT_MISSING ? next_node(recovery, &ring.parts[i]) : NULL;
-            if (node && node->is_topic)
-                node->lost_part_end = max_u64(node->lost_part_end, ring.parts[i].commit.next_sequence + 1);
+            if (node && node->is_topic && ring.parts[i].commit.next_sequence >= node->lost_part_end) {
+                node->lost_part_end = ring.parts[i].commit.next_sequence + 1;
+                node->lost_part_ns = ring.parts[i].time_ns;
+            }
         }
     }
 }

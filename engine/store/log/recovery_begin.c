@@ -228,7 +228,7 @@ static void begin_horizon(struct walk *walk)
     const struct gap_list *gaps = &node->gaps;
     const struct marked_topic *marked = node->marked;
     /* What was trimmed was durable, and what a repair gave up was there. */
-    walk->horizon = node->begin.sequence;
+    walk->horizon = max_u64(node->begin.sequence, node->proven_end);
     if (gaps->count > 0)
         walk->horizon = max_u64(walk->horizon, gaps->items[gaps->count - 1].next_sequence);
     walk->newest_durable = max_u64(walk_block(walk, node->block_count - 1)->durable_sequence, node->begin.sequence);

@@ -128,13 +128,15 @@ static int goes_on_without_mark(struct walk *walk)
 }
 
 /* Remembers the part of a batch over several topics whose mark stands at the current place. 1 or -ENOMEM. */
-static int keep_part(struct walk *walk, const uint8_t bytes[SHARED_COMMIT_BYTES], const struct batch_commit *commit)
+static int keep_part(struct walk *walk, const uint8_t bytes[SHARED_COMMIT_BYTES], const struct batch_commit *commit,
+                     uint64_t time_ns)
 {
     struct found_part part = {.node = walk->node,
                               .first_sequence = commit->first_sequence,
                               .entry_count = commit->entry_count,
                               .block = (uint32_t)walk->at.block,
-                              .place = walk->at.place};
+                              .place = walk->at.place,
+                              .time_ns = time_ns};
     shared_commit_decode(bytes, &part.commit);
     if (part.commit.part_count < 2 || walk->node->cut_sequence != UINT64_MAX)
         return 1;
@@ -169,7 +171,7 @@ static int take_mark(struct walk *walk, const struct record_header *header, bool
         return rc;
     *holds = mark_holds(walk, &commit);
     if (*holds && header->kind == RECORD_SHARED_COMMIT)
-        rc = keep_part(walk, bytes, &commit);
+        rc = keep_part(walk, bytes, &commit, header->time_ns);
     return rc;
 }
 

@@ -562,6 +562,65 @@ static void blocks_identify_a_log_without_file_headers(void **state)
         assert_true(there[i]);
 }
 
+/* ---- a part of a durable batch over several topics ---- */
+
+#define PART_ENTRIES 9u
+
+static void write_proven_batch(struct temp_log *temp, void *context)
+{
+    struct several several = {0};
+    (void)context;
+    open_several(temp, &several, 2);
+    OK(append_to(temp, &several, "0000000001", 900, 0, NULL));
+    for (int i = 0; i < 2; i++) { /* only t1 says that the batch was durable */
+        OK(walrus_sync(temp->log, &failure));
+        append_keyed(several.topics[1], 10, 1);
+    }
+    close_several(&several);
+}
+
+static void erase_record(struct temp_log *temp, const struct walrus_item *item)
+{
+    static const uint8_t zeros[1024];
+    file_write(temp, item->file, zeros, item->file_bytes, item->file_offset);
+}
+
+/* Bit i of `lost`: entry i of the part is zeroed. The bit after those: its mark. */
+static void lose_from_part(struct temp_log *temp, const struct checked *whole, uint64_t topic_id, unsigned lost)
+{
+    for (size_t i = 0; i < whole->count; i++) {
+        const struct walrus_item *item = &whole->items[i];
+        if (item->topic_id == topic_id && (item->kind == WALRUS_ITEM_ENTRY || item->kind == WALRUS_ITEM_MARK) &&
+            (lost >> item->sequence & 1))
+            erase_record(temp, item);
+    }
+}
+
+static void a_durable_batch_keeps_its_intact_entries(void **state)
+{
+    static struct checked whole;
+    struct temp_log *temp = *state;
+    struct image image;
+    temp->options.block_bytes_max = 4096;
+    temp->options.sync = (struct walrus_sync_policy){.mode = WALRUS_SYNC_NONE};
+    in_child(temp, write_proven_batch, NULL);
+    uint64_t topic_id = item_of(temp, WALRUS_ITEM_ENTRY, 0, PART_ENTRIES - 1).topic_id;
+    image_take(temp, &image);
+    check_log(temp, &whole);
+    for (unsigned lost = 1; lost < 2U << PART_ENTRIES; lost++) {
+        bool there[PART_ENTRIES];
+        image_put(temp, &image);
+        lose_from_part(temp, &whole, topic_id, lost);
+        (void)repair_log(temp);
+        read_first(temp, there, PART_ENTRIES);
+        for (unsigned i = 0; i < PART_ENTRIES; i++) {
+            if (there[i] == (lost >> i & 1))
+                fail_msg("with the records %#x lost, entry %u is %s", lost, i, there[i] ? "there" : "gone");
+        }
+    }
+    image_free(&image);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -570,6 +629,7 @@ int main(void)
         LOG_TEST(a_flipped_bit_among_zeros_ends_no_topic),
         LOG_TEST(damage_in_a_dropped_batch_is_told_at_no_open),
         LOG_TEST(a_batch_before_a_torn_one_needs_no_mark),
+        LOG_TEST(a_durable_batch_keeps_its_intact_entries),
         LOG_TEST(a_file_keeps_its_name_under_the_header_of_another),
         LOG_TEST(an_emptied_topic_keeps_its_end_without_cursors),
         LOG_TEST(a_log_of_which_only_the_mark_is_left_is_not_begun_anew),
