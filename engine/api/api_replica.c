@@ -12,8 +12,6 @@
 #include "store/retain/undo.h"
 #include "store/topic/topic_table.h"
 
-#define HEADROOM_BYTES ((uint64_t)64 << 20)
-
 const struct walrus_stamp *walrus_stamp_use(const struct walrus_stamp *stamp)
 {
     const struct walrus_stamp *before = stamp_in_use;
@@ -78,7 +76,7 @@ enum walrus_code walrus_expiry_list(struct walrus_log *log, uint64_t now_ns,
     enum walrus_code code = log_undo_is_on(log) ? topic_table_each(&log->names, account, &clock_ns, error) : WALRUS_OK;
     if (code != WALRUS_OK)
         return code;
-    uint64_t excess = undo_excess_bytes(log, missing_bytes(log, HEADROOM_BYTES));
+    uint64_t excess = undo_excess_bytes(log, missing_bytes(log, UNDO_HEADROOM_BYTES));
     uint64_t horizon_ns = max_u64(undo_horizon_by_time(log, now_ns), undo_horizon_by_bytes(log, excess));
     struct expiry_walk walk = {.now_ns = now_ns, .horizon_ns = horizon_ns, .visit = visit, .context = context};
     walk.unlinked_horizon_ns = max_u64(horizon_ns, undo_horizon_by_count(log));

@@ -18,6 +18,7 @@
 #include "base/stamp.h"
 #include "format/name.h"
 #include "store/consume/cursor_table.h"
+#include "store/retain/undo.h"
 #include "store/retain/unlinked.h"
 #include "store/write/shared_batch.h"
 #include "store/topic/retention_notes.h"
@@ -274,7 +275,8 @@ static bool undo_has_room_for(struct walrus_topic *topic)
     pthread_mutex_lock(&topic->lock);
     uint64_t bytes = topic->blocks.bytes;
     pthread_mutex_unlock(&topic->lock);
-    return log_undo_is_on(topic->log) && (topic->log->is_replica || bytes <= atomic_load(&topic->log->undo.bytes_max));
+    return log_undo_is_on(topic->log) && !undo_disk_is_tight(topic->log) &&
+           (topic->log->is_replica || bytes <= atomic_load(&topic->log->undo.bytes_max));
 }
 
 /* Marks the node as leaving, makes its removal durable, takes it out. With `kept`, keeps a topic if undo allows it. */

@@ -196,6 +196,13 @@ static void queue_all_if_due(struct janitor *janitor)
 
 /* ---- undo ---- */
 
+/* On a full disk, consuming must give space back. Undo then frees as much as it has gained since it had `before`. */
+static uint64_t wanted_by_disk(struct walrus_log *log, uint64_t before)
+{
+    uint64_t kept = log_undo_bytes(log);
+    return kept > before && undo_disk_is_tight(log) ? kept - before : 0;
+}
+
 /* Looks at what is queued now. A busy log queues topics all the time, so the queue may never be empty. */
 static void look_at_queued(struct janitor *janitor, uint64_t now_ns, uint64_t horizon_ns)
 {
@@ -284,9 +291,10 @@ void janitor_look(struct janitor *janitor, uint64_t now_ns)
     pthread_mutex_lock(&janitor->worker.lock);
     queue_due_locked(janitor, now_ns);
     pthread_mutex_unlock(&janitor->worker.lock);
+    uint64_t kept = log_undo_bytes(janitor->log);
     while (look_at_topics(janitor, now_ns, 0))
         ;
-    release_undo(janitor, now_ns, 0, true);
+    release_undo(janitor, now_ns, wanted_by_disk(janitor->log, kept), true);
     pthread_mutex_unlock(&janitor->round_lock);
 }
 
@@ -322,9 +330,10 @@ static void wait_for_work_locked(struct janitor *janitor)
 /* False: something is to be tried again. */
 static bool work(struct janitor *janitor)
 {
+    uint64_t kept = log_undo_bytes(janitor->log);
     queue_all_if_due(janitor);
     (void)look_at_topics(janitor, clock_realtime_ns(), 0);
-    release_undo(janitor, clock_realtime_ns(), 0, false);
+    release_undo(janitor, clock_realtime_ns(), wanted_by_disk(janitor->log, kept), false);
     return clear(janitor);
 }
 

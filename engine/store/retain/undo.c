@@ -5,10 +5,12 @@
 #include <walrus/walrus_undo.h>
 
 #include "base/bytes.h"
+#include "base/clock.h"
 #include "store/topic/retention_notes.h"
 #include "store/topic/topic_table.h"
 
 #define MS_NS UINT64_C(1000000)
+#define TIGHT_NS (60000 * MS_NS)
 #define MARGIN_SHARE 16u /* finding a horizon visits every topic, so each time frees at least this part */
 /* An unlinked topic stays in memory however small it is, so their number has a limit, which grows with undo_bytes. */
 #define BYTES_PER_UNLINKED (UINT64_C(64) << 10)
@@ -46,6 +48,19 @@ size_t undo_expired_locked(const struct walrus_topic *topic, uint64_t horizon_ns
         (topic->blocks.items[count]->consumed_ns <= max_u64(horizon_ns, UNDO_EXPIRED_NS) || (most > 0 && used > most)))
         used -= topic->blocks.items[count++]->bytes;
     return count;
+}
+
+bool undo_disk_is_tight(struct walrus_log *log)
+{
+    uint64_t free_bytes = 0, now_ns = clock_monotonic_ns();
+    if (log->is_replica || !log_undo_is_on(log) || log->io->ops->free_bytes(log->io, &free_bytes) < 0)
+        return false;
+    free_bytes -= min_u64(free_bytes, log->options.free_bytes_min);
+    if (free_bytes < log->options.block_bytes_max)
+        atomic_store(&log->undo.tight_until_ns, now_ns + TIGHT_NS);
+    else if (free_bytes >= UNDO_HEADROOM_BYTES)
+        atomic_store(&log->undo.tight_until_ns, 0);
+    return now_ns < atomic_load(&log->undo.tight_until_ns);
 }
 
 static uint64_t time_limit_ns(const struct walrus_log *log)

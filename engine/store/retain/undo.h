@@ -15,6 +15,9 @@
 
 #include "store/state/log_state.h"
 
+/* With this much free space above free_bytes_min, the disk is far from full. */
+#define UNDO_HEADROOM_BYTES ((uint64_t)64 << 20)
+
 /* Whether the topic keeps its consumed blocks. Needs the topic's lock. */
 bool undo_applies_locked(const struct walrus_topic *topic);
 
@@ -23,6 +26,13 @@ void undo_mark_locked(struct walrus_topic *topic, size_t count, uint64_t now_ns)
 
 /* The number of marked blocks that go now. Needs the topic's lock. */
 size_t undo_expired_locked(const struct walrus_topic *topic, uint64_t horizon_ns);
+
+/*
+ * Whether the user is making room on a full disk, so that deleting or consuming must give space back. That holds
+ * from the moment when the disk has no room for a block, until it has plenty or a minute has passed. Never for a
+ * replica, whose leader decides.
+ */
+bool undo_disk_is_tight(struct walrus_log *log);
 
 /* The horizon that the time limit alone gives. */
 uint64_t undo_horizon_by_time(const struct walrus_log *log, uint64_t now_ns);

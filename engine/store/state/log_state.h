@@ -75,9 +75,10 @@ struct log_undo {
     _Atomic uint64_t bytes_max;
     _Atomic uint64_t consumed_bytes;
     _Atomic uint64_t deleted_bytes;
-    _Atomic uint64_t deleted_count; /* of the topics in deleted_bytes */
-    _Atomic uint64_t held_bytes;    /* of unlinked topics that never expire */
-    _Atomic uint64_t releases;      /* blocks and topics that were kept and have been freed */
+    _Atomic uint64_t deleted_count;  /* of the topics in deleted_bytes */
+    _Atomic uint64_t held_bytes;     /* of unlinked topics that never expire */
+    _Atomic uint64_t tight_until_ns; /* monotonic: see undo_disk_is_tight() */
+    _Atomic uint64_t releases;       /* blocks and topics that were kept and have been freed */
 };
 
 /* How topics reach the parts of the store above them. Set when the log is opened. */

@@ -218,6 +218,61 @@ static void a_full_disk_takes_what_undo_keeps(void **state)
     temp_log_close(temp);
 }
 
+static void nothing_is_kept_while_room_is_made_on_a_full_disk(void **state)
+{
+    static const char data[ENTRY_BYTES];
+    temp_limit_disk(*state, MIB);
+    struct temp_log *temp = undo_log(state, 100 * MIB);
+    struct walrus_topic *topic = filled_topic(temp, "consumed", 60), *filler = line_topic(temp, "filler");
+    walrus_topic_close(filled_topic(temp, "first", 60));
+    walrus_topic_close(filled_topic(temp, "second", 60));
+    walrus_topic_close(line_topic(temp, "earlier"));
+    assert_true(unlink_topic(temp, "earlier")); /* the catalog needs no rewrite for the next one */
+    while (walrus_append(filler, data, sizeof(data), 0, NULL, NULL) == WALRUS_OK)
+        ;
+    assert_false(unlink_topic(temp, "first"));
+    EVENTUALLY(log_info_of(temp).freed_blocks >= 20);
+    assert_false(unlink_topic(temp, "second"));
+    consume_to(topic, 60);
+    look_after_hours(temp, 0);
+    assert_int_equal(info_of(topic).first_sequence, 60 - BLOCK_ENTRIES);
+    walrus_topic_close(topic);
+    walrus_topic_close(filler);
+    temp_log_close(temp);
+}
+
+static void a_name_restores_the_newest_topic_that_had_entries(void **state)
+{
+    static const size_t counts[] = {3, 0, 5, 4, 0}, restored[] = {4, 5, 3, 0, 0};
+    struct temp_log *temp = undo_log(state, MIB);
+    uint64_t ids[5];
+    for (int reopens = 0; reopens < 2; reopens++) {
+        for (size_t i = 0; i < 5; i++) {
+            struct walrus_topic *topic = filled_topic(temp, "t", counts[i]);
+            ids[i] = info_of(topic).id;
+            walrus_topic_close(topic);
+            assert_true(unlink_topic(temp, "t"));
+        }
+        /* The order of the deletions counts, not that of the ids. */
+        OK(walrus_topic_restore(temp->log, NULL, ids[3], NULL, &failure));
+        assert_true(unlink_topic(temp, "t"));
+        OK(walrus_topic_restore(temp->log, NULL, ids[1], NULL, &failure));
+        assert_true(unlink_topic(temp, "t"));
+        if (reopens)
+            reopen(temp);
+        for (size_t i = 0; i < 5; i++) {
+            OK(walrus_topic_restore(temp->log, "t", 0, NULL, &failure));
+            struct walrus_topic *topic = line_topic(temp, "t");
+            assert_int_equal(info_of(topic).next_sequence, restored[i]);
+            if (i >= 3)
+                assert_int_equal(info_of(topic).id, ids[i == 3 ? 1 : 4]);
+            walrus_topic_close(topic);
+            OK(walrus_topic_delete(temp->log, "t", &failure));
+        }
+    }
+    temp_log_close(temp);
+}
+
 static void a_quota_takes_only_from_its_own_topic(void **state)
 {
     static const char data[ENTRY_BYTES];
@@ -351,6 +406,8 @@ int main(void)
         LOG_TEST(a_topic_returns_with_settings_and_cursors),
         LOG_TEST(restore_as_and_purge),
         LOG_TEST(a_full_disk_takes_what_undo_keeps),
+        LOG_TEST(nothing_is_kept_while_room_is_made_on_a_full_disk),
+        LOG_TEST(a_name_restores_the_newest_topic_that_had_entries),
         LOG_TEST(a_quota_takes_only_from_its_own_topic),
         LOG_TEST(an_open_writer_survives_unlinks_and_restores),
         LOG_TEST(a_lost_restore_record_loses_no_topic),
