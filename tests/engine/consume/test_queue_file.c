@@ -1,6 +1,9 @@
 /* test_queue_file.c - the queue file stays small, and neither damage nor a failing disk makes it lose an entry. */
 #include "queueing.h"
 
+#include <walrus/walrus_replica.h>
+
+#include "base/clock.h"
 #include "format/file_header.h"
 
 static uint64_t lag_of(struct jobs jobs)
@@ -247,6 +250,53 @@ static void every_operation_of_a_move_fails(void **state)
     }
 }
 
+enum difference { OTHER_PAYLOAD, OTHER_TIME, OTHER_TOPIC, DIFFERENCE_END };
+
+/* Appends what the copy of entry 1 would have been, except for one property. False: the log takes no appends. */
+static bool append_look_alike(struct temp_log *temp, enum difference difference, struct walrus_stamp *stamp)
+{
+    uint8_t payload[10];
+    struct walrus_topic *topic = line_topic(temp, difference == OTHER_TOPIC ? "other" : "dead");
+    struct walrus_receipt receipt;
+    payload_fill(payload, sizeof(payload), difference == OTHER_PAYLOAD ? 7 : 1);
+    stamp->time_ns += difference == OTHER_TIME;
+    bool appended = walrus_append(topic, payload, sizeof(payload), WALRUS_DURABLE, &receipt, NULL) == WALRUS_OK;
+    walrus_topic_close(topic);
+    return appended && receipt.sequence == 0;
+}
+
+/* A move was announced and then failed. The entry that took the sequence of its copy must not pass for the copy. */
+static void only_the_copy_itself_completes_a_move(void **state)
+{
+    struct temp_log *temp = *state;
+    NEEDS_FAULTS(temp);
+    for (enum difference difference = 0; difference < DIFFERENCE_END; difference++) {
+        unsigned look_alikes = 0;
+        bool moved = false;
+        for (uint64_t nth = 1; !moved; nth++) {
+            struct jobs jobs = open_jobs(temp, 2);
+            walrus_topic_close(line_topic(temp, "dead"));
+            walrus_topic_close(line_topic(temp, "other"));
+            take_expect(jobs.cursor, 2, 0, 0, 2);
+            OK(walrus_sync(temp->log, &failure));
+            struct walrus_stamp stamp = {.time_ns = clock_realtime_ns()};
+            (void)walrus_stamp_use(&stamp);
+            memory_disk_fail(temp->disk, MEMORY_DISK_WRITE, nth, ENOSPC, MEMORY_FAULT_FOR_GOOD);
+            moved = walrus_cursor_dead_letter(jobs.cursor, 1, "dead", NULL) == WALRUS_OK;
+            memory_disk_clear_faults(temp->disk);
+            bool replaced = !moved && append_look_alike(temp, difference, &stamp);
+            (void)walrus_stamp_use(NULL);
+            jobs = cut_power(temp, jobs);
+            if (moved || replaced)
+                assert_int_equal(take_rest(jobs), moved ? 0x1 : 0x3);
+            look_alikes += replaced;
+            close_jobs(temp, jobs);
+            temp_log_erase(temp);
+        }
+        assert_true(look_alikes > 0);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -258,6 +308,7 @@ int main(void)
         LOG_TEST(a_full_disk_can_be_drained),
         LOG_TEST(an_entry_is_durable_before_its_acknowledgement),
         LOG_TEST(every_operation_of_a_move_fails),
+        LOG_TEST(only_the_copy_itself_completes_a_move),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
