@@ -122,6 +122,7 @@ struct bench {
     uint64_t limit_per_thread;
     size_t read_bytes;                     /* reads: bytes per call */
     struct walrus_consistency consistency; /* reads */
+    bool frees;                            /* the log has the default retention instead of retention=all */
     unsigned run;
     unsigned peers_there; /* of options->peers, those that are installed */
 

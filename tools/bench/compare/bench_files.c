@@ -1,4 +1,4 @@
-/* The loops over plain files that walrus is judged against (PERFORMANCE.md, section 2). */
+/* The loops over plain files that walrus is compared with. */
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -7,6 +7,7 @@
 #include <sys/uio.h>
 #include <unistd.h>
 
+#include "service/base/clock.h"
 #include "tools/bench/compare/bench.h"
 
 #define STAGE_BYTES ((size_t)256 << 10)
@@ -123,7 +124,7 @@ static int write_each(struct bench_load *load, enum durability durability)
     memset(buffer, 0, capacity);
     while (entries < load->limit && !bench_stopped(load)) {
         bool sampled = (entries & load->sample_mask) == 0;
-        uint64_t begin_ns = sampled ? cli_clock_ns() : 0;
+        uint64_t begin_ns = sampled ? monotonic_ns() : 0;
         size_t length = bench_next_size(load);
         size_t total = BENCH_HEADER_BYTES + length;
         struct iovec iov = {.iov_base = buffer};
@@ -149,7 +150,7 @@ static int write_each(struct bench_load *load, enum durability durability)
         bytes += length;
         bench_count(load, ++entries, bytes);
         if (sampled)
-            histogram_add(&load->latency, cli_clock_ns() - begin_ns);
+            histogram_add(&load->latency, monotonic_ns() - begin_ns);
     }
     free(buffer);
     return status;
@@ -190,7 +191,7 @@ int bench_peer_shared(struct bench_load *load)
     int status = used == NULL || buffer == NULL ? bench_system_error(load, "allocate") : CLI_OK;
 
     while (load->index == 0 && status == CLI_OK && entries < load->limit * bench->threads && !bench_stopped(load)) {
-        uint64_t begin_ns = cli_clock_ns();
+        uint64_t begin_ns = monotonic_ns();
 
         for (unsigned i = 0; i < bench->threads && status == CLI_OK; i++) {
             unsigned topic = i % bench->topic_count;
@@ -210,7 +211,7 @@ int bench_peer_shared(struct bench_load *load)
             status = bench_system_error(load, "cannot sync the comparison file");
         entries += bench->threads;
         bench_count(load, entries, bytes);
-        histogram_add(&load->latency, cli_clock_ns() - begin_ns);
+        histogram_add(&load->latency, monotonic_ns() - begin_ns);
     }
     free(used);
     free(buffer);
@@ -227,7 +228,7 @@ int bench_peer_staged(struct bench_load *load)
     uint64_t bytes = 0;
     size_t used = 0;
     off_t offset = 0;
-    uint64_t begin_ns = cli_clock_ns();
+    uint64_t begin_ns = monotonic_ns();
 
     if (buffer == NULL)
         return bench_system_error(load, "allocate");
@@ -243,8 +244,8 @@ int bench_peer_staged(struct bench_load *load)
             offset += (off_t)used;
             used = 0;
             bench_count(load, entries, bytes);
-            histogram_add(&load->latency, cli_clock_ns() - begin_ns);
-            begin_ns = cli_clock_ns();
+            histogram_add(&load->latency, monotonic_ns() - begin_ns);
+            begin_ns = monotonic_ns();
         }
         if (ends)
             break;
@@ -275,7 +276,7 @@ int bench_peer_pread(struct bench_load *load)
         uint64_t done = 0;
 
         while (done < bench->topic_bytes[topic] && !bench_stopped(load)) {
-            uint64_t begin_ns = cli_clock_ns();
+            uint64_t begin_ns = monotonic_ns();
             ssize_t got = pread(bench->files[topic], buffer, bench->read_bytes, (off_t)done);
 
             if (got <= 0) {
@@ -283,7 +284,7 @@ int bench_peer_pread(struct bench_load *load)
                 break;
             }
             done += (uint64_t)got;
-            histogram_add(&load->latency, cli_clock_ns() - begin_ns);
+            histogram_add(&load->latency, monotonic_ns() - begin_ns);
             bench_count(load, entries + entries_per_topic * done / bench->topic_bytes[topic], bytes + done);
         }
         entries = load->entries;
@@ -306,7 +307,7 @@ int bench_peer_pread_one(struct bench_load *load)
         load->seed = bench_seed(topic);
         for (uint64_t i = 0; i < entries_per_topic && !bench_stopped(load); i++) {
             bool sampled = (entries & load->sample_mask) == 0;
-            uint64_t begin_ns = sampled ? cli_clock_ns() : 0;
+            uint64_t begin_ns = sampled ? monotonic_ns() : 0;
             size_t length = bench_next_size(load);
             uint64_t number;
 
@@ -323,7 +324,7 @@ int bench_peer_pread_one(struct bench_load *load)
             bytes += length;
             bench_count(load, ++entries, bytes);
             if (sampled)
-                histogram_add(&load->latency, cli_clock_ns() - begin_ns);
+                histogram_add(&load->latency, monotonic_ns() - begin_ns);
         }
     }
     return CLI_OK;
@@ -342,13 +343,13 @@ int bench_peer_checkpoint(struct bench_load *load)
     if (fd < 0)
         return bench_system_error(load, path);
     while (status == CLI_OK && entries < load->limit && !bench_stopped(load)) {
-        uint64_t begin_ns = cli_clock_ns();
+        uint64_t begin_ns = monotonic_ns();
 
         memcpy(record, &entries, sizeof(entries));
         if (pwrite(fd, record, sizeof(record), 0) != (ssize_t)sizeof(record) || fdatasync(fd) != 0)
             status = bench_system_error(load, path);
         bench_count(load, ++entries, 0);
-        histogram_add(&load->latency, cli_clock_ns() - begin_ns);
+        histogram_add(&load->latency, monotonic_ns() - begin_ns);
     }
     close(fd);
     return status;

@@ -38,7 +38,8 @@ int bench_log_open(struct bench *bench)
     options.data_dir = path;
     options.instance_key = NULL;
     options.sync = bench->sync;
-    options.retention = (struct walrus_retention){.mode = WALRUS_RETAIN_ALL}; /* phases read what others consumed */
+    /* Most phases read what others consumed. */
+    options.retention = (struct walrus_retention){.mode = bench->frees ? WALRUS_RETAIN_INHERIT : WALRUS_RETAIN_ALL};
     if (walrus_open(&options, &bench->log, &error) != WALRUS_OK)
         return cli_fail(bench->cli, &error, NULL);
     for (unsigned i = 0; i < bench->topic_count; i++) {

@@ -6,6 +6,7 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
+#include "service/base/clock.h"
 #include "tools/bench/compare/bench.h"
 #include "tools/bench/compare/populated.h"
 
@@ -69,7 +70,7 @@ int bench_peer_populated(struct bench_load *load)
 
     while (entries < load->limit && !bench_stopped(load)) {
         bool sampled = (entries & load->sample_mask) == 0;
-        uint64_t begin_ns = sampled ? cli_clock_ns() : 0;
+        uint64_t begin_ns = sampled ? monotonic_ns() : 0;
         size_t length = bench_next_size(load);
 
         memcpy(load->payload, &entries, sizeof(entries));
@@ -78,7 +79,7 @@ int bench_peer_populated(struct bench_load *load)
         bytes += length;
         bench_count(load, ++entries, bytes);
         if (sampled)
-            histogram_add(&load->latency, cli_clock_ns() - begin_ns);
+            histogram_add(&load->latency, monotonic_ns() - begin_ns);
     }
     return CLI_OK;
 }
@@ -105,7 +106,7 @@ static int copy_entries(struct bench_load *load, bool once)
 
     while (entries < load->limit && !bench_stopped(load)) {
         bool sampled = (entries & load->sample_mask) == 0;
-        uint64_t begin_ns = sampled ? cli_clock_ns() : 0;
+        uint64_t begin_ns = sampled ? monotonic_ns() : 0;
         size_t length = bench_next_size(load);
 
         if (offset + BENCH_HEADER_BYTES + length > size) {
@@ -120,7 +121,7 @@ static int copy_entries(struct bench_load *load, bool once)
         bytes += length;
         bench_count(load, ++entries, bytes);
         if (sampled)
-            histogram_add(&load->latency, cli_clock_ns() - begin_ns);
+            histogram_add(&load->latency, monotonic_ns() - begin_ns);
     }
     return CLI_OK;
 }

@@ -4,6 +4,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "service/base/clock.h"
 #include "tools/cli/progress.h"
 #include "tools/bench/compare/bench.h"
 #include "tools/bench/compare/bench_plot.h"
@@ -85,7 +86,7 @@ static void watch(struct bench *bench, const struct bench_scenario *scenario, st
             pthread_cond_timedwait(&start->ended, &start->mutex, &until);
         running = start->running > 0;
         pthread_mutex_unlock(&start->mutex);
-        now_ns = cli_clock_ns();
+        now_ns = monotonic_ns();
         if (now_ns - begin_ns >= scenario->duration_ns || cli_stop_signal() != 0)
             atomic_store(&bench->stop, true);
         if (bench->plot != NULL && now_ns - sample_ns >= BENCH_PLOT_SAMPLE_NS) {
@@ -173,10 +174,10 @@ int bench_work(struct bench *bench, struct bench_scenario *scenario, struct benc
             exit(CLI_UNAVAILABLE); /* those that wait at the barrier would wait for ever */
         }
     }
-    begin_ns = cli_clock_ns();
+    begin_ns = monotonic_ns();
     pthread_barrier_wait(&start.barrier);
     watch(bench, scenario, &start, begin_ns);
-    *elapsed_s = (double)(cli_clock_ns() - begin_ns) / 1e9;
+    *elapsed_s = (double)(monotonic_ns() - begin_ns) / 1e9;
     status = join(bench, workers, started);
     pthread_barrier_destroy(&start.barrier);
     free(workers);

@@ -51,9 +51,11 @@ static void add_line(struct bench *bench, const struct bench_scenario *scenario,
              side->name, walrus_sync_policy_text(&bench->sync, sync));
     snprintf(grown->title, sizeof(grown->title), "%s, %u thread%s", grown->group, bench->threads,
              bench->threads == 1 ? "" : "s");
-    snprintf(grown->heading, sizeof(grown->heading), "%s, %s, %u thread%s",
+    char policy[TIME_TEXT_MAX];
+    snprintf(grown->heading, sizeof(grown->heading), "%s, %s (sync=%s), %u thread%s",
              strstr(scenario->name, "one at") != NULL ? "Single appends" : "Batches",
-             bench->sync.mode == WALRUS_SYNC_EACH ? "each synced to disk" : "not waiting for the disk", bench->threads,
+             bench->sync.mode == WALRUS_SYNC_EACH ? "each synced to disk" : "not waiting for the disk",
+             walrus_sync_policy_text(&bench->sync, policy), bench->threads,
              bench->threads == 1 ? "" : "s");
     grown->samples = calloc(count + 1, sizeof(*grown->samples));
     if (grown->samples != NULL && count > 0) {
@@ -172,8 +174,8 @@ static int draw_peers(struct bench *bench, const char *path)
 
         bars_add(&bars, line->heading, line->side, "entries per second", line->rate, line->rate_low, line->rate_high);
     }
-    return bars_end(bench->cli, CLI_OK, NULL, path, "Appends per second: walrus and other logs (longer is better)",
-                    &bars);
+    return bars_end(bench->cli, CLI_OK, NULL, path,
+                    "Appends per second: walrus with retention=all, and other logs (longer is better)", &bars);
 }
 
 int bench_plot_draw(struct bench *bench)
@@ -190,8 +192,8 @@ int bench_plot_draw(struct bench *bench)
     if (script == NULL)
         return CLI_UNAVAILABLE;
     fprintf(script,
-            "set multiplot layout %d,1 title 'walrus'\nset grid\nset lmargin 12\nset key outside below "
-            "noenhanced\nset format y "
+            "set multiplot layout %d,1 title 'walrus with retention=all'\nset grid\nset lmargin 12\n"
+            "set key outside below noenhanced\nset format y "
             "'%%.0s%%c'\n",
             scales ? 3 : 2);
     write_time(script, plot);

@@ -5,13 +5,14 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "service/base/clock.h"
 #include "tools/bench/compare/bench.h"
 
 #define FILL_ENTRIES 500u
 
 /* ---- write phase ------------------------------------------------------------------------------------------------- */
 
-/* Fills one topic, and the peer's file with the same stream. */
+/* Fills one topic, and the peer's file, if it is open, with the same stream. */
 static int fill_topic(struct bench *bench, unsigned topic, uint64_t entries)
 {
     struct bench_load *load = &bench->loads[0];
@@ -44,7 +45,8 @@ static int fill_topic(struct bench *bench, unsigned topic, uint64_t entries)
         }
         if (walrus_append_batch(bench->topics[topic], slices, count, 0, NULL, &error) != WALRUS_OK)
             status = cli_fail(bench->cli, &error, NULL);
-        else if (pwrite(bench->files[topic], stream, used, (off_t)bench->topic_bytes[topic]) != (ssize_t)used)
+        else if (bench->files[topic] >= 0 &&
+                 pwrite(bench->files[topic], stream, used, (off_t)bench->topic_bytes[topic]) != (ssize_t)used)
             status = cli_error(bench->cli, CLI_IO, "cannot write the comparison file: %m");
         bench->topic_bytes[topic] += used;
     }
@@ -93,7 +95,7 @@ static int replay(struct bench_load *load)
         uint64_t done = 0;
 
         while (done < bench->topic_bytes[topic] && !bench_stopped(load)) {
-            uint64_t begin_ns = cli_clock_ns();
+            uint64_t begin_ns = monotonic_ns();
             size_t got = 0;
 
             if (walrus_read_stream(bench->topics[topic], &position, done, buffer, bench->read_bytes, &got,
@@ -104,7 +106,7 @@ static int replay(struct bench_load *load)
             if (got == 0)
                 break;
             done += got;
-            histogram_add(&load->latency, cli_clock_ns() - begin_ns);
+            histogram_add(&load->latency, monotonic_ns() - begin_ns);
             bench_count(load, entries + entries_per_topic * done / bench->topic_bytes[topic], bytes + done);
         }
         entries = load->entries;
@@ -159,7 +161,7 @@ static int consume(struct bench_load *load)
          topic += bench->threads) {
         do {
             bool sampled = (calls++ & load->sample_mask) == 0;
-            uint64_t begin_ns = sampled ? cli_clock_ns() : 0;
+            uint64_t begin_ns = sampled ? monotonic_ns() : 0;
 
             if (walrus_cursor_read(bench->cursors[topic], &limits, 0, &batch, &load->error) != WALRUS_OK) {
                 status = cli_exit_code(load->error.code);
@@ -183,7 +185,7 @@ static int consume(struct bench_load *load)
             entries += batch.count;
             bench_count(load, entries, bytes);
             if (sampled)
-                histogram_add(&load->latency, cli_clock_ns() - begin_ns);
+                histogram_add(&load->latency, monotonic_ns() - begin_ns);
         } while (batch.count > 0 && !bench_stopped(load));
     }
     walrus_entries_free(&batch);
@@ -191,6 +193,9 @@ static int consume(struct bench_load *load)
 }
 
 /* ---- phases ------------------------------------------------------------------------------------------------------ */
+
+static const struct walrus_consistency strict = {.mode = WALRUS_STRICTLY_AT_ONCE};
+static const struct walrus_consistency relaxed = {.mode = WALRUS_AT_LEAST_ONCE, .interval_entries = 1000};
 
 static int prepare_nothing(struct bench *bench)
 {
@@ -200,8 +205,6 @@ static int prepare_nothing(struct bench *bench)
 
 static int run_phases(struct bench *bench)
 {
-    static const struct walrus_consistency strict = {.mode = WALRUS_STRICTLY_AT_ONCE};
-    static const struct walrus_consistency relaxed = {.mode = WALRUS_AT_LEAST_ONCE, .interval_entries = 1000};
     const struct phase {
         const char *name;
         size_t read_bytes;
@@ -248,6 +251,72 @@ static int run_phases(struct bench *bench)
     return status;
 }
 
+/* ---- consuming while freeing ------------------------------------------------------------------------------------- */
+
+/* Consumed entries are gone afterwards, so every run gets a log of its own. */
+static int prepare_log(struct bench *bench, bool frees)
+{
+    struct walrus_error error = {0};
+
+    bench->frees = frees;
+    int status = bench_log_open(bench);
+    bench->frees = false;
+    if (status != CLI_OK)
+        return status;
+    for (unsigned i = 0; status == CLI_OK && i < bench->topic_count; i++)
+        status = fill_topic(bench, i, bench->options->entries / bench->topic_count);
+    if (status == CLI_OK && walrus_sync(bench->log, &error) != WALRUS_OK)
+        status = cli_fail(bench->cli, &error, NULL);
+    if (status == CLI_OK)
+        status = bench_cursors_open(bench);
+    if (status != CLI_OK) {
+        (void)bench_cursors_close(bench);
+        (void)bench_log_close(bench);
+    }
+    return status;
+}
+
+static int prepare_freeing(struct bench *bench)
+{
+    return prepare_log(bench, true);
+}
+
+static int prepare_keeping(struct bench *bench)
+{
+    return prepare_log(bench, false);
+}
+
+static int finish_log(struct bench *bench)
+{
+    int status = bench_cursors_close(bench);
+    int closed = bench_log_close(bench);
+
+    return status != CLI_OK ? status : closed;
+}
+
+static int run_freeing(struct bench *bench, const char *name, size_t read_bytes,
+                       const struct walrus_consistency *consistency)
+{
+    struct bench_scenario *scenario = calloc(1, sizeof(*scenario));
+
+    if (scenario == NULL)
+        return cli_error(bench->cli, CLI_UNAVAILABLE, "out of memory");
+    scenario->name = name;
+    scenario->latency_of = "call";
+    scenario->sample_mask = read_bytes == 0 ? 15 : 0;
+    scenario->duration_ns = bench->options->read_duration_ns;
+    scenario->side_count = 2;
+    scenario->sides[0] = (struct bench_side){
+        .name = "walrus, default retention", .prepare = prepare_freeing, .work = consume, .finish = finish_log};
+    scenario->sides[1] = (struct bench_side){
+        .name = "walrus, retention=all", .prepare = prepare_keeping, .work = consume, .finish = finish_log};
+    bench->read_bytes = read_bytes;
+    bench->consistency = *consistency;
+    int status = bench_scenario_run(bench, scenario);
+    free(scenario);
+    return status;
+}
+
 int bench_reads(struct bench *bench)
 {
     int status = bench_log_open(bench);
@@ -266,5 +335,10 @@ int bench_reads(struct bench *bench)
         bench->files[i] = -1;
     }
     closed = bench_log_close(bench);
-    return status != CLI_OK ? status : closed;
+    status = status != CLI_OK ? status : closed;
+    if (status == CLI_OK)
+        status = run_freeing(bench, "freeing, batch read, 512 KiB, strict", (size_t)512 << 10, &strict);
+    if (status == CLI_OK)
+        status = run_freeing(bench, "freeing, read one, at-least-once:1000", 0, &relaxed);
+    return status;
 }

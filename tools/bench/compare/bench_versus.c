@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "service/base/clock.h"
 #include "tools/bench/compare/peers.h"
 #include "tools/bench/compare/wire.h"
 
@@ -54,7 +55,7 @@ int peer_exchange(struct bench_load *load, uint64_t window, const struct peer_pr
 
     while (entries < load->limit && !bench_stopped_with_result(load)) {
         bool sampled = window > 1 || (entries & load->sample_mask) == 0;
-        uint64_t begin_ns = sampled ? cli_clock_ns() : 0;
+        uint64_t begin_ns = sampled ? monotonic_ns() : 0;
         uint64_t count = load->limit - entries < window ? load->limit - entries : window;
 
         for (uint64_t i = 0; i < count; i++) {
@@ -77,7 +78,7 @@ int peer_exchange(struct bench_load *load, uint64_t window, const struct peer_pr
         entries += count;
         bench_count(load, entries, bytes);
         if (sampled)
-            histogram_add(&load->latency, cli_clock_ns() - begin_ns);
+            histogram_add(&load->latency, monotonic_ns() - begin_ns);
     }
     return CLI_OK;
 }

@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "service/base/clock.h"
 #include "tools/bench/compare/bench.h"
 #include "tools/bench/compare/populated.h"
 
@@ -19,7 +20,7 @@ static int append_each(struct bench_load *load)
 
     while (entries < load->limit && !bench_stopped(load)) {
         bool sampled = (entries & load->sample_mask) == 0;
-        uint64_t begin_ns = sampled ? cli_clock_ns() : 0;
+        uint64_t begin_ns = sampled ? monotonic_ns() : 0;
         size_t length = bench_next_size(load);
         uint64_t number = entry_number(load, entries);
 
@@ -29,7 +30,7 @@ static int append_each(struct bench_load *load)
         bytes += length;
         bench_count(load, ++entries, bytes);
         if (sampled)
-            histogram_add(&load->latency, cli_clock_ns() - begin_ns);
+            histogram_add(&load->latency, monotonic_ns() - begin_ns);
     }
     return CLI_OK;
 }
@@ -54,7 +55,7 @@ static int append_batches(struct bench_load *load)
     for (size_t i = 0; i < count; i++)
         memcpy(payloads + i * stride, load->payload, stride);
     while (entries < load->limit && !bench_stopped(load)) {
-        uint64_t begin_ns = cli_clock_ns();
+        uint64_t begin_ns = monotonic_ns();
         size_t staged = load->limit - entries < count ? (size_t)(load->limit - entries) : count;
 
         for (size_t i = 0; i < staged; i++) {
@@ -70,7 +71,7 @@ static int append_batches(struct bench_load *load)
         }
         entries += staged;
         bench_count(load, entries, bytes);
-        histogram_add(&load->latency, cli_clock_ns() - begin_ns);
+        histogram_add(&load->latency, monotonic_ns() - begin_ns);
     }
     free(slices);
     free(payloads);

@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "service/base/clock.h"
 #include "tools/bench/compare/peers.h"
 
 #define MEMTABLE_BYTES ((size_t)1 << 30) /* where nobody says how many entries come */
@@ -184,7 +185,7 @@ static int put_each(struct bench_load *load)
 
     while (entries < load->limit && !bench_stopped(load)) {
         bool sampled = (entries & load->sample_mask) == 0;
-        uint64_t begin_ns = sampled ? cli_clock_ns() : 0;
+        uint64_t begin_ns = sampled ? monotonic_ns() : 0;
         size_t length = bench_next_size(load);
         struct key key = key_of(load, entries);
         char *error = NULL;
@@ -196,7 +197,7 @@ static int put_each(struct bench_load *load)
         bytes += length;
         bench_count(load, ++entries, bytes);
         if (sampled)
-            histogram_add(&load->latency, cli_clock_ns() - begin_ns);
+            histogram_add(&load->latency, monotonic_ns() - begin_ns);
     }
     return CLI_OK;
 }
@@ -209,7 +210,7 @@ static int put_batches(struct bench_load *load)
     char *error = NULL;
 
     while (error == NULL && entries < load->limit && !bench_stopped(load)) {
-        uint64_t begin_ns = cli_clock_ns();
+        uint64_t begin_ns = monotonic_ns();
         uint64_t end = entries + load->bench->options->batch_entries;
 
         for (end = end < load->limit ? end : load->limit; entries < end; entries++) {
@@ -224,7 +225,7 @@ static int put_batches(struct bench_load *load)
         api.writebatch_clear(batch);
         if (error == NULL) {
             bench_count(load, entries, bytes);
-            histogram_add(&load->latency, cli_clock_ns() - begin_ns);
+            histogram_add(&load->latency, monotonic_ns() - begin_ns);
         }
     }
     api.writebatch_destroy(batch);
