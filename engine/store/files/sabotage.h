@@ -1,7 +1,8 @@
 /*
  * sabotage.h - switches that break one guarantee each, so that the crash tests can be seen to find the loss.
  *
- * Only a build with -Dsabotage=true has them; elsewhere each is a constant false that the compiler removes.
+ * Only the tests' copy of the store, built with WALRUS_SABOTAGE, has them. Elsewhere each is a constant false that the
+ * compiler removes.
  */
 #ifndef WALRUS_STORE_SABOTAGE_H
 #define WALRUS_STORE_SABOTAGE_H

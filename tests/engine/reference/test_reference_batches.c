@@ -1,5 +1,5 @@
 /*
- * test_reference_batches.c - the scenarios of the Rust reference's tests/batch_writes.rs. docs/internals/testing.md says which
+ * test_reference_batches.c - the scenarios of the Rust reference's tests/batch_writes.rs. docs/internals/reference-tests.md says which
  * test answers to which. A batch that meets another one waits here; what fail_fast makes of it stands in
  * test_fail_fast.c.
  */

@@ -1,6 +1,6 @@
 /*
  * test_reference_bugs.c - what the Rust reference does wrong (found by running it), each as a scenario that must go
- * right here. Those that other tests show already are named in docs/internals/testing.md.
+ * right here. Those that other tests show already are named in docs/internals/reference-tests.md.
  */
 #include "crowd.h"
 

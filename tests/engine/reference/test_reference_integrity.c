@@ -1,7 +1,7 @@
 /*
  * test_reference_integrity.c - the scenarios of the Rust reference's tests/integration.rs, unit.rs, configuration.rs,
  * rollback_recovery.rs and e2e_longrunning.rs: what goes in comes out, whatever its size, its content, its topic, and
- * however often the log was closed or left in between. docs/internals/testing.md says which test answers to which.
+ * however often the log was closed or left in between. docs/internals/reference-tests.md says which test answers to which.
  */
 #include "consuming.h"
 

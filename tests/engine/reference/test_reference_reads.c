@@ -1,6 +1,6 @@
 /*
  * test_reference_reads.c - the scenarios of the Rust reference's tests/batch_read.rs, repro_issue.rs and
- * large_write_read_repro.rs. docs/internals/testing.md says which test answers to which.
+ * large_write_read_repro.rs. docs/internals/reference-tests.md says which test answers to which.
  */
 #include "crowd.h"
 

@@ -98,7 +98,7 @@ expect "before the large one" first "$("$WALRUS" consume -n 1 large)"
 if (ulimit -v 50000 && "$WALRUS" topic ls) >/dev/null 2>&1; then # not with a sanitizer
     (ulimit -v 50000 && exec timeout -k 1 10 "$WALRUS" consume --consistency at-least-once:1 large) >/dev/null 2>message
     expect "without memory" 69 $?
-    grep -q "no memory" message || fail "without memory: $(cat message)"
+    grep -q "out of memory" message || fail "without memory: $(cat message)"
     expect "is still there" 1 "$("$WALRUS" cursor get large)"
 fi
 finish
