@@ -4,7 +4,8 @@ walrus_take(3)
 
 walrus\_cursor\_take, walrus\_cursor\_acknowledge, walrus\_cursor\_give\_back, walrus\_cursor\_take\_jobs,
 walrus\_cursor\_deliveries, walrus\_cursor\_reject, walrus\_cursor\_release, walrus\_cursor\_dead\_letter,
-walrus\_cursor\_claim, walrus\_group\_set\_queue, walrus\_group\_get\_queue, walrus\_consumers\_next\_deadline,
+walrus\_cursor\_claim, walrus\_cursor\_find\_run,
+walrus\_group\_set\_queue, walrus\_group\_get\_queue, walrus\_consumers\_next\_deadline,
 walrus\_consumers\_expire, walrus\_cursor\_set\_holder, walrus\_consumers\_export, walrus\_consumers\_import - run a
 work queue
 

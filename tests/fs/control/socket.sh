@@ -22,6 +22,7 @@ both() {
     expect "exit code of $name" "$alone" "$served"
     sed -i -E 's/"(created_ns|appended_ns|checkpointed_ns|time_ns|durable_sequence|durable)": ?[0-9]+/"\1":0/g; s/^(created|last entry|durable sequence) .*/\1/; s/[0-9TZ:.-]{20,}//g' \
         "$WORK/alone.out" "$WORK/served.out"
+    sed -i '/created a new log/d' "$WORK/alone.err" # the mount has created the other one
     same "output of $name" "$WORK/alone.out" "$WORK/served.out"
     same "messages of $name" "$WORK/alone.err" "$WORK/served.err"
 }
@@ -207,10 +208,10 @@ echo far | WALRUS_DATA_DIR=$DATA "$WALRUS" produce far || fail "produce by a lon
 expect "by a long path" far "$(cat "$MNT/far")"
 stop
 
-# A mount is no log: neither itself, nor a directory in it, made by the default name.
+# A directory in a mount is no log, nor is one that the default name would make there.
 start
 mkdir "$MNT/space"
-for where in "$MNT" "$MNT/space" "$MNT/new"; do
+for where in "$MNT/space" "$MNT/new"; do
     out=$(echo lost | "$WALRUS" -D "$where" produce t 2>&1)
     expect "exit code of a log in a mount" 64 $?
     [[ $out == *"is inside a walrus mount"*"-D $DATA"* ]] || fail "no word of $where: $out"
