@@ -248,8 +248,8 @@ static int open_log(struct server *server)
     struct walrus_log_info info;
     char path[PATH_MAX];
     bool adds_log = data_dir_key_adds_log(&options->log);
-    /* A read-only mount may become writable later, and retention goes on. */
-    options->log.access = options->read_only ? WALRUS_READ_WRITE_IF_POSSIBLE : WALRUS_READ_WRITE;
+    /* A read-only mount changes no file, but it may become writable later. */
+    options->log.access = options->read_only ? WALRUS_READ_UNTIL_CHANGED : WALRUS_READ_WRITE;
     if (open_service(server, &error) != WALRUS_OK) {
         bool readable = !options->read_only && (error.code == WALRUS_E_READ_ONLY || error.code == WALRUS_E_NO_SPACE);
         report("%s%s", error.message, readable ? "; use -o ro to read the log" : "");
@@ -261,6 +261,7 @@ static int open_log(struct server *server)
                     options->data_dir);
     }
     server->log_read_only = service_log_info(server->service, &info, NULL) == WALRUS_OK && info.read_only;
+    service_pause_retention(server->service, options->read_only);
     server->started_ns = realtime_ns();
     server->directory_fd = data_dir_open_log(&options->log);
     if (server->directory_fd < 0) {

@@ -1,5 +1,6 @@
 mount_tests += {
   'backup': [files('backup.sh'), 'asan'],
+  'backup reading': [files('backup_reading.sh'), 'asan'],
   'backup restart': [files('backup_restart.sh'), 'asan'],
   'socket': [files('socket.sh'), 'asan'],
   'ways': [files('ways.sh'), 'asan'],
