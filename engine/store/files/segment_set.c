@@ -370,6 +370,12 @@ enum walrus_code segment_set_allocate(struct segment_set *set, unsigned lane, ui
 
 bool segment_set_release(struct segment_set *set, struct segment *segment, uint64_t segment_offset, uint64_t bytes)
 {
+    return segment_set_release_run(set, segment, segment_offset, bytes, 1);
+}
+
+bool segment_set_release_run(struct segment_set *set, struct segment *segment, uint64_t segment_offset, uint64_t bytes,
+                             uint64_t block_count)
+{
     if (atomic_load(&set->keeps_blocks))
         return false;
     int rc = segment->file->ops->punch(segment->file, segment_offset, bytes);
@@ -378,7 +384,7 @@ bool segment_set_release(struct segment_set *set, struct segment *segment, uint6
     sync_point_note_write(&segment->sync);
     pthread_mutex_lock(&set->lock);
     segment->keeps_space = segment->keeps_space || rc == IO_KEEPS_SPACE;
-    segment->live_blocks--;
+    segment->live_blocks -= block_count;
     tell_if_spent_locked(set, segment);
     pthread_mutex_unlock(&set->lock);
     return true;

@@ -106,6 +106,10 @@ enum walrus_code segment_set_allocate(struct segment_set *set, unsigned lane, ui
  * the next open at the latest. Nobody may read or write the block any more. */
 bool segment_set_release(struct segment_set *set, struct segment *segment, uint64_t segment_offset, uint64_t bytes);
 
+/* The same for adjacent blocks of `bytes` in all. */
+bool segment_set_release_run(struct segment_set *set, struct segment *segment, uint64_t segment_offset, uint64_t bytes,
+                             uint64_t block_count);
+
 /* Removes the files that have no block left and that no lane fills. Waits for syncs, but holds no lock meanwhile. One
  * caller at a time. False when a file could not be removed: to be tried again. */
 bool segment_set_remove_empty(struct segment_set *set);

@@ -21,7 +21,27 @@
 #define SLEEP_MAX_NS (10 * SECOND_NS) /* with dates ahead: the clock may be set */
 #define MOVES_MAX 1024u               /* heads that move together, and share the syncs that it takes */
 
+#define PUNCH_BYTES_MAX ((uint64_t)64 << 20) /* appends to a file wait while a hole is punched in it */
+#define REST_NS (SECOND_NS / 4)
+#define REST_AFTER_BYTES ((uint64_t)1 << 20)
+#define REST_FREE_BYTES ((uint64_t)4 << 30) /* far more than appends can fill during a rest */
+
 /* ---- blocks and files ---- */
+
+/* How many blocks from `first` on follow each other in their file and are cleared together. *bytes is their size. */
+static uint64_t count_adjacent(const struct block *first, uint64_t *bytes)
+{
+    uint64_t count = 1;
+    *bytes = first->bytes;
+    for (const struct block *next = first->next_gone; next && next->segment == first->segment &&
+                                                      next->segment_offset == first->segment_offset + *bytes &&
+                                                      *bytes + next->bytes <= PUNCH_BYTES_MAX;
+         next = next->next_gone) {
+        *bytes += next->bytes;
+        count++;
+    }
+    return count;
+}
 
 /* Puts the blocks that could not be cleared back. True: all were. */
 static bool clear_blocks(struct janitor *janitor)
@@ -34,17 +54,20 @@ static bool clear_blocks(struct janitor *janitor)
     janitor->blocks_end = &janitor->blocks;
     pthread_mutex_unlock(&janitor->worker.lock);
     while (blocks) {
-        struct block *block = blocks;
-        blocks = block->next_gone;
-        if (segment_set_release(&log->segments, block->segment, block->segment_offset, block->bytes)) {
-            atomic_fetch_add(&log->freed_blocks, 1);
-            atomic_fetch_add(&log->freed_bytes, block->bytes);
-            free(block);
-            continue;
-        }
-        all = false;
+        uint64_t bytes, count = count_adjacent(blocks, &bytes);
+        bool cleared = segment_set_release_run(&log->segments, blocks->segment, blocks->segment_offset, bytes, count);
+        all = all && cleared;
+        atomic_fetch_add(&log->freed_blocks, cleared ? count : 0);
+        atomic_fetch_add(&log->freed_bytes, cleared ? bytes : 0);
         pthread_mutex_lock(&janitor->worker.lock);
-        janitor_add_block_locked(janitor, block);
+        for (; count > 0; count--) {
+            struct block *block = blocks;
+            blocks = block->next_gone;
+            if (cleared)
+                free(block);
+            else
+                janitor_add_block_locked(janitor, block);
+        }
         pthread_mutex_unlock(&janitor->worker.lock);
     }
     return all;
@@ -337,23 +360,59 @@ static bool work(struct janitor *janitor)
     return clear(janitor);
 }
 
+/*
+ * A round delays the syncs of consumers: it syncs the cursor file, and the file system may discard the freed space on
+ * the device. So the thread rests after it has freed much, and the next round frees more in one piece. It does not rest
+ * where space could run out meanwhile.
+ */
+static bool may_rest(struct walrus_log *log)
+{
+    uint64_t free_bytes = 0;
+    return log->options.topic_bytes_max == 0 && log->io->ops->free_bytes(log->io, &free_bytes) == 0 &&
+           free_bytes - min_u64(free_bytes, log->options.free_bytes_min) >= REST_FREE_BYTES;
+}
+
+static void rest_locked(struct janitor *janitor)
+{
+    uint64_t end_ns = clock_monotonic_ns() + REST_NS;
+    while (!janitor->worker.ending && janitor->room_wanted == 0 && clock_monotonic_ns() < end_ns)
+        worker_thread_sleep_locked(&janitor->worker, end_ns);
+}
+
+/* False: something is to be tried again. *freed_much: see may_rest(). */
+static bool go_round(struct janitor *janitor, bool *freed_much)
+{
+    uint64_t before = atomic_load(&janitor->log->freed_bytes);
+    pthread_mutex_lock(&janitor->round_lock);
+    bool all = janitor->paused || work(janitor);
+    pthread_mutex_unlock(&janitor->round_lock);
+    *freed_much = atomic_load(&janitor->log->freed_bytes) - before >= REST_AFTER_BYTES;
+    return all;
+}
+
 static void *run(void *argument)
 {
     struct janitor *janitor = argument;
+    bool freed_much = false, was_busy = false;
     pthread_mutex_lock(&janitor->worker.lock);
     for (;;) {
         wait_for_work_locked(janitor);
         if (janitor->worker.ending)
             break;
         pthread_mutex_unlock(&janitor->worker.lock);
-        pthread_mutex_lock(&janitor->round_lock);
-        bool all = janitor->paused || work(janitor);
-        pthread_mutex_unlock(&janitor->round_lock);
+        bool all = go_round(janitor, &freed_much);
+        bool rests = freed_much && may_rest(janitor->log);
+        was_busy = was_busy || freed_much;
         pthread_mutex_lock(&janitor->worker.lock);
         if (!all && !janitor->worker.ending)
             sleep_locked(janitor, RETRY_NS);
+        else if (rests)
+            rest_locked(janitor);
     }
     pthread_mutex_unlock(&janitor->worker.lock);
+    /* What was consumed during a rest must not stay on the disk until the next open. */
+    if (was_busy)
+        (void)go_round(janitor, &freed_much);
     return NULL;
 }
 

@@ -535,6 +535,27 @@ static void consumers_are_followed(void **state)
     temp_log_close(temp);
 }
 
+/* The janitor rests after it has freed much. */
+static void much_is_freed_in_few_pieces_and_before_the_close(void **state)
+{
+    struct temp_log *temp = *state;
+    const uint64_t half = UINT64_C(400) * BLOCK_ENTRIES;
+    open_with(temp, WALRUS_RETAIN_CONSUMED, 0);
+    struct walrus_topic *topic = line_topic(temp, "t");
+    append_keyed(topic, ENTRY_BYTES, 2 * half + 1);
+    consume(topic, half);
+    EVENTUALLY(log_info_of(temp).freed_blocks == 400);
+    if (temp->disk)
+        assert_in_range(memory_disk_operations(temp->disk, MEMORY_DISK_PUNCH), 1, 100);
+    consume(topic, 2 * half);
+    temp->options.access = WALRUS_READ_ONLY;
+    topic = reopen(temp, topic);
+    assert_kept_from(topic, 2 * half, 2 * half + 1);
+    assert_true(log_disk_bytes(temp) < 100000);
+    walrus_topic_close(topic);
+    temp_log_close(temp);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -546,6 +567,7 @@ int main(void)
         LOG_TEST(times_never_go_back),
         LOG_TEST(emptied_files_go),
         LOG_TEST(what_is_read_takes_its_files_along),
+        LOG_TEST(much_is_freed_in_few_pieces_and_before_the_close),
         LOG_TEST(a_closed_log_reserves_nothing),
         LOG_TEST(a_thousand_topics),
         LOG_TEST(noted_topics_may_go),
