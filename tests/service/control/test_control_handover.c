@@ -150,6 +150,23 @@ static void test_client_of_a_deleted_topic_is_disconnected(void **state)
     rig_still_serves();
 }
 
+static void test_handle_does_not_pass_to_a_new_topic_of_its_name(void **state)
+{
+    struct service_topic *successor;
+    struct buffer request = {0};
+    int fd = client_greet();
+    (void)state;
+    wire_put_number(&request, client_open_topic(fd, "t"));
+    OK(service_topic_delete(rig_log, "t", NULL));
+    OK(service_topic_open(rig_log, "t", WALRUS_CREATE, NULL, &successor, NULL));
+    service_topic_close(successor);
+    start_daemon(stop_daemon());
+    uint8_t byte;
+    assert_false(client_send(fd, CONTROL_TOPIC_INFO, &request) && client_receive_bytes(fd, &byte, 1));
+    buffer_free(&request);
+    close(fd);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -157,6 +174,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_reader_gets_nothing_twice, rig_start, rig_stop),
         cmocka_unit_test_setup_teardown(test_wait_goes_on_and_newcomers_queue, rig_start, rig_stop),
         cmocka_unit_test_setup_teardown(test_client_of_a_deleted_topic_is_disconnected, rig_start, rig_stop),
+        cmocka_unit_test_setup_teardown(test_handle_does_not_pass_to_a_new_topic_of_its_name, rig_start, rig_stop),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

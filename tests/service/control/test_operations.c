@@ -1,0 +1,308 @@
+/* The table of operations: requests keep every argument, and a client gets only what its rights allow. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdlib.h>
+
+#include <cmocka.h>
+
+#include "control_rig.h"
+#include "service/control/control_session.h"
+#include "service/control/remote.h"
+#include "service/control/remote_calls.h"
+#include "service/core/mutation_codec.h"
+#include "service/released/released_calls.h"
+
+#define OK(call) assert_int_equal(call, WALRUS_OK)
+#define BIT(kind) MUTATION_BIT(MUTATION_##kind)
+#define NOT_FOR_CLIENTS (BIT(END_SESSION) | BIT(RELOADED))
+#define ALL_KINDS (MUTATION_BIT(MUTATION_KIND_END) - 2)
+
+/* ---- a back end that only sends each mutation through the codec of requests ---- */
+
+static struct service_topic topic = {.id = 7, .name = "t", .number = 1};
+static struct service_cursor cursor = {.holder = {1, 1}, .number = 2};
+static uint64_t seen_kinds;
+static void (*inspect)(const struct mutation *mutation, struct buffer *request);
+
+static struct service_topic *find_topic(void *context, uint64_t number)
+{
+    (void)context;
+    return number == topic.number ? &topic : NULL;
+}
+
+static struct service_cursor *find_cursor(void *context, uint64_t number)
+{
+    (void)context;
+    return number == cursor.number ? &cursor : NULL;
+}
+
+static enum submit_outcome submit(struct service *service, struct mutation *mutation)
+{
+    struct operation_request request;
+    struct buffer bytes = {0};
+    (void)service;
+    request_from_mutation(&request, mutation);
+    request_encode(&bytes, &request);
+    if ((request.results & RESULT_RECEIPTS) != 0)
+        buffer_append(&bytes, "xyz", 3);
+    inspect(mutation, &bytes);
+    buffer_free(&bytes);
+    seen_kinds |= MUTATION_BIT(mutation->kind);
+    mutation->result.code = WALRUS_E_BUSY;
+    return SUBMIT_DONE;
+}
+
+static void change_cursors(struct service *service)
+{
+    const struct walrus_queue_settings queue = {11, 12, "dead"};
+    const struct walrus_read_limits limits = {13, 14, true};
+    struct walrus_entries entries = {0};
+    (void)service_cursor_read(&cursor, &limits, WALRUS_KEEP, &entries, NULL);
+    (void)service_cursor_take(&cursor, &limits, WALRUS_KEEP, 15, &entries, NULL);
+    (void)service_cursor_take_jobs(&cursor, &limits, WALRUS_KEEP, &queue, &entries, NULL, NULL);
+    (void)service_cursor_acknowledge(&cursor, 16, 17, NULL);
+    (void)service_cursor_give_back(&cursor, 16, 17, NULL);
+    (void)service_cursor_release(&cursor, 16, 17, NULL);
+    (void)service_cursor_reject(&cursor, 16, 17, &queue, NULL, NULL);
+    (void)service_cursor_claim(&cursor, 16, 17, 18, NULL);
+    (void)service_cursor_dead_letter(&cursor, 16, "dead", NULL);
+    (void)service_cursor_set(&cursor, 16, NULL);
+    (void)service_cursor_skip_damage(&cursor, NULL, NULL);
+    (void)service_cursor_delete(&topic, "g", NULL);
+    (void)service_group_set_queue(service, "g", &queue, NULL);
+    (void)service_submit_held(&cursor, &(struct mutation){.kind = MUTATION_TAKE_MISSED}, NULL);
+    (void)service_submit_held(&cursor, &(struct mutation){.kind = MUTATION_CURSOR_CLOSE}, NULL);
+}
+
+/* Submits every kind that a client may ask for, with no argument left at 0. */
+static void change_everything(void)
+{
+    static const struct service_backend backend = {.submit = submit};
+    const struct walrus_topic_settings settings = {
+        {1, 2, 3}, {WALRUS_SYNC_EVERY, 4}, WALRUS_FRAMING_NUL, {WALRUS_RETAIN_AGE, 5}};
+    const struct walrus_consistency consistency = {WALRUS_AT_LEAST_ONCE, 6};
+    struct service *service;
+    OK(service_create(&backend, NULL, NULL, 1, &service, NULL));
+    topic.service = cursor.service = service;
+    seen_kinds = 0;
+    (void)service_append_batch(&topic, (struct walrus_slice[]){{"x", 1}, {"yz", 2}}, 2, WALRUS_DURABLE, NULL, NULL);
+    (void)service_append_batch_topics(service, (struct service_batch_entry[]){{&topic, "x", 1}, {&topic, "yz", 2}}, 2,
+                                      WALRUS_DURABLE, NULL, NULL);
+    (void)service_sync(service, NULL);
+    (void)service_log_configure(service, &settings.sync, &settings.retention, NULL);
+    (void)service_undo_configure(service, &(struct walrus_undo_settings){7, 8}, NULL);
+    (void)service_namespace_create(service, "n", &settings.attributes, NULL);
+    (void)service_namespace_remove(service, "n", NULL);
+    (void)service_change_attributes(service, "n", 9, &settings.attributes, WALRUS_SET_MODE, NULL);
+    (void)service_topic_open(service, "u", WALRUS_CREATE | WALRUS_EXCLUSIVE, &settings, &(struct service_topic *){NULL},
+                             NULL);
+    (void)service_topic_configure(&topic, &settings, WALRUS_SET_SYNC, NULL);
+    (void)service_topic_sync(&topic, NULL);
+    (void)service_topic_trim(&topic, 10, NULL);
+    (void)service_topic_delete(service, "u", NULL);
+    (void)service_topic_unlink(service, "u", NULL, NULL);
+    (void)service_topic_restore(service, "u", 9, "v", NULL);
+    (void)service_topic_purge(service, "u", 9, NULL, NULL);
+    (void)service_group_create(service, "g", &consistency, NULL);
+    (void)service_group_configure(service, "g", &consistency, NULL);
+    (void)service_group_delete(service, "g", NULL);
+    (void)service_cursor_open(&topic, "g", &consistency, &(struct service_cursor *){NULL}, NULL);
+    (void)service_cursors_forget_damaged(service, NULL, NULL);
+    (void)service_submit(service, &(struct mutation){.kind = MUTATION_EXPIRE}, NULL);
+    change_cursors(service);
+    assert_int_equal(seen_kinds, ALL_KINDS & ~NOT_FOR_CLIENTS);
+    OK(service_close(service, NULL));
+}
+
+static void expect_same_mutation(const struct mutation *mutation, struct buffer *bytes)
+{
+    struct operation_source source = {{bytes->bytes, bytes->length}, find_topic, find_cursor};
+    struct operation_request request = {0};
+    uint8_t sent[200];
+    uint8_t received[200];
+    OK(request_decode(&source, &request, NULL));
+    if (mutation->kind == MUTATION_CURSOR_OPEN) /* the server names the new handle */
+        request.arguments.holder = mutation->holder;
+    size_t length = mutation_encode(mutation, sent);
+    assert_int_equal(mutation_encode(&request.arguments, received), length);
+    assert_memory_equal(received, sent, length);
+    free(request.storage);
+}
+
+static void test_requests_keep_every_argument(void **state)
+{
+    (void)state;
+    inspect = expect_same_mutation;
+    change_everything();
+}
+
+/* ---- rights ---- */
+
+static unsigned rights;
+static uint64_t allowed_kinds;
+
+/* Executes the request in a new session, which has a topic and a cursor under the same numbers. */
+static enum walrus_code execute(const struct buffer *bytes)
+{
+    struct control_session *session = control_session_create(&rig_server, -1);
+    struct consumer_config config = {.service = rig_log, .style = CONSUMER_REMOTE};
+    struct walrus_error error;
+    assert_non_null(session);
+    session->greeted = true;
+    session->rights = rights;
+    OK(service_topic_open(rig_log, "t", WALRUS_CREATE, NULL, &config.topic, NULL));
+    control_handle_at(session, topic.number)->topic = config.topic;
+    OK(consumer_open(&config, &control_handle_at(session, cursor.number)->consumer, NULL));
+    buffer_append(&session->body, bytes->bytes, bytes->length);
+    enum walrus_code code = control_execute(session, CONTROL_OPERATE, &error);
+    control_session_end(session);
+    return code;
+}
+
+static void note_if_allowed(const struct mutation *mutation, struct buffer *bytes)
+{
+    enum walrus_code code = execute(bytes);
+    if (code != (rig_server.read_only ? WALRUS_E_READ_ONLY : WALRUS_E_PERMISSION))
+        allowed_kinds |= MUTATION_BIT(mutation->kind);
+}
+
+static uint64_t kinds_allowed_by(unsigned given)
+{
+    rights = given;
+    allowed_kinds = 0;
+    inspect = note_if_allowed;
+    change_everything();
+    return allowed_kinds;
+}
+
+static void test_rights(void **state)
+{
+    const uint64_t harmless = BIT(SYNC) | BIT(TOPIC_SYNC) | BIT(CURSOR_OPEN) | BIT(CURSOR_CLOSE) | BIT(GIVE_BACK);
+    const uint64_t writes = BIT(APPEND) | BIT(APPEND_TOPICS) | BIT(NAMESPACE_CREATE) | BIT(TOPIC_CREATE) |
+                            BIT(CURSOR_READ) | BIT(CURSOR_TAKE) | BIT(ACKNOWLEDGE) | BIT(CURSOR_SET) |
+                            BIT(CURSOR_SKIP) | BIT(TAKE_JOBS) | BIT(REJECT) | BIT(RELEASE) | BIT(DEAD_LETTER) |
+                            BIT(CLAIM) | BIT(TAKE_MISSED);
+    (void)state;
+    assert_int_equal(kinds_allowed_by(RIGHT_READ), harmless);
+    assert_int_equal(kinds_allowed_by(RIGHT_WRITE), harmless | writes);
+    assert_int_equal(kinds_allowed_by(RIGHT_ADMIN), ALL_KINDS & ~NOT_FOR_CLIENTS & ~writes);
+    rig_server.read_only = true;
+    assert_int_equal(kinds_allowed_by(RIGHT_ANY), harmless);
+}
+
+static enum walrus_code execute_numbers(const uint64_t *numbers, size_t count)
+{
+    struct buffer bytes = {0};
+    for (size_t i = 0; i < count; i++)
+        wire_put_number(&bytes, numbers[i]);
+    enum walrus_code code = execute(&bytes);
+    buffer_free(&bytes);
+    return code;
+}
+
+#define EXECUTE(...) execute_numbers((uint64_t[]){__VA_ARGS__}, sizeof((uint64_t[]){__VA_ARGS__}) / sizeof(uint64_t))
+
+static void test_refusals(void **state)
+{
+    (void)state;
+    rights = RIGHT_ANY;
+    OK(EXECUTE(MUTATION_TOPIC_TRIM, FIELD_TOPIC | FIELD_START, 1, 0));
+    assert_int_equal(EXECUTE(MUTATION_TOPIC_TRIM, FIELD_TOPIC, 1), WALRUS_E_INVALID);
+    assert_int_equal(EXECUTE(MUTATION_TOPIC_TRIM, FIELD_START, 0), WALRUS_E_INVALID);
+    assert_int_equal(EXECUTE(MUTATION_TOPIC_TRIM, FIELD_TOPIC | FIELD_START | FIELD_COUNT, 1, 0, 0), WALRUS_E_VERSION);
+    assert_int_equal(EXECUTE(READ_OPERATION(QUERY_KIND_END), 0), WALRUS_E_VERSION);
+    assert_int_equal(EXECUTE(MUTATION_END_SESSION, 0), WALRUS_E_PERMISSION);
+    assert_int_equal(EXECUTE(MUTATION_RELOADED, 0), WALRUS_E_PERMISSION);
+    rights = RIGHT_WRITE;
+    assert_int_equal(EXECUTE(READ_OPERATION(QUERY_STREAM), FIELD_TOPIC | FIELD_START | FIELD_COUNT, 1, 0, 9),
+                     WALRUS_E_PERMISSION);
+}
+
+/* ---- through the client ---- */
+
+static struct service *client;
+static struct service_topic *opened;
+
+static int connect_client(void **state)
+{
+    (void)rig_start(state);
+    struct walrus_options options = rig_log_options();
+    OK(service_open_served(&options, &client, NULL));
+    OK(service_topic_open(client, "t", WALRUS_CREATE, NULL, &opened, NULL));
+    return 0;
+}
+
+static int close_client(void **state)
+{
+    service_topic_close(opened);
+    OK(service_close(client, NULL));
+    return rig_stop(state);
+}
+
+static void test_reads_change_nothing_whatever_their_flags(void **state)
+{
+    const struct walrus_read_limits one = {.max_entries = 1};
+    struct walrus_entries entries = {0};
+    struct service_topic *created = NULL;
+    struct service_cursor *reader;
+    (void)state;
+    OK(service_append(opened, "x", 1, 0, NULL, NULL));
+    OK(service_cursor_open(opened, NULL, NULL, &reader, NULL));
+    rig_server.read_only = true;
+    for (int i = 0; i < 2; i++) {
+        OK(service_query(
+            client, &(struct query){QUERY_CURSOR_PEEK, .cursor = reader, .limits = &one, .entries = &entries}, NULL));
+        assert_int_equal(entries.count, 1);
+    }
+    struct query create = {QUERY_TOPIC_OPEN, .name = "u", .flags = WALRUS_CREATE, .opened = &created};
+    assert_int_equal(service_query(client, &create, NULL), WALRUS_E_READ_ONLY);
+    OK(service_cursor_close(reader, NULL));
+    walrus_entries_free(&entries);
+}
+
+static int count_report(const struct service_cursor_report *report, void *count)
+{
+    *(uint64_t *)count += 1 + 10 * report->queue.in_flight;
+    return 0;
+}
+
+static void test_client_of_a_daemon_of_0_2_0(void **state)
+{
+    struct walrus_entries entries = {0};
+    struct service_cursor_report report;
+    struct service_cursor *cursors[2];
+    uint64_t count = 0;
+    (void)state;
+    ((struct connection *)client->own)->call_end = RELEASED_0_2_0_CALL_END;
+    OK(service_append(opened, "x", 1, 0, NULL, NULL));
+    OK(service_group_create(client, "g", NULL, NULL));
+    OK(service_cursor_open(opened, NULL, NULL, &cursors[0], NULL));
+    OK(service_cursor_open(opened, "g", NULL, &cursors[1], NULL));
+    OK(service_cursor_set(cursors[0], 1, NULL));
+    OK(service_cursor_take(cursors[1], &(struct walrus_read_limits){0}, 0, 0, &entries, NULL));
+    OK(service_cursor_reports(client, NULL, count_report, &count, NULL));
+    assert_int_equal(count, 12);
+    OK(service_cursor_reports(client, "g", count_report, &count, NULL));
+    assert_int_equal(count, 12 + 11);
+    OK(service_cursor_find(opened, NULL, &report, NULL));
+    assert_int_equal(report.cursor.sequence, 1);
+    assert_int_equal(service_topic_purge(client, NULL, 0, NULL, NULL), WALRUS_E_VERSION);
+    assert_int_equal(service_space_info(client, &(struct service_space){0}, NULL), WALRUS_E_VERSION);
+    OK(service_cursor_close(cursors[0], NULL));
+    OK(service_cursor_close(cursors[1], NULL));
+    walrus_entries_free(&entries);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_requests_keep_every_argument),
+        cmocka_unit_test_setup_teardown(test_rights, rig_start, rig_stop),
+        cmocka_unit_test_setup_teardown(test_refusals, rig_start, rig_stop),
+        cmocka_unit_test_setup_teardown(test_reads_change_nothing_whatever_their_flags, connect_client, close_client),
+        cmocka_unit_test_setup_teardown(test_client_of_a_daemon_of_0_2_0, connect_client, close_client),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
