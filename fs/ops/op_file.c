@@ -8,6 +8,7 @@
 #include "fs/ops/operations.h"
 #include "fs/state/refusal.h"
 #include "fs/transport/request.h"
+#include "fs/views/file_requests.h"
 
 /* `refused` explains the EPERM of a file without a handler. If it is NULL, there is nothing to do for such a file. */
 static void run_or(struct request *request, bool (*handler)(struct request *request, bool may_wait),
@@ -96,6 +97,24 @@ void op_fsync(fuse_req_t req, fuse_ino_t node_id, int data_only, struct fuse_fil
         return;
     }
     run_or(request, open_file_of(request)->kind->sync, NULL);
+}
+
+void op_ioctl(fuse_req_t req, fuse_ino_t node_id, unsigned command, void *address, struct fuse_file_info *file_info,
+              unsigned flags, const void *input, size_t input_size, size_t output_size)
+{
+    (void)address;
+    (void)flags;
+    if (command != REQUEST_FILE_IOCTL || input_size != sizeof(struct request_frame) || output_size != input_size) {
+        fuse_reply_err(req, ENOTTY);
+        return;
+    }
+    struct request *request = operation_begin_on_file(req, node_id, file_info);
+    if (request != NULL && open_file_of(request)->kind != &file_kind_requests) {
+        fuse_reply_err(req, ENOTTY);
+    } else if (request != NULL) {
+        request->data = input;
+        request_run(request, file_requests_ioctl);
+    }
 }
 
 static bool handle_release(struct request *request, bool may_wait)

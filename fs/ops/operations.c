@@ -55,6 +55,7 @@ const struct fuse_lowlevel_ops fs_operations = {
     .listxattr = op_listxattr,
     .setxattr = op_setxattr,
     .removexattr = op_removexattr,
+    .ioctl = op_ioctl,
     .lseek = op_lseek,
     .poll = op_poll,
     .getlk = op_getlk,

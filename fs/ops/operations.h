@@ -57,6 +57,8 @@ void op_write(fuse_req_t req, fuse_ino_t node_id, const char *data, size_t size,
 void op_flush(fuse_req_t req, fuse_ino_t node_id, struct fuse_file_info *file_info);
 void op_fsync(fuse_req_t req, fuse_ino_t node_id, int data_only, struct fuse_file_info *file_info);
 void op_release(fuse_req_t req, fuse_ino_t node_id, struct fuse_file_info *file_info);
+void op_ioctl(fuse_req_t req, fuse_ino_t node_id, unsigned command, void *address, struct fuse_file_info *file_info,
+              unsigned flags, const void *input, size_t input_size, size_t output_size);
 void op_fallocate(fuse_req_t req, fuse_ino_t node_id, int mode, off_t offset, off_t length,
                   struct fuse_file_info *file_info);
 

@@ -6,6 +6,7 @@
 
 #include "fs/state/refusal.h"
 #include "fs/transport/request.h"
+#include "fs/views/file_requests.h"
 #include "fs/views/kinds.h"
 
 static uint64_t size_of_topic(const struct walrus_topic_info *info, uint64_t base_offset)
@@ -83,6 +84,13 @@ static const struct view views[] = {
      .is_absolute = true,
      .size = size_of_stream,
      .kind = &file_kind_absolute},
+    {.name = ".requests",
+     .shape = VIEW_TREE,
+     .file_mode = 0666,
+     .directory_mode = 0555,
+     .writable = true,
+     .kind = &file_kind_requests},
+    {.name = "requests", .directory = ".walrus", .shape = VIEW_FILE, .file_mode = 0444, .kind = &file_kind_requests},
 };
 
 #define VIEW_COUNT (sizeof views / sizeof views[0])

@@ -275,5 +275,5 @@ start -o showctl
 for name in .config .records .stat .walrus; do
     ls -A "$MNT" | grep -qxF -- "$name" || fail "-o showctl does not list $name"
 done
-expect "in .walrus" "errors metrics options stats.json version" "$(ls "$MNT/.walrus" | xargs)"
+expect "in .walrus" "errors metrics options requests stats.json version" "$(ls "$MNT/.walrus" | xargs)"
 finish

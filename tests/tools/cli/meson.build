@@ -15,3 +15,8 @@ foreach self : [[], ['--self']]
 endforeach
 
 test('tools client replies', python, args: [files('client_replies.py'), walrus_cli], suite: 'tools', timeout: 120)
+
+if get_option('mount')
+  test('tools paths', bash, args: files('paths.sh'), depends: [walrus_tool, walrusfs],
+    env: {'WALRUS': walrus_tool.full_path(), 'WALRUSFS': walrusfs.full_path()}, suite: 'tools', timeout: 120)
+endif
