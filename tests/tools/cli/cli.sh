@@ -292,7 +292,7 @@ grep -q '^timestamp,elapsed_seconds,writes_per_second,' "$tmp/csv" || fail "no C
 grep -q '^#summary,writes,walrus append,' "$tmp/csv" || fail "no CSV summary"
 expect 0 "$WALRUS" bench batch "${small[@]}" --batch 100
 expect 0 "$WALRUS" bench reads "${small[@]}" --duration 1s --json
-json 'len(o) == 10'
+json 'len(o) == 14'
 [ -z "$(ls -A "$tmp/bench")" ] || fail "bench left $(ls "$tmp/bench")"
 expect 64 env WALRUS_THREADS=many "$WALRUS" bench writes
 
