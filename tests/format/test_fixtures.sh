@@ -20,10 +20,10 @@ for archive in "$here"/fixtures/*.tar.gz; do
     walrus -D log check >check.txt || fail "$name: check fails after an append: $(cat check.txt)"
 done
 
-# An open moves the acknowledgements of 0.2.0 into the queue file.
+# An open for writing moves the acknowledgements of 0.2.0 into the queue file.
 rm -rf log
 tar -xzf "$here/fixtures/0.2.0-closed.tar.gz"
-walrus -D log stat >/dev/null
+walrus -D log topic create opened >/dev/null
 flip log/queue.state 100
 same "damage in the queue file" <(echo queue.state) \
     <(walrus -D log check --json | jq -r 'select(.verdict == "damaged") | .file')
