@@ -29,9 +29,9 @@ grep -q 'journal.*missing' repaired || { fail "a repair keeps quiet of the missi
 compare mended without
 clean mended
 
-# Opened, all is in its place, and the journal is empty.
+# Opened for writing, all is in its place, and the journal is empty.
 cp -r cut opened
-walrus -D opened topic ls >/dev/null
+walrus -D opened topic purge --all >/dev/null
 [[ -e opened/journal && ! -s opened/journal ]] || fail "the journal is not empty after an open"
 compare opened opened one/0 one/4
 clean opened
