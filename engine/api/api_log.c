@@ -124,10 +124,11 @@ static enum walrus_code open_log(const struct walrus_options *options, bool is_r
     bool create = writes && options->create;
     if (writes && !is_replica && is_of_cluster(data_dir, key))
         return error_set(error, WALRUS_E_READ_ONLY, EROFS, "the log is a replica");
+    bool wants_uring = options->access != WALRUS_READ_ONLY && !options->io_uring_disabled;
     struct io *io = NULL;
     int rc = options->backend == WALRUS_BACKEND_MMAP
                  ? io_mmap_open(data_dir, key, create, &io)
-                 : io_fd_open(data_dir, key, create, writes && !options->io_uring_disabled, &io);
+                 : io_fd_open(data_dir, key, create, wants_uring, &io);
     if (rc < 0)
         return open_failed(rc, create, error);
     enum walrus_code code = keep_others_out(io, data_dir, key, create, error);

@@ -186,6 +186,25 @@ static ssize_t overlay_write(struct io_file *base, const struct iovec *iov, int 
     return (ssize_t)size;
 }
 
+static int overlay_submit(struct io *io, struct io_request *requests, size_t request_count)
+{
+    struct io *below = of(io)->below;
+    struct io_request *passed = is_thawed(io) && request_count > 0 ? calloc(request_count, sizeof(*passed)) : NULL;
+    if (!passed)
+        return io_submit_in_turn(io, requests, request_count);
+    for (size_t i = 0; i < request_count; i++) {
+        passed[i] = requests[i];
+        if (requests[i].file->ops == io->ops) /* files that were opened after the thaw are those below */
+            passed[i].file = real_file(requests[i].file);
+    }
+    int rc = below->ops->submit(below, passed, request_count);
+    for (size_t i = 0; i < request_count; i++)
+        requests[i].result = passed[i].result;
+    free(passed);
+    io->uring_error = below->uring_error;
+    return rc;
+}
+
 static bool overlay_expect_writes(struct io_file *file, uint64_t offset, uint64_t length)
 {
     struct io_file *real = real_file(file);
@@ -497,6 +516,8 @@ static int overlay_lock(struct io *io, uint32_t wait_ms, char *holder, size_t ho
 {
     int rc = of(io)->below->ops->lock(of(io)->below, wait_ms, holder, holder_size);
     io->refuses_writes = of(io)->below->refuses_writes;
+    io->uring_active = of(io)->below->uring_active;
+    memcpy(io->uring_reason, of(io)->below->uring_reason, sizeof(io->uring_reason));
     return rc;
 }
 
@@ -526,7 +547,7 @@ static const struct io_ops overlay_ops = {
     .read_cached = overlay_read_cached,
     .write = overlay_write,
     .expect_writes = overlay_expect_writes,
-    .submit = io_submit_in_turn,
+    .submit = overlay_submit,
     .write_back = overlay_write_back,
     .sync = overlay_sync,
     .allocate = overlay_allocate,
@@ -554,7 +575,6 @@ struct io *io_overlay_open(struct io *below)
     }
     *overlay = (struct overlay){.io = {.ops = &overlay_ops,
                                        .no_threads = below->no_threads,
-                                       .uring_reason = "the log was opened read-only",
                                        .zeros_ahead_bytes = below->zeros_ahead_bytes},
                                 .below = below};
     pthread_mutex_init(&overlay->lock, NULL);

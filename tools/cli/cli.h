@@ -33,6 +33,7 @@ struct cli {
     const char *instance_key;      /* -k, or NULL */
     bool json;
     bool only_reads;  /* set by the command: a log that nobody serves is opened read-only, and nothing in it changes */
+    bool may_configure; /* with only_reads: the log stays unchanged until the command itself stores a setting */
     char **arguments; /* what follows the options */
     unsigned argument_count;
     unsigned quoted_from; /* of these, the first after `--`; argument_count: none */

@@ -121,7 +121,9 @@ enum walrus_code cli_read_options(const struct cli *cli, struct walrus_options *
     if (cli->instance_key != NULL)
         options->instance_key = cli->instance_key;
     if (cli->only_reads)
-        options->access = WALRUS_READ_ONLY;
+        options->access = cli->may_configure ? WALRUS_READ_UNTIL_CHANGED : WALRUS_READ_ONLY;
+    if (cli->only_reads)
+        options->retention = (struct walrus_retention){.mode = WALRUS_RETAIN_INHERIT};
     if (location.root[0] == '\0' && location_find(options->data_dir, &found, name, &not_mounted) == WALRUS_OK &&
         name[0] == '\0')
         code = use_location(cli, &found, error);

@@ -117,8 +117,8 @@ enum walrus_access {
     WALRUS_READ_WRITE_IF_POSSIBLE,
     /*
      * Opens an existing log like WALRUS_READ_ONLY, so no file changes and nothing is freed. The first call that changes
-     * something stores what recovery did, and the log is writable from then on, without io_uring. If that fails, the log
-     * stays read-only. Where there is no log, this is WALRUS_READ_WRITE_IF_POSSIBLE.
+     * something stores what recovery did, and the log is writable from then on. If that fails, the log stays
+     * read-only. Where there is no log, this is WALRUS_READ_WRITE_IF_POSSIBLE.
      */
     WALRUS_READ_UNTIL_CHANGED
 };

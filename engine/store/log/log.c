@@ -365,7 +365,9 @@ static void fill_io_info(const struct walrus_log *log, struct walrus_log_info *i
                  strerror_r(map_error, text, sizeof(text)));
     int uring_error = atomic_load(&io->uring_error);
     info->io_uring_active = info->io_uring_writes = info->io_uring_reads = io->uring_active && uring_error == 0;
-    if (uring_error != 0)
+    if (log->options.access == WALRUS_READ_ONLY)
+        snprintf(info->io_uring_reason, sizeof(info->io_uring_reason), "the log is open read-only");
+    else if (uring_error != 0)
         snprintf(info->io_uring_reason, sizeof(info->io_uring_reason), "io_uring_enter: %s",
                  strerror_r(uring_error, text, sizeof(text)));
     else
