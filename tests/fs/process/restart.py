@@ -214,6 +214,26 @@ class Restart(rig.MountTest):
         self.assertEqual([self.walrus("restart", *arguments).returncode for arguments in
                           (["data"], ["missing"], [], ["mnt", "--timeout", "soon"])], [69, 66, 64, 64])
 
+    def test_a_changed_configuration_leaves_the_mount_read_only_or_writable(self):
+        self.mount()
+        (self.mnt / "t").write_text("one\n")
+        (self.work / "conf").write_text("ro\n")
+        self.restart()
+        with open(self.mnt / "t", "a") as topic:
+            topic.write("two\n")
+        self.assertEqual(self.walrus("umount", "mnt").returncode, 0)
+
+        def files():
+            return {path.name: path.read_bytes() for path in self.log.glob("*")
+                    if path.name.startswith(("segment-", "catalog", "cursors"))}
+        before = files()
+        self.mount()
+        (self.work / "conf").write_text("retention = bytes:1\n")
+        self.restart()
+        self.assertEqual((self.mnt / "t").read_text(), "one\ntwo\n")
+        self.assertEqual(self.walrus("umount", "mnt").returncode, 0)
+        self.assertTrue(files() == before, "the read-only mount changed the log")
+
     def test_umount_finds_the_new_daemon(self):
         self.mount()
         self.restart()
