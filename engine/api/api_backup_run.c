@@ -102,9 +102,11 @@ static enum walrus_code describe(struct run *run, struct walrus_error *error)
 /* This comes first, because the destination may hold the only intact copy of what is damaged. */
 static enum walrus_code verify_source(struct run *run, struct walrus_error *error)
 {
-    const struct verification verification = {&run->transfer, &run->copy.source, &run->options, "the source",
-                                              "the copy was not changed"};
-    return verification_run(&verification, &run->report.verified_entries, error);
+    const struct verification verification = {
+        &run->transfer, &run->copy.source, &run->options, "the source",
+        "the copy was not changed; repair the source, or copy it to a new directory"};
+    uint64_t entries = 0;
+    return verification_run(&verification, &entries, error);
 }
 
 static enum walrus_code verify_copy(struct run *run, struct walrus_error *error)
@@ -143,7 +145,12 @@ static enum walrus_code fetch(struct run *run, struct walrus_error *error)
         return code;
     run->transfer.present = present;
     run->transfer.in_place = in_place;
-    return transfer_fetch(&run->transfer, error);
+    code = transfer_fetch(&run->transfer, error);
+    /* The fetch has changed nothing that counts. What the copy is about to lose may be intact only there. */
+    bool is_suspect = (run->backup->flags & WALRUS_BACKUP_SUSPECT) && transfer_drops_blocks(&run->wanted, present);
+    if (code == WALRUS_OK && !run->verifies && (run->transfer.replaces || is_suspect))
+        code = verify_source(run, error);
+    return code;
 }
 
 /* A failure of fetch() counts only if the hold lasted. Otherwise the source may have freed what was read. */
@@ -192,7 +199,7 @@ enum walrus_code walrus_backup_run(const struct walrus_backup *backup, struct wa
     if (!backup || code != WALRUS_OK)
         return code;
     struct run run = {.backup = backup, .copy = backup->copy, .verifies = (backup->flags & WALRUS_BACKUP_VERIFY) != 0};
-    code = api_check_flags(backup->flags, WALRUS_BACKUP_VERIFY, error);
+    code = api_check_flags(backup->flags, WALRUS_BACKUP_VERIFY | WALRUS_BACKUP_SUSPECT, error);
     if (code == WALRUS_OK)
         code = rollback_decode(run.copy.manifest, &run.wanted, error);
     if (code == WALRUS_OK)

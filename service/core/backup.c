@@ -234,6 +234,9 @@ enum walrus_code service_backup(struct service *service, const struct service_ba
                                              .context = &run},
                                     .flags = backup->flags,
                                     .renew = renew};
+    struct walrus_log_info info;
+    if (service_log_info(service, &info, NULL) == WALRUS_OK && info.recovered_damages > 0)
+        request.flags |= WALRUS_BACKUP_SUSPECT;
     /* A daemon has made the offer already, and a remote service ignores this one. */
     (void)service_offer_backup(service, NULL);
     enum walrus_code code = hold_point(&run, &request.copy.manifest, error);

@@ -82,7 +82,7 @@ struct walrus_copy {
  * Makes the destination an ordinary log with the state of the point, durably. If it is an earlier copy of the same log,
  * only new bytes are read. After a failure or a crash it opens with its earlier state. WALRUS_E_EXISTS if it holds
  * another log, another history of this log or entries that the point lacks, WALRUS_E_NOT_EMPTY if it holds other files,
- * WALRUS_E_BUSY if it is open.
+ * WALRUS_E_BUSY if it is open. WALRUS_E_DAMAGED if the point is damaged and would replace bytes of the destination.
  */
 enum walrus_code walrus_point_copy(const struct walrus_copy *copy, struct walrus_error *error);
 
@@ -91,7 +91,9 @@ enum walrus_backup_flags {
      * Verifies every record of the source before anything is written, fetches again what differs in the destination,
      * and verifies the finished copy. WALRUS_E_DAMAGED if either has damage.
      */
-    WALRUS_BACKUP_VERIFY = 1 << 0
+    WALRUS_BACKUP_VERIFY = 1 << 0,
+    /* The source's recovery found damage. The source is then verified before the destination gives up any block. */
+    WALRUS_BACKUP_SUSPECT = 1 << 1
 };
 
 struct walrus_backup {

@@ -185,6 +185,8 @@ static enum walrus_code transfer_segment(struct transfer *transfer, const struct
         segment_name(segment->id, plan.name);
     enum walrus_code code =
         plan.is_staged || open_old(transfer, &plan, had, 0) ? compare(transfer, &plan, had) : WALRUS_OK;
+    if (!plan.is_staged && manifest_find_segment(had, segment->id) && (!plan.old || plan.collides))
+        transfer->replaces = true;
     if (code == WALRUS_OK)
         code = choose_target(transfer, &plan);
     if (code == WALRUS_OK && plan.target)
@@ -242,6 +244,18 @@ static int by_offset(const void *key, const void *item)
 {
     const struct manifest_range *a = key, *b = item;
     return (a->offset > b->offset) - (a->offset < b->offset);
+}
+
+bool transfer_drops_blocks(const struct manifest *wanted, const struct manifest *present)
+{
+    for (size_t i = 0; i < present->range_count; i++) {
+        const struct manifest_range *old = &present->ranges[i];
+        size_t count = 0;
+        const struct manifest_range *ranges = manifest_ranges_of(wanted, old->segment, &count);
+        if (count == 0 || !bsearch(old, ranges, count, sizeof(*old), by_offset))
+            return true;
+    }
+    return false;
 }
 
 static enum walrus_code continues_range(struct transfer *transfer, const struct manifest_range *old, bool *continues)

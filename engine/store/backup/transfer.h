@@ -29,6 +29,7 @@ struct transfer {
     /* results */
     struct walrus_copy_progress progress;
     uint64_t repaired_bytes; /* of ranges that were fetched again because their bytes differed */
+    bool replaces;           /* some bytes of `present` differ in `wanted` */
     /* private */
     uint64_t reported_bytes;
     uint8_t *piece;
@@ -40,6 +41,9 @@ enum walrus_code transfer_fetch(struct transfer *transfer, struct walrus_error *
 
 /* Reports the completion if `code` is WALRUS_OK. Removes the incoming files if either is a failure, and returns it. */
 enum walrus_code transfer_end(struct transfer *transfer, enum walrus_code code, struct walrus_error *error);
+
+/* Whether `present` has a block that `wanted` lacks. */
+bool transfer_drops_blocks(const struct manifest *wanted, const struct manifest *present);
 
 /* Sets *continues if the last block of every topic in `present` is the beginning of a block of `wanted`. */
 enum walrus_code transfer_continues(struct io *io, const struct walrus_copy *copy, const struct manifest *wanted,

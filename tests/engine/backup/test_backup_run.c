@@ -323,6 +323,34 @@ static void damage_that_looks_like_a_crash_is_found(void **state)
     refuses_a_damaged_source(state, BLOCK_HEADER);
 }
 
+static void an_ordinary_backup_spreads_no_damage_to_what_the_copy_has(void **state)
+{
+    struct place place;
+    struct temp_log *temp = begin(state), *to = place_beside(temp, "copy", &place);
+    add_entries(temp, "t", 200);
+    OK(back_up(temp, to));
+    to->options.access = WALRUS_READ_ONLY;
+    uint8_t entry[ENTRY_BYTES];
+    payload_fill(entry, sizeof(entry), 199);
+    const char *last = "segment-0000000000000005";
+    uint64_t at = file_find(temp, last, entry, sizeof(entry));
+    file_flip(temp, last, at, 0);
+    FAILS(WALRUS_E_DAMAGED, back_up(temp, to));
+    file_flip(temp, last, at, 0);
+
+    temp_log_close(temp);
+    file_remove(temp, FIRST_SEGMENT);
+    temp->options.access = WALRUS_READ_ONLY;
+    temp_log_open(temp);
+    assert_true(log_info_of(temp).recovered_damages > 0);
+    FAILS(WALRUS_E_DAMAGED, run(&(struct backup){.source = temp}, to, WALRUS_BACKUP_SUSPECT));
+    check_and_open(to);
+    assert_topic(to, "t", 0, 200);
+    temp_log_close(to);
+    OK(run(&(struct backup){.source = temp}, place_beside(temp, "new", &place), WALRUS_BACKUP_SUSPECT));
+    temp_log_close(temp);
+}
+
 static void a_damaged_copy_that_was_used_is_refused(void **state)
 {
     struct place place;
@@ -401,6 +429,7 @@ int main(void)
         LOG_TEST(verification_copies_again_what_is_damaged),
         LOG_TEST(a_damaged_source_leaves_the_copy_alone),
         LOG_TEST(damage_that_looks_like_a_crash_is_found),
+        LOG_TEST(an_ordinary_backup_spreads_no_damage_to_what_the_copy_has),
         LOG_TEST(a_damaged_copy_that_was_used_is_refused),
         LOG_TEST(a_hold_ends_before_freed_bytes_are_read),
         LOG_TEST(a_hold_ends_near_the_end),
