@@ -43,29 +43,37 @@ static size_t extract_key(const char *file, size_t length, char *key)
     return length;
 }
 
-enum walrus_code link_key_load(const char *path, struct link_key **key, struct walrus_error *error)
+enum walrus_code link_read_secret_file(const char *path, const char *what, char *bytes, size_t *length,
+                                       struct walrus_error *error)
 {
-    char file[4096];
-    char text[sizeof file];
     struct stat status = {0};
-    enum walrus_code code;
     int fd = open(path, O_RDONLY | O_CLOEXEC);
-    ssize_t got = fd >= 0 && fstat(fd, &status) == 0 ? read(fd, file, sizeof file) : -1;
+    ssize_t got = fd >= 0 && fstat(fd, &status) == 0 ? read(fd, bytes, LINK_SECRET_FILE_BYTES) : -1;
     int number = errno;
     if (fd >= 0)
         close(fd);
-    size_t length = got > 0 ? extract_key(file, (size_t)got, text) : 0;
+    *length = got > 0 ? (size_t)got : 0;
     if (got < 0)
-        code = service_fail(error, number == ENOENT ? WALRUS_E_NOT_FOUND : WALRUS_E_PERMISSION, number,
-                            "cannot read the cluster key '%s': %s", path, strerror(number));
-    else if ((status.st_mode & S_IRWXO) != 0)
-        code = service_fail(error, WALRUS_E_PERMISSION, EPERM,
-                            "every user has access to the cluster key '%s'; run chmod 600 on it", path);
-    else if (length < KEY_CHARACTERS_MIN)
+        return service_fail(error, number == ENOENT ? WALRUS_E_NOT_FOUND : WALRUS_E_PERMISSION, number,
+                            "cannot read the %s '%s': %s", what, path, strerror(number));
+    if ((status.st_mode & S_IRWXO) != 0)
+        return service_fail(error, WALRUS_E_PERMISSION, EPERM,
+                            "every user has access to the %s '%s'; run chmod 600 on it", what, path);
+    return WALRUS_OK;
+}
+
+enum walrus_code link_key_load(const char *path, struct link_key **key, struct walrus_error *error)
+{
+    char file[LINK_SECRET_FILE_BYTES];
+    char text[sizeof file];
+    size_t length = 0;
+    enum walrus_code code = link_read_secret_file(path, "cluster key", file, &length, error);
+    length = extract_key(file, length, text);
+    if (code == WALRUS_OK && length < KEY_CHARACTERS_MIN)
         code = service_fail(error, WALRUS_E_INVALID, EINVAL,
                             "the cluster key '%s' has fewer than %d characters; create one with 'walrus cluster key'",
                             path, KEY_CHARACTERS_MIN);
-    else
+    else if (code == WALRUS_OK)
         code = tls_key_create(text, length, key, error);
     explicit_bzero(file, sizeof file);
     explicit_bzero(text, sizeof text);
@@ -103,7 +111,9 @@ static int run(struct link *link, enum tls_step step, void *buffer, size_t size,
     }
 }
 
-int link_begin(struct link *link, int fd, const struct link_key *key, bool is_server, uint64_t deadline_ms)
+enum side { SIDE_CLIENT, SIDE_SERVER, SIDE_SERVER_WITH_CREDENTIALS };
+
+static int begin(struct link *link, int fd, const struct link_key *key, enum side side, uint64_t deadline_ms)
 {
     size_t done = 0;
     *link = (struct link){.fd = fd};
@@ -111,9 +121,21 @@ int link_begin(struct link *link, int fd, const struct link_key *key, bool is_se
         return errno;
     if (key == NULL)
         return 0;
-    link->tls = tls_begin(key, fd, is_server);
-    int status = link->tls != NULL ? run(link, TLS_HANDSHAKE, NULL, 0, &done, deadline_ms) : ENOMEM;
+    link->tls = tls_begin(key, fd, side != SIDE_CLIENT);
+    if (link->tls == NULL || (side == SIDE_SERVER_WITH_CREDENTIALS && !tls_admit_credentials(link->tls)))
+        return ENOMEM;
+    int status = run(link, TLS_HANDSHAKE, NULL, 0, &done, deadline_ms);
     return status == EPROTO ? EKEYREJECTED : status;
+}
+
+int link_begin(struct link *link, int fd, const struct link_key *key, bool is_server, uint64_t deadline_ms)
+{
+    return begin(link, fd, key, is_server ? SIDE_SERVER : SIDE_CLIENT, deadline_ms);
+}
+
+int link_admit(struct link *link, int fd, const struct link_key *key, uint64_t deadline_ms)
+{
+    return begin(link, fd, key, SIDE_SERVER_WITH_CREDENTIALS, deadline_ms);
 }
 
 enum walrus_code link_connect(struct link *link, const char *address, const struct link_key *key, uint32_t timeout_ms,
@@ -126,6 +148,9 @@ enum walrus_code link_connect(struct link *link, const char *address, const stru
     if (status == 0)
         return code;
     link_close(link);
+    if (status == EKEYREJECTED && tls_key_is_credential(key))
+        return service_fail(error, WALRUS_E_PERMISSION, EACCES,
+                            "%s refused the credential: the server has a different cluster key or none", address);
     if (status == EKEYREJECTED)
         return service_fail(error, WALRUS_E_PERMISSION, EACCES,
                             "%s refused the cluster key: it has a different key or none", address);
@@ -150,6 +175,11 @@ void link_close(struct link *link)
 int link_read_some(struct link *link, void *buffer, size_t size, size_t *got, uint64_t deadline_ms)
 {
     return run(link, TLS_READ, buffer, size, got, deadline_ms);
+}
+
+int link_write_some(struct link *link, const void *bytes, size_t size, size_t *done, uint64_t deadline_ms)
+{
+    return run(link, TLS_WRITE, (void *)bytes, size, done, deadline_ms);
 }
 
 static int run_all(struct link *link, enum tls_step step, uint8_t *buffer, size_t size, uint64_t deadline_ms)

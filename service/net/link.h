@@ -17,6 +17,7 @@
 #include "service/base/wire.h"
 
 #define LINK_NEVER UINT64_MAX
+#define LINK_SECRET_FILE_BYTES 4096
 
 struct link_key;
 
@@ -28,11 +29,18 @@ struct link {
 /* Reads a key file. WALRUS_E_PERMISSION if other users can read it, WALRUS_E_INVALID if the key is too short. */
 enum walrus_code link_key_load(const char *path, struct link_key **key, struct walrus_error *error);
 
+/* Reads up to LINK_SECRET_FILE_BYTES of a file that other users must not read. `what` names it in messages. */
+enum walrus_code link_read_secret_file(const char *path, const char *what, char *bytes, size_t *length,
+                                       struct walrus_error *error);
+
 /* NULL is allowed. */
 void link_key_free(struct link_key *key);
 
 /* Makes a link of a connected socket, and does the TLS handshake if there is a key. EKEYREJECTED: that failed. */
 int link_begin(struct link *link, int fd, const struct link_key *key, bool is_server, uint64_t deadline_ms);
+
+/* As link_begin() for a server whose clients have the cluster key or a credential (credential.h). */
+int link_admit(struct link *link, int fd, const struct link_key *key, uint64_t deadline_ms);
 
 /* Connects to "HOST:PORT". WALRUS_E_PERMISSION if the handshake fails. End the link with link_close(). */
 enum walrus_code link_connect(struct link *link, const char *address, const struct link_key *key, uint32_t timeout_ms,
@@ -46,6 +54,9 @@ void link_close(struct link *link);
 int link_read_some(struct link *link, void *buffer, size_t size, size_t *got, uint64_t deadline_ms);
 int link_read(struct link *link, void *buffer, size_t size, uint64_t deadline_ms);
 int link_write(struct link *link, const void *bytes, size_t size, uint64_t deadline_ms);
+
+/* Writes at least one byte. After ETIMEDOUT, the next write must start with the same bytes and have no fewer. */
+int link_write_some(struct link *link, const void *bytes, size_t size, size_t *done, uint64_t deadline_ms);
 
 /* A frame is a little-endian u32 length and that many bytes. `frame` is replaced. EMSGSIZE above `size_max`. */
 int link_read_frame(struct link *link, struct buffer *frame, size_t size_max, uint64_t deadline_ms);

@@ -1,5 +1,6 @@
 service_sources += files(
   'address.c',
+  'credential.c',
   'link.c',
   'listener.c',
   have_cluster ? 'tls.c' : 'tls_missing.c',

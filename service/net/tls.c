@@ -2,25 +2,28 @@
  * tls.c - TLS 1.3 with an external pre-shared key: the SHA-256 of the cluster key, under the identity "walrus". There
  * are no certificates and no session tickets. A handshake counts only if it used that key, so each side knows that the
  * other has it. Another key, or a peer that does not speak TLS, gives EPROTO.
+ *
+ * A server that admits credentials also takes their identities, and derives the secret from each.
  */
 #include "service/net/tls.h"
 
 #include <errno.h>
 #include <poll.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include <openssl/err.h>
+#include <openssl/hmac.h>
 #include <openssl/sha.h>
 #include <openssl/ssl.h>
 
 #include "service/core/service.h"
 
-static const char identity[] = "walrus";
-
 struct link_key {
     SSL_CTX *context;
-    unsigned char secret[SHA256_DIGEST_LENGTH];
+    char identity[TLS_IDENTITY_MAX + 1];
+    unsigned char secret[TLS_SECRET_BYTES];
 };
 
 static unsigned give_secret(SSL *tls, unsigned char *secret, unsigned size)
@@ -35,19 +38,68 @@ static unsigned give_secret(SSL *tls, unsigned char *secret, unsigned size)
 static unsigned as_client(SSL *tls, const char *hint, char *name, unsigned name_size, unsigned char *secret,
                           unsigned size)
 {
+    const struct link_key *key = SSL_CTX_get_app_data(SSL_get_SSL_CTX(tls));
     (void)hint;
-    if (name_size < sizeof identity)
+    if (name_size <= strlen(key->identity))
         return 0;
-    memcpy(name, identity, sizeof identity);
+    memcpy(name, key->identity, strlen(key->identity) + 1);
     return give_secret(tls, secret, size);
 }
 
+bool tls_derive_secret(const struct link_key *key, const char *identity, uint8_t *secret)
+{
+    return HMAC(EVP_sha256(), key->secret, sizeof key->secret, (const uint8_t *)identity, strlen(identity), secret,
+                NULL) != NULL;
+}
+
+/* A client may offer several identities. Only the first known one gets a secret, so it is the one that is proved. */
 static unsigned as_server(SSL *tls, const char *name, unsigned char *secret, unsigned size)
 {
-    return name != NULL && strcmp(name, identity) == 0 ? give_secret(tls, secret, size) : 0;
+    char *admitted = SSL_get_app_data(tls);
+    if (name == NULL || strlen(name) > TLS_IDENTITY_MAX || size < TLS_SECRET_BYTES)
+        return 0;
+    bool is_cluster = strcmp(name, TLS_CLUSTER_IDENTITY) == 0;
+    if (admitted == NULL)
+        return is_cluster ? give_secret(tls, secret, size) : 0;
+    if ((!is_cluster && strncmp(name, TLS_CREDENTIAL_PREFIX, strlen(TLS_CREDENTIAL_PREFIX)) != 0) ||
+        (admitted[0] != '\0' && strcmp(admitted, name) != 0))
+        return 0;
+    memcpy(admitted, name, strlen(name) + 1);
+    if (is_cluster)
+        return give_secret(tls, secret, size);
+    return tls_derive_secret(SSL_CTX_get_app_data(SSL_get_SSL_CTX(tls)), name, secret) ? TLS_SECRET_BYTES : 0;
+}
+
+bool tls_admit_credentials(struct ssl_st *tls)
+{
+    char *admitted = calloc(1, TLS_IDENTITY_MAX + 1);
+    if (admitted != NULL && SSL_set_app_data(tls, admitted) == 1)
+        return true;
+    free(admitted);
+    return false;
+}
+
+const char *tls_peer_identity(struct ssl_st *tls)
+{
+    return SSL_get_app_data(tls);
+}
+
+bool tls_key_is_credential(const struct link_key *key)
+{
+    return strcmp(key->identity, TLS_CLUSTER_IDENTITY) != 0;
 }
 
 enum walrus_code tls_key_create(const void *secret, size_t size, struct link_key **key, struct walrus_error *error)
+{
+    uint8_t digest[SHA256_DIGEST_LENGTH];
+    SHA256(secret, size, digest);
+    enum walrus_code code = tls_key_create_client(TLS_CLUSTER_IDENTITY, digest, key, error);
+    OPENSSL_cleanse(digest, sizeof digest);
+    return code;
+}
+
+enum walrus_code tls_key_create_client(const char *identity, const uint8_t *secret, struct link_key **key,
+                                       struct walrus_error *error)
 {
     struct link_key *made = calloc(1, sizeof *made);
     SSL_CTX *context = made != NULL ? SSL_CTX_new(TLS_method()) : NULL;
@@ -58,13 +110,14 @@ enum walrus_code tls_key_create(const void *secret, size_t size, struct link_key
         return service_fail(error, WALRUS_E_IO, EPROTO, "cannot set up TLS 1.3 with this OpenSSL");
     }
     made->context = context;
-    SHA256(secret, size, made->secret);
+    (void)snprintf(made->identity, sizeof made->identity, "%s", identity);
+    memcpy(made->secret, secret, sizeof made->secret);
     SSL_CTX_set_app_data(context, made);
     SSL_CTX_set_psk_client_callback(context, as_client);
     SSL_CTX_set_psk_server_callback(context, as_server);
     SSL_CTX_set_num_tickets(context, 0);
     SSL_CTX_set_read_ahead(context, 1);
-    SSL_CTX_set_mode(context, SSL_MODE_ENABLE_PARTIAL_WRITE);
+    SSL_CTX_set_mode(context, SSL_MODE_ENABLE_PARTIAL_WRITE | SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER);
     SSL_CTX_set_options(context, SSL_OP_IGNORE_UNEXPECTED_EOF);
     *key = made;
     return WALRUS_OK;
@@ -93,6 +146,7 @@ struct ssl_st *tls_begin(const struct link_key *key, int fd, bool is_server)
 
 void tls_end(struct ssl_st *tls)
 {
+    free(SSL_get_app_data(tls));
     SSL_free(tls);
 }
 

@@ -4,8 +4,14 @@
 
 #include <stdbool.h>
 #include <stddef.h>
+#include <stdint.h>
 
 #include <walrus/walrus.h>
+
+#define TLS_SECRET_BYTES 32
+#define TLS_IDENTITY_MAX 160
+#define TLS_CLUSTER_IDENTITY "walrus"
+#define TLS_CREDENTIAL_PREFIX "walrus1:"
 
 struct link_key;
 struct ssl_st;
@@ -14,6 +20,22 @@ enum tls_step { TLS_HANDSHAKE, TLS_READ, TLS_WRITE };
 
 enum walrus_code tls_key_create(const void *secret, size_t size, struct link_key **key, struct walrus_error *error);
 void tls_key_free(struct link_key *key);
+
+/* The key of a client with a credential. */
+enum walrus_code tls_key_create_client(const char *identity, const uint8_t *secret, struct link_key **key,
+                                       struct walrus_error *error);
+
+/* Computes the secret of a credential. False without memory. */
+bool tls_derive_secret(const struct link_key *key, const char *identity, uint8_t *secret);
+
+/* Before the handshake: lets this server's client use a credential. False without memory. */
+bool tls_admit_credentials(struct ssl_st *tls);
+
+/* After such a handshake: the identity whose secret the client has. Otherwise NULL. */
+const char *tls_peer_identity(struct ssl_st *tls);
+
+/* True if the key is a credential, not the cluster key. */
+bool tls_key_is_credential(const struct link_key *key);
 
 /* NULL without memory. */
 struct ssl_st *tls_begin(const struct link_key *key, int fd, bool is_server);

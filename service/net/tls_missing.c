@@ -16,6 +16,37 @@ void tls_key_free(struct link_key *key)
     (void)key;
 }
 
+enum walrus_code tls_key_create_client(const char *identity, const uint8_t *secret, struct link_key **key,
+                                       struct walrus_error *error)
+{
+    (void)identity, (void)secret, (void)key;
+    return service_fail(error, WALRUS_E_INVALID, ENOSYS, "cannot use a credential: walrus was built without OpenSSL");
+}
+
+bool tls_derive_secret(const struct link_key *key, const char *identity, uint8_t *secret)
+{
+    (void)key, (void)identity, (void)secret;
+    return false;
+}
+
+bool tls_admit_credentials(struct ssl_st *tls)
+{
+    (void)tls;
+    return false;
+}
+
+const char *tls_peer_identity(struct ssl_st *tls)
+{
+    (void)tls;
+    return NULL;
+}
+
+bool tls_key_is_credential(const struct link_key *key)
+{
+    (void)key;
+    return false;
+}
+
 struct ssl_st *tls_begin(const struct link_key *key, int fd, bool is_server)
 {
     (void)key, (void)fd, (void)is_server;

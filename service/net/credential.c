@@ -1,0 +1,143 @@
+/*
+ * credential.c - the text of a credential. The identity is "walrus1:NAME:RIGHTS:UID:GID:EXPIRY", with "-" for what is
+ * absent. A file has the lines "identity=..." and "secret=..." in hexadecimal, which generic TLS clients take as they
+ * are. An identity is parsed only in the form in which it is written, so each credential has one.
+ */
+#include "service/net/credential.h"
+
+#include <ctype.h>
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "service/core/operation.h"
+#include "service/net/tls.h"
+
+#define NAME_CHARACTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-"
+#define SECRET_DIGITS ((size_t)2 * TLS_SECRET_BYTES)
+
+static const char *const right_names[] = {"read", "write", "admin"};
+_Static_assert(RIGHT_READ == 1 && RIGHT_WRITE == 2 && RIGHT_ADMIN == 4, "right_names has the order of the bits");
+
+bool credential_name_is_valid(const char *name)
+{
+    size_t length = strlen(name);
+    return isalnum((unsigned char)name[0]) && length <= CREDENTIAL_NAME_MAX && strspn(name, NAME_CHARACTERS) == length;
+}
+
+bool credential_parse_rights(const char *text, unsigned *rights)
+{
+    for (*rights = 0;; text++) {
+        size_t length = strcspn(text, ",");
+        unsigned found = 0;
+        for (unsigned i = 0; i < 3; i++)
+            found |= strlen(right_names[i]) == length && strncmp(text, right_names[i], length) == 0 ? 1U << i : 0;
+        *rights |= found;
+        text += length;
+        if (found == 0 || *text == '\0')
+            return found != 0;
+    }
+}
+
+void credential_add_rights(struct buffer *text, unsigned rights)
+{
+    for (unsigned i = 0; i < 3; i++) {
+        if ((rights >> i & 1) != 0)
+            buffer_printf(text, "%s%s", (rights & ((1U << i) - 1)) != 0 ? "," : "", right_names[i]);
+    }
+}
+
+static void add_number(struct buffer *text, uint64_t number, uint64_t absent)
+{
+    if (number == absent)
+        buffer_printf(text, ":-");
+    else
+        buffer_printf(text, ":%" PRIu64, number);
+}
+
+/* With a NUL. */
+static void add_identity(struct buffer *text, const struct credential *credential)
+{
+    buffer_printf(text, TLS_CREDENTIAL_PREFIX "%s:", credential->name);
+    credential_add_rights(text, credential->rights);
+    add_number(text, credential->uid, CREDENTIAL_NO_ID);
+    add_number(text, credential->gid, CREDENTIAL_NO_ID);
+    add_number(text, credential->expires_s, 0);
+    buffer_append(text, "", 1);
+}
+
+static uint64_t number_or(const char *text, uint64_t absent)
+{
+    return text[0] == '-' ? absent : strtoull(text, NULL, 10);
+}
+
+static bool parse_identity(const char *identity, struct credential *credential)
+{
+    char rights[24];
+    char numbers[3][24];
+    struct buffer again = {0};
+    *credential = (struct credential){0};
+    if (sscanf(identity, TLS_CREDENTIAL_PREFIX "%64[^:]:%23[^:]:%23[^:]:%23[^:]:%23s", credential->name, rights,
+               numbers[0], numbers[1], numbers[2]) != 5 ||
+        !credential_name_is_valid(credential->name) || !credential_parse_rights(rights, &credential->rights))
+        return false;
+    credential->uid = (uint32_t)number_or(numbers[0], CREDENTIAL_NO_ID);
+    credential->gid = (uint32_t)number_or(numbers[1], CREDENTIAL_NO_ID);
+    credential->expires_s = number_or(numbers[2], 0);
+    add_identity(&again, credential);
+    bool is_same = !again.failed && strcmp(again.chars, identity) == 0;
+    buffer_free(&again);
+    return is_same;
+}
+
+enum walrus_code credential_issue(const struct credential *credential, const struct link_key *cluster_key,
+                                  struct buffer *text, struct walrus_error *error)
+{
+    uint8_t secret[TLS_SECRET_BYTES];
+    struct buffer identity = {0};
+    add_identity(&identity, credential);
+    bool is_made = !identity.failed && tls_derive_secret(cluster_key, identity.chars, secret);
+    if (is_made) {
+        buffer_printf(text, "identity=%s\nsecret=", identity.chars);
+        for (size_t i = 0; i < sizeof secret; i++)
+            buffer_printf(text, "%02x", secret[i]);
+        buffer_printf(text, "\n");
+    }
+    explicit_bzero(secret, sizeof secret);
+    buffer_free(&identity);
+    return is_made && !text->failed ? WALRUS_OK : service_fail_memory(error, "create a credential");
+}
+
+enum walrus_code credential_load(const char *path, struct credential *credential, struct link_key **key,
+                                 struct walrus_error *error)
+{
+    char file[LINK_SECRET_FILE_BYTES + 1] = "";
+    char identity[TLS_IDENTITY_MAX + 1];
+    char digits[SECRET_DIGITS + 2] = "";
+    uint8_t secret[TLS_SECRET_BYTES];
+    struct credential parsed;
+    size_t length = 0;
+    enum walrus_code code = link_read_secret_file(path, "credential", file, &length, error);
+    if (code == WALRUS_OK && (sscanf(file, " identity=%160s secret=%65[0-9a-f]", identity, digits) != 2 ||
+                              strlen(digits) != SECRET_DIGITS || !parse_identity(identity, &parsed)))
+        code = service_fail(error, WALRUS_E_INVALID, EINVAL,
+                            "'%s' is not a credential; create one with 'walrus credential create'", path);
+    for (size_t i = 0; code == WALRUS_OK && i < sizeof secret; i++)
+        secret[i] = (uint8_t)strtoul((char[]){digits[2 * i], digits[2 * i + 1], '\0'}, NULL, 16);
+    if (code == WALRUS_OK && credential != NULL)
+        *credential = parsed;
+    if (code == WALRUS_OK && key != NULL)
+        code = tls_key_create_client(identity, secret, key, error);
+    explicit_bzero(file, sizeof file);
+    explicit_bzero(digits, sizeof digits);
+    explicit_bzero(secret, sizeof secret);
+    return code;
+}
+
+bool credential_of_link(const struct link *link, struct credential *credential)
+{
+    const char *identity = link->tls != NULL ? tls_peer_identity(link->tls) : NULL;
+    *credential = (struct credential){.rights = RIGHT_ANY, .uid = CREDENTIAL_NO_ID, .gid = CREDENTIAL_NO_ID};
+    return identity != NULL && (strcmp(identity, TLS_CLUSTER_IDENTITY) == 0 || parse_identity(identity, credential));
+}
