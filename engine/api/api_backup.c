@@ -2,6 +2,7 @@
 #include "api/api_backup.h"
 
 #include "base/error.h"
+#include "store/backup/merge.h"
 #include "store/backup/transfer.h"
 #include "store/files/rollback.h"
 
@@ -47,6 +48,20 @@ enum walrus_code walrus_point_stage(const struct walrus_copy *copy, struct walru
     close_directory(io);
     manifest_free(&had);
     manifest_free(&wanted);
+    return code;
+}
+
+enum walrus_code walrus_point_merge(const struct walrus_merge *merge, void **manifest, size_t *size,
+                                    struct walrus_error *error)
+{
+    struct io *io = NULL;
+    if (!merge || !merge->copy.destination || !manifest || !size ||
+        (merge->copy.manifest.length > 0 && !merge->copy.source.read))
+        return error_set(error, WALRUS_E_INVALID, 0, "a merge needs a destination, a source and a place for the result");
+    enum walrus_code code = open_directory(merge->copy.destination, &io, error);
+    if (code == WALRUS_OK)
+        code = merge_point(io, merge, manifest, size, error);
+    close_directory(io);
     return code;
 }
 

@@ -13,6 +13,7 @@
 
 #include "base/bytes.h"
 #include "base/checksum.h"
+#include "base/clock.h"
 #include "base/error.h"
 #include "base/random.h"
 #include "io/io_overlay.h"
@@ -69,10 +70,9 @@ static bool make_room(struct capture *capture, size_t blocks)
     return held && ranges && topics;
 }
 
-/* The seed comes from the block's random salt. */
 static uint64_t identity(const struct block *block)
 {
-    return (block->created_ns << 32 | block->seed) | (uint64_t)1 << 63;
+    return manifest_block_identity(block->created_ns, block->seed);
 }
 
 static void add_blocks_locked(struct capture *capture, struct walrus_topic *topic)
@@ -132,6 +132,8 @@ static bool add_segment(struct segment *segment, void *context)
     struct manifest_segment *added = &manifest->segments[manifest->segment_count++];
     *added = (struct manifest_segment){.id = segment->id, .size = max_u64(segment->used_end, BLOCK_ALIGNMENT)};
     capture->rc = io_read_padded(segment->file, added->header, FILE_HEADER_BYTES, 0);
+    if (capture->log->is_replica)
+        manifest_mend_header(added, manifest->log_id, clock_realtime_ns());
     return capture->rc == 0;
 }
 
@@ -141,7 +143,7 @@ static int add_small_files(struct capture *capture)
     for (const char *const *name = rollback_small_files; *name; name++) {
         struct manifest_file *file = &manifest->files[manifest->file_count];
         uint8_t *bytes = NULL;
-        int rc = rollback_read_file(capture->log->io, *name, &bytes, &file->size);
+        int rc = rollback_read_file(capture->log->small_io, *name, &bytes, &file->size);
         if (rc == -ENOENT)
             continue;
         if (rc < 0)

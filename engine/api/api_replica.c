@@ -8,6 +8,7 @@
 #include "base/bytes.h"
 #include "base/stamp.h"
 #include "format/record_header.h"
+#include "store/consume/consumer_snapshot.h"
 #include "store/retain/retention.h"
 #include "store/retain/undo.h"
 #include "store/topic/topic_table.h"
@@ -72,7 +73,7 @@ enum walrus_code walrus_expiry_list(struct walrus_log *log, uint64_t now_ns,
 {
     if (!visit)
         return error_set(error, WALRUS_E_INVALID, 0, "the visit function is NULL");
-    uint64_t clock_ns = clock_realtime_ns();
+    uint64_t clock_ns = retention_clock_ns(log);
     enum walrus_code code = log_undo_is_on(log) ? topic_table_each(&log->names, account, &clock_ns, error) : WALRUS_OK;
     if (code != WALRUS_OK)
         return code;
@@ -81,6 +82,27 @@ enum walrus_code walrus_expiry_list(struct walrus_log *log, uint64_t now_ns,
     struct expiry_walk walk = {.now_ns = now_ns, .horizon_ns = horizon_ns, .visit = visit, .context = context};
     walk.unlinked_horizon_ns = max_u64(horizon_ns, undo_horizon_by_count(log));
     return topic_table_each(&log->names, visit_topic, &walk, error);
+}
+
+static enum walrus_code forget_consumed(struct walrus_topic *topic, void *context, struct walrus_error *error)
+{
+    (void)context, (void)error;
+    pthread_mutex_lock(&topic->lock);
+    undo_mark_locked(topic, 0, 0);
+    pthread_mutex_unlock(&topic->lock);
+    return WALRUS_OK;
+}
+
+void walrus_replica_set_time(struct walrus_log *log, uint64_t now_ns)
+{
+    /* The open has used the machine's clock. */
+    if (atomic_exchange(&log->agreed_ns, now_ns) == 0)
+        (void)topic_table_each(&log->names, forget_consumed, NULL, NULL);
+}
+
+enum walrus_code walrus_replica_step_back(struct walrus_log *log, uint64_t step_ns, struct walrus_error *error)
+{
+    return consumer_snapshot_step_back(log, step_ns, error);
 }
 
 void walrus_write_back(struct walrus_log *log)

@@ -53,6 +53,15 @@ struct manifest {
     size_t file_count;
 };
 
+/* manifest_range.block. The seed comes from the block's random salt. */
+static inline uint64_t manifest_block_identity(uint64_t created_ns, uint32_t seed)
+{
+    return (created_ns << 32 | seed) | (uint64_t)1 << 63;
+}
+
+/* Gives the segment a new file header, unless it has a valid one. */
+void manifest_mend_header(struct manifest_segment *segment, uint64_t log_id, uint64_t now_ns);
+
 /* Sorts the arrays and returns the encoding in memory from malloc(), or NULL. */
 uint8_t *manifest_encode(struct manifest *manifest, size_t *size);
 

@@ -9,6 +9,7 @@
 #define WALRUS_REPLICA_H
 
 #include <walrus/walrus.h>
+#include <walrus/walrus_backup.h>
 
 #ifdef __cplusplus
 extern "C" {
@@ -75,6 +76,63 @@ enum walrus_code walrus_quota_check_append(struct walrus_topic *topic, size_t en
 
 /* Checks likewise whether topics_max allows `name` and its missing namespaces. A name that exists passes. */
 enum walrus_code walrus_quota_check_create(struct walrus_log *log, const char *name, struct walrus_error *error);
+
+/*
+ * Gives the replica its cluster's time. Undo then counts from the latest such time instead of this machine's clock.
+ * Call it after the open, and again every second or so.
+ */
+void walrus_replica_set_time(struct walrus_log *log, uint64_t now_ns);
+
+/* Tells the replica that the stamps go back by `step_ns`, so that leases and job timeouts keep their length. */
+enum walrus_code walrus_replica_step_back(struct walrus_log *log, uint64_t step_ns, struct walrus_error *error);
+
+struct walrus_merge {
+    struct walrus_slice state; /* the manifest whose names, cursors and entries the result has */
+    /*
+     * The destination, and a point of any replica that has the entries which the destination lacks. That manifest may
+     * be `state`, or empty. source.checksum is not used. The progress counts only the missing entries.
+     */
+    struct walrus_copy copy;
+    bool keeps_nothing; /* copy all entries, because those of the destination may be valid but wrong */
+    /* Whether to verify every entry that is kept in this segment file. NULL: in none. It gets copy.context. */
+    bool (*distrusts)(void *context, uint64_t segment);
+    /*
+     * The new entries fit only in the place of blocks that are not kept. Returns whether these may be freed now, which
+     * destroys the destination's present state. NULL: never. It gets copy.context.
+     */
+    bool (*gives_up)(void *context);
+};
+
+/*
+ * Builds a point in the directory of a replica, durably, whatever blocks the two replicas have. It keeps the sound
+ * blocks of the destination, and copies and verifies only the other entries. The log there may stay open, but must not
+ * change meanwhile. Pass `*manifest`, which comes from malloc(), to walrus_point_restore().
+ *
+ * WALRUS_E_RANGE if the source lacks an entry, and WALRUS_E_DAMAGED if one is damaged there.
+ */
+enum walrus_code walrus_point_merge(const struct walrus_merge *merge, void **manifest, size_t *size,
+                                    struct walrus_error *error);
+
+/*
+ * Compares a log that was just opened with the point that was restored. A point has no torn tail, so a topic that ends
+ * elsewhere is WALRUS_E_DAMAGED. So is damage to the catalog or the cursors.
+ */
+enum walrus_code walrus_point_check(struct walrus_log *log, struct walrus_slice manifest, struct walrus_error *error);
+
+/* The position of a scrub. Zero it to begin. It stays valid when the log is opened again. */
+struct walrus_scrub {
+    uint64_t topic_id;
+    uint64_t sequence;
+    uint64_t done_bytes; /* comparable to walrus_log_info.block_bytes */
+    bool complete;
+};
+
+/*
+ * Verifies about `bytes` of a replica on the disk, while the log is in use. WALRUS_E_DAMAGED for a finding, with its
+ * segment file in `error` if it has one. The next step goes on after the finding.
+ */
+enum walrus_code walrus_scrub_step(struct walrus_log *log, struct walrus_scrub *scrub, uint64_t bytes,
+                                   struct walrus_error *error);
 
 #ifdef __cplusplus
 }

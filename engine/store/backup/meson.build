@@ -1,4 +1,8 @@
 store_sources += files(
+  'entry_walk.c',
+  'merge.c',
+  'merge_fill.c',
+  'merge_find.c',
   'point_files.c',
   'succession.c',
   'transfer.c',

@@ -574,7 +574,7 @@ enum walrus_code inspection_begin(struct inspection *inspection, struct io *io, 
     recovery_init_windows(&inspection->recovery);
     if (!log)
         return error_set(error, WALRUS_E_NO_MEMORY, 0, "inspection: out of memory");
-    log->io = io;
+    log->io = log->small_io = io;
     segment_set_init(&log->segments, io, UINT64_MAX, &log->syncs, NULL);
     enum walrus_code code = group_table_init(log_groups(log), error);
     if (code == WALRUS_OK) {

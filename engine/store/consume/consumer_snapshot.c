@@ -147,10 +147,10 @@ static void put_cursor_locked(struct writer *writer, struct group_cursor *cursor
         put_words(writer, (uint64_t[]){keeper->kept_first, keeper->kept_end, keeper->holder_id}, KEEPER_WORDS);
 }
 
-enum walrus_code consumer_snapshot_export(struct walrus_log *log, void **bytes, size_t *size,
-                                          struct walrus_error *error)
+static enum walrus_code export_with(struct walrus_log *log, uint64_t clock_offset_ns, void **bytes, size_t *size,
+                                    struct walrus_error *error)
 {
-    struct writer writer = {.clock_offset_ns = group_cursor_clock_offset_ns(log)};
+    struct writer writer = {.clock_offset_ns = clock_offset_ns};
     struct cursor_list list;
     if (!list_cursors(log, &list))
         return no_memory(error);
@@ -171,6 +171,23 @@ enum walrus_code consumer_snapshot_export(struct walrus_log *log, void **bytes, 
     *bytes = writer.bytes;
     *size = writer.size;
     return WALRUS_OK;
+}
+
+enum walrus_code consumer_snapshot_export(struct walrus_log *log, void **bytes, size_t *size,
+                                          struct walrus_error *error)
+{
+    return export_with(log, group_cursor_clock_offset_ns(log), bytes, size, error);
+}
+
+enum walrus_code consumer_snapshot_step_back(struct walrus_log *log, uint64_t step_ns, struct walrus_error *error)
+{
+    void *bytes = NULL;
+    size_t size = 0;
+    enum walrus_code code = export_with(log, group_cursor_clock_offset_ns(log) - step_ns, &bytes, &size, error);
+    if (code == WALRUS_OK)
+        code = consumer_snapshot_import(log, bytes, size, error);
+    free(bytes);
+    return code;
 }
 
 /* ---- import ---- */

@@ -14,4 +14,7 @@ enum walrus_code consumer_snapshot_export(struct walrus_log *log, void **bytes, 
 enum walrus_code consumer_snapshot_import(struct walrus_log *log, const void *bytes, size_t size,
                                           struct walrus_error *error);
 
+/* Makes every time of a claim earlier by `step_ns`. */
+enum walrus_code consumer_snapshot_step_back(struct walrus_log *log, uint64_t step_ns, struct walrus_error *error);
+
 #endif

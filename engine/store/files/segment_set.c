@@ -20,6 +20,7 @@ void segment_set_init(struct segment_set *set, struct io *io, uint64_t segment_b
     memset(set, 0, sizeof(*set));
     set->io = io;
     set->segment_bytes = segment_bytes;
+    set->reserve_ahead_bytes = RESERVE_AHEAD_MAX;
     set->figures = figures;
     set->journal = journal;
     set->next_id = 1;
@@ -270,7 +271,7 @@ static int reserve_locked(struct segment_set *set, struct segment *segment, uint
     uint64_t end = segment->used_end + bytes;
     if (end <= segment->reserved_end)
         return 0;
-    uint64_t ahead = round_up(min_u64(segment->used_end / 4, RESERVE_AHEAD_MAX), BLOCK_ALIGNMENT);
+    uint64_t ahead = round_up(min_u64(segment->used_end / 4, set->reserve_ahead_bytes), BLOCK_ALIGNMENT);
     uint64_t from = max_u64(segment->reserved_end, segment->used_end);
     int rc = check_spare(set, end + ahead - from, spare_bytes);
     if (rc == 0)

@@ -55,10 +55,13 @@ struct segment_register {
     void *context;
 };
 
+#define REPLICA_RESERVE_AHEAD_BYTES ((uint64_t)1 << 20)
+
 struct segment_set {
     struct io *io;
     struct segment_register files;
     uint64_t log_id;
+    uint64_t reserve_ahead_bytes; /* at most */
     uint64_t segment_bytes;
     struct sync_figures *figures; /* of the log */
     struct journal *journal;      /* of the log; NULL: none */

@@ -10,6 +10,7 @@
 #include "base/error.h"
 #include "base/random.h"
 #include "format/record_header.h"
+#include "io/io_mirror.h"
 #include "io/io_overlay.h"
 #include "io/lock_file.h"
 #include "store/consume/cursor_table.h"
@@ -156,6 +157,8 @@ static void free_log(struct walrus_log *log)
     log_settings_fini(log);
     pthread_mutex_destroy(&log->thaw_lock);
     log_free_spare_buffers(log);
+    if (log->small_io && log->small_io != log->io)
+        log->small_io->ops->destroy(log->small_io);
     log->io->ops->destroy(log->io);
     free(log);
 }
@@ -209,7 +212,7 @@ static enum walrus_code open_on(struct io *io, const struct walrus_options *opti
             io->ops->destroy(io);
         return error_set(error, WALRUS_E_NO_MEMORY, 0, "log: out of memory");
     }
-    made->io = io;
+    made->io = made->small_io = io;
     made->is_replica = is_replica;
     made->hooks = (struct log_hooks){detach_topic, topic_consumed_locked, make_writable};
     pthread_mutex_init(&made->thaw_lock, NULL);
@@ -221,6 +224,8 @@ static enum walrus_code open_on(struct io *io, const struct walrus_options *opti
     enum walrus_code code = log_lock(io, create, options->lock_wait_ms, error);
     if (code == WALRUS_OK)
         code = ready_directory(io, create, error);
+    if (code == WALRUS_OK && is_replica && !read_only && !(made->small_io = io_mirror_open(io)))
+        code = error_set(error, WALRUS_E_NO_MEMORY, 0, "log: out of memory");
     if (code == WALRUS_OK)
         code = topic_table_init(&made->names, error);
     if (code == WALRUS_OK) {
@@ -237,6 +242,8 @@ static enum walrus_code open_on(struct io *io, const struct walrus_options *opti
     journal_init(&made->journal, io, options->journal_bytes, &made->syncs);
     segment_set_init(&made->segments, io, options->segment_bytes, &made->syncs,
                      options->journal_bytes > 0 ? &made->journal : NULL);
+    if (is_replica) /* the Raft log needs the free space too */
+        made->segments.reserve_ahead_bytes = REPLICA_RESERVE_AHEAD_BYTES;
     janitor_init(&made->janitor, made);
     marker_init(&made->marker, made, write_mark, options->mark_bytes, io->no_threads);
     uint64_t begin_ns = clock_monotonic_ns();

@@ -300,7 +300,7 @@ static enum walrus_code open_files(struct recovery *recovery, struct walrus_erro
     struct catalog_contents contents;
     struct mark_summary said;
     bool marked = recovery_peek_mark(log->io, &said);
-    enum walrus_code code = catalog_open(&log->catalog, log->io, &log->syncs, marked ? &said : NULL,
+    enum walrus_code code = catalog_open(&log->catalog, log->small_io, &log->syncs, marked ? &said : NULL,
                                          recovery_take_record, recovery, &contents, error);
     if (code != WALRUS_OK)
         return code;
@@ -311,7 +311,7 @@ static enum walrus_code open_files(struct recovery *recovery, struct walrus_erro
     if (contents.damages > 0)
         recovery_note(recovery, &log->findings.damages, "catalog: damaged at %" PRIu64, contents.damage_place);
     settle_retention(recovery);
-    cursor_file_init(&log->cursors, log->io, log->log_id, &log->syncs);
+    cursor_file_init(&log->cursors, log->small_io, log->log_id, &log->syncs);
     log_keep_record(log);
     code = recovery_load_mark(recovery, error); /* which may say that what was stored is lost */
     log_settings_take_options(log);

@@ -189,6 +189,12 @@ static bool account_locked(struct walrus_topic *topic, uint64_t since_ns)
     return applies;
 }
 
+uint64_t retention_clock_ns(const struct walrus_log *log)
+{
+    uint64_t agreed_ns = atomic_load(&log->agreed_ns);
+    return agreed_ns != 0 ? agreed_ns : clock_realtime_ns();
+}
+
 void retention_account(struct walrus_topic *topic, uint64_t since_ns)
 {
     pthread_mutex_lock(&topic->lock);
@@ -200,7 +206,7 @@ static size_t keep_locked(struct walrus_topic *topic, uint64_t now_ns, uint64_t 
 {
     struct walrus_retention retention = retention_in_force_locked(topic);
     *unsure = false;
-    if (account_locked(topic, clock_realtime_ns())) {
+    if (account_locked(topic, retention_clock_ns(topic->log))) {
         /* What was trimmed is gone, whatever undo says. */
         size_t trimmed = within_limit_locked(topic, keep_by_sequence_locked(topic, topic->first.sequence));
         return max_u64(undo_expired_locked(topic, horizon_ns), trimmed);
@@ -251,7 +257,7 @@ static size_t find_keep_locked(struct walrus_topic *topic, uint64_t now_ns, uint
 /* A replica frees only blocks whose entries a trim has already removed. */
 static size_t replica_keep_locked(struct walrus_topic *topic)
 {
-    (void)account_locked(topic, clock_realtime_ns());
+    (void)account_locked(topic, retention_clock_ns(topic->log));
     return may_free_locked(topic) ? keep_by_sequence_locked(topic, topic->first.sequence) : 0;
 }
 

@@ -36,4 +36,7 @@ void retention_account(struct walrus_topic *topic, uint64_t since_ns);
  * that failed is the caller's to try again later. Needs trim_lock. */
 void retention_done(struct walrus_topic *topic, bool failed, uint64_t *look_ns);
 
+/* The time at which a block counts as consumed: the clock's, or that of a replica's cluster. */
+uint64_t retention_clock_ns(const struct walrus_log *log);
+
 #endif

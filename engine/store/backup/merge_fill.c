@@ -1,0 +1,291 @@
+/*
+ * merge_fill.c - copies the entries of the holes from the donor into new blocks.
+ *
+ * Every entry is verified on its way. It is written without its batch, because all of a point's batches are complete.
+ * Each new block says that everything before it is durable, so a batch that runs into it or out of it still counts.
+ */
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/bytes.h"
+#include "base/checksum.h"
+#include "base/clock.h"
+#include "base/error.h"
+#include "base/random.h"
+#include "format/block_header.h"
+#include "store/backup/merge_state.h"
+#include "store/files/rollback.h"
+
+#define PIECE_BYTES ((size_t)1 << 20)
+#define BLOCK_TARGET_BYTES ((uint64_t)4 << 20)
+#define SEGMENT_TARGET_BYTES ((uint64_t)128 << 20)
+
+struct filler {
+    struct merge *merge;
+    struct io_file *file; /* the incoming segment file, or NULL */
+    struct manifest_segment segment;
+    uint8_t *piece; /* bytes that belong at `piece_offset` */
+    size_t piece_bytes;
+    uint64_t piece_offset;
+    /* The hole that is being filled. */
+    const struct merge_hole *hole;
+    uint64_t target_bytes;
+    uint64_t next_index;
+    uint64_t previous_index;
+    bool has_block;
+    struct block_header header;
+    uint32_t seed;
+    uint64_t place;
+    uint64_t next_sequence;
+};
+
+static enum walrus_code written(struct filler *filler, int rc)
+{
+    return rc < 0 ? error_system(filler->merge->error, rc, "write segment %" PRIu64, filler->segment.id) : WALRUS_OK;
+}
+
+static enum walrus_code flush(struct filler *filler)
+{
+    struct walrus_copy_progress *progress = &filler->merge->progress;
+    size_t size = filler->piece_bytes;
+    int rc = size > 0 ? io_full_write_bytes(filler->file, filler->piece, size, filler->piece_offset) : 0;
+    if (size == PIECE_BYTES && filler->file->ops->write_back)
+        filler->file->ops->write_back(filler->file, filler->piece_offset, size);
+    filler->piece_offset += size;
+    filler->piece_bytes = 0;
+    progress->done_bytes = min_u64(progress->done_bytes + size, progress->total_bytes);
+    return rc < 0 ? written(filler, rc) : merge_report(filler->merge);
+}
+
+/* NULL adds zeros. */
+static enum walrus_code put(struct filler *filler, const uint8_t *bytes, size_t size)
+{
+    enum walrus_code code = WALRUS_OK;
+    filler->place += size;
+    for (size_t at = 0, part = 0; code == WALRUS_OK && at < size; at += part) {
+        part = min_u64(size - at, PIECE_BYTES - filler->piece_bytes);
+        if (bytes)
+            memcpy(filler->piece + filler->piece_bytes, bytes + at, part);
+        else
+            memset(filler->piece + filler->piece_bytes, 0, part);
+        filler->piece_bytes += part;
+        if (filler->piece_bytes == PIECE_BYTES)
+            code = flush(filler);
+    }
+    return code;
+}
+
+/* ---- segment files and blocks ---- */
+
+static enum walrus_code end_segment(struct filler *filler)
+{
+    if (!filler->file)
+        return WALRUS_OK;
+    enum walrus_code code = written(filler, filler->file->ops->sync(filler->file));
+    filler->file->ops->close(filler->file);
+    filler->file = NULL;
+    struct manifest_segment *added = array_add(&filler->merge->segments, sizeof(*added));
+    if (added)
+        *added = filler->segment;
+    return added ? code : merge_no_memory(filler->merge);
+}
+
+static enum walrus_code begin_segment(struct filler *filler)
+{
+    struct merge *merge = filler->merge;
+    char name[INCOMING_NAME_BYTES];
+    filler->segment = (struct manifest_segment){.id = merge->next_segment++, .size = SEGMENT_FIRST_BLOCK};
+    manifest_mend_header(&filler->segment, merge->wanted.log_id, clock_realtime_ns());
+    rollback_incoming_name(merge->point_id, filler->segment.id, name);
+    return written(filler, merge->io->ops->open(merge->io, name, IO_CREATE, &filler->file));
+}
+
+static enum walrus_code begin_block(struct filler *filler, uint8_t framing, uint64_t sequence, uint64_t offset,
+                                    uint64_t time_ns)
+{
+    const struct merge_topic *topic = filler->hole->topic;
+    enum walrus_code code = filler->segment.size >= SEGMENT_TARGET_BYTES ? end_segment(filler) : WALRUS_OK;
+    if (code == WALRUS_OK && !filler->file)
+        code = begin_segment(filler);
+    if (code != WALRUS_OK)
+        return code;
+    filler->header = (struct block_header){.log_id = filler->merge->wanted.log_id,
+                                           .segment_id = filler->segment.id,
+                                           .segment_offset = filler->segment.size,
+                                           .topic_id = topic->id,
+                                           .first_sequence = sequence,
+                                           .first_offset = offset,
+                                           .durable_sequence = sequence,
+                                           .created_ns = time_ns,
+                                           .salt = random_id(),
+                                           .framing = framing,
+                                           .name_bytes = (uint16_t)strlen(topic->name)};
+    memcpy(filler->header.name, topic->name, filler->header.name_bytes + 1U);
+    filler->seed = record_seed(filler->header.salt);
+    filler->has_block = true;
+    filler->next_sequence = sequence;
+    filler->piece_offset = filler->segment.size;
+    filler->place = 0;
+    return put(filler, NULL, block_header_bytes(filler->header.name_bytes));
+}
+
+static enum walrus_code end_block(struct filler *filler, bool is_last)
+{
+    struct block_header *header = &filler->header;
+    const struct merge_hole *hole = filler->hole;
+    uint8_t bytes[BLOCK_HEADER_MAX];
+    const struct merge_block block = {.segment = header->segment_id,
+                                      .segment_offset = header->segment_offset,
+                                      .length = filler->place,
+                                      .created_ns = header->created_ns,
+                                      .seed = filler->seed};
+    header->block_bytes = round_up(filler->place + BLOCK_RESERVE_BYTES, BLOCK_ALIGNMENT);
+    header->block_index = is_last && hole->last_index != UINT64_MAX ? hole->last_index : filler->next_index++;
+    header->previous_index = filler->previous_index;
+    filler->previous_index = header->block_index;
+    filler->segment.size += header->block_bytes;
+    filler->has_block = false;
+    if (header->block_bytes > BLOCK_BYTES_MAX)
+        return error_set(filler->merge->error, WALRUS_E_TOO_LARGE, 0, "the entries of '%s' do not fit their place",
+                         hole->topic->name);
+    enum walrus_code code = put(filler, NULL, header->block_bytes - filler->place);
+    if (code == WALRUS_OK)
+        code = flush(filler);
+    if (code == WALRUS_OK)
+        code = written(filler, io_full_write_bytes(filler->file, bytes, block_header_encode(header, bytes),
+                                                   header->segment_offset));
+    return code == WALRUS_OK ? merge_add_range(filler->merge, &block) : code;
+}
+
+/* ---- entries ---- */
+
+static enum walrus_code donor_lacks(const struct filler *filler, const struct merge_block *block, uint64_t sequence)
+{
+    struct merge *merge = filler->merge;
+    if (merge->source_code != WALRUS_OK)
+        return merge->source_code;
+    enum walrus_code code = error_set(merge->error, block ? WALRUS_E_DAMAGED : WALRUS_E_RANGE, 0,
+                                      "entry %" PRIu64 " of '%s' is %s in the source", sequence,
+                                      filler->hole->topic->name, block ? "damaged" : "missing");
+    error_place(merge->error, block ? block->segment : WALRUS_NOWHERE, WALRUS_NOWHERE, sequence);
+    return code;
+}
+
+/* The entry is the one that the walk has just passed. */
+static enum walrus_code copy_entry(struct filler *filler, const struct merge_block *block, struct entry_walk *walk,
+                                   struct record_header header, uint64_t place)
+{
+    uint64_t sequence = walk->sequence - 1, offset = walk->first_offset + header.stream_offset;
+    uint64_t left = (uint64_t)header.extension_words * 8 + header.payload_bytes;
+    uint64_t padding = record_total_bytes(&header) - RECORD_HEADER_BYTES - left;
+    uint8_t bytes[RECORD_HEADER_BYTES];
+    uint32_t crc = 0;
+    enum walrus_code code = WALRUS_OK;
+    bool is_full = filler->place >= filler->target_bytes && filler->next_index < filler->hole->last_index;
+    if (filler->has_block && (is_full || sequence != filler->next_sequence))
+        code = end_block(filler, false);
+    if (code == WALRUS_OK && !filler->has_block)
+        code = begin_block(filler, block->framing, sequence, offset, header.time_ns);
+    header.index = (uint32_t)(sequence - filler->header.first_sequence);
+    header.stream_offset = (uint32_t)(offset - filler->header.first_offset);
+    header.flags &= (uint8_t) ~(RECORD_IN_BATCH | RECORD_IN_SHARED_BATCH);
+    header.durable_lag = 0;
+    (void)record_header_encode(&header, filler->seed, bytes);
+    if (code == WALRUS_OK)
+        code = put(filler, bytes, sizeof(bytes));
+    for (uint64_t at = place + RECORD_HEADER_BYTES, part = 0; code == WALRUS_OK && left > 0; at += part, left -= part) {
+        const uint8_t *payload = NULL;
+        part = min_u64(left, SCAN_WINDOW_BYTES);
+        if (scan_window_look(walk->scan.window, walk->scan.file, block->segment_offset + at, part,
+                             min_u64(block->length - at, SCAN_WINDOW_BYTES), &payload) < 0)
+            return donor_lacks(filler, block, sequence);
+        crc = crc32c(crc, payload, part);
+        code = put(filler, payload, part);
+    }
+    filler->next_sequence = sequence + 1;
+    if (code == WALRUS_OK && crc != header.payload_crc)
+        return donor_lacks(filler, block, sequence);
+    return code == WALRUS_OK ? put(filler, NULL, padding) : code;
+}
+
+/* Where the entries of a donor's block end. */
+static uint64_t end_of(const struct merge *merge, struct merge_blocks blocks, const struct merge_block *block)
+{
+    const struct merge_block *next = merge_next_block(blocks, block);
+    const struct manifest_topic *topic = manifest_find_topic(&merge->donor, block->topic_id);
+    return next ? next->first_sequence : topic ? topic->next_sequence : 0;
+}
+
+static uint64_t hole_bytes(const struct merge *merge, const struct merge_hole *hole)
+{
+    struct merge_blocks blocks = merge_blocks_of(&merge->donated, hole->topic->id);
+    uint64_t bytes = BLOCK_ALIGNMENT;
+    for (struct merge_block *block = merge_next_block(blocks, NULL); block; block = merge_next_block(blocks, block)) {
+        uint64_t end = end_of(merge, blocks, block);
+        uint64_t from = max_u64(block->first_sequence, hole->from), until = min_u64(end, hole->until);
+        if (from < until)
+            bytes += (uint64_t)((double)block->length * (double)(until - from) / (double)(end - block->first_sequence));
+    }
+    return bytes;
+}
+
+uint64_t merge_hole_bytes(const struct merge *merge)
+{
+    uint64_t bytes = 0;
+    for (size_t i = 0; i < merge->holes.count; i++)
+        bytes += hole_bytes(merge, (const struct merge_hole *)merge->holes.items + i);
+    return bytes;
+}
+
+static enum walrus_code fill_hole(struct filler *filler, const struct merge_hole *hole)
+{
+    struct merge *merge = filler->merge;
+    struct merge_blocks blocks = merge_blocks_of(&merge->donated, hole->topic->id);
+    const struct merge_block *model = blocks.count > 0 ? &blocks.items[blocks.count - 1] : hole->model;
+    uint64_t sequence = hole->from, offset = hole->from_offset;
+    enum walrus_code code = WALRUS_OK;
+    filler->hole = hole;
+    filler->next_index = hole->first_index;
+    filler->previous_index = hole->previous_index;
+    filler->target_bytes = BLOCK_TARGET_BYTES;
+    if (hole->last_index != UINT64_MAX)
+        filler->target_bytes =
+            max_u64(BLOCK_TARGET_BYTES, hole_bytes(merge, hole) / (hole->last_index - hole->first_index + 1));
+    for (struct merge_block *block = merge_next_block(blocks, NULL); block; block = merge_next_block(blocks, block)) {
+        struct entry_walk walk;
+        struct record_header header;
+        uint64_t place = 0, until = min_u64(end_of(merge, blocks, block), hole->until);
+        (void)gaps_pass(&hole->topic->gaps, &sequence, &offset);
+        if (sequence >= until || block->first_sequence > sequence)
+            continue;
+        merge_walk(merge, NULL, block, hole->topic, sequence, until, &walk);
+        while (code == WALRUS_OK && entry_walk_next(&walk, &header, &place) > 0)
+            code = copy_entry(filler, block, &walk, header, place);
+        if (code != WALRUS_OK || walk.sequence < until)
+            return code != WALRUS_OK ? code : donor_lacks(filler, block, walk.sequence);
+        sequence = until;
+    }
+    (void)gaps_pass(&hole->topic->gaps, &sequence, &offset);
+    if (sequence < hole->until || !model)
+        return donor_lacks(filler, NULL, sequence);
+    if (!filler->has_block)
+        code = begin_block(filler, model->framing, hole->until, offset, max_u64(hole->time_ns, model->created_ns));
+    return code == WALRUS_OK ? end_block(filler, true) : code;
+}
+
+enum walrus_code merge_fill(struct merge *merge)
+{
+    struct filler filler = {.merge = merge, .piece = malloc(PIECE_BYTES)};
+    if (!filler.piece)
+        return merge_no_memory(merge);
+    enum walrus_code code = WALRUS_OK;
+    for (size_t i = 0; code == WALRUS_OK && i < merge->holes.count; i++)
+        code = fill_hole(&filler, (const struct merge_hole *)merge->holes.items + i);
+    if (code == WALRUS_OK)
+        code = end_segment(&filler);
+    if (filler.file)
+        filler.file->ops->close(filler.file);
+    free(filler.piece);
+    return code;
+}
