@@ -155,6 +155,8 @@ static enum MHD_Result answer(void *context, struct MHD_Connection *connection, 
     (void)request_context;
     const char *type;
     unsigned status;
+    /* Monitoring must answer at once, above all when a cluster has no majority. */
+    (void)service_thread_may_wait(false);
     struct MHD_Response *response = respond(context, method, url, &status, &type);
     if (response == NULL) {
         return MHD_NO;

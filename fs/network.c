@@ -3,6 +3,7 @@
 #include <inttypes.h>
 #include <signal.h>
 #include <stdatomic.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <sys/resource.h>
 #include <sysexits.h>
@@ -113,7 +114,7 @@ static void finish(struct server *server)
 
 static void on_failed(void *context, const struct walrus_error *error)
 {
-    server_stop(context, server_exit_code(error));
+    server_stop(context, error != NULL ? server_exit_code(error) : 0);
 }
 
 /* The signals are blocked, and nothing waits for them until the log is open. */
@@ -124,11 +125,23 @@ static bool is_cancelled(void *context)
     return sigpending(&pending) == 0 && (sigismember(&pending, SIGTERM) == 1 || sigismember(&pending, SIGINT) == 1);
 }
 
+/* A port that listens on all addresses is shown with the host by which peers know the node. */
+static void describe_client_port(struct cluster_config *cluster)
+{
+    char bound[ADDRESS_MAX];
+    address_of(network.settings.text.fd, false, bound);
+    const char *port = strrchr(bound, ':');
+    const char *host = address_check_reachable(bound, NULL) == WALRUS_OK ? bound : cluster->address;
+    (void)snprintf(cluster->client_address, ADDRESS_MAX, "%.*s%s", (int)(strrchr(host, ':') - host), host,
+                   port != NULL ? port : "");
+}
+
 static enum walrus_code open_service(struct server *server, struct service **service, struct walrus_error *error)
 {
     struct cluster_config *cluster = &network.settings.cluster;
     if (cluster->node_id == 0)
         return WALRUS_OK;
+    describe_client_port(cluster);
     cluster->failed = on_failed;
     cluster->is_cancelled = is_cancelled;
     cluster->context = server;
@@ -182,6 +195,18 @@ static void add_metrics(struct server *server, struct buffer *text)
     add_value(text, "walrus_cluster_replication_lag_entries",
               "Committed Raft entries that this node has not applied; on the leader, that the slowest node lacks.",
               view.commit_index > slowest ? view.commit_index - slowest : 0);
+    add_value(text, "walrus_cluster_level", "The cluster's feature level.", view.level);
+    prometheus_add_head(text, "walrus_cluster_health", "1 for the state of this node's copy.");
+    for (enum node_health health = HEALTH_OK; health < HEALTH_COUNT; health++)
+        buffer_printf(text, "walrus_cluster_health{state=\"%s\"} %d\n", health_name(health), view.health == health);
+    add_value(text, "walrus_cluster_votes", "0 while this node may have lost Raft entries, and does not vote.",
+              !view.in_doubt);
+    add_value(text, "walrus_cluster_damages_total", "Damage that this node has found in its files.", view.damages);
+    add_value(text, "walrus_cluster_repairs_total", "Damage that this node has healed.", view.repairs);
+    add_value(text, "walrus_cluster_scrubs_total", "Scrubs that have read all of this node's files.", view.scrubs);
+    add_value(text, "walrus_cluster_room_bytes", "Free disk space beyond the reserve.", view.room_bytes);
+    prometheus_add_head(text, "walrus_cluster_clock_offset_seconds", "This node's clock less that of the majority.");
+    buffer_printf(text, "walrus_cluster_clock_offset_seconds %.3f\n", (double)view.clock_offset_ns / 1e9);
 }
 
 static bool is_healthy(struct server *server, struct buffer *problem)
@@ -190,9 +215,15 @@ static bool is_healthy(struct server *server, struct buffer *problem)
     (void)server;
     if (network.shard != NULL)
         cluster_view(network.shard, &view);
-    if (view.leader == 0 || view.stale)
+    if (view.health == HEALTH_FULL)
+        buffer_printf(problem, "this node's disk is full");
+    else if (view.health != HEALTH_OK)
+        buffer_printf(problem, "this node's copy is %s; see 'walrus cluster status'", health_name(view.health));
+    else if (view.leader == 0 || view.stale)
         buffer_printf(problem, "this node cannot reach a majority of the cluster");
-    return view.leader != 0 && !view.stale;
+    else if (view.in_doubt)
+        buffer_printf(problem, "this node does not vote until it has caught up");
+    return view.health == HEALTH_OK && view.leader != 0 && !view.stale && !view.in_doubt;
 }
 
 /* ---- the TCP port ---- */

@@ -5,6 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "service/base/say.h"
+
 #define HOUR_MS UINT64_C(3600000)
 
 const char *const serve_option_names[] = {"serve",
@@ -26,6 +28,7 @@ const char *const serve_option_names[] = {"serve",
                                           "claim-timeout",
                                           "recover",
                                           "raft-log-bytes",
+                                          "scrub-interval",
                                           NULL};
 
 enum unit { UNIT_COUNT, UNIT_BYTES, UNIT_SECONDS, UNIT_MS }; /* of a bare number; times are stored in ms */
@@ -63,8 +66,9 @@ static enum walrus_code read_number(const struct fs_options *options, const stru
         return service_fail(error, WALRUS_E_INVALID, EINVAL, "%s%s: %s", dashes, number->name, own.message);
     if (*number->value < number->least || *number->value > number->most)
         return service_fail(error, WALRUS_E_INVALID, EINVAL,
-                            "%s%s: '%s' is out of range (expected %" PRIu64 " to %" PRIu64 "%s)", dashes, number->name,
-                            text, number->least, number->most, unit);
+                            "%s%s: '%s' is out of range (expected %" PRIu64 " to %" PRIu64 "%s%s)", dashes,
+                            number->name, text, number->least, number->most, unit,
+                            number->unit == UNIT_SECONDS ? "; a number without a unit means seconds" : "");
     return WALRUS_OK;
 }
 
@@ -74,11 +78,9 @@ static const char *text_or(const struct fs_options *options, const char *name, c
     return text != NULL ? text : fallback;
 }
 
-/* Without --join, node 1 founds the cluster, and the others join it through their initial peers. */
 static enum walrus_code read_seeds(const struct fs_options *options, struct cluster_config *cluster,
                                    struct walrus_error *error)
 {
-    bool founds = cluster->node_id == 1 && options_extra(options, "join") == NULL;
     for (const struct extra_option *extra = options->extras; extra != NULL; extra = extra->next) {
         if (strcmp(extra->name, "join") != 0 && strcmp(extra->name, "initial-peer") != 0)
             continue;
@@ -87,10 +89,23 @@ static enum walrus_code read_seeds(const struct fs_options *options, struct clus
         enum walrus_code code = address_check(extra->value, error);
         if (code != WALRUS_OK)
             return code;
-        if (!founds && cluster->seed_count < CLUSTER_SEEDS_MAX && strcmp(extra->value, cluster->address) != 0)
+        bool is_self = strcmp(extra->value, cluster->address) == 0;
+        cluster->lists_self |= is_self;
+        cluster->must_join |= !is_self && strcmp(extra->name, "join") == 0;
+        if (!is_self && cluster->seed_count < CLUSTER_SEEDS_MAX)
             cluster->seeds[cluster->seed_count++] = extra->value;
     }
     return WALRUS_OK;
+}
+
+static void warn_of_cluster_flags(const struct fs_options *options)
+{
+    static const char *const flags[] = {"raft-host",     "raft-port",     "raft-advertise-host", "election-timeout",
+                                        "write-timeout", "claim-timeout", "raft-log-bytes",      "scrub-interval"};
+    for (size_t i = 0; i < sizeof flags / sizeof flags[0]; i++) {
+        if (options_extra(options, flags[i]) != NULL)
+            say(SAY_WARN, "ignoring --%s: without --node-id, this server is not part of a cluster", flags[i]);
+    }
 }
 
 static enum walrus_code read_cluster(const struct fs_options *options, uint64_t port, struct serve_settings *settings,
@@ -107,10 +122,14 @@ static enum walrus_code read_cluster(const struct fs_options *options, uint64_t 
     if (cluster->node_id != 0 && key != NULL && key[0] != '\0')
         return service_fail(error, WALRUS_E_INVALID, EINVAL,
                             "a cluster node cannot have an instance key; give the log's directory as --data-dir");
-    if (cluster->node_id != 0 && (strcmp(advertised, "0.0.0.0") == 0 || strcmp(advertised, "::") == 0))
-        return service_fail(error, WALRUS_E_INVALID, EINVAL,
-                            "peers cannot connect to %s; give this machine's address as --raft-advertise-host",
-                            advertised);
+    if (cluster->node_id != 0 && address_check_reachable(cluster->address, NULL) != WALRUS_OK)
+        return service_fail(
+            error, WALRUS_E_INVALID, EINVAL,
+            "peers cannot connect to %s; give this machine's DNS name or IP address, without a port, as "
+            "--raft-advertise-host",
+            advertised[0] != '\0' ? advertised : "an empty host");
+    if (cluster->node_id == 0)
+        warn_of_cluster_flags(options);
     const char *recover = options_extra(options, "recover");
     if (recover != NULL &&
         (cluster->node_id == 0 || strlen(recover) != 16 || strspn(recover, "0123456789abcdefABCDEF") != 16))
@@ -138,6 +157,7 @@ enum walrus_code serve_settings_read(const struct fs_options *options, struct se
         {"write-timeout", UNIT_SECONDS, 100, HOUR_MS, 10000, &cluster->write_timeout_ms},
         {"claim-timeout", UNIT_SECONDS, 100, 24 * HOUR_MS, 30000, &cluster->claim_timeout_ms},
         {"raft-log-bytes", UNIT_BYTES, 4096, (uint64_t)16 << 30, (uint64_t)24 << 20, &cluster->raft_log_bytes},
+        {"scrub-interval", UNIT_SECONDS, 100, 8760 * HOUR_MS, 24 * HOUR_MS, &cluster->scrub_interval_ms},
         {"WALRUS_MAX_SEGMENT_ENTRIES", UNIT_COUNT, 1, INT64_MAX, 0, &cluster->segment_entries},
         {"WALRUS_MONITOR_CHECK_MS", UNIT_MS, 1, 24 * HOUR_MS, 10000, &cluster->retention_interval_ms},
     };

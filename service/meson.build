@@ -11,6 +11,7 @@ subdir('released')
 subdir('control')
 subdir('mounted')
 subdir('replica')
+subdir('node')
 subdir('cluster')
 subdir('tcp')
 

@@ -57,8 +57,9 @@ enum walrus_code walrus_point_merge(const struct walrus_merge *merge, void **man
     struct io *io = NULL;
     if (!merge || !merge->copy.destination || !manifest || !size ||
         (merge->copy.manifest.length > 0 && !merge->copy.source.read))
-        return error_set(error, WALRUS_E_INVALID, 0, "a merge needs a destination, a source and a place for the result");
-    enum walrus_code code = open_directory(merge->copy.destination, &io, error);
+        return error_set(error, WALRUS_E_INVALID, 0,
+                         "a merge needs a destination, a source and a place for the result");
+    enum walrus_code code = backup_open_directory(merge->copy.destination, &io, error);
     if (code == WALRUS_OK)
         code = merge_point(io, merge, manifest, size, error);
     close_directory(io);

@@ -100,6 +100,11 @@ void walrus_replica_set_time(struct walrus_log *log, uint64_t now_ns)
         (void)topic_table_each(&log->names, forget_consumed, NULL, NULL);
 }
 
+void walrus_replica_keep_dead_letters_private(struct walrus_log *log)
+{
+    atomic_store(&log->replica_keeps_dead_letters_private, true);
+}
+
 enum walrus_code walrus_replica_step_back(struct walrus_log *log, uint64_t step_ns, struct walrus_error *error)
 {
     return consumer_snapshot_step_back(log, step_ns, error);

@@ -79,7 +79,8 @@ static bool check_segment(struct segment *segment, void *context)
         file->ops->close(file);
     }
     if (!sound) {
-        scrubbing->code = error_set(scrubbing->error, WALRUS_E_DAMAGED, 0, "%s is missing or has no valid header", name);
+        scrubbing->code =
+            error_set(scrubbing->error, WALRUS_E_DAMAGED, 0, "%s is missing or has no valid header", name);
         error_place(scrubbing->error, segment->id, 0, WALRUS_NOWHERE);
     }
     return sound;

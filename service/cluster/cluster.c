@@ -8,25 +8,30 @@
 #include <unistd.h>
 
 #include "service/cluster/admin.h"
+#include "service/node/applier.h"
+#include "service/node/current.h"
 #include "service/cluster/enroll.h"
-#include "service/cluster/forwarder.h"
+#include "service/node/health.h"
+#include "service/node/monitor.h"
+#include "service/cluster/overview.h"
+#include "service/cluster/scrub.h"
+#include "service/node/space.h"
+#include "service/node/forwarder.h"
 #include "service/cluster/peer_server.h"
 #include "service/cluster/raft_loop.h"
-#include "service/cluster/upkeep.h"
+#include "service/node/upkeep.h"
 #include "service/base/clock.h"
 #include "service/base/say.h"
 
 #define FIRST_SHARD 1
 
 struct node {
-    struct shard shard;
-    struct applier *applier;
+    struct shard shard; /* first, so that the node can stand for it */
     struct raft_loop *loop;
     struct listener *peers;
-    pthread_t forwarder;
-    pthread_t upkeep;
-    bool has_forwarder;
-    bool has_upkeep;
+    struct monitor *monitor;
+    pthread_t threads[3];
+    unsigned thread_count;
 };
 
 /* Spares the others an election timeout. */
@@ -49,6 +54,7 @@ static void resign(struct shard *shard)
 static void free_node(struct node *node)
 {
     struct shard *shard = &node->shard;
+    current_destroy(shard->current);
     outbox_destroy(shard->outbox);
     node_files_close(&shard->files);
     if (shard->wake_fd >= 0)
@@ -64,14 +70,13 @@ static void stop(void *context)
     resign(shard);
     shard_begin_stop(shard);
     outbox_stop(shard->outbox);
-    if (node->has_upkeep)
-        pthread_join(node->upkeep, NULL);
-    if (node->has_forwarder)
-        pthread_join(node->forwarder, NULL);
+    while (node->thread_count > 0)
+        pthread_join(node->threads[--node->thread_count], NULL);
+    monitor_stop(node->monitor);
     raft_loop_join(node->loop);
     listener_stop(node->peers);
     raft_loop_free(node->loop);
-    applier_stop(node->applier);
+    applier_stop(shard->applier);
     while (shard_next_chunk(shard, &chunk)) {
     }
     buffer_free(&chunk);
@@ -94,40 +99,95 @@ static enum walrus_code create_service(struct node *node, struct walrus_error *e
     enum walrus_code code = node_files_open(&shard->files, config->log.data_dir, shard->id, error);
     if (code == WALRUS_OK)
         code = enroll_identify(shard, &outbox.origin, error);
+    if (code == WALRUS_OK)
+        code = current_create(shard, error);
     if (code != WALRUS_OK)
         return code;
+    space_init(shard);
     shard->wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
     if (shard->wake_fd < 0)
         return service_fail(error, WALRUS_E_IO, errno, "cannot start the node: %s", strerror(errno));
     shard->outbox = outbox_create(&outbox);
     if (shard->outbox == NULL)
         return service_fail_memory(error, "start the node");
-    const struct replica_config replica = {
-        .options = config->log, .outbox = shard->outbox, .stop = stop, .context = node};
+    const struct replica_config replica = {.options = config->log,
+                                           .outbox = shard->outbox,
+                                           .stop = stop,
+                                           .await_current = current_await,
+                                           .check_space = space_admit,
+                                           .report_damage = health_await_repair,
+                                           .context = node,
+                                           .reserve_bytes = shard->space.reserve_bytes,
+                                           .level = &shard->machine.level};
     return replica_create(&replica, &shard->service, error);
+}
+
+/* Up to here the node takes part in Raft and answers its peers, but may have no state yet. */
+static enum walrus_code start_member(struct node *node, struct walrus_error *error)
+{
+    struct shard *shard = &node->shard;
+    enum walrus_code code = raft_loop_create(shard, &node->loop, error);
+    if (code == WALRUS_OK)
+        code = peer_server_start(raft_loop_transport(node->loop), &node->peers, error);
+    if (code == WALRUS_OK)
+        code = enroll_settle(shard, error);
+    if (code == WALRUS_OK)
+        code = applier_create(shard, error);
+    if (code == WALRUS_OK)
+        space_check(shard);
+    if (code == WALRUS_OK)
+        code = raft_loop_start(node->loop, error);
+    if (code == WALRUS_OK)
+        code = applier_start(shard->applier, error);
+    return code == WALRUS_OK ? monitor_start(shard, &node->monitor, error) : code;
+}
+
+static enum walrus_code await_state(struct shard *shard, struct walrus_error *error)
+{
+    while (!shard->is_loaded && !shard_is_cancelled(shard))
+        (void)shard_wait(shard, 100);
+    if (!shard->is_loaded && !shard->stopping)
+        return service_fail(error, WALRUS_E_TIMED_OUT, EINTR, "the copy from a peer was interrupted");
+    pthread_mutex_lock(&shard->mutex);
+    const struct walrus_error failure = shard->failure;
+    pthread_mutex_unlock(&shard->mutex);
+    if (!shard->is_loaded)
+        return service_fail(error, failure.code, failure.system_errno, "%s", failure.message);
+    pthread_mutex_lock(&shard->machine.mutex);
+    uint64_t size = shard->machine.segments.size;
+    pthread_mutex_unlock(&shard->machine.mutex);
+    if (shard->config.segment_entries != 0 && shard->config.segment_entries != size)
+        say(SAY_WARN, "ignoring the segment size %" PRIu64 ": the cluster was founded with %" PRIu64,
+            shard->config.segment_entries, size);
+    return WALRUS_OK;
+}
+
+static enum walrus_code add_thread(struct node *node, const char *name, void *(*run)(void *),
+                                   struct walrus_error *error)
+{
+    enum walrus_code code = shard_start_thread(&node->threads[node->thread_count], name, run, &node->shard, error);
+    node->thread_count += code == WALRUS_OK;
+    return code;
 }
 
 static enum walrus_code start(struct node *node, struct walrus_error *error)
 {
     struct shard *shard = &node->shard;
-    bool founds = false;
-    enum walrus_code code = enroll_load(shard, &founds, error);
+    enum walrus_code code = admin_offer(shard, error);
     if (code == WALRUS_OK)
-        code = admin_offer(shard, error);
+        code = overview_offer(shard, error);
     if (code == WALRUS_OK)
-        code = applier_start(shard, &node->applier, error);
+        code = start_member(node, error);
     if (code == WALRUS_OK)
-        code = raft_loop_start(shard, node->applier, founds, &node->loop, error);
-    if (code == WALRUS_OK)
-        code = peer_server_start(raft_loop_transport(node->loop), &node->peers, error);
+        code = await_state(shard, error);
     if (code == WALRUS_OK)
         code = enroll_join(shard, error);
     if (code == WALRUS_OK)
-        code = shard_start_thread(&node->forwarder, "walrus-forward", forwarder_run, shard, error);
-    node->has_forwarder = code == WALRUS_OK;
+        code = add_thread(node, "walrus-forward", forwarder_run, error);
     if (code == WALRUS_OK)
-        code = shard_start_thread(&node->upkeep, "walrus-upkeep", upkeep_run, shard, error);
-    node->has_upkeep = code == WALRUS_OK;
+        code = add_thread(node, "walrus-upkeep", upkeep_run, error);
+    if (code == WALRUS_OK && shard->config.scrub_interval_ms != 0)
+        code = add_thread(node, "walrus-scrub", scrub_run, error);
     return code;
 }
 
@@ -140,10 +200,11 @@ enum walrus_code cluster_open(const struct cluster_config *config, struct servic
     struct shard *own = &node->shard;
     own->id = FIRST_SHARD;
     own->config = *config;
-    own->started_ns = realtime_ns();
     own->wake_fd = -1;
     pthread_mutex_init(&own->mutex, NULL);
+    pthread_mutex_init(&own->identity_mutex, NULL);
     pthread_cond_init(&own->changed, NULL);
+    pthread_cond_init(&own->applied, NULL);
     pthread_cond_init(&own->to_forward, NULL);
     enum walrus_code code = create_service(node, error);
     if (code != WALRUS_OK) {
@@ -157,7 +218,7 @@ enum walrus_code cluster_open(const struct cluster_config *config, struct servic
         return code;
     }
     say(SAY_INFO, "node %" PRIu64 " of cluster %016" PRIx64 " is running; peers reach it at %s", config->node_id,
-        own->identity.cluster_id, config->address);
+        own->cluster_id, config->address);
     *service = own->service;
     *shard = own;
     return WALRUS_OK;

@@ -6,7 +6,7 @@
 #ifndef WALRUS_CLUSTER_CLUSTER_H
 #define WALRUS_CLUSTER_CLUSTER_H
 
-#include "service/cluster/cluster_config.h"
+#include "service/node/cluster_config.h"
 #include "service/core/service.h"
 #include "service/replica/view.h"
 

@@ -4,12 +4,13 @@
 #include <inttypes.h>
 #include <sys/random.h>
 
-#include "service/cluster/fetch.h"
 #include "service/base/clock.h"
 #include "service/base/say.h"
-
-#define JOIN_PATIENCE_MS 60000
-#define JOIN_RETRY_MS 200
+#include "service/node/discover.h"
+#include "service/node/health.h"
+#include "service/node/known_hosts.h"
+#include "service/cluster/raft_files.h"
+#include "service/node/status.h"
 
 static uint64_t random_id(void)
 {
@@ -23,7 +24,8 @@ enum walrus_code enroll_identify(struct shard *shard, struct origin *origin, str
 {
     const struct cluster_config *config = &shard->config;
     struct identity *identity = &shard->identity;
-    enum walrus_code code = node_files_read_identity(&shard->files, identity, error);
+    bool is_damaged = false;
+    enum walrus_code code = node_files_read_identity(&shard->files, identity, &is_damaged, error);
     if (code != WALRUS_OK)
         return code;
     if (identity->cluster_id != 0 && identity->node_id != config->node_id)
@@ -31,55 +33,25 @@ enum walrus_code enroll_identify(struct shard *shard, struct origin *origin, str
                             "'%s' belongs to node %" PRIu64 ", not to node %" PRIu64
                             "; correct --node-id or --data-dir",
                             config->log.data_dir, identity->node_id, config->node_id);
-    if (identity->joined && strcmp(identity->address, config->address) != 0)
-        return service_fail(error, WALRUS_E_INVALID, EINVAL,
-                            "the cluster knows node %" PRIu64 " as %s, not as %s; keep that address, or remove the "
-                            "node and add a new one",
-                            config->node_id, identity->address, config->address);
-    /* The clock orders the runs of a node that was removed and added again. The stored epoch covers a clock error. */
-    identity->epoch = shard->started_ns > identity->epoch ? shard->started_ns : identity->epoch + 1;
+    if (is_damaged && identity->cluster_id != 0)
+        health_count_repair(shard, "one copy of the cluster node's 'identity' is damaged");
+    shard->has_lost_identity = identity->cluster_id == 0 && (is_damaged || node_files_were_member(&shard->files));
+    shard->has_single_log =
+        identity->cluster_id == 0 && !shard->has_lost_identity && node_files_have_log(&shard->files);
+    shard->cluster_id = identity->cluster_id;
+    shard->in_doubt = identity->in_doubt;
+    for (unsigned i = 0; i < identity->roster.count; i++)
+        known_hosts_put(identity->roster.members[i].address, identity->roster.members[i].resolved);
+    /* The clock orders the runs of a node that has lost its files. The stored epoch covers a clock error. */
+    shard->previous_epoch = identity->epoch;
+    shard->first_epoch = realtime_ns() > identity->epoch ? realtime_ns() : identity->epoch + 1;
+    identity->epoch = shard->first_epoch;
     identity->node_id = config->node_id;
-    memcpy(identity->address, config->address, sizeof identity->address);
     *origin = (struct origin){.node = config->node_id, .epoch = identity->epoch, .session = random_id()};
     return WALRUS_OK;
 }
 
-/* Tries the seeds in turn, for as long as the failures may pass. */
-static enum walrus_code with_seeds(struct shard *shard,
-                                   enum walrus_code (*attempt)(struct shard *, const char *, struct walrus_error *),
-                                   struct walrus_error *error)
-{
-    const struct cluster_config *config = &shard->config;
-    uint64_t deadline_ms = monotonic_ms() + JOIN_PATIENCE_MS;
-    for (unsigned i = 0;; i++) {
-        struct walrus_error own;
-        const char *seed = config->seeds[i % config->seed_count];
-        enum walrus_code code = attempt(shard, seed, &own);
-        if (code == WALRUS_OK)
-            return code;
-        if (!peer_may_recover(code) || monotonic_ms() >= deadline_ms ||
-            (config->is_cancelled != NULL && config->is_cancelled(config->context)))
-            return service_fail(error, code, own.system_errno, "cannot join through %s: %s", seed, own.message);
-        shard_complain(shard, "cannot join through %s yet: %s", seed, own.message);
-        sleep_ms(JOIN_RETRY_MS);
-    }
-}
-
-static enum walrus_code copy_from(struct shard *shard, const char *seed, struct walrus_error *error)
-{
-    struct peer peer;
-    struct image *image = NULL;
-    enum walrus_code code = peer_dial(shard, seed, 0, PURPOSE_CALLS, &peer, error);
-    if (code == WALRUS_OK)
-        code = fetch_image(shard, &peer, NULL, &image, error);
-    if (code == WALRUS_OK)
-        code = node_files_write_image(&shard->files, &image->bytes, error);
-    if (code == WALRUS_OK)
-        shard->identity.cluster_id = peer.cluster_id;
-    image_release(image);
-    peer_close(&peer);
-    return code;
-}
+/* ---- founding ---- */
 
 static enum walrus_code check_undamaged(struct shard *shard, struct walrus_error *error)
 {
@@ -90,6 +62,16 @@ static enum walrus_code check_undamaged(struct shard *shard, struct walrus_error
                             "cannot found a cluster on the damaged log in '%s'; run 'walrus check --repair' first",
                             shard->config.log.data_dir);
     return code;
+}
+
+static void stand_alone_locked(struct shard *shard)
+{
+    struct identity *identity = &shard->identity;
+    identity->cluster_id = random_id();
+    identity->joined = true;
+    identity->roster = (struct roster){.count = 1, .members = {{.id = identity->node_id, .is_voter = true}}};
+    memcpy(identity->roster.members[0].address, shard->config.address, ADDRESS_MAX);
+    shard->in_doubt = false;
 }
 
 /* The log becomes the first image. The node then loads that like any other, so it starts exactly as its peers will. */
@@ -109,118 +91,145 @@ static enum walrus_code found(struct shard *shard, struct walrus_error *error)
     if (code == WALRUS_OK)
         code = node_files_write_image(&shard->files, &image->bytes, error);
     image_release(image);
-    shard->identity.cluster_id = random_id();
+    pthread_mutex_lock(&shard->mutex);
     shard->identity.is_founder = true;
-    shard->identity.joined = true;
+    stand_alone_locked(shard);
+    pthread_mutex_unlock(&shard->mutex);
     return code;
-}
-
-static enum walrus_code begin(struct shard *shard, struct walrus_error *error)
-{
-    if (shard->config.seed_count == 0)
-        return found(shard, error);
-    if (node_files_have_log(&shard->files))
-        return service_fail(error, WALRUS_E_NOT_EMPTY, ENOTEMPTY,
-                            "cannot join a cluster: '%s' already holds a log; use an empty directory, or leave out "
-                            "--join to found a cluster on this log",
-                            shard->config.log.data_dir);
-    return with_seeds(shard, copy_from, error);
-}
-
-static enum walrus_code load_image(struct shard *shard, struct walrus_error *error)
-{
-    struct buffer bytes = {0};
-    struct image *image = NULL;
-    enum walrus_code code = node_files_read_image(&shard->files, &bytes, error);
-    if (code == WALRUS_OK)
-        code = image_wrap(&bytes, &image, error);
-    buffer_free(&bytes);
-    if (code == WALRUS_OK)
-        code = machine_load(&shard->machine, image, monotonic_ms(), error);
-    shard_set_image(shard, image);
-    return code;
-}
-
-/* An earlier machine with this node id may have had a clock that ran ahead. */
-static enum walrus_code pass_earlier_epoch(struct shard *shard, struct walrus_error *error)
-{
-    for (size_t i = 0; i < shard->machine.session_count; i++) {
-        const struct origin *earlier = &shard->machine.sessions[i].origin;
-        if (earlier->node != shard->config.node_id || earlier->epoch < shard->identity.epoch)
-            continue;
-        shard->identity.epoch = earlier->epoch + 1;
-        outbox_set_epoch(shard->outbox, shard->identity.epoch);
-        return node_files_write_identity(&shard->files, &shard->identity, error);
-    }
-    return WALRUS_OK;
-}
-
-/* A node with the data of another cluster would otherwise wait for its own peers without a word. */
-static enum walrus_code check_seeds(struct shard *shard, struct walrus_error *error)
-{
-    enum walrus_code code = WALRUS_OK;
-    for (unsigned i = 0; i < shard->config.seed_count && code != WALRUS_E_PERMISSION; i++) {
-        struct peer peer;
-        if (strcmp(shard->config.seeds[i], shard->config.address) == 0)
-            continue;
-        code = peer_dial(shard, shard->config.seeds[i], 0, PURPOSE_CALLS, &peer, error);
-        peer_close(&peer);
-        /* A different key is no reason to stop: the nodes get a new key one after another. */
-        if (code == WALRUS_E_PERMISSION && error->system_errno != EPERM)
-            code = WALRUS_OK;
-    }
-    return code == WALRUS_E_PERMISSION ? code : WALRUS_OK;
-}
-
-enum walrus_code enroll_load(struct shard *shard, bool *founds, struct walrus_error *error)
-{
-    const struct cluster_config *config = &shard->config;
-    if (config->recover_from != 0 && shard->identity.cluster_id == 0)
-        return service_fail(error, WALRUS_E_NOT_FOUND, ENOENT, "cannot recover: '%s' holds no cluster node",
-                            config->log.data_dir);
-    if (config->recover_from != 0 && config->recover_from != shard->identity.cluster_id)
-        say(SAY_WARN, "ignoring --recover: this node belongs to cluster %016" PRIx64, shard->identity.cluster_id);
-    enum walrus_code code = shard->identity.cluster_id == 0 ? begin(shard, error) : check_seeds(shard, error);
-    /* In this order, a log never takes offline writes once there is an image to go back to. */
-    if (code == WALRUS_OK)
-        code = node_files_mark_replica(&shard->files, error);
-    if (code == WALRUS_OK)
-        code = node_files_write_identity(&shard->files, &shard->identity, error);
-    if (code == WALRUS_OK)
-        code = load_image(shard, error);
-    if (code == WALRUS_OK)
-        code = pass_earlier_epoch(shard, error);
-    if (code != WALRUS_OK)
-        return code;
-    *founds = shard->identity.is_founder && shard->stored_index == 0;
-    if (config->segment_entries != 0 && config->segment_entries != shard->machine.segments.size)
-        say(SAY_WARN, "ignoring the segment size %" PRIu64 ": the cluster was founded with %" PRIu64,
-            config->segment_entries, shard->machine.segments.size);
-    return WALRUS_OK;
 }
 
 enum walrus_code enroll_refound(struct shard *shard, struct walrus_error *error)
 {
     say(SAY_WARN, "recovering: this node leaves cluster %016" PRIx64 " and founds a new one with its data",
-        shard->identity.cluster_id);
-    shard->identity.cluster_id = random_id();
-    shard->identity.joined = true;
-    return node_files_write_identity(&shard->files, &shard->identity, error);
+        shard->cluster_id);
+    pthread_mutex_lock(&shard->mutex);
+    stand_alone_locked(shard);
+    pthread_mutex_unlock(&shard->mutex);
+    return shard_store_identity(shard, error);
 }
 
-static enum walrus_code ask_to_join(struct shard *shard, const char *seed, struct walrus_error *error)
+/* ---- joining ---- */
+
+static bool is_listed_here(const struct shard *shard, const struct roster *roster)
 {
-    return peer_call_leader(shard, seed, &(struct peer_call){.operation = CALL_JOIN}, error);
+    const struct roster_member *self = roster_find(roster, shard->config.node_id);
+    return self != NULL && strcmp(self->address, shard->config.address) == 0;
+}
+
+static enum walrus_code refuse_log(const struct shard *shard, struct walrus_error *error)
+{
+    return service_fail(error, WALRUS_E_NOT_EMPTY, ENOTEMPTY,
+                        "cannot join a cluster: '%s' already holds a log; use an empty directory, or leave out "
+                        "--join to found a cluster on this log",
+                        shard->config.log.data_dir);
+}
+
+/* Without its identity, the node cannot tell that its files are of this cluster, and so keeps none of them. */
+static enum walrus_code begin(struct shard *shard, struct walrus_error *error)
+{
+    struct discovery cluster;
+    struct walrus_error own;
+    if (shard->has_single_log && shard->config.must_join)
+        return refuse_log(shard, error);
+    enum walrus_code code =
+        discover_cluster(shard, !shard->config.must_join && !shard->has_lost_identity, &cluster, &own);
+    if (shard->has_lost_identity && (code != WALRUS_OK || !is_listed_here(shard, &cluster.roster)))
+        return service_fail(error, WALRUS_E_DAMAGED, EBADMSG,
+                            "the cluster node's 'identity' in '%s' is damaged or missing, and no running cluster lists "
+                            "this node; start it with --join and a member's address",
+                            shard->config.log.data_dir);
+    if (code != WALRUS_OK)
+        return service_fail(error, code, own.system_errno, "%s", own.message);
+    if (cluster.cluster_id == 0)
+        return found(shard, error);
+    if (shard->has_single_log)
+        return refuse_log(shard, error);
+    if (is_listed_here(shard, &cluster.roster))
+        say(SAY_WARN,
+            "this node has lost its files; it copies them from its peers, and does not vote until it has caught up");
+    pthread_mutex_lock(&shard->mutex);
+    shard->identity.cluster_id = cluster.cluster_id;
+    shard->identity.roster = cluster.roster;
+    shard->identity.keeps_nothing = true;
+    shard->in_doubt = true;
+    pthread_mutex_unlock(&shard->mutex);
+    errno = raft_files_remove_all(shard->files.raft_path);
+    return errno == 0 ? WALRUS_OK : node_files_failed("empty", "raft", error);
+}
+
+/* The only member may move by itself. Any other needs the cluster's word, or a copy of a node could take its place. */
+static enum walrus_code check_address(struct shard *shard, struct walrus_error *error)
+{
+    const struct cluster_config *config = &shard->config;
+    const struct identity *identity = &shard->identity;
+    struct addresses peers;
+    if (!identity->joined || strcmp(identity->address, config->address) == 0 ||
+        config->recover_from == shard->cluster_id)
+        return WALRUS_OK;
+    if (identity->roster.count == 1 && identity->roster.members[0].id == config->node_id)
+        return WALRUS_OK;
+    shard_peer_addresses(shard, false, &peers);
+    for (unsigned i = 0; i < peers.count; i++) {
+        struct report report;
+        struct roster roster;
+        if (status_fetch(shard, peers.items[i], 0, &report, &roster, NULL, NULL) != WALRUS_OK ||
+            !is_listed_here(shard, &roster))
+            continue;
+        pthread_mutex_lock(&shard->mutex);
+        shard->identity.roster = roster;
+        pthread_mutex_unlock(&shard->mutex);
+        return WALRUS_OK;
+    }
+    return service_fail(error, WALRUS_E_INVALID, EINVAL,
+                        "the cluster knows node %" PRIu64 " as %s, not as %s; keep that address, or first run 'walrus "
+                        "cluster move %" PRIu64 " %s' on another node",
+                        config->node_id, identity->address, config->address, config->node_id, config->address);
+}
+
+enum walrus_code enroll_settle(struct shard *shard, struct walrus_error *error)
+{
+    const struct cluster_config *config = &shard->config;
+    if (config->recover_from != 0 && shard->cluster_id == 0)
+        return service_fail(error, WALRUS_E_NOT_FOUND, ENOENT, "cannot recover: '%s' holds no cluster node",
+                            config->log.data_dir);
+    if (config->recover_from != 0 && config->recover_from != shard->cluster_id)
+        say(SAY_WARN, "ignoring --recover: this node belongs to cluster %016" PRIx64, shard->cluster_id);
+    enum walrus_code code = shard->cluster_id == 0 ? begin(shard, error) : check_address(shard, error);
+    if (code != WALRUS_OK)
+        return code;
+    pthread_mutex_lock(&shard->mutex);
+    memcpy(shard->identity.address, config->address, ADDRESS_MAX);
+    bool has_log = !shard->identity.keeps_nothing;
+    pthread_mutex_unlock(&shard->mutex);
+    /* In this order, a log never takes offline writes once there is an image to go back to. */
+    code = has_log ? node_files_mark_replica(&shard->files, error) : WALRUS_OK;
+    if (code == WALRUS_OK)
+        code = shard_store_identity(shard, error);
+    return code == WALRUS_OK && !has_log ? node_files_mark_replica(&shard->files, error) : code;
 }
 
 enum walrus_code enroll_join(struct shard *shard, struct walrus_error *error)
 {
-    struct identity identity = shard->identity;
-    if (identity.joined)
-        return WALRUS_OK;
-    if (shard->config.seed_count == 0)
-        return service_fail(error, WALRUS_E_INVALID, EINVAL, "this node has not finished joining; use --join again");
-    enum walrus_code code = with_seeds(shard, ask_to_join, error);
-    identity.joined = true;
-    return code == WALRUS_OK ? node_files_write_identity(&shard->files, &identity, error) : code;
+    struct addresses peers;
+    struct walrus_error own;
+    uint64_t deadline_ms = monotonic_ms() + JOIN_PATIENCE_MS;
+    for (unsigned i = 0; !shard->identity.joined; i++) {
+        shard_peer_addresses(shard, false, &peers);
+        if (peers.count == 0)
+            return service_fail(error, WALRUS_E_INVALID, EINVAL,
+                                "this node has not finished joining; use --join again");
+        const char *peer = peers.items[i % peers.count];
+        enum walrus_code code = peer_call_leader(shard, peer, &(struct peer_call){.operation = CALL_JOIN}, &own);
+        if (code == WALRUS_OK) {
+            pthread_mutex_lock(&shard->mutex);
+            shard->identity.joined = true;
+            pthread_mutex_unlock(&shard->mutex);
+            return shard_store_identity(shard, error);
+        }
+        if (!peer_may_recover(code) || monotonic_ms() >= deadline_ms || shard_is_cancelled(shard))
+            return service_fail(error, code, own.system_errno, "cannot join through %s: %s", peer, own.message);
+        shard_complain(shard, "cannot join through %s yet: %s", peer, own.message);
+        sleep_ms(JOIN_RETRY_MS);
+    }
+    return WALRUS_OK;
 }

@@ -3,6 +3,8 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+#include "service/node/clocks.h"
+#include "service/node/health.h"
 #include "service/cluster/raft_hooks.h"
 #include "service/base/clock.h"
 #include "service/base/say.h"
@@ -33,6 +35,14 @@ static bool keeps_up(struct raft_node *node, uint64_t id)
            leader_silence_ms(node, id) < node->raft.election_timeout / 2;
 }
 
+static struct report report_of(struct raft_node *node, uint64_t id)
+{
+    pthread_mutex_lock(&node->shard->mutex);
+    struct report report = *shard_report_locked(node->shard, id);
+    pthread_mutex_unlock(&node->shard->mutex);
+    return report;
+}
+
 /* ---- proposing ---- */
 
 /* The outcome does not matter here: the sender repeats a chunk until it has seen it applied. */
@@ -49,7 +59,7 @@ static void propose(struct raft_node *node, const struct buffer *chunk)
     int status = RAFT_NOMEM;
     if (request != NULL && buffer.base != NULL) {
         memcpy(buffer.base, chunk->bytes, chunk->length);
-        chunk_stamp(buffer.base, node->raft.id, realtime_ns());
+        chunk_stamp(buffer.base, node->raft.id, clocks_next_stamp(node->shard));
         status = raft_apply(&node->raft, request, &buffer, 1, on_proposed);
     }
     if (status == 0)
@@ -64,7 +74,8 @@ static void propose(struct raft_node *node, const struct buffer *chunk)
 static void propose_all(struct raft_node *node, uint64_t now_ms)
 {
     struct leadership *leadership = &node->leadership;
-    if (raft_hooks_congested(node))
+    leadership->knows_time = leadership->knows_time || clocks_next_stamp(node->shard) != 0;
+    if (!leadership->knows_time || raft_hooks_congested(node))
         return;
     while (shard_next_chunk(node->shard, &leadership->chunk))
         propose(node, &leadership->chunk);
@@ -134,10 +145,35 @@ static int promote_one(struct raft_node *node)
         const struct raft_server *server = &node->raft.configuration.servers[i];
         if (server->role == RAFT_SPARE)
             return raft_assign(&node->raft, change, server->id, RAFT_STANDBY, on_changed);
-        if (server->role == RAFT_STANDBY && keeps_up(node, server->id))
+        if (server->role == RAFT_STANDBY && keeps_up(node, server->id) && report_of(node, server->id).answers &&
+            !report_of(node, server->id).in_doubt)
             return raft_assign(&node->raft, change, server->id, RAFT_VOTER, on_changed);
     }
     return -1;
+}
+
+/*
+ * libraft has no call for a new address, but a change of role sends its whole configuration. The node votes again once
+ * it answers at that address.
+ */
+static int move_member(struct raft_node *node, uint64_t id, const char *address)
+{
+    struct raft_server *server = (struct raft_server *)find_server(node, id);
+    char *before = server->address;
+    server->address = raft_malloc(strlen(address) + 1);
+    int status = server->address != NULL ? 0 : RAFT_NOMEM;
+    if (status == 0) {
+        memcpy(server->address, address, strlen(address) + 1);
+        status = raft_assign(&node->raft, &node->leadership.change, id,
+                             server->role == RAFT_STANDBY ? RAFT_SPARE : RAFT_STANDBY, on_changed);
+    }
+    if (status != 0) {
+        raft_free(server->address);
+        server->address = before;
+    } else {
+        raft_free(before);
+    }
+    return status;
 }
 
 /* Raft allows one change at a time, and only after the leader has committed an entry of its own term. */
@@ -153,10 +189,14 @@ static void change_members(struct raft_node *node)
     shard->wishes.add_id = 0;
     pthread_mutex_unlock(&shard->mutex);
     leadership->change.data = node;
+    const struct raft_server *added = find_server(node, wishes.add_id);
     int status;
     if (wishes.remove_id != node->raft.id && find_server(node, wishes.remove_id) != NULL)
         status = raft_remove(&node->raft, &leadership->change, wishes.remove_id, on_changed);
-    else if (wishes.add_id != 0 && find_server(node, wishes.add_id) == NULL && node->raft.configuration.n < MEMBERS_MAX)
+    else if (added != NULL && added->id != node->raft.id && strcmp(added->address, wishes.add_address) != 0 &&
+             wishes.moves)
+        status = move_member(node, wishes.add_id, wishes.add_address);
+    else if (wishes.add_id != 0 && added == NULL && !wishes.moves && node->raft.configuration.n < MEMBERS_MAX)
         status = raft_add(&node->raft, &leadership->change, wishes.add_id, wishes.add_address, on_changed);
     else
         status = promote_one(node);
@@ -165,13 +205,15 @@ static void change_members(struct raft_node *node)
 
 /* ---- handing over ---- */
 
-/* The live voter with the next higher id, or else the lowest. 0 if there is none. */
+/* The live and fit voter with the next higher id, or else the lowest. 0 if there is none. */
 static uint64_t next_voter(struct raft_node *node)
 {
     uint64_t best = 0;
     for (unsigned i = 0; i < node->raft.configuration.n; i++) {
         const struct raft_server *server = &node->raft.configuration.servers[i];
-        if (server->id == node->raft.id || server->role != RAFT_VOTER || !keeps_up(node, server->id))
+        const struct report report = report_of(node, server->id);
+        if (server->id == node->raft.id || server->role != RAFT_VOTER || !keeps_up(node, server->id) ||
+            server->id == node->leadership.forgetful || report.is_unfit || report.in_doubt)
             continue;
         if (best == 0 || server->id - node->raft.id < best - node->raft.id) /* unsigned: lower ids come last */
             best = server->id;
@@ -185,9 +227,10 @@ static void choose_successor(struct raft_node *node, uint64_t now_ms)
     struct shard *shard = node->shard;
     if (leadership->changing || !leadership->settled)
         return;
+    bool should_go = leadership->forgetful != 0 || health_is_unfit(shard);
     pthread_mutex_lock(&shard->mutex);
     uint64_t wanted = shard->wishes.transfer_id;
-    if (wanted == 0 && shard->wishes.rotate && now_ms >= leadership->since_ms + ROTATION_INTERVAL_MS)
+    if (wanted == 0 && (shard->wishes.rotate || should_go) && now_ms >= leadership->since_ms + ROTATION_INTERVAL_MS)
         wanted = ANY_VOTER;
     if (wanted != 0) {
         shard->wishes.transfer_id = 0;
@@ -232,6 +275,8 @@ static void begin_term(struct raft_node *node, uint64_t term, uint64_t now_ms)
     leadership->since_ms = now_ms;
     leadership->settled = false;
     leadership->successor = 0;
+    leadership->forgetful = 0;
+    leadership->knows_time = false;
     leadership->settle_at_ms = 0;
     pthread_mutex_lock(&node->shard->mutex);
     node->shard->wishes = (struct wishes){0};

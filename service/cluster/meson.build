@@ -1,22 +1,19 @@
 if have_cluster
   service_sources += files(
     'admin.c',
-    'applier.c',
     'cluster.c',
     'enroll.c',
-    'fetch.c',
-    'forwarder.c',
     'leader.c',
-    'node_files.c',
-    'peer.c',
-    'peer_message.c',
+    'overview.c',
     'peer_server.c',
+    'raft_check.c',
     'raft_files.c',
     'raft_hooks.c',
     'raft_loop.c',
+    'raft_start.c',
     'raft_transport.c',
-    'shard.c',
-    'upkeep.c',
+    'scrub.c',
+    'votes.c',
   )
   service_dependencies += [raft, uv]
 else

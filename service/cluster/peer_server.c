@@ -4,10 +4,17 @@
 #include <inttypes.h>
 
 #include "service/cluster/admin.h"
+#include "service/node/applier.h"
+#include "service/node/current.h"
+#include "service/node/health.h"
+#include "service/cluster/scrub.h"
+#include "service/node/status.h"
+#include "service/report/json_value.h"
 #include "service/base/clock.h"
 
 #define CONNECTIONS_MAX 256
 #define CALL_IDLE_MS 120000
+#define IMAGE_WAIT_MS 20000
 
 struct caller {
     struct shard *shard;
@@ -34,13 +41,14 @@ static enum walrus_code check_member(struct shard *shard, const struct greeting 
     struct shard_view view;
     shard_view(shard, &view);
     const struct member *member = view_member(&view, greeting->from_id);
-    /* A node that has lost its data has also lost its votes, so it must not return under its old id. */
-    if (member != NULL && greeting->cluster_id == 0)
+    bool is_elsewhere = member != NULL && strcmp(member->address, greeting->address) != 0;
+    /* An empty node at a member's address has lost its files. It returns in doubt. */
+    if (is_elsewhere && greeting->cluster_id == 0)
         return service_fail(error, WALRUS_E_EXISTS, EEXIST,
                             "duplicate node id: the cluster already has node %" PRIu64 " at %s; choose another "
                             "--node-id, or first run 'walrus cluster remove %" PRIu64 "'",
                             member->id, member->address, member->id);
-    if (member != NULL && strcmp(member->address, greeting->address) != 0 && view.leader != 0)
+    if (is_elsewhere && view.leader != 0 && greeting->purpose != PURPOSE_CALLS)
         return service_fail(error, WALRUS_E_EXISTS, EEXIST, "duplicate node id: node %" PRIu64 " is at %s, not at %s",
                             member->id, member->address, greeting->address);
     if (member == NULL && greeting->purpose == PURPOSE_FORWARD)
@@ -49,21 +57,35 @@ static enum walrus_code check_member(struct shard *shard, const struct greeting 
     return WALRUS_OK;
 }
 
+/* A member that calls an empty node by its id shows that this node has a cluster. */
+static enum walrus_code note_caller(struct shard *shard, const struct greeting *greeting, struct walrus_error *error)
+{
+    pthread_mutex_lock(&shard->mutex);
+    if (greeting->to_id == shard->config.node_id)
+        memcpy(shard->caller_address, greeting->address, ADDRESS_MAX);
+    pthread_mutex_unlock(&shard->mutex);
+    return service_fail(error, WALRUS_E_WOULD_BLOCK, EAGAIN, "%s has no data yet", shard->config.address);
+}
+
 static enum walrus_code check_greeting(struct shard *shard, const struct greeting *greeting, struct walrus_error *error)
 {
     bool is_new = greeting->cluster_id == 0 && greeting->purpose == PURPOSE_CALLS;
     if (greeting->shard_id != shard->id)
         return service_fail(error, WALRUS_E_NOT_FOUND, ENOENT, "%s has no shard %" PRIu64, shard->config.address,
                             greeting->shard_id);
-    if (!is_new && greeting->cluster_id != shard->identity.cluster_id)
+    if (!is_new && shard->cluster_id == 0)
+        return note_caller(shard, greeting, error);
+    if (!is_new && greeting->cluster_id != shard->cluster_id)
         return service_fail(error, WALRUS_E_PERMISSION, EPERM,
                             "node %" PRIu64 " at %s has the data of cluster %016" PRIx64 ", but node %" PRIu64
                             " at %s belongs to another cluster, %016" PRIx64,
                             greeting->from_id, greeting->address, greeting->cluster_id, shard->config.node_id,
-                            shard->config.address, shard->identity.cluster_id);
+                            shard->config.address, shard->cluster_id);
     if (greeting->to_id != 0 && greeting->to_id != shard->config.node_id)
         return service_fail(error, WALRUS_E_NOT_FOUND, ENOENT, "%s is node %" PRIu64 ", not node %" PRIu64,
                             shard->config.address, shard->config.node_id, greeting->to_id);
+    if (!shard->is_running && greeting->purpose != PURPOSE_CALLS)
+        return service_fail(error, WALRUS_E_WOULD_BLOCK, EAGAIN, "%s is starting", shard->config.address);
     return check_member(shard, greeting, error);
 }
 
@@ -88,10 +110,10 @@ static bool greet(struct caller *caller, int fd)
     enum walrus_code code = greeting_decode(&caller->request, &caller->greeting, &error);
     if (code == WALRUS_OK)
         code = check_greeting(shard, &caller->greeting, &error);
-    if (code != WALRUS_OK)
+    if (code != WALRUS_OK && code != WALRUS_E_WOULD_BLOCK)
         shard_complain(shard, "refused a peer at %s: %s", host, error.message);
     peer_reply_begin(&caller->reply);
-    wire_put_number(&caller->reply, shard->identity.cluster_id);
+    wire_put_number(&caller->reply, shard->cluster_id);
     return send_reply(caller, code, &error) && code == WALRUS_OK;
 }
 
@@ -108,13 +130,46 @@ static void receive_chunks(struct caller *caller)
 
 /* ---- calls ---- */
 
-static enum walrus_code send_image(struct caller *caller, struct walrus_error *error)
+/* The stored image, or a new one if that is too old and this node has applied enough. NULL if there is none. */
+static struct image *image_from(struct shard *shard, uint64_t index)
+{
+    struct shard_view view;
+    uint64_t deadline_ms = monotonic_ms() + IMAGE_WAIT_MS;
+    bool is_asked = false;
+    do {
+        struct image *image = shard_image(shard);
+        shard_view(shard, &view);
+        if (image != NULL && image->index >= index && view.health != HEALTH_DIVERGED)
+            return image;
+        image_release(image);
+        if (!is_asked && view.applied_index >= index)
+            applier_save(shard->applier, index);
+        is_asked |= view.applied_index >= index;
+    } while (view.health <= HEALTH_DAMAGED && view.commit_index >= index && monotonic_ms() < deadline_ms &&
+             shard_wait(shard, 10));
+    return NULL;
+}
+
+static enum walrus_code send_image(struct caller *caller, uint64_t index, struct walrus_error *error)
 {
     image_release(caller->image);
     walrus_point_source_close(&caller->source);
-    caller->image = shard_image(caller->shard);
+    caller->image = image_from(caller->shard, index);
+    if (caller->image == NULL)
+        return service_fail(error, WALRUS_E_WOULD_BLOCK, EAGAIN, "it is behind, or is healing itself");
     buffer_append(&caller->reply, caller->image->bytes.bytes, caller->image->bytes.length);
     return walrus_point_source_open(caller->shard->config.log.data_dir, NULL, &caller->source, error);
+}
+
+static void suspect(struct caller *caller, uint64_t segment)
+{
+    struct walrus_error error;
+    if (caller->image == NULL || held_point_check(caller->image->held, NULL) != WALRUS_OK)
+        return;
+    (void)service_fail(&error, WALRUS_E_DAMAGED, EBADMSG, "node %" PRIu64 " could not copy entries from this node",
+                       caller->greeting.from_id);
+    error.segment = segment;
+    health_report_damage(caller->shard, &error);
 }
 
 static enum walrus_code serve_copy(struct caller *caller, const struct peer_call *call, struct walrus_error *error)
@@ -129,6 +184,8 @@ static enum walrus_code serve_copy(struct caller *caller, const struct peer_call
         uint8_t *to = buffer_extend(&caller->reply, range[2]);
         code = to != NULL ? source->read(source->context, range[0], range[1], to, range[2], error)
                           : service_fail_memory(error, "read for a peer");
+        if (code == WALRUS_E_IO || code == WALRUS_E_NOT_FOUND)
+            suspect(caller, range[0]);
     } else if (code == WALRUS_OK && call->operation == CALL_CHECKSUM) {
         code = source->checksum(source->context, range[0], range[1], range[2], &crc, error);
         wire_put_number(&caller->reply, crc);
@@ -138,12 +195,23 @@ static enum walrus_code serve_copy(struct caller *caller, const struct peer_call
 
 static enum walrus_code execute(struct caller *caller, const struct peer_call *call, struct walrus_error *error)
 {
+    if (!caller->shard->is_running && call->operation != CALL_STATUS)
+        return service_fail(error, WALRUS_E_WOULD_BLOCK, EAGAIN, "%s is starting", caller->shard->config.address);
     switch (call->operation) {
     case CALL_STATUS:
-        admin_describe_node(caller->shard, &caller->reply);
+        json_add(&caller->reply, status_describe(caller->shard, caller->greeting.from_id));
+        return WALRUS_OK;
+    case CALL_POSITION:
+        current_answer(caller->shard, &caller->reply);
+        return WALRUS_OK;
+    case CALL_SCRUB:
+        wire_put_number(&caller->reply, scrub_request(caller->shard));
+        return WALRUS_OK;
+    case CALL_SUSPECT:
+        suspect(caller, call->arguments[0]);
         return WALRUS_OK;
     case CALL_IMAGE:
-        return send_image(caller, error);
+        return send_image(caller, call->arguments[0], error);
     case CALL_READ:
     case CALL_CHECKSUM:
     case CALL_CONFIRM:
@@ -151,6 +219,7 @@ static enum walrus_code execute(struct caller *caller, const struct peer_call *c
     case CALL_JOIN:
     case CALL_REMOVE:
     case CALL_TRANSFER:
+    case CALL_MOVE:
         return admin_change(caller->shard, &caller->greeting, call, &caller->reply, error);
     default:
         return service_fail(error, WALRUS_E_VERSION, ENOSYS, "%s does not know call %" PRIu64,

@@ -1,10 +1,14 @@
 #include "service/cluster/raft_hooks.h"
 
+#include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "service/cluster/fetch.h"
+#include "service/node/clocks.h"
+#include "service/node/health.h"
+#include "service/cluster/raft_check.h"
 #include "service/cluster/raft_files.h"
+#include "service/cluster/votes.h"
 #include "service/base/clock.h"
 #include "service/base/say.h"
 
@@ -12,6 +16,7 @@
 #define TRAILING_SPARE 16U
 /* The space of freed entries returns with the next snapshot, so a quiet node takes one, too. */
 #define SNAPSHOT_INTERVAL_MS 10000
+#define FULL_SNAPSHOT_INTERVAL_MS 300
 
 static struct raft_node *node_of(const struct raft_io *io)
 {
@@ -27,7 +32,8 @@ static int on_apply(struct raft_fsm *fsm, const struct raft_buffer *buffer, void
     struct chunk chunk = {0};
     uint64_t index = raft_last_applied(&node->raft) + 1;
     *result = NULL;
-    applier_apply(node->applier, index, buffer->base, buffer->len);
+    votes_testify(node);
+    applier_apply(node->shard->applier, index, buffer->base, buffer->len);
     node->entry_bytes[node->log_entries++ % RAFT_ENTRIES_MAX] = (uint32_t)buffer->len;
     node->log_bytes += buffer->len;
     (void)chunk_decode(buffer->base, buffer->len, &chunk);
@@ -85,10 +91,11 @@ static int on_restore(struct raft_fsm *fsm, struct raft_buffer *ticket)
 {
     struct raft_node *node = fsm->data;
     uint64_t index = ticket->len == TICKET_BYTES ? wire_load64(ticket->base) : UINT64_MAX;
-    if (index > node->shard->stored_index) {
-        (void)snprintf(node->raft.errmsg, sizeof node->raft.errmsg, "the image is older than the Raft snapshot");
+    if (index == UINT64_MAX)
         return RAFT_CORRUPT;
-    }
+    if (index > node->shard->stored_index && index > node->shard->machine.applied_index)
+        health_lose_state(node->shard, index,
+                          node->shard->is_loaded ? "its image is older than its Raft snapshot" : NULL);
     node->snapshot_index = index;
     node->snapshot_log_bytes = node->log_bytes;
     raft_free(ticket->base);
@@ -101,15 +108,20 @@ static int put_snapshot(struct raft_io *io, unsigned trailing, struct raft_io_sn
 {
     struct raft_node *node = node_of(io);
     struct own_snapshot *own = &node->own_snapshot;
-    if (trailing == 0)
+    if (trailing == 0) {
+        votes_testify(node);
+        node->last_term = snapshot->term;
+        node->append_index = snapshot->index + 1;
+        node->shard->last_change_index = snapshot->index;
         return node->unguarded.snapshot_put(io, trailing, request, snapshot, stored);
+    }
     wire_store64(snapshot->bufs[0].base, snapshot->index);
     wire_store64((uint8_t *)snapshot->bufs[0].base + 8, snapshot->term);
     own->request = request;
     own->snapshot = snapshot;
     own->stored = stored;
     own->trailing = trailing;
-    applier_save(node->applier, snapshot->index);
+    applier_save(node->shard->applier, snapshot->index);
     return 0;
 }
 
@@ -131,7 +143,7 @@ static uint64_t log_budget(const struct raft_node *node)
 
 bool raft_hooks_congested(struct raft_node *node)
 {
-    return applier_backlog_bytes(node->applier) > node->shard->config.raft_log_bytes ||
+    return applier_backlog_bytes(node->shard->applier) > node->shard->config.raft_log_bytes ||
            node->log_bytes - node->snapshot_log_bytes > 2 * log_budget(node) + 4 * CHUNK_BYTES_MAX;
 }
 
@@ -143,39 +155,21 @@ static void drop_install(struct raft_message *message)
     raft_free(message->install_snapshot.data.base);
 }
 
-static void *catch_up(void *argument)
-{
-    struct raft_node *node = argument;
-    struct shard *shard = node->shard;
-    struct walrus_error error;
-    struct peer peer;
-    struct image *fetched = NULL;
-    struct image *present = shard_image(shard); /* held until the install, which uses its blocks */
-    enum walrus_code code =
-        peer_dial(shard, node->catch_up.address, node->catch_up.message.server_id, PURPOSE_CALLS, &peer, &error);
-    if (code == WALRUS_OK)
-        code = fetch_image(shard, &peer, present, &fetched, &error);
-    peer_close(&peer);
-    if (code == WALRUS_OK)
-        applier_install(node->applier, fetched);
-    else
-        shard_complain(shard, "cannot catch up from %s, and will try again: %s", node->catch_up.address, error.message);
-    image_release(present);
-    node->catch_up.finished = true;
-    shard_wake_loop(shard);
-    return NULL;
-}
-
-static bool begin_catch_up(struct raft_node *node, const struct raft_message *message)
+/* The applier fetches the state, and raft_hooks_work() then passes the message on. */
+static void begin_catch_up(struct raft_node *node, const struct raft_message *message)
 {
     struct catch_up *state = &node->catch_up;
-    say(SAY_INFO, "this node is too far behind for the Raft log; copying from node %llu", message->server_id);
+    struct shard *shard = node->shard;
+    say(SAY_INFO, "this node is too far behind for the Raft log of node %llu; copying what it lacks",
+        message->server_id);
     (void)snprintf(state->address, sizeof state->address, "%s", message->server_address);
     state->message = *message;
     state->message.server_address = state->address;
-    state->finished = false;
-    state->running = shard_start_thread(&state->thread, "walrus-fetch", catch_up, node, NULL) == WALRUS_OK;
-    return state->running;
+    state->running = true;
+    pthread_mutex_lock(&shard->mutex);
+    shard->trouble.offered_index = message->install_snapshot.last_index;
+    shard->needs_care = true;
+    pthread_mutex_unlock(&shard->mutex);
 }
 
 /* The leader sends a snapshot again if it gets no answer, so dropping one is safe. */
@@ -192,8 +186,20 @@ static void receive_install(struct raft_node *node, struct raft_message *message
         install->last_index <= node->shard->stored_index || install->last_index <= raft_last_applied(&node->raft);
     if (matches && !busy && has_state)
         node->receive(&node->io, message);
-    else if (!matches || busy || !may_fetch || !begin_catch_up(node, message))
+    else if (matches && !busy && may_fetch)
+        begin_catch_up(node, message);
+    else
         drop_install(message);
+}
+
+static void drop_entries(struct raft_append_entries *append)
+{
+    if (append->n_entries > 0) {
+        raft_free(append->entries[0].batch);
+        raft_free(append->entries);
+    }
+    append->entries = NULL;
+    append->n_entries = 0;
 }
 
 static void receive_entries(struct raft_node *node, struct raft_message *message)
@@ -201,11 +207,8 @@ static void receive_entries(struct raft_node *node, struct raft_message *message
     struct raft_append_entries *append = &message->append_entries;
     node->led_term = append->term > node->led_term ? append->term : node->led_term;
     if (append->n_entries > 0 && raft_hooks_congested(node)) {
-        raft_free(append->entries[0].batch);
-        raft_free(append->entries);
-        append->entries = NULL;
-        append->n_entries = 0;
-        /* It counts as a heartbeat. Every answer makes the leader send the entries again, so most get none. */
+        drop_entries(append);
+        /* Treat the message as a heartbeat. Reply only now and then, because each reply makes the leader resend. */
         if (monotonic_ms() < node->throttled_ms + node->raft.heartbeat_timeout)
             return;
         node->throttled_ms = monotonic_ms();
@@ -217,6 +220,30 @@ static void receive_entries(struct raft_node *node, struct raft_message *message
     node->receive(&node->io, message);
 }
 
+/*
+ * Guard: libraft never sends an entry again that a follower has acknowledged, but a new leader does. So this leader
+ * hands over (leader.c). If that fails, a result with a higher term makes it step down.
+ */
+static void receive_result(struct raft_node *node, struct raft_message *message)
+{
+    struct raft_append_entries_result *result = &message->append_entries_result;
+    struct leadership *leadership = &node->leadership;
+    raft_index match = 0;
+    if (result->rejected > 0 && result->term == leadership->term && raft_state(&node->raft) == RAFT_LEADER &&
+        raft_match_index(&node->raft, message->server_id, &match) == 0 && result->last_log_index < match) {
+        if (leadership->forgetful == 0) {
+            say(SAY_WARN, "node %llu has lost Raft entries; another leader will send them again", message->server_id);
+            leadership->forgetful = message->server_id;
+            leadership->step_down_ms = monotonic_ms() + 2 * (uint64_t)node->raft.election_timeout;
+        }
+        result->term += monotonic_ms() >= leadership->step_down_ms;
+    } else if (result->rejected == 0 && message->server_id == leadership->forgetful &&
+               raft_match_index(&node->raft, message->server_id, &match) == 0 && result->last_log_index > match) {
+        leadership->forgetful = 0;
+    }
+    node->receive(&node->io, message);
+}
+
 static void on_receive(struct raft_io *io, struct raft_message *message)
 {
     struct raft_node *node = node_of(io);
@@ -224,7 +251,14 @@ static void on_receive(struct raft_io *io, struct raft_message *message)
         if (node->silences[i].id == message->server_id)
             node->silences[i].ms = 0;
     }
-    if (message->type == RAFT_INSTALL_SNAPSHOT)
+    if (!votes_admit(node, message)) {
+        if (message->type == RAFT_INSTALL_SNAPSHOT)
+            drop_install(message);
+        else if (message->type == RAFT_APPEND_ENTRIES)
+            drop_entries(&message->append_entries);
+    } else if (message->type == RAFT_APPEND_ENTRIES_RESULT)
+        receive_result(node, message);
+    else if (message->type == RAFT_INSTALL_SNAPSHOT)
         receive_install(node, message, !node->shard->stopping);
     else if (message->type == RAFT_APPEND_ENTRIES)
         receive_entries(node, message);
@@ -239,7 +273,36 @@ static int start_io(struct raft_io *io, unsigned tick_ms, raft_io_tick_cb tick, 
     return node->unguarded.start(io, tick_ms, tick, on_receive);
 }
 
+static int send_message(struct raft_io *io, struct raft_io_send *request, const struct raft_message *message,
+                        raft_io_send_cb sent)
+{
+    struct raft_node *node = node_of(io);
+    votes_testify(node);
+    return node->unguarded.send(io, request, message, sent);
+}
+
 /* ---- the files ---- */
+
+static int set_term(struct raft_io *io, raft_term term)
+{
+    struct raft_node *node = node_of(io);
+    node->shard->term = term;
+    return node->unguarded.set_term(io, term);
+}
+
+static void note_entries(struct raft_node *node, const struct raft_entry entries[], size_t count)
+{
+    for (size_t i = 0; i < count; i++, node->append_index++) {
+        struct chunk chunk;
+        node->last_term = entries[i].term;
+        if (entries[i].type != RAFT_COMMAND)
+            continue;
+        node->shard->last_change_index = node->append_index;
+        if (node->append_index > node->shard->stored_index &&
+            chunk_decode(entries[i].buf.base, entries[i].buf.len, &chunk))
+            clocks_note_stamp(node->shard, chunk.time_ns);
+    }
+}
 
 /*
  * Guard: a crash during a truncation fails every later load. The index is stored first, so that the next start can tell
@@ -249,8 +312,12 @@ static int truncate_log(struct raft_io *io, raft_index index)
 {
     struct raft_node *node = node_of(io);
     /* On a full disk the truncation must go on: it can only be left unguarded. */
-    if (index < node->append_index)
+    if (index < node->append_index) {
+        votes_testify(node);
         (void)node_files_write_truncation(&node->shard->files, index, NULL);
+    }
+    if (node->shard->last_change_index >= index)
+        node->shard->last_change_index = index - 1;
     node->append_index = index;
     return node->unguarded.truncate(io, index);
 }
@@ -259,8 +326,14 @@ static int append_entries(struct raft_io *io, struct raft_io_append *request, co
                           unsigned count, raft_io_append_cb appended)
 {
     struct raft_node *node = node_of(io);
-    node->append_index += count;
-    return node->unguarded.append(io, request, entries, count, appended);
+    struct walrus_error error;
+    note_entries(node, entries, count);
+    int status = node->unguarded.append(io, request, entries, count, appended);
+    if (status != 0 && !node->shard->stopping) {
+        (void)service_fail(&error, WALRUS_E_IO, EIO, "cannot write the Raft log: %s", raft_strerror(status));
+        shard_fail(node->shard, &error);
+    }
+    return status;
 }
 
 /*
@@ -276,15 +349,23 @@ static int load(struct raft_io *io, raft_term *term, raft_id *vote, struct raft_
         status = node->unguarded.load(io, term, vote, snapshot, start_index, entries, count);
     if (status == 0 && *snapshot != NULL && *count == 0 && raft_files_remove_from(node->shard->files.raft_path, 0) != 0)
         status = RAFT_IOERR;
-    if (status == 0)
-        node->append_index = *start_index + *count;
-    return status;
+    if (status != 0)
+        return status;
+    node->shard->term = *term;
+    node->last_term = *snapshot != NULL ? (*snapshot)->term : 0;
+    node->append_index = *start_index;
+    node->shard->last_change_index = *start_index - 1;
+    note_entries(node, *entries, *count);
+    node->shard->start_index = node->append_index - 1;
+    return 0;
 }
 
 void raft_hooks_install(struct raft_node *node)
 {
     node->unguarded = node->io;
     node->io.start = start_io;
+    node->io.send = send_message;
+    node->io.set_term = set_term;
     node->io.load = load;
     node->io.truncate = truncate_log;
     node->io.append = append_entries;
@@ -298,17 +379,60 @@ void raft_hooks_install(struct raft_node *node)
     node->snapshot_ms = monotonic_ms();
 }
 
+static void renew_vote_and_witness(struct raft_node *node)
+{
+    struct shard *shard = node->shard;
+    struct testimony said;
+    raft_id vote = raft_voted_for(&node->raft);
+    /* libraft writes its two files in turn. */
+    if (!raft_check_vote(shard->files.raft_path, &node->witness.said) && node->io.set_vote(&node->io, vote) == 0 &&
+        node->io.set_vote(&node->io, vote) == 0)
+        health_count_repair(shard, "the stored term or vote is damaged");
+    if (witness_read(&shard->files, &said) != WITNESS_SOUND &&
+        witness_create(&node->witness, &shard->files, NULL) == WALRUS_OK)
+        health_count_repair(shard, "the cluster node's 'witness' is damaged");
+}
+
+/* Returns true if the scrub is waiting for a snapshot. */
+static bool serve_scrub(struct raft_node *node)
+{
+    struct scrub *scrub = &node->shard->scrub;
+    uint64_t until = scrub->drops_raft_until;
+    if (scrub->renews_raft_files != 0 && node->renewal_index == 0)
+        node->renewal_index = raft_commit_index(&node->raft);
+    if (scrub->renews_raft_files != 0 && node->snapshot_index >= node->renewal_index) {
+        renew_vote_and_witness(node);
+        node->renewal_index = 0;
+        scrub->renews_raft_files = 0;
+    }
+    if (until != 0 && node->snapshot_index >= until &&
+        raft_files_remove_until(node->shard->files.raft_path, until) == 0)
+        scrub->drops_raft_until = 0;
+    return scrub->renews_raft_files != 0 || scrub->drops_raft_until != 0;
+}
+
+static bool catch_up_has_ended(struct raft_node *node)
+{
+    pthread_mutex_lock(&node->shard->mutex);
+    bool ended = node->shard->trouble.offered_index == 0;
+    pthread_mutex_unlock(&node->shard->mutex);
+    return ended;
+}
+
 void raft_hooks_work(struct raft_node *node, uint64_t now_ms)
 {
     uint64_t unsaved_bytes = node->log_bytes - node->snapshot_log_bytes;
+    bool is_short = node->shard->space.own_room_bytes < node->shard->space.reserve_bytes;
     pass_own_snapshot(node);
-    if (node->catch_up.running && node->catch_up.finished) {
-        pthread_join(node->catch_up.thread, NULL);
+    if (node->catch_up.running && catch_up_has_ended(node)) {
         node->catch_up.running = false;
         receive_install(node, &node->catch_up.message, false);
     }
-    if (!node->own_snapshot.taking && unsaved_bytes > 0 &&
-        (unsaved_bytes >= log_budget(node) || now_ms >= node->snapshot_ms + SNAPSHOT_INTERVAL_MS))
+    if (node->own_snapshot.taking || node->raft.snapshot.installing)
+        return;
+    if (serve_scrub(node) || (unsaved_bytes > 0 && (unsaved_bytes >= log_budget(node) ||
+                                                    now_ms >= node->snapshot_ms + (is_short ? FULL_SNAPSHOT_INTERVAL_MS
+                                                                                            : SNAPSHOT_INTERVAL_MS))))
         raft_set_snapshot_threshold(&node->raft, 1);
 }
 
@@ -322,8 +446,6 @@ void raft_hooks_cancel(struct raft_node *node)
 
 void raft_hooks_finish(struct raft_node *node)
 {
-    if (!node->catch_up.running)
-        return;
-    pthread_join(node->catch_up.thread, NULL);
-    drop_install(&node->catch_up.message);
+    if (node->catch_up.running)
+        drop_install(&node->catch_up.message);
 }

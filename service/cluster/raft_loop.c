@@ -6,17 +6,14 @@
 #include <stdlib.h>
 #include <sys/eventfd.h>
 
-#include "service/cluster/enroll.h"
 #include "service/cluster/leader.h"
-#include "service/cluster/raft_files.h"
 #include "service/cluster/raft_hooks.h"
+#include "service/cluster/raft_start.h"
+#include "service/cluster/votes.h"
 #include "service/base/clock.h"
 #include "service/base/say.h"
 
 #define TICK_MS 50
-#define HEARTBEATS_PER_ELECTION 5
-/* With 1, 32 or 64 MiB, libraft's count of reserved space makes every write fail. */
-#define RAFT_SEGMENT_BYTES ((size_t)16 << 20)
 
 struct raft_loop {
     struct raft_node node;
@@ -24,7 +21,7 @@ struct raft_loop {
     uv_check_t turned;
     uv_timer_t timer;
     pthread_t thread;
-    bool has_loop, has_io, has_raft, running;
+    bool has_loop, running;
     uint64_t turn_ms;
 };
 
@@ -72,6 +69,8 @@ static bool publish_members_locked(struct raft_node *node, struct shard_view *vi
     view->member_count = count;
     view->membership_settled = settled;
     view->membership_index = node->raft.configuration_committed_index;
+    view->members_index = settled ? view->membership_index : node->raft.configuration_uncommitted_index;
+    node->shard->members_index = view->members_index;
     return changed;
 }
 
@@ -98,6 +97,7 @@ static void publish(struct raft_node *node)
     else if (node->led_term != raft_current_term(raft))
         leader = 0; /* libraft still names the leader of an earlier term */
     shard->leads = leader == raft->id;
+    shard->leading_term = shard->leads ? raft_current_term(raft) : 0;
     pthread_mutex_lock(&shard->mutex);
     bool new_leader = leader != view->leader || (leader != 0 && raft_current_term(raft) != view->term);
     bool new_members = publish_members_locked(node, view);
@@ -107,9 +107,10 @@ static void publish(struct raft_node *node)
     view->vote = raft_voted_for(raft);
     view->leader = leader;
     view->last_index = raft_last_index(raft);
+    view->last_term = node->last_term;
     view->commit_index = raft_commit_index(raft);
-    view->applied_index =
-        applier_backlog_bytes(node->applier) == 0 ? raft_last_applied(raft) : shard->machine.applied_index;
+    view->applied_index = applier_backlog_bytes(shard->applier) == 0 && shard->is_loaded ? raft_last_applied(raft)
+                                                                                         : shard->machine.applied_index;
     view->applied_term = node->applied_term;
     view->applied_leader = node->applied_leader;
     view->snapshot_index = node->snapshot_index;
@@ -131,7 +132,8 @@ static void close_all(struct raft_loop *loop)
     uv_close((uv_handle_t *)&loop->turned, NULL);
     uv_close((uv_handle_t *)&loop->timer, NULL);
     loop->node.shard->leads = false;
-    if (loop->has_raft) {
+    loop->node.shard->leading_term = 0;
+    if (loop->node.has_raft) {
         raft_close(&loop->node.raft, NULL);
         raft_hooks_cancel(&loop->node);
     }
@@ -152,6 +154,7 @@ static void turn(struct raft_loop *loop)
         outbox_expire(node->shard->outbox, now_ms);
     }
     raft_transport_deliver(&node->transport);
+    votes_work(node, now_ms);
     raft_hooks_work(node, now_ms);
     uint64_t next_ms = leader_work(node, now_ms);
     publish(node);
@@ -185,57 +188,7 @@ static void *run(void *argument)
     return NULL;
 }
 
-/* Makes this node the only member, with raft_bootstrap() or raft_recover(). */
-static int stand_alone(struct raft_node *node, int (*configure)(struct raft *, const struct raft_configuration *))
-{
-    struct raft_configuration members;
-    raft_configuration_init(&members);
-    int status = raft_configuration_add(&members, node->raft.id, node->shard->config.address, RAFT_VOTER);
-    if (status == 0)
-        status = configure(&node->raft, &members);
-    raft_configuration_close(&members);
-    return status == RAFT_CANTBOOTSTRAP ? 0 : status;
-}
-
-static int start_raft(struct raft_loop *loop, bool founds)
-{
-    struct raft_node *node = &loop->node;
-    const struct cluster_config *config = &node->shard->config;
-    unsigned election_ms = (unsigned)config->election_timeout_ms;
-    uint64_t truncation = node_files_read_truncation(&node->shard->files);
-    if (truncation != 0 && raft_files_finish_truncation(node->shard->files.raft_path, truncation) != 0)
-        return RAFT_IOERR;
-    int status = raft_uv_init(&node->io, &node->loop, node->shard->files.raft_path, &node->transport.uv);
-    loop->has_io = status == 0;
-    if (status != 0)
-        return status;
-    raft_uv_set_segment_size(&node->io, RAFT_SEGMENT_BYTES);
-    /* Recovery would discard acknowledged entries after one damaged byte. */
-    raft_uv_set_auto_recovery(&node->io, false);
-    raft_uv_set_connect_retry_delay(&node->io, election_ms / HEARTBEATS_PER_ELECTION);
-    raft_uv_set_disk_retry(&node->io, 500);
-    raft_hooks_install(node);
-    node->raft.data = node;
-    status = raft_init(&node->raft, &node->io, &node->fsm, config->node_id, config->address);
-    loop->has_raft = status == 0;
-    if (status != 0)
-        return status;
-    raft_set_election_timeout(&node->raft, election_ms);
-    raft_set_heartbeat_timeout(&node->raft, election_ms / HEARTBEATS_PER_ELECTION);
-    raft_set_install_snapshot_timeout(&node->raft, 2 * election_ms);
-    raft_set_pre_vote(&node->raft, true);
-    raft_set_snapshot_threshold(&node->raft, RAFT_ENTRIES_MAX);
-    status = founds ? stand_alone(node, raft_bootstrap) : 0;
-    if (status == 0 && config->recover_from == node->shard->identity.cluster_id) {
-        status = stand_alone(node, raft_recover);
-        if (status == 0 && enroll_refound(node->shard, NULL) != WALRUS_OK)
-            status = RAFT_IOERR;
-    }
-    return status == 0 ? raft_start(&node->raft) : status;
-}
-
-enum walrus_code raft_loop_start(struct shard *shard, struct applier *applier, bool founds, struct raft_loop **result,
-                                 struct walrus_error *error)
+enum walrus_code raft_loop_create(struct shard *shard, struct raft_loop **result, struct walrus_error *error)
 {
     struct raft_loop *loop = calloc(1, sizeof *loop);
     if (loop == NULL)
@@ -243,7 +196,7 @@ enum walrus_code raft_loop_start(struct shard *shard, struct applier *applier, b
     struct raft_node *node = &loop->node;
     *result = loop;
     node->shard = shard;
-    node->applier = applier;
+    node->witness.fd = -1;
     node->entry_bytes = calloc(RAFT_ENTRIES_MAX, sizeof *node->entry_bytes);
     raft_transport_init(&node->transport, shard, &node->loop);
     int status = node->entry_bytes != NULL ? uv_loop_init(&node->loop) : UV_ENOMEM;
@@ -255,18 +208,23 @@ enum walrus_code raft_loop_start(struct shard *shard, struct applier *applier, b
     (void)uv_check_init(&node->loop, &loop->turned);
     (void)uv_timer_init(&node->loop, &loop->timer);
     loop->woken.data = loop->turned.data = loop->timer.data = loop;
-    status = start_raft(loop, founds);
-    if (status != 0)
-        return service_fail(error, status == RAFT_CORRUPT ? WALRUS_E_DAMAGED : WALRUS_E_IO, EIO,
-                            "cannot start Raft in '%s': %s (%s)%s", shard->files.raft_path, raft_strerror(status),
-                            node->raft.errmsg[0] != '\0' ? node->raft.errmsg : node->io.errmsg,
-                            status == RAFT_CORRUPT ? "; remove the node from the cluster and add a new one" : "");
+    return WALRUS_OK;
+}
+
+enum walrus_code raft_loop_start(struct raft_loop *loop, struct walrus_error *error)
+{
+    struct raft_node *node = &loop->node;
+    enum walrus_code code = raft_node_start(node, error);
+    if (code != WALRUS_OK)
+        return code;
+    votes_testify(node);
     (void)uv_poll_start(&loop->woken, UV_READABLE, on_woken);
     (void)uv_check_start(&loop->turned, on_turned);
     (void)uv_timer_start(&loop->timer, on_timer, 0, 0);
     loop->turn_ms = monotonic_ms();
     publish(node);
-    enum walrus_code code = shard_start_thread(&loop->thread, "walrus-raft", run, loop, error);
+    node->shard->is_running = true;
+    code = shard_start_thread(&loop->thread, "walrus-raft", run, loop, error);
     loop->running = code == WALRUS_OK;
     return code;
 }
@@ -295,7 +253,8 @@ void raft_loop_free(struct raft_loop *loop)
         return;
     struct raft_node *node = &loop->node;
     raft_transport_fini(&node->transport);
-    if (loop->has_io)
+    witness_close(&node->witness);
+    if (node->has_io)
         raft_uv_close(&node->io);
     if (loop->has_loop)
         (void)uv_loop_close(&node->loop);

@@ -2,14 +2,15 @@
 #ifndef WALRUS_CLUSTER_RAFT_LOOP_H
 #define WALRUS_CLUSTER_RAFT_LOOP_H
 
-#include "service/cluster/applier.h"
 #include "service/cluster/raft_transport.h"
 
 struct raft_loop;
 
-/* With `founds`, an empty Raft log begins with this node as the only member. Call raft_loop_free() in any case. */
-enum walrus_code raft_loop_start(struct shard *shard, struct applier *applier, bool founds, struct raft_loop **loop,
-                                 struct walrus_error *error);
+/* Call raft_loop_join() and raft_loop_free() in any case. */
+enum walrus_code raft_loop_create(struct shard *shard, struct raft_loop **loop, struct walrus_error *error);
+
+/* After applier_create(). */
+enum walrus_code raft_loop_start(struct raft_loop *loop, struct walrus_error *error);
 
 struct raft_transport *raft_loop_transport(struct raft_loop *loop);
 

@@ -2,8 +2,9 @@
 #ifndef WALRUS_CLUSTER_RAFT_NODE_H
 #define WALRUS_CLUSTER_RAFT_NODE_H
 
-#include "service/cluster/applier.h"
+#include "service/node/applier.h"
 #include "service/cluster/raft_transport.h"
+#include "service/node/witness.h"
 
 /* A snapshot is taken after so many entries at the latest, and no more are kept behind one. */
 #define RAFT_ENTRIES_MAX 65536U
@@ -27,10 +28,17 @@ struct own_snapshot {
 /* An InstallSnapshot that is held back while the state is fetched. */
 struct catch_up {
     bool running;
-    atomic_bool finished;
-    pthread_t thread;
     struct raft_message message;
     char address[ADDRESS_MAX];
+};
+
+/* See votes.h. */
+struct caution {
+    uint64_t started_ms;
+    uint64_t led_ms; /* when this node last knew of a leader */
+    bool knows_term;
+    uint64_t begun_index; /* at or after this run's first command */
+    bool has_caught_up;
 };
 
 struct leadership {
@@ -40,8 +48,11 @@ struct leadership {
     uint64_t settle_at_ms;   /* when to try such an entry next */
     uint64_t announce_at_ms; /* when followers must hear of the commit of `announce_index`; 0: they need not */
     uint64_t announce_index;
+    uint64_t forgetful; /* a follower that lacks entries which it has acknowledged */
+    uint64_t step_down_ms;
     uint64_t successor; /* writes are held for a transfer to this node */
     uint64_t drain_until_ms;
+    bool knows_time;
     bool transferring;
     bool changing;
     struct raft_transfer transfer;
@@ -51,7 +62,11 @@ struct leadership {
 
 struct raft_node {
     struct shard *shard;
-    struct applier *applier;
+    bool has_io;
+    bool has_raft;
+    bool is_new; /* the Raft log is empty, and has lost nothing */
+    struct witness witness;
+    struct caution caution;
     uv_loop_t loop;
     struct raft_transport transport;
     struct raft_io io;
@@ -61,12 +76,14 @@ struct raft_node {
     struct raft raft;
 
     uint64_t append_index;       /* of the next entry on disk */
+    uint64_t last_term;          /* of the last entry */
     uint64_t log_bytes;          /* of all entries applied in this run */
     uint64_t log_entries;        /* likewise */
     uint32_t *entry_bytes;       /* of the last RAFT_ENTRIES_MAX of them */
     uint64_t snapshot_log_bytes; /* log_bytes at the last snapshot */
     uint64_t snapshot_ms;
     uint64_t snapshot_index;
+    uint64_t renewal_index; /* that a snapshot must reach for the scrub */
     uint64_t applied_term;
     uint64_t applied_leader;
     uint64_t throttled_ms;

@@ -9,7 +9,7 @@
 
 #include <raft/uv.h>
 
-#include "service/cluster/peer.h"
+#include "service/node/peer.h"
 
 struct stream;
 

@@ -70,6 +70,10 @@ void points_replace_log(struct points *points)
     pthread_rwlock_wrlock(&points->log_lock);
     points->replacing = false;
     pthread_mutex_unlock(&points->turnstile);
+}
+
+void points_end_holds(struct points *points)
+{
     for (struct held_point *held = points->held; held != NULL; held = held->next) {
         walrus_point_release(held->point);
         held->point = NULL;

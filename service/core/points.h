@@ -20,8 +20,11 @@ void points_destroy(struct points *points);
 void points_use_log(struct points *points);
 void points_leave_log(struct points *points);
 
-/* Waits for the log's users, keeps them out until points_leave_log(), and ends every hold. */
+/* Waits for the log's users, and keeps them out until points_leave_log(). */
 void points_replace_log(struct points *points);
+
+/* For the thread that is replacing the log, before it closes it. */
+void points_end_holds(struct points *points);
 
 /*
  * Captures a point of a log that nobody is changing. The caller must keep the log from being

@@ -39,6 +39,39 @@ enum walrus_code address_check(const char *address, struct walrus_error *error)
     return service_fail(error, WALRUS_E_INVALID, EINVAL, "invalid address '%s' (expected HOST:PORT)", address);
 }
 
+static bool is_host_name(const char *host)
+{
+    size_t length = strspn(host, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_.");
+    return length > 0 && host[length] == '\0' && strspn(host, "0123456789.") < length && host[0] != '.' &&
+           host[0] != '-' && strstr(host, "..") == NULL;
+}
+
+static bool is_unspecified(const struct sockaddr *address)
+{
+    if (address->sa_family == AF_INET6)
+        return IN6_IS_ADDR_UNSPECIFIED(&((const struct sockaddr_in6 *)address)->sin6_addr);
+    return ((const struct sockaddr_in *)address)->sin_addr.s_addr == INADDR_ANY;
+}
+
+enum walrus_code address_check_reachable(const char *address, struct walrus_error *error)
+{
+    struct addrinfo *numeric = NULL;
+    char host[ADDRESS_MAX];
+    const char *port = split(address, host);
+    if (port == NULL)
+        return address_check(address, error);
+    bool is_valid = is_host_name(host);
+    if (getaddrinfo(host, NULL, &(struct addrinfo){.ai_flags = AI_NUMERICHOST}, &numeric) == 0) {
+        is_valid = !is_unspecified(numeric->ai_addr);
+        freeaddrinfo(numeric);
+    }
+    if (is_valid && strtoul(port, NULL, 10) != 0)
+        return WALRUS_OK;
+    return service_fail(error, WALRUS_E_INVALID, EINVAL,
+                        "peers cannot connect to '%s' (expected a machine's DNS name or IP address, and one port)",
+                        address);
+}
+
 /* NULL with `error`, whose code is returned through `code`. */
 static struct addrinfo *resolve(const char *address, enum walrus_code *code, struct walrus_error *error)
 {

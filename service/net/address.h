@@ -14,6 +14,9 @@ void address_join(const char *host, unsigned port, char address[ADDRESS_MAX]);
 /* WALRUS_E_INVALID unless the text has the form HOST:PORT. Resolves nothing. */
 enum walrus_code address_check(const char *address, struct walrus_error *error);
 
+/* Likewise, and the host must be a DNS name or an IP address that a peer can connect to, and the port not 0. */
+enum walrus_code address_check_reachable(const char *address, struct walrus_error *error);
+
 /* Opens a listening socket. `*is_loopback` says whether only this machine can reach it. */
 enum walrus_code address_listen(const char *address, int *fd, bool *is_loopback, struct walrus_error *error);
 

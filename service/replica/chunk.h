@@ -28,8 +28,19 @@ enum command_type {
     COMMAND_MUTATION = 2, /* an encoded mutation */
     COMMAND_EXPIRY = 3,   /* u64 policy version and an encoded mutation; skipped if that version has changed */
     COMMAND_RELEASE = 4,  /* u64 session; gives back the entries that its consumers hold */
-    COMMAND_FORGET = 5    /* u64 session; closes its consumers */
+    COMMAND_FORGET = 5,   /* u64 session; closes its consumers */
+    COMMAND_LEVEL = 6,    /* u64 level; raises the cluster's level. This and the next need level 2 on every node */
+    COMMAND_DIGEST = 7    /* no body; every node notes a digest of its state */
 };
+
+/*
+ * A level names what nodes may send and store. A cluster uses the features of a level only after every member has
+ * reported it. docs/internals/cluster.md lists them.
+ */
+enum cluster_level { LEVEL_FIRST = 1, LEVEL_DIGESTS = 2, LEVEL_NEWEST = LEVEL_DIGESTS };
+
+/* From level 2 on, a chunk whose time is this much before the cluster's sets that time back. */
+#define TIME_STEP_NS UINT64_C(10000000000)
 
 /* Who sends a stream. A later run of the same node has a higher epoch. */
 struct origin {

@@ -9,8 +9,6 @@
 #include "service/core/local.h"
 #include "service/core/mutation_codec.h"
 
-#define IMAGE_VERSION 1
-
 static enum walrus_code malformed(struct walrus_error *error)
 {
     return service_fail(error, WALRUS_E_DAMAGED, EBADMSG, "the image of the replicated state is damaged");
@@ -22,10 +20,12 @@ enum walrus_code image_wrap(struct buffer *bytes, struct image **image, struct w
     uint64_t version = wire_number(&from);
     uint64_t index = wire_number(&from);
     struct walrus_slice manifest = wire_block(&from);
-    bool valid = !bytes->failed && version == IMAGE_VERSION && !from.failed && manifest.length > 0;
+    bool valid =
+        !bytes->failed && version >= LEVEL_FIRST && version <= LEVEL_NEWEST && !from.failed && manifest.length > 0;
     struct image *made = valid ? malloc(sizeof *made) : NULL;
     if (made != NULL) {
-        *made = (struct image){.references = 1, .bytes = *bytes, .index = index, .manifest = manifest};
+        *made =
+            (struct image){.references = 1, .bytes = *bytes, .level = version, .index = index, .manifest = manifest};
         *bytes = (struct buffer){0};
         *image = made;
         return WALRUS_OK;
@@ -34,9 +34,27 @@ enum walrus_code image_wrap(struct buffer *bytes, struct image **image, struct w
     buffer_free(bytes);
     if (no_memory)
         return service_fail_memory(error, "keep the replicated state");
-    return version > IMAGE_VERSION ? service_fail(error, WALRUS_E_VERSION, EPROTONOSUPPORT,
-                                                  "the replicated state needs a newer version of walrus")
-                                   : malformed(error);
+    return version > LEVEL_NEWEST ? service_fail(error, WALRUS_E_VERSION, EPROTONOSUPPORT,
+                                                 "the replicated state needs a newer version of walrus")
+                                  : malformed(error);
+}
+
+static struct wire_reader after_manifest(const struct image *image)
+{
+    const uint8_t *rest = (const uint8_t *)image->manifest.data + image->manifest.length;
+    return (struct wire_reader){.at = rest, .left = image->bytes.length - (size_t)(rest - image->bytes.bytes)};
+}
+
+enum walrus_code image_with_manifest(const struct image *model, struct walrus_slice manifest, struct image **image,
+                                     struct walrus_error *error)
+{
+    struct wire_reader rest = after_manifest(model);
+    struct buffer to = {0};
+    wire_put_number(&to, model->level);
+    wire_put_number(&to, model->index);
+    wire_put_block(&to, manifest.data, manifest.length);
+    buffer_append(&to, rest.at, rest.left);
+    return image_wrap(&to, image, error);
 }
 
 struct image *image_share(struct image *image)
@@ -65,6 +83,7 @@ enum walrus_code machine_found(struct machine *machine, const struct replica_rul
                                struct walrus_error *error)
 {
     machine->rules = *rules;
+    machine->level = LEVEL_NEWEST;
     machine->segments = (struct segments){.size = segment_entries, .founder = outbox_origin(machine->outbox)->node};
     return replica_load(machine->service, (struct walrus_slice){0}, rules, nothing_to_load, NULL, error);
 }
@@ -110,7 +129,7 @@ enum walrus_code machine_save(struct machine *machine, uint64_t index, struct im
     if (code != WALRUS_OK)
         return code;
     struct walrus_slice manifest = held_point_manifest(held);
-    wire_put_number(&to, IMAGE_VERSION);
+    wire_put_number(&to, machine->level);
     wire_put_number(&to, index > machine->applied_index ? index : machine->applied_index);
     wire_put_block(&to, manifest.data, manifest.length);
     wire_put_number(&to, machine->time_ns);
@@ -118,6 +137,8 @@ enum walrus_code machine_save(struct machine *machine, uint64_t index, struct im
     wire_put_number(&to, machine->rules.consistency.mode);
     wire_put_number(&to, machine->rules.consistency.interval_entries);
     wire_put_number(&to, machine->rules.batch_entries_max);
+    if (machine->level >= LEVEL_DIGESTS)
+        wire_put_number(&to, machine->input_sum);
     save_sessions(machine, &to);
     segments_save(&machine->segments, &to);
     code = save_consumers(machine, &to, error);
@@ -190,7 +211,11 @@ static enum walrus_code load_consumers(void *context, struct walrus_error *error
     struct wire_reader opens = {.at = loading->opens.data, .left = loading->opens.length};
     const struct walrus_stamp stamp = {.time_ns = loading->machine->time_ns};
     const struct walrus_stamp *before = walrus_stamp_use(&stamp);
-    enum walrus_code code = points_hold(service->points, service->log, &loading->image->held, error);
+    machine_apply_level(loading->machine);
+    walrus_replica_set_time(service->log, loading->machine->time_ns);
+    enum walrus_code code = walrus_point_check(service->log, loading->image->manifest, error);
+    if (code == WALRUS_OK)
+        code = points_hold(service->points, service->log, &loading->image->held, error);
     while (code == WALRUS_OK && opens.left > 0)
         code = load_holder(service, wire_block(&opens), error);
     if (code == WALRUS_OK)
@@ -199,26 +224,49 @@ static enum walrus_code load_consumers(void *context, struct walrus_error *error
     return code;
 }
 
-enum walrus_code machine_load(struct machine *machine, struct image *image, uint64_t now_ms, struct walrus_error *error)
+/* Reads everything but the log into the machine, and finds the consumers. */
+static bool load_state(struct machine *machine, struct loading *loading)
 {
-    const uint8_t *rest = (const uint8_t *)image->manifest.data + image->manifest.length;
-    struct wire_reader from = {.at = rest, .left = image->bytes.length - (size_t)(rest - image->bytes.bytes)};
-    struct loading loading = {.machine = machine, .image = image};
+    struct wire_reader from = after_manifest(loading->image);
+    machine->level = loading->image->level;
     machine->time_ns = wire_number(&from);
     machine->policy_version = wire_number(&from);
     machine->rules.consistency.mode = (enum walrus_consistency_mode)wire_number(&from);
     machine->rules.consistency.interval_entries = (uint32_t)wire_number(&from);
     machine->rules.batch_entries_max = (uint32_t)wire_number(&from);
+    machine->input_sum = machine->level >= LEVEL_DIGESTS ? wire_number(&from) : 0;
     pthread_mutex_lock(&machine->mutex);
     machine_clear_locked(machine);
     bool valid = load_sessions_locked(machine, &from) && segments_load(&machine->segments, &from);
     pthread_mutex_unlock(&machine->mutex);
-    loading.opens = wire_block(&from);
-    loading.consumers = wire_block(&from);
-    if (!valid || from.failed)
+    loading->opens = wire_block(&from);
+    loading->consumers = wire_block(&from);
+    return valid && !from.failed;
+}
+
+static enum walrus_code load(struct machine *machine, struct machine *state, struct image *image,
+                             struct walrus_error *error)
+{
+    struct loading loading = {.machine = machine, .image = image};
+    held_point_release(image->held);
+    image->held = NULL;
+    if (!load_state(state, &loading))
         return malformed(error);
-    enum walrus_code code =
-        replica_load(machine->service, image->manifest, &machine->rules, load_consumers, &loading, error);
+    return replica_load(machine->service, image->manifest, &machine->rules, load_consumers, &loading, error);
+}
+
+enum walrus_code machine_load_log(struct machine *machine, struct image *image, struct walrus_error *error)
+{
+    struct machine unused;
+    machine_init(&unused, NULL, NULL);
+    enum walrus_code code = load(machine, &unused, image, error);
+    machine_fini(&unused);
+    return code;
+}
+
+enum walrus_code machine_load(struct machine *machine, struct image *image, uint64_t now_ms, struct walrus_error *error)
+{
+    enum walrus_code code = load(machine, machine, image, error);
     if (code != WALRUS_OK)
         return code;
     machine->applied_index = image->index;

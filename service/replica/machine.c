@@ -4,9 +4,12 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+#include <isa-l/crc64.h>
+
 #include "service/core/holders.h"
 #include "service/core/local.h"
 #include "service/core/mutation_codec.h"
+#include "service/replica/digest.h"
 
 /* Kinds that cannot make retention keep more. Every other kind cancels the trims that were computed before it. */
 #define ROUTINE_KINDS                                                                                                  \
@@ -21,12 +24,14 @@
 struct step {
     struct machine *machine;
     const struct chunk *chunk;
+    uint64_t index;
+    struct mutation *waiter; /* the submitter, if it waits on this node */
     struct mutation_result result;
 };
 
 void machine_init(struct machine *machine, struct service *service, struct outbox *outbox)
 {
-    *machine = (struct machine){.service = service, .outbox = outbox};
+    *machine = (struct machine){.service = service, .outbox = outbox, .level = LEVEL_FIRST};
     pthread_mutex_init(&machine->mutex, NULL);
 }
 
@@ -38,6 +43,7 @@ void machine_clear_locked(struct machine *machine)
     machine->sessions = NULL;
     machine->session_count = 0;
     segments_clear(&machine->segments);
+    memset(machine->digests, 0, sizeof machine->digests);
 }
 
 void machine_fini(struct machine *machine)
@@ -173,28 +179,60 @@ static bool is_routine(const struct mutation *mutation)
             mutation->kind != MUTATION_CURSOR_OPEN);
 }
 
+static enum walrus_code apply_decoded(struct step *step, struct mutation *mutation)
+{
+    mutation->result = step->result;
+    if (mutation->kind == MUTATION_SYNC || mutation->kind == MUTATION_TOPIC_SYNC)
+        return WALRUS_OK; /* everything before it is durable in the Raft log */
+    if (mutation->kind == MUTATION_APPEND || mutation->kind == MUTATION_APPEND_TOPICS)
+        return apply_append(step, mutation);
+    if (mutation->kind == MUTATION_TOPIC_DELETE || mutation->kind == MUTATION_TOPIC_UNLINK)
+        return apply_deletion(step->machine, mutation);
+    if (mutation->kind == MUTATION_TOPIC_PURGE)
+        return apply_purge(step->machine, mutation);
+    return apply_other(step, mutation);
+}
+
+/* The other nodes apply the mutation, whatever becomes of this one. */
+static void abandon_waiter(struct step *step)
+{
+    struct mutation *waiter = step->waiter;
+    step->waiter = NULL;
+    step->result = (struct mutation_result){.error = step->result.error};
+    if (waiter == NULL)
+        return;
+    waiter->result.code = service_fail(waiter->result.error, WALRUS_E_TIMED_OUT, ETIMEDOUT,
+                                       "this node failed (%s); the outcome is unknown", step->result.error->message);
+    waiter->complete(waiter);
+}
+
+/* A rejection gives its job back before it can fail, so it is the one mutation that cannot be repeated. */
+static bool mend(struct step *step, const struct mutation *mutation, enum walrus_code code, unsigned attempt)
+{
+    struct machine *machine = step->machine;
+    if (!mutation_failed_locally(code) || machine->mend == NULL || mutation->kind == MUTATION_REJECT)
+        return false;
+    enum mend_outcome outcome = machine->mend(machine->context, step->result.error, attempt);
+    if (outcome == MEND_AGAIN_LATE)
+        abandon_waiter(step);
+    return outcome != MEND_FAILED;
+}
+
 static enum walrus_code apply_mutation(struct step *step, const uint8_t *body, size_t size, bool is_expiry)
 {
     struct machine *machine = step->machine;
     struct decoded_mutation decoded;
     struct mutation *mutation = &decoded.mutation;
+    unsigned attempt = 0;
     enum walrus_code code = mutation_decode(body, size, &decoded, step->result.error);
     if (code != WALRUS_OK)
         return code;
     mutation->stamp.time_ns = machine->time_ns;
-    mutation->result = step->result;
     if (!is_expiry && !is_routine(mutation))
         machine->policy_version++;
-    if (mutation->kind == MUTATION_SYNC || mutation->kind == MUTATION_TOPIC_SYNC)
-        code = WALRUS_OK; /* everything before it is durable in the Raft log */
-    else if (mutation->kind == MUTATION_APPEND || mutation->kind == MUTATION_APPEND_TOPICS)
-        code = apply_append(step, mutation);
-    else if (mutation->kind == MUTATION_TOPIC_DELETE || mutation->kind == MUTATION_TOPIC_UNLINK)
-        code = apply_deletion(machine, mutation);
-    else if (mutation->kind == MUTATION_TOPIC_PURGE)
-        code = apply_purge(machine, mutation);
-    else
-        code = apply_other(step, mutation);
+    do
+        code = apply_decoded(step, mutation);
+    while (mend(step, mutation, code, attempt++));
     if (code == WALRUS_OK && mutation->kind == MUTATION_APPEND)
         write_back_early(machine, size);
     decoded_mutation_free(&decoded);
@@ -270,6 +308,46 @@ static enum walrus_code end_session(struct step *step, uint64_t id, enum session
 
 /* ---- commands ---- */
 
+void machine_apply_level(struct machine *machine)
+{
+    if (machine->level >= LEVEL_DIGESTS)
+        walrus_replica_keep_dead_letters_private(machine->service->log);
+}
+
+static enum walrus_code raise_level(struct step *step, uint64_t level)
+{
+    struct machine *machine = step->machine;
+    if (level > LEVEL_NEWEST)
+        return service_fail(step->result.error, WALRUS_E_VERSION, EPROTONOSUPPORT,
+                            "cluster level %" PRIu64 " needs a newer version of walrus", level);
+    if (level > machine->level)
+        machine->level = level;
+    machine_apply_level(machine);
+    return WALRUS_OK;
+}
+
+static enum walrus_code note_digest(struct step *step)
+{
+    struct machine *machine = step->machine;
+    uint64_t sum = 0;
+    enum walrus_code code = digest_log(machine->service->log, &sum, step->result.error);
+    if (code != WALRUS_OK)
+        return code;
+    pthread_mutex_lock(&machine->mutex);
+    for (size_t i = 0; i < machine->session_count; i++) {
+        const struct session *session = &machine->sessions[i];
+        sum += DIGEST_OF(session->origin.session, session->serial, session->commands, session->state);
+    }
+    memmove(machine->digests + 1, machine->digests, sizeof machine->digests - sizeof *machine->digests);
+    machine->digests[0] =
+        (struct digest){step->index, DIGEST_OF(sum, machine->input_sum, machine->time_ns, machine->policy_version)};
+    /* Only the last of several in one chunk counts. */
+    if (machine->digests[1].index == step->index)
+        machine->digests[1] = machine->digests[0];
+    pthread_mutex_unlock(&machine->mutex);
+    return WALRUS_OK;
+}
+
 static enum walrus_code execute(struct step *step, uint32_t type, const uint8_t *body, size_t size)
 {
     uint64_t number = size >= 8 ? wire_load64(body) : 0;
@@ -285,6 +363,10 @@ static enum walrus_code execute(struct step *step, uint32_t type, const uint8_t 
         return end_session(step, number, SESSION_RELEASED);
     case COMMAND_FORGET:
         return end_session(step, number, SESSION_FORGOTTEN);
+    case COMMAND_LEVEL:
+        return raise_level(step, number);
+    case COMMAND_DIGEST:
+        return note_digest(step);
     default:
         return service_fail(step->result.error, WALRUS_E_VERSION, EPROTONOSUPPORT,
                             "command type %" PRIu32 " needs a newer version of walrus", type);
@@ -296,27 +378,27 @@ static bool is_own(const struct machine *machine, const struct origin *origin)
     return origin->session == outbox_origin(machine->outbox)->session;
 }
 
-static enum walrus_code run_command(struct machine *machine, const struct chunk *chunk, const uint8_t *command,
-                                    struct walrus_error *error)
+static enum walrus_code run_command(struct step step, const uint8_t *command)
 {
-    struct mutation *waiter = is_own(machine, &chunk->origin) ? outbox_claim(machine->outbox) : NULL;
-    struct step step = {.machine = machine, .chunk = chunk};
-    if (waiter != NULL)
-        step.result = waiter->result;
+    struct machine *machine = step.machine;
+    struct walrus_error *error = step.result.error;
+    step.waiter = is_own(machine, &step.chunk->origin) ? outbox_claim(machine->outbox) : NULL;
+    if (step.waiter != NULL)
+        step.result = step.waiter->result;
     step.result.error = error;
     enum walrus_code code =
         execute(&step, wire_load32(command + 4), command + COMMAND_HEADER_BYTES, wire_load32(command));
-    bool fatal = mutation_failed_locally(code) || code == WALRUS_E_VERSION;
-    if (waiter != NULL) {
-        waiter->result.code = code;
-        if (fatal) /* the other nodes apply it */
-            waiter->result.code = service_fail(waiter->result.error, WALRUS_E_TIMED_OUT, ETIMEDOUT,
-                                               "this node failed (%s); the outcome is unknown", error->message);
-        else if (code != WALRUS_OK && waiter->result.error != NULL)
-            *waiter->result.error = *error;
-        waiter->complete(waiter);
+    if (mutation_failed_locally(code)) {
+        abandon_waiter(&step);
+        return code;
     }
-    return fatal ? code : WALRUS_OK;
+    if (step.waiter != NULL) {
+        step.waiter->result.code = code;
+        if (code != WALRUS_OK && step.waiter->result.error != NULL)
+            *step.waiter->result.error = *error;
+        step.waiter->complete(step.waiter);
+    }
+    return WALRUS_OK;
 }
 
 /* How many more bytes the command that begins with these needs, as far as they tell. */
@@ -326,9 +408,9 @@ static size_t missing_bytes(const uint8_t *bytes, size_t size)
     return whole > size ? whole - size : 0;
 }
 
-static enum walrus_code run_stream(struct machine *machine, struct session *session, const struct chunk *chunk,
-                                   struct walrus_error *error)
+static enum walrus_code run_stream(const struct step *step, struct session *session)
 {
+    const struct chunk *chunk = step->chunk;
     struct buffer *partial = &session->partial;
     const uint8_t *at = chunk->payload.data;
     const uint8_t *end = at + chunk->payload.length;
@@ -343,13 +425,13 @@ static enum walrus_code run_stream(struct machine *machine, struct session *sess
             buffer_append(partial, at, wanted < left ? wanted : left);
             at += wanted < left ? wanted : left;
             if (partial->failed)
-                return service_fail_memory(error, "receive a large command");
+                return service_fail_memory(step->result.error, "receive a large command");
             if (missing_bytes(partial->bytes, partial->length) > 0)
                 continue;
             command = partial->bytes;
         }
         session->commands++;
-        code = run_command(machine, chunk, command, error);
+        code = run_command(*step, command);
         buffer_free(partial);
     }
     return code;
@@ -379,10 +461,27 @@ static enum walrus_code admit(struct machine *machine, const struct chunk *chunk
         session->state = SESSION_ACTIVE;
         *accepted = session;
     }
+    /* An earlier run of this node, which its files do not remember, had a clock that ran ahead. */
+    uint64_t blocking_epoch =
+        *accepted == NULL && session != NULL && is_own(machine, &chunk->origin) && !is_own(machine, &session->origin)
+            ? session->origin.epoch
+            : 0;
     pthread_mutex_unlock(&machine->mutex);
+    if (blocking_epoch != 0)
+        outbox_pass_epoch(machine->outbox, blocking_epoch);
     if (begins && session == NULL)
         return service_fail_memory(error, "begin a session");
     return ended != 0 ? close_handles(machine, ended, error) : WALRUS_OK;
+}
+
+/* Before level 2, a leader's clock could put the time into the future for good. */
+static enum walrus_code set_time(struct machine *machine, uint64_t time_ns, struct walrus_error *error)
+{
+    uint64_t back_ns = machine->time_ns > time_ns ? machine->time_ns - time_ns : 0;
+    bool steps_back = machine->level >= LEVEL_DIGESTS && back_ns >= TIME_STEP_NS && time_ns != 0;
+    machine->time_ns = time_ns > machine->time_ns || steps_back ? time_ns : machine->time_ns + 1;
+    walrus_replica_set_time(machine->service->log, machine->time_ns);
+    return steps_back ? walrus_replica_step_back(machine->service->log, back_ns, error) : WALRUS_OK;
 }
 
 enum walrus_code machine_apply(struct machine *machine, uint64_t index, const uint8_t *bytes, size_t size,
@@ -397,10 +496,14 @@ enum walrus_code machine_apply(struct machine *machine, uint64_t index, const ui
     if (!chunk_decode(bytes, size, &chunk))
         return service_fail(error, WALRUS_E_VERSION, EPROTONOSUPPORT,
                             "Raft entry %" PRIu64 " is invalid or needs a newer version of walrus", index);
-    machine->time_ns = chunk.time_ns > machine->time_ns ? chunk.time_ns : machine->time_ns + 1;
-    enum walrus_code code = admit(machine, &chunk, &session, error);
+    if (machine->level >= LEVEL_DIGESTS)
+        machine->input_sum = crc64_ecma_refl(machine->input_sum, bytes, size);
+    enum walrus_code code = set_time(machine, chunk.time_ns, error);
+    if (code == WALRUS_OK)
+        code = admit(machine, &chunk, &session, error);
     if (code == WALRUS_OK && session != NULL)
-        code = run_stream(machine, session, &chunk, error);
+        code = run_stream(&(struct step){.machine = machine, .chunk = &chunk, .index = index, .result.error = error},
+                          session);
     if (code != WALRUS_OK)
         return code;
     if (session != NULL && is_own(machine, &chunk.origin))

@@ -1,5 +1,6 @@
 service_sources += files(
   'chunk.c',
+  'digest.c',
   'image.c',
   'machine.c',
   'outbox.c',

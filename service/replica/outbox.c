@@ -21,6 +21,7 @@ struct proposal {
 struct proposals {
     struct proposal *first;
     struct proposal **end;
+    uint64_t bytes;
 };
 
 struct outbox {
@@ -45,12 +46,14 @@ static void push(struct proposals *list, struct proposal *proposal)
     proposal->next = NULL;
     *list->end = proposal;
     list->end = &proposal->next;
+    list->bytes += proposal->size;
 }
 
 static struct proposal *unlink_at(struct proposals *list, struct proposal **link)
 {
     struct proposal *proposal = *link;
     *link = proposal->next;
+    list->bytes -= proposal->size;
     if (*link == NULL)
         list->end = link;
     return proposal;
@@ -97,11 +100,6 @@ void outbox_destroy(struct outbox *outbox)
 const struct origin *outbox_origin(const struct outbox *outbox)
 {
     return &outbox->config.origin;
-}
-
-void outbox_set_epoch(struct outbox *outbox, uint64_t epoch)
-{
-    outbox->config.origin.epoch = epoch;
 }
 
 struct proposal *proposal_create(enum command_type type, size_t size)
@@ -210,6 +208,22 @@ void outbox_rewind(struct outbox *outbox)
     pthread_mutex_unlock(&outbox->mutex);
 }
 
+void outbox_pass_epoch(struct outbox *outbox, uint64_t epoch)
+{
+    struct origin *origin = &outbox->config.origin;
+    pthread_mutex_lock(&outbox->mutex);
+    if (outbox->passed_serial == 0 && origin->epoch <= epoch) {
+        origin->epoch = epoch + 1;
+        outbox->sent_serial = 0;
+        for (uint64_t serial = 1; serial <= outbox->cut_serial; serial++) {
+            uint8_t *bytes = outbox->window[serial % WINDOW_CHUNKS].bytes;
+            chunk_finish(bytes, origin, serial, wire_load32(bytes + 4));
+        }
+    }
+    pthread_mutex_unlock(&outbox->mutex);
+    wake(outbox);
+}
+
 /* Removes the oldest command that is wholly in chunks, if fewer than `count` have passed. */
 static bool pass_one(struct outbox *outbox, uint64_t count, struct mutation **waiter)
 {
@@ -303,6 +317,27 @@ void outbox_expire(struct outbox *outbox, uint64_t now_ms)
 bool outbox_is_stalled(struct outbox *outbox)
 {
     return atomic_load(&outbox->stalled);
+}
+
+void outbox_stall(struct outbox *outbox)
+{
+    atomic_store(&outbox->stalled, true);
+}
+
+bool outbox_has_begun(struct outbox *outbox)
+{
+    pthread_mutex_lock(&outbox->mutex);
+    bool begun = outbox->passed_serial > 0;
+    pthread_mutex_unlock(&outbox->mutex);
+    return begun;
+}
+
+uint64_t outbox_pending_bytes(struct outbox *outbox)
+{
+    pthread_mutex_lock(&outbox->mutex);
+    uint64_t bytes = outbox->waiting.bytes + outbox->sent.bytes;
+    pthread_mutex_unlock(&outbox->mutex);
+    return bytes;
 }
 
 void outbox_stop(struct outbox *outbox)

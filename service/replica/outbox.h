@@ -29,8 +29,8 @@ struct outbox *outbox_create(const struct outbox_config *config);
 void outbox_destroy(struct outbox *outbox);
 const struct origin *outbox_origin(const struct outbox *outbox);
 
-/* Only before the first command. */
-void outbox_set_epoch(struct outbox *outbox, uint64_t epoch);
+/* Gives a session that has not begun an epoch above `epoch`, and sends its chunks again. */
+void outbox_pass_epoch(struct outbox *outbox, uint64_t epoch);
 
 /* A command under construction. Fill `size` bytes at proposal_body(), then pass it to outbox_add(). NULL: no memory. */
 struct proposal *proposal_create(enum command_type type, size_t size);
@@ -66,6 +66,15 @@ void outbox_expire(struct outbox *outbox, uint64_t now_ms);
 
 /* True from a timeout until the next progress: this node's copy may be out of date. */
 bool outbox_is_stalled(struct outbox *outbox);
+
+/* For a read that has timed out outside the outbox. */
+void outbox_stall(struct outbox *outbox);
+
+/* Whether a command of this session was applied. */
+bool outbox_has_begun(struct outbox *outbox);
+
+/* The bytes of the commands that are not applied yet. */
+uint64_t outbox_pending_bytes(struct outbox *outbox);
 
 /* Fails all waiters, and those of every later command. */
 void outbox_stop(struct outbox *outbox);

@@ -13,18 +13,25 @@
 #include "service/core/points.h"
 #include "service/base/clock.h"
 
-/* A catch-up copies each segment file that has changed, so they are smaller than those of a single node. */
+/* A repair verifies the whole segment file that has damage, so they are smaller than those of a single node. */
 #define SEGMENT_BYTES_MAX ((uint64_t)128 << 20)
 #define REOPEN_WAIT_MS 10000
+#define ENTRY_OVERHEAD_BYTES 40U
+#define NAME_BYTES 4096U
 
 struct replica {
     struct replica_handles handles;
     struct replica_config config;
 };
 
+static const struct replica_config *config_of(const struct service *service)
+{
+    return &((const struct replica *)service->own)->config;
+}
+
 static struct outbox *outbox_of(const struct service *service)
 {
-    return ((const struct replica *)service->own)->config.outbox;
+    return config_of(service)->outbox;
 }
 
 struct command_waiter {
@@ -57,7 +64,9 @@ enum walrus_code replica_command(struct service *service, enum command_type type
 /* A node without a majority serves its own copy, and reports that it is stale. */
 static enum walrus_code barrier(struct service *service, enum barrier_reason reason, struct walrus_error *error)
 {
-    if (reason != BARRIER_NAMES || outbox_is_stalled(outbox_of(service)))
+    const struct replica_config *config = config_of(service);
+    if (reason != BARRIER_NAMES || outbox_is_stalled(config->outbox) ||
+        (config->await_current != NULL && config->await_current(config->context)))
         return WALRUS_OK;
     enum walrus_code code = replica_command(service, COMMAND_BARRIER, NULL, 0, error);
     return code == WALRUS_E_TIMED_OUT ? WALRUS_OK : code;
@@ -66,20 +75,24 @@ static enum walrus_code barrier(struct service *service, enum barrier_reason rea
 static enum walrus_code check_room(const struct service_topic *topic, size_t entries, uint64_t bytes,
                                    struct walrus_error *error)
 {
-    return topic->engine != NULL ? walrus_quota_check_append(topic->engine, entries, bytes, error) : WALRUS_OK;
+    const struct walrus_options *options = &config_of(topic->service)->options;
+    bool has_quota = options->topic_bytes_max > 0 || options->free_bytes_min > 0;
+    return has_quota && topic->engine != NULL ? walrus_quota_check_append(topic->engine, entries, bytes, error)
+                                              : WALRUS_OK;
 }
 
 /* Quotas depend on this node's blocks and disk, so the node that is asked decides. */
 static enum walrus_code check_quotas(struct service *service, const struct mutation *mutation)
 {
     struct walrus_error *error = mutation->result.error;
-    enum walrus_code code = replica_enter(service, NULL, error);
+    enum walrus_code code = WALRUS_OK;
     uint64_t bytes = 0;
-    if (code == WALRUS_OK && mutation->kind == MUTATION_APPEND) {
+    points_use_log(service->points);
+    if (mutation->kind == MUTATION_APPEND) {
         for (size_t i = 0; i < mutation->count; i++)
             bytes += mutation->slices[i].length;
         code = check_room(mutation->topic, mutation->count, bytes, error);
-    } else if (code == WALRUS_OK && mutation->kind == MUTATION_APPEND_TOPICS) {
+    } else if (mutation->kind == MUTATION_APPEND_TOPICS) {
         for (size_t i = 0, first = 0; code == WALRUS_OK && i < mutation->count; i++) {
             bytes += mutation->batch[i].length;
             if (i + 1 < mutation->count && mutation->batch[i + 1].topic == mutation->batch[i].topic)
@@ -88,12 +101,24 @@ static enum walrus_code check_quotas(struct service *service, const struct mutat
             first = i + 1;
             bytes = 0;
         }
-    } else if (code == WALRUS_OK &&
+    } else if (service->log != NULL &&
                (mutation->kind == MUTATION_TOPIC_CREATE || mutation->kind == MUTATION_NAMESPACE_CREATE)) {
         code = walrus_quota_check_create(service->log, mutation->name, error);
     }
     points_leave_log(service->points);
     return code;
+}
+
+/* Only what adds entries or names is refused, so that a user can always make room. */
+static enum walrus_code check_space(struct service *service, const struct mutation *mutation, size_t encoded_bytes)
+{
+    const struct replica_config *config = config_of(service);
+    bool appends = mutation->kind == MUTATION_APPEND || mutation->kind == MUTATION_APPEND_TOPICS;
+    bool creates = mutation->kind == MUTATION_TOPIC_CREATE || mutation->kind == MUTATION_NAMESPACE_CREATE;
+    if (config->check_space == NULL || (!appends && !creates))
+        return WALRUS_OK;
+    uint64_t bytes = appends ? encoded_bytes + ENTRY_OVERHEAD_BYTES * mutation->count : NAME_BYTES;
+    return config->check_space(config->context, bytes, mutation->result.error);
 }
 
 static enum submit_outcome refuse(struct mutation *mutation, enum walrus_code code)
@@ -116,6 +141,9 @@ static enum submit_outcome submit(struct service *service, struct mutation *muta
     if (size > COMMAND_BODY_MAX)
         return refuse(mutation, service_fail(error, WALRUS_E_TOO_LARGE, EMSGSIZE,
                                              "a cluster takes at most 1 GiB in one entry or batch"));
+    code = check_space(service, mutation, size);
+    if (code != WALRUS_OK)
+        return refuse(mutation, code);
     struct proposal *proposal = proposal_create(COMMAND_MUTATION, size);
     if (proposal == NULL)
         return refuse(mutation, service_fail_memory(error, mutation_name(mutation->kind)));
@@ -155,7 +183,7 @@ enum walrus_code replica_create(const struct replica_config *config, struct serv
     struct replica *replica = calloc(1, sizeof *replica);
     if (replica == NULL)
         return service_fail_memory(error, "open the log");
-    replica_handles_init(&replica->handles);
+    replica_handles_init(&replica->handles, config->report_damage, config->context);
     replica->config = *config;
     enum walrus_code code =
         service_create(&backend, replica, NULL, outbox_origin(config->outbox)->session, service, error);
@@ -171,7 +199,10 @@ enum walrus_code replica_create(const struct replica_config *config, struct serv
 static enum walrus_code reopen(struct service *service, struct walrus_slice manifest, const struct replica_rules *rules,
                                struct walrus_error *error)
 {
-    struct walrus_options options = ((const struct replica *)service->own)->config.options;
+    const struct replica_config *config = config_of(service);
+    struct walrus_options options = config->options;
+    if (options.free_bytes_min < config->reserve_bytes)
+        options.free_bytes_min = config->reserve_bytes;
     options.consistency = rules->consistency;
     options.batch_entries_max = rules->batch_entries_max;
     options.access = WALRUS_READ_WRITE;
@@ -191,23 +222,37 @@ static enum walrus_code reopen(struct service *service, struct walrus_slice mani
     return code == WALRUS_OK ? walrus_open_replica(&options, &service->log, error) : code;
 }
 
-enum walrus_code replica_load(struct service *service, struct walrus_slice manifest, const struct replica_rules *rules,
-                              enum walrus_code (*loaded)(void *context, struct walrus_error *error), void *context,
-                              struct walrus_error *error)
+static void close_log(struct service *service)
 {
-    /* The new point may use blocks of this log. */
     if (service->log != NULL)
-        walrus_point_preserve(service->log);
-    points_replace_log(service->points);
+        walrus_point_preserve(service->log); /* the next point may use its blocks */
+    points_end_holds(service->points);
     replica_handles_detach(service);
     (void)holders_end_session(service->holders, 0, NULL, NULL);
     (void)walrus_close(service->log, NULL);
     service->log = NULL;
+}
+
+void replica_unload(struct service *service)
+{
+    points_replace_log(service->points);
+    close_log(service);
+    points_leave_log(service->points);
+}
+
+enum walrus_code replica_load(struct service *service, struct walrus_slice manifest, const struct replica_rules *rules,
+                              enum walrus_code (*loaded)(void *context, struct walrus_error *error), void *context,
+                              struct walrus_error *error)
+{
+    points_replace_log(service->points);
+    close_log(service);
     enum walrus_code code = reopen(service, manifest, rules, error);
     if (code == WALRUS_OK) {
         replica_handles_attach(service);
         code = loaded(context, error);
     }
+    if (code != WALRUS_OK)
+        close_log(service);
     points_leave_log(service->points);
     replica_handles_wake(service);
     service_tell_applied(service, &(struct mutation){.kind = MUTATION_RELOADED});

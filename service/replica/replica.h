@@ -17,7 +17,15 @@ struct replica_config {
     struct outbox *outbox;
     /* Called by service_close() to stop whatever applies mutations and to release its points. May be NULL. */
     void (*stop)(void *context);
+    /* These three may be NULL too. The first waits until the copy is current; false: a barrier command must do that. */
+    bool (*await_current)(void *context);
+    /* Refuses an append of about so many bytes for lack of space. */
+    enum walrus_code (*check_space)(void *context, uint64_t bytes, struct walrus_error *error);
+    /* A read has met damage, or no log. With `waits`, returns true once the read is worth repeating. */
+    bool (*report_damage)(void *context, const struct walrus_error *error, bool waits);
     void *context;
+    const _Atomic uint64_t *level; /* of the cluster, as far as it is applied here; NULL: the newest */
+    uint64_t reserve_bytes;        /* undo gives its space back before less than this is free */
 };
 
 /* Makes a service that has no log until replica_load(). */
@@ -38,6 +46,9 @@ struct replica_rules {
 enum walrus_code replica_load(struct service *service, struct walrus_slice manifest, const struct replica_rules *rules,
                               enum walrus_code (*loaded)(void *context, struct walrus_error *error), void *context,
                               struct walrus_error *error);
+
+/* Closes the log. Reads fail until the next replica_load(). */
+void replica_unload(struct service *service);
 
 /* Sends a command with this body and waits until it is applied here. */
 enum walrus_code replica_command(struct service *service, enum command_type type, const void *body, size_t size,

@@ -11,6 +11,7 @@
 #include "service/core/query.h"
 
 #define WAIT_STEP_MS 100U
+#define HEAL_ATTEMPTS 3
 #define GENERATION_SHIFT 48
 
 struct replica_watch {
@@ -26,9 +27,9 @@ static struct replica_handles *handles_of(const struct service *service)
     return service->own;
 }
 
-void replica_handles_init(struct replica_handles *handles)
+void replica_handles_init(struct replica_handles *handles, replica_damage_handler *report_damage, void *context)
 {
-    *handles = (struct replica_handles){0};
+    *handles = (struct replica_handles){.report_damage = report_damage, .context = context};
     pthread_mutex_init(&handles->topics_mutex, NULL);
     pthread_mutex_init(&handles->watches_mutex, NULL);
 }
@@ -43,7 +44,8 @@ enum walrus_code replica_enter(struct service *service, const struct service_top
 {
     points_use_log(service->points);
     if (service->log == NULL)
-        return service_fail(error, WALRUS_E_IO, EIO, "this node could not open its copy of the log");
+        return service_fail(error, WALRUS_E_IO, EIO,
+                            "this node is copying the log from a peer; try again or use another node");
     if (topic != NULL && topic->engine == NULL)
         return service_fail(error, WALRUS_E_DELETED, ESTALE, "topic '%s' was deleted", topic->name);
     return WALRUS_OK;
@@ -246,11 +248,29 @@ static enum walrus_code ask_log(struct service *service, struct query query, str
     return code;
 }
 
+/* A read that meets damage has it healed, and waits for that if it may. */
 static enum walrus_code answer(struct service *service, struct query *query, struct walrus_error *error)
 {
-    if (query->kind == QUERY_TOPIC_WAIT)
-        return topic_wait(service, *query, error);
-    return WITH_LOG(service, query->topic, error, ask_log(service, *query, error));
+    const struct replica_handles *handles = handles_of(service);
+    for (unsigned attempt = 1;; attempt++) {
+        struct walrus_error own;
+        enum walrus_code code = query->kind == QUERY_TOPIC_WAIT
+                                    ? topic_wait(service, *query, &own)
+                                    : WITH_LOG(service, query->topic, &own, ask_log(service, *query, &own));
+        if (code == WALRUS_OK)
+            return code;
+        if ((code == WALRUS_E_DAMAGED || code == WALRUS_E_IO) && handles->report_damage != NULL) {
+            if (query->at_hand)
+                return service_fail(error, WALRUS_E_WOULD_BLOCK, EAGAIN, "the read must wait for a repair");
+            bool may_wait = service_thread_may_wait(false);
+            (void)service_thread_may_wait(may_wait);
+            if (handles->report_damage(handles->context, &own, may_wait && attempt < HEAL_ATTEMPTS))
+                continue;
+        }
+        if (error != NULL)
+            *error = own;
+        return code;
+    }
 }
 
 const struct service_reads replica_reads = {answer, topic_close, watch_create, watch_destroy};

@@ -6,6 +6,9 @@
 
 struct replica_watch;
 
+/* See replica_config.report_damage. */
+typedef bool replica_damage_handler(void *context, const struct walrus_error *error, bool waits);
+
 /* Must be the first member of what service->own points to. */
 struct replica_handles {
     uint64_t generation; /* counts the replacements; changed only while readers are kept out */
@@ -13,11 +16,13 @@ struct replica_handles {
     struct service_topic *topics;
     pthread_mutex_t watches_mutex;
     struct replica_watch *watches;
+    replica_damage_handler *report_damage;
+    void *context;
 };
 
 extern const struct service_reads replica_reads;
 
-void replica_handles_init(struct replica_handles *handles);
+void replica_handles_init(struct replica_handles *handles, replica_damage_handler *report_damage, void *context);
 void replica_handles_fini(struct replica_handles *handles);
 
 /* For service_backend.topic_opened. */

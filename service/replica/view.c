@@ -12,6 +12,12 @@ const char *role_name(enum node_role role)
     return role <= ROLE_LEADER ? names[role] : "unknown";
 }
 
+const char *health_name(enum node_health health)
+{
+    static const char *const names[HEALTH_COUNT] = {"ok", "damaged", "healing", "diverged", "full"};
+    return names[health];
+}
+
 const struct member *view_member(const struct shard_view *view, uint64_t id)
 {
     for (unsigned i = 0; i < view->member_count; i++) {

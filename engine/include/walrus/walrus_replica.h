@@ -83,6 +83,12 @@ enum walrus_code walrus_quota_check_create(struct walrus_log *log, const char *n
  */
 void walrus_replica_set_time(struct walrus_log *log, uint64_t now_ns);
 
+/*
+ * Makes the replica refuse a dead letter that more users could read than its source, as other logs do. Version 0.2.1
+ * does not, so all replicas must call this at the same change, and again after each open.
+ */
+void walrus_replica_keep_dead_letters_private(struct walrus_log *log);
+
 /* Tells the replica that the stamps go back by `step_ns`, so that leases and job timeouts keep their length. */
 enum walrus_code walrus_replica_step_back(struct walrus_log *log, uint64_t step_ns, struct walrus_error *error);
 

@@ -23,8 +23,8 @@ struct entry_walk {
     uint64_t sequence; /* of the next entry */
     uint64_t offset;
     uint64_t time_ns; /* of the last entry */
-    bool in_batch;   /* the last entry waits for its commit mark */
-    bool has_shared; /* an entry belongs to a batch over several topics */
+    bool in_batch;    /* the last entry waits for its commit mark */
+    bool has_shared;  /* an entry belongs to a batch over several topics */
 };
 
 /* Goes to the first record, which is at `first_place`. */

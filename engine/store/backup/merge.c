@@ -53,7 +53,8 @@ static enum walrus_code consider(struct merge *merge, struct plan *plan, struct 
     const struct merge_topic *topic = plan->hole.topic;
     bool has_next = next && next->first_sequence < topic->next_sequence;
     bool linked = has_next && next->previous_index == block->index;
-    bool follows = block->first_sequence <= plan->hole.from && (!plan->last || block->previous_index == plan->last->index);
+    bool follows =
+        block->first_sequence <= plan->hole.from && (!plan->last || block->previous_index == plan->last->index);
     struct entry_walk walk = {.sequence = has_next ? next->first_sequence : topic->next_sequence};
     if (walk.sequence <= max_u64(plan->hole.from, block->first_sequence) || (!follows && !can_precede(plan, block)))
         return WALRUS_OK;
@@ -175,7 +176,8 @@ static uint8_t *adapt_catalog(const struct merge *merge, struct manifest_file *f
     struct catalog_record record;
     uint8_t encoded[CATALOG_RECORD_MAX];
     uint64_t log_id = merge->wanted.log_id, end = min_u64(FILE_HEADER_BYTES, file->size), number = 0;
-    size_t record_size = catalog_record_encode(&(struct catalog_record){.type = CATALOG_SEGMENT_CREATED}, log_id, encoded);
+    size_t record_size =
+        catalog_record_encode(&(struct catalog_record){.type = CATALOG_SEGMENT_CREATED}, log_id, encoded);
     uint8_t *bytes = malloc(file->size + merge->segments.count * record_size + 1);
     if (!bytes)
         return NULL;
@@ -192,7 +194,8 @@ static uint8_t *adapt_catalog(const struct merge *merge, struct manifest_file *f
         memcpy(bytes + at, encoded, catalog_record_encode(&record, log_id, encoded));
     }
     for (size_t i = 0; i < merge->segments.count; i++, end += record_size) {
-        record = (struct catalog_record){.type = CATALOG_SEGMENT_CREATED, .number = ++number, .node_id = segments[i].id};
+        record =
+            (struct catalog_record){.type = CATALOG_SEGMENT_CREATED, .number = ++number, .node_id = segments[i].id};
         memcpy(bytes + end, encoded, catalog_record_encode(&record, log_id, encoded));
     }
     file->bytes = bytes;

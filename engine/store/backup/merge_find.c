@@ -148,7 +148,8 @@ struct merge_block *merge_next_block(struct merge_blocks blocks, const struct me
     return NULL;
 }
 
-/* Adds the block that begins here, if its header is valid. `*bytes` is its size then. Returns 1, 0 or a negated errno. */
+/* Adds the block that begins here, if its header is valid. `*bytes` is its size then. Returns 1, 0 or a negated errno.
+ */
 static int take_block(struct merge *merge, struct array *blocks, struct io_file *file,
                       const struct manifest_range *place, uint64_t *bytes)
 {
@@ -275,10 +276,11 @@ static struct io_file *donor_file(struct merge *merge, uint64_t segment)
         return &merge->donor_file.file;
     const struct manifest_range *ranges = manifest_ranges_of(&merge->donor, segment, &count);
     scan_window_forget(&merge->window);
-    merge->donor_file = (struct donor_file){.file.ops = &ops,
-                                            .merge = merge,
-                                            .segment = segment,
-                                            .size = count > 0 ? ranges[count - 1].offset + ranges[count - 1].length : 0};
+    merge->donor_file =
+        (struct donor_file){.file.ops = &ops,
+                            .merge = merge,
+                            .segment = segment,
+                            .size = count > 0 ? ranges[count - 1].offset + ranges[count - 1].length : 0};
     return &merge->donor_file.file;
 }
 

@@ -39,7 +39,8 @@ enum walrus_code queue_load(struct walrus_log *log, uint64_t *invalid, struct wa
     struct group_table *groups = log_groups(log);
     const struct queue_loader loader = {topic_end, has_copy, restore, log};
     groups->queue.skips_syncs = log->is_replica;
-    enum walrus_code code = queue_file_load(&groups->queue, log->small_io, log->log_id, &log->syncs, &loader, invalid, error);
+    enum walrus_code code =
+        queue_file_load(&groups->queue, log->small_io, log->log_id, &log->syncs, &loader, invalid, error);
     if (code == WALRUS_OK)
         code = acknowledged_file_load(log, error);
     for (struct cursor_link *link = groups->cursors; code == WALRUS_OK && link; link = link->hh.next) {

@@ -98,8 +98,8 @@ struct walrus_log {
     _Atomic bool awaits_change;  /* WALRUS_READ_UNTIL_CHANGED, and nothing was changed yet */
     pthread_mutex_t thaw_lock;   /* held to end that; before the janitor's and the marker's lock */
     bool is_replica;             /* constant: opened by walrus_open_replica() */
-    struct io *small_io;        /* constant: for the catalog, the cursors and the queue file; a mirror in a replica */
-    _Atomic uint64_t agreed_ns; /* of walrus_replica_set_time(); 0: the clock counts */
+    struct io *small_io;         /* constant: for the catalog, the cursors and the queue file; a mirror in a replica */
+    _Atomic uint64_t agreed_ns;  /* of walrus_replica_set_time(); 0: the clock counts */
     /* The check changes what a move does, so all replicas must turn it on at the same point. */
     atomic_bool replica_keeps_dead_letters_private;
     uint64_t log_id;

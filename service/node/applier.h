@@ -1,18 +1,20 @@
 /*
  * applier.h - the thread that runs the state machine, so that the Raft loop never waits for the log's disk.
  *
- * It works through a queue in order. After a failure it stops the shard and does nothing more.
+ * It works through a queue in order, and heals the node's copy in between (heal.h).
  */
-#ifndef WALRUS_CLUSTER_APPLIER_H
-#define WALRUS_CLUSTER_APPLIER_H
+#ifndef WALRUS_NODE_APPLIER_H
+#define WALRUS_NODE_APPLIER_H
 
-#include "service/cluster/shard.h"
+#include "service/node/shard.h"
 
-struct applier;
+/* Loads the stored image, and sets shard->applier. Call applier_stop() in any case. */
+enum walrus_code applier_create(struct shard *shard, struct walrus_error *error);
 
-enum walrus_code applier_start(struct shard *shard, struct applier **applier, struct walrus_error *error);
+/* After the Raft log is loaded, which says how new the state must be. */
+enum walrus_code applier_start(struct applier *applier, struct walrus_error *error);
 
-/* Drops what is still queued. NULL is allowed. */
+/* After shard_begin_stop(). Drops what is still queued. NULL is allowed. */
 void applier_stop(struct applier *applier);
 
 /* Queues a copy of a committed entry. */
@@ -20,12 +22,6 @@ void applier_apply(struct applier *applier, uint64_t index, const void *bytes, s
 
 /* Queues the storing of an image. shard->stored_index reaches `index` when it is durable. */
 void applier_save(struct applier *applier, uint64_t index);
-
-/*
- * Replaces the state by a staged image, unless the state has passed it meanwhile, and waits until that is done. Takes
- * the reference over.
- */
-void applier_install(struct applier *applier, struct image *image);
 
 /* The bytes of the entries that are queued or being applied. */
 uint64_t applier_backlog_bytes(struct applier *applier);

@@ -1,6 +1,6 @@
 /* peer_message.h - the messages between nodes, apart from libraft's own. docs/internals/cluster.md has the layout. */
-#ifndef WALRUS_CLUSTER_PEER_MESSAGE_H
-#define WALRUS_CLUSTER_PEER_MESSAGE_H
+#ifndef WALRUS_NODE_PEER_MESSAGE_H
+#define WALRUS_NODE_PEER_MESSAGE_H
 
 #include "service/net/address.h"
 #include "service/base/wire.h"
@@ -13,13 +13,17 @@ enum peer_purpose { PURPOSE_RAFT = 1, PURPOSE_FORWARD, PURPOSE_CALLS };
 
 enum peer_operation {
     CALL_STATUS = 1, /* replies with JSON */
-    CALL_IMAGE,      /* replies with the stored image, and holds it for this connection */
+    CALL_IMAGE,      /* least index; replies with the stored image, and holds it for this connection */
     CALL_READ,       /* segment file, offset, size; replies with the bytes */
     CALL_CHECKSUM,   /* likewise; replies with a number */
     CALL_CONFIRM,    /* fails if the image is not held any more */
     CALL_JOIN,       /* adds the caller; this and the next two need the leader */
     CALL_REMOVE,     /* node id */
-    CALL_TRANSFER    /* node id */
+    CALL_TRANSFER,   /* node id. A node of level 1 knows the calls up to here */
+    CALL_MOVE,       /* node id and address; needs the leader */
+    CALL_POSITION,   /* replies with five numbers; see current.c */
+    CALL_SUSPECT,    /* segment file; says that the caller got damaged entries from it */
+    CALL_SCRUB       /* begins a scrub; replies with the count of scrubs at its end */
 };
 
 struct greeting {
@@ -34,6 +38,7 @@ struct greeting {
 struct peer_call {
     uint64_t operation;
     uint64_t arguments[3];
+    char address[ADDRESS_MAX]; /* only of CALL_MOVE */
 };
 
 void greeting_encode(const struct greeting *greeting, struct buffer *to);

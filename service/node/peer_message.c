@@ -1,4 +1,4 @@
-#include "service/cluster/peer_message.h"
+#include "service/node/peer_message.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -52,6 +52,8 @@ void peer_call_encode(const struct peer_call *call, struct buffer *to)
     wire_put_number(to, call->operation);
     for (unsigned i = 0; i < 3; i++)
         wire_put_number(to, call->arguments[i]);
+    if (call->operation == CALL_MOVE)
+        wire_put_block(to, call->address, strlen(call->address));
 }
 
 enum walrus_code peer_call_decode(const struct buffer *bytes, struct peer_call *call, struct walrus_error *error)
@@ -60,6 +62,9 @@ enum walrus_code peer_call_decode(const struct buffer *bytes, struct peer_call *
     call->operation = wire_number(&from);
     for (unsigned i = 0; i < 3; i++)
         call->arguments[i] = wire_number(&from);
+    call->address[0] = '\0';
+    if (call->operation == CALL_MOVE)
+        wire_text(&from, call->address, sizeof call->address);
     if (from.failed || (call->operation == CALL_READ && call->arguments[2] > PEER_READ_MAX))
         return malformed("call", error);
     return WALRUS_OK;

@@ -1,4 +1,4 @@
-#include "service/cluster/node_files.h"
+#include "service/node/node_files.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -15,7 +15,7 @@
 #define IDENTITY_VERSION 1
 #define CHECKSUM_BYTES 8
 
-static enum walrus_code failed(const char *action, const char *name, struct walrus_error *error)
+enum walrus_code node_files_failed(const char *action, const char *name, struct walrus_error *error)
 {
     int number = errno;
     enum walrus_code code = number == ENOSPC || number == EDQUOT  ? WALRUS_E_NO_SPACE
@@ -40,11 +40,11 @@ enum walrus_code node_files_open(struct node_files *files, const char *data_dir,
     files->shard_fd = -1;
     files->data_fd = open(data_dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (files->data_fd < 0)
-        return failed("open", data_dir, error);
+        return node_files_failed("open", data_dir, error);
     if (make_folder(files->data_fd, name))
         files->shard_fd = openat(files->data_fd, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
     if (files->shard_fd < 0 || !make_folder(files->shard_fd, "raft"))
-        return failed("create", files->raft_path, error);
+        return node_files_failed("create", files->raft_path, error);
     if (flock(files->shard_fd, LOCK_EX | LOCK_NB) != 0)
         return service_fail(error, WALRUS_E_BUSY, EBUSY, "another node is running in '%s'", data_dir);
     return WALRUS_OK;
@@ -58,6 +58,20 @@ void node_files_close(struct node_files *files)
         close(files->data_fd);
 }
 
+bool node_files_are_gone(const struct node_files *files)
+{
+    return faccessat(files->shard_fd, "raft", F_OK, 0) != 0 && errno == ENOENT;
+}
+
+/* A founder that crashed has the marker and an image, but has not begun a Raft log. */
+bool node_files_were_member(const struct node_files *files)
+{
+    return faccessat(files->shard_fd, "raft/metadata1", F_OK, 0) == 0 ||
+           faccessat(files->shard_fd, "raft/metadata2", F_OK, 0) == 0 ||
+           (faccessat(files->data_fd, REPLICA_MARKER, F_OK, 0) == 0 &&
+            faccessat(files->shard_fd, "image", F_OK, 0) != 0);
+}
+
 bool node_files_have_log(const struct node_files *files)
 {
     return faccessat(files->data_fd, "catalog", F_OK, 0) == 0;
@@ -68,7 +82,7 @@ enum walrus_code node_files_mark_replica(const struct node_files *files, struct 
     int fd = openat(files->data_fd, REPLICA_MARKER, O_WRONLY | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
     if (fd >= 0)
         close(fd);
-    return fd >= 0 && fsync(files->data_fd) == 0 ? WALRUS_OK : failed("create", REPLICA_MARKER, error);
+    return fd >= 0 && fsync(files->data_fd) == 0 ? WALRUS_OK : node_files_failed("create", REPLICA_MARKER, error);
 }
 
 static enum walrus_code write_file(const struct node_files *files, const char *name, const struct buffer *bytes,
@@ -85,11 +99,13 @@ static enum walrus_code write_file(const struct node_files *files, const char *n
     bool written = file != NULL && fwrite(checksum, sizeof checksum, 1, file) == 1 &&
                    fwrite(bytes->bytes, bytes->length, 1, file) == 1 && fflush(file) == 0 && fsync(fd) == 0 &&
                    renameat(files->shard_fd, temporary, files->shard_fd, name) == 0 && fsync(files->shard_fd) == 0;
-    enum walrus_code code = written ? WALRUS_OK : failed("write", name, error);
+    enum walrus_code code = written ? WALRUS_OK : node_files_failed("write", name, error);
     if (file != NULL)
         (void)fclose(file);
     else if (fd >= 0)
         close(fd);
+    if (!written)
+        (void)unlinkat(files->shard_fd, temporary, 0);
     return code;
 }
 
@@ -101,7 +117,7 @@ static enum walrus_code read_file(const struct node_files *files, const char *na
     int fd = openat(files->shard_fd, name, O_RDONLY | O_NOFOLLOW | O_CLOEXEC);
     FILE *file = fd >= 0 && fstat(fd, &status) == 0 ? fdopen(fd, "r") : NULL;
     if (file == NULL) {
-        enum walrus_code code = failed("read", name, error);
+        enum walrus_code code = node_files_failed("read", name, error);
         if (fd >= 0)
             close(fd);
         return code;
@@ -114,16 +130,15 @@ static enum walrus_code read_file(const struct node_files *files, const char *na
         return service_fail_memory(error, "read the node's state");
     if (whole && wire_load64(checksum) == crc64_ecma_refl(0, to, size))
         return WALRUS_OK;
-    return service_fail(error, WALRUS_E_DAMAGED, EBADMSG,
-                        "the cluster node's '%s' is damaged; remove the node from the cluster and add a new one", name);
+    return service_fail(error, WALRUS_E_DAMAGED, EBADMSG, "the cluster node's '%s' is damaged", name);
 }
 
-enum walrus_code node_files_read_identity(const struct node_files *files, struct identity *identity,
-                                          struct walrus_error *error)
+static enum walrus_code read_identity(const struct node_files *files, const char *name, struct identity *identity,
+                                      struct walrus_error *error)
 {
     struct buffer bytes = {0};
     *identity = (struct identity){0};
-    enum walrus_code code = read_file(files, "identity", &bytes, error);
+    enum walrus_code code = read_file(files, name, &bytes, error);
     if (code == WALRUS_OK) {
         struct wire_reader from = {.at = bytes.bytes, .left = bytes.length};
         uint64_t version = wire_number(&from);
@@ -135,9 +150,30 @@ enum walrus_code node_files_read_identity(const struct node_files *files, struct
         wire_text(&from, identity->address, sizeof identity->address);
         if (version != IDENTITY_VERSION || from.failed)
             code = service_fail(error, WALRUS_E_VERSION, EPROTONOSUPPORT, "this node needs a newer version of walrus");
+        identity->has_witness = wire_number(&from) != 0;
+        identity->in_doubt = wire_number(&from) != 0;
+        identity->keeps_nothing = wire_number(&from) != 0;
+        roster_load(&identity->roster, &from);
     }
     buffer_free(&bytes);
-    return code == WALRUS_E_NOT_FOUND ? WALRUS_OK : code;
+    return code;
+}
+
+static bool is_lost(enum walrus_code code)
+{
+    return code == WALRUS_E_NOT_FOUND || code == WALRUS_E_DAMAGED;
+}
+
+enum walrus_code node_files_read_identity(const struct node_files *files, struct identity *identity, bool *damaged,
+                                          struct walrus_error *error)
+{
+    struct identity copy;
+    enum walrus_code code = read_identity(files, "identity", identity, error);
+    bool has_copy = read_identity(files, "identity.copy", &copy, NULL) == WALRUS_OK;
+    *damaged = is_lost(code) ? has_copy || code == WALRUS_E_DAMAGED : identity->has_witness && !has_copy;
+    if (is_lost(code) && has_copy)
+        *identity = copy;
+    return is_lost(code) ? WALRUS_OK : code;
 }
 
 enum walrus_code node_files_write_identity(const struct node_files *files, const struct identity *identity,
@@ -151,7 +187,13 @@ enum walrus_code node_files_write_identity(const struct node_files *files, const
     wire_put_number(&bytes, identity->is_founder);
     wire_put_number(&bytes, identity->joined);
     wire_put_block(&bytes, identity->address, strlen(identity->address));
-    enum walrus_code code = write_file(files, "identity", &bytes, error);
+    wire_put_number(&bytes, identity->has_witness);
+    wire_put_number(&bytes, identity->in_doubt);
+    wire_put_number(&bytes, identity->keeps_nothing);
+    roster_save(&identity->roster, &bytes);
+    enum walrus_code code = write_file(files, "identity.copy", &bytes, error);
+    if (code == WALRUS_OK)
+        code = write_file(files, "identity", &bytes, error);
     buffer_free(&bytes);
     return code;
 }
@@ -181,4 +223,10 @@ enum walrus_code node_files_write_image(const struct node_files *files, const st
                                         struct walrus_error *error)
 {
     return write_file(files, "image", bytes, error);
+}
+
+enum walrus_code node_files_remove_image(const struct node_files *files, struct walrus_error *error)
+{
+    bool removed = (unlinkat(files->shard_fd, "image", 0) == 0 || errno == ENOENT) && fsync(files->shard_fd) == 0;
+    return removed ? WALRUS_OK : node_files_failed("remove", "image", error);
 }

@@ -1,9 +1,9 @@
-#include "service/cluster/forwarder.h"
+#include "service/node/forwarder.h"
 
 #include <errno.h>
 #include <inttypes.h>
 
-#include "service/cluster/peer.h"
+#include "service/node/peer.h"
 #include "service/base/clock.h"
 
 #define LOOK_INTERVAL_MS 100

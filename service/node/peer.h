@@ -1,9 +1,9 @@
 /* peer.h - a connection from this node to another one. */
-#ifndef WALRUS_CLUSTER_PEER_H
-#define WALRUS_CLUSTER_PEER_H
+#ifndef WALRUS_NODE_PEER_H
+#define WALRUS_NODE_PEER_H
 
-#include "service/cluster/peer_message.h"
-#include "service/cluster/shard.h"
+#include "service/node/peer_message.h"
+#include "service/node/shard.h"
 
 /* How long a peer may take to accept a connection, or to take bytes from one. */
 #define PEER_TIMEOUT_MS 3000
@@ -23,6 +23,12 @@ void peer_close(struct peer *peer);
 /* `result` is valid until the next call. */
 enum walrus_code peer_call(struct peer *peer, const struct peer_call *call, uint64_t timeout_ms,
                            struct walrus_slice *result, struct walrus_error *error);
+
+/* The two halves of peer_call(), to ask several peers at once. */
+enum walrus_code peer_send(struct peer *peer, const struct peer_call *call, uint64_t timeout_ms,
+                           struct walrus_error *error);
+enum walrus_code peer_receive(struct peer *peer, uint64_t timeout_ms, struct walrus_slice *result,
+                              struct walrus_error *error);
 
 /*
  * Makes a call that needs the leader, starting at the member at `address`. WALRUS_E_WOULD_BLOCK if there is no leader

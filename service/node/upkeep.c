@@ -1,15 +1,17 @@
-#include "service/cluster/upkeep.h"
+#include "service/node/upkeep.h"
 
 #include <inttypes.h>
 
 #include <walrus/walrus_replica.h>
 
-#include "service/cluster/shard.h"
+#include "service/node/clocks.h"
 #include "service/core/mutation_codec.h"
 #include "service/base/clock.h"
 #include "service/base/say.h"
 
 #define LOOK_INTERVAL_MS 50
+#define DIGEST_INTERVAL_MS 10000
+#define FULL_RETENTION_INTERVAL_MS 500
 
 struct expiries {
     struct shard *shard;
@@ -38,18 +40,21 @@ static void apply_retention(struct shard *shard)
 {
     struct service *service = shard->service;
     struct expiries expiries = {.shard = shard, .policy_version = shard->machine.policy_version};
+    uint64_t now_ns = clocks_agreed_ns(shard);
     points_use_log(service->points);
-    if (service->log != NULL)
-        (void)walrus_expiry_list(service->log, realtime_ns(), send_expiry, &expiries, NULL);
+    if (service->log != NULL && now_ns != 0)
+        (void)walrus_expiry_list(service->log, now_ns, send_expiry, &expiries, NULL);
     points_leave_log(service->points);
     if (expiries.sent)
         (void)replica_command(service, COMMAND_BARRIER, NULL, 0, NULL);
 }
 
-static void end_leases(struct service *service)
+static void end_leases(struct shard *shard)
 {
+    struct service *service = shard->service;
+    uint64_t now_ns = clocks_next_stamp(shard);
     points_use_log(service->points);
-    bool due = service->log != NULL && walrus_consumers_next_deadline(service->log) <= realtime_ns();
+    bool due = service->log != NULL && walrus_consumers_next_deadline(service->log) <= now_ns;
     points_leave_log(service->points);
     if (due)
         (void)service_submit(service, &(struct mutation){.kind = MUTATION_EXPIRE}, NULL);
@@ -82,6 +87,17 @@ static void end_session(struct shard *shard)
     (void)replica_command(shard->service, type, body, sizeof body, NULL);
 }
 
+/* A digest is a change too, but none follows it, so an idle cluster writes nothing. */
+static void request_digest(struct shard *shard)
+{
+    struct machine *machine = &shard->machine;
+    pthread_mutex_lock(&machine->mutex);
+    bool is_due = machine->level >= LEVEL_DIGESTS && machine->applied_index > machine->digests[0].index;
+    pthread_mutex_unlock(&machine->mutex);
+    if (is_due)
+        (void)replica_command(shard->service, COMMAND_DIGEST, NULL, 0, NULL);
+}
+
 /* Repeats a barrier until one gets through. The first one also ends the session of this node's previous run. */
 static void await_majority(struct shard *shard)
 {
@@ -103,15 +119,23 @@ void *upkeep_run(void *argument)
 {
     struct shard *shard = argument;
     uint64_t retention_ms = monotonic_ms();
+    uint64_t digest_ms = retention_ms;
     await_majority(shard);
     while (shard_wait(shard, LOOK_INTERVAL_MS)) {
         if (outbox_is_stalled(shard->outbox))
             await_majority(shard);
-        if (!shard->leads)
+        /* A leader that is behind would decide by an old state. */
+        if (!shard->leads || !shard->is_loaded || shard->is_blocked)
             continue;
-        end_leases(shard->service);
+        end_leases(shard);
         end_session(shard);
-        if (monotonic_ms() >= retention_ms + shard->config.retention_interval_ms) {
+        if (monotonic_ms() >= digest_ms + DIGEST_INTERVAL_MS) {
+            request_digest(shard);
+            digest_ms = monotonic_ms();
+        }
+        uint64_t waited_ms = monotonic_ms() - retention_ms;
+        if (waited_ms >= shard->config.retention_interval_ms ||
+            (shard->space.room_bytes < shard->space.reserve_bytes && waited_ms >= FULL_RETENTION_INTERVAL_MS)) {
             apply_retention(shard);
             retention_ms = monotonic_ms();
         }

@@ -1,15 +1,15 @@
 /*
  * node_files.h - a shard's folder in the data directory: the node's identity, its image, and libraft's files.
  *
- * Each file is replaced atomically and carries a checksum.
+ * Each file is replaced atomically and carries a checksum. The identity has a second copy, because no peer can
+ * supply it.
  */
-#ifndef WALRUS_CLUSTER_NODE_FILES_H
-#define WALRUS_CLUSTER_NODE_FILES_H
+#ifndef WALRUS_NODE_NODE_FILES_H
+#define WALRUS_NODE_NODE_FILES_H
 
 #include <limits.h>
 
-#include "service/net/address.h"
-#include "service/base/wire.h"
+#include "service/node/roster.h"
 
 struct identity {
     uint64_t cluster_id; /* random; 0: the node has not founded or joined a cluster yet */
@@ -18,6 +18,11 @@ struct identity {
     bool is_founder;
     bool joined; /* the cluster has added the node, so it must not ask again after it was removed */
     char address[ADDRESS_MAX];
+    /* Version 0.2.1 ignores the rest, and drops it. */
+    bool has_witness;
+    bool in_doubt;      /* the node may have lost Raft entries or a vote */
+    bool keeps_nothing; /* its entries may be valid but wrong, so it must copy all of them */
+    struct roster roster;
 };
 
 struct node_files {
@@ -31,14 +36,23 @@ enum walrus_code node_files_open(struct node_files *files, const char *data_dir,
                                  struct walrus_error *error);
 void node_files_close(struct node_files *files);
 
+/* The error of a system call that has just failed on one of the files. */
+enum walrus_code node_files_failed(const char *action, const char *name, struct walrus_error *error);
+
+/* Whether the folders have been deleted under the running node. */
+bool node_files_are_gone(const struct node_files *files);
+
+/* Whether the directory was a running node's, whatever has become of its identity. */
+bool node_files_were_member(const struct node_files *files);
+
 /* Whether the data directory holds a log. */
 bool node_files_have_log(const struct node_files *files);
 
 /* Makes the log refuse offline writes. */
 enum walrus_code node_files_mark_replica(const struct node_files *files, struct walrus_error *error);
 
-/* A missing file gives an identity of zeros. */
-enum walrus_code node_files_read_identity(const struct node_files *files, struct identity *identity,
+/* Gives an identity of zeros if neither copy is sound. `*damaged` says whether one is missing or not sound. */
+enum walrus_code node_files_read_identity(const struct node_files *files, struct identity *identity, bool *damaged,
                                           struct walrus_error *error);
 enum walrus_code node_files_write_identity(const struct node_files *files, const struct identity *identity,
                                            struct walrus_error *error);
@@ -52,5 +66,6 @@ enum walrus_code node_files_read_image(const struct node_files *files, struct bu
                                        struct walrus_error *error);
 enum walrus_code node_files_write_image(const struct node_files *files, const struct buffer *bytes,
                                         struct walrus_error *error);
+enum walrus_code node_files_remove_image(const struct node_files *files, struct walrus_error *error);
 
 #endif

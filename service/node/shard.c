@@ -1,5 +1,7 @@
-#include "service/cluster/shard.h"
+#include "service/node/shard.h"
 
+#include <errno.h>
+#include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -34,15 +36,36 @@ void shard_wake_sender(void *context)
     pthread_cond_signal(&shard->to_forward);
 }
 
+static enum node_health health_locked(const struct shard *shard)
+{
+    if (shard->trouble.has_diverged)
+        return HEALTH_DIVERGED;
+    if (shard->is_full)
+        return HEALTH_FULL;
+    if (!shard->is_loaded || shard->is_blocked || shard->trouble.is_healing)
+        return HEALTH_HEALING;
+    return suspects_exist(&shard->trouble.suspects) ? HEALTH_DAMAGED : HEALTH_OK;
+}
+
 void shard_view(struct shard *shard, struct shard_view *view)
 {
     pthread_mutex_lock(&shard->mutex);
     *view = shard->view;
+    view->health = health_locked(shard);
+    view->damages = shard->trouble.damages;
+    view->repairs = shard->trouble.repairs;
+    view->scrubs = shard->scrub.ended_count;
     pthread_mutex_unlock(&shard->mutex);
     view->change_index = shard->machine.applied_index;
+    view->level = shard->machine.level;
     view->stale = outbox_is_stalled(shard->outbox);
+    view->in_doubt = shard->in_doubt;
     view->fetch_done_bytes = shard->fetch_done_bytes;
     view->fetch_total_bytes = shard->fetch_total_bytes;
+    view->scrub_done_bytes = shard->scrub.done_bytes;
+    view->scrub_total_bytes = shard->scrub.total_bytes;
+    view->room_bytes = shard->space.own_room_bytes;
+    view->clock_offset_ns = shard->clock_offset_ns;
 }
 
 uint64_t shard_leader(struct shard *shard, uint64_t *term, char address[ADDRESS_MAX])
@@ -75,6 +98,80 @@ void shard_begin_stop(struct shard *shard)
     shard_wake_loop(shard);
 }
 
+bool shard_is_cancelled(struct shard *shard)
+{
+    return shard->stopping || (shard->config.is_cancelled != NULL && shard->config.is_cancelled(shard->config.context));
+}
+
+const struct report *shard_report_locked(const struct shard *shard, uint64_t id)
+{
+    static const struct report none;
+    for (unsigned i = 0; id != 0 && i < MEMBERS_MAX; i++) {
+        if (shard->reports[i].id == id)
+            return &shard->reports[i];
+    }
+    return &none;
+}
+
+void shard_peer_addresses(struct shard *shard, bool answering, struct addresses *addresses)
+{
+    const struct roster *roster = &shard->identity.roster;
+    addresses->count = 0;
+    pthread_mutex_lock(&shard->mutex);
+    for (unsigned i = 0; i < roster->count; i++) {
+        const struct roster_member *member = &roster->members[i];
+        const struct report *report = shard_report_locked(shard, member->id);
+        if (member->id != shard->config.node_id && (!answering || report->answers || !report->is_asked))
+            memcpy(addresses->items[addresses->count++], member->address, ADDRESS_MAX);
+    }
+    /* A peer of level 1 sends no roster. */
+    for (unsigned i = 0; (roster->count == 0 || !shard->identity.joined) && i < shard->config.seed_count; i++)
+        (void)snprintf(addresses->items[addresses->count++], ADDRESS_MAX, "%s", shard->config.seeds[i]);
+    pthread_mutex_unlock(&shard->mutex);
+}
+
+enum walrus_code shard_store_identity(struct shard *shard, struct walrus_error *error)
+{
+    pthread_mutex_lock(&shard->identity_mutex);
+    pthread_mutex_lock(&shard->mutex);
+    struct identity identity = shard->identity;
+    identity.in_doubt = shard->in_doubt;
+    pthread_mutex_unlock(&shard->mutex);
+    enum walrus_code code = node_files_write_identity(&shard->files, &identity, error);
+    if (code == WALRUS_OK) {
+        shard->stored_identity = identity;
+        shard->cluster_id = identity.cluster_id;
+    }
+    pthread_mutex_unlock(&shard->identity_mutex);
+    return code;
+}
+
+bool shard_identity_is_stored(struct shard *shard)
+{
+    const struct identity *stored = &shard->stored_identity;
+    const struct identity *now = &shard->identity;
+    pthread_mutex_lock(&shard->identity_mutex);
+    pthread_mutex_lock(&shard->mutex);
+    bool same = stored->epoch == now->epoch && stored->in_doubt == shard->in_doubt &&
+                stored->keeps_nothing == now->keeps_nothing && roster_equals(&stored->roster, &now->roster);
+    pthread_mutex_unlock(&shard->mutex);
+    pthread_mutex_unlock(&shard->identity_mutex);
+    return same;
+}
+
+bool suspects_exist(const struct suspects *suspects)
+{
+    return suspects->all || suspects->count > 0;
+}
+
+bool suspects_include(const struct suspects *suspects, uint64_t segment)
+{
+    bool found = suspects->all;
+    for (unsigned i = 0; i < suspects->count; i++)
+        found |= suspects->segments[i] == segment;
+    return found;
+}
+
 struct image *shard_image(struct shard *shard)
 {
     pthread_mutex_lock(&shard->mutex);
@@ -90,6 +187,7 @@ void shard_set_image(struct shard *shard, struct image *image)
     shard->image = image;
     if (image != NULL)
         shard->stored_index = image->index;
+    pthread_cond_broadcast(&shard->applied);
     pthread_mutex_unlock(&shard->mutex);
     image_release(before);
     shard_wake_loop(shard);
@@ -130,14 +228,31 @@ bool shard_next_chunk(struct shard *shard, struct buffer *bytes)
     return true;
 }
 
-void shard_fail(struct shard *shard, const struct walrus_error *error)
+static void end_run(struct shard *shard, const struct walrus_error *error, bool is_failure)
 {
     if (atomic_exchange(&shard->failed, true))
         return;
-    say(SAY_ERROR, "this node must stop: %s", error->message);
+    say(is_failure ? SAY_ERROR : SAY_WARN, "this node must stop: %s", error->message);
+    pthread_mutex_lock(&shard->mutex);
+    shard->failure = *error;
+    pthread_mutex_unlock(&shard->mutex);
     shard_begin_stop(shard);
     outbox_stop(shard->outbox);
-    shard->config.failed(shard->config.context, error);
+    shard->config.failed(shard->config.context, is_failure ? error : NULL);
+}
+
+void shard_fail(struct shard *shard, const struct walrus_error *error)
+{
+    end_run(shard, error, true);
+}
+
+void shard_leave(struct shard *shard)
+{
+    struct walrus_error error;
+    (void)service_fail(&error, WALRUS_E_INVALID, EINVAL,
+                       "node %" PRIu64 " was removed from the cluster; to add it again, empty its data directory",
+                       shard->config.node_id);
+    end_run(shard, &error, false);
 }
 
 void shard_complain(struct shard *shard, const char *format, ...)

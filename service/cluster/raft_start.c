@@ -1,0 +1,156 @@
+#include "service/cluster/raft_start.h"
+
+#include <errno.h>
+#include <stdio.h>
+
+#include "service/base/clock.h"
+#include "service/base/say.h"
+#include "service/cluster/enroll.h"
+#include "service/node/health.h"
+#include "service/cluster/raft_check.h"
+#include "service/cluster/raft_files.h"
+#include "service/cluster/raft_hooks.h"
+
+static bool recovers(const struct shard *shard)
+{
+    return shard->config.recover_from == shard->cluster_id;
+}
+
+static bool is_alone(struct shard *shard)
+{
+    pthread_mutex_lock(&shard->mutex);
+    const struct roster *roster = &shard->identity.roster;
+    bool alone = roster->count == 1 && roster->members[0].id == shard->config.node_id;
+    pthread_mutex_unlock(&shard->mutex);
+    return alone;
+}
+
+/* The doubt is stored before the files are repaired, because nothing shows it afterwards. */
+static enum walrus_code fall_into_doubt(struct shard *shard, const char *why, bool has_lost, struct walrus_error *error)
+{
+    if (is_alone(shard) && has_lost && !recovers(shard))
+        return service_fail(error, WALRUS_E_DAMAGED, EBADMSG,
+                            "the Raft log is damaged (%s), and the cluster has no other node; --recover %016llx starts "
+                            "with what is left",
+                            why, (unsigned long long)shard->cluster_id);
+    if (is_alone(shard))
+        return WALRUS_OK;
+    shard->in_doubt = true;
+    if (has_lost)
+        health_count_repair(shard, why);
+    say(SAY_WARN, "%s; this node does not vote until it has caught up", why);
+    return shard_store_identity(shard, error);
+}
+
+static enum walrus_code check_files(struct raft_node *node, struct walrus_error *error)
+{
+    struct shard *shard = node->shard;
+    const char *path = shard->files.raft_path;
+    uint64_t id = shard->config.node_id;
+    struct raft_verdict verdict = {0};
+    struct testimony said = {0};
+    enum walrus_code code = WALRUS_OK;
+    /* Version 0.2.1 leaves an old witness in place, and forgets that there is one. */
+    enum witness_state witness = shard->identity.has_witness ? witness_read(&shard->files, &said) : WITNESS_SOUND;
+    uint64_t truncation = node_files_read_truncation(&shard->files);
+    int status = truncation != 0 ? raft_files_finish_truncation(path, truncation) : 0;
+    if (status == 0)
+        status = raft_check(path, id, &said, false, &verdict);
+    if (status == 0 && verdict.loss[0] != '\0')
+        code = fall_into_doubt(shard, verdict.loss, true, error);
+    else if (status == 0 && witness != WITNESS_SOUND)
+        code = fall_into_doubt(shard, "the directory is a copy, or its 'witness' is damaged", false, error);
+    if (status == 0 && code == WALRUS_OK && verdict.damage[0] != '\0')
+        health_count_repair(shard, verdict.damage);
+    if (status == 0 && code == WALRUS_OK)
+        status = raft_check(path, id, &said, true, &verdict);
+    if (status == 0 && code == WALRUS_OK && recovers(shard) && verdict.last_index == 0)
+        return service_fail(error, WALRUS_E_DAMAGED, EBADMSG,
+                            "cannot recover: this node has lost its Raft log; choose another survivor");
+    node->witness.said = (struct testimony){.last_index = verdict.last_index};
+    node->is_new = verdict.last_index == 0 && verdict.loss[0] == '\0';
+    errno = status;
+    return status != 0 ? node_files_failed("check", "raft", error) : code;
+}
+
+static enum walrus_code begin_witness(struct raft_node *node, struct walrus_error *error)
+{
+    struct shard *shard = node->shard;
+    enum walrus_code code = witness_create(&node->witness, &shard->files, error);
+    if (code != WALRUS_OK || shard->identity.has_witness)
+        return code;
+    pthread_mutex_lock(&shard->mutex);
+    shard->identity.has_witness = true;
+    pthread_mutex_unlock(&shard->mutex);
+    return shard_store_identity(shard, error);
+}
+
+/* Makes this node the only member, with raft_bootstrap() or raft_recover(). */
+static int stand_alone(struct raft_node *node, int (*configure)(struct raft *, const struct raft_configuration *))
+{
+    struct raft_configuration members;
+    raft_configuration_init(&members);
+    int status = raft_configuration_add(&members, node->raft.id, node->shard->config.address, RAFT_VOTER);
+    if (status == 0)
+        status = configure(&node->raft, &members);
+    raft_configuration_close(&members);
+    return status == RAFT_CANTBOOTSTRAP ? 0 : status;
+}
+
+static int settle_members(struct raft_node *node)
+{
+    struct shard *shard = node->shard;
+    bool has_moved = is_alone(shard) && strcmp(shard->identity.roster.members[0].address, shard->config.address) != 0;
+    if (shard->identity.is_founder && node->is_new && shard->is_loaded && shard->stored_index == 0 && !shard->in_doubt)
+        return stand_alone(node, raft_bootstrap);
+    int status = recovers(shard) || has_moved ? stand_alone(node, raft_recover) : 0;
+    return status == 0 && recovers(shard) && enroll_refound(shard, NULL) != WALRUS_OK ? RAFT_IOERR : status;
+}
+
+static int start(struct raft_node *node)
+{
+    struct shard *shard = node->shard;
+    unsigned election_ms = (unsigned)shard->config.election_timeout_ms;
+    int status = raft_uv_init(&node->io, &node->loop, shard->files.raft_path, &node->transport.uv);
+    node->has_io = status == 0;
+    if (status != 0)
+        return status;
+    raft_uv_set_segment_size(&node->io, shard->space.segment_bytes);
+    /* Recovery would discard acknowledged entries after one damaged byte, and let the node vote. */
+    raft_uv_set_auto_recovery(&node->io, false);
+    raft_uv_set_connect_retry_delay(&node->io, election_ms / HEARTBEATS_PER_ELECTION);
+    raft_uv_set_disk_retry(&node->io, 500);
+    raft_hooks_install(node);
+    node->raft.data = node;
+    status = raft_init(&node->raft, &node->io, &node->fsm, shard->config.node_id, shard->config.address);
+    node->has_raft = status == 0;
+    if (status != 0)
+        return status;
+    raft_set_election_timeout(&node->raft, election_ms);
+    raft_set_heartbeat_timeout(&node->raft, election_ms / HEARTBEATS_PER_ELECTION);
+    raft_set_install_snapshot_timeout(&node->raft, 2 * election_ms);
+    raft_set_pre_vote(&node->raft, true);
+    raft_set_snapshot_threshold(&node->raft, RAFT_ENTRIES_MAX);
+    status = settle_members(node);
+    return status == 0 ? raft_start(&node->raft) : status;
+}
+
+enum walrus_code raft_node_start(struct raft_node *node, struct walrus_error *error)
+{
+    struct shard *shard = node->shard;
+    if (recovers(shard) && !shard->is_loaded)
+        return service_fail(error, WALRUS_E_DAMAGED, EBADMSG,
+                            "cannot recover: this node's copy of the log is damaged; start it without --recover beside "
+                            "another survivor first, or choose that one");
+    enum walrus_code code = check_files(node, error);
+    if (code == WALRUS_OK)
+        code = begin_witness(node, error);
+    int status = code == WALRUS_OK ? start(node) : 0;
+    node->caution.started_ms = node->caution.led_ms = monotonic_ms();
+    if (status == 0)
+        return code;
+    return service_fail(error, status == RAFT_CORRUPT ? WALRUS_E_DAMAGED : WALRUS_E_IO, EIO,
+                        "cannot start Raft in '%s': %s (%s)%s", shard->files.raft_path, raft_strerror(status),
+                        node->raft.errmsg[0] != '\0' ? node->raft.errmsg : node->io.errmsg,
+                        status == RAFT_CORRUPT ? "; empty the data directory and start the node again" : "");
+}

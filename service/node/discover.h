@@ -1,0 +1,25 @@
+/*
+ * discover.h - decides whether a node without a cluster joins one or founds one.
+ *
+ * The node asks all its seeds, and joins as soon as one belongs to a cluster. So it does if a member calls it by its
+ * id. It founds a cluster only if all seeds say that they are empty too, and it is the first among them: a node with a
+ * log comes first, and then the lowest id. After a while, a majority is enough for node 1.
+ */
+#ifndef WALRUS_NODE_DISCOVER_H
+#define WALRUS_NODE_DISCOVER_H
+
+#include "service/node/shard.h"
+
+#define JOIN_PATIENCE_MS 60000
+#define JOIN_RETRY_MS 100
+
+struct discovery {
+    uint64_t cluster_id; /* 0: this node founds one */
+    struct roster roster;
+    char address[ADDRESS_MAX]; /* of the member that answered */
+};
+
+enum walrus_code discover_cluster(struct shard *shard, bool may_found, struct discovery *found,
+                                  struct walrus_error *error);
+
+#endif

@@ -1,0 +1,88 @@
+#include "service/replica/digest.h"
+
+#include <isa-l/crc64.h>
+
+#include <walrus/walrus_undo.h>
+
+#include "service/base/wire.h"
+
+/* The lists have no order, so their items are summed. */
+struct walk {
+    struct walrus_log *log;
+    uint64_t sum;
+    uint64_t topic_id;
+    enum walrus_code code;
+    struct walrus_error *error;
+};
+
+uint64_t digest_numbers(uint64_t digest, const uint64_t *numbers, size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        digest = (digest ^ numbers[i]) * UINT64_C(0x9e3779b97f4a7c15);
+        digest ^= digest >> 29;
+    }
+    return digest;
+}
+
+static uint64_t digest_name(const char *name)
+{
+    return crc64_ecma_refl(0, (const unsigned char *)name, strlen(name));
+}
+
+static int add_cursor(const struct walrus_cursor_info *cursor, void *context)
+{
+    struct walk *walk = context;
+    walk->sum += DIGEST_OF(digest_name(cursor->group), walk->topic_id, cursor->sequence, cursor->lag_entries,
+                           cursor->taken_entries);
+    return 0;
+}
+
+static int add_topic(const struct walrus_node *node, void *context)
+{
+    struct walk *walk = context;
+    struct walrus_topic *topic = NULL;
+    struct walrus_topic_info info;
+    walk->code = walrus_topic_open(walk->log, node->name, 0, NULL, &topic, walk->error);
+    if (walk->code == WALRUS_OK)
+        walk->code = walrus_topic_info(topic, &info, walk->error);
+    if (walk->code == WALRUS_OK) {
+        const struct walrus_topic_settings *settings = &info.settings;
+        walk->sum +=
+            DIGEST_OF(digest_name(node->name), info.id, info.first_sequence, info.next_sequence, info.first_offset,
+                      info.next_offset, settings->attributes.mode, settings->attributes.uid, settings->attributes.gid,
+                      settings->framing, settings->retention.mode, settings->retention.limit);
+        walk->topic_id = info.id;
+        walk->code = walrus_cursor_list(topic, add_cursor, walk, walk->error);
+    }
+    walrus_topic_close(topic);
+    return walk->code != WALRUS_OK;
+}
+
+static int add_deleted(const struct walrus_deleted_topic *topic, void *context)
+{
+    struct walk *walk = context;
+    walk->sum += DIGEST_OF(digest_name(topic->name), topic->id, topic->first_sequence, topic->next_sequence);
+    return 0;
+}
+
+static int add_group(const struct walrus_group_info *group, void *context)
+{
+    struct walk *walk = context;
+    struct walrus_queue_settings queue = {0};
+    walk->code = walrus_group_get_queue(walk->log, group->name, &queue, walk->error);
+    walk->sum += DIGEST_OF(digest_name(group->name), group->id, group->consistency.mode, queue.job_timeout_ms,
+                           queue.max_deliveries);
+    return walk->code != WALRUS_OK;
+}
+
+enum walrus_code digest_log(struct walrus_log *log, uint64_t *digest, struct walrus_error *error)
+{
+    struct walk walk = {.log = log, .error = error};
+    enum walrus_code code = walrus_list_topics(log, add_topic, &walk, error);
+    if (code == WALRUS_OK && walk.code == WALRUS_OK)
+        code = walrus_deleted_list(log, add_deleted, &walk, error);
+    if (code == WALRUS_OK && walk.code == WALRUS_OK)
+        code = walrus_group_list(log, add_group, &walk, error);
+    *digest = walk.sum;
+    return code != WALRUS_OK ? code : walk.code;
+}
