@@ -10,7 +10,8 @@ walrus-cluster - start, inspect and change a cluster
 # DESCRIPTION
 
 A cluster keeps the same topics on several nodes, and accepts writes while a majority of them is running. Each node is
-one *walrus-serve*(1). *status*, *remove* and *transfer* ask the node that runs in the data directory (*-D*).
+one *walrus-serve*(1). All commands but *up*, *down* and *key* ask the node that runs in the data directory (*-D*). The
+directory of *up* stands for the first of its nodes that runs.
 
 See *walrus*(1) for global options, exit codes and environment variables.
 
@@ -19,6 +20,9 @@ See *walrus*(1) for global options, exit codes and environment variables.
 @command cluster status@
 @command cluster remove@
 @command cluster transfer@
+@command cluster move@
+@command cluster upgrade@
+@command cluster verify@
 @command cluster key@
 # EXAMPLES
 
@@ -27,7 +31,8 @@ $ walrus cluster up demo
 $ echo hello >>demo/mnt1/orders
 $ cat demo/mnt2/orders
 $ walrus cluster transfer -D demo/data1 2
-$ walrus cluster status -D demo/data3
+$ walrus cluster status demo
+$ walrus cluster verify -D demo
 $ walrus cluster down demo
 ```
 

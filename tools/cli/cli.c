@@ -390,8 +390,3 @@ int cli_stop_signal(void)
 {
     return stop_signal;
 }
-
-uint64_t cli_clock_ns(void)
-{
-    return monotonic_ns();
-}

@@ -157,6 +157,5 @@ void cli_catch_signals(void);
 /* The signal that asked to stop, or 0. */
 int cli_stop_signal(void);
 
-uint64_t cli_clock_ns(void); /* monotonic */
 
 #endif

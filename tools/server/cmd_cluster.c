@@ -1,4 +1,4 @@
-/* walrus cluster status, remove, transfer and key. */
+/* walrus cluster status, remove, transfer, move, upgrade and key. */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -7,62 +7,51 @@
 #include <sys/random.h>
 #include <unistd.h>
 
-#include "service/cluster/cluster_config.h"
-#include "service/control/remote.h"
 #include "tools/cli/output.h"
+#include "tools/server/cluster_ask.h"
 #include "tools/server/commands.h"
 
 #define KEY_BYTES 32
 
-/* Sends a request to the node that runs in the data directory. */
-static int ask_node(const struct cli *cli, const char *request, const char *argument, struct service_reply *reply)
-{
-    const struct walrus_slice text = {argument, strlen(argument)};
-    struct walrus_options options;
-    struct walrus_error error;
-    struct service *node = NULL;
-    int status = cli_options(cli, &options);
-    if (status != CLI_OK)
-        return status;
-    enum walrus_code code = service_open_served(&options, &node, &error);
-    if (code == WALRUS_E_NOT_FOUND)
-        return cli_error(cli, CLI_UNAVAILABLE, "no node is running in '%s'; give the data directory of one with -D",
-                         options.data_dir);
-    if (code == WALRUS_OK)
-        code = service_request(node, request, &text, reply, &error);
-    (void)service_close(node, NULL);
-    if (code == WALRUS_E_VERSION)
-        return cli_error(cli, CLI_UNAVAILABLE, "the daemon in '%s' is not a cluster node; see 'walrus serve --help'",
-                         options.data_dir);
-    return code == WALRUS_OK ? CLI_OK : cli_error(cli, cli_exit_code(code), "%s", error.message);
-}
-
 /* ---- status ---- */
-
-static long long number_of(const json_t *object, const char *name)
-{
-    return json_integer_value(json_object_get(object, name));
-}
-
-static const char *text_of(const json_t *object, const char *name)
-{
-    const char *text = json_string_value(json_object_get(object, name));
-    return text != NULL ? text : "-";
-}
 
 static void print_node(const json_t *node)
 {
     long long total = number_of(node, "catch_up_total_bytes");
+    const char *health = json_string_value(json_object_get(node, "health"));
     out_printf(&std_out, "%-6lld %-24s ", number_of(node, "id"), text_of(node, "address"));
-    if (json_object_get(node, "lag") == NULL) {
+    if (!node_answers(node)) {
         out_printf(&std_out, "%s\n", text_of(node, "role"));
         return;
     }
     out_printf(&std_out, "%-11s %10lld %8lld", text_of(node, "role"), number_of(node, "applied_index"),
                number_of(node, "lag"));
+    if (health != NULL)
+        out_printf(&std_out, " %10lld %9lld  %s", number_of(node, "last_index"), number_of(node, "last_term"),
+                   text_of(node, "client_address"));
+    if (health != NULL && strcmp(health, "ok") != 0)
+        out_printf(&std_out, "  %s", health);
+    if (json_is_false(json_object_get(node, "votes")))
+        out_printf(&std_out, "  no vote");
     if (total > 0)
         out_printf(&std_out, "  catching up: %lld%%", number_of(node, "catch_up_bytes") * 100 / total);
     out_printf(&std_out, "%s\n", json_is_true(json_object_get(node, "stale")) ? "  stale" : "");
+}
+
+static void print_advice(const json_t *status)
+{
+    const json_t *nodes = json_object_get(status, "nodes");
+    bool can_upgrade = number_of(status, "level") > 0;
+    for (size_t i = 0; i < json_array_size(nodes); i++)
+        can_upgrade = can_upgrade && number_of(json_array_get(nodes, i), "level") > number_of(status, "level");
+    if (can_upgrade)
+        out_printf(&std_out, "\nEvery node supports a level above %lld. Run 'walrus cluster upgrade' to use it.\n",
+                   number_of(status, "level"));
+    if (number_of(status, "recover_node") != 0)
+        out_printf(&std_out,
+                   "\nIf a majority is lost for good, restart node %lld with --recover %s.\n"
+                   "It has the newest Raft log of the nodes that answer.\n",
+                   number_of(status, "recover_node"), text_of(status, "cluster"));
 }
 
 static void print_status(const json_t *status)
@@ -74,7 +63,8 @@ static void print_status(const json_t *status)
         out_printf(&std_out, "led by node %lld\n\n", number_of(status, "leader"));
     else
         out_printf(&std_out, "no leader\n\n");
-    out_printf(&std_out, "%-6s %-24s %-11s %10s %8s\n", "NODE", "ADDRESS", "ROLE", "APPLIED", "LAG");
+    out_printf(&std_out, "%-6s %-24s %-11s %10s %8s %10s %9s  %s\n", "NODE", "ADDRESS", "ROLE", "APPLIED", "LAG",
+               "LAST INDEX", "LAST TERM", "CLIENTS");
     for (size_t i = 0; i < json_array_size(nodes); i++)
         print_node(json_array_get(nodes, i));
     if (json_array_size(topics) > 0)
@@ -84,17 +74,18 @@ static void print_status(const json_t *status)
         out_printf(&std_out, "%15lld  %12lld  %s\n", number_of(topic, "sealed_segments"),
                    number_of(topic, "open_entries"), text_of(topic, "topic"));
     }
+    print_advice(status);
 }
 
 static int run_status(struct cli *cli, int argc, char **argv)
 {
-    struct service_reply reply = {0};
+    json_t *status = NULL;
     cli_parse(cli, argc, argv, NULL);
-    int code = ask_node(cli, CLUSTER_STATUS_REQUEST, "", &reply);
-    json_t *status = code == CLI_OK ? json_loadb(reply.data, reply.length, 0, NULL) : NULL;
-    free(reply.data);
-    if (status == NULL)
-        return code != CLI_OK ? code : cli_error(cli, CLI_DATA, "the node's reply is not valid JSON");
+    if (cli->argument_count > 0)
+        cli->data_dir = cli->arguments[0];
+    int code = cluster_ask(cli, CLUSTER_STATUS_REQUEST, "", &status);
+    if (code != CLI_OK)
+        return code;
     if (cli->json)
         out_json(&std_out, json_incref(status));
     else
@@ -106,12 +97,15 @@ static int run_status(struct cli *cli, int argc, char **argv)
 const struct command cmd_cluster_status = {
     .name = "cluster status",
     .summary = "show the nodes of a cluster, their roles and lag, and the topic segments",
+    .arguments = "[DIR]",
+    .arguments_max = 1,
     .doc = "Asks the node that runs in the data directory about its cluster. LAG counts the committed Raft entries "
-           "that a node has not applied yet. A node is stale while it cannot reach a majority. A topic is "
+           "that a node has not applied yet. LAST INDEX and LAST TERM describe the end of its Raft log. A node is "
+           "stale while it cannot reach a majority. A topic is "
            "divided into segments with a fixed number of entries. SEALED SEGMENTS counts the full ones, and OPEN "
            "ENTRIES the entries in the last, consumed or not.\v"
-           "For a cluster from `walrus cluster up DIR`, use -D DIR/data1.\n"
-           "--json: one object: cluster, node, leader, term, segment_entries, nodes, topics.",
+           "DIR is a node's data directory, as with -D, or the directory of `walrus cluster up`.\n"
+           "--json: one object: cluster, node, leader, term, level, segment_entries, nodes, topics, recover_node.",
     .run = run_status,
 };
 
@@ -119,10 +113,12 @@ const struct command cmd_cluster_status = {
 
 static int change(struct cli *cli, int argc, char **argv, const char *request, const char *outcome)
 {
-    struct service_reply reply = {0};
+    char argument[2 * ADDRESS_MAX];
     cli_parse(cli, argc, argv, NULL);
-    int status = ask_node(cli, request, cli->arguments[0], &reply);
-    free(reply.data);
+    bool has_address = cli->argument_count > 1;
+    (void)snprintf(argument, sizeof argument, "%s%s%s", cli->arguments[0], has_address ? " " : "",
+                   has_address ? cli->arguments[1] : "");
+    int status = cluster_ask(cli, request, argument, NULL);
     if (status == CLI_OK && !cli->json)
         out_printf(&std_out, "node %s %s\n", cli->arguments[0], outcome);
     return status;
@@ -130,7 +126,7 @@ static int change(struct cli *cli, int argc, char **argv, const char *request, c
 
 static int run_remove(struct cli *cli, int argc, char **argv)
 {
-    return change(cli, argc, argv, CLUSTER_REMOVE_REQUEST, "was removed; stop it and delete its data directory");
+    return change(cli, argc, argv, CLUSTER_REMOVE_REQUEST, "was removed; delete its data directory once it has exited");
 }
 
 const struct command cmd_cluster_remove = {
@@ -140,7 +136,8 @@ const struct command cmd_cluster_remove = {
     .arguments_min = 1,
     .arguments_max = 1,
     .doc = "Removes the node ID, running or not, from the cluster of the node in the data directory. The entries that "
-           "its consumers hold are given back. To add the node again, start it with an empty directory and --join.",
+           "its consumers hold are given back, and a running node exits. To add the node again, start it with an empty "
+           "directory and --join.",
     .run = run_remove,
 };
 
@@ -158,6 +155,47 @@ const struct command cmd_cluster_transfer = {
     .doc = "Makes the node ID the leader of the cluster of the node in the data directory. Writes pause for a moment. "
            "The leadership moves on when the next topic segment is sealed.",
     .run = run_transfer,
+};
+
+static int run_move(struct cli *cli, int argc, char **argv)
+{
+    return change(cli, argc, argv, CLUSTER_MOVE_REQUEST, "has a new address; restart it there");
+}
+
+const struct command cmd_cluster_move = {
+    .name = "cluster move",
+    .summary = "change the address of a node",
+    .arguments = "ID HOST:PORT",
+    .arguments_min = 2,
+    .arguments_max = 2,
+    .doc = "Stores HOST:PORT as the Raft address of the node ID. Then restart that node, with its data directory, at "
+           "the new address. The other nodes must form a majority without it.",
+    .run = run_move,
+};
+
+static int run_upgrade(struct cli *cli, int argc, char **argv)
+{
+    json_t *levels = NULL;
+    cli_parse(cli, argc, argv, NULL);
+    int status = cluster_ask(cli, CLUSTER_UPGRADE_REQUEST, "", &levels);
+    if (status == CLI_OK && cli->json)
+        out_json(&std_out, json_incref(levels));
+    else if (status == CLI_OK)
+        out_printf(&std_out, "the cluster is %s at level %lld\n",
+                   number_of(levels, "previous_level") < number_of(levels, "level") ? "now" : "already",
+                   number_of(levels, "level"));
+    json_decref(levels);
+    return status;
+}
+
+const struct command cmd_cluster_upgrade = {
+    .name = "cluster upgrade",
+    .summary = "turn on the features that all nodes support",
+    .doc = "Raises the feature level of the cluster to the newest that this version supports. Run it after every node "
+           "was restarted with the new version. It fails while a node is older or does not answer. The level cannot "
+           "be lowered, so older versions cannot run in the cluster afterwards.\v"
+           "--json: one object: previous_level, level.",
+    .run = run_upgrade,
 };
 
 /* ---- key ---- */

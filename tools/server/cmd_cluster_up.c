@@ -11,9 +11,10 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "service/cluster/cluster_config.h"
+#include "service/node/cluster_config.h"
 #include "service/host/mount_table.h"
 #include "service/base/buffer.h"
+#include "service/base/clock.h"
 #include "tools/cli/child.h"
 #include "tools/cli/output.h"
 #include "tools/server/local_nodes.h"
@@ -176,7 +177,7 @@ static bool is_ready(const struct local_node *node)
 
 static int wait_until_ready(struct up *up)
 {
-    uint64_t deadline_ns = cli_clock_ns() + up->timeout_ns;
+    uint64_t deadline_ns = monotonic_ns() + up->timeout_ns;
     for (unsigned ready = 0; ready < LOCAL_NODES;) {
         int status = check_children(up);
         if (status != CLI_OK) {
@@ -184,7 +185,7 @@ static int wait_until_ready(struct up *up)
         }
         if (is_ready(&up->local.nodes[ready])) {
             ready++;
-        } else if (cli_clock_ns() < deadline_ns) {
+        } else if (monotonic_ns() < deadline_ns) {
             usleep(LOOK_MS * 1000);
         } else {
             return cli_error(up->cli, CLI_TIMEOUT,

@@ -9,6 +9,9 @@ extern const struct command cmd_serve;
 extern const struct command cmd_cluster_status;
 extern const struct command cmd_cluster_remove;
 extern const struct command cmd_cluster_transfer;
+extern const struct command cmd_cluster_move;
+extern const struct command cmd_cluster_upgrade;
+extern const struct command cmd_cluster_verify;
 extern const struct command cmd_cluster_key;
 
 #endif

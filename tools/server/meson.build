@@ -1,7 +1,9 @@
 tool_sources += files(
+  'cluster_ask.c',
   'cmd_backup.c',
   'cmd_cluster.c',
   'cmd_cluster_up.c',
+  'cmd_cluster_verify.c',
   'cmd_serve.c',
   'local_nodes.c',
 )

@@ -1,0 +1,53 @@
+#include "tools/server/cluster_ask.h"
+
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "service/control/remote.h"
+
+#define LOCAL_NODES_MAX 64
+
+/* The directory of `walrus cluster up` stands for the first of its nodes that runs. */
+static enum walrus_code open_node(const struct walrus_options *options, struct service **node,
+                                  struct walrus_error *error)
+{
+    char path[PATH_MAX];
+    struct walrus_options local = *options;
+    enum walrus_code code = service_open_served(options, node, error);
+    local.data_dir = path;
+    for (unsigned id = 1; code == WALRUS_E_NOT_FOUND && id <= LOCAL_NODES_MAX; id++) {
+        (void)snprintf(path, sizeof path, "%s/data%u", options->data_dir, id);
+        code = service_open_served(&local, node, error);
+    }
+    return code;
+}
+
+int cluster_ask(const struct cli *cli, const char *request, const char *argument, json_t **answer)
+{
+    const struct walrus_slice text = {argument, strlen(argument)};
+    struct service_reply reply = {0};
+    struct walrus_options options;
+    struct walrus_error error;
+    struct service *node = NULL;
+    int status = cli_options(cli, &options);
+    if (status != CLI_OK)
+        return status;
+    enum walrus_code code = open_node(&options, &node, &error);
+    if (code == WALRUS_E_NOT_FOUND)
+        return cli_error(cli, CLI_UNAVAILABLE, "no node is running in '%s'; give the data directory of one with -D",
+                         options.data_dir);
+    if (code == WALRUS_OK)
+        code = service_request(node, request, &text, &reply, &error);
+    (void)service_close(node, NULL);
+    if (code == WALRUS_OK && answer != NULL && (*answer = json_loadb(reply.data, reply.length, 0, NULL)) == NULL)
+        status = cli_error(cli, CLI_DATA, "the node's reply is not valid JSON");
+    free(reply.data);
+    if (code == WALRUS_E_VERSION)
+        return cli_error(cli, CLI_UNAVAILABLE,
+                         "the daemon in '%s' is not a cluster node, or is too old for this command; see 'walrus serve "
+                         "--help'",
+                         options.data_dir);
+    return code == WALRUS_OK ? status : cli_error(cli, cli_exit_code(code), "%s", error.message);
+}

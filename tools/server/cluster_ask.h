@@ -1,0 +1,30 @@
+/* cluster_ask.h - requests to the cluster node that runs in the data directory. Failures are reported here. */
+#ifndef WALRUS_TOOLS_CLUSTER_ASK_H
+#define WALRUS_TOOLS_CLUSTER_ASK_H
+
+#include <jansson.h>
+
+#include "service/node/cluster_config.h"
+#include "tools/cli/cli.h"
+
+/* Returns an exit code. `answer` may be NULL; else the caller releases it after CLI_OK. */
+int cluster_ask(const struct cli *cli, const char *request, const char *argument, json_t **answer);
+
+static inline long long number_of(const json_t *object, const char *name)
+{
+    return json_integer_value(json_object_get(object, name));
+}
+
+static inline const char *text_of(const json_t *object, const char *name)
+{
+    const char *text = json_string_value(json_object_get(object, name));
+    return text != NULL ? text : "-";
+}
+
+/* For a member in the status. */
+static inline bool node_answers(const json_t *node)
+{
+    return json_object_get(node, "lag") != NULL;
+}
+
+#endif
