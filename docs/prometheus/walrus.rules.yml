@@ -64,3 +64,37 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Replication is more than 1000 entries behind on {{ $labels.instance }}."
+
+      - alert: WalrusNodeUnhealthy
+        expr: walrus_cluster_health{state!="ok"} == 1
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "Node {{ $labels.instance }} is still {{ $labels.state }}. Check its messages and its peers."
+
+      - alert: WalrusNodeRepaired
+        expr: increase(walrus_cluster_damages_total[1h]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "Node {{ $labels.instance }} found damage in its files. It heals by itself; check its disk."
+
+      - alert: WalrusNodeCannotVote
+        expr: walrus_cluster_votes == 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Node {{ $labels.instance }} has not caught up, so the cluster survives one failure less."
+
+      - alert: WalrusNodeFull
+        expr: walrus_cluster_room_bytes == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Node {{ $labels.instance }} refuses appends. Free some disk space, or trim topics."
+
+      - alert: WalrusClockWrong
+        expr: abs(walrus_cluster_clock_offset_seconds) > 5
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The clock of {{ $labels.instance }} differs from the majority's, so that node does not lead."
