@@ -158,13 +158,19 @@ enum walrus_code walrus_cursor_acknowledge(struct walrus_cursor *cursor, uint64_
     return topic_note_fault(cursor->shared->topic, cursor_acknowledge(cursor, sequence, count, &own), &own, error);
 }
 
-enum walrus_code walrus_cursor_give_back(struct walrus_cursor *cursor, uint64_t sequence, uint64_t count,
-                                         struct walrus_error *error)
+static enum walrus_code give_back(struct walrus_cursor *cursor, uint64_t sequence, uint64_t count,
+                                  const struct return_terms *terms, struct walrus_error *error)
 {
     struct walrus_error own;
     if (count == 0)
         return WALRUS_OK;
-    return topic_note_fault(cursor->shared->topic, cursor_give_back(cursor, sequence, count, true, &own), &own, error);
+    return topic_note_fault(cursor->shared->topic, cursor_give_back(cursor, sequence, count, terms, &own), &own, error);
+}
+
+enum walrus_code walrus_cursor_give_back(struct walrus_cursor *cursor, uint64_t sequence, uint64_t count,
+                                         struct walrus_error *error)
+{
+    return give_back(cursor, sequence, count, &(struct return_terms){0}, error);
 }
 
 /* ---- work queues ---- */
@@ -270,16 +276,17 @@ enum walrus_code walrus_cursor_find_run(struct walrus_cursor *cursor, enum walru
     return cursor_find_run(cursor, kind, from, run, error);
 }
 
-enum walrus_code walrus_cursor_reject(struct walrus_cursor *cursor, uint64_t sequence, uint64_t count,
-                                      const struct walrus_queue_settings *settings, uint64_t *dead_letters,
-                                      struct walrus_error *error)
+static enum walrus_code reject(struct walrus_cursor *cursor, uint64_t sequence, uint64_t count,
+                               struct return_terms terms, const struct walrus_queue_settings *settings,
+                               uint64_t *dead_letters, struct walrus_error *error)
 {
     struct walrus_queue_settings stored;
     struct exhausted_jobs jobs = {.first = sequence, .end = sequence + count};
     uint64_t moved = 0;
     enum walrus_code code = resolve_settings(cursor, &settings, &stored, &jobs.max_deliveries, error);
+    terms.max_deliveries = jobs.max_deliveries;
     if (code == WALRUS_OK)
-        code = walrus_cursor_give_back(cursor, sequence, count, error);
+        code = give_back(cursor, sequence, count, &terms, error);
     if (code == WALRUS_OK && jobs.max_deliveries > 0 && dead_letter_is_due(cursor, &jobs)) {
         struct walrus_error own;
         enum walrus_code move_code = move_exhausted(cursor, &jobs, settings->dead_letter, &moved, &own);
@@ -293,13 +300,31 @@ enum walrus_code walrus_cursor_reject(struct walrus_cursor *cursor, uint64_t seq
     return code;
 }
 
+enum walrus_code walrus_cursor_reject(struct walrus_cursor *cursor, uint64_t sequence, uint64_t count,
+                                      const struct walrus_queue_settings *settings, uint64_t *dead_letters,
+                                      struct walrus_error *error)
+{
+    return reject(cursor, sequence, count, (struct return_terms){0}, settings, dead_letters, error);
+}
+
+enum walrus_code walrus_cursor_delay(struct walrus_cursor *cursor, uint64_t sequence, uint64_t count, uint32_t delay_ms,
+                                     const struct walrus_queue_settings *settings, uint64_t *dead_letters,
+                                     struct walrus_error *error)
+{
+    const struct return_terms terms = {.has_delay = true, .delay_ms = delay_ms};
+    return reject(cursor, sequence, count, terms, settings, dead_letters, error);
+}
+
+enum walrus_code walrus_cursor_extend(struct walrus_cursor *cursor, uint64_t sequence, uint64_t count,
+                                      uint32_t job_timeout_ms, struct walrus_error *error)
+{
+    return count > 0 ? cursor_extend(cursor, sequence, count, job_timeout_ms, error) : WALRUS_OK;
+}
+
 enum walrus_code walrus_cursor_release(struct walrus_cursor *cursor, uint64_t sequence, uint64_t count,
                                        struct walrus_error *error)
 {
-    struct walrus_error own;
-    if (count == 0)
-        return WALRUS_OK;
-    return topic_note_fault(cursor->shared->topic, cursor_give_back(cursor, sequence, count, false, &own), &own, error);
+    return give_back(cursor, sequence, count, &(struct return_terms){.is_uncounted = true}, error);
 }
 
 enum walrus_code walrus_cursor_dead_letter(struct walrus_cursor *cursor, uint64_t sequence, const char *dead_letter,
@@ -346,6 +371,14 @@ enum walrus_code walrus_cursor_missed(struct walrus_cursor *cursor, uint64_t *mi
     return cursor_missed(cursor, missed_entries, error);
 }
 
+enum walrus_code walrus_cursor_count_missed(struct walrus_cursor *cursor, uint64_t *missed_entries,
+                                            struct walrus_error *error)
+{
+    if (!missed_entries)
+        return error_set(error, WALRUS_E_INVALID, 0, "'missed_entries' must not be NULL");
+    return cursor_count_missed(cursor, missed_entries, error);
+}
+
 enum walrus_code walrus_cursor_list_queues(struct walrus_topic *topic,
                                            int (*visit)(const struct walrus_cursor_info *cursor,
                                                         const struct walrus_queue_info *queue, void *context),
@@ -363,6 +396,14 @@ enum walrus_code walrus_cursor_find(struct walrus_topic *topic, const char *grou
     if (!info)
         return error_set(error, WALRUS_E_INVALID, 0, "'info' must not be NULL");
     return cursors_describe(topic, api_group_name(group), info, queue ? queue : &unwanted, error);
+}
+
+enum walrus_code walrus_cursor_backlog(struct walrus_topic *topic, const char *group,
+                                       struct walrus_backlog_info *backlog, struct walrus_error *error)
+{
+    if (!backlog)
+        return error_set(error, WALRUS_E_INVALID, 0, "'backlog' must not be NULL");
+    return cursors_backlog(topic, api_group_name(group), backlog, error);
 }
 
 /* ---- consumers of a replica ---- */

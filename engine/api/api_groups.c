@@ -6,6 +6,7 @@
 #include "api/api_check.h"
 #include "api/api_consume.h"
 #include "base/error.h"
+#include "store/consume/backoff.h"
 #include "store/consume/cursor_table.h"
 #include "store/state/log_state.h"
 
@@ -74,6 +75,33 @@ enum walrus_code walrus_group_get_queue(struct walrus_log *log, const char *grou
     group_queue_settings(log_groups(log), found, settings);
     group_release(found);
     return WALRUS_OK;
+}
+
+enum walrus_code walrus_group_set_backoff(struct walrus_log *log, const char *group, uint32_t backoff_ms,
+                                          struct walrus_error *error)
+{
+    enum walrus_code code = check_name(api_group_name(group), error);
+    if (code == WALRUS_OK)
+        code = log_check_writable(log, error);
+    return code == WALRUS_OK ? groups_set_backoff(log, api_group_name(group), backoff_ms, error) : code;
+}
+
+enum walrus_code walrus_group_get_backoff(struct walrus_log *log, const char *group, uint32_t *backoff_ms,
+                                          struct walrus_error *error)
+{
+    if (!backoff_ms)
+        return error_set(error, WALRUS_E_INVALID, 0, "'backoff_ms' must not be NULL");
+    struct group *found = group_table_find(log_groups(log), api_group_name(group));
+    if (!found)
+        return group_not_found(api_group_name(group), error);
+    *backoff_ms = atomic_load(&found->backoff_ms);
+    group_release(found);
+    return WALRUS_OK;
+}
+
+uint32_t walrus_backoff_delay_ms(uint32_t backoff_ms, uint32_t deliveries, uint64_t seed)
+{
+    return backoff_delay_ms(backoff_ms, deliveries, seed);
 }
 
 enum walrus_code walrus_group_delete(struct walrus_log *log, const char *group, struct walrus_error *error)

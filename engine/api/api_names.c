@@ -139,8 +139,11 @@ enum walrus_code walrus_topic_open(struct walrus_log *log, const char *name, uns
 enum walrus_code walrus_topic_configure(struct walrus_topic *topic, const struct walrus_topic_settings *settings,
                                         unsigned which, struct walrus_error *error)
 {
-    if (!settings || (which & ~ALL_SETTINGS) != 0)
+    const unsigned unfinished = WALRUS_SET_UNFINISHED_APPEND | WALRUS_SET_UNFINISHED_DROP;
+    if (!settings || (which & ~(ALL_SETTINGS | unfinished)) != 0)
         return error_set(error, WALRUS_E_INVALID, 0, "the settings are NULL, or 'which' has unknown bits");
+    if ((which & unfinished) == unfinished)
+        return error_set(error, WALRUS_E_INVALID, 0, "'which' asks both to append and to drop an unfinished line");
     enum walrus_code code = check_settings(settings, which, error);
     if (code == WALRUS_OK)
         code = log_check_writable(topic->log, error);
@@ -175,6 +178,7 @@ enum walrus_code walrus_topic_info(struct walrus_topic *topic, struct walrus_top
     info->sync_inherited = topic_own_sync(topic).mode == WALRUS_SYNC_INHERIT;
     pthread_mutex_lock(&topic->log->names.lock);
     info->settings.framing = topic->framing;
+    info->drops_unfinished = topic->drops_unfinished;
     info->settings.attributes = topic->attributes;
     info->settings.retention = topic->retention;
     pthread_mutex_unlock(&topic->log->names.lock);

@@ -38,6 +38,8 @@ enum {
     FIELD_UNDO_MS = 19,
     FIELD_UNDO_BYTES = 20,
     FIELD_HELD = 21,
+    FIELD_BACKOFF_MS = 22,
+    FIELD_DROPS_UNFINISHED = 23,
 };
 
 static uint32_t checksum(const uint8_t *bytes, size_t size, uint64_t log_id)
@@ -87,6 +89,8 @@ size_t catalog_record_encode(const struct catalog_record *record, uint64_t log_i
         p = put(p, FIELD_FRAMING, &record->framing, 1);
         p = put(p, FIELD_SYNC_MODE, &record->sync_mode, 1);
         p = put_u32(p, FIELD_SYNC_INTERVAL_MS, record->sync_interval_ms);
+        if (record->drops_unfinished)
+            p = put(p, FIELD_DROPS_UNFINISHED, &record->drops_unfinished, 1);
     }
     if (record->retention_mode != 0) {
         p = put(p, FIELD_RETENTION_MODE, &record->retention_mode, 1);
@@ -103,6 +107,8 @@ size_t catalog_record_encode(const struct catalog_record *record, uint64_t log_i
             p = put_u32(p, FIELD_JOB_TIMEOUT_MS, record->job_timeout_ms);
         if (record->max_deliveries)
             p = put_u32(p, FIELD_MAX_DELIVERIES, record->max_deliveries);
+        if (record->backoff_ms)
+            p = put_u32(p, FIELD_BACKOFF_MS, record->backoff_ms);
     }
     if (record->type == CATALOG_ENTRIES_GONE) {
         p = put_u64(p, FIELD_GAP_FIRST_SEQUENCE, record->gap.first_sequence);
@@ -186,6 +192,12 @@ static void take(struct catalog_record *record, uint16_t tag, const uint8_t *val
         break;
     case FIELD_MAX_DELIVERIES:
         record->max_deliveries = size == 4 ? load_le32(value) : record->max_deliveries;
+        break;
+    case FIELD_BACKOFF_MS:
+        record->backoff_ms = size == 4 ? load_le32(value) : record->backoff_ms;
+        break;
+    case FIELD_DROPS_UNFINISHED:
+        record->drops_unfinished = size == 1 ? value[0] : record->drops_unfinished;
         break;
     case FIELD_UNDO_MS:
         record->has_undo = record->has_undo || size == 8;

@@ -9,7 +9,7 @@
 
 enum queue_record_kind {
     QUEUE_DONE = 1,   /* `range` is acknowledged */
-    QUEUE_DELIVERIES, /* each entry of `range` was delivered `deliveries` times */
+    QUEUE_DELIVERIES, /* each entry of `range` was delivered `deliveries` times, and waits until `due_ns` */
     QUEUE_TOTALS,     /* `totals` replaces the earlier ones */
     QUEUE_MOVING,     /* `move` is about to be appended; the next record is reserved for its QUEUE_MOVED */
     QUEUE_MOVED,      /* like QUEUE_DONE, and counts one dead letter */
@@ -44,6 +44,7 @@ struct queue_record {
         struct {
             uint64_t first, end;
             uint32_t deliveries;
+            uint64_t due_ns; /* since the epoch; 0: not delayed */
         } range;
         struct queue_totals totals;
         struct queue_move move;

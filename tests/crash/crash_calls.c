@@ -512,7 +512,8 @@ static void queue_call(struct script *script)
         append_batch,       append_batch,       script_take,        script_take_jobs, script_take_jobs,
         script_take_jobs,   script_acknowledge, script_acknowledge, script_acknowledge, script_acknowledge,
         script_dead_letter, script_dead_letter, script_give_back,   script_release};
-    calls[random_below(&script->random, sizeof calls / sizeof *calls)](script);
+    void (*call)(struct script *) = calls[random_below(&script->random, sizeof calls / sizeof *calls)];
+    (call == script_give_back && script->plan->seed % 3 != 0 ? script_delay : call)(script);
 }
 
 void script_call(struct script *script)

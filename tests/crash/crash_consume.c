@@ -6,6 +6,9 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "cursor_state.h"
+#include "store/consume/dead_letter.h"
+
 /* A cursor with an open handle. */
 struct grip {
     struct model_topic *topic;
@@ -15,12 +18,20 @@ struct grip {
 /* Of the groups that are made. */
 static const struct walrus_consistency group_consistency = {WALRUS_AT_LEAST_ONCE, 3};
 
+/* Call it before a step that may write the state of these entries again, or void it. */
+static void forget_delays(struct model_cursor *cursor)
+{
+    for (size_t i = 0; i < cursor->taken_count; i++)
+        cursor->taken[i].delayed = false;
+}
+
 static bool close_one(struct script *script, struct model_topic *topic, struct model_cursor *cursor)
 {
     struct walrus_error error = {0};
     if (!cursor->handle)
         return true;
     script_note(script, "close cursor of", topic->name);
+    forget_delays(cursor);
     enum walrus_code code = walrus_cursor_close(cursor->handle, &error);
     cursor->handle = NULL;
     for (size_t i = 0; i < cursor->taken_count; i++)
@@ -71,6 +82,7 @@ static bool some_grip(struct script *script, struct grip *grip)
         script_give_up(script, &error);
         return false;
     }
+    cursor_state_end_delays(grip->cursor->handle);
     if (!used)
         used = group > 0 ? &group_consistency : &script->visits->options.consistency;
     grip->cursor->interval = used->mode == WALRUS_STRICTLY_AT_ONCE ? 0 : used->interval_entries;
@@ -193,6 +205,7 @@ static void take(struct script *script, const struct walrus_queue_settings *sett
         return;
     struct walrus_read_limits limits = some_limits(script);
     script_note(script, "take from", grip.topic->name);
+    forget_delays(grip.cursor);
     grip.cursor->may_exist = true;
     struct walrus_cursor *handle = grip.cursor->handle;
     if ((settings ? walrus_cursor_take_jobs(handle, &limits, 0, settings, &entries, NULL, &error)
@@ -292,6 +305,25 @@ void script_give_back(struct script *script)
         grip.cursor->taken[i].given_back = true;
 }
 
+/* The delay ends at once in memory, so that the script can go on. A crash must still find it in the file. */
+void script_delay(struct script *script)
+{
+    struct grip grip;
+    struct walrus_error error = {0};
+    size_t at, count;
+    if (!some_held(script, &grip, &at, &count))
+        return;
+    script_note(script, "delay in", grip.topic->name);
+    if (walrus_cursor_delay(grip.cursor->handle, grip.cursor->taken[at].sequence, count, 3600000, NULL, NULL, &error) !=
+        WALRUS_OK) {
+        script_give_up(script, &error);
+        return;
+    }
+    cursor_state_end_delays(grip.cursor->handle);
+    for (size_t i = at; i < at + count; i++)
+        grip.cursor->taken[i].given_back = grip.cursor->taken[i].delayed = true;
+}
+
 void script_release(struct script *script)
 {
     struct grip grip;
@@ -316,7 +348,8 @@ void script_dead_letter(struct script *script)
     if (!some_held(script, &grip, &at, &count) || grip.cursor->moved_count == MODEL_MOVED)
         return;
     struct model_topic *target = script_some_topic(script);
-    if (!target || target == grip.topic || target->doubtful_count > 0)
+    if (!target || target == grip.topic || target->doubtful_count > 0 ||
+        dead_letter_check_readers(grip.topic->handle, target->handle, NULL) != WALRUS_OK)
         return;
     uint64_t sequence = grip.cursor->taken[at].sequence;
     const struct model_entry *entry = &grip.topic->entries[sequence];

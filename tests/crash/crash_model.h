@@ -33,6 +33,7 @@ struct model_taken {
     uint64_t sequence;
     bool given_back;
     uint32_t written, synced; /* deliveries that a kill, and a power cut, must not undo */
+    bool delayed;             /* the queue file has a delay for it, which a kill must not undo */
 };
 
 /* The cursor of a group on a topic: where it is to the live log, and what a crash may leave. */

@@ -75,6 +75,7 @@ void script_acknowledge(struct script *script);
 void script_give_back(struct script *script);
 void script_take_jobs(struct script *script);
 void script_release(struct script *script);
+void script_delay(struct script *script);
 void script_dead_letter(struct script *script);
 /* After a power cut, the model goes on with the entries that wait above the cursor. */
 void script_adopt_claims(struct script *script, struct model_cursor *cursor, const struct seen_cursor *seen);

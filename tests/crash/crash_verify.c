@@ -324,6 +324,20 @@ static uint64_t highest_position(const struct expected_cursor *wanted, uint64_t 
     return position;
 }
 
+/* Afterwards the delays are over, so that the other checks find every unfinished entry at the head of the queue. */
+static void verify_delays(struct walrus_cursor *cursor, const struct expected_log *expected,
+                          const struct model_cursor *model, uint64_t first, size_t count, struct finding *finding)
+{
+    bool must_hold = model && expected->after_kill && model->set_to == UINT64_MAX && !expected->model->disk_may_fill;
+    for (size_t i = 0; must_hold && i < model->taken_count; i++) {
+        uint64_t sequence = model->taken[i].sequence;
+        if (model->taken[i].delayed && sequence >= first && sequence < count &&
+            !cursor_state_of(cursor, sequence).delayed)
+            finding_set(finding, "entry %llu has lost its DELAY", (unsigned long long)sequence);
+    }
+    cursor_state_end_delays(cursor);
+}
+
 static bool verify_cursor(struct walrus_topic *handle, const struct expected_log *expected,
                           const struct expected_topic *topic, size_t g, uint64_t first, size_t count,
                           struct seen_cursor *seen, struct finding *finding)
@@ -339,6 +353,7 @@ static bool verify_cursor(struct walrus_topic *handle, const struct expected_log
         finding_set(finding, "topic %s: open cursor of %s: %s", topic->name, group, why(&error));
         return false;
     }
+    verify_delays(cursor, expected, wanted->model, first, count, finding);
     if (walrus_cursor_get(cursor, at, &error) != WALRUS_OK)
         finding_set(finding, "topic %s: get cursor of %s: %s", topic->name, group, why(&error));
     else if (*at > count)

@@ -7,6 +7,7 @@
 struct entry_state {
     bool finished;
     uint32_t deliveries;
+    bool delayed;
 };
 
 /* The first entry that was never handed out. */
@@ -25,9 +26,17 @@ static inline struct entry_state cursor_state_of(struct walrus_cursor *handle, u
     const struct outstanding_range *range = outstanding_from(&claims->outstanding, sequence);
     bool outstanding = range && range->first <= sequence;
     struct entry_state state = {!outstanding && sequence < claims->position.sequence,
-                                outstanding ? range->deliveries : 0};
+                                outstanding ? range->deliveries : 0, outstanding && outstanding_is_delayed(range)};
     pthread_mutex_unlock(&handle->shared->lock);
     return state;
+}
+
+/* Lets all delays end now, as if their time had passed. The queue file stays as it is. No entry may have a lease. */
+static inline void cursor_state_end_delays(struct walrus_cursor *handle)
+{
+    pthread_mutex_lock(&handle->shared->lock);
+    (void)outstanding_expire(&handle->shared->claims.outstanding, NO_LEASE - 1);
+    pthread_mutex_unlock(&handle->shared->lock);
 }
 
 #endif

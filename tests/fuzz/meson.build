@@ -16,6 +16,7 @@ fuzzers = {
   'chunks': [files('fuzz_machine.c'), []],
   'image': [files('fuzz_machine.c'), ['-DFUZZ_IMAGE']],
   'mutation': [files('fuzz_mutation.c'), []],
+  'queue': [files('fuzz_queue.c'), []],
   'text': [files('fuzz_text.c'), []],
 }
 if have_cluster

@@ -467,9 +467,16 @@ void give_back(struct run *run)
     if (!some_grip(run, &grip) || !some_held(run, &grip, &at, &count))
         return;
     uint64_t sequence = grip.cursor->taken[at].sequence;
-    must(run, walrus_cursor_give_back(grip.handle->cursor, sequence, count, &error), &error, "give back");
-    for (size_t i = at; i < at + count; i++)
+    /* The delay outlasts the run, so only a move of the cursor ends it. */
+    bool delays = random_percent(&run->random, 15);
+    must(run,
+         delays ? walrus_cursor_delay(grip.handle->cursor, sequence, count, UINT32_MAX, NULL, NULL, &error)
+                : walrus_cursor_give_back(grip.handle->cursor, sequence, count, &error),
+         &error, "give back");
+    for (size_t i = at; i < at + count; i++) {
         let_go(&grip.cursor->taken[i]);
+        grip.cursor->taken[i].available = !delays;
+    }
     run->tally.given_back += count;
     check_cursors(run, grip.topic);
 }

@@ -29,6 +29,7 @@ static void compare_entry(struct run *run, const struct model_topic *topic, unsi
 {
     const struct model_cursor *cursor = &topic->cursors[group];
     bool finished = !taken && sequence < cursor->position;
+    bool is_delayed = taken && taken->holder == NOBODY && !taken->available;
     const char *wrong = NULL;
     if (found.finished && !finished)
         wrong = "is LOST: nobody finished it";
@@ -38,8 +39,28 @@ static void compare_entry(struct run *run, const struct model_topic *topic, unsi
         wrong = "has lost deliveries";
     else if (taken && run->ended != ENDS_CUT && found.deliveries > taken->deliveries)
         wrong = "has more deliveries than it had";
+    else if (found.delayed && !is_delayed)
+        wrong = "is delayed, though nobody asked for that";
+    else if (is_delayed && !found.delayed && run->ended != ENDS_CUT)
+        wrong = "has lost its DELAY";
     if (wrong)
         differ(run, "%s, group '%s': entry %" PRIu64 " %s", name_of(run, topic), group_names[group], sequence, wrong);
+}
+
+uint64_t first_unfinished(struct run *run, struct model_topic *topic, unsigned group, uint64_t first)
+{
+    struct walrus_error error = {0};
+    struct walrus_cursor *handle = NULL;
+    uint64_t next = 0;
+    must(run, walrus_cursor_open(topic->handle, group_names[group], NULL, &handle, &error), &error, "open cursor");
+    must(run, walrus_cursor_get(handle, &next, &error), &error, "get cursor");
+    pthread_mutex_lock(&handle->shared->lock);
+    const struct outstanding_range *range = outstanding_from(&handle->shared->claims.outstanding, first);
+    if (range && range->first < next)
+        next = range->first > first ? range->first : first;
+    pthread_mutex_unlock(&handle->shared->lock);
+    must(run, walrus_cursor_close(handle, &error), &error, "close cursor");
+    return next;
 }
 
 void recover_cursor(struct run *run, struct model_topic *topic, unsigned group, uint64_t at)
@@ -64,7 +85,7 @@ void recover_cursor(struct run *run, struct model_topic *topic, unsigned group, 
         fits = fits && found.taken_count < TAKEN_MAX;
         if (fits)
             found.taken[found.taken_count++] =
-                (struct taken){sequence, NOBODY, true, state.deliveries, state.deliveries, state.deliveries};
+                (struct taken){sequence, NOBODY, !state.delayed, state.deliveries, state.deliveries, state.deliveries};
     }
     if (!fits) {
         /* Too many entries come again for the model's list. */

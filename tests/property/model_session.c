@@ -152,6 +152,7 @@ static void compare_cursors(struct run *run, struct model_topic *topic)
             continue;
         uint64_t high = model_low(cursor, first);
         uint64_t low = run->ended == ENDS_CLOSED ? model_low(cursor, 0) : cursor->durable;
+        positions[g] = first_unfinished(run, topic, g, first);
         if (positions[g] < low || positions[g] > high || positions[g] > topic->count)
             differ(run, "%s, group '%s': the cursor is at %" PRIu64 ", not in %" PRIu64 "..%" PRIu64,
                    name_of(run, topic), group_names[g], positions[g], low, high);

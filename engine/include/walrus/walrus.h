@@ -386,7 +386,11 @@ enum walrus_code walrus_namespace_remove(struct walrus_log *log, const char *nam
 enum walrus_topic_setting {
     WALRUS_SET_SYNC = 1 << 0,
     WALRUS_SET_RETENTION = 1 << 1,
-    WALRUS_SET_FRAMING = 1 << 2 /* WALRUS_E_NOT_EMPTY once the topic has ever had an entry, unless it stays the same */
+    WALRUS_SET_FRAMING = 1 << 2, /* WALRUS_E_NOT_EMPTY once the topic has ever had an entry, unless it stays the same */
+    /* What the mount and `walrus produce` do with a last line that has no delimiter. These two carry their value
+     * themselves, and exclude each other. A new topic appends the line. */
+    WALRUS_SET_UNFINISHED_APPEND = 1 << 3,
+    WALRUS_SET_UNFINISHED_DROP = 1 << 4
 };
 
 /*
@@ -450,6 +454,7 @@ struct walrus_topic_info {
     bool retention_inherited;
     bool deleted;
     bool refuses_appends;      /* after a failed sync, until the log is reopened */
+    bool drops_unfinished;     /* WALRUS_SET_UNFINISHED_DROP; this was padding before version 0.2.2 */
     uint64_t first_sequence;   /* of the first retained entry */
     uint64_t next_sequence;    /* one past the last entry that readers see */
     uint64_t first_offset;     /* stream offset of the first retained entry */

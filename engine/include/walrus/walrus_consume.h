@@ -215,6 +215,24 @@ enum walrus_code walrus_group_get_queue(struct walrus_log *log, const char *grou
                                         struct walrus_queue_settings *settings, struct walrus_error *error);
 
 /*
+ * Stores the backoff of a group (NULL: "default"; 0: none); durable on return. It applies to entries that are taken
+ * from then on, by any call. Such an entry is delayed by walrus_backoff_delay_ms() when it is given back or rejected,
+ * its job timeout passes, its handle is closed or its process is killed. walrus_cursor_release() delays nothing.
+ */
+enum walrus_code walrus_group_set_backoff(struct walrus_log *log, const char *group, uint32_t backoff_ms,
+                                          struct walrus_error *error);
+
+/* Gets the backoff of a group (NULL: "default"). Does no I/O. */
+enum walrus_code walrus_group_get_backoff(struct walrus_log *log, const char *group, uint32_t *backoff_ms,
+                                          struct walrus_error *error);
+
+/*
+ * Returns the delay after a job's `deliveries`-th delivery: backoff_ms after the first, and twice as long after each
+ * further one, up to 64 times backoff_ms. `seed` chooses a jitter that adds up to a quarter.
+ */
+uint32_t walrus_backoff_delay_ms(uint32_t backoff_ms, uint32_t deliveries, uint64_t seed);
+
+/*
  * Takes entries as walrus_cursor_take() does, under queue settings (NULL: the group's).
  *
  * The delivery counts are written before the call returns, so they survive a kill of the process. With max_deliveries
@@ -247,6 +265,22 @@ enum walrus_code walrus_cursor_deliveries(struct walrus_cursor *cursor, uint64_t
 enum walrus_code walrus_cursor_reject(struct walrus_cursor *cursor, uint64_t sequence, uint64_t count,
                                       const struct walrus_queue_settings *settings, uint64_t *dead_letters,
                                       struct walrus_error *error);
+
+/*
+ * As walrus_cursor_reject(), but the entries are delivered again only after delay_ms, whatever the group's backoff is.
+ * Later entries go on meanwhile, and watches are woken when the delay ends. The delay is written before the call
+ * returns, so it survives a kill of the process. Power loss or a full disk may shorten it.
+ */
+enum walrus_code walrus_cursor_delay(struct walrus_cursor *cursor, uint64_t sequence, uint64_t count, uint32_t delay_ms,
+                                     const struct walrus_queue_settings *settings, uint64_t *dead_letters,
+                                     struct walrus_error *error);
+
+/*
+ * Sets the job timeout of held entries to job_timeout_ms from now (0: none), whether or not they had one. This is not a
+ * new delivery. WALRUS_E_RANGE, with nothing done, unless the handle holds them all.
+ */
+enum walrus_code walrus_cursor_extend(struct walrus_cursor *cursor, uint64_t sequence, uint64_t count,
+                                      uint32_t job_timeout_ms, struct walrus_error *error);
 
 /* As walrus_cursor_give_back(), for jobs that never ran or were interrupted: the delivery is not counted. */
 enum walrus_code walrus_cursor_release(struct walrus_cursor *cursor, uint64_t sequence, uint64_t count,
@@ -282,11 +316,15 @@ enum walrus_code walrus_cursor_claim(struct walrus_cursor *cursor, uint64_t sequ
 enum walrus_code walrus_cursor_missed(struct walrus_cursor *cursor, uint64_t *missed_entries,
                                       struct walrus_error *error);
 
+/* As walrus_cursor_missed(), without the reset. */
+enum walrus_code walrus_cursor_count_missed(struct walrus_cursor *cursor, uint64_t *missed_entries,
+                                            struct walrus_error *error);
+
 /* Work queue statistics of one cursor. The totals survive closing the log; a crash may lose recent increments. */
 struct walrus_queue_info {
     uint64_t in_flight;      /* entries that handles hold */
     uint64_t oldest_age_ns;  /* time since the oldest of them was taken, up to a second too high; 0: none */
-    uint64_t waiting_again;  /* entries that were given back and wait for a consumer */
+    uint64_t waiting_again;  /* entries that were given back and wait for a consumer; not the delayed ones */
     uint64_t redeliveries;   /* total of takes of an entry after its first */
     uint64_t dead_letters;   /* total of entries moved to a dead-letter topic */
     uint64_t missed_entries; /* what walrus_cursor_missed() would report */
@@ -305,11 +343,22 @@ enum walrus_code walrus_cursor_list_queues(struct walrus_topic *topic,
 enum walrus_code walrus_cursor_find(struct walrus_topic *topic, const char *group, struct walrus_cursor_info *info,
                                     struct walrus_queue_info *queue, struct walrus_error *error);
 
+/* How long the entries of one cursor wait. */
+struct walrus_backlog_info {
+    uint64_t lag_ns;          /* age of the oldest entry that is not acknowledged; 0: none, or it cannot be read */
+    uint64_t delayed_entries; /* given back, and not due yet */
+    uint64_t next_due_in_ns;  /* none of them is due before this time has passed */
+};
+
+/* Describes the backlog of one group (NULL: "default"). May read one entry. Fails as walrus_cursor_find() does. */
+enum walrus_code walrus_cursor_backlog(struct walrus_topic *topic, const char *group,
+                                       struct walrus_backlog_info *backlog, struct walrus_error *error);
+
 /* ---- consumers of a replica -------------------------------------------------------------------------------------- */
 
 /*
- * Returns the earliest end of a lease or job timeout in nanoseconds since the epoch, or UINT64_MAX if there is none.
- * The time may be too early, never too late.
+ * Returns the earliest end of a lease, job timeout or delay in nanoseconds since the epoch, or UINT64_MAX if there is
+ * none. The time may be too early, never too late. Delays count only while a handle is open on their cursor.
  *
  * On a replica, leases end only against the stamped time of a call that takes, reads, acknowledges or gives back, or of
  * walrus_consumers_expire(). Peeking and the statistics end none. The results of WALRUS_NONBLOCK and WALRUS_AT_HAND
@@ -317,7 +366,7 @@ enum walrus_code walrus_cursor_find(struct walrus_topic *topic, const char *grou
  */
 uint64_t walrus_consumers_next_deadline(struct walrus_log *log);
 
-/* Ends every lease and job timeout of the log that is due at the time of the call, and wakes the watches. */
+/* Ends every lease, job timeout and delay of the log that is due at the time of the call, and wakes the watches. */
 enum walrus_code walrus_consumers_expire(struct walrus_log *log, struct walrus_error *error);
 
 /* Gives a handle the id under which export and import know it. Ids must be unique for a cursor; 0 is "no id". */
@@ -325,8 +374,8 @@ void walrus_cursor_set_holder(struct walrus_cursor *cursor, uint64_t holder_id);
 
 /*
  * Serializes the exact state of all cursors: positions, claims with their holder ids and deadlines, entries that were
- * given back or kept, delivery counts and statistics. Free `*bytes` with free(). No other call may change the log
- * meanwhile. Entries that a handle without an id holds are exported as given back.
+ * given back, delayed or kept, delivery counts and statistics. Free `*bytes` with free(). No other call may change
+ * the log meanwhile. Entries that a handle without an id holds are exported as given back.
  */
 enum walrus_code walrus_consumers_export(struct walrus_log *log, void **bytes, size_t *size,
                                          struct walrus_error *error);

@@ -49,6 +49,7 @@ static void plan_retention(struct repair *repair)
                                                            .uid = record->uid,
                                                            .gid = record->gid,
                                                            .framing = record->framing,
+                                                           .drops_unfinished = record->drops_unfinished,
                                                            .sync_mode = record->sync_mode,
                                                            .sync_interval_ms = record->sync_interval_ms,
                                                            .retention_mode = WALRUS_RETAIN_ALL});

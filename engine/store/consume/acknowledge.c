@@ -56,7 +56,7 @@ static bool hold_run_locked(struct walrus_cursor *handle, const struct cursor_ru
 
 static enum walrus_code deliver_locked(struct walrus_cursor *handle, const struct cursor_run *run,
                                        const struct take_terms *terms, const struct walrus_entries *entries,
-                                       struct walrus_error *error)
+                                       uint32_t backoff_ms, struct walrus_error *error)
 {
     struct group_cursor *cursor = handle->shared;
     uint64_t first = run->first, end = run->after.sequence;
@@ -65,9 +65,14 @@ static enum walrus_code deliver_locked(struct walrus_cursor *handle, const struc
     cursor->queue.redeliveries += repeated;
     cursor->queue.totals_changed |= repeated > 0;
     cursor->queue.claims_changed = true;
-    if (terms->as_jobs)
+    if (terms->as_jobs || backoff_ms != 0)
         code = queue_state_save_deliveries_locked(cursor, first, end, 1, terms->max_deliveries > 0, error);
     struct claim_terms claim = claim_of(handle, terms->lease_ms, terms->as_jobs, 1);
+    /* After its last delivery an entry only moves, so it need not wait. Under a limit, repeated ones come alone. */
+    bool is_last = backoff_ms != 0 && terms->max_deliveries > 0 &&
+                   (run->again ? outstanding_from(&cursor->claims.outstanding, first)->deliveries : 0) >=
+                       terms->max_deliveries - 1;
+    claim.backoff_ms = is_last ? 0 : backoff_ms;
     if (code == WALRUS_OK && !hold_run_locked(handle, run, entries, &claim))
         code = group_cursor_no_memory(cursor->topic, error);
     if (code != WALRUS_OK)
@@ -112,7 +117,9 @@ static enum walrus_code take_locked(struct walrus_cursor *handle, const struct w
     struct group_cursor *cursor = handle->shared;
     struct cursor_run run = {0};
     bool nonblock = (flags & WALRUS_NONBLOCK) != 0, limited = terms->max_deliveries > 0;
-    while (terms->as_jobs && !nonblock && !queue_state_ready_locked(cursor))
+    uint32_t backoff_ms = atomic_load_explicit(&cursor->group->backoff_ms, memory_order_relaxed);
+    bool stores_counts = terms->as_jobs || backoff_ms != 0;
+    while (stores_counts && !nonblock && !queue_state_ready_locked(cursor))
         ;
     if (cursor->topic->log->is_replica)
         group_cursor_expire_locked(cursor);
@@ -122,7 +129,7 @@ static enum walrus_code take_locked(struct walrus_cursor *handle, const struct w
         code = nonblock ? would_block(cursor, error) : create_locked(cursor, error);
     if (code != WALRUS_OK || entries->count == 0)
         return code;
-    if (terms->as_jobs && nonblock && (limited || !cursor->checkpoint.stream))
+    if (stores_counts && nonblock && (limited || !cursor->checkpoint.stream))
         return would_block(cursor, error);
     if (limited && run.again &&
         outstanding_from(&cursor->claims.outstanding, run.first)->deliveries >= terms->max_deliveries) {
@@ -130,7 +137,7 @@ static enum walrus_code take_locked(struct walrus_cursor *handle, const struct w
         entries_reset(entries);
         return WALRUS_OK;
     }
-    return deliver_locked(handle, &run, terms, entries, error);
+    return deliver_locked(handle, &run, terms, entries, backoff_ms, error);
 }
 
 enum walrus_code cursor_take(struct walrus_cursor *handle, const struct walrus_read_limits *limits, unsigned flags,
@@ -160,7 +167,8 @@ static enum walrus_code claim_locked(struct walrus_cursor *handle, uint64_t firs
     uint64_t end = first + count, seen_end = min_u64(end, claims->position.sequence);
     if (first > view.end_sequence || count > view.end_sequence - first ||
         gaps_entries_between(&cursor->topic->gaps, first, end) > 0 ||
-        (first < seen_end && outstanding_available_end(&claims->outstanding, first, seen_end) < seen_end))
+        (first < seen_end && !outstanding_holds(&claims->outstanding, NULL, first, seen_end) &&
+         outstanding_available_end(&claims->outstanding, first, seen_end) < seen_end))
         return error_set(error, WALRUS_E_RANGE, 0,
                          "cannot claim entries %" PRIu64 " to %" PRIu64
                          " of '%s': some are acknowledged, held by another consumer or not in the topic",
@@ -172,6 +180,7 @@ static enum walrus_code claim_locked(struct walrus_cursor *handle, uint64_t firs
         !outstanding_cut(&claims->outstanding, first, end))
         return group_cursor_no_memory(cursor->topic, error);
     struct claim_terms claim = claim_of(handle, job_timeout_ms, true, 0);
+    claim.backoff_ms = atomic_load(&cursor->group->backoff_ms);
     outstanding_pass(&claims->outstanding, first, end, &claim);
     cursor_worker_note_leases(cursor);
     return WALRUS_OK;
@@ -337,13 +346,16 @@ enum walrus_code cursor_acknowledge(struct walrus_cursor *handle, uint64_t seque
     return code;
 }
 
-enum walrus_code cursor_give_back(struct walrus_cursor *handle, uint64_t sequence, uint64_t count, bool counted,
-                                  struct walrus_error *error)
+enum walrus_code cursor_give_back(struct walrus_cursor *handle, uint64_t sequence, uint64_t count,
+                                  const struct return_terms *terms, struct walrus_error *error)
 {
     struct group_cursor *cursor = handle->shared;
     enum walrus_code code = cursor_lock(handle, 0, error);
     if (code != WALRUS_OK)
         return code;
+    bool counted = !terms->is_uncounted, may_delay = counted && (terms->delay_ms > 0 || handle->holder.backs_off);
+    while (may_delay && !queue_state_ready_locked(cursor))
+        ;
     group_cursor_expire_locked(cursor);
     code = cursor_check_held_locked(handle, sequence, count, error);
     if (code != WALRUS_OK && handle->kept_end != 0) { /* read, and not taken */
@@ -358,10 +370,39 @@ enum walrus_code cursor_give_back(struct walrus_cursor *handle, uint64_t sequenc
         /* If this fails, a crash leaves the counts one too high. */
         if (!counted && cursor->checkpoint.stream)
             (void)queue_state_save_deliveries_locked(cursor, sequence, sequence + count, -1, false, NULL);
-        outstanding_pass(&cursor->claims.outstanding, sequence, sequence + count, &back);
+        if (may_delay)
+            delay_run_locked(cursor, sequence, sequence + count, terms);
+        else
+            outstanding_pass(&cursor->claims.outstanding, sequence, sequence + count, &back);
         cursor_worker_note_leases(cursor);
         cursor->wake_due = true;
     }
+    group_cursor_unlock(cursor);
+    return code;
+}
+
+enum walrus_code cursor_extend(struct walrus_cursor *handle, uint64_t sequence, uint64_t count, uint32_t job_timeout_ms,
+                               struct walrus_error *error)
+{
+    struct group_cursor *cursor = handle->shared;
+    struct outstanding *set = &cursor->claims.outstanding;
+    enum walrus_code code = cursor_lock(handle, 0, error);
+    if (code != WALRUS_OK)
+        return code;
+    group_cursor_expire_locked(cursor);
+    code = cursor_check_held_locked(handle, sequence, count, error);
+    struct claim_terms claim = claim_of(handle, job_timeout_ms, true, 0);
+    if (code == WALRUS_OK && !outstanding_cut(set, sequence, sequence + count))
+        code = group_cursor_no_memory(cursor->topic, error);
+    for (uint64_t at = sequence; code == WALRUS_OK && at < sequence + count;) {
+        const struct outstanding_range *range = outstanding_from(set, at);
+        uint64_t first = range->first;
+        at = range->end;
+        claim.taken_ns = range->taken_ns;
+        claim.backoff_ms = range->backoff_ms;
+        outstanding_pass(set, first, at, &claim);
+    }
+    cursor_worker_note_leases(cursor);
     group_cursor_unlock(cursor);
     return code;
 }

@@ -11,6 +11,7 @@
 #define WALRUS_STORE_ACKNOWLEDGE_H
 
 #include "store/consume/cursor.h"
+#include "store/consume/delay.h"
 
 /* The terms of a take. */
 struct take_terms {
@@ -30,11 +31,13 @@ enum walrus_code cursor_take(struct walrus_cursor *handle, const struct walrus_r
 enum walrus_code cursor_check_held_locked(const struct walrus_cursor *handle, uint64_t first, uint64_t count,
                                           struct walrus_error *error);
 
-/* The calls of walrus_consume.h, arguments checked. `counted` false: walrus_cursor_release(). */
+/* The calls of walrus_consume.h, arguments checked. */
 enum walrus_code cursor_acknowledge(struct walrus_cursor *handle, uint64_t sequence, uint64_t count,
                                     struct walrus_error *error);
-enum walrus_code cursor_give_back(struct walrus_cursor *handle, uint64_t sequence, uint64_t count, bool counted,
-                                  struct walrus_error *error);
+enum walrus_code cursor_give_back(struct walrus_cursor *handle, uint64_t sequence, uint64_t count,
+                                  const struct return_terms *terms, struct walrus_error *error);
+enum walrus_code cursor_extend(struct walrus_cursor *handle, uint64_t sequence, uint64_t count, uint32_t job_timeout_ms,
+                               struct walrus_error *error);
 enum walrus_code cursor_claim(struct walrus_cursor *handle, uint64_t sequence, uint64_t count, uint32_t job_timeout_ms,
                               struct walrus_error *error);
 enum walrus_code cursor_deliveries(struct walrus_cursor *handle, uint64_t sequence, uint32_t *deliveries,

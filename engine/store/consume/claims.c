@@ -71,6 +71,12 @@ bool claims_apply(struct claims *claims, const struct queue_record *record)
     if (!outstanding_cut(&claims->outstanding, first, end))
         return false;
     outstanding_set_deliveries(&claims->outstanding, first, end, record->range.deliveries);
+    uint64_t due_ns = record->range.due_ns != 0 ? record->range.due_ns : NO_LEASE;
+    if (due_ns == NO_LEASE && claims->outstanding.delayed_entries == 0)
+        return true;
+    if (!outstanding_cut(&claims->outstanding, first, end)) /* the new count may have joined neighbors */
+        return false;
+    outstanding_pass(&claims->outstanding, first, end, &(struct claim_terms){.lease_end_ns = due_ns});
     return true;
 }
 
@@ -85,13 +91,17 @@ void claims_list_done(const struct claims *claims, uint64_t first, uint64_t end,
 }
 
 void claims_list_deliveries(const struct claims *claims, uint64_t first, uint64_t end, int change,
-                            struct queue_records *records)
+                            uint64_t clock_offset_ns, struct queue_records *records)
 {
     const struct outstanding_range *range;
     while (first < end && (range = outstanding_from(&claims->outstanding, first)) && range->first < end) {
-        if (range->deliveries > 0 || change != 0)
-            queue_records_add_range(records, QUEUE_DELIVERIES, max_u64(range->first, first), min_u64(range->end, end),
-                                    deliveries_changed(range->deliveries, change));
+        struct queue_record record = {
+            .kind = QUEUE_DELIVERIES,
+            .range = {max_u64(range->first, first), min_u64(range->end, end),
+                      deliveries_changed(range->deliveries, change),
+                      outstanding_is_delayed(range) ? min_u64(range->lease_end_ns + clock_offset_ns, INT64_MAX) : 0}};
+        if (range->deliveries > 0 || change != 0 || record.range.due_ns != 0)
+            queue_records_add(records, &record);
         first = range->end;
     }
 }

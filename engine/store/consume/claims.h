@@ -40,14 +40,17 @@ bool claims_extend(struct claims *claims, uint64_t end);
 /* Forgets outstanding entries that a repair has given up. False when out of memory. */
 bool claims_drop_gaps(struct claims *claims, const struct gap_list *gaps);
 
-/* Applies a record with a range. False when out of memory. */
+/* Applies a record with a range, to claims whose times count from the epoch. False when out of memory. */
 bool claims_apply(struct claims *claims, const struct queue_record *record);
 
 /* Adds a QUEUE_DONE for each finished run in first .. end - 1. */
 void claims_list_done(const struct claims *claims, uint64_t first, uint64_t end, struct queue_records *records);
 
-/* Adds a QUEUE_DELIVERIES for each outstanding run in first .. end - 1 whose count, plus `change`, has to be stored. */
+/*
+ * Adds a QUEUE_DELIVERIES for each outstanding run in first .. end - 1 whose delay or count, plus `change`, has to be
+ * stored. `clock_offset_ns` turns the times of the claims into times since the epoch.
+ */
 void claims_list_deliveries(const struct claims *claims, uint64_t first, uint64_t end, int change,
-                            struct queue_records *records);
+                            uint64_t clock_offset_ns, struct queue_records *records);
 
 #endif

@@ -16,7 +16,7 @@
 /* The snapshot is a sequence of 64-bit words. These are their indexes in a cursor, a range and a keeper. */
 enum { TOPIC, GROUP, POSITION, OVERTAKEN, REDELIVERIES, DEAD_LETTERS, MISSED, RANGES, KEEPERS, CURSOR_WORDS };
 enum { FIRST, END, HOLDER, KEEPER_WORDS, LEASE_END = KEEPER_WORDS, TAKEN, DELIVERIES, FLAGS, RANGE_WORDS };
-enum { FLAG_AVAILABLE = 1, FLAG_REVOCABLE = 2 };
+enum { FLAG_AVAILABLE = 1, FLAG_REVOCABLE = 2, FLAG_DELAYED = 4, BACKOFF_SHIFT = 32 };
 
 #define MAGIC UINT64_C(0x31437375726c6177) /* "walrusC1" */
 #define WORD_BYTES sizeof(uint64_t)
@@ -121,7 +121,11 @@ static void put_range(struct outstanding_range *range, void *context)
     if (words[HOLDER] != 0) {
         words[LEASE_END] = range->lease_end_ns == NO_LEASE ? 0 : range->lease_end_ns + writer->clock_offset_ns;
         words[TAKEN] = range->taken_ns + writer->clock_offset_ns;
-        words[FLAGS] = (range->available ? FLAG_AVAILABLE : 0) | (range->revocable ? FLAG_REVOCABLE : 0);
+        words[FLAGS] = (range->available ? FLAG_AVAILABLE : 0) | (range->revocable ? FLAG_REVOCABLE : 0) |
+                       (uint64_t)range->backoff_ms << BACKOFF_SHIFT;
+    } else if (outstanding_is_delayed(range)) {
+        words[LEASE_END] = range->lease_end_ns + writer->clock_offset_ns;
+        words[FLAGS] = FLAG_DELAYED;
     }
     put_words(writer, words, RANGE_WORDS);
 }
@@ -242,12 +246,6 @@ static struct walrus_cursor *find_handle_locked(const struct group_cursor *curso
     return handle;
 }
 
-/* A time of the lease clock. The monotonic clock has none before the machine started. */
-static uint64_t local_time(uint64_t epoch_ns, uint64_t offset_ns)
-{
-    return epoch_ns > offset_ns ? epoch_ns - offset_ns : 1;
-}
-
 static bool get_range_locked(struct reader *reader, struct group_cursor *cursor, struct outstanding *into)
 {
     uint64_t words[RANGE_WORDS] = {0}, offset_ns = group_cursor_clock_offset_ns(cursor->topic->log);
@@ -260,10 +258,14 @@ static bool get_range_locked(struct reader *reader, struct group_cursor *cursor,
     struct walrus_cursor *handle = find_handle_locked(cursor, words[HOLDER]);
     if (handle) {
         range.holder = &handle->holder;
-        range.lease_end_ns = words[LEASE_END] == 0 ? NO_LEASE : local_time(words[LEASE_END], offset_ns);
-        range.taken_ns = local_time(words[TAKEN], offset_ns);
+        range.lease_end_ns = words[LEASE_END] == 0 ? NO_LEASE : group_cursor_local_time(words[LEASE_END], offset_ns);
+        range.taken_ns = group_cursor_local_time(words[TAKEN], offset_ns);
         range.available = (words[FLAGS] & FLAG_AVAILABLE) != 0;
         range.revocable = (words[FLAGS] & FLAG_REVOCABLE) != 0;
+        range.backoff_ms = (uint32_t)(words[FLAGS] >> BACKOFF_SHIFT);
+    } else if (words[FLAGS] & FLAG_DELAYED) {
+        range.lease_end_ns = group_cursor_local_time(min_u64(words[LEASE_END], INT64_MAX), offset_ns);
+        range.available = false;
     }
     return outstanding_restore(into, &range);
 }

@@ -9,6 +9,7 @@
 #include "base/error.h"
 #include "store/consume/checkpoint.h"
 #include "store/consume/cursor_table.h"
+#include "store/consume/delay.h"
 #include "store/consume/kept.h"
 #include "store/consume/queue_state.h"
 #include "store/consume/read_ahead.h"
@@ -434,6 +435,17 @@ enum walrus_code cursor_missed(struct walrus_cursor *handle, uint64_t *missed, s
     return WALRUS_OK;
 }
 
+enum walrus_code cursor_count_missed(struct walrus_cursor *handle, uint64_t *missed, struct walrus_error *error)
+{
+    enum walrus_code code = cursor_lock(handle, 0, error);
+    if (code != WALRUS_OK)
+        return code;
+    group_cursor_settle_locked(handle->shared);
+    *missed = atomic_load(&handle->shared->queue.missed);
+    group_cursor_unlock(handle->shared);
+    return WALRUS_OK;
+}
+
 enum walrus_code cursor_set(struct walrus_cursor *handle, uint64_t sequence, struct walrus_error *error)
 {
     struct group_cursor *cursor = handle->shared;
@@ -473,7 +485,8 @@ enum walrus_code cursor_close(struct walrus_cursor *handle, struct walrus_error 
     struct walrus_topic *topic = cursor->topic;
     pthread_mutex_lock(&cursor->lock);
     kept_end_locked(handle);
-    bool given_back = outstanding_release(&cursor->claims.outstanding, &handle->holder);
+    bool given_back = delay_held_locked(handle);
+    given_back |= outstanding_release(&cursor->claims.outstanding, &handle->holder);
     if (given_back)
         cursor_worker_note_leases(cursor);
     checkpoint_await_locked(cursor);

@@ -21,6 +21,7 @@ enum walrus_code cursor_skip_damage(struct walrus_cursor *handle, uint64_t *skip
                                     struct walrus_error *error);
 enum walrus_code cursor_get(struct walrus_cursor *handle, uint64_t *sequence, struct walrus_error *error);
 enum walrus_code cursor_missed(struct walrus_cursor *handle, uint64_t *missed, struct walrus_error *error);
+enum walrus_code cursor_count_missed(struct walrus_cursor *handle, uint64_t *missed, struct walrus_error *error);
 enum walrus_code cursor_set(struct walrus_cursor *handle, uint64_t sequence, struct walrus_error *error);
 enum walrus_code cursor_close(struct walrus_cursor *handle, struct walrus_error *error);
 

@@ -4,10 +4,12 @@
 #include <string.h>
 
 #include "base/bytes.h"
+#include "base/clock.h"
 #include "base/error.h"
 #include "store/consume/checkpoint.h"
 #include "store/consume/cursor_table.h"
 #include "store/state/log_state.h"
+#include "store/read/read.h"
 #include "store/read/seek.h"
 
 static uint64_t offset_of(struct walrus_topic *topic, uint64_t sequence, uint64_t otherwise)
@@ -72,7 +74,8 @@ static void describe(struct group_cursor *cursor, struct walrus_cursor_info *inf
     *queue = (struct walrus_queue_info){
         .in_flight = cursor->claims.outstanding.held_entries,
         .oldest_age_ns = now_ns - min_u64(measure.oldest_taken_ns, now_ns),
-        .waiting_again = cursor->claims.outstanding.given_back_entries,
+        .waiting_again =
+            cursor->claims.outstanding.given_back_entries - outstanding_delayed_at(&cursor->claims.outstanding, now_ns),
         .redeliveries = cursor->queue.redeliveries,
         .dead_letters = cursor->queue.dead_letters,
         .missed_entries = cursor->queue.missed,
@@ -104,21 +107,79 @@ enum walrus_code cursors_list(struct walrus_topic *topic, cursor_visit *visit, v
     return WALRUS_OK;
 }
 
+/* On success the caller has a reference to *cursor. */
+static enum walrus_code find_existing(struct walrus_topic *topic, const char *name, struct group_cursor **cursor,
+                                      struct walrus_error *error)
+{
+    struct group *group = group_table_find(log_groups(topic->log), name);
+    *cursor = group ? cursors_find(topic, group) : NULL;
+    if (group)
+        group_release(group);
+    if (*cursor && group_cursor_is_there(*cursor))
+        return WALRUS_OK;
+    if (*cursor)
+        group_cursor_release(*cursor);
+    if (group)
+        (void)error_set(error, WALRUS_E_NOT_FOUND, 0, "group '%s' has no cursor on '%s'", name, topic->name);
+    else
+        (void)group_not_found(name, error);
+    return WALRUS_E_NOT_FOUND;
+}
+
 enum walrus_code cursors_describe(struct walrus_topic *topic, const char *name, struct walrus_cursor_info *info,
                                   struct walrus_queue_info *queue, struct walrus_error *error)
 {
-    struct group *group = group_table_find(log_groups(topic->log), name);
-    if (!group)
-        return group_not_found(name, error);
-    struct group_cursor *cursor = cursors_find(topic, group);
-    group_release(group);
-    bool is_there = cursor && group_cursor_is_there(cursor);
-    if (is_there) {
+    struct group_cursor *cursor = NULL;
+    enum walrus_code code = find_existing(topic, name, &cursor, error);
+    if (code == WALRUS_OK) {
         describe(cursor, info, queue);
         info->group = NULL;
-    }
-    if (cursor)
         group_cursor_release(cursor);
-    return is_there ? WALRUS_OK
-                    : error_set(error, WALRUS_E_NOT_FOUND, 0, "group '%s' has no cursor on '%s'", name, topic->name);
+    }
+    return code;
+}
+
+/* 0 if the entry cannot be read, or is not there yet. */
+static uint64_t time_of(struct walrus_topic *topic, uint64_t sequence)
+{
+    struct walrus_entries entries = {0};
+    enum walrus_code code = topic_read_entries(topic, &(struct walrus_position){.sequence = sequence},
+                                               &(struct walrus_read_limits){.max_entries = 1}, &entries, NULL);
+    uint64_t time_ns = code == WALRUS_OK && entries.count > 0 ? entries.items[0].time_ns : 0;
+    walrus_entries_free(&entries);
+    return time_ns;
+}
+
+static void describe_backlog(struct group_cursor *cursor, struct walrus_backlog_info *backlog)
+{
+    const struct outstanding *set = &cursor->claims.outstanding;
+    pthread_mutex_lock(&cursor->lock);
+    (void)group_cursor_again_locked(cursor);
+    uint64_t now_ns = group_cursor_clock_ns(cursor->topic->log), low = group_cursor_low_locked(cursor).sequence;
+    uint64_t next_ns = outstanding_next_lease_end(set);
+    backlog->delayed_entries = outstanding_delayed_at(set, now_ns);
+    backlog->next_due_in_ns = backlog->delayed_entries > 0 ? next_ns - min_u64(next_ns, now_ns) : 0;
+    uint64_t oldest_ns = cursor->oldest_sequence == low ? cursor->oldest_ns : 0;
+    group_cursor_unlock(cursor);
+    if (oldest_ns == 0) {
+        oldest_ns = time_of(cursor->topic, low);
+        pthread_mutex_lock(&cursor->lock);
+        cursor->oldest_sequence = low;
+        cursor->oldest_ns = oldest_ns;
+        pthread_mutex_unlock(&cursor->lock);
+    }
+    uint64_t real_ns = clock_realtime_ns();
+    backlog->lag_ns = oldest_ns != 0 ? real_ns - min_u64(oldest_ns, real_ns) : 0;
+}
+
+enum walrus_code cursors_backlog(struct walrus_topic *topic, const char *name, struct walrus_backlog_info *backlog,
+                                 struct walrus_error *error)
+{
+    struct group_cursor *cursor = NULL;
+    enum walrus_code code = find_existing(topic, name, &cursor, error);
+    if (code == WALRUS_OK) {
+        describe_backlog(cursor, backlog);
+        group_cursor_release(cursor);
+    }
+    return code;
 }

@@ -117,6 +117,10 @@ enum walrus_code group_cursor_open(struct walrus_topic *topic, const char *name,
         group_cursor_close(handle);
         code = group_not_found(name, error);
     } else {
+        pthread_mutex_lock(&handle->shared->lock);
+        if (handle->shared->claims.outstanding.delayed_entries > 0)
+            cursor_worker_note_leases(handle->shared);
+        pthread_mutex_unlock(&handle->shared->lock);
         *cursor = handle;
     }
     group_release(group);

@@ -87,7 +87,7 @@ static bool work_locked(struct cursor_worker *worker, uint64_t *next_ns)
     *next_ns = NO_LEASE;
     struct group_cursor *due = ends_leases ? due_locked(worker, clock_monotonic_ns(), next_ns) : NULL;
     if (due) {
-        /* It is in the list as long as some handle has a lease, so its topic is there. */
+        /* It is in the list only while a handle is open, so its topic is there. */
         hold(due);
         leave_locked(worker, due);
     }
@@ -179,7 +179,15 @@ void cursor_worker_note_lease(struct group_cursor *cursor, uint64_t lease_end_ns
 
 void cursor_worker_note_leases(struct group_cursor *cursor)
 {
-    cursor_worker_note_lease(cursor, outstanding_next_lease_end(&cursor->claims.outstanding));
+    const struct outstanding *set = &cursor->claims.outstanding;
+    /* Delays outlast the handles, and without a handle the topic may go. The next open notes them again. */
+    bool is_open = true;
+    if (set->delayed_entries > 0) {
+        pthread_mutex_lock(&cursor->topic->lock);
+        is_open = cursor->handle_count > 0;
+        pthread_mutex_unlock(&cursor->topic->lock);
+    }
+    cursor_worker_note_lease(cursor, is_open ? outstanding_next_lease_end(set) : NO_LEASE);
 }
 
 uint64_t cursor_worker_next_deadline(struct walrus_log *log)

@@ -45,6 +45,7 @@ void group_cursor_release(struct group_cursor *cursor)
     outstanding_clear(&cursor->claims.outstanding);
     queue_stream_close(&log_groups(cursor->topic->log)->queue, cursor->checkpoint.stream);
     walrus_entries_free(&cursor->ahead);
+    queue_records_free(&cursor->queue.unsaved_runs);
     pthread_cond_destroy(&cursor->checkpoint.ended);
     pthread_mutex_destroy(&cursor->lock);
     group_release(cursor->group);

@@ -70,6 +70,8 @@ struct cursor_queue {
     bool claims_changed; /* since the log was opened */
     /* At most `unsaved` acknowledgements out of order are only in memory, all in unsaved_first .. unsaved_end - 1. */
     uint64_t unsaved, unsaved_first, unsaved_end;
+    /* If not empty, the runs that hold all of them. Among many delayed entries, that span is too long to list. */
+    struct queue_records unsaved_runs;
 };
 
 struct group_cursor {
@@ -97,6 +99,7 @@ struct group_cursor {
     struct walrus_cursor *keepers;    /* handles that keep what they read last */
     struct walrus_cursor *identified; /* handles with a holder id */
     uint64_t overtaken_entries;
+    uint64_t oldest_sequence, oldest_ns; /* the entry whose time a report has last read; oldest_ns 0: none */
     uint64_t opened_first;          /* the topic's first sequence when the log was opened */
     _Atomic uint64_t settled_first; /* the topic's first sequence when somebody last looked */
     bool wake_due;                  /* leases have ended, and nobody was told */
@@ -150,6 +153,12 @@ enum walrus_code group_cursor_no_memory(const struct walrus_topic *topic, struct
 uint64_t group_cursor_clock_ns(const struct walrus_log *log);
 /* What to add to a time of that clock, modulo 2^64, to get nanoseconds since the epoch. */
 uint64_t group_cursor_clock_offset_ns(const struct walrus_log *log);
+
+/* The time of that clock for `epoch_ns`, given the offset. The monotonic clock has none before the machine started. */
+static inline uint64_t group_cursor_local_time(uint64_t epoch_ns, uint64_t offset_ns)
+{
+    return epoch_ns > offset_ns ? epoch_ns - offset_ns : 1;
+}
 
 /* WALRUS_E_DELETED when the group is no more. Needs the lock. */
 enum walrus_code group_cursor_check_locked(const struct group_cursor *cursor, struct walrus_error *error);

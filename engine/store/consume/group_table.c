@@ -69,6 +69,8 @@ static void record_of_group(const struct group *group, enum catalog_record_type 
     record->has_stood = group->has_stood;
     if (type == CATALOG_GROUP_CREATED)
         memcpy(record->name, group->name, strlen(group->name) + 1);
+    if (type == CATALOG_GROUP_CHANGED)
+        record->backoff_ms = atomic_load(&group->backoff_ms);
     if (type == CATALOG_GROUP_CHANGED && group->queue) {
         record->job_timeout_ms = group->queue->job_timeout_ms;
         record->max_deliveries = group->queue->max_deliveries;
@@ -92,6 +94,11 @@ static bool copy_queue_settings(uint32_t job_timeout_ms, uint32_t max_deliveries
     (*copy)->max_deliveries = dead_letter[0] ? max_deliveries : 0;
     memcpy((*copy)->dead_letter, dead_letter, strlen(dead_letter) + 1);
     return true;
+}
+
+static bool has_queue_rules(const struct group *group)
+{
+    return group->queue || atomic_load(&group->backoff_ms) != 0;
 }
 
 void group_queue_settings(struct group_table *table, const struct group *group, struct walrus_queue_settings *settings)
@@ -333,7 +340,8 @@ static enum walrus_code take_changed(struct group_table *table, struct group *gr
     if (!copy_queue_settings(record->job_timeout_ms, record->max_deliveries, dead_letter, &queue))
         return no_memory(error);
     /* A rewritten catalog needs one such record for the queue settings too. */
-    *dead += group->queue || !queue;
+    *dead += has_queue_rules(group) || (!queue && record->backoff_ms == 0);
+    atomic_store(&group->backoff_ms, record->backoff_ms);
     free(group->queue);
     group->queue = queue;
     atomic_store(&group->consistency, consistency_of_record(record));
@@ -375,7 +383,7 @@ enum walrus_code group_table_emit(struct group_table *table, struct catalog *int
             *highest_id = group->id > *highest_id ? group->id : *highest_id;
             code = catalog_append(into, &record, &ticket, error);
         }
-        if (code == WALRUS_OK && (group->queue || (is_default && atomic_load(&group->consistency) != 0))) {
+        if (code == WALRUS_OK && (has_queue_rules(group) || (is_default && atomic_load(&group->consistency) != 0))) {
             record_of_group(group, CATALOG_GROUP_CHANGED, &record);
             code = catalog_append(into, &record, &ticket, error);
         }
@@ -482,6 +490,28 @@ enum walrus_code groups_set_queue(struct walrus_log *log, const char *name,
     }
     pthread_mutex_unlock(&table->lock);
     free(unused);
+    if (code == WALRUS_OK)
+        code = catalog_wait(&log->catalog, ticket, error);
+    return error_prefix(error, code, "configure group '%s'", name);
+}
+
+enum walrus_code groups_set_backoff(struct walrus_log *log, const char *name, uint32_t backoff_ms,
+                                    struct walrus_error *error)
+{
+    struct group_table *table = log_groups(log);
+    struct catalog_record record;
+    struct group *group;
+    uint64_t ticket = 0;
+    pthread_mutex_lock(&table->lock);
+    enum walrus_code code = find_for_change_locked(table, name, &group, error);
+    if (code == WALRUS_OK) {
+        record_of_group(group, CATALOG_GROUP_CHANGED, &record);
+        record.backoff_ms = backoff_ms;
+        code = catalog_append(&log->catalog, &record, &ticket, error);
+    }
+    if (code == WALRUS_OK)
+        atomic_store(&group->backoff_ms, backoff_ms);
+    pthread_mutex_unlock(&table->lock);
     if (code == WALRUS_OK)
         code = catalog_wait(&log->catalog, ticket, error);
     return error_prefix(error, code, "configure group '%s'", name);

@@ -31,6 +31,7 @@ struct group {
     uint64_t created_ns;
     _Atomic uint32_t references;  /* the table's, and one for each cursor */
     _Atomic uint64_t consistency; /* of its own: group_own_consistency(); changed under the table's lock */
+    _Atomic uint32_t backoff_ms;  /* 0: none; changed under the table's lock */
     _Atomic bool deleted;
     uint64_t cursor_count; /* of topics on which it stands; guarded by use_lock of the table */
     bool counts;           /* likewise: it is not "default", and not dropped */
@@ -116,6 +117,8 @@ enum walrus_code groups_configure(struct walrus_log *log, const char *name,
                                   const struct walrus_consistency *consistency, struct walrus_error *error);
 enum walrus_code groups_set_queue(struct walrus_log *log, const char *name,
                                   const struct walrus_queue_settings *settings, struct walrus_error *error);
+enum walrus_code groups_set_backoff(struct walrus_log *log, const char *name, uint32_t backoff_ms,
+                                    struct walrus_error *error);
 /* Hands out a reference to the deleted group, whose cursors the caller must end. */
 enum walrus_code groups_delete(struct walrus_log *log, const char *name, struct group **deleted,
                                struct walrus_error *error);

@@ -9,6 +9,7 @@ store_sources += files(
   'cursor_table.c',
   'cursor_worker.c',
   'dead_letter.c',
+  'delay.c',
   'group_cursor.c',
   'group_table.c',
   'kept.c',

@@ -4,6 +4,7 @@
 
 #include "base/bytes.h"
 #include "base/random.h"
+#include "store/consume/backoff.h"
 
 /* ---- the tree ---- */
 
@@ -87,8 +88,10 @@ static void link_holder(struct outstanding_range *range, struct holder *holder)
     range->next = holder ? holder->first : NULL;
     if (range->next)
         range->next->prev = range;
-    if (holder)
+    if (holder) {
         holder->first = range;
+        holder->backs_off |= range->backoff_ms != 0;
+    }
 }
 
 static void unlink_holder(struct outstanding_range *range)
@@ -111,6 +114,8 @@ static void count(struct outstanding *set, const struct outstanding_range *range
         set->held_entries += entries;
     else
         set->given_back_entries += entries;
+    if (outstanding_is_delayed(range))
+        set->delayed_entries += entries;
 }
 
 static struct outstanding_range *make(struct outstanding *set, const struct outstanding_span *span)
@@ -136,13 +141,15 @@ static void copy_terms(struct outstanding_range *to, const struct outstanding_ra
     to->taken_ns = from->taken_ns;
     to->deliveries = from->deliveries;
     to->revocable = from->revocable;
+    to->backoff_ms = from->backoff_ms;
     link_holder(to, from->holder);
 }
 
 /* Puts a range that is in no tree and has no holder into the set. */
 static void hand_over(struct outstanding *set, struct outstanding_range *range, const struct claim_terms *claim)
 {
-    range->available = claim->holder == NULL;
+    range->available = !claim->holder && claim->lease_end_ns == NO_LEASE;
+    range->backoff_ms = claim->backoff_ms;
     range->lease_end_ns = claim->lease_end_ns;
     range->taken_ns = claim->taken_ns;
     range->revocable = claim->revocable;
@@ -161,7 +168,7 @@ static bool same_kind(const struct outstanding_range *a, const struct outstandin
 {
     return a->end == b->first && a->holder == b->holder && a->available == b->available &&
            a->lease_end_ns == b->lease_end_ns && a->deliveries == b->deliveries && a->revocable == b->revocable &&
-           same_second(a->taken_ns, b->taken_ns);
+           a->backoff_ms == b->backoff_ms && same_second(a->taken_ns, b->taken_ns);
 }
 
 /* Joins the range that ends at `sequence` with the one that begins there, if they are of a kind. */
@@ -281,7 +288,7 @@ bool outstanding_add(struct outstanding *set, const struct outstanding_span *spa
     if (before && before->end == span->first && before->holder == claim->holder &&
         before->lease_end_ns == claim->lease_end_ns && before->available == !claim->holder &&
         before->deliveries == deliveries && before->revocable == claim->revocable &&
-        same_second(before->taken_ns, claim->taken_ns)) {
+        before->backoff_ms == claim->backoff_ms && same_second(before->taken_ns, claim->taken_ns)) {
         before->end = span->end;
         before->end_offset = span->end_offset;
         *(claim->holder ? &set->held_entries : &set->given_back_entries) += span->end - span->first;
@@ -422,15 +429,18 @@ static void expire(struct outstanding *set, struct outstanding_range *node, uint
     expire(set, node->left, now_ns);
     expire(set, node->right, now_ns);
     if (node->lease_end_ns <= now_ns) {
-        node->lease_end_ns = NO_LEASE;
-        node->available = true;
+        count(set, node, -1);
         if (node->revocable) {
-            count(set, node, -1);
             unlink_holder(node);
-            count(set, node, 1);
+            if (node->backoff_ms != 0)
+                node->lease_end_ns = backoff_due_ns(node->backoff_ms, node->deliveries, node->lease_end_ns);
             node->revocable = false;
-            node->taken_ns = 0;
+            node->taken_ns = node->backoff_ms = 0;
         }
+        node->available = node->lease_end_ns <= now_ns;
+        if (node->available)
+            node->lease_end_ns = NO_LEASE;
+        count(set, node, 1);
     }
     sum_up(node);
 }
@@ -446,6 +456,40 @@ bool outstanding_expire(struct outstanding *set, uint64_t now_ns)
 uint64_t outstanding_next_lease_end(const struct outstanding *set)
 {
     return next_lease_end(set->root);
+}
+
+static uint64_t due_entries(const struct outstanding_range *node, uint64_t now_ns)
+{
+    if (next_lease_end(node) > now_ns)
+        return 0;
+    uint64_t own = outstanding_is_delayed(node) && node->lease_end_ns <= now_ns ? node->end - node->first : 0;
+    return own + due_entries(node->left, now_ns) + due_entries(node->right, now_ns);
+}
+
+uint64_t outstanding_delayed_at(const struct outstanding *set, uint64_t now_ns)
+{
+    return set->delayed_entries - due_entries(set->root, now_ns);
+}
+
+static void reschedule(struct outstanding *set, struct outstanding_range *node,
+                       uint64_t (*due)(const struct outstanding_range *range, const void *context), const void *context)
+{
+    if (!node)
+        return;
+    reschedule(set, node->left, due, context);
+    reschedule(set, node->right, due, context);
+    count(set, node, -1);
+    node->lease_end_ns = due(node, context);
+    node->available = node->lease_end_ns == NO_LEASE;
+    count(set, node, 1);
+    sum_up(node);
+}
+
+void outstanding_reschedule(struct outstanding *set,
+                            uint64_t (*due)(const struct outstanding_range *range, const void *context),
+                            const void *context)
+{
+    reschedule(set, set->root, due, context);
 }
 
 static void each(struct outstanding_range *node, void (*visit)(struct outstanding_range *range, void *context),

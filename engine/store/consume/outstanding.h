@@ -2,6 +2,8 @@
  * outstanding.h - which entries that a cursor has passed are not done with: those that a handle has taken, and those
  * that wait to be handed out again because they were given back or their lease ended.
  *
+ * A range without a holder that has a lease is *delayed*: it becomes available when that lease ends.
+ *
  * A set of disjoint ranges, neighbours of the same kind joined, so that memory is bounded by what is outstanding and
  * not by how many entries were ever taken: a consumer that acknowledges in the order of taking has one range. The
  * ranges are nodes of a treap (a search tree by sequence, a heap by random priority), so each operation is
@@ -25,6 +27,7 @@ struct outstanding_range;
 /* Who has taken entries: part of a handle. Zero-initialised he has none. */
 struct holder {
     struct outstanding_range *first; /* his ranges, in no order */
+    bool backs_off;                  /* one of them has or had a backoff */
 };
 
 struct outstanding_range {
@@ -34,6 +37,7 @@ struct outstanding_range {
     uint64_t lease_end_ns;             /* NO_LEASE: none, or it has ended */
     uint64_t taken_ns;                 /* when the holder took the oldest of them; all within one second */
     uint32_t deliveries;               /* how often each of them was taken */
+    uint32_t backoff_ms;               /* of the group, when they were taken; 0: none */
     bool revocable;                    /* the end of the lease takes them from the holder */
     bool available;                    /* may be handed out: given back, or the lease has ended */
     /* private */
@@ -49,10 +53,16 @@ struct outstanding {
     struct outstanding_range *root;
     uint64_t held_entries; /* by somebody, lease ended or not */
     uint64_t given_back_entries;
+    uint64_t delayed_entries; /* of those */
     size_t range_count;
     uint64_t random;
     struct outstanding_range *spare; /* saves an allocation for each take */
 };
+
+static inline bool outstanding_is_delayed(const struct outstanding_range *range)
+{
+    return !range->holder && !range->available;
+}
 
 /* Empties the set and frees its memory; nobody holds anything any more. */
 void outstanding_clear(struct outstanding *set);
@@ -81,9 +91,10 @@ struct outstanding_span {
 /* The terms on which entries change hands. */
 struct claim_terms {
     struct holder *holder; /* NULL: they are given back */
-    uint64_t lease_end_ns;
+    uint64_t lease_end_ns; /* without a holder: the end of their delay */
     uint64_t taken_ns;
     bool revocable;
+    uint32_t backoff_ms;
     int deliveries; /* added to the count of each entry: -1, 0 or 1 */
 };
 
@@ -117,17 +128,25 @@ uint64_t outstanding_delivered(const struct outstanding *set, uint64_t first, ui
 /* What is outstanding in first .. end - 1 is so no more. Cut before. */
 void outstanding_remove(struct outstanding *set, uint64_t first, uint64_t end);
 
-/* Gives back all that the holder has. False: he had nothing. */
+/* Gives back all that the holder has, without a delay. False: he had nothing. */
 bool outstanding_release(struct outstanding *set, struct holder *holder);
 
 /* What is available and lies before `sequence` is outstanding no more; returns how many entries. */
 uint64_t outstanding_forget_before(struct outstanding *set, uint64_t sequence);
 
 /* Leases that end by `now_ns` have ended: their entries are available, though still their holder's until somebody else
- * takes them, unless they are revocable. True: there were some. */
+ * takes them, unless they are revocable. Revocable ones with a backoff are delayed first. True: there were some. */
 bool outstanding_expire(struct outstanding *set, uint64_t now_ns);
 /* NO_LEASE: none. */
 uint64_t outstanding_next_lease_end(const struct outstanding *set);
+
+/* How many entries are still delayed at `now_ns`. */
+uint64_t outstanding_delayed_at(const struct outstanding *set, uint64_t now_ns);
+
+/* Sets the end of the delay of each range to what `due` returns (NO_LEASE: none). No range may have a holder. */
+void outstanding_reschedule(struct outstanding *set,
+                            uint64_t (*due)(const struct outstanding_range *range, const void *context),
+                            const void *context);
 
 /* Calls visit for each range in order. */
 void outstanding_each(const struct outstanding *set, void (*visit)(struct outstanding_range *range, void *context),

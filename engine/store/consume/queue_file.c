@@ -193,7 +193,7 @@ static int write_fold(const struct queue_file *file, struct io_file *to, const s
 {
     struct queue_records records = {0};
     claims_list_done(&stream->claims, stream->folded_floor, UINT64_MAX, &records);
-    claims_list_deliveries(&stream->claims, stream->folded_floor, UINT64_MAX, 0, &records);
+    claims_list_deliveries(&stream->claims, stream->folded_floor, UINT64_MAX, 0, 0, &records);
     if (!bytes_are_zero(&stream->totals, sizeof(stream->totals)))
         queue_records_add(&records, &(struct queue_record){.kind = QUEUE_TOTALS, .totals = stream->totals});
     int rc = records.failed ? -ENOMEM : write_records(file, to, &stream->key, records.items, records.count, *end);

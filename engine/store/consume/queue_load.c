@@ -1,6 +1,7 @@
 #include "store/consume/queue_load.h"
 
 #include "store/consume/acknowledged_file.h"
+#include "store/consume/backoff.h"
 #include "store/consume/dead_letter.h"
 #include "store/consume/group_cursor.h"
 #include "store/state/log_state.h"
@@ -34,7 +35,33 @@ static void restore(const struct queue_key *key, const struct claims *claims, co
     cursor->queue.missed = totals->missed;
 }
 
-enum walrus_code queue_load(struct walrus_log *log, uint64_t *invalid, struct walrus_error *error)
+struct schedule {
+    uint64_t clock_offset_ns;
+    uint64_t now_ns;
+    uint32_t backoff_ms; /* for entries that were delivered and have no delay on record */
+};
+
+static uint64_t due_after_load(const struct outstanding_range *range, const void *context)
+{
+    const struct schedule *schedule = context;
+    if (outstanding_is_delayed(range))
+        return group_cursor_local_time(range->lease_end_ns, schedule->clock_offset_ns);
+    if (schedule->backoff_ms == 0 || range->deliveries == 0)
+        return NO_LEASE;
+    return backoff_due_ns(schedule->backoff_ms, range->deliveries, schedule->now_ns + range->first % NS_PER_MS);
+}
+
+/* A replica gets its claims from an import. */
+static void schedule_delays(struct group_cursor *cursor, bool crashed)
+{
+    const struct walrus_log *log = cursor->topic->log;
+    const struct schedule schedule = {group_cursor_clock_offset_ns(log), group_cursor_clock_ns(log),
+                                      crashed && !log->is_replica ? atomic_load(&cursor->group->backoff_ms) : 0};
+    outstanding_reschedule(&cursor->claims.outstanding, due_after_load, &schedule);
+    cursor->queue.claims_changed |= schedule.backoff_ms != 0;
+}
+
+enum walrus_code queue_load(struct walrus_log *log, bool crashed, uint64_t *invalid, struct walrus_error *error)
 {
     struct group_table *groups = log_groups(log);
     const struct queue_loader loader = {topic_end, has_copy, restore, log};
@@ -47,6 +74,8 @@ enum walrus_code queue_load(struct walrus_log *log, uint64_t *invalid, struct wa
         struct group_cursor *cursor = (struct group_cursor *)link;
         if (!claims_drop_gaps(&cursor->claims, &cursor->topic->gaps))
             code = group_cursor_no_memory(cursor->topic, error);
+        else if (cursor->claims.outstanding.root)
+            schedule_delays(cursor, crashed);
     }
     return code;
 }

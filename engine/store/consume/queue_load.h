@@ -2,6 +2,7 @@
 #ifndef WALRUS_STORE_QUEUE_LOAD_H
 #define WALRUS_STORE_QUEUE_LOAD_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 #include <walrus/walrus.h>
@@ -9,7 +10,8 @@
 /*
  * For recovery, when all topics have their cursors and their entries are durable. `*invalid` is the number of records
  * that were torn or damaged. Each may cause entries to be delivered again, and none loses an entry.
+ * If the last process `crashed`, the entries that its consumers held get the backoff of their group.
  */
-enum walrus_code queue_load(struct walrus_log *log, uint64_t *invalid, struct walrus_error *error);
+enum walrus_code queue_load(struct walrus_log *log, bool crashed, uint64_t *invalid, struct walrus_error *error);
 
 #endif

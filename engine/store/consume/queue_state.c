@@ -6,6 +6,10 @@
 #include "store/files/sabotage.h"
 #include "store/state/log_state.h"
 
+/* With more outstanding ranges than the first, unsaved acknowledgements are noted one by one, up to the second. */
+#define MANY_RANGES 64u
+#define UNSAVED_RUNS_MAX 65536u
+
 static struct queue_file *file_of(const struct group_cursor *cursor)
 {
     return &log_groups(cursor->topic->log)->queue;
@@ -29,6 +33,8 @@ static bool has_totals(struct queue_totals totals)
 static void forget_unsaved(struct cursor_queue *queue)
 {
     queue->unsaved = queue->unsaved_first = queue->unsaved_end = 0;
+    if (queue->unsaved_runs.items)
+        queue_records_free(&queue->unsaved_runs);
 }
 
 /* Starts an epoch that consists of the records, with the cursor durable at `place`. */
@@ -125,6 +131,17 @@ enum walrus_code queue_state_begin_locked(struct group_cursor *cursor, struct wa
 void queue_state_note_done_locked(struct group_cursor *cursor, uint64_t first, uint64_t end)
 {
     struct cursor_queue *queue = &cursor->queue;
+    struct queue_records *runs = &queue->unsaved_runs;
+    if (runs->count > 0 || cursor->claims.outstanding.range_count > MANY_RANGES) {
+        if (runs->count == 0)
+            queue_records_add_range(runs, QUEUE_DONE, queue->unsaved_first, queue->unsaved_end, 0);
+        if (runs->count > 0 && runs->items[runs->count - 1].range.end == first)
+            runs->items[runs->count - 1].range.end = end;
+        else
+            queue_records_add_range(runs, QUEUE_DONE, first, end, 0);
+        if (runs->failed || runs->count > UNSAVED_RUNS_MAX)
+            queue_records_free(runs);
+    }
     queue->unsaved_first = queue->unsaved > 0 ? min_u64(queue->unsaved_first, first) : first;
     queue->unsaved_end = max_u64(queue->unsaved_end, end);
     queue->unsaved += end - first;
@@ -148,8 +165,13 @@ enum walrus_code queue_state_save_done_locked(struct group_cursor *cursor, uint6
 {
     struct queue_records records = {0};
     const struct cursor_queue *queue = &cursor->queue;
-    claims_list_done(&cursor->claims, max_u64(queue->unsaved_first, atomic_load(&cursor->durable_sequence)),
-                     queue->unsaved_end, &records);
+    uint64_t durable = atomic_load(&cursor->durable_sequence);
+    if (queue->unsaved_runs.count == 0)
+        claims_list_done(&cursor->claims, max_u64(queue->unsaved_first, durable), queue->unsaved_end, &records);
+    for (size_t i = 0; i < queue->unsaved_runs.count; i++) {
+        const struct queue_record *run = &queue->unsaved_runs.items[i];
+        claims_list_done(&cursor->claims, max_u64(run->range.first, durable), run->range.end, &records);
+    }
     queue_records_add_range(&records, QUEUE_DONE, first, end, 0);
     /* For a full disk. After another failure the range is still outstanding, and is never listed. */
     if (first < end)
@@ -166,8 +188,19 @@ enum walrus_code queue_state_save_deliveries_locked(struct group_cursor *cursor,
     if (first >= cursor->claims.position.sequence)
         queue_records_add_range(&records, QUEUE_DELIVERIES, first, end, deliveries_changed(0, change));
     else
-        claims_list_deliveries(&cursor->claims, first, end, change, &records);
+        claims_list_deliveries(&cursor->claims, first, end, change, 0, &records);
     return unless_full(cursor, store(cursor, &records, sync, error));
+}
+
+void queue_state_save_delays_locked(struct group_cursor *cursor, uint64_t first, uint64_t end)
+{
+    struct queue_records records = {0};
+    const struct walrus_log *log = cursor->topic->log;
+    cursor->queue.claims_changed = true;
+    if (log->read_only_errno != 0 || atomic_load(&cursor->group->deleted))
+        return;
+    claims_list_deliveries(&cursor->claims, first, end, 0, group_cursor_clock_offset_ns(log), &records);
+    (void)store(cursor, &records, false, NULL);
 }
 
 /* ---- closing ---- */
@@ -189,7 +222,8 @@ enum walrus_code queue_state_save_pending_locked(struct group_cursor *cursor, st
 static void list_claims(const struct group_cursor *cursor, uint64_t from, struct queue_records *records)
 {
     claims_list_done(&cursor->claims, from, UINT64_MAX, records);
-    claims_list_deliveries(&cursor->claims, from, UINT64_MAX, 0, records);
+    claims_list_deliveries(&cursor->claims, from, UINT64_MAX, 0, group_cursor_clock_offset_ns(cursor->topic->log),
+                           records);
 }
 
 enum walrus_code queue_state_save_all_locked(struct group_cursor *cursor, struct walrus_error *error)

@@ -31,9 +31,12 @@ uint64_t queue_state_unsaved_locked(struct group_cursor *cursor, uint64_t low, u
 enum walrus_code queue_state_save_done_locked(struct group_cursor *cursor, uint64_t first, uint64_t end,
                                               struct walrus_error *error);
 
-/* Writes the delivery counts that first .. end - 1 will have after `change`. They are outstanding, or all new. */
+/* Writes the delivery counts that first .. end - 1 will have after `change`. They are held, available or all new. */
 enum walrus_code queue_state_save_deliveries_locked(struct group_cursor *cursor, uint64_t first, uint64_t end,
                                                     int change, bool sync, struct walrus_error *error);
+
+/* Writes the delays of first .. end - 1, without a sync. If that fails, a crash delivers the entries early. */
+void queue_state_save_delays_locked(struct group_cursor *cursor, uint64_t first, uint64_t end);
 
 /* For closing a handle: saves the noted acknowledgements and the number of missed entries. */
 enum walrus_code queue_state_save_pending_locked(struct group_cursor *cursor, struct walrus_error *error);

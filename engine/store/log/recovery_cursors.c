@@ -265,7 +265,7 @@ enum walrus_code recovery_restore_cursors(struct recovery *recovery, struct foun
 enum walrus_code recovery_load_queues(struct recovery *recovery, struct walrus_error *error)
 {
     uint64_t invalid = 0;
-    enum walrus_code code = queue_load(recovery->log, &invalid, error);
+    enum walrus_code code = queue_load(recovery->log, !recovery->mark.clean, &invalid, error);
     /* After a crash they may be writes that never finished. */
     if (code == WALRUS_OK && invalid > 0 && recovery->mark.clean)
         recovery_note(recovery, &recovery->log->findings.damages,

@@ -130,6 +130,7 @@ struct walrus_topic {
     enum walrus_framing framing;
     uint32_t delimiter_bytes; /* 0 or 1 */
     char delimiter;
+    bool drops_unfinished; /* names lock */
 
     _Atomic uint32_t references;          /* handles and the table's own */
     _Atomic bool deleted;                 /* name gone */

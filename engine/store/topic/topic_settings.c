@@ -44,6 +44,7 @@ void topic_settings_to_record(const struct walrus_topic *topic, struct catalog_r
 {
     struct walrus_sync_policy sync = topic_own_sync(topic);
     record->framing = (uint8_t)topic->framing;
+    record->drops_unfinished = topic->drops_unfinished;
     record->sync_mode = (uint8_t)sync.mode;
     record->sync_interval_ms = sync.interval_ms;
     record->retention_mode = (uint8_t)topic->retention.mode;
@@ -86,11 +87,14 @@ static enum walrus_code change_locked(struct walrus_topic *topic, const struct w
     }
     if (reframed)
         record.framing = (uint8_t)settings->framing;
+    if (which & (WALRUS_SET_UNFINISHED_APPEND | WALRUS_SET_UNFINISHED_DROP))
+        record.drops_unfinished = (which & WALRUS_SET_UNFINISHED_DROP) != 0;
     enum walrus_code code = catalog_append(&log->catalog, &record, &ticket, error);
     if (code != WALRUS_OK)
         return error_prefix(error, code, "configure '%s'", topic->name);
 
     topic_raise_catalog_ticket(topic, ticket);
+    topic->drops_unfinished = record.drops_unfinished;
     if (which & WALRUS_SET_SYNC)
         topic_set_sync(topic, settings->sync);
     pthread_mutex_lock(&topic->lock);

@@ -9,6 +9,7 @@ on_backends += {
   'cursor_errors': [files('test_cursor_errors.c'), ['unit']],
   'cursor_worker': [files('test_cursor_worker.c'), ['unit', 'threads']],
   'damaged_cursors': [files('test_damaged_cursors.c'), ['unit']],
+  'delays': [files('test_delays.c'), ['unit']],
   'group_cursors': [files('test_group_cursors.c'), ['unit', 'threads']],
   'groups': [files('test_groups.c'), ['unit', 'threads']],
   'work_queue': [files('test_work_queue.c'), ['unit', 'threads']],

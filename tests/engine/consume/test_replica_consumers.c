@@ -27,7 +27,7 @@ struct result {
     uint64_t code, first, count, number;
 };
 
-enum call { APPEND, READ, TAKE, TAKE_JOBS, ACKNOWLEDGE, GIVE_BACK, REJECT, RELEASE, MOVE, RARE, CALLS };
+enum call { APPEND, READ, TAKE, TAKE_JOBS, ACKNOWLEDGE, GIVE_BACK, REJECT, RELEASE, MOVE, DELAY, EXTEND, RARE, CALLS };
 
 static void open_handle(struct replica *replica, size_t index)
 {
@@ -72,7 +72,9 @@ static enum walrus_code rare_call(struct replica *replica, size_t index, uint64_
 {
     struct walrus_topic_info info = info_of(replica->topic);
     uint64_t somewhere = info.first_sequence + random_next(&random) % (info.next_sequence - info.first_sequence + 1);
-    uint64_t kind = random_next(&random) % 20;
+    uint64_t kind = random_next(&random) % 22;
+    if (kind >= 20)
+        return walrus_group_set_backoff(replica->log, NULL, random_next(&random) % 3 * 4, NULL);
     if (kind < 1)
         return walrus_cursor_set(replica->handles[index], somewhere, NULL);
     if (kind < 4)
@@ -126,6 +128,12 @@ static struct result apply(struct replica *replica, uint64_t random)
         break;
     case MOVE:
         result.code = walrus_cursor_dead_letter(handle, first, "dead", NULL);
+        break;
+    case DELAY:
+        result.code = walrus_cursor_delay(handle, first, count, choice % 40, &settings, &result.number, NULL);
+        break;
+    case EXTEND:
+        result.code = walrus_cursor_extend(handle, first, count, choice % 40, NULL);
         break;
     default:
         result.code = rare_call(replica, index, choice, &result.number);

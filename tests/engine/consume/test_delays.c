@@ -1,0 +1,226 @@
+/* test_delays.c - delays, a group's backoff, extended timeouts and the backlog. */
+#include <sys/stat.h>
+
+#include "queueing.h"
+
+#include <walrus/walrus_replica.h>
+
+#define HOUR_MS 3600000U
+#define MS_NS UINT64_C(1000000)
+
+static const struct walrus_queue_settings twice = {.max_deliveries = 2, .dead_letter = "dead"};
+
+static struct walrus_backlog_info backlog_of(struct walrus_topic *topic)
+{
+    struct walrus_backlog_info backlog = {0};
+    OK(walrus_cursor_backlog(topic, NULL, &backlog, &failure));
+    return backlog;
+}
+
+static void delay(struct walrus_cursor *cursor, uint64_t sequence, uint32_t delay_ms)
+{
+    OK(walrus_cursor_delay(cursor, sequence, 1, delay_ms, NULL, NULL, &failure));
+}
+
+static void expect_next(struct walrus_cursor *cursor, uint64_t wanted)
+{
+    uint64_t sequence = 0;
+    OK(walrus_cursor_get(cursor, &sequence, &failure));
+    assert_int_equal(sequence, wanted);
+}
+
+static void count_wake(void *wakes)
+{
+    atomic_fetch_add((_Atomic unsigned *)wakes, 1);
+}
+
+static void the_backoff_doubles_up_to_a_limit(void **state)
+{
+    (void)state;
+    for (uint32_t deliveries = 1; deliveries < 40; deliveries++) {
+        uint32_t least = 1000U << (deliveries < 7 ? deliveries - 1 : 6);
+        uint32_t lowest = UINT32_MAX;
+        uint32_t highest = 0;
+        for (uint64_t seed = 0; seed < 200; seed++) {
+            uint32_t delay_ms = walrus_backoff_delay_ms(1000, deliveries, seed);
+            lowest = delay_ms < lowest ? delay_ms : lowest;
+            highest = delay_ms > highest ? delay_ms : highest;
+        }
+        assert_in_range(lowest, least, least + least / 16);
+        assert_in_range(highest, least + least / 8, least + least / 4);
+    }
+    assert_int_equal(walrus_backoff_delay_ms(0, 9, 1), 0);
+    assert_int_equal(walrus_backoff_delay_ms(UINT32_MAX, UINT32_MAX, 1), UINT32_MAX);
+}
+
+static void a_delay_outlasts_its_handle_and_wakes_the_next(void **state)
+{
+    struct temp_log *temp = *state;
+    struct jobs jobs = open_jobs(temp, 3);
+    take_expect(jobs.cursor, 2, 0, 0, 2);
+    FAILS(WALRUS_E_RANGE, walrus_cursor_delay(jobs.cursor, 1, 2, 1, NULL, NULL, &failure));
+    delay(jobs.cursor, 0, HOUR_MS);
+    delay(jobs.cursor, 1, 200);
+    close_cursor(jobs.cursor);
+    _Atomic unsigned wakes = 0;
+    struct walrus_watch *watcher = watch(jobs.topic, count_wake, &wakes);
+    jobs.cursor = open_cursor(jobs.topic, &strict);
+    EVENTUALLY(wakes > 0);
+    take_job(jobs.cursor, NULL, 1, 2);
+    take_job(jobs.cursor, NULL, 2, 1);
+    assert_int_equal(queue_of(jobs.topic).waiting_again, 0);
+    assert_int_equal(backlog_of(jobs.topic).delayed_entries, 1);
+    walrus_watch_destroy(watcher);
+    /* The thread that ends delays must forget a topic that is gone. */
+    delay(jobs.cursor, 1, 1);
+    OK(walrus_topic_delete(temp->log, "jobs", &failure));
+    close_jobs(temp, jobs);
+}
+
+static void delay_one_hold_one_and_die(struct temp_log *temp, void *context)
+{
+    struct walrus_topic *topic = NULL;
+    struct walrus_cursor *cursor = NULL;
+    struct walrus_entries entries = {0};
+    (void)context;
+    REQUIRE(walrus_topic_open(temp->log, "jobs", 0, NULL, &topic, NULL) == WALRUS_OK);
+    REQUIRE(walrus_cursor_open(topic, NULL, NULL, &cursor, NULL) == WALRUS_OK);
+    REQUIRE(walrus_cursor_take(cursor, &one, 0, 0, &entries, NULL) == WALRUS_OK);
+    REQUIRE(walrus_cursor_delay(cursor, entries.items[0].sequence, 1, 9 * HOUR_MS, NULL, NULL, NULL) == WALRUS_OK);
+    REQUIRE(walrus_cursor_take(cursor, &one, 0, 0, &entries, NULL) == WALRUS_OK);
+    walrus_entries_free(&entries);
+}
+
+static void delays_survive_a_kill_and_a_close(void **state)
+{
+    struct temp_log *temp = *state;
+    close_jobs(temp, open_jobs(temp, 5));
+    in_child(temp, delay_one_hold_one_and_die, NULL);
+    struct jobs jobs = open_jobs(temp, 0);
+    expect_next(jobs.cursor, 1);
+    assert_in_range(backlog_of(jobs.topic).next_due_in_ns / MS_NS, 8 * HOUR_MS, 9 * HOUR_MS + 1000);
+    OK(walrus_group_set_backoff(temp->log, NULL, HOUR_MS, &failure));
+    OK(walrus_group_configure(temp->log, "default", &strict, &failure));
+    close_jobs(temp, jobs);
+    in_child(temp, delay_one_hold_one_and_die, NULL);
+    for (unsigned opens = 0; opens < 2; opens++) {
+        jobs = open_jobs(temp, 0);
+        expect_next(jobs.cursor, 3);
+        assert_int_equal(backlog_of(jobs.topic).delayed_entries, 3);
+        assert_in_range(backlog_of(jobs.topic).next_due_in_ns / MS_NS, HOUR_MS / 2, HOUR_MS * 5 / 4);
+        close_jobs(temp, jobs);
+    }
+}
+
+static void the_last_delivery_and_a_release_get_no_delay(void **state)
+{
+    struct temp_log *temp = *state;
+    struct jobs jobs = open_jobs(temp, 3);
+    uint64_t moved = 0;
+    OK(walrus_group_set_backoff(temp->log, NULL, HOUR_MS, &failure));
+    take_job(jobs.cursor, &twice, 0, 1);
+    OK(walrus_cursor_release(jobs.cursor, 0, 1, &failure));
+    take_job(jobs.cursor, &twice, 0, 1);
+    delay(jobs.cursor, 0, 0);
+    take_job(jobs.cursor, &twice, 0, 2);
+    OK(walrus_cursor_delay(jobs.cursor, 0, 1, HOUR_MS, &twice, &moved, &failure));
+    assert_int_equal(moved, 1);
+    take_job(jobs.cursor, &twice, 1, 1);
+    delay(jobs.cursor, 1, 0);
+    take_job(jobs.cursor, &twice, 1, 2);
+    close_cursor(jobs.cursor);
+    jobs.cursor = open_cursor(jobs.topic, &strict);
+    assert_int_equal(take_job(jobs.cursor, &twice, 2, 1), 1);
+    /* A restart closes the handle and claims its entries again. */
+    close_jobs(temp, jobs);
+    jobs = open_jobs(temp, 0);
+    assert_int_equal(backlog_of(jobs.topic).delayed_entries, 1);
+    OK(walrus_cursor_claim(jobs.cursor, 2, 1, 0, &failure));
+    assert_int_equal(backlog_of(jobs.topic).delayed_entries, 0);
+    acknowledge(jobs.cursor, 2, 1);
+    assert_int_equal(backlog_of(jobs.topic).lag_ns, 0);
+    close_jobs(temp, jobs);
+}
+
+static void the_lag_is_the_age_of_the_oldest_unacknowledged_entry(void **state)
+{
+    struct temp_log *temp = *state;
+    struct walrus_stamp stamp = {.time_ns = ((uint64_t)time(NULL) - 4 * UINT64_C(3600) - 1) * 1000 * MS_NS};
+    (void)walrus_stamp_use(&stamp);
+    struct jobs jobs = open_jobs(temp, 0);
+    for (unsigned i = 0; i < 3; i++) {
+        stamp.time_ns += HOUR_MS * MS_NS;
+        append_keyed(jobs.topic, 10, 1);
+    }
+    (void)walrus_stamp_use(NULL);
+    take_expect(jobs.cursor, 3, 0, 0, 3);
+    acknowledge(jobs.cursor, 1, 1);
+    assert_int_equal(backlog_of(jobs.topic).lag_ns / MS_NS / HOUR_MS, 3);
+    acknowledge(jobs.cursor, 0, 1);
+    assert_int_equal(backlog_of(jobs.topic).lag_ns / MS_NS / HOUR_MS, 1);
+    close_jobs(temp, jobs);
+}
+
+static off_t queue_file_bytes(const struct temp_log *temp)
+{
+    char path[PATH_MAX];
+    struct stat attributes;
+    (void)snprintf(path, sizeof path, "%s/queue.state", temp->options.data_dir);
+    assert_int_equal(stat(path, &attributes), 0);
+    return attributes.st_size;
+}
+
+/* Every other job is delayed, so that no two ranges join. Acknowledgements on both sides must not list them all. */
+static void many_delays_cost_the_other_jobs_nothing(void **state)
+{
+    enum { DELAYED = 100000, MORE = 40 };
+    struct temp_log *temp = *state;
+    const char *backend = getenv("WALRUS_TEST_BACKEND");
+    if (backend != NULL && strcmp(backend, "fd") != 0)
+        skip(); /* it takes seconds, and the queue file is the same on every back end */
+    struct jobs jobs = open_jobs(temp, 0);
+    struct walrus_entries entries = {0};
+    const struct walrus_read_limits thousand = {.max_bytes = SIZE_MAX, .max_entries = 1000};
+    static struct walrus_slice slices[1000];
+    close_cursor(jobs.cursor);
+    jobs.cursor = open_cursor(jobs.topic, &(struct walrus_consistency){WALRUS_AT_LEAST_ONCE, UINT32_MAX});
+    for (uint64_t first = 0; first < 2 * DELAYED + 1000; first += 1000) {
+        OK(walrus_append_batch(jobs.topic, slices, 1000, 0, NULL, &failure));
+        OK(walrus_cursor_take(jobs.cursor, &thousand, 0, 0, &entries, &failure));
+        assert_int_equal(entries.count, 1000);
+        for (uint64_t at = first; at < first + 1000 && at < 2 * DELAYED; at += 2) {
+            delay(jobs.cursor, at, HOUR_MS);
+            acknowledge(jobs.cursor, at + 1, 1);
+        }
+    }
+    close_jobs(temp, jobs);
+    jobs = open_jobs(temp, 0);
+    assert_int_equal(backlog_of(jobs.topic).delayed_entries, DELAYED);
+    close_cursor(jobs.cursor);
+    jobs.cursor = open_cursor(jobs.topic, &(struct walrus_consistency){WALRUS_AT_LEAST_ONCE, 4});
+    off_t before = 0;
+    for (uint64_t i = 0; i < MORE; i++) {
+        before = i == 4 ? queue_file_bytes(temp) : before; /* after the compaction */
+        OK(walrus_cursor_claim(jobs.cursor, 2 + 2 * i, 1, 0, &failure));
+        acknowledge(jobs.cursor, 2 + 2 * i, 1);
+        OK(walrus_cursor_take(jobs.cursor, &one, 0, 0, &entries, &failure));
+        acknowledge(jobs.cursor, 2 * DELAYED + i, 1);
+        assert_true(i < 4 || queue_file_bytes(temp) - before <= 16384);
+    }
+    assert_int_equal(backlog_of(jobs.topic).delayed_entries, DELAYED - MORE);
+    walrus_entries_free(&entries);
+    close_jobs(temp, jobs);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(the_backoff_doubles_up_to_a_limit),
+        LOG_TEST(a_delay_outlasts_its_handle_and_wakes_the_next),
+        LOG_TEST(delays_survive_a_kill_and_a_close),
+        LOG_TEST(the_last_delivery_and_a_release_get_no_delay),
+        LOG_TEST(the_lag_is_the_age_of_the_oldest_unacknowledged_entry),
+        LOG_TEST(many_delays_cost_the_other_jobs_nothing),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
