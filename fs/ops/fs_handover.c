@@ -53,6 +53,7 @@ static const struct {
     {"take", &file_kind_take},
     {"topic", &file_kind_topic},
     {"version", &file_kind_version},
+    {"work", &file_kind_work},
 };
 
 #define KIND_COUNT (sizeof kinds / sizeof kinds[0])

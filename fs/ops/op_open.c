@@ -9,6 +9,8 @@
 #include <errno.h>
 #include <fcntl.h>
 
+#include <linux/fuse.h>
+
 #include "fs/state/access.h"
 #include "fs/state/refusal.h"
 #include "fs/views/attributes.h"
@@ -58,6 +60,14 @@ static void describe_to_kernel(struct request *request, struct open_file *file, 
     open_files_set_node(request->fs, file, node_id, view_wants_write(file_info->flags));
 }
 
+/* libfuse has no flag for FOPEN_STREAM. A kernel before 5.2 ignores it. */
+static int reply_stream(const struct request *request)
+{
+    const struct fuse_open_out reply = {.fh = request->file_info.fh,
+                                        .open_flags = FOPEN_DIRECT_IO | FOPEN_NONSEEKABLE | FOPEN_STREAM};
+    return fuse_reply_buf(request->req, (const char *)&reply, sizeof reply);
+}
+
 static void reply_open(struct request *request, struct open_file *file)
 {
     describe_to_kernel(request, file, request->node_id);
@@ -65,7 +75,7 @@ static void reply_open(struct request *request, struct open_file *file)
         atomic_store(&file->reader, fuse_req_ctx(request->req)->pid);
     }
     attributes_withdraw(request->fs, request->node_id);
-    if (fuse_reply_open(request->req, &request->file_info) != 0) {
+    if ((file->kind->is_stream ? reply_stream(request) : fuse_reply_open(request->req, &request->file_info)) != 0) {
         open_files_close(request->fs, file);
     }
 }

@@ -32,6 +32,8 @@ struct waiting;
 struct file_kind {
     /* The kernel keeps no position: reads and writes have nothing to do with offsets. */
     bool nonseekable;
+    /* Nor does it lock one, so a write never waits for a read of the same file. Every offset is 0. */
+    bool is_stream;
     bool is_directory;
     bool reads_on_readers; /* reads take what is on disk, and wait for no sync: their workers are fs->readers */
     bool appends; /* writes and flushes are appends, which mostly wait for no sync: their workers are fs->appenders */

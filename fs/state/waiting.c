@@ -19,6 +19,7 @@ struct waiting {
     pthread_mutex_t mutex; /* guards all below */
     unsigned reference_count;
     struct waiting_read *reads;
+    struct waiting_read *aside;
     struct waiting_poll *polls; /* that are to be told */
     bool scheduled;          /* a worker has it, or will */
     bool again;              /* something came meanwhile */
@@ -50,20 +51,20 @@ static void release(struct waiting *waiting)
 
 /* ---- a worker serves ---- */
 
-static struct waiting_read *take_first(struct waiting *waiting)
+static struct waiting_read *take_first(struct waiting *waiting, struct waiting_read **queue)
 {
     pthread_mutex_lock(&waiting->mutex);
-    struct waiting_read *read = waiting->reads;
+    struct waiting_read *read = *queue;
     if (read != NULL) {
-        DL_DELETE(waiting->reads, read);
-        read->queued = false;
+        DL_DELETE(*queue, read);
+        read->queue = NULL;
     }
     pthread_mutex_unlock(&waiting->mutex);
     return read;
 }
 
 /* True: it waits on. False: it has been interrupted or cancelled, and is answered. */
-static bool put_back(struct waiting *waiting, struct waiting_read *read)
+static bool put_back(struct waiting *waiting, struct waiting_read **queue, struct waiting_read *read)
 {
     pthread_mutex_lock(&waiting->mutex);
     int status = waiting->cancel_status;
@@ -71,8 +72,8 @@ static bool put_back(struct waiting *waiting, struct waiting_read *read)
         status = EINTR;
     }
     if (status == 0) {
-        read->queued = true;
-        DL_PREPEND(waiting->reads, read);
+        read->queue = queue;
+        DL_PREPEND(*queue, read);
     }
     pthread_mutex_unlock(&waiting->mutex);
     if (status != 0) {
@@ -85,8 +86,8 @@ static void serve_reads(struct waiting *waiting)
 {
     struct waiting_read *read;
     bool waits_on = false;
-    while (!waits_on && (read = take_first(waiting)) != NULL) {
-        waits_on = !waiting->serve(read) && put_back(waiting, read);
+    while (!waits_on && (read = take_first(waiting, &waiting->reads)) != NULL) {
+        waits_on = !waiting->serve(read) && put_back(waiting, &waiting->reads, read);
     }
 }
 
@@ -216,11 +217,11 @@ static void on_interrupt(fuse_req_t req, void *data)
     struct waiting_read *read = data;
     struct waiting *waiting = read->waiting;
     pthread_mutex_lock(&waiting->mutex);
-    bool was_queued = read->queued;
+    bool was_queued = read->queue != NULL;
     atomic_store(&read->interrupted, true);
     if (was_queued) {
-        DL_DELETE(waiting->reads, read);
-        read->queued = false;
+        DL_DELETE(*read->queue, read);
+        read->queue = NULL;
     }
     pthread_mutex_unlock(&waiting->mutex);
     if (was_queued) {
@@ -250,7 +251,7 @@ void waiting_park_read(struct waiting *waiting, struct request *request, struct 
         status = EINTR;
     }
     if (status == 0) {
-        read->queued = true;
+        read->queue = &waiting->reads;
         DL_APPEND(waiting->reads, read);
         schedule_locked(waiting);
     }
@@ -258,6 +259,28 @@ void waiting_park_read(struct waiting *waiting, struct request *request, struct 
     if (status != 0) {
         waiting_answer(read, status, NULL, 0);
     }
+}
+
+void waiting_set_aside(struct waiting_read *read)
+{
+    (void)put_back(read->waiting, &read->waiting->aside, read);
+}
+
+void waiting_resume(struct waiting *waiting, const struct open_file *file)
+{
+    struct waiting_read *read;
+    struct waiting_read *next;
+    pthread_mutex_lock(&waiting->mutex);
+    DL_FOREACH_SAFE(waiting->aside, read, next)
+    {
+        if (read->file == file && waiting->cancel_status == 0) {
+            DL_DELETE(waiting->aside, read);
+            read->queue = &waiting->reads;
+            DL_APPEND(waiting->reads, read);
+            schedule_locked(waiting);
+        }
+    }
+    pthread_mutex_unlock(&waiting->mutex);
 }
 
 bool waiting_is_idle(struct waiting *waiting)
@@ -325,7 +348,8 @@ static void cancel(struct waiting *waiting, int status)
     waiting->cancel_status = status;
     notify_polls_locked(waiting);
     pthread_mutex_unlock(&waiting->mutex);
-    while ((read = take_first(waiting)) != NULL) {
+    while ((read = take_first(waiting, &waiting->reads)) != NULL ||
+           (read = take_first(waiting, &waiting->aside)) != NULL) {
         waiting_answer(read, status, NULL, 0);
     }
 }

@@ -8,6 +8,8 @@
  * told to ask again. No wake-up is lost: a read is put into the list first, and served as if the topic had changed
  * then.
  *
+ * A read that cannot use an entry for now is set aside, so that those after it get their turn.
+ *
  * A read ends without being served when it is interrupted (EINTR) and when the session ends (waiting_cancel_all()).
  *
  * Locks: the list's mutex, then a waiting's; the mutex of an open file, or of a consumer, before the latter. libfuse
@@ -42,7 +44,7 @@ struct waiting_read {
     struct waiting *waiting;
     fuse_req_t req;
     atomic_bool interrupted;
-    bool queued; /* guarded by the waiting's mutex, as the next */
+    struct waiting_read **queue; /* that it is in, or NULL; guarded by the waiting's mutex, as the next */
     struct waiting_read *prev;
     struct waiting_read *next;
 };
@@ -91,6 +93,15 @@ bool waiting_is_idle(struct waiting *waiting);
 
 /* The request, a read, will be answered by `serve`, now or later. */
 void waiting_park_read(struct waiting *waiting, struct request *request, struct open_file *file);
+
+/*
+ * For `serve`, which then returns true: the read waits outside the queue until waiting_resume(). The caller holds the
+ * file's mutex for both calls, so no resume is missed.
+ */
+void waiting_set_aside(struct waiting_read *read);
+
+/* Puts the file's reads that were set aside at the end of the queue. */
+void waiting_resume(struct waiting *waiting, const struct open_file *file);
 
 /* True: nobody will see what the read gets, so it must not take anything; let `serve` return false. */
 bool waiting_is_interrupted(const struct waiting_read *read);

@@ -28,6 +28,7 @@ struct appending {
     struct framing framing;
     uint64_t last_writer;       /* the lock owner of the last write */
     bool continued_a_line;      /* the last write ended a line that earlier ones had begun */
+    bool was_left;              /* unfinished=drop: the last writer has closed the file within a line */
     bool positioned;            /* constant: the creator opened it without O_APPEND, so the kernel sends a position */
     _Atomic uint64_t write_end; /* that position, unless somebody has moved it */
 };
@@ -83,11 +84,31 @@ static enum walrus_code append_prepared(struct open_file *file, unsigned flags, 
     return code;
 }
 
-/* Turns the unfinished line into an entry. */
+/* True if a line is unfinished, and the topic has unfinished=drop. If the setting is out of reach, so is the topic. */
+static bool withholds_line(const struct open_file *file)
+{
+    const struct appending *appending = file->state;
+    struct walrus_topic_info info;
+    return framing_holds_entry(&appending->framing) && service_topic_info(file->topic, &info, NULL) == WALRUS_OK &&
+           info.drops_unfinished;
+}
+
+static void drop_unfinished(struct fs *fs, struct open_file *file)
+{
+    struct framing *framing = &((struct appending *)file->state)->framing;
+    char text[ERROR_TEXT_BYTES];
+    (void)snprintf(text, sizeof text, "%.200s: dropped an unfinished last line of %zu bytes (unfinished=drop)",
+                   service_topic_name(file->topic), framing->held_length);
+    error_list_add(fs->errors, realtime_ns(), file->topic_id, file->uid, ECANCELED, text);
+    report("%s", text);
+    framing_drop_held(framing);
+}
+
+/* Turns the unfinished line into an entry, unless the topic waits for its end. */
 static enum walrus_code append_held(struct open_file *file, unsigned flags, struct walrus_error *error)
 {
     struct appending *appending = file->state;
-    if (!framing_holds_entry(&appending->framing)) {
+    if (!framing_holds_entry(&appending->framing) || withholds_line(file)) {
         return WALRUS_OK;
     }
     if (framing_prepare_held(&appending->framing) != 0) {
@@ -198,6 +219,12 @@ static bool handle_write(struct request *request, bool may_wait)
     if (!open_file_lock(file, may_wait)) {
         return false;
     }
+    /* A shell closes a copy of the descriptor after each command, and may go on with its line. No other process may. */
+    if (appending->was_left && appending->last_writer != request->file_info.lock_owner &&
+        framing_holds_entry(&appending->framing)) {
+        drop_unfinished(request->fs, file);
+    }
+    appending->was_left = false;
     int misplaced = check_position(request, file);
     int status = misplaced != 0 ? misplaced : prepare(request, file);
     if (status == 0) {
@@ -256,6 +283,7 @@ static bool handle_flush(struct request *request, bool may_wait)
             framing_drop_held(&appending->framing);
             status = fs_errno(request->fs, &error);
         }
+        appending->was_left = framing_holds_entry(&appending->framing);
     }
     open_file_unlock(file);
     fuse_reply_err(request->req, status);
@@ -294,7 +322,9 @@ static void end_last_line(struct fs *fs, struct open_file *file)
     size_t held_length = framing->held_length;
     struct walrus_error error;
     note_dropped(fs, file, framing->dropped_bytes + (framing_holds_entry(framing) ? 0 : held_length));
-    if (append_held(file, 0, &error) != WALRUS_OK) {
+    if (withholds_line(file)) {
+        drop_unfinished(fs, file);
+    } else if (append_held(file, 0, &error) != WALRUS_OK) {
         char text[ERROR_TEXT_BYTES];
         (void)snprintf(text, sizeof text, "lost %zu bytes of an unfinished line: %.330s", held_length, error.message);
         error_list_add(fs->errors, realtime_ns(), file->topic_id, file->uid, error.system_errno, text);
@@ -319,6 +349,7 @@ static void save_append(struct open_file *file, struct handover *state)
 {
     const struct appending *appending = file->state;
     handover_put_number(state, "last_writer", appending->last_writer);
+    handover_put_number(state, "line_was_left", appending->was_left);
     handover_put_number(state, "positioned", appending->positioned);
     handover_put_number(state, "write_end", atomic_load(&appending->write_end));
     framing_save(&appending->framing, state);
@@ -334,6 +365,7 @@ static int restore_append(struct fs *fs, struct open_file *file, const struct no
         return ENOMEM;
     }
     appending->last_writer = handover_number(record, "last_writer");
+    appending->was_left = handover_number(record, "line_was_left") != 0;
     appending->positioned = handover_number(record, "positioned") != 0;
     atomic_store(&appending->write_end, handover_number(record, "write_end"));
     return framing_restore(&appending->framing, record);

@@ -44,6 +44,7 @@ static unsigned access_to_read(enum query_kind kind, bool has_handle)
     case QUERY_GROUP_FIND:
     case QUERY_GROUP_LIST:
     case QUERY_GROUP_QUEUE:
+    case QUERY_GROUP_BACKOFF:
     case QUERY_TOPIC_INFO:
         return 0;
     case QUERY_TOPIC_CLOSE:
@@ -181,7 +182,7 @@ static enum walrus_code operate_moving(struct request *request, struct operation
     arguments->max_deliveries = 0;
     arguments->limits.max_entries = 1;
     code = control_operate(session, operation, error);
-    if (code != WALRUS_OK || arguments->kind == MUTATION_REJECT || may_keep(session, consumer, limit)) {
+    if (code != WALRUS_OK || arguments->kind != MUTATION_TAKE_JOBS || may_keep(session, consumer, limit)) {
         return code;
     }
     *error = refusal;
@@ -224,7 +225,8 @@ static enum walrus_code operate(struct request *request, struct operation_reques
         !budget_is_kept(&file->share, requests->counted_bytes)) {
         return service_fail(error, WALRUS_E_NO_MEMORY, ENOMEM, "cannot read: " BUDGET_REFUSAL);
     }
-    bool may_move = kind == MUTATION_TAKE_JOBS || kind == MUTATION_REJECT || kind == MUTATION_DEAD_LETTER;
+    bool may_move =
+        kind == MUTATION_TAKE_JOBS || kind == MUTATION_REJECT || kind == MUTATION_DELAY || kind == MUTATION_DEAD_LETTER;
     return may_move ? operate_moving(request, operation, error) : control_operate(requests->session, operation, error);
 }
 

@@ -1,12 +1,16 @@
 /*
- * file_take.c - .drain and .consume: one entry per read(2), and seekable within it. A reader that asked for more than
- * it used (head -n1, read -r) seeks back or not, and either way takes no entry that it did not see.
+ * file_take.c - .drain, .consume and .work: one entry per read(2). The first two are seekable within it. A reader that
+ * asked for more than it used (head -n1, read -r) seeks back or not, and either way takes no entry that it did not see.
  *
  * .consume opened for reading and writing takes entries without moving the durable cursor (held_entries.h): writing
  * `ack` acknowledges them; `nack` and closing give them back.
  *
- * The two differ in what happens when nothing is there: .drain ends; .consume waits (waiting.h), or with O_NONBLOCK
- * says EAGAIN. A topic that is deleted ends both, once its entries are read.
+ * .work is the same for one entry at a time: the next read waits for that `ack` or `nack`, also if the job has timed
+ * out. So an answer never reaches another job than the one that it was meant for, however far a library reads ahead.
+ * The file is a stream, and `read_end` stands in for the position.
+ *
+ * When nothing is there, .drain ends; the others wait (waiting.h), or with O_NONBLOCK say EAGAIN. A topic that is
+ * deleted ends all of them, once its entries are read.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -42,7 +46,20 @@ static int status_at_end(const struct open_file *file)
 
 static bool holds_entries(const struct open_file *file)
 {
-    return file->kind == &file_kind_hold;
+    return file->kind == &file_kind_hold || file->kind == &file_kind_work;
+}
+
+static uint64_t position_of(const struct open_file *file, uint64_t offset)
+{
+    return file->kind->is_stream ? atomic_load(&file->read_end) : offset;
+}
+
+/* True if .work has handed out all of a job that has no answer yet. */
+static bool awaits_answer(const struct open_file *file)
+{
+    const struct consuming *consuming = file->consuming;
+    return file->kind->is_stream && consuming->last_start != consuming->last_end &&
+           atomic_load(&file->read_end) == consuming->last_end;
 }
 
 static enum walrus_code take_one(struct fs *fs, struct open_file *file, size_t size, bool may_wait,
@@ -104,6 +121,10 @@ static int find_part(struct fs *fs, struct open_file *file, uint64_t offset, siz
                      struct part *part)
 {
     *part = (struct part){0};
+    if (awaits_answer(file)) {
+        return NOTHING_THERE;
+    }
+    offset = position_of(file, offset);
     if (!is_within_last(file, offset)) {
         bool taken;
         /* Elsewhere reads who only wants to seek (fseek(3) does), and would throw the entry away. */
@@ -129,6 +150,11 @@ static bool serve(struct waiting_read *read)
         return false;
     }
     open_file_lock(file, true);
+    if (awaits_answer(file)) {
+        waiting_set_aside(read);
+        open_file_unlock(file);
+        return true;
+    }
     int status = find_part(waiting_fs(file->waiting), file, read->offset, read->size, true, &part);
     if (status != NOTHING_THERE) {
         waiting_answer(read, status, part.parts, part.count);
@@ -169,9 +195,10 @@ static bool handle_read(struct request *request, bool may_wait)
     if (!open_file_lock(file, may_wait)) {
         return false;
     }
-    bool takes = !is_within_last(file, (uint64_t)request->offset);
+    uint64_t offset = position_of(file, (uint64_t)request->offset);
+    bool takes = !is_within_last(file, offset);
     bool done = false;
-    if (takes && (uint64_t)request->offset != file->consuming->last_end) {
+    if (takes && offset != file->consuming->last_end) {
         fuse_reply_err(request->req, refusal(request, NULL, EINVAL,
                                              "cannot read at another offset: a consuming file can seek only within its "
                                              "last entry; read the topic or .peek instead"));
@@ -230,6 +257,9 @@ static bool ready(struct request *request, struct open_file *file)
 {
     bool found = false;
     (void)request;
+    if (awaits_answer(file)) {
+        return false;
+    }
     return atomic_load(&file->read_end) < file->consuming->last_end ||
            consumer_has_next(file->consuming->consumer, &found, NULL) != WALRUS_OK || found ||
            status_at_end(file) == 0;
@@ -287,6 +317,23 @@ static void close_hold(struct fs *fs, struct open_file *file)
 }
 
 const struct file_kind file_kind_hold = {
+    .open_waits = true,
+    .open = open_hold,
+    .save = save_hold,
+    .restore = restore_hold,
+    .read = handle_read,
+    .ready_waits = true,
+    .ready = ready,
+    .write = held_entries_write,
+    .sync = file_topic_sync,
+    .unlocking = consuming_unlocking,
+    .close_waits = open_file_close_waits,
+    .close = close_hold,
+};
+
+const struct file_kind file_kind_work = {
+    .nonseekable = true,
+    .is_stream = true,
     .open_waits = true,
     .open = open_hold,
     .save = save_hold,

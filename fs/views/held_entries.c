@@ -11,7 +11,7 @@
 #include "fs/transport/request.h"
 #include "fs/views/consuming.h"
 #include "service/core/handover.h"
-#include "service/parse/words.h"
+#include "service/parse/job_answer.h"
 
 /* ---- the opener ---- */
 
@@ -141,15 +141,20 @@ enum walrus_code held_entries_take(struct fs *fs, struct open_file *file, struct
     return code;
 }
 
-static enum walrus_code settle(struct fs *fs, struct open_file *file, bool is_ack, struct consumer_tally *tally,
-                               struct walrus_error *error)
+static enum walrus_code settle(struct fs *fs, struct open_file *file, const struct job_answer *answer,
+                               struct consumer_tally *tally, struct walrus_error *error)
 {
     struct consumer_rules rules;
-    if (is_ack) {
+    if (answer->verb == JOB_EXTEND) {
+        return consumer_extend(file->consuming->consumer, answer->time_ms, tally, error);
+    }
+    if (answer->verb == JOB_ACK) {
         return consumer_settle(file->consuming->consumer, CONSUMER_ACKNOWLEDGE, NULL, tally, error);
     }
     enum walrus_code code = read_rules(fs, file, &rules, error);
     if (code == WALRUS_OK) {
+        rules.has_delay = answer->has_time;
+        rules.delay_ms = answer->time_ms;
         code = consumer_settle(file->consuming->consumer, CONSUMER_REJECT, &rules, tally, error);
         note_moved(fs, file, &rules, tally->dead_letters);
     }
@@ -164,36 +169,49 @@ static int refuse(struct request *request, int status, const char *word, const c
     return status;
 }
 
+/* The entry is over, and so is what is left of it. The next one begins at `position`. */
+static void end_entry(struct open_file *file, uint64_t position)
+{
+    file->consuming->last_start = file->consuming->last_end = position;
+    atomic_store(&file->read_end, position);
+}
+
 static int take_word(struct request *request, struct open_file *file)
 {
     struct consuming *consuming = file->consuming;
     struct walrus_error error;
     struct consumer_tally tally = {0};
-    if (word_is(request->data, request->size, "")) {
-        /* A blank line, such as a newline written apart from its word, only moves the file position. */
-        consuming->last_start += request->size;
-        consuming->last_end += request->size;
-        atomic_fetch_add(&file->read_end, request->size);
-        return 0;
+    struct job_answer answer;
+    const char *problem = job_answer_parse(request->data, request->size, &answer);
+    const char *word = job_verb_name(answer.verb);
+    if (problem != NULL) {
+        return refuse(request, EINVAL, "invalid command", problem);
     }
-    bool is_ack = word_is(request->data, request->size, "ack");
-    const char *word = is_ack ? "ack" : "nack";
-    if (!is_ack && !word_is(request->data, request->size, "nack")) {
-        return refuse(request, EINVAL, "invalid command", "write ack or nack, one word for each write");
-    }
-    if (!consumer_has_unsettled(consuming->consumer)) {
+    if (answer.verb != JOB_BLANK && !consumer_has_unsettled(consuming->consumer)) {
         return refuse(request, ENODATA, word, "no entry was read since the last ack or nack");
     }
-    if (settle(request->fs, file, is_ack, &tally, &error) != WALRUS_OK) {
+    enum walrus_code code = answer.verb != JOB_BLANK ? settle(request->fs, file, &answer, &tally, &error) : WALRUS_OK;
+    /* The worker is done with the job even if the write reports that it was lost. */
+    if (file->kind->is_stream && !consumer_has_unsettled(consuming->consumer)) {
+        end_entry(file, 0);
+        waiting_resume(file->waiting, file);
+        waiting_poll_notify(file->waiting, &file->poll);
+    }
+    if (code != WALRUS_OK) {
         return fs_errno(request->fs, &error);
     }
     if (tally.lost > 0) {
         return refuse(request, ERANGE, word,
                       "the cursor was moved or the job timeout passed, so this file no longer holds the entry");
     }
-    /* The entry is over, and so is what is left of it. The next one begins where this write leaves the position. */
-    consuming->last_start = consuming->last_end = (uint64_t)request->offset + request->size;
-    atomic_store(&file->read_end, consuming->last_end);
+    if (answer.verb == JOB_BLANK || answer.verb == JOB_EXTEND) {
+        /* These only move the file position. A blank line may be a newline that was written apart from its word. */
+        consuming->last_start += request->size;
+        consuming->last_end += request->size;
+        atomic_fetch_add(&file->read_end, request->size);
+    } else {
+        end_entry(file, (uint64_t)request->offset + request->size);
+    }
     return 0;
 }
 

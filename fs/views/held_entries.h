@@ -1,6 +1,6 @@
 /*
- * held_entries.h - .consume, opened for reading and writing: takes entries under the group's rules, and settles them
- * with the words `ack` and `nack`. The file's state is its opener, whose rights decide about dead letters.
+ * held_entries.h - .work, and .consume opened for reading and writing: takes entries under the group's rules, and
+ * settles them by the answers of job_answer.h. The file's state is its opener, whose rights decide about dead letters.
  */
 #ifndef WALRUSFS_HELD_ENTRIES_H
 #define WALRUSFS_HELD_ENTRIES_H
@@ -27,7 +27,7 @@ void held_entries_close(struct open_file *file);
 enum walrus_code held_entries_take(struct fs *fs, struct open_file *file, struct walrus_entries *entries,
                                    struct walrus_error *error);
 
-/* The `write` of such a kind: `ack` acknowledges all that was read, and `nack` gives it back. */
+/* The `write` of such a kind: `ack` acknowledges all that was read, `nack` gives it back, `extend` keeps it. */
 bool held_entries_write(struct request *request, bool may_wait);
 
 /* Whether `caller` may append to the topic `name` or, if it is missing, create it. May wait. */

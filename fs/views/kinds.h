@@ -27,6 +27,7 @@ extern const struct file_kind file_kind_nonblock_peek; /* file_consume.c */
 extern const struct file_kind file_kind_drain;         /* file_take.c */
 extern const struct file_kind file_kind_take;          /* file_take.c */
 extern const struct file_kind file_kind_hold;          /* file_take.c */
+extern const struct file_kind file_kind_work;          /* file_take.c */
 extern const struct file_kind file_kind_peek;          /* file_peek.c */
 extern const struct file_kind file_kind_cursor;        /* file_cursor.c */
 

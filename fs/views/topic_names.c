@@ -104,6 +104,18 @@ int view_choose_consume(const struct request *request, const struct walrus_topic
     return check_consumer(request, info);
 }
 
+int view_choose_work(const struct request *request, const struct walrus_topic_info *info, const struct file_kind **kind)
+{
+    int flags = request->file_info.flags;
+    (void)kind;
+    if ((flags & O_ACCMODE) != O_RDWR || (flags & O_TRUNC) != 0) {
+        return refusal(request, NULL, EPERM,
+                       "a worker reads jobs and writes ack on one descriptor; open this file for reading and writing, "
+                       "without truncating it (exec 5<>FILE), or read .peek");
+    }
+    return check_consumer(request, info);
+}
+
 static int make_namespace(struct request *request, const struct node *parent, const char *name)
 {
     char joined[WALRUS_NAME_MAX + 1];

@@ -91,6 +91,14 @@ static const struct view views[] = {
      .writable = true,
      .kind = &file_kind_requests},
     {.name = "requests", .directory = ".walrus", .shape = VIEW_FILE, .file_mode = 0444, .kind = &file_kind_requests},
+    {.name = ".work",
+     .shape = VIEW_TREE,
+     .file_mode = 0666,
+     .directory_mode = 01555,
+     .has_groups = true,
+     .kind = &file_kind_work,
+     .choose = view_choose_work,
+     .names = &view_names_groups},
 };
 
 #define VIEW_COUNT (sizeof views / sizeof views[0])

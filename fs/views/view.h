@@ -106,5 +106,7 @@ int view_choose_drain(const struct request *request, const struct walrus_topic_i
                       const struct file_kind **kind);
 int view_choose_consume(const struct request *request, const struct walrus_topic_info *info,
                         const struct file_kind **kind);
+int view_choose_work(const struct request *request, const struct walrus_topic_info *info,
+                     const struct file_kind **kind);
 
 #endif

@@ -100,6 +100,8 @@ struct consumer_rules {
     bool stores_deliveries;   /* store delivery counts even if `settings` has no timeout and no limit */
     uint32_t forbidden_limit; /* if not 0, the delivery limit of a user who may not write the dead-letter topic */
     uid_t uid;                /* that user, for the message */
+    bool has_delay;           /* CONSUMER_REJECT delays entries by `delay_ms`, not by the group's backoff */
+    uint32_t delay_ms;
 };
 
 enum consumer_outcome {
@@ -135,10 +137,7 @@ enum walrus_code consumer_settle(struct consumer *consumer, enum consumer_outcom
                                  const struct consumer_rules *rules, struct consumer_tally *tally,
                                  struct walrus_error *error);
 
-/*
- * Sets the job timeout of all unsettled entries to `timeout_ms` from now (0: none). That is no new delivery.
- * WALRUS_E_VERSION on a cluster or over the socket: no mutation does this in one step.
- */
+/* Sets the job timeout of all unsettled entries to `timeout_ms` from now (0: none). Lost ones stay unsettled. */
 enum walrus_code consumer_extend(struct consumer *consumer, uint32_t timeout_ms, struct consumer_tally *tally,
                                  struct walrus_error *error);
 

@@ -101,6 +101,7 @@ struct change {
     enum consumer_outcome outcome;
     const struct consumer_rules *rules;
     struct consumer_tally *tally;
+    uint32_t timeout_ms; /* for extend_run() */
 };
 
 /* Shortens the run as it goes, so that a repeat after a failure does not take settled entries for lost ones. */
@@ -138,7 +139,10 @@ static enum walrus_code settle_run(struct consumer *consumer, const struct chang
     case CONSUMER_RELEASE:
         return service_cursor_release(cursor, run.first, run.count, error);
     case CONSUMER_REJECT:
-        code = service_cursor_reject(cursor, run.first, run.count, &change->rules->settings, &moved, error);
+        code = change->rules->has_delay
+                   ? service_cursor_delay(cursor, run.first, run.count, change->rules->delay_ms,
+                                          &change->rules->settings, &moved, error)
+                   : service_cursor_reject(cursor, run.first, run.count, &change->rules->settings, &moved, error);
         break;
     case CONSUMER_DEAD_LETTER: /* the engine moves one entry at a time, so a longer run is halved */
         if (run.count == 1)
@@ -171,7 +175,7 @@ enum walrus_code consumer_settle(struct consumer *consumer, enum consumer_outcom
                                  const struct consumer_rules *rules, struct consumer_tally *tally,
                                  struct walrus_error *error)
 {
-    const struct change settle = {settle_run, outcome, rules, tally};
+    const struct change settle = {.apply = settle_run, .outcome = outcome, .rules = rules, .tally = tally};
     assert(consumer->style == CONSUMER_HOLDS);
     consumer_lock(consumer);
     enum walrus_code code = change_unsettled_locked(consumer, &settle, error);
@@ -219,31 +223,25 @@ enum walrus_code consumer_reclaim(struct consumer *consumer, struct sequence_run
 static enum walrus_code extend_run(struct consumer *consumer, const struct change *change, struct sequence_run run,
                                    struct walrus_error *error)
 {
-    (void)change;
-    enum walrus_code code = service_cursor_give_back(consumer->cursor, run.first, run.count, error);
-    return code == WALRUS_OK ? claim_run(consumer, run, error) : code;
+    return service_cursor_extend(consumer->cursor, run.first, run.count, change->timeout_ms, error);
 }
 
-/* The entries are given back and claimed again. Every other consumer of the group is locked out in between. */
 enum walrus_code consumer_extend(struct consumer *consumer, uint32_t timeout_ms, struct consumer_tally *tally,
                                  struct walrus_error *error)
 {
-    const struct change extend = {.apply = extend_run, .tally = tally};
-    struct group_share *shared = consumer->shared;
+    const struct change extend = {.apply = extend_run, .tally = tally, .timeout_ms = timeout_ms};
     enum walrus_code code = WALRUS_OK;
     assert(consumer->style == CONSUMER_HOLDS);
-    if (!consumer->service->backend->applies_inline)
-        return service_fail(error, WALRUS_E_VERSION, ENOTSUP,
-                            "cannot extend a job timeout on a cluster or over the control socket");
-    consumer->deadline_ms = timeout_ms > 0 ? monotonic_ms() + timeout_ms : 0;
-    pthread_rwlock_wrlock(&shared->gate);
-    share_lock(shared);
+    consumer_lock(consumer);
     for (size_t i = 0; i < consumer->unsettled.count && code == WALRUS_OK; i++) {
         struct sequence_run run = consumer->unsettled.items[i];
         code = change_run(consumer, &extend, &run, error);
     }
-    share_unlock(shared);
-    pthread_rwlock_unlock(&shared->gate);
+    consumer_unlock(consumer);
+    if (code == WALRUS_OK) {
+        consumer->deadline_ms = timeout_ms > 0 ? monotonic_ms() + timeout_ms : 0;
+        tally->lost += consumer->lost_count;
+    }
     return code;
 }
 
@@ -320,12 +318,17 @@ static void note_submitted(struct consumer *consumer, const struct mutation *mut
         if (entries != NULL && entries->count > 0)
             note_taken(consumer, entries->items[entries->count - 1].sequence + 1);
         break;
+    case MUTATION_EXTEND:
+        consumer->lease_ms = mutation->lease_ms;
+        consumer->lease_is_groups = false;
+        break;
     case MUTATION_CLAIM:
         note_taken(consumer, mutation->sequence + mutation->count);
         break;
     case MUTATION_ACKNOWLEDGE:
     case MUTATION_GIVE_BACK:
     case MUTATION_REJECT:
+    case MUTATION_DELAY:
     case MUTATION_RELEASE:
         sequence_runs_remove(&consumer->unsettled, (struct sequence_run){mutation->sequence, mutation->count});
         break;

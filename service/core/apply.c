@@ -214,6 +214,8 @@ static enum walrus_code execute(struct service *service, struct mutation *mutati
     switch (mutation->kind) {
     case MUTATION_GROUP_SET_QUEUE:
         return apply_group_queue(log, mutation);
+    case MUTATION_GROUP_SET_BACKOFF:
+        return walrus_group_set_backoff(log, mutation->name, mutation->delay_ms, error);
     case MUTATION_EXPIRE:
         return walrus_consumers_expire(log, error);
     case MUTATION_APPEND_TOPICS:

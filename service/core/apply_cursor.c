@@ -45,6 +45,9 @@ static enum walrus_code take_or_reject(const struct mutation *mutation, struct w
         return code;
     if (mutation->kind == MUTATION_TAKE_JOBS)
         return walrus_cursor_take_jobs(cursor, &mutation->limits, mutation->flags, settings, entries, moved, error);
+    if (mutation->kind == MUTATION_DELAY)
+        return walrus_cursor_delay(cursor, mutation->sequence, mutation->count, mutation->delay_ms, settings, moved,
+                                   error);
     return walrus_cursor_reject(cursor, mutation->sequence, mutation->count, settings, moved, error);
 }
 
@@ -66,12 +69,15 @@ static enum walrus_code change_cursor(const struct mutation *mutation, struct wa
         return walrus_cursor_release(cursor, mutation->sequence, mutation->count, error);
     case MUTATION_CLAIM:
         return walrus_cursor_claim(cursor, mutation->sequence, mutation->count, mutation->lease_ms, error);
+    case MUTATION_EXTEND:
+        return walrus_cursor_extend(cursor, mutation->sequence, mutation->count, mutation->lease_ms, error);
     case MUTATION_CURSOR_SET:
         return walrus_cursor_set(cursor, mutation->sequence, error);
     case MUTATION_CURSOR_SKIP:
         return walrus_cursor_skip_damage(cursor, mutation->result.number, error);
     case MUTATION_TAKE_JOBS:
     case MUTATION_REJECT:
+    case MUTATION_DELAY:
         code = take_or_reject(mutation, cursor, entries, affected);
         break;
     case MUTATION_DEAD_LETTER:

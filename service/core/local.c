@@ -120,6 +120,7 @@ struct report_walk {
     struct service *service;
     const struct query *query;
     struct walrus_error *error;
+    struct walrus_topic *topic;
     struct service_cursor_report report;
     enum walrus_code code;
     bool ended;
@@ -130,6 +131,9 @@ static int report_cursor(const struct walrus_cursor_info *cursor, const struct w
     struct report_walk *walk = context;
     walk->report.cursor = *cursor;
     walk->report.queue = *queue;
+    walk->report.backlog = (struct walrus_backlog_info){0};
+    if (cursor->lag_entries > 0) /* the call fails only for a cursor that has just been deleted */
+        (void)walrus_cursor_backlog(walk->topic, cursor->group, &walk->report.backlog, NULL);
     walk->report.last_consumer = last_consumers_get(walk->service->last_consumers, walk->report.topic, cursor->group);
     walk->ended = walk->query->visit(&walk->report, walk->query->context) != 0;
     return walk->ended;
@@ -156,6 +160,7 @@ static enum walrus_code report_cursors(struct report_walk *walk, struct walrus_t
     enum walrus_code code = walrus_topic_info(topic, &info, walk->error);
     if (code != WALRUS_OK)
         return code;
+    walk->topic = topic;
     walk->report.topic = walrus_topic_name(topic);
     walk->report.next_sequence = info.next_sequence;
     return walk->query->name != NULL ? report_group(walk, topic, walk->query->name)
@@ -214,10 +219,7 @@ static enum walrus_code topic_reports(struct service *service, char *const *name
 static enum walrus_code ask_cursor(const struct query *query, const struct holder_view *holder,
                                    struct walrus_error *error)
 {
-    struct walrus_cursor_info cursor;
-    struct walrus_queue_info queue = {0};
     uint32_t deliveries = 0;
-    enum walrus_code code = WALRUS_OK;
     if (query->kind == QUERY_CURSOR_PEEK) /* a read never consumes, whatever its flags are */
         return walrus_cursor_read(holder->cursor, query->limits, query->flags | WALRUS_PEEK, query->entries, error);
     if (query->kind == QUERY_CURSOR_GET)
@@ -225,18 +227,20 @@ static enum walrus_code ask_cursor(const struct query *query, const struct holde
     if (query->kind == QUERY_CURSOR_RUN)
         return walrus_cursor_find_run(holder->cursor, (enum walrus_run_kind)query->flags, query->start, query->row,
                                       error);
-    if (query->kind == QUERY_DELIVERIES)
-        code = walrus_cursor_deliveries(holder->cursor, query->start, &deliveries, error);
-    else /* a cursor that does not exist yet has missed nothing */
-        (void)walrus_cursor_find(holder->topic, holder->group, &cursor, &queue, NULL);
-    *(uint64_t *)query->row = query->kind == QUERY_DELIVERIES ? deliveries : queue.missed_entries;
+    if (query->kind == QUERY_MISSED) { /* the cursor of a deleted group has missed nothing */
+        if (walrus_cursor_count_missed(holder->cursor, query->row, NULL) != WALRUS_OK)
+            *(uint64_t *)query->row = 0;
+        return WALRUS_OK;
+    }
+    enum walrus_code code = walrus_cursor_deliveries(holder->cursor, query->start, &deliveries, error);
+    *(uint64_t *)query->row = deliveries;
     return code;
 }
 
 static enum walrus_code ask_holder(struct service *service, const struct query *query, struct walrus_error *error)
 {
     struct holder_view holder = {.cursor = query->cursor->engine};
-    if (holder.cursor != NULL && query->kind != QUERY_MISSED)
+    if (holder.cursor != NULL)
         return ask_cursor(query, &holder, error);
     enum walrus_code code = holders_enter(service->holders, query->cursor->holder, &holder, error);
     if (code != WALRUS_OK)
@@ -247,6 +251,14 @@ static enum walrus_code ask_holder(struct service *service, const struct query *
 }
 
 /* ---- all queries ------------------------------------------------------------------------------------------------- */
+
+static enum walrus_code get_backoff(struct walrus_log *log, const struct query *query, struct walrus_error *error)
+{
+    uint32_t backoff_ms = 0;
+    enum walrus_code code = walrus_group_get_backoff(log, query->name, &backoff_ms, error);
+    *(uint64_t *)query->row = backoff_ms;
+    return code;
+}
 
 /* Not inlined, so that the frequent reads of a topic need no stack frame. */
 __attribute__((noinline)) static enum walrus_code ask_log(struct service *service, struct query *query,
@@ -276,6 +288,8 @@ __attribute__((noinline)) static enum walrus_code ask_log(struct service *servic
         return walrus_group_list(log, pass_group, query, error);
     case QUERY_GROUP_QUEUE:
         return walrus_group_get_queue(log, query->name, query->row, error);
+    case QUERY_GROUP_BACKOFF:
+        return get_backoff(log, query, error);
     case QUERY_CURSOR_REPORTS:
         return cursor_reports(service, query, error);
     case QUERY_TOPIC_REPORTS:

@@ -53,6 +53,9 @@ enum mutation_kind {
     MUTATION_CLAIM = 37,
     MUTATION_TAKE_MISSED = 38, /* number: entries missed */
     MUTATION_EXPIRE = 39,      /* ends the leases and job timeouts that are due */
+    MUTATION_DELAY = 40,       /* number: entries moved to the dead-letter topic */
+    MUTATION_EXTEND = 41,
+    MUTATION_GROUP_SET_BACKOFF = 42, /* delay_ms: the backoff */
     MUTATION_KIND_END
 };
 
@@ -100,6 +103,7 @@ struct mutation {
     uint64_t id;    /* of the topic or namespace that `name` means */
     uint32_t flags; /* those of the engine's call */
     uint32_t lease_ms;
+    uint32_t delay_ms;
     uint64_t sequence;
     uint64_t count;
     const struct walrus_slice *slices;

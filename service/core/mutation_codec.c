@@ -58,6 +58,7 @@ static const struct number_field numbers[] = {
     NUMBER(undo.bytes),
     NUMBER(has_queue),
     NUMBER(max_deliveries),
+    NUMBER(delay_ms),
 };
 
 #define NUMBER_COUNT (sizeof numbers / sizeof numbers[0])

@@ -59,6 +59,9 @@ static const struct operation_type operations[READ_OPERATION(QUERY_KIND_END)] = 
     CHANGE(CLAIM) = {"claim entries", RIGHT_WRITE, RUN | FIELD_MILLISECONDS},
     CHANGE(TAKE_MISSED) = {"count missed entries", RIGHT_WRITE, FIELD_CURSOR, RESULT_NUMBER},
     CHANGE(EXPIRE) = {"end expired leases", RIGHT_ADMIN},
+    CHANGE(DELAY) = {"delay jobs", RIGHT_WRITE, RUN | FIELD_QUEUE | FIELD_DELAY, RESULT_NUMBER, FIELD_QUEUE},
+    CHANGE(EXTEND) = {"extend a job timeout", RIGHT_WRITE, RUN | FIELD_MILLISECONDS},
+    CHANGE(GROUP_SET_BACKOFF) = {"set a group's backoff", RIGHT_ADMIN, FIELD_NAME | FIELD_DELAY},
 
     READ(LOOKUP) = {"look a name up", RIGHT_ANY, FIELD_NAME, RESULT_ROW, .barrier = BARRIER_NAMES, &row_node},
     READ(LIST) = {"list", RIGHT_READ, FIELD_NAME, RESULT_ROWS, FIELD_NAME, .barrier = BARRIER_NAMES, &row_node},
@@ -98,6 +101,8 @@ static const struct operation_type operations[READ_OPERATION(QUERY_KIND_END)] = 
     READ(CURSOR_LIST) = {"list cursors", RIGHT_READ, FIELD_TOPIC, RESULT_ROWS, .barrier = BARRIER_NAMES, &row_cursor},
     READ(CURSOR_RUN) = {"find a run of entries", RIGHT_ANY, FIELD_CURSOR | FIELD_FLAGS | FIELD_START, RESULT_ROW,
                         .row = &row_run},
+    READ(GROUP_BACKOFF) = {"get a group's backoff", RIGHT_ANY, FIELD_NAME, RESULT_ROW, FIELD_NAME,
+                           .barrier = BARRIER_FIGURES, &row_number},
     READ(TOPIC_REPORTS) = {"report on topics", RIGHT_READ, FIELD_NAMES, RESULT_REPORTS, .barrier = BARRIER_NAMES},
 };
 
@@ -190,7 +195,8 @@ void mutation_resolve(struct mutation *mutation, uint64_t time_ns)
     mutation->stamp.time_ns = time_ns;
     /* Only these can create a name; the frequent kinds are spared two system calls. */
     if (mutation->name != NULL || mutation->other_name != NULL || mutation->kind == MUTATION_TAKE_JOBS ||
-        mutation->kind == MUTATION_REJECT || mutation->kind == MUTATION_TOPIC_RESTORE) {
+        mutation->kind == MUTATION_REJECT || mutation->kind == MUTATION_DELAY ||
+        mutation->kind == MUTATION_TOPIC_RESTORE) {
         mutation->stamp.uid = geteuid();
         mutation->stamp.gid = getegid();
     }

@@ -36,6 +36,7 @@ enum query_kind {
     QUERY_CURSOR_LIST = 28,
     QUERY_TOPIC_REPORTS = 29,
     QUERY_CURSOR_RUN = 30, /* flags: enum walrus_run_kind */
+    QUERY_GROUP_BACKOFF = 31,
     QUERY_KIND_END
 };
 

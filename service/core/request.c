@@ -107,6 +107,8 @@ void request_encode_field(struct buffer *wire, const struct operation_request *r
         return wire_put_number(wire, arguments->count);
     case FIELD_MILLISECONDS:
         return wire_put_number(wire, arguments->lease_ms);
+    case FIELD_DELAY:
+        return wire_put_number(wire, arguments->delay_ms);
     case FIELD_POSITION:
         wire_put_number(wire, request->position.sequence);
         return wire_put_number(wire, request->position.offset);
@@ -219,6 +221,9 @@ void request_decode_field(struct operation_source *source, struct operation_requ
     case FIELD_MILLISECONDS:
         *(field == FIELD_FLAGS ? &arguments->flags : &arguments->lease_ms) =
             (uint32_t)row_get_bounded(reader, UINT32_MAX);
+        return;
+    case FIELD_DELAY:
+        arguments->delay_ms = (uint32_t)row_get_bounded(reader, UINT32_MAX);
         return;
     case FIELD_POSITION:
         request->position.sequence = wire_number(reader);

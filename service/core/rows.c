@@ -112,6 +112,7 @@ static const struct row_field topic_info_fields[] = {
     CHARACTERS(last_error_message),
     NUMBER(gone_entries),
     NUMBER(gone_bytes),
+    FLAG(drops_unfinished),
 };
 TABLE(topic_info, 368);
 #undef STRUCT
@@ -203,8 +204,11 @@ static const struct row_field report_fields[] = {
     NUMBER(last_consumer.pid),
     NUMBER(last_consumer.time_ns),
     NUMBER(last_consumer.first_sequence),
+    NUMBER(backlog.lag_ns),
+    NUMBER(backlog.delayed_entries),
+    NUMBER(backlog.next_due_in_ns),
 };
-TABLE(report, 232);
+TABLE(report, 256);
 #undef STRUCT
 
 #define STRUCT struct service_space

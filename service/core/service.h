@@ -261,6 +261,13 @@ enum walrus_code service_group_set_queue(struct service *service, const char *gr
 enum walrus_code service_group_get_queue(struct service *service, const char *group,
                                          struct walrus_queue_settings *settings, struct walrus_error *error);
 
+enum walrus_code service_group_set_backoff(struct service *service, const char *group, uint32_t backoff_ms,
+                                           struct walrus_error *error);
+
+/* The groups of a daemon before 0.2.2 have the backoff 0. */
+enum walrus_code service_group_get_backoff(struct service *service, const char *group, uint32_t *backoff_ms,
+                                           struct walrus_error *error);
+
 /* After a failure, a remote service reports 0 dead letters. Listeners hear of dead letters as a MUTATION_APPEND. */
 enum walrus_code service_cursor_take_jobs(struct service_cursor *cursor, const struct walrus_read_limits *limits,
                                           unsigned flags, const struct walrus_queue_settings *settings,
@@ -269,6 +276,11 @@ enum walrus_code service_cursor_take_jobs(struct service_cursor *cursor, const s
 enum walrus_code service_cursor_reject(struct service_cursor *cursor, uint64_t sequence, uint64_t count,
                                        const struct walrus_queue_settings *settings, uint64_t *dead_letters,
                                        struct walrus_error *error);
+enum walrus_code service_cursor_delay(struct service_cursor *cursor, uint64_t sequence, uint64_t count,
+                                      uint32_t delay_ms, const struct walrus_queue_settings *settings,
+                                      uint64_t *dead_letters, struct walrus_error *error);
+enum walrus_code service_cursor_extend(struct service_cursor *cursor, uint64_t sequence, uint64_t count,
+                                       uint32_t job_timeout_ms, struct walrus_error *error);
 enum walrus_code service_cursor_dead_letter(struct service_cursor *cursor, uint64_t sequence, const char *dead_letter,
                                             struct walrus_error *error);
 enum walrus_code service_cursor_deliveries(struct service_cursor *cursor, uint64_t sequence, uint32_t *deliveries,
@@ -311,6 +323,7 @@ struct service_cursor_report {
     struct walrus_cursor_info cursor;
     struct walrus_queue_info queue; /* an older daemon reports only in_flight */
     struct service_last_consumer last_consumer;
+    struct walrus_backlog_info backlog; /* all 0 from a daemon before 0.2.2 */
 };
 
 typedef int service_report_visitor(const struct service_cursor_report *report, void *context);

@@ -26,6 +26,24 @@ enum walrus_code service_group_set_queue(struct service *service, const char *gr
     return code == WALRUS_OK ? service_submit(service, &set, error) : code;
 }
 
+enum walrus_code service_group_set_backoff(struct service *service, const char *group, uint32_t backoff_ms,
+                                           struct walrus_error *error)
+{
+    struct mutation set = {
+        .kind = MUTATION_GROUP_SET_BACKOFF, .name = group != NULL ? group : "default", .delay_ms = backoff_ms};
+    return service_submit(service, &set, error);
+}
+
+enum walrus_code service_group_get_backoff(struct service *service, const char *group, uint32_t *backoff_ms,
+                                           struct walrus_error *error)
+{
+    uint64_t number = 0;
+    enum walrus_code code =
+        service_query(service, &(struct query){QUERY_GROUP_BACKOFF, .name = group, .row = &number}, error);
+    *backoff_ms = (uint32_t)number;
+    return code == WALRUS_E_VERSION ? WALRUS_OK : code;
+}
+
 /* For the kinds that may move entries to a dead-letter topic. */
 static enum walrus_code submit_moving(struct service_cursor *cursor, struct mutation *mutation,
                                       const struct walrus_queue_settings *settings, uint64_t *dead_letters,
@@ -57,6 +75,22 @@ enum walrus_code service_cursor_reject(struct service_cursor *cursor, uint64_t s
 {
     struct mutation reject = {.kind = MUTATION_REJECT, .sequence = sequence, .count = count};
     return submit_moving(cursor, &reject, settings, dead_letters, error);
+}
+
+enum walrus_code service_cursor_delay(struct service_cursor *cursor, uint64_t sequence, uint64_t count,
+                                      uint32_t delay_ms, const struct walrus_queue_settings *settings,
+                                      uint64_t *dead_letters, struct walrus_error *error)
+{
+    struct mutation delay = {.kind = MUTATION_DELAY, .sequence = sequence, .count = count, .delay_ms = delay_ms};
+    return submit_moving(cursor, &delay, settings, dead_letters, error);
+}
+
+enum walrus_code service_cursor_extend(struct service_cursor *cursor, uint64_t sequence, uint64_t count,
+                                       uint32_t job_timeout_ms, struct walrus_error *error)
+{
+    struct mutation extend = {
+        .kind = MUTATION_EXTEND, .sequence = sequence, .count = count, .lease_ms = job_timeout_ms};
+    return service_submit_held(cursor, &extend, error);
 }
 
 enum walrus_code service_cursor_release(struct service_cursor *cursor, uint64_t sequence, uint64_t count,

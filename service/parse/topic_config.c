@@ -59,6 +59,9 @@ void topic_config_write(const struct walrus_topic_info *info, struct buffer *tex
     buffer_printf(text, "retention=%s\n",
                 info->retention_inherited ? AS_LOG : walrus_retention_text(&info->settings.retention, words));
     buffer_printf(text, "framing=%s\n", walrus_framing_text(info->settings.framing));
+    if (info->drops_unfinished) {
+        buffer_printf(text, "unfinished=drop\n");
+    }
 }
 
 /* Sets one setting. WALRUS_E_INVALID with a reason in `error`. */
@@ -80,8 +83,16 @@ static enum walrus_code set(const char *key, const char *value, struct walrus_to
         *which |= WALRUS_SET_FRAMING;
         return walrus_framing_parse(value, &settings->framing, error);
     }
-    snprintf(error->message, sizeof error->message, "unknown setting '%.60s' (expected sync, retention or framing)",
-             key);
+    if (strcmp(key, "unfinished") == 0) {
+        bool drops = word_is(value, strlen(value), "drop");
+        *which &= ~TOPIC_CONFIG_UNFINISHED;
+        *which |= drops ? WALRUS_SET_UNFINISHED_DROP : WALRUS_SET_UNFINISHED_APPEND;
+        snprintf(error->message, sizeof error->message,
+                 "invalid value '%.60s' for unfinished (expected append or drop)", value);
+        return drops || word_is(value, strlen(value), "append") ? WALRUS_OK : WALRUS_E_INVALID;
+    }
+    snprintf(error->message, sizeof error->message,
+             "unknown setting '%.60s' (expected sync, retention, framing or unfinished)", key);
     return WALRUS_E_INVALID;
 }
 

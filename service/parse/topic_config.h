@@ -4,6 +4,7 @@
  *   sync=each|every:<n>ms|none|log    log: as the log
  *   retention=consumed|all|bytes:<n>|age:<n>|log|default
  *   framing=line|write|nul
+ *   unfinished=append|drop            shown only if it is drop
  *
  * Reports show an inherited value as "VALUE (log)". That text, and "inherit", mean the same as "log".
  *
@@ -17,6 +18,8 @@
 #include "service/core/service.h"
 
 struct buffer;
+
+#define TOPIC_CONFIG_UNFINISHED ((unsigned)(WALRUS_SET_UNFINISHED_APPEND | WALRUS_SET_UNFINISHED_DROP))
 
 /* The engine reports the default retention as "consumed", which is another rule. Reports correct that with these. */
 bool topic_config_log_is_default(struct service *log);

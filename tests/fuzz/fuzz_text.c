@@ -1,8 +1,10 @@
 /* fuzz_text.c - the words that people write: positions and times, policies, names. What is taken says itself again. */
+#include <stdio.h>
 #include <string.h>
 
 #include <walrus/walrus.h>
 
+#include "service/parse/job_answer.h"
 #include "service/parse/offset_text.h"
 #include "fuzz.h"
 
@@ -29,6 +31,18 @@ static void policies(const char *text)
     }
 }
 
+static void answers(const uint8_t *data, size_t size)
+{
+    char text[40];
+    struct job_answer answer, again;
+    if (job_answer_parse(data, size, &answer) != NULL)
+        return;
+    MUST(answer.verb == JOB_NACK || answer.has_time == (answer.verb == JOB_EXTEND));
+    int length = snprintf(text, sizeof text, "%s %ums", job_verb_name(answer.verb), answer.time_ms);
+    MUST(job_answer_parse(text, answer.has_time ? (size_t)length : strcspn(text, " "), &again) == NULL);
+    MUST(again.verb == answer.verb && again.time_ms == answer.time_ms);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct offset offset;
@@ -45,6 +59,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         MUST(strstr(text, "/.") == NULL && strstr(text, "//") == NULL);
     }
     policies(text);
+    answers(data, size);
     free(text);
     return 0;
 }

@@ -11,7 +11,8 @@ import sys
 # Fields that stand in a table by their own fields, or only mean something in the process that fills them in.
 NESTED = {"sync": "sync.mode", "consistency": "consistency.mode", "retention": "retention.mode",
           "settings": "settings.framing", "attributes": "attributes.mode", "undo": "undo.configured",
-          "cursor": "cursor.group", "queue": "queue.in_flight", "last_consumer": "last_consumer.pid"}
+          "cursor": "cursor.group", "queue": "queue.in_flight", "last_consumer": "last_consumer.pid",
+          "backlog": "backlog.lag_ns"}
 
 
 def fields_of(headers, struct):

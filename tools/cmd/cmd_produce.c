@@ -299,6 +299,24 @@ static int wait_for_input(struct produce *produce)
     return status == CLI_OK && pipe_input_wait(&produce->standard_input) ? open_topic(produce) : status;
 }
 
+/* Asks at the last moment, because the input may have lasted for days. */
+static int check_unfinished(struct produce *produce, const char *file, bool *drops)
+{
+    struct walrus_error error = {0};
+    struct walrus_topic_info info = {0};
+    int status = produce->topic == NULL ? open_topic(produce) : CLI_OK;
+
+    while (status == CLI_OK && service_topic_info(produce->topic, &info, &error) != WALRUS_OK)
+        status = outlive_daemon(produce, &error);
+    *drops = status == CLI_OK && info.drops_unfinished;
+    if (*drops) {
+        progress_hide(&produce->progress);
+        cli_note(produce->cli, "%s: dropped an unfinished last line of %zu bytes (unfinished=drop)", file,
+                 produce->used);
+    }
+    return status;
+}
+
 static int produce_fd(struct produce *produce, int fd, const char *file)
 {
     int status;
@@ -348,6 +366,10 @@ static int produce_fd(struct produce *produce, int fd, const char *file)
                  produce->used);
         return CLI_OK;
     }
+    bool drops = false;
+    status = produce->whole_file ? CLI_OK : check_unfinished(produce, file, &drops);
+    if (status != CLI_OK || drops)
+        return status;
     status = add(produce, produce->buffer, produce->used);
     return status == CLI_OK ? append(produce) : status;
 }
@@ -483,7 +505,8 @@ const struct command cmd_produce = {
     .doc =
         "Appends each line of the FILEs to TOPIC as an entry. Reads standard input if FILE is missing or is -. Creates "
         "the topic and its namespaces if needed.\vLines are appended as they arrive, in batches of up to 2,000. A last "
-        "line without a newline is an entry too, unless a signal interrupted the input.\n\nIf the upstream command "
+        "line without a newline is an entry too, unless a signal interrupted the input or the topic has "
+        "unfinished=drop.\n\nIf the upstream command "
         "holds the log's lock, as in `walrus consume a | walrus produce b` without a mount, input is buffered until it "
         "exits. If produce is stopped during that wait, it saves the input in a file and prints the file's name. While "
         "no input arrives, produce releases the log, so other commands can use it and a mount can start or "

@@ -111,6 +111,7 @@ static void draw_help(void)
         "IN/s, B/s       entries and bytes appended",
         "OUT/s           entries consumed by all groups",
         "LAG, GROUP      unconsumed entries of the slowest group",
+        "AGE             age of the oldest entry that some group has not consumed",
         "UNSYNCED        entries that a power cut could lose",
         "DISK            disk space used",
     };
@@ -305,7 +306,8 @@ static error_t parse(int key, char *argument, struct argp_state *state)
         return 0;
     case 's':
         if (!top_column_parse(argument, &top->order.column))
-            argp_error(state, "invalid value '%s' for --sort: expected name, in, bytes, out, lag, unsynced or disk",
+            argp_error(state, "invalid value '%s' for --sort: expected name, in, bytes, out, lag, age, unsynced or "
+                              "disk",
                        argument);
         return 0;
     case 'g':
@@ -358,7 +360,7 @@ static int run_top(struct cli *cli, int argc, char **argv)
 
 static const struct argp_option top_options[] = {
     {"interval", 'i', "TIME", 0, "refresh every TIME (default: 2s)", 0},
-    {"sort", 's', "name|in|bytes|out|lag|unsynced|disk", 0, "sort by this column (default: name)", 0},
+    {"sort", 's', "name|in|bytes|out|lag|age|unsynced|disk", 0, "sort by this column (default: name)", 0},
     {"groups", 'g', NULL, 0, "show a row for each group of a topic", 0},
     {0},
 };

@@ -23,6 +23,8 @@ static void take_setting(const char *argument, struct argp_state *state, struct 
     if (topic_config_parse(argument, strlen(argument), &config->settings, &which, reason, sizeof(reason)) != 0 ||
         which == 0)
         argp_error(state, "invalid setting '%s': %s", argument, reason);
+    if ((which & TOPIC_CONFIG_UNFINISHED) != 0)
+        config->which &= ~TOPIC_CONFIG_UNFINISHED;
     config->which |= which;
 }
 
@@ -65,15 +67,19 @@ static int show(const struct config *config, struct service *log, struct service
     walrus_sync_policy_text(&info.settings.sync, sync);
     walrus_retention_text(&info.settings.retention, retention);
     if (config->cli->json) {
-        out_json(&std_out, json_pack("{s:o, s:s, s:b, s:s, s:b, s:s}", "topic", json_name(service_topic_name(topic)),
+        out_json(&std_out, json_pack("{s:o, s:s, s:b, s:s, s:b, s:s, s:s}", "topic",
+                                     json_name(service_topic_name(topic)),
                                      "sync", sync, "sync_inherited", (int)info.sync_inherited, "retention", retention,
                                      "retention_inherited", (int)info.retention_inherited, "framing",
-                                     walrus_framing_text(info.settings.framing)));
+                                     walrus_framing_text(info.settings.framing), "unfinished",
+                                     info.drops_unfinished ? "drop" : "append"));
         return CLI_OK;
     }
     out_printf(&std_out, "sync=%s%s\n", sync, info.sync_inherited ? " (log)" : "");
     out_printf(&std_out, "retention=%s%s\n", retention, info.retention_inherited ? " (log)" : "");
     out_printf(&std_out, "framing=%s\n", walrus_framing_text(info.settings.framing));
+    if (info.drops_unfinished)
+        out_text(&std_out, "unfinished=drop\n");
     return CLI_OK;
 }
 
@@ -113,10 +119,12 @@ const struct command cmd_topic_config = {
     .parse = parse,
     .arguments = "TOPIC [SETTING=VALUE...]",
     .arguments_min = 1,
-    .arguments_max = 4,
+    .arguments_max = 5,
     .doc = "Prints the settings of TOPIC, or changes the given ones.\v`sync=each` is the same as "
-           "`--sync=each`.\n--json prints one object if nothing is changed: topic, sync, sync_inherited, retention, "
-           "retention_inherited, framing.",
+           "`--sync=each`.\n`unfinished=drop` drops a last line that has no newline, such as that of a killed writer. "
+           "`unfinished=append`, the default, makes it an entry.\n"
+           "--json prints one object if nothing is changed: topic, sync, sync_inherited, retention, "
+           "retention_inherited, framing, unfinished.",
     .options = topic_config_options,
     .run = run_topic_config,
 };

@@ -31,27 +31,25 @@ static size_t read_line(struct ack_input *input)
     }
 }
 
-static enum ack_answer parse_line(const struct cli *cli, const char *line, size_t length)
+static enum ack_answer parse_line(const struct cli *cli, const char *line, size_t length, struct job_answer *given)
 {
-    if (word_is(line, length, "ack"))
-        return ANSWER_ACK;
-    if (word_is(line, length, "nack"))
-        return ANSWER_NACK;
+    const char *problem = job_answer_parse(line, length, given);
+
+    if (problem == NULL)
+        return given->verb == JOB_BLANK ? ANSWER_NONE : ANSWER_GIVEN;
     const char *word = word_trim(line, &length);
-    if (length == 0)
-        return ANSWER_NONE;
-    cli_note(cli, "invalid answer '%.*s' on standard input (expected ack or nack); the entry was given back",
-             length > SHOWN_BYTES_MAX ? SHOWN_BYTES_MAX : (int)length, word);
+    cli_note(cli, "invalid answer '%.*s' on standard input (%s); the entry was given back",
+             length > SHOWN_BYTES_MAX ? SHOWN_BYTES_MAX : (int)length, word, problem);
     return ANSWER_INVALID;
 }
 
-enum ack_answer ack_input_read(const struct cli *cli, struct ack_input *input)
+enum ack_answer ack_input_read(const struct cli *cli, struct ack_input *input, struct job_answer *given)
 {
     enum ack_answer answer = ANSWER_NONE;
     size_t length;
 
     while (answer == ANSWER_NONE && (length = read_line(input)) > 0) {
-        answer = parse_line(cli, input->buffer, length);
+        answer = parse_line(cli, input->buffer, length, given);
         input->used -= length;
         memmove(input->buffer, input->buffer + length, input->used);
     }

@@ -5,11 +5,11 @@
 #include <stdbool.h>
 #include <stddef.h>
 
+#include "service/parse/job_answer.h"
 #include "tools/cli/cli.h"
 
 enum ack_answer {
-    ANSWER_ACK,
-    ANSWER_NACK,
+    ANSWER_GIVEN,
     ANSWER_NONE,    /* the input ended, or a stop signal arrived */
     ANSWER_INVALID, /* the reason has been printed */
 };
@@ -22,6 +22,6 @@ struct ack_input {
 };
 
 /* Reads the next line that is not blank. LF, CR and the end of the input all end a line. */
-enum ack_answer ack_input_read(const struct cli *cli, struct ack_input *input);
+enum ack_answer ack_input_read(const struct cli *cli, struct ack_input *input, struct job_answer *given);
 
 #endif

@@ -79,6 +79,7 @@ struct consume {
     struct entry_printer printer;
     struct ack_input input;
     uint64_t missed_checked_ns;
+    uint64_t due_ns; /* on a log without a daemon: when a delayed entry may be due, on the monotonic clock; 0: never */
     uint64_t taken;
     uint64_t last_ns;                        /* when the last entry came */
     uint64_t ends[WALRUS_BATCH_ENTRIES_MAX]; /* std_out.queued after each entry of the batch at hand */
@@ -90,7 +91,6 @@ enum {
     KEY_ACK,
     KEY_EXEC,
     KEY_RETRIES,
-    KEY_BACKOFF,
     KEY_STOP_TIMEOUT,
     KEY_KILL_AFTER,
     KEY_STDIN,
@@ -174,6 +174,8 @@ static error_t parse(int key, char *argument, struct argp_state *state)
     case KEY_BACKOFF:
         consume->worker.backoff_ns = cli_duration_option(state, "--backoff", argument, 0, BACKOFF_LIMIT_NS,
                                                          "a time such as 500ms or 30s; the limit is 1h");
+        consume->source.has_backoff = true;
+        consume->source.backoff_ms = (uint32_t)((consume->worker.backoff_ns + 999999U) / 1000000U);
         consume->has_worker_option = true;
         return 0;
     case KEY_STOP_TIMEOUT:
@@ -340,12 +342,23 @@ static enum walrus_code deliver(struct consume *consume, struct walrus_error *er
 /* Prints the entry and reads the answer. Without one, this entry is the last. */
 static enum consumer_outcome ask(struct consume *consume, const struct walrus_entry *entry, int *status)
 {
+    struct walrus_error error;
+    struct job_answer given = {0};
+    enum ack_answer answer;
+
     print_entry(&std_out, &consume->printer, entry);
     if (!out_flush(&std_out))
         return CONSUMER_RELEASE;
-    enum ack_answer answer = ack_input_read(consume->cli, &consume->input);
-    if (answer == ANSWER_ACK || answer == ANSWER_NACK)
-        return answer == ANSWER_ACK ? CONSUMER_ACKNOWLEDGE : CONSUMER_REJECT;
+    while ((answer = ack_input_read(consume->cli, &consume->input, &given)) == ANSWER_GIVEN &&
+           given.verb == JOB_EXTEND) {
+        if (job_source_extend(&consume->source, given.time_ms, &error) != WALRUS_OK)
+            cli_note(consume->cli, "entry %" PRIu64 " keeps its deadline: %s", entry->sequence, error.message);
+    }
+    if (answer == ANSWER_GIVEN) {
+        consume->source.has_delay = given.has_time;
+        consume->source.delay_ms = given.time_ms;
+        return given.verb == JOB_ACK ? CONSUMER_ACKNOWLEDGE : CONSUMER_REJECT;
+    }
     if (answer == ANSWER_INVALID)
         *status = CLI_DATA;
     return cli_stop_signal() != 0 ? CONSUMER_RELEASE : CONSUMER_GIVE_BACK;
@@ -385,6 +398,24 @@ static void note_missed(struct consume *consume)
                  missed == 1 ? "it was" : "they were");
 }
 
+/* Nobody writes to the log when a delay ends, so look_again() needs the time. */
+static void note_due(struct consume *consume)
+{
+    struct service_cursor_report report;
+    bool waits = !consume->peek && service_cursor_find(consume->topic, consume->group, &report, NULL) == WALRUS_OK &&
+                 report.cursor.lag_entries > 0;
+
+    consume->due_ns = waits ? monotonic_ns() + report.backlog.next_due_in_ns : 0;
+}
+
+static bool is_due(const struct consume *consume)
+{
+    uint64_t now_ns = monotonic_ns();
+
+    return (consume->due_ns != 0 && now_ns >= consume->due_ns) ||
+           (!consume->follow && now_ns >= consume->source.delayed_until_ns);
+}
+
 /* Nothing is there now. CLI_OK: look again. */
 static int wait_for_more(struct consume *consume)
 {
@@ -398,8 +429,10 @@ static int wait_for_more(struct consume *consume)
     if (info.deleted)
         return cli_error(consume->cli, CLI_NO_INPUT, "topic '%s' was deleted", service_topic_name(consume->topic));
     consume->seen_ns = info.appended_ns;
-    if (!look_is_served(&consume->look))
+    if (!look_is_served(&consume->look)) {
+        note_due(consume);
         return ALONE;
+    }
     out_idle(&std_out, IDLE_POLL_MS);
     return CLI_OK;
 }
@@ -416,6 +449,9 @@ static int consume_all(struct consume *consume)
     int status = CLI_OK;
 
     while (consume->printing.count > 0 && std_out.error == 0 && cli_stop_signal() == 0) {
+        uint64_t delayed_until_ns = consume->source.delayed_until_ns;
+        bool awaits_delayed = delayed_until_ns != 0 && monotonic_ns() < delayed_until_ns;
+
         code = read_batch(consume, &error);
         if (code == WALRUS_OK)
             consume->in_outage = false;
@@ -429,7 +465,7 @@ static int consume_all(struct consume *consume)
             code = settle(consume, &status, &error);
         else if (code == WALRUS_OK && consume->entries.count > 0)
             code = deliver(consume, &error);
-        else if (code == WALRUS_OK && !consume->follow)
+        else if (code == WALRUS_OK && !consume->follow && !awaits_delayed)
             break;
         else if (code == WALRUS_OK) {
             status = wait_for_more(consume);
@@ -547,7 +583,7 @@ static int look_again(struct consume *consume)
 
         if (has_timed_out(consume))
             return CLI_TIMEOUT;
-        if (!consume->served && look_is_same(&consume->look))
+        if (!consume->served && !is_due(consume) && look_is_same(&consume->look))
             continue;
         code = consume->served ? open_served(consume, &error) : look_begin(&consume->look, false, &error);
         if (code == WALRUS_OK)
@@ -652,8 +688,8 @@ static const struct argp_option consume_options[] = {
                        "an entry, but a kill can repeat up to N (default: the group's setting)"),
     {"peek", 'p', NULL, 0, "print the next entries without moving the cursor", 0},
     {"ack", KEY_ACK, "auto|manual", 0,
-     "auto (the default): printing an entry consumes it. manual: after each entry, read a line `ack` or `nack` from "
-     "standard input; at the end of the input, give the entry back",
+     "auto (the default): printing an entry consumes it. manual: after each entry, read a line `ack`, `nack`, "
+     "`nack TIME` or `extend TIME` from standard input; at the end of the input, give the entry back",
      0},
     SKIP_DAMAGE_OPTION,
     GROUP_OPTION,
@@ -664,7 +700,10 @@ static const struct argp_option consume_options[] = {
     {"stdin", KEY_STDIN, "pipe|file", 0,
      "give the job its entry through a pipe (the default), or as a file in memory, in which it can seek", 1},
     {"retries", KEY_RETRIES, "N", 0, "run a failed job up to N more times", 1},
-    {"backoff", KEY_BACKOFF, "TIME", 0, "pause before the first retry (default 1s); it then doubles, up to 1m", 1},
+    {"backoff", KEY_BACKOFF, "TIME", 0,
+     "pause before the first retry (default 1s); it then doubles, up to 1m. If given, it also replaces the group's "
+     "backoff between the deliveries of --max-deliveries; other jobs go on meanwhile",
+     1},
     {"job-timeout", KEY_JOB_TIMEOUT, "TIME", 0, "end a job that runs longer than TIME, and count it as failed", 1},
     {"dead-letter", KEY_DEAD_LETTER, "TOPIC", 0, "move the entry of a failed job to TOPIC, and go on", 1},
     {"max-deliveries", KEY_MAX_DELIVERIES, "N", 0,
@@ -691,6 +730,7 @@ const struct command cmd_consume = {
         "If writing the output fails, the entries that were not written are given back.\n"
         "With --exec or --ack=manual, an entry that is not acknowledged is delivered again, also after a kill. "
         "While the log is mounted, several workers of one group share the entries.\n"
+        "Without --follow, the command still waits for the entries that it has delayed.\n"
         "A job finds WALRUS_ENTRY_TOPIC, WALRUS_ENTRY_SEQUENCE, WALRUS_ENTRY_DELIVERY (1, 2, ... across workers) and "
         "WALRUS_ENTRY_ATTEMPT (1, 2, ... within one delivery) in its environment. The worker ends all processes of "
         "a job before it gives the entry back, and kills them if it loses its daemon.\n"

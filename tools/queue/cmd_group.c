@@ -23,6 +23,8 @@ struct groups {
     bool inherits; /* --consistency log */
     struct walrus_consistency consistency;
     struct queue_options queue;
+    bool has_backoff;
+    uint32_t backoff_ms;
 };
 
 static const struct argp_option group_options[] = {
@@ -32,6 +34,10 @@ static const struct argp_option group_options[] = {
     {"max-deliveries", KEY_MAX_DELIVERIES, "N", 0,
      "move an entry to the dead-letter topic after N deliveries without an acknowledgement; none turns this off", 0},
     {"dead-letter", KEY_DEAD_LETTER, "TOPIC", 0, "the dead-letter topic; an empty name removes it and the limit", 0},
+    {"backoff", KEY_BACKOFF, "TIME", 0,
+     "deliver an entry again only after TIME; the delay doubles with each delivery, up to 64 times TIME; none turns "
+     "this off",
+     0},
     {0},
 };
 
@@ -39,6 +45,11 @@ static error_t parse_option(int key, char *argument, struct argp_state *state)
 {
     struct groups *groups = state->input;
 
+    if (key == KEY_BACKOFF) {
+        groups->has_backoff = true;
+        groups->backoff_ms = queue_options_time_ms("--backoff", argument, state);
+        return 0;
+    }
     if (key != CLI_KEY_CONSISTENCY)
         return queue_options_parse(key, argument, state, &groups->queue);
     groups->has_consistency = true;
@@ -80,16 +91,18 @@ static error_t parse(int key, char *argument, struct argp_state *state)
     return 0;
 }
 
-static json_t *group_json(const struct walrus_group_info *group, const struct walrus_queue_settings *queue)
+static json_t *group_json(const struct walrus_group_info *group, const struct walrus_queue_settings *queue,
+                          uint32_t backoff_ms)
 {
     char consistency[TIME_TEXT_MAX];
 
-    return json_pack("{s:o, s:o, s:s, s:b, s:o, s:o, s:o, s:o}", "group", json_name(group->name), "id",
+    return json_pack("{s:o, s:o, s:s, s:b, s:o, s:o, s:o, s:o, s:o}", "group", json_name(group->name), "id",
                      json_u64(group->id), "consistency", walrus_consistency_text(&group->consistency, consistency),
                      "consistency_inherited", (int)group->consistency_inherited, "created_ns",
                      group->created_ns == 0 ? json_null() : json_u64(group->created_ns), "job_timeout_ms",
                      json_u64(queue->job_timeout_ms), "max_deliveries", json_u64(queue->max_deliveries), "dead_letter",
-                     queue->dead_letter[0] == '\0' ? json_null() : json_name(queue->dead_letter));
+                     queue->dead_letter[0] == '\0' ? json_null() : json_name(queue->dead_letter), "backoff_ms",
+                     json_u64(backoff_ms));
 }
 
 /* Goes on after one that fails. */
@@ -136,7 +149,7 @@ static int collect_group(const struct walrus_group_info *info, void *context)
 }
 
 /* Exactly, in the largest unit that fits. */
-static void print_timeout(uint32_t ms)
+static void print_time(const char *name, uint32_t ms)
 {
     static const struct {
         uint32_t ms;
@@ -146,21 +159,24 @@ static void print_timeout(uint32_t ms)
 
     while (ms % units[i].ms != 0)
         i++;
-    out_printf(&std_out, " job-timeout=%" PRIu32 "%s", ms / units[i].ms, units[i].name);
+    out_printf(&std_out, " %s=%" PRIu32 "%s", name, ms / units[i].ms, units[i].name);
 }
 
-static void print_group(const struct walrus_group_info *group, const struct walrus_queue_settings *queue)
+static void print_group(const struct walrus_group_info *group, const struct walrus_queue_settings *queue,
+                        uint32_t backoff_ms)
 {
     char text[TIME_TEXT_MAX];
 
     out_printf(&std_out, "%-24s %s%s", group->name, walrus_consistency_text(&group->consistency, text),
                group->consistency_inherited ? " (log)" : "");
     if (queue->job_timeout_ms > 0)
-        print_timeout(queue->job_timeout_ms);
+        print_time("job-timeout", queue->job_timeout_ms);
     if (queue->max_deliveries > 0)
         out_printf(&std_out, " max-deliveries=%" PRIu32, queue->max_deliveries);
     if (queue->dead_letter[0] != '\0')
         out_printf(&std_out, " dead-letter=%s", queue->dead_letter);
+    if (backoff_ms > 0)
+        print_time("backoff", backoff_ms);
     out_text(&std_out, "\n");
 }
 
@@ -168,17 +184,20 @@ static enum walrus_code ls_group(const struct listing *listing, const struct wal
                                  struct walrus_error *error)
 {
     struct walrus_queue_settings queue;
+    uint32_t backoff_ms = 0;
     enum walrus_code code = service_group_get_queue(listing->log, group->name, &queue, error);
 
+    if (code == WALRUS_OK)
+        code = service_group_get_backoff(listing->log, group->name, &backoff_ms, error);
     /* An old daemon has no such settings, and the group may have been deleted meanwhile. */
     if (code == WALRUS_E_VERSION || code == WALRUS_E_NOT_FOUND)
         queue = (struct walrus_queue_settings){0};
     else if (code != WALRUS_OK)
         return code;
     if (listing->cli->json)
-        out_json(&std_out, group_json(group, &queue));
+        out_json(&std_out, group_json(group, &queue, backoff_ms));
     else
-        print_group(group, &queue);
+        print_group(group, &queue, backoff_ms);
     return WALRUS_OK;
 }
 
@@ -213,7 +232,7 @@ const struct command cmd_group_ls = {
     .summary = "list consumer groups",
     .doc = "Lists the consumer groups of a log with their settings.\v"
            "--json: one object per group: group, id, consistency, consistency_inherited, created_ns, job_timeout_ms, "
-           "max_deliveries, dead_letter.",
+           "max_deliveries, dead_letter, backoff_ms.",
     .run = run_group_ls,
 };
 
@@ -248,6 +267,10 @@ static enum walrus_code create(struct groups *groups, struct service *log, const
         code = service_group_create(log, name, own, error);
     if (code == WALRUS_OK && queue_options_any(&groups->queue))
         code = service_group_set_queue(log, name, &queue, error);
+    /* An older daemon or a cluster that is not upgraded refuses this. Leave no group without its backoff then. */
+    if (code == WALRUS_OK && groups->backoff_ms > 0 &&
+        (code = service_group_set_backoff(log, name, groups->backoff_ms, error)) == WALRUS_E_VERSION)
+        (void)service_group_delete(log, name, NULL);
     if (code == WALRUS_OK && groups->cli->json)
         out_json(&std_out, json_pack("{s:o, s:b}", "group", json_name(name), "created", 1));
     return code;
@@ -283,6 +306,8 @@ static enum walrus_code config(struct groups *groups, struct service *log, const
 
     if (code == WALRUS_OK)
         code = plan_queue(groups, log, name, &queue, error);
+    if (code == WALRUS_OK && groups->has_backoff)
+        code = service_group_set_backoff(log, name, groups->backoff_ms, error);
     if (code == WALRUS_OK && groups->has_consistency)
         code = service_group_configure(log, name, groups->inherits ? NULL : &groups->consistency, error);
     if (code == WALRUS_OK && queue_options_any(&groups->queue))
@@ -295,7 +320,7 @@ static int run_group_config(struct cli *cli, int argc, char **argv)
     struct groups groups = {.cli = cli, .run = config};
 
     cli_parse(cli, argc, argv, &groups);
-    cli->only_reads = !groups.has_consistency && !queue_options_any(&groups.queue);
+    cli->only_reads = !groups.has_consistency && !groups.has_backoff && !queue_options_any(&groups.queue);
     return cli_on_log(cli, false, for_each, &groups);
 }
 
@@ -308,8 +333,9 @@ const struct command cmd_group_config = {
     .arguments_max = COMMAND_ARGUMENTS_ANY,
     .doc = "Changes the given settings of groups and keeps the others. `walrus group ls` shows them.\v"
            "An argument such as max-deliveries=3 means the same as the option.\n"
-           "The job timeout, the delivery limit and the dead-letter topic apply to consumers that acknowledge: "
-           "`walrus consume` with --exec or --ack=manual, and .consume/TOPIC opened for reading and writing.\n"
+           "The job timeout, the delivery limit, the dead-letter topic and the backoff apply to consumers that "
+           "acknowledge: `walrus consume` with --exec or --ack=manual, .work/TOPIC, and .consume/TOPIC opened for "
+           "reading and writing.\n"
            "--json: nothing is printed.",
     .options = group_options,
     .run = run_group_config,

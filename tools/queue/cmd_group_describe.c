@@ -90,8 +90,9 @@ static void print_json(const struct service_cursor_report *report)
     char consistency[TIME_TEXT_MAX];
 
     out_json(&std_out,
-             json_pack("{s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:s, s:b, s:o, s:o, s:o, s:o, s:o}", "group",
-                       json_name(cursor->group), "topic", json_name(report->topic), "cursor",
+             json_pack("{s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:s, s:b, "
+                       "s:o, s:o, s:o, s:o, s:o, s:o, s:o}",
+                       "group", json_name(cursor->group), "topic", json_name(report->topic), "cursor",
                        json_u64(cursor->sequence), "durable", json_u64(cursor->durable_sequence), "end",
                        json_u64(report->next_sequence), "lag", json_u64(cursor->lag_entries), "lag_bytes",
                        json_u64(cursor->lag_bytes), "taken", json_u64(cursor->taken_entries), "overtaken",
@@ -99,7 +100,9 @@ static void print_json(const struct service_cursor_report *report)
                        "consistency", walrus_consistency_text(&cursor->consistency, consistency), "damaged",
                        (int)cursor->damaged, "in_flight", json_u64(queue->in_flight), "oldest_age_ns",
                        json_u64(queue->oldest_age_ns), "redeliveries", json_u64(queue->redeliveries), "dead_letters",
-                       json_u64(queue->dead_letters), "last_consumer", last_consumer_json(&report->last_consumer)));
+                       json_u64(queue->dead_letters), "last_consumer", last_consumer_json(&report->last_consumer),
+                       "lag_ns", json_u64(report->backlog.lag_ns), "delayed",
+                       json_u64(report->backlog.delayed_entries)));
 }
 
 static void print_text(const struct service_cursor_report *report)
@@ -109,8 +112,10 @@ static void print_text(const struct service_cursor_report *report)
     const struct service_last_consumer *last = &report->last_consumer;
     char text[TIME_TEXT_MAX];
 
-    out_printf(&std_out, "%-24s %12" PRIu64 " %12" PRIu64 " %12" PRIu64 " %14" PRIu64 "%s\n", report->topic,
-               cursor->sequence, report->next_sequence, cursor->lag_entries, cursor->lag_bytes,
+    out_printf(&std_out,
+               "%-24s %12" PRIu64 " %12" PRIu64 " %12" PRIu64 " %14" PRIu64 " %10" PRIu64 " %10" PRIu64 "%s\n",
+               report->topic, cursor->sequence, report->next_sequence, cursor->lag_entries, cursor->lag_bytes,
+               report->backlog.lag_ns / 1000000000U, report->backlog.delayed_entries,
                cursor->damaged ? "  damaged: the position is lost; `walrus cursor set` lets retention go on" : "");
     if (queue->in_flight > 0 || queue->redeliveries > 0 || queue->dead_letters > 0)
         out_printf(
@@ -129,7 +134,8 @@ static void print_group(struct describe *describe, const char *group)
     if (!json && describe->cli->argument_count != 1)
         out_printf(&std_out, "%s%s:\n", describe->printed ? "\n" : "", group);
     if (!json)
-        out_printf(&std_out, "%-24s %12s %12s %12s %14s\n", "TOPIC", "CURSOR", "END", "LAG", "BYTES");
+        out_printf(&std_out, "%-24s %12s %12s %12s %14s %10s %10s\n", "TOPIC", "CURSOR", "END", "LAG", "BYTES",
+                   "SECONDS", "DELAYED");
     describe->printed = true;
     for (size_t i = first_row_of(describe, group);
          i < describe->count && strcmp(describe->rows[i]->report.cursor.group, group) == 0; i++)
@@ -203,12 +209,13 @@ const struct command cmd_group_describe = {
     .arguments_max = COMMAND_ARGUMENTS_ANY,
     .doc =
         "Shows, for each topic that a group uses, the group's next entry, the end of the topic, and the entries and "
-        "bytes that are not consumed yet. Without GROUP, it shows all groups.\v"
+        "bytes that are not consumed yet. SECONDS is the age of the oldest such entry, and DELAYED counts those that "
+        "were given back for later. Without GROUP, it shows all groups.\v"
         "Indented lines add the entries in flight (held but not acknowledged), the age of the oldest one, the totals "
         "of redeliveries and dead letters, and the last program that consumed by opening the topic with "
         "O_NONBLOCK.\n"
         "--json: one object per cursor: group, topic, cursor, durable, end, lag, lag_bytes, taken, overtaken, "
         "checkpointed_ns, consistency, damaged, in_flight, oldest_age_ns, redeliveries, dead_letters, "
-        "last_consumer.",
+        "last_consumer, lag_ns, delayed.",
     .run = run_group_describe,
 };

@@ -5,8 +5,10 @@
 #include <string.h>
 
 #include "service/base/clock.h"
+#include "tools/cli/output.h"
 
 #define RULES_MAX_AGE_NS 1000000000U /* a running worker follows `group config` within this time */
+#define DELAY_SLACK_MS 20U           /* the log has a clock of its own */
 
 void job_source_begin(struct job_source *source, struct service *service, struct service_topic *topic,
                       struct consumer *consumer)
@@ -24,6 +26,8 @@ static enum walrus_code read_rules(struct job_source *source, struct walrus_erro
     struct walrus_queue_settings *rules = &source->rules;
     enum walrus_code code = service_group_get_queue(source->service, source->group, rules, error);
 
+    if (code == WALRUS_OK)
+        code = service_group_get_backoff(source->service, source->group, &source->group_backoff_ms, error);
     source->old_daemon = code == WALRUS_E_VERSION;
     /* The take reports a group that was deleted. */
     if (source->old_daemon || code == WALRUS_E_NOT_FOUND)
@@ -59,6 +63,7 @@ enum walrus_code job_source_take(struct job_source *source, struct walrus_entrie
     /* Nobody else may get the entry until the worker has ended the job. */
     if (source->runs_jobs)
         rules.settings.job_timeout_ms = 0;
+    source->has_delay = false;
     code = consumer_take(source->consumer, &rules, entries, &tally, error);
     if (tally.dead_letters > 0)
         cli_note(source->cli, "moved %" PRIu64 " %s to '%s' after %" PRIu32 " deliveries (--max-deliveries)",
@@ -103,7 +108,8 @@ static enum walrus_code append_dead_letter(const struct job_source *source, cons
 static enum walrus_code submit(const struct job_source *source, const struct walrus_entry *entry,
                                enum consumer_outcome outcome, struct consumer_tally *tally, struct walrus_error *error)
 {
-    const struct consumer_rules rules = {.settings = source->rules};
+    const struct consumer_rules rules = {
+        .settings = source->rules, .has_delay = source->has_delay, .delay_ms = source->delay_ms};
 
     if (outcome == CONSUMER_DEAD_LETTER && source->old_daemon) {
         enum walrus_code code = append_dead_letter(source, entry, error);
@@ -113,17 +119,45 @@ static enum walrus_code submit(const struct job_source *source, const struct wal
         tally->dead_letters++;
         outcome = CONSUMER_ACKNOWLEDGE;
     }
-    if ((outcome == CONSUMER_REJECT && rules.settings.max_deliveries == 0) ||
+    if ((outcome == CONSUMER_REJECT && rules.settings.max_deliveries == 0 && !rules.has_delay) ||
         (outcome == CONSUMER_RELEASE && source->old_daemon))
         outcome = CONSUMER_GIVE_BACK;
     return consumer_settle(source->consumer, outcome, &rules, tally, error);
+}
+
+enum walrus_code job_source_extend(struct job_source *source, uint32_t timeout_ms, struct walrus_error *error)
+{
+    return consumer_extend(source->consumer, timeout_ms, &(struct consumer_tally){0}, error);
+}
+
+/* The source applies even the group's backoff itself, so that it knows how long to wait. */
+static bool choose_backoff(struct job_source *source, uint64_t sequence)
+{
+    uint32_t backoff_ms = source->has_backoff ? source->backoff_ms : source->group_backoff_ms;
+
+    if (source->has_delay || (backoff_ms == 0 && source->group_backoff_ms == 0))
+        return false;
+    source->has_delay = true;
+    source->delay_ms = walrus_backoff_delay_ms(backoff_ms, job_source_deliveries(source, sequence), monotonic_ns());
+    return true;
 }
 
 enum walrus_code job_source_settle(struct job_source *source, const struct walrus_entry *entry,
                                    enum consumer_outcome outcome, const char *why, struct walrus_error *error)
 {
     struct consumer_tally tally = {0};
+    bool is_backoff = outcome == CONSUMER_REJECT && choose_backoff(source, entry->sequence);
     enum walrus_code code = submit(source, entry, outcome, &tally, error);
+    char delay[NUMBER_TEXT_MAX];
+
+    /* Workers have had --backoff for longer than daemons and clusters have had delays. */
+    if (code == WALRUS_E_VERSION && is_backoff) {
+        cli_note(source->cli, "--backoff applies only to --retries: %s", error->message);
+        source->has_backoff = source->has_delay = false;
+        code = submit(source, entry, outcome, &tally, error);
+    }
+    bool is_delayed = outcome == CONSUMER_REJECT && source->has_delay && source->delay_ms > 0;
+    uint64_t due_ns = monotonic_ns() + ((uint64_t)source->delay_ms + DELAY_SLACK_MS) * 1000000U;
     bool was_applied = tally.lost > 0 && source->is_repeat;
 
     source->is_repeat = code == WALRUS_E_TIMED_OUT;
@@ -134,9 +168,14 @@ enum walrus_code job_source_settle(struct job_source *source, const struct walru
                  source->group);
         return WALRUS_OK;
     }
+    if (code == WALRUS_OK && is_delayed && tally.dead_letters == 0 && due_ns > source->delayed_until_ns)
+        source->delayed_until_ns = due_ns;
     if (code == WALRUS_OK && tally.dead_letters > 0)
         cli_note(source->cli, "entry %" PRIu64 " was moved to '%s': %s", entry->sequence, source->rules.dead_letter,
                  why);
+    else if (code == WALRUS_OK && is_delayed && source->runs_jobs)
+        cli_note(source->cli, "entry %" PRIu64 " was given back for %s: %s", entry->sequence,
+                 duration_text(source->delay_ms * UINT64_C(1000000), delay), why);
     else if (code == WALRUS_OK && outcome != CONSUMER_ACKNOWLEDGE && source->runs_jobs)
         cli_note(source->cli, "entry %" PRIu64 " was given back: %s", entry->sequence, why);
     return code;

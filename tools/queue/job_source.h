@@ -17,6 +17,8 @@ struct job_source {
     const char *group;
     struct queue_options options; /* they override the group's settings */
     bool runs_jobs;               /* the caller enforces the job timeout itself */
+    bool has_backoff;             /* --backoff overrides the group's */
+    uint32_t backoff_ms;
 
     /* Set by job_source_begin() and job_source_take(). */
     struct service *service;
@@ -24,6 +26,10 @@ struct job_source {
     struct consumer *consumer;
     struct walrus_queue_settings rules; /* in force */
     uint64_t rules_ns;                  /* when the group's settings were read */
+    uint32_t group_backoff_ms;
+    bool has_delay; /* for the held entry, if it is rejected */
+    uint32_t delay_ms;
+    uint64_t delayed_until_ns; /* by then, all entries that this source has delayed are due; on the monotonic clock */
     bool old_daemon;
     bool is_repeat; /* the last attempt to settle timed out, and may have been applied since */
 };
@@ -37,6 +43,9 @@ enum walrus_code job_source_take(struct job_source *source, struct walrus_entrie
 
 /* How often the group has taken the held entry, this time included. 0 if that is not known. */
 uint32_t job_source_deliveries(const struct job_source *source, uint64_t sequence);
+
+/* Gives the held entry `timeout_ms` from now. An entry that was lost meanwhile is reported when it is settled. */
+enum walrus_code job_source_extend(struct job_source *source, uint32_t timeout_ms, struct walrus_error *error);
 
 /* Ends the hold. `why` says how a job failed, for the notes. An entry that was lost meanwhile is only reported.
  * The call may be repeated after a failure. */

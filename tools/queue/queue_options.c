@@ -10,11 +10,11 @@ static bool is_off(const char *argument)
     return word_is(argument, strlen(argument), "none") || word_is(argument, strlen(argument), "off");
 }
 
-static uint32_t parse_job_timeout(const char *argument, struct argp_state *state)
+uint32_t queue_options_time_ms(const char *option, const char *argument, struct argp_state *state)
 {
     if (is_off(argument))
         return 0;
-    uint64_t timeout_ns = cli_duration_option(state, "--job-timeout", argument, 0, UINT32_MAX * UINT64_C(1000000) - 1,
+    uint64_t timeout_ns = cli_duration_option(state, option, argument, 0, UINT32_MAX * UINT64_C(1000000) - 1,
                                               "a time such as 30s or 2h, at most 49d, or none");
     return (uint32_t)((timeout_ns + 999999U) / 1000000U);
 }
@@ -33,7 +33,7 @@ error_t queue_options_parse(int key, const char *argument, struct argp_state *st
 {
     switch (key) {
     case KEY_JOB_TIMEOUT:
-        options->settings.job_timeout_ms = parse_job_timeout(argument, state);
+        options->settings.job_timeout_ms = queue_options_time_ms("--job-timeout", argument, state);
         options->has_job_timeout = true;
         return 0;
     case KEY_MAX_DELIVERIES:

@@ -7,7 +7,7 @@
 
 #include "tools/cli/cli.h"
 
-enum { KEY_JOB_TIMEOUT = CLI_KEY_PRIVATE, KEY_MAX_DELIVERIES, KEY_DEAD_LETTER, KEY_AFTER_QUEUE_OPTIONS };
+enum { KEY_JOB_TIMEOUT = CLI_KEY_PRIVATE, KEY_MAX_DELIVERIES, KEY_DEAD_LETTER, KEY_BACKOFF, KEY_AFTER_QUEUE_OPTIONS };
 
 /* Zero-initialize. */
 struct queue_options {
@@ -17,8 +17,11 @@ struct queue_options {
     bool has_dead_letter;
 };
 
-/* Parses one of the three options, or returns ARGP_ERR_UNKNOWN. An invalid value exits with a usage error. */
+/* Parses --job-timeout, --max-deliveries or --dead-letter, or returns ARGP_ERR_UNKNOWN. Exits if it is invalid. */
 error_t queue_options_parse(int key, const char *argument, struct argp_state *state, struct queue_options *options);
+
+/* Parses the value of an option that takes a time or "none". The result is rounded up; none is 0. */
+uint32_t queue_options_time_ms(const char *option, const char *argument, struct argp_state *state);
 
 bool queue_options_any(const struct queue_options *options);
 

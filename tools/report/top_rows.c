@@ -5,7 +5,7 @@
 
 const char *const top_column_names[TOP_COLUMNS] = {
     [TOP_NAME] = "name",         [TOP_IN] = "in",     [TOP_BYTES] = "bytes", [TOP_OUT] = "out", [TOP_LAG] = "lag",
-    [TOP_UNSYNCED] = "unsynced", [TOP_DISK] = "disk",
+    [TOP_UNSYNCED] = "unsynced", [TOP_DISK] = "disk", [TOP_AGE] = "age",
 };
 
 bool top_column_parse(const char *text, enum top_column *column)
@@ -43,6 +43,12 @@ static struct top_row row_of_topic(const struct snapshot *before, const struct s
     snapshot_topic_rates(before, now, topic, &row.rates);
     row.lag = last != NULL ? last->cursor.lag_entries : 0;
     row.lag_group = last != NULL ? last->name : NULL;
+    for (size_t i = 0; i < topic->report.group_count; i++) {
+        const struct walrus_backlog_info *backlog = &topic->report.groups[i].backlog;
+
+        row.lag_ns = backlog->lag_ns > row.lag_ns ? backlog->lag_ns : row.lag_ns;
+        row.delayed += backlog->delayed_entries;
+    }
     row.unsynced = info->next_sequence > info->durable_sequence ? info->next_sequence - info->durable_sequence : 0;
     return row;
 }
@@ -58,6 +64,8 @@ static double value_of(const struct top_row *row, enum top_column column)
         return row->rates.consumed;
     case TOP_LAG:
         return (double)row->lag;
+    case TOP_AGE:
+        return (double)row->lag_ns;
     case TOP_UNSYNCED:
         return (double)row->unsynced;
     case TOP_DISK:
@@ -93,7 +101,9 @@ static void add_groups(const struct snapshot *before, const struct snapshot *now
                                             .group = group,
                                             .rates.consumed = snapshot_group_rate(before, now, of->topic, group),
                                             .lag = group->cursor.lag_entries,
-                                            .lag_group = group->name};
+                                            .lag_group = group->name,
+                                            .lag_ns = group->backlog.lag_ns,
+                                            .delayed = group->backlog.delayed_entries};
     }
 }
 

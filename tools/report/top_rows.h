@@ -4,7 +4,7 @@
 
 #include "tools/report/snapshot.h"
 
-enum top_column { TOP_NAME, TOP_IN, TOP_BYTES, TOP_OUT, TOP_LAG, TOP_UNSYNCED, TOP_DISK, TOP_COLUMNS };
+enum top_column { TOP_NAME, TOP_IN, TOP_BYTES, TOP_OUT, TOP_LAG, TOP_AGE, TOP_UNSYNCED, TOP_DISK, TOP_COLUMNS };
 
 /* The word for a column, in --sort and as its heading; the first letter is its key. */
 extern const char *const top_column_names[TOP_COLUMNS];
@@ -25,6 +25,8 @@ struct top_row {
     struct topic_rates rates;         /* of a group: consumed only */
     uint64_t lag;                     /* of a topic: of the group that is furthest behind */
     const char *lag_group;            /* whose lag that is; NULL: no group has a cursor */
+    uint64_t lag_ns;                  /* of a topic: the largest of its groups */
+    uint64_t delayed;                 /* of a topic: the sum of its groups */
     uint64_t unsynced;                /* entries that a power cut may take */
 };
 

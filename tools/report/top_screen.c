@@ -8,9 +8,8 @@
 
 #include "service/base/escape.h"
 
-
 #define LINE_BYTES 2048
-#define NAME_COLUMNS_MIN 20
+#define NAME_COLUMNS_MIN 17
 #define WIDE_COLUMNS 100
 
 /* Draws at most `columns` cells of `text`. A character that the locale cannot show becomes '?'. */
@@ -48,10 +47,11 @@ void top_line(int y, const char *format, ...)
 /* The width of each column, with the space after it. 0: left out. The slot of TOP_NAME is for the group. */
 static void lay_out(enum top_column sorted, int widths[TOP_COLUMNS])
 {
-    static const enum top_column dropped_first[] = {TOP_UNSYNCED, TOP_BYTES, TOP_DISK, TOP_NAME, TOP_OUT, TOP_IN};
+    static const enum top_column dropped_first[] = {TOP_UNSYNCED, TOP_BYTES, TOP_DISK, TOP_AGE,
+                                                    TOP_NAME,     TOP_OUT,   TOP_IN};
     int used = 0;
     for (int i = 0; i < TOP_COLUMNS; i++) {
-        widths[i] = COLS >= WIDE_COLUMNS || i == TOP_UNSYNCED ? 10 : 7;
+        widths[i] = (COLS >= WIDE_COLUMNS && i != TOP_AGE) || i == TOP_UNSYNCED ? 10 : 7;
         if (i == TOP_NAME) {
             widths[i] = COLS >= WIDE_COLUMNS ? 15 : 11;
         }
@@ -90,7 +90,7 @@ void top_draw_heading(int y, enum top_column sorted)
 {
     static const char *const marked[TOP_COLUMNS] = {
         [TOP_NAME] = "*TOPIC", [TOP_IN] = "*IN/s",           [TOP_BYTES] = "*B/s", [TOP_OUT] = "*OUT/s",
-        [TOP_LAG] = "*LAG",    [TOP_UNSYNCED] = "*UNSYNCED", [TOP_DISK] = "*DISK",
+        [TOP_LAG] = "*LAG",    [TOP_UNSYNCED] = "*UNSYNCED", [TOP_DISK] = "*DISK", [TOP_AGE] = "*AGE",
     };
     const char *cells[TOP_COLUMNS];
     for (unsigned i = 0; i < TOP_COLUMNS; i++) {
@@ -110,10 +110,11 @@ void top_draw_row(int y, const struct top_row *row, enum top_column sorted)
     bool broken = info->damages > 0 || info->refuses_appends || (row->group != NULL && row->group->cursor.damaged);
     char texts[TOP_COLUMNS][NUMBER_TEXT_MAX];
     char name[LINE_BYTES];
-    const char *cells[TOP_COLUMNS] = {"", "", "", "", "", "", ""};
+    const char *cells[TOP_COLUMNS] = {"", "", "", "", "", "", "", ""};
     cells[TOP_NAME] = row->lag_group != NULL ? row->lag_group : "-";
     cells[TOP_OUT] = number_text(row->rates.consumed, texts[TOP_OUT]);
     cells[TOP_LAG] = row->lag_group != NULL ? number_text((double)row->lag, texts[TOP_LAG]) : "-";
+    cells[TOP_AGE] = row->lag_ns > 0 ? duration_text(row->lag_ns, texts[TOP_AGE]) : "-";
     if (row->group != NULL) {
         int widths[TOP_COLUMNS];
         lay_out(sorted, widths);
@@ -126,6 +127,10 @@ void top_draw_row(int y, const struct top_row *row, enum top_column sorted)
         cells[TOP_DISK] = bytes_text((double)info->block_bytes, texts[TOP_DISK]);
         (void)snprintf(name, sizeof name, "%s%s%s", row->topic->name, info->damages > 0 ? " (damaged)" : "",
                        info->refuses_appends ? " (refuses appends)" : "");
+    }
+    if (row->delayed > 0) {
+        size_t used = strlen(name);
+        (void)snprintf(name + used, sizeof name - used, " (%llu delayed)", (unsigned long long)row->delayed);
     }
     if (broken) {
         attron(A_BOLD | COLOR_PAIR(1));

@@ -121,6 +121,7 @@ static int take_group(const struct service_cursor_report *cursor, void *context)
     group = &report->groups[report->group_count++];
     group->cursor = cursor->cursor;
     group->queue = cursor->queue;
+    group->backlog = cursor->backlog;
     snprintf(group->name, sizeof(group->name), "%s", cursor->cursor.group);
     return 0;
 }
@@ -264,7 +265,8 @@ json_t *topic_report_json(const char *name, const struct topic_report *report)
     struct figures figures;
 
     for (size_t i = 0; i < report->group_count; i++) {
-        struct service_cursor_report cursor = {.cursor = report->groups[i].cursor, .queue = report->groups[i].queue};
+        struct service_cursor_report cursor = {
+            .cursor = report->groups[i].cursor, .queue = report->groups[i].queue, .backlog = report->groups[i].backlog};
 
         figures_from_cursor(&figures, &cursor);
         json_array_append_new(

@@ -32,6 +32,7 @@ struct topic_report {
         char name[WALRUS_NAME_COMPONENT_MAX + 1];
         struct walrus_cursor_info cursor; /* but for `group` */
         struct walrus_queue_info queue;
+        struct walrus_backlog_info backlog;
     } * groups;
     size_t group_count;
     size_t group_capacity;

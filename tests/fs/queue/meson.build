@@ -2,6 +2,7 @@ mount_tests += {
   'ack': [files('ack.sh'), 'fs'],
   'consume': [files('consume.sh'), 'fs', 'fs'],
   'cursor': [files('cursor.sh'), 'asan'],
+  'delays': [files('delays.sh'), 'fs'],
   'group rules': [files('group_rules.sh'), 'fs'],
   'groups': [files('groups.sh'), 'fs', 'fs'],
   'jobs': [files('jobs.sh'), 'fs'],
@@ -10,6 +11,7 @@ mount_tests += {
   'queue': [files('queue.sh'), 'fs'],
   'restart consumers': [files('restart.sh'), 'fs'],
   'waiting': [files('waiting.sh'), 'fs', 'fs'],
+  'work': [files('work.sh'), 'fs', 'long'],
 }
 
 # What is preloaded has no place before a sanitizer's library.

@@ -66,6 +66,9 @@ static void change_cursors(struct service *service)
     (void)service_cursor_give_back(&cursor, 16, 17, NULL);
     (void)service_cursor_release(&cursor, 16, 17, NULL);
     (void)service_cursor_reject(&cursor, 16, 17, &queue, NULL, NULL);
+    (void)service_cursor_delay(&cursor, 16, 17, 19, &queue, NULL, NULL);
+    (void)service_cursor_extend(&cursor, 16, 17, 18, NULL);
+    (void)service_group_set_backoff(service, "g", 19, NULL);
     (void)service_cursor_claim(&cursor, 16, 17, 18, NULL);
     (void)service_cursor_dead_letter(&cursor, 16, "dead", NULL);
     (void)service_cursor_set(&cursor, 16, NULL);
@@ -183,7 +186,7 @@ static void test_rights(void **state)
     const uint64_t writes = BIT(APPEND) | BIT(APPEND_TOPICS) | BIT(NAMESPACE_CREATE) | BIT(TOPIC_CREATE) |
                             BIT(CURSOR_READ) | BIT(CURSOR_TAKE) | BIT(ACKNOWLEDGE) | BIT(CURSOR_SET) |
                             BIT(CURSOR_SKIP) | BIT(TAKE_JOBS) | BIT(REJECT) | BIT(RELEASE) | BIT(DEAD_LETTER) |
-                            BIT(CLAIM) | BIT(TAKE_MISSED);
+                            BIT(CLAIM) | BIT(TAKE_MISSED) | BIT(DELAY) | BIT(EXTEND);
     (void)state;
     assert_int_equal(kinds_allowed_by(RIGHT_READ), harmless);
     assert_int_equal(kinds_allowed_by(RIGHT_WRITE), harmless | writes);

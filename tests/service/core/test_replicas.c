@@ -115,9 +115,10 @@ static void choose_for_cursor(struct mutation *mutation)
     mutation->count = 1 + (below(5) == 0);
     mutation->limits.max_bytes = below(3) * 2000;
     mutation->limits.max_entries = below(5);
-    if ((mutation->kind == MUTATION_TAKE_JOBS || mutation->kind == MUTATION_REJECT) && below(2) == 0)
+    mutation->delay_ms = mutation->kind == MUTATION_DELAY ? (uint32_t)below(3) * 1000 : 0;
+    if ((operation_of(mutation->kind)->fields & FIELD_QUEUE) != 0 && below(2) == 0)
         choose_queue(mutation);
-    else if (mutation->kind == MUTATION_CURSOR_TAKE || mutation->kind == MUTATION_CLAIM)
+    else if ((operation_of(mutation->kind)->fields & FIELD_MILLISECONDS) != 0)
         mutation->lease_ms = (uint32_t)below(2) * 3000;
     else if (mutation->kind == MUTATION_DEAD_LETTER)
         mutation->other_name = "dead";
@@ -148,7 +149,7 @@ static void choose_for_topic(struct mutation *mutation)
         mutation->sequence = below(next_sequence + 2);
     } else if (mutation->kind == MUTATION_TOPIC_CONFIGURE) {
         choose_settings(mutation);
-        mutation->flags = (uint32_t)below(8);
+        mutation->flags = (uint32_t)below(24);
     } else {
         mutation->name = PICK(groups);
     }
@@ -163,6 +164,8 @@ static void choose_for_group(struct mutation *mutation)
     mutation->name = PICK(groups);
     if (mutation->kind == MUTATION_GROUP_SET_QUEUE)
         choose_queue(mutation);
+    else if (mutation->kind == MUTATION_GROUP_SET_BACKOFF)
+        mutation->delay_ms = (uint32_t)below(2) * 500;
     else
         choose_consistency(mutation);
 }
@@ -221,6 +224,9 @@ static const struct {
     {MUTATION_CLAIM, 4, choose_for_cursor},
     {MUTATION_TAKE_MISSED, 5, choose_for_cursor},
     {MUTATION_EXPIRE, 4, choose_for_log},
+    {MUTATION_DELAY, 12, choose_for_cursor},
+    {MUTATION_EXTEND, 6, choose_for_cursor},
+    {MUTATION_GROUP_SET_BACKOFF, 3, choose_for_group},
 };
 
 static void choose(struct mutation *mutation)

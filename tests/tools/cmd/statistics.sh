@@ -14,7 +14,8 @@ printf 'nack\nack\n' | walrus consume -g 'a.b c%' --ack=manual -n 2 "$topic" >/d
 
 walrus metrics >"$WORK/of-command"
 cat "$MNT/.walrus/metrics" >"$WORK/of-mount"
-expect "metrics" "$(grep -a 'topic=' "$WORK/of-command")" "$(grep -a 'topic=' "$WORK/of-mount")"
+of_topics() { grep -a 'topic=' "$1" | sed '/^walrus_group_lag_seconds/s/ [0-9.]*$//'; } # that one grows
+expect "metrics" "$(of_topics "$WORK/of-command")" "$(of_topics "$WORK/of-mount")"
 grep -qxF 'walrus_topic_entries{topic="café \"\\\\xff\\xc2\\x9b"} 5' "$WORK/of-mount" || fail "the label is not escaped"
 for metric in topic_next_sequence topic_durable_sequence group_overtaken_entries group_dead_letters_total \
     group_in_flight_entries group_oldest_in_flight_age_seconds disk_free_bytes undo_bytes; do
@@ -28,9 +29,10 @@ fi
 walrus topic info --json "$topic" >"$WORK/info"
 expect "a redelivery" 1 "$(jq '.groups[0].redeliveries' "$WORK/info")"
 jq -r '(to_entries[] | select(.key | test("^(id|entries|bytes|blocks)$|_(sequence|offset|bytes)$"))),
-       (.groups[0] | to_entries[] | select(.value | type == "number") | .key |= "group.a.b%20c%25." + .)
+       (.groups[0] | to_entries[] | select((.value | type == "number") and .key != "lag_ns")
+        | .key |= "group.a.b%20c%25." + .)
        | "\(.key) \(.value)"' "$WORK/info" >"$WORK/wanted"
-expect "values compared" 18 "$(wc -l <"$WORK/wanted")"
+expect "values compared" 19 "$(wc -l <"$WORK/wanted")"
 expect "values that .stat lacks" "" "$(grep -vxFf "$MNT/.stat/$topic" "$WORK/wanted")"
 if command -v getfattr >/dev/null; then
     expect "attribute" 1 "$(getfattr --absolute-names --only-values -n user.walrus.group.a.b%20c%25.redeliveries "$MNT/$topic")"

@@ -1,0 +1,27 @@
+// A worker that doubles numbers, and tries anything else again later. Usage: go run worker.go mnt/.work/jobs
+package main
+
+import (
+	"bufio"
+	"fmt"
+	"log"
+	"os"
+	"strconv"
+)
+
+func main() {
+	queue, err := os.OpenFile(os.Args[1], os.O_RDWR, 0)
+	jobs := bufio.NewScanner(queue)
+	jobs.Buffer(nil, 1<<30+1) // the largest entry
+	for err == nil && jobs.Scan() {
+		answer := "nack 30s\n"
+		if number, failure := strconv.Atoi(jobs.Text()); failure == nil {
+			fmt.Println(number * 2)
+			answer = "ack\n"
+		}
+		_, err = queue.WriteString(answer)
+	}
+	if err != nil || jobs.Err() != nil {
+		log.Fatal(err, jobs.Err())
+	}
+}

@@ -1,0 +1,48 @@
+#include "service/parse/job_answer.h"
+
+#include <string.h>
+
+#include <walrus/walrus.h>
+
+#include "service/parse/words.h"
+
+#define MILLISECOND_NS UINT64_C(1000000)
+#define TIME_BYTES_MAX 64
+
+const char *job_verb_name(enum job_verb verb)
+{
+    static const char *const names[] = {
+        [JOB_BLANK] = "", [JOB_ACK] = "ack", [JOB_NACK] = "nack", [JOB_EXTEND] = "extend"};
+    return names[verb];
+}
+
+static bool parse_time(const char *bytes, size_t length, uint32_t *time_ms)
+{
+    char text[TIME_BYTES_MAX + 1];
+    uint64_t time_ns = 0;
+    if (length > TIME_BYTES_MAX || memchr(bytes, '\0', length) != NULL || memchr(bytes, '\n', length) != NULL)
+        return false;
+    memcpy(text, bytes, length);
+    text[length] = '\0';
+    if (walrus_duration_parse(text, 1000 * MILLISECOND_NS, &time_ns, NULL) != WALRUS_OK ||
+        time_ns > UINT32_MAX * MILLISECOND_NS)
+        return false;
+    *time_ms = (uint32_t)((time_ns + MILLISECOND_NS - 1) / MILLISECOND_NS);
+    return true;
+}
+
+const char *job_answer_parse(const void *bytes, size_t length, struct job_answer *answer)
+{
+    const char *text = word_trim(bytes, &length);
+    size_t verb_length = 0;
+    while (verb_length < length && text[verb_length] != ' ' && text[verb_length] != '\t')
+        verb_length++;
+    *answer = (struct job_answer){.verb = JOB_EXTEND, .has_time = verb_length < length};
+    while (answer->verb != JOB_BLANK && !word_is(text, verb_length, job_verb_name(answer->verb)))
+        answer->verb--;
+    if ((answer->verb == JOB_BLANK && length > 0) || (answer->verb == JOB_ACK && answer->has_time))
+        return "expected ack or nack, nack TIME, or extend TIME";
+    if (answer->has_time && !parse_time(text + verb_length, length - verb_length, &answer->time_ms))
+        return "expected a time such as 500ms, 30s or 2h, at most 49d";
+    return answer->verb == JOB_EXTEND && answer->time_ms == 0 ? "extend needs a time above 0, such as 5m" : NULL;
+}

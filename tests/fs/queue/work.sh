@@ -1,0 +1,121 @@
+#!/bin/bash
+# .work holds one job at a time, however far its reader reads ahead. The workers in examples/ run on it.
+# shellcheck source=tests/fs/lib.sh
+. "$(dirname "$0")/../lib.sh"
+: "${WALRUS:?}"
+examples=$FS_TESTS/../../examples/workers
+setup
+start -o retention=all
+export WALRUS_DATA_DIR=$DATA
+cd "$MNT" || exit 99
+
+has() { grep -qx "group.default.$2" ".stat/$1"; }
+
+seq 3 >>./jobs
+refused "Operation not permitted" cat .work/jobs
+mkdir .work/@g
+
+python3 - <<'PY' || fail "reading ahead"
+import errno, faulthandler, os, select, subprocess, time
+from concurrent.futures import ThreadPoolExecutor
+
+faulthandler.dump_traceback_later(100, exit=True)
+pool = ThreadPoolExecutor()
+def walrus(*words): subprocess.run([os.environ['WALRUS'], *words], check=True, stdout=subprocess.DEVNULL)
+def append(data):
+    with open('jobs', 'ab') as topic: topic.write(data)
+def refused(number, call, *arguments):
+    try: call(*arguments)
+    except OSError as error: assert error.errno == number, error
+    else: raise AssertionError(f'{arguments} worked')
+def waiting_read(fd):
+    ids = []
+    def read():
+        ids.append(os.readlink('/proc/thread-self'))
+        return os.read(fd, 100)
+    future = pool.submit(read)
+    while not future.done() and not (ids and open(f'/proc/{ids[0]}/syscall').read().split()[1:2] == [hex(fd)]):
+        time.sleep(0.005)
+    return future
+
+# A read that waits for an answer blocks neither that answer nor other workers.
+first, second = (os.open('.work/jobs', os.O_RDWR) for _ in range(2))
+assert (os.read(first, 1), os.read(first, 100)) == (b'1', b'\n')
+ahead = waiting_read(first)
+assert os.read(second, 100) == b'2\n'
+os.write(first, b'extend 1h\n')
+os.write(first, b'\n')
+refused(errno.EINVAL, os.write, first, b'nack soon\n')
+os.write(second, b'ack\n')
+assert os.read(second, 100) == b'3\n' and not ahead.done()
+os.write(second, b'nack\n')
+os.write(first, b'ack\n')
+assert ahead.result() == b'3\n'
+refused(errno.ENODATA, os.write, second, b'ack\n')
+
+# The job and the waiting read outlive a restart.
+append(b'4\n5\n6\n')
+ahead = waiting_read(first)
+if os.environ.get('WALRUS_TEST_TRANSPORT') != 'uring': walrus('restart', os.getcwd())
+assert os.read(second, 100) == b'4\n' and not ahead.done()
+os.write(first, b'ack\n')
+assert ahead.result() == b'5\n'
+os.write(second, b'ack\n')
+
+# After a timeout, the late answer must not reach the next job.
+os.write(first, b'extend 1ms\n')
+ahead = waiting_read(first)
+while b'5' not in open('.peek/jobs', 'rb').read(): time.sleep(0.005)
+assert os.read(second, 100) == b'5\n' and not ahead.done()
+refused(errno.ERANGE, os.write, first, b'extend 1h\n')
+refused(errno.ERANGE, os.write, first, b'ack\n')
+assert ahead.result() == b'6\n'
+
+# A signal ends such a read, and the job stays held.
+reader = subprocess.Popen(['cat'], stdin=first)
+while open(f'/proc/{reader.pid}/syscall').read().split()[1:2] != ['0x0']: time.sleep(0.005)
+reader.kill()
+reader.wait()
+os.write(first, b'ack\n')
+
+# Edge-triggered epoll hears of the answer.
+third = os.open('.work/@g/jobs', os.O_RDWR | os.O_NONBLOCK)
+poll = select.epoll()
+poll.register(third, select.EPOLLIN | select.EPOLLET)
+assert poll.poll() and os.read(third, 100) == b'1\n'
+refused(errno.EAGAIN, os.read, third, 100)
+assert not poll.poll(0)
+os.write(third, b'ack')
+assert poll.poll() and os.read(third, 100) == b'2\n'
+PY
+
+# ---- The examples: each works off its queue, delays the bad job, and exits when the topic is deleted.
+example() {
+    local name=$1 worker
+    shift
+    printf '1\nbad\n2\n3\n' >>"$name"
+    "$@" ".work/$name" >"$WORK/$name.out" 2>"$WORK/$name.err" &
+    worker=$!
+    eventually has "$name" "lag 1" || cat "$WORK/$name.err" >&2
+    echo 4 >>"$name"
+    eventually grep -q 8 "$WORK/$name.out"
+    eventually has "$name" "lag 1"
+    has "$name" "delayed 1" || fail "$name: the bad job is not delayed"
+    rm "$name"
+    wait "$worker" || fail "$name: the worker failed: $(cat "$WORK/$name.err")"
+    expect "$name: results" "2 4 6 8" "$(xargs <"$WORK/$name.out")"
+}
+is_installed() { command -v "$1" >/dev/null || { echo "no $1: its worker is not tested" >&2 && false; }; }
+example shell sh "$examples/worker.sh"
+example python python3 "$examples/worker.py"
+is_installed node && example node node "$examples/worker.js"
+is_installed javac && example java java -XX:TieredStopAtLevel=1 "$examples/Worker.java"
+if is_installed go; then
+    (cd "$WORK" && GOCACHE=$WORK/go GOPATH=$WORK/go go build -o go-worker "$examples/worker.go") || fail "go build"
+    example go "$WORK/go-worker"
+fi
+cd /
+"$WALRUS" umount "$MNT" || fail "umount" # the successor is not a child of ours
+wait "$DAEMON"
+DAEMON=
+finish
