@@ -93,6 +93,17 @@ static struct group_cursor *enter(struct walrus_topic *topic, struct group *grou
     return cursor;
 }
 
+/* Nothing ends delays while no handle is open, and on a replica a peek does not end them either. */
+static void resume_delays(struct group_cursor *cursor)
+{
+    pthread_mutex_lock(&cursor->lock);
+    if (cursor->claims.outstanding.delayed_entries > 0) {
+        group_cursor_expire_locked(cursor);
+        cursor_worker_note_leases(cursor);
+    }
+    group_cursor_unlock(cursor);
+}
+
 enum walrus_code group_cursor_open(struct walrus_topic *topic, const char *name,
                                    const struct walrus_consistency *consistency, struct walrus_cursor **cursor,
                                    struct walrus_error *error)
@@ -117,10 +128,7 @@ enum walrus_code group_cursor_open(struct walrus_topic *topic, const char *name,
         group_cursor_close(handle);
         code = group_not_found(name, error);
     } else {
-        pthread_mutex_lock(&handle->shared->lock);
-        if (handle->shared->claims.outstanding.delayed_entries > 0)
-            cursor_worker_note_leases(handle->shared);
-        pthread_mutex_unlock(&handle->shared->lock);
+        resume_delays(handle->shared);
         *cursor = handle;
     }
     group_release(group);

@@ -8,6 +8,8 @@
 
 #include <walrus/walrus_replica.h>
 
+#include "store/consume/consumer_snapshot.h"
+
 #define HANDLES 4u
 #define STEPS 6000u
 #define MS UINT64_C(1000000)
@@ -225,6 +227,41 @@ static void only_a_stamp_ends_a_job(void **state)
 }
 
 /* The other replicas hand out all five entries, and move the dead letter. */
+static void delays_follow_the_stamps(void **state)
+{
+    struct temp_log *temp = *state;
+    struct replica replica = {.options = temp->options, .disk = memory_disk_create()};
+    struct walrus_stamp stamp = {.time_ns = 1000 * MS};
+    walrus_stamp_use(&stamp);
+    open_replica(&replica);
+    append_keyed(replica.topic, 10, 2);
+    OK(walrus_group_set_backoff(replica.log, NULL, 100, &failure));
+    take_job(replica.handles[0], NULL, 0, 1);
+    take_job(replica.handles[0], NULL, 1, 1);
+    OK(walrus_cursor_delay(replica.handles[0], 0, 1, 50, NULL, NULL, &failure));
+    OK(walrus_cursor_extend(replica.handles[0], 1, 1, 70, &failure));
+    restore_from_snapshot(&replica);
+    assert_int_equal(walrus_consumers_next_deadline(replica.log), 1050 * MS);
+    OK(consumer_snapshot_step_back(replica.log, 500 * MS, &failure));
+    assert_int_equal(walrus_consumers_next_deadline(replica.log), 550 * MS);
+    stamp.time_ns = 600 * MS;
+    take_job(replica.handles[1], NULL, 0, 2);
+    acknowledge(replica.handles[1], 0, 1);
+    /* The backoff counts from the timeout, not from the call that has noticed it. */
+    assert_in_range(walrus_consumers_next_deadline(replica.log), 670 * MS, 695 * MS);
+    for (size_t i = 0; i < HANDLES; i++)
+        close_cursor(replica.handles[i]);
+    assert_int_equal(walrus_consumers_next_deadline(replica.log), UINT64_MAX);
+    stamp.time_ns = 700 * MS;
+    for (size_t i = 0; i < HANDLES; i++)
+        open_handle(&replica, i);
+    OK(walrus_cursor_read(replica.handles[0], &one, WALRUS_PEEK, &replica.entries, &failure));
+    assert_int_equal(replica.entries.count, 1);
+    walrus_entries_free(&replica.entries);
+    close_replica(&replica);
+    walrus_stamp_use(NULL);
+}
+
 static void a_local_failure_is_never_hidden(void **state)
 {
     static const struct walrus_queue_settings once = {.max_deliveries = 1, .dead_letter = "dead"};
@@ -257,6 +294,6 @@ static void a_local_failure_is_never_hidden(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {LOG_TEST(replicas_agree), LOG_TEST(only_a_stamp_ends_a_job),
-                                       LOG_TEST(a_local_failure_is_never_hidden)};
+                                       LOG_TEST(delays_follow_the_stamps), LOG_TEST(a_local_failure_is_never_hidden)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
