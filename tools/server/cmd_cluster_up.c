@@ -185,6 +185,10 @@ static int wait_until_ready(struct up *up)
         }
         if (is_ready(&up->local.nodes[ready])) {
             ready++;
+        } else if (up->started[ready] == 0 && local_node_process(&up->local.nodes[ready]) == 0) {
+            cli_note(up->cli, "node %u has exited; its last messages are:", ready + 1);
+            show_messages(up, ready);
+            return CLI_UNAVAILABLE;
         } else if (monotonic_ns() < deadline_ns) {
             usleep(LOOK_MS * 1000);
         } else {
@@ -234,7 +238,7 @@ static void print_for_people(const struct up *up)
                    node->client_port, directory, node->id);
     }
     out_printf(&std_out,
-               "\nTry:\n  echo hello >>%s/mnt1/orders\n  cat %s/mnt2/orders\n  walrus cluster status -D %s/data3\n  "
+               "\nTry:\n  echo hello >>%s/mnt1/orders\n  cat %s/mnt2/orders\n  walrus cluster status %s\n  "
                "walrus cluster down %s\n",
                directory, directory, directory, directory);
     buffer_free(&word);

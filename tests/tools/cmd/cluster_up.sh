@@ -46,12 +46,18 @@ expect "warnings of hidden files" "mnt2" "$(grep "not in the log" said | grep -o
 expect "ports" "$ports" "$(cat "$dir/ports")"
 expect "entries after resuming" "hello again" "$(xargs <"$dir/mnt3/orders")"
 
-# A former founder without its data must not found a second cluster. The others stay up, so it can be replaced.
+# A former founder without its data must not found a second cluster. It copies the log from the others.
 "$WALRUS" umount "$dir/mnt1"
 rm -r "$dir/data1"
-expect "a node without its data" 69 "$(code_of cluster up "$dir")"
-grep -q "cluster remove 1" said || fail "no advice: $(cat said)"
+up >/dev/null || fail "up with an emptied node"
+expect "entries on the emptied node" "hello again" "$(xargs <"$dir/mnt1/orders")"
+
+# A removed node exits, and stays out until its data is deleted. The others stay up.
 "$WALRUS" cluster remove -D "$dir/data2" 1 >/dev/null || fail "remove"
+flock "$dir/data1/lock" true
+expect "a removed node" 69 "$(code_of cluster up "$dir")"
+grep -q "was removed" said || fail "no reason: $(cat said)"
+rm -r "$dir/data1"
 up >/dev/null || fail "up after the removal"
 expect "entries on the replaced node" "hello again" "$(xargs <"$dir/mnt1/orders")"
 
