@@ -33,6 +33,21 @@ groups:
         annotations:
           summary: "Group {{ $labels.group }} is falling behind on topic {{ $labels.topic }}. Check its workers."
 
+      # A delayed job counts as unconsumed, so raise the limit for groups that delay jobs for longer.
+      - alert: WalrusLagOld
+        expr: walrus_group_lag_seconds > 3600
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "An entry of {{ $labels.topic }} has waited more than an hour for group {{ $labels.group }}."
+
+      - alert: WalrusManyJobsDelayed
+        expr: walrus_group_delayed_entries > 1000
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Group {{ $labels.group }} keeps delaying jobs of {{ $labels.topic }}. Check why they fail."
+
       - alert: WalrusEntriesMissed
         expr: increase(walrus_group_overtaken_entries[1h]) > 0
         labels: {severity: warning}

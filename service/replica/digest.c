@@ -2,6 +2,7 @@
 
 #include <isa-l/crc64.h>
 
+#include <walrus/walrus_replica.h>
 #include <walrus/walrus_undo.h>
 
 #include "service/base/wire.h"
@@ -10,6 +11,7 @@
 struct walk {
     struct walrus_log *log;
     uint64_t sum;
+    struct walrus_topic *topic;
     uint64_t topic_id;
     enum walrus_code code;
     struct walrus_error *error;
@@ -32,8 +34,14 @@ static uint64_t digest_name(const char *name)
 static int add_cursor(const struct walrus_cursor_info *cursor, void *context)
 {
     struct walk *walk = context;
+    struct walrus_backlog_info backlog = {0};
+    /* At the beginning of time no delay is over, so the result does not depend on this node's clock. */
+    const struct walrus_stamp beginning = {.time_ns = 1};
+    const struct walrus_stamp *before = walrus_stamp_use(&beginning);
+    (void)walrus_cursor_backlog(walk->topic, cursor->group, &backlog, NULL);
+    (void)walrus_stamp_use(before);
     walk->sum += DIGEST_OF(digest_name(cursor->group), walk->topic_id, cursor->sequence, cursor->lag_entries,
-                           cursor->taken_entries);
+                           cursor->taken_entries, backlog.delayed_entries, backlog.next_due_in_ns);
     return 0;
 }
 
@@ -50,7 +58,8 @@ static int add_topic(const struct walrus_node *node, void *context)
         walk->sum +=
             DIGEST_OF(digest_name(node->name), info.id, info.first_sequence, info.next_sequence, info.first_offset,
                       info.next_offset, settings->attributes.mode, settings->attributes.uid, settings->attributes.gid,
-                      settings->framing, settings->retention.mode, settings->retention.limit);
+                      settings->framing, settings->retention.mode, settings->retention.limit, info.drops_unfinished);
+        walk->topic = topic;
         walk->topic_id = info.id;
         walk->code = walrus_cursor_list(topic, add_cursor, walk, walk->error);
     }
@@ -69,9 +78,12 @@ static int add_group(const struct walrus_group_info *group, void *context)
 {
     struct walk *walk = context;
     struct walrus_queue_settings queue = {0};
+    uint32_t backoff_ms = 0;
     walk->code = walrus_group_get_queue(walk->log, group->name, &queue, walk->error);
+    if (walk->code == WALRUS_OK)
+        walk->code = walrus_group_get_backoff(walk->log, group->name, &backoff_ms, walk->error);
     walk->sum += DIGEST_OF(digest_name(group->name), group->id, group->consistency.mode, queue.job_timeout_ms,
-                           queue.max_deliveries);
+                           queue.max_deliveries, backoff_ms);
     return walk->code != WALRUS_OK;
 }
 

@@ -121,6 +121,19 @@ static enum walrus_code check_space(struct service *service, const struct mutati
     return config->check_space(config->context, bytes, mutation->result.error);
 }
 
+/* A node of an earlier level could not decode the mutation, or would refuse it. */
+static enum walrus_code check_level(const struct service *service, const struct mutation *mutation)
+{
+    const _Atomic uint64_t *level = config_of(service)->level;
+    bool sets_unfinished = mutation->kind == MUTATION_TOPIC_CONFIGURE &&
+                           (mutation->flags & (WALRUS_SET_UNFINISHED_APPEND | WALRUS_SET_UNFINISHED_DROP)) != 0;
+    if ((mutation->kind <= MUTATION_EXPIRE && !sets_unfinished) || level == NULL || *level >= LEVEL_DIGESTS)
+        return WALRUS_OK;
+    return service_fail(mutation->result.error, WALRUS_E_VERSION, EOPNOTSUPP,
+                        "cannot %s before cluster level %d; run 'walrus cluster upgrade'",
+                        sets_unfinished ? "set 'unfinished'" : mutation_name(mutation->kind), LEVEL_DIGESTS);
+}
+
 static enum submit_outcome refuse(struct mutation *mutation, enum walrus_code code)
 {
     mutation->result.code = code;
@@ -133,7 +146,9 @@ static enum submit_outcome submit(struct service *service, struct mutation *muta
     struct walrus_error *error = mutation->result.error;
     if (mutation_must_not_wait(mutation))
         return SUBMIT_WOULD_WAIT;
-    enum walrus_code code = check_quotas(service, mutation);
+    enum walrus_code code = check_level(service, mutation);
+    if (code == WALRUS_OK)
+        code = check_quotas(service, mutation);
     if (code != WALRUS_OK)
         return refuse(mutation, code);
     mutation_resolve(mutation, realtime_ns());
