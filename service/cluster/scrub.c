@@ -119,8 +119,8 @@ void *scrub_run(void *argument)
         shard->scrub.begun_count++;
         pthread_mutex_unlock(&shard->mutex);
         check_log(shard);
+        check_node_files(shard); /* before the snapshot for the Raft files replaces the image */
         check_raft_files(shard);
-        check_node_files(shard);
         pthread_mutex_lock(&shard->mutex);
         shard->scrub.ended_count++;
         pthread_mutex_unlock(&shard->mutex);

@@ -238,6 +238,20 @@ uint64_t merge_hole_bytes(const struct merge *merge)
     return bytes;
 }
 
+/*
+ * The time of an empty block at the end of a topic. No later entry can be older than its block, so a block that the
+ * donor began after the wanted state must not count.
+ */
+static uint64_t time_before(struct merge_blocks donated, const struct merge_hole *hole)
+{
+    uint64_t time_ns = hole->time_ns;
+    for (size_t i = 0; i < donated.count; i++) {
+        if (donated.items[i].first_sequence < hole->until)
+            time_ns = max_u64(time_ns, donated.items[i].created_ns);
+    }
+    return time_ns;
+}
+
 static enum walrus_code fill_hole(struct filler *filler, const struct merge_hole *hole)
 {
     struct merge *merge = filler->merge;
@@ -270,7 +284,7 @@ static enum walrus_code fill_hole(struct filler *filler, const struct merge_hole
     if (sequence < hole->until || !model)
         return donor_lacks(filler, NULL, sequence);
     if (!filler->has_block)
-        code = begin_block(filler, model->framing, hole->until, offset, max_u64(hole->time_ns, model->created_ns));
+        code = begin_block(filler, model->framing, hole->until, offset, time_before(blocks, hole));
     return code == WALRUS_OK ? end_block(filler, true) : code;
 }
 
