@@ -1,10 +1,15 @@
 #!/usr/bin/env python3
 """Runs clients on three nodes while faults strike, then checks the history and the replicas. Needs root.
 
-Every node has a network namespace and a loop-mounted file system of its own.
+Every node has a network namespace, a loop-mounted file system and a wall clock of its own. A fault that makes one node
+lose data ends when that node has healed, which it must do without a command.
 """
 import argparse
 import collections
+import concurrent.futures
+import contextlib
+import errno
+import json
 import os
 import random
 import shutil
@@ -13,13 +18,15 @@ import subprocess
 import sys
 import time
 
-from load import Load
-from nodes import Cluster, expect
+from damage import HARMS, KINDS, await_healed, await_sound, copy_directory, damage_anywhere
+from load import APPEND, TOPICS, Load, opened
+from nodes import Cluster, can_unshare, expect, faketime_library, run, wait_until
 from verdict import judge, settle
 
 SEGMENT_ENTRIES = 200
+DAY_SECONDS = 86_400
 FLAGS = ["--election-timeout", "200ms", "--write-timeout", "1s", "--claim-timeout", "500ms", "--raft-log-bytes", "128K",
-         "-o", "undo=0"]
+         "--scrub-interval", "300ms", "-o", "undo=0"]
 
 
 def linger():
@@ -30,12 +37,15 @@ def victim(cluster):
     return cluster.leader() if random.random() < 0.5 else random.choice(cluster.nodes)
 
 
-def start_all(nodes):
-    for node in nodes:
-        node.launch()
-    for node in nodes:
-        node.await_mount()
+def others_of(node):
+    return [other for other in node.cluster.nodes if other is not node]
 
+
+def note(text):
+    print(f"    {text}", flush=True)
+
+
+# ---- nodes that die or cannot be reached ----
 
 def kill(cluster):
     node = victim(cluster)
@@ -55,7 +65,7 @@ def restart_all(cluster):
     for _ in range(3):
         for node in cluster.nodes:
             node.kill()
-        start_all(cluster.nodes)
+        cluster.start_all()
 
 
 def stop_cleanly(cluster):
@@ -70,25 +80,12 @@ def power_cut(cluster):
         node.cut_power()
     for node in nodes:
         node.restore_power()
-    start_all(nodes)
-
-
-def full_disk(cluster):
-    node = victim(cluster)
-    filler = node.disk / "filler"
-    subprocess.run(["fallocate", "-l", "2G", filler], stderr=subprocess.DEVNULL)
-    time.sleep(random.uniform(0.3, 1))
-    filler.unlink()
-    if "must stop" in node.messages_of_this_run():
-        node.process.wait(60)
-        expect("space" in node.messages_of_this_run(), f"node {node.id} stopped without naming the full disk")
-    node.kill()
-    node.start()
+    cluster.start_all(nodes)
 
 
 def partition(cluster):
     node = victim(cluster)
-    others = [other for other in cluster.nodes if other is not node]
+    others = others_of(node)
     node.block(*others)
     for other in others:
         other.block(node)
@@ -99,7 +96,7 @@ def partition(cluster):
 
 def one_way_partition(cluster):
     node = victim(cluster)
-    others = random.sample([other for other in cluster.nodes if other is not node], random.randint(1, 2))
+    others = random.sample(others_of(node), random.randint(1, 2))
     if random.random() < 0.5:
         node.block(*others)
     else:
@@ -112,13 +109,13 @@ def one_way_partition(cluster):
 
 def crash_during_install(cluster):
     node = random.choice(cluster.nodes)
-    other = next(other for other in cluster.nodes if other is not node)
+    other = others_of(node)[0]
     node.kill()
     for _ in range(3):
         other.walrus("produce", "churn", input=("z" * 30_000 + "\n") * 20, accepted=range(256))
     node.launch()
     deadline = time.monotonic() + 3
-    while "copying from" not in node.messages_of_this_run() and time.monotonic() < deadline:
+    while "too far behind" not in node.messages_of_this_run() and time.monotonic() < deadline:
         time.sleep(0.001)
     time.sleep(random.random() ** 2 / 10)
     node.kill()
@@ -129,14 +126,194 @@ def transfer(cluster):
     random.choice(cluster.nodes).walrus("cluster", "transfer", random.choice(cluster.nodes).id, accepted=range(256))
 
 
-FAULTS = [kill, suspend, restart_all, stop_cleanly, power_cut, full_disk, partition, one_way_partition,
-          crash_during_install, transfer]
+# ---- nodes that are alive and wrong ----
 
+def halt(node):
+    node.stop() if random.random() < 0.5 else node.kill()
+
+
+def read_topics(node):
+    return {topic: (node.mount / topic).read_bytes() for topic in TOPICS}
+
+
+@contextlib.contextmanager
+def healing(node):
+    """After the block, the node may fail reads or lag for a while, but must never show other entries."""
+    def shows_everything():
+        expect(node.is_running(), f"node {node.id} has exited: {node.messages_of_this_run()[-2000:]}")
+        with contextlib.suppress(OSError):
+            seen = read_topics(node)
+            for topic, content in known.items():
+                expect(content.startswith(seen[topic][:len(content)]), f"node {node.id} shows other entries in {topic}")
+            return all(len(seen[topic]) >= len(content) for topic, content in known.items())
+
+    known = read_topics(node)
+    yield
+    if random.random() < 0.5:  # otherwise the scrub finds the damage
+        wait_until(shows_everything, f"node {node.id} shows all entries")
+    await_healed(node)
+    wait_until(shows_everything, f"node {node.id} shows all entries")
+
+
+def damage_of(kind):
+    def fault(cluster):
+        node, harm = victim(cluster), random.choice(HARMS)
+        with healing(node):
+            if stopped := random.random() < 0.5:
+                halt(node)
+            note(f"node {node.id}, {'stopped' if stopped else 'running'}: {damage_anywhere(node, kind, harm)}")
+            if stopped:
+                node.start()
+    fault.__name__ = f"damaged_{kind}"
+    return fault
+
+
+def old_copy(cluster):
+    """Restores the copy that this fault took of the node the last time, or else one from a moment ago."""
+    node = victim(cluster)
+    old, new = node.disk / "old-copy", node.disk / "new-copy"
+    if not old.exists():
+        halt(node)
+        copy_directory(node.data, old)
+        node.start()
+        settle(cluster)
+    with healing(node):
+        halt(node)
+        node.data.rename(new)
+        old.rename(node.data)
+        new.rename(old)
+        node.start()
+
+
+def emptied_directory(cluster):
+    node = victim(cluster)
+    with healing(node):
+        halt(node)
+        shutil.rmtree(node.data)
+        node.start()
+
+
+def check_stamp(node):
+    """The bound is wide. It tells the right time from one that is days off."""
+    stamp = json.loads(node.walrus("tail", "-n", 1, "--json", "probe"))["time_ns"] / 1e9
+    expect(abs(stamp - time.time()) < DAY_SECONDS / 24, f"a new entry has the time {time.ctime(stamp)}")
+
+
+def jump_clock(cluster, offset_seconds):
+    """Some topics keep entries for one day, so the history shows whether the clock has expired any."""
+    node = victim(cluster)
+    if stopped := random.random() < 0.3:
+        halt(node)
+    node.set_clock(offset_seconds)
+    note(f"node {node.id}, {'stopped' if stopped else 'running'}: {offset_seconds // DAY_SECONDS:+} days")
+    if stopped:
+        node.start()
+    node.walrus("cluster", "transfer", node.id, accepted=range(256))
+    linger()
+    settle(cluster)
+    check_stamp(others_of(node)[0])
+    node.set_clock(0)
+    settle(cluster)
+    check_stamp(node)
+
+
+def clock_ahead(cluster):
+    jump_clock(cluster, random.choice((2, 400, 10_000)) * DAY_SECONDS)
+
+
+def clock_behind(cluster):
+    jump_clock(cluster, -random.choice((2, 400, 10_000)) * DAY_SECONDS)
+
+
+@contextlib.contextmanager
+def filled(nodes, free_bytes):
+    for node in nodes:
+        size = shutil.disk_usage(node.disk).free - free_bytes if free_bytes else 2 << 30
+        run("fallocate", "-l", size, node.disk / "filler", accepted=(0, 1))
+    yield
+    for node in nodes:
+        expect(node.is_running(), f"a full disk stopped node {node.id}: {node.messages_of_this_run()[-2000:]}")
+        (node.disk / "filler").unlink()
+
+
+def full_disk(cluster):
+    """Another program takes the last byte of one disk."""
+    with filled([victim(cluster)], 0):
+        time.sleep(random.uniform(0.3, 1))
+
+
+def disks_fill_together(cluster):
+    def is_refused():
+        for each in cluster.nodes:
+            expect(each.is_running(), f"a full disk stopped node {each.id}: {each.messages_of_this_run()[-2000:]}")
+        try:
+            with opened(node.mount / "bulk", APPEND) as descriptor:
+                os.write(descriptor, b"f" * 500_000 + b"\n")
+        except OSError as error:
+            return error.errno == errno.ENOSPC
+
+    def succeeds(*words):
+        with contextlib.suppress(RuntimeError):
+            return node.walrus(*words) is not None
+
+    node = random.choice(cluster.nodes)
+    with filled(cluster.nodes, random.choice((20, 40, 60)) << 20):
+        wait_until(is_refused, "an append fails with ENOSPC")
+        if random.random() < 0.3:
+            restarted = victim(cluster)
+            halt(restarted)
+            restarted.start()
+        wait_until(lambda: succeeds("trim", "bulk", "end"), "a trim succeeds on full disks")
+
+
+FAULTS = [kill, suspend, restart_all, stop_cleanly, power_cut, partition, one_way_partition, crash_during_install,
+          transfer, *map(damage_of, KINDS), old_copy, emptied_directory, clock_ahead, clock_behind, full_disk,
+          disks_fill_together]
+
+
+# ---- running ----
 
 def can_isolate():
     programs = ("unshare", "nsenter", "ip", "nft", "mkfs.ext4", "fallocate")
     return (os.geteuid() == 0 and all(map(shutil.which, programs)) and os.access("/dev/loop-control", os.W_OK) and
-            subprocess.run(["unshare", "--net", "true"], stderr=subprocess.DEVNULL).returncode == 0)
+            can_unshare("--net") and faketime_library())
+
+
+def run_plan(plan):
+    with Cluster(*FLAGS, isolated=True, WALRUS_MAX_SEGMENT_ENTRIES=str(SEGMENT_ENTRIES),
+                 WALRUS_MONITOR_CHECK_MS="300") as cluster:
+        for node in cluster.prepare_peers(1, 2, 3):
+            node.set_clock(0)
+        cluster.found()
+        cluster.nodes[0].walrus("topic", "create", "probe", "bulk")
+        load = Load(cluster)
+        for number, fault in enumerate(plan, 1):
+            print(f"{number}: {fault.__name__}", flush=True)
+            cluster.mark(f"{number}: {fault.__name__}")
+            fault(cluster)
+            settle(cluster)
+            await_sound(*cluster.nodes)
+        summary = judge(cluster, load.finish(), SEGMENT_ENTRIES)
+        copies = sum(node.messages().count("too far behind") for node in cluster.nodes)
+    print(dict(collections.Counter(fault.__name__ for fault in plan)))
+    print(f"{len(plan)} faults, {copies} catch-ups from a peer, {summary}: no finding")
+
+
+def run_rounds(arguments):
+    """Each round is a process with a cluster and a seed of its own."""
+    def run_round(number):
+        count = min(arguments.round, arguments.faults - number * arguments.round)
+        words = [f"--faults={count}", f"--round={count}", f"--seed={arguments.seed + number}",
+                 *(f"--only={name}" for name in arguments.only or ())]
+        done = subprocess.run([sys.executable, sys.argv[0], *words], stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
+                              text=True)
+        print(f"{' '.join(words)}:", done.stdout if done.returncode else done.stdout.splitlines()[-1], flush=True)
+        return done.returncode != 0
+
+    with concurrent.futures.ThreadPoolExecutor(arguments.jobs) as pool:
+        failed = list(pool.map(run_round, range(-(-arguments.faults // arguments.round))))
+    print(f"{arguments.faults} faults in {len(failed)} rounds, of which {sum(failed)} had a finding")
+    return 1 if any(failed) else 0
 
 
 def main():
@@ -144,10 +321,14 @@ def main():
     parser.add_argument("--faults", type=int, default=len(FAULTS), help="how many (default: each kind once)")
     parser.add_argument("--only", choices=[fault.__name__ for fault in FAULTS], action="append")
     parser.add_argument("--seed", type=int, default=int(os.environ.get("WALRUS_TEST_SEED") or random.getrandbits(32)))
+    parser.add_argument("--round", type=int, default=100, help="faults on one cluster (default: %(default)s)")
+    parser.add_argument("--jobs", type=int, default=1, help="rounds that run side by side")
     arguments = parser.parse_args()
     if not can_isolate():
-        print("skipped: needs root, loop devices, network namespaces, ip and nft")
+        print("skipped: needs root, loop devices, network namespaces, ip, nft and faketime")
         return 77
+    if arguments.faults > arguments.round:
+        return run_rounds(arguments)
     # Another process that copied our mounts would keep a file system alive across its power cut.
     if "WALRUS_OWN_MOUNTS" not in os.environ:
         os.environ["WALRUS_OWN_MOUNTS"] = "1"
@@ -159,20 +340,7 @@ def main():
     plan = []
     while len(plan) < arguments.faults:
         plan += random.sample(kinds, len(kinds))
-    del plan[arguments.faults:]
-    with Cluster(*FLAGS, isolated=True, WALRUS_MAX_SEGMENT_ENTRIES=str(SEGMENT_ENTRIES),
-                 WALRUS_MONITOR_CHECK_MS="300") as cluster:
-        cluster.add(1, 2, 3)
-        cluster.nodes[0].walrus("topic", "create", "probe")
-        load = Load(cluster)
-        for number, fault in enumerate(plan, 1):
-            print(f"{number}: {fault.__name__}", flush=True)
-            fault(cluster)
-            settle(cluster)
-        summary = judge(cluster, load.finish(), SEGMENT_ENTRIES)
-        copies = sum(node.messages().count("copying from") for node in cluster.nodes)
-    print(dict(collections.Counter(fault.__name__ for fault in plan)))
-    print(f"{len(plan)} faults, {copies} catch-ups from a peer, {summary}: no finding")
+    run_plan(plan[:arguments.faults])
     return 0
 
 

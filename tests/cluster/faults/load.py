@@ -101,7 +101,7 @@ class Load:
     def __init__(self, cluster):
         first = cluster.nodes[0]
         for topic in TOPICS:
-            first.walrus("topic", "create", topic, "--retention", "all")
+            first.walrus("topic", "create", topic, "--retention", "age:1d" if topic in ("lines", "left") else "all")
         first.walrus("topic", "create", CHURN, "--retention", "bytes:256K")
         first.walrus("group", "create", GROUP)
         self.cluster, self.stop, self.clients = cluster, multiprocessing.Event(), []

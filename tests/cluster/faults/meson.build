@@ -6,7 +6,23 @@ foreach name, suite : {'Reference': 'cluster', 'Members': 'fs', 'Refusals': 'clu
   test('cluster scenarios ' + name.to_lower(), python, args: [files('scenarios.py'), name], env: python_environment,
     depends: node_programs, suite: suite, timeout: 200)
 endforeach
+# libfaketime does not work with the sanitizers, so the tests that need it are in the suite 'long'.
+foreach each : [
+  ['healing.py', 'damage', ['Damage'], 'fs'],
+  ['healing.py', 'votes', ['Votes'], 'cluster'],
+  ['healing.py', 'catch-up', ['CatchUp'], 'cluster'],
+  ['setting_up.py', 'set-up', [], 'cluster'],
+  ['surroundings.py', 'looking', ['Looking'], 'cluster'],
+  ['surroundings.py', 'space', ['Space'], 'cluster'],
+  ['surroundings.py', 'outages', ['Outages'], 'long'],
+  ['surroundings.py', 'clocks', ['Clocks'], 'long'],
+]
+  test('cluster ' + each[1], python, args: files(each[0]) + each[2], env: python_environment, depends: node_programs,
+    suite: each[3], timeout: 200)
+endforeach
+test('cluster upgrade', python, args: files('upgrade.py'), depends: node_programs, suite: 'long', timeout: 600,
+  env: python_environment + {'WALRUS_TEST_BUILD': meson.project_build_root()})
 test('cluster stored', python, args: files('stored.py'), env: python_environment, depends: node_programs, suite: 'cluster',
   timeout: 200)
 test('cluster faults', python, args: files('campaign.py'), env: python_environment, depends: node_programs, suite: 'long',
-  timeout: 200)
+  timeout: 400)

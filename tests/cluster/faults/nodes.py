@@ -2,6 +2,7 @@
 
 A node runs on loopback, or in a network namespace of its own with its data on a loop-mounted file system.
 If WALRUS_TEST_KEEP names a directory, a cluster that fails leaves the messages of its nodes there.
+WALRUS_TEST_PATIENCE sets how many seconds a test waits for a condition.
 """
 import contextlib
 import fcntl
@@ -22,7 +23,7 @@ import unittest
 import urllib.error
 import urllib.request
 
-PATIENCE_SECONDS = 90
+PATIENCE_SECONDS = int(os.environ.get("WALRUS_TEST_PATIENCE", 90))
 WALRUS = os.environ.get("WALRUS", "walrus")
 SHUTDOWN_IOCTL = 0x8004587D
 WITHOUT_LOG_FLUSH = 2
@@ -48,9 +49,11 @@ def run(*command, accepted=(0,), **options):
 
 def wait_until(condition, what):
     end = time.monotonic() + PATIENCE_SECONDS
+    pause = 0.02
     while not (result := condition()):
         expect(time.monotonic() < end, f"gave up waiting until {what}")
-        time.sleep(0.02)
+        time.sleep(pause)
+        pause = min(1.3 * pause, 0.15)  # most conditions start a process
     return result
 
 
@@ -328,9 +331,10 @@ class Cluster(contextlib.ExitStack):
         return list(self.nodes)
 
     def start_all(self, nodes=None):
-        for node in nodes or self.nodes:
+        nodes = self.nodes if nodes is None else nodes
+        for node in nodes:
             node.launch()
-        for node in nodes or self.nodes:
+        for node in nodes:
             node.await_mount()
 
     def found(self, count=3):

@@ -27,8 +27,7 @@ def settle(cluster):
 
 
 def is_or_was_stale(node, warnings_before):
-    own = next(member for member in node.status()["nodes"] if member["id"] == node.id)
-    return own["stale"] or node.messages_of_this_run().count("does not answer") > warnings_before
+    return node.own_status()["stale"] or node.messages_of_this_run().count("does not answer") > warnings_before
 
 
 def state_of(node):
@@ -45,7 +44,14 @@ def judge(cluster, events, segment_entries):
     """Checks the history and the replicas, stops the nodes, and returns a summary."""
     def equal_state():  # retention may still be trimming
         states = [state_of(node) for node in cluster.nodes]
-        return states[0] if all(state == states[0] for state in states) else None
+        for name in states[0]:
+            for node, state in zip(cluster.nodes, states):
+                if state[name] != states[0][name]:
+                    at = len(os.path.commonprefix([str(state[name]), str(states[0][name])]))
+                    parts = [str(each[name])[max(0, at - 150):at + 50] for each in (states[0], state)]
+                    print(f"{name} differs on node {node.id}:", *parts, sep="\n")
+                    return None
+        return states[0]
 
     settle(cluster)
     segments = wait_until(equal_state, "the replicas are equal")["segments"]

@@ -1,0 +1,112 @@
+"""Damages the files of a node as a bad disk would, and waits until the node has healed."""
+import contextlib
+import os
+import random
+import re
+
+from nodes import expect, run, wait_until
+
+PAGE = 4096
+# The first pattern that matches decides, so a file that a later version adds counts as metadata.
+KINDS = {
+    "topic_data": r"segment-[0-9a-f]+",
+    "image": r"\.shard-1/image",
+    "identity": r"\.shard-1/identity",
+    "open_segment": r"\.shard-1/raft/open-\d+",
+    "closed_segment": r"\.shard-1/raft/\d+-\d+",
+    "metadata": r".*",
+}
+
+
+def files_of(node, kind):
+    def kind_of(path):
+        return next(name for name, pattern in KINDS.items() if re.fullmatch(pattern, str(path.relative_to(node.data))))
+    paths = (node.data / folder / name for folder, _, names in os.walk(node.data) for name in names)
+    return sorted(path for path in paths if path.is_file() and kind_of(path) == kind)
+
+
+def used_pages(file):
+    """The offsets of the pages that hold something. Most files are largely holes or zeros."""
+    offset = 0
+    with contextlib.suppress(OSError):  # ENXIO after the last data
+        while True:
+            offset = os.lseek(file.fileno(), offset, os.SEEK_DATA)
+            offset -= offset % PAGE
+            if os.pread(file.fileno(), PAGE, offset).strip(b"\0"):
+                yield offset
+            offset += PAGE
+
+
+def flip_bit(file, offset):
+    byte, = os.pread(file.fileno(), 1, offset) or b"\0"
+    os.pwrite(file.fileno(), bytes([byte ^ 1 << random.randrange(8)]), offset)
+
+
+def zero_page(file, offset):
+    offset -= offset % PAGE
+    os.pwrite(file.fileno(), bytes(len(os.pread(file.fileno(), PAGE, offset))), offset)
+
+
+def truncate(file, offset):
+    file.truncate(random.choice((offset, offset - offset % PAGE)))
+
+
+HARMS = (flip_bit, zero_page, truncate)
+
+
+def damage_anywhere(node, kind, harm):
+    """Harms a random used byte in a file of this kind. Returns a description, or None if no such file has any."""
+    paths = files_of(node, kind)
+    for path in random.sample(paths, len(paths)):
+        with contextlib.suppress(FileNotFoundError), open(path, "r+b", buffering=0) as file:
+            if pages := list(used_pages(file)):
+                page = random.choice(pages)
+                offset = page + random.randrange(max(1, len(os.pread(file.fileno(), PAGE, page).rstrip(b"\0"))))
+                harm(file, offset)
+                return f"{harm.__name__} at {offset} of {path.relative_to(node.data)}"
+    return None
+
+
+def damage_file(path, text, harm=flip_bit, before=0):
+    """Harms the byte that lies so many bytes before the first `text`. Returns False if the file lacks the text."""
+    with open(path, "r+b", buffering=0) as file:
+        if (offset := file.readall().find(text.encode())) >= 0:
+            harm(file, offset - before)
+    return offset >= 0
+
+
+def damage_text(node, kind, text, **how):
+    expect(any(damage_file(path, text, **how) for path in files_of(node, kind)),
+           f"node {node.id} has no {kind} with '{text}'")
+
+
+def copy_directory(source, destination):
+    run("cp", "-a", "--sparse=always", source, destination)
+
+
+def running_status(node):
+    expect(node.is_running(), f"node {node.id} has exited: {node.messages_of_this_run()[-2000:]}")
+    return node.own_status()
+
+
+def is_sound(status):
+    return status.get("health") == "ok" and status["votes"] and not status["stale"]
+
+
+def await_sound(*nodes):
+    """Waits until the nodes know of no damage, vote, and have applied what was committed before this call."""
+    for node in nodes:
+        committed = max(member.get("commit_index", 0) for member in node.status()["nodes"])
+        wait_until(lambda: is_sound(own := running_status(node)) and own["applied_index"] >= committed,
+                   f"node {node.id} is sound")
+
+
+def await_healed(node):
+    """Waits until a whole scrub that began after this call has found nothing. Needs a short --scrub-interval."""
+    def scrub_finds_nothing():
+        await_sound(node)
+        before = running_status(node)
+        wait_until(lambda: running_status(node)["scrubs"] >= before["scrubs"] + 2, f"node {node.id} scrubs its files")
+        after = running_status(node)
+        return is_sound(before) and is_sound(after) and after["damages"] == before["damages"]
+    wait_until(scrub_finds_nothing, f"node {node.id} has healed")

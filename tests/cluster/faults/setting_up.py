@@ -1,0 +1,127 @@
+#!/usr/bin/env python3
+"""An operator founds, moves, removes and recovers nodes, and makes mistakes on the way."""
+import shutil
+import subprocess
+import unittest
+
+from damage import await_sound
+from nodes import PATIENCE_SECONDS, WALRUS, Client, Cluster, numbered, run_tests, wait_until
+
+FLAGS = ["--election-timeout", "300ms", "--write-timeout", "60s"]
+
+
+class OneCluster(unittest.TestCase):
+    """All nodes have the same flags and the same list of peers, and none has the id 1."""
+
+    @classmethod
+    def setUpClass(cls):
+        cls.cluster = cls.enterClassContext(Cluster(*FLAGS))
+        cls.cluster.prepare_peers(6, 4, 5)
+        cls.nodes = sorted(cls.cluster.found(), key=lambda node: node.id)
+        cls.id = cls.nodes[0].status()["cluster"]
+        cls.nodes[0].walrus("produce", "t", input="old\n")
+
+    def assert_one_cluster(self):
+        for node in self.cluster.nodes:
+            self.assertEqual((node.status()["cluster"], node.walrus("cat", "t")), (self.id, "old\n"))
+        await_sound(*self.cluster.nodes)
+
+    def test_1_an_emptied_founder_waits_for_its_peers(self):
+        founder, *others = self.nodes
+        for node in self.nodes:
+            node.kill()
+        shutil.rmtree(founder.data)
+        founder.launch()
+        wait_until(lambda: founder.messages_of_this_run().count("\n") > 0, "the node says what it waits for")
+        self.assertNotIn("serving", founder.messages_of_this_run())
+        self.cluster.start_all(others)
+        founder.await_mount()
+        self.assert_one_cluster()
+
+    def test_2_an_empty_node_1_joins(self):
+        first = self.cluster.prepare(1)
+        first.join = None
+        first.start("--initial-peer", first.address)
+        self.cluster.nodes.append(first)
+        self.cluster.await_voters()
+        self.assert_one_cluster()
+
+    def test_3_a_removed_node_exits_and_stays_out(self):
+        removed = self.cluster.nodes.pop()
+        self.nodes[0].walrus("cluster", "remove", removed.id)
+        for _ in range(2):
+            self.assertEqual(removed.process.wait(PATIENCE_SECONDS), 0)
+            self.assertIn("was removed from the cluster", removed.messages_of_this_run())
+            removed.launch()
+        self.assertEqual(len(self.nodes[0].status()["nodes"]), 3)
+
+    def test_4_a_seed_of_another_cluster_is_a_warning(self):
+        with Cluster(*FLAGS) as other:
+            stranger, = other.add(9)
+            node = self.nodes[1]
+            node.stop()
+            node.start("--initial-peer", stranger.address)
+            wait_until(lambda: "another cluster" in node.messages_of_this_run(), "the node warns")
+            self.assert_one_cluster()
+            self.assertEqual(len(stranger.status()["nodes"]), 1)
+
+    def test_5_a_node_moves_to_another_address(self):
+        asked, _, node = self.nodes
+        for wrong in ("nonsense", "127.0.0.1:0", "0.0.0.0:6000", asked.address):
+            self.assertNotEqual(asked.attempt("cluster", "move", node.id, wrong).returncode, 0, wrong)
+        node.stop()
+        node.raft_port = self.cluster.reserve_port()
+        asked.walrus("cluster", "move", node.id, node.address)
+        node.start()
+        self.assert_one_cluster()
+        asked.kill()
+        node.walrus("produce", "moved", input="the moved node counts\n")
+        self.assertEqual(node.own_status()["address"], node.address)
+
+
+class Mistakes(unittest.TestCase):
+    def test_an_address_is_checked_before_it_is_stored(self):
+        with Cluster(*FLAGS) as cluster:
+            node = cluster.prepare(1)
+            for host in ("http://localhost", "", "[::]", "0.0.0.0", "two words", "localhost:1"):
+                node.refusal("--raft-advertise-host", host)
+                self.assertEqual(node.process.returncode, 64, host)
+            node.start()
+            self.assertEqual(node.own_status()["address"], node.address)
+
+    def test_cluster_flags_without_a_node_id_get_a_warning(self):
+        with Cluster() as cluster:
+            node = cluster.prepare(1)
+            with open(node.log, "w") as log:
+                node.process = subprocess.Popen([WALRUS, "serve", "-D", node.data, "--port", str(node.port), "--join",
+                                                 node.address], stderr=log)
+            wait_until(lambda: "--node-id" in node.messages(), "the daemon warns")
+
+    def test_the_status_names_the_survivor_with_the_longest_log(self):
+        with Cluster("--election-timeout", "300ms", "--write-timeout", "3s") as cluster:
+            one, _, _, short, long = cluster.found(5)
+            one.lead()
+            client = Client(one)
+            wait_until(lambda: client.ask("REGISTER orders") == "OK", "the topic exists")
+            await_sound(*cluster.nodes)
+            short.kill()
+            orders = [order for order in numbered("order", 30).split() if client.ask(f"PUT orders {order}") == "OK"]
+            await_sound(long)
+            for node in cluster.nodes:
+                node.kill()
+            cluster.start_all([short, long])
+            status = short.status()
+            logs = [(node["last_term"], node["last_index"]) for node in status["nodes"][3:]]
+            self.assertLess(logs[0], logs[1])
+            self.assertEqual(status["recover_node"], long.id)
+            self.assertRegex(short.walrus("cluster", "status"), rf"node {long.id}\b.*\n?.*--recover {status['cluster']}")
+            short.kill()
+            long.kill()
+            long.start("--recover", status["cluster"])
+            wait_until(lambda: long.attempt("produce", "orders", input="new\n").returncode == 0, "the survivor leads")
+            self.assertLessEqual(set(orders), set(long.walrus("cat", "orders").split()))
+            self.assertGreater(len(orders), 20)
+
+
+if __name__ == "__main__":
+    run_tests()
