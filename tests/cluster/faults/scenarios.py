@@ -170,7 +170,7 @@ class Members(unittest.TestCase):
                     slow.process.send_signal(signal.SIGCONT)  # closing a file on a stopped mount would hang
                 slow.walrus("topic", "info", "t")  # waits until the node has caught up
                 self.assertEqual(consumer.write(b"ack\n"), 4)
-                self.assertIn("copying from", slow.messages())
+                self.assertIn("too far behind", slow.messages())
                 self.assertEqual(b"fir" + reader.readall(), (two.mount / "t").read_bytes())
             self.assertEqual((two.mount / ".cursor" / "t").read_text(), "1\n")
             wait_until(lambda: client.ask("PUT t " + "x" * 60_000) and follower.poll() is not None, "head has a line")
@@ -188,7 +188,10 @@ class Members(unittest.TestCase):
             survivor.start("--recover", old_id)
             self.assertEqual(Client(survivor).send("PUT t last", "GET t"), ["OK", "OK m0"])
             stays.join = survivor.address
-            self.assertIn("another cluster", stays.refusal())
+            stays.start()
+            wait_until(lambda: "another cluster" in stays.messages_of_this_run(), "the node with old data warns")
+            self.assertEqual(len(survivor.status()["nodes"]), 1)
+            stays.kill()
             cluster.nodes = [survivor]
             fresh, = cluster.add(1)
             survivor.stop()
@@ -292,7 +295,10 @@ class Refusals(unittest.TestCase):
             self.assertIn("refused the cluster key", other.prepare(3).refusal(*key))
             stranger.stop()
             stranger.join = first.address
-            self.assertIn("another cluster", stranger.refusal(*key))
+            stranger.start(*key)
+            wait_until(lambda: "another cluster" in stranger.messages_of_this_run(), "the stranger warns")
+            self.assertEqual(len(first.status()["nodes"]), 1)
+            stranger.stop()
             stranger.id = 5
             self.assertIn("belongs to node 2", stranger.refusal(*key))
             used = cluster.prepare(3)
