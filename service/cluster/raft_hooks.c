@@ -222,7 +222,8 @@ static void receive_entries(struct raft_node *node, struct raft_message *message
 
 /*
  * Guard: libraft never sends an entry again that a follower has acknowledged, but a new leader does. So this leader
- * hands over (leader.c). If that fails, a result with a higher term makes it step down.
+ * hands over (leader.c). If that fails, a result with a higher term makes it step down. The rejection of an older
+ * message proves nothing, because a snapshot may have replaced the entries that it named.
  */
 static void receive_result(struct raft_node *node, struct raft_message *message)
 {
@@ -230,7 +231,8 @@ static void receive_result(struct raft_node *node, struct raft_message *message)
     struct leadership *leadership = &node->leadership;
     raft_index match = 0;
     if (result->rejected > 0 && result->term == leadership->term && raft_state(&node->raft) == RAFT_LEADER &&
-        raft_match_index(&node->raft, message->server_id, &match) == 0 && result->last_log_index < match) {
+        raft_match_index(&node->raft, message->server_id, &match) == 0 && result->last_log_index < match &&
+        result->rejected >= match) {
         if (leadership->forgetful == 0) {
             say(SAY_WARN, "node %llu has lost Raft entries; another leader will send them again", message->server_id);
             leadership->forgetful = message->server_id;
