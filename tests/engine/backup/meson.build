@@ -18,3 +18,6 @@ test('backup crash', executable('test_backup_crash', 'test_backup_crash.c', '../
 test('point capture', executable('test_point_capture', 'test_point_capture.c', link_args: '-Wl,--wrap=rollback_read_file',
   include_directories: test_includes, link_with: temp_log, dependencies: [walrus_dep, cmocka]),
   env: {'WALRUS_TEST_BACKEND': 'fd'}, suite: 'unit', timeout: 180)
+
+test('point merge', executable('test_merge', 'test_merge.c', include_directories: test_includes,
+  link_with: temp_log, dependencies: [walrus_dep, cmocka]), env: {'WALRUS_TEST_BACKEND': 'fd'}, suite: 'unit', timeout: 180)
