@@ -83,7 +83,7 @@ static enum walrus_code check_transfer(struct shard *shard, const struct member 
     if (member == NULL || !member->is_voter)
         return service_fail(error, WALRUS_E_INVALID, EINVAL, "node %" PRIu64 " cannot lead: it is not a voter", id);
     if (is_unfit)
-        return service_fail(error, WALRUS_E_WOULD_BLOCK, EAGAIN,
+        return service_fail(error, WALRUS_E_INVALID, EINVAL,
                             "node %" PRIu64 " cannot lead: it is healing, its disk is full or its clock is wrong; see "
                             "'walrus cluster status'",
                             id);
