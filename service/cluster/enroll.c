@@ -186,6 +186,22 @@ static enum walrus_code check_address(struct shard *shard, struct walrus_error *
                         config->node_id, identity->address, config->address, config->node_id, config->address);
 }
 
+/* A leader shows that the majority is not lost, and a recovery would then split the cluster in two. */
+static enum walrus_code check_leaderless(struct shard *shard, struct walrus_error *error)
+{
+    struct addresses peers;
+    shard_peer_addresses(shard, false, &peers);
+    for (unsigned i = 0; i < peers.count; i++) {
+        struct report report;
+        if (status_fetch(shard, peers.items[i], 0, &report, NULL, NULL, NULL) == WALRUS_OK && report.is_leader)
+            return service_fail(error, WALRUS_E_INVALID, EINVAL,
+                                "cannot recover: the cluster still has a leader at %s; start this node without "
+                                "--recover, or first stop all other nodes",
+                                peers.items[i]);
+    }
+    return WALRUS_OK;
+}
+
 enum walrus_code enroll_settle(struct shard *shard, struct walrus_error *error)
 {
     const struct cluster_config *config = &shard->config;
@@ -195,6 +211,8 @@ enum walrus_code enroll_settle(struct shard *shard, struct walrus_error *error)
     if (config->recover_from != 0 && config->recover_from != shard->cluster_id)
         say(SAY_WARN, "ignoring --recover: this node belongs to cluster %016" PRIx64, shard->cluster_id);
     enum walrus_code code = shard->cluster_id == 0 ? begin(shard, error) : check_address(shard, error);
+    if (code == WALRUS_OK && config->recover_from != 0 && config->recover_from == shard->cluster_id)
+        code = check_leaderless(shard, error);
     if (code != WALRUS_OK)
         return code;
     pthread_mutex_lock(&shard->mutex);

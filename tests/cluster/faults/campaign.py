@@ -23,10 +23,10 @@ from load import APPEND, TOPICS, Load, opened
 from nodes import Cluster, can_unshare, expect, faketime_library, run, wait_until
 from verdict import judge, settle
 
-SEGMENT_ENTRIES = 100
+SEGMENT_ENTRIES = 60
 DAY_SECONDS = 86_400
 FLAGS = ["--election-timeout", "200ms", "--write-timeout", "1s", "--claim-timeout", "500ms", "--raft-log-bytes", "128K",
-         "--scrub-interval", "300ms", "-o", "undo=0"]
+         "--scrub-interval", "500ms", "-o", "undo=0"]
 
 
 def linger():

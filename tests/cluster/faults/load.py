@@ -94,7 +94,7 @@ def client(actions, mount, name, stop, path):
         while not stop.is_set() and os.getppid() == parent:
             with contextlib.suppress(OSError):
                 random.choice(actions)(mount, names, lambda event: pickle.dump(event, events))
-            time.sleep(random.random() / 8)
+            time.sleep(random.random() / 4)
 
 
 class Load:

@@ -65,7 +65,15 @@ class OneCluster(unittest.TestCase):
             self.assert_one_cluster()
             self.assertEqual(len(stranger.status()["nodes"]), 1)
 
-    def test_5_a_node_moves_to_another_address(self):
+    def test_5_a_cluster_that_works_is_not_recovered(self):
+        leader, node, _ = self.nodes
+        leader.lead()
+        node.stop()
+        self.assertIn("still has a leader", node.refusal("--recover", self.id))
+        node.start()
+        self.assert_one_cluster()
+
+    def test_6_a_node_moves_to_another_address(self):
         asked, _, node = self.nodes
         for wrong in ("nonsense", "127.0.0.1:0", "0.0.0.0:6000", asked.address):
             self.assertNotEqual(asked.attempt("cluster", "move", node.id, wrong).returncode, 0, wrong)

@@ -59,6 +59,8 @@ class Clocks(unittest.TestCase):
         wait_until(lambda: abs(self.wrong.own_status()["clock_offset_ms"] / 1000 - days * DAY_SECONDS) < 3600,
                    "the status shows the wrong clock")
         wait_until(lambda: "clock" in self.wrong.messages_of_this_run(), "the node warns")
+        wait_until(lambda: "cannot lead" in self.one.attempt("cluster", "transfer", self.wrong.id).stderr,
+                   "the node is refused as a leader")
         self.wrong.set_clock(0)
         self.wrong.lead()
         self.assert_right_time()
