@@ -163,6 +163,11 @@ static void get_cursor(struct operation_source *source, struct operation_request
         request->arguments.holder = request->arguments.cursor->holder;
 }
 
+static size_t entries_max(const struct operation_source *source)
+{
+    return source->entries_max != 0 ? source->entries_max : WALRUS_BATCH_ENTRIES_MAX;
+}
+
 /* Leaves `storage` NULL if there are too many entries or there is no memory. request_end() reports both. */
 static void get_entries(struct operation_source *source, struct operation_request *request, bool names_topics)
 {
@@ -171,7 +176,7 @@ static void get_entries(struct operation_source *source, struct operation_reques
     uint64_t number;
     reader->failed |= count > reader->left / sizeof(uint64_t); /* each entry has at least its length */
     request->arguments.count = count;
-    if (!reader->failed && count <= WALRUS_BATCH_ENTRIES_MAX)
+    if (!reader->failed && count <= entries_max(source))
         request->storage = calloc(count + 1, sizeof(struct service_batch_entry));
     if (request->storage == NULL) {
         (void)wire_take(reader, reader->left);
@@ -265,9 +270,9 @@ enum walrus_code request_end(struct operation_source *source, struct operation_r
     if (source->reader.failed || source->reader.left != 0 ||
         ((request->results & RESULT_BYTES) != 0 && arguments->count > REQUEST_READ_BYTES_MAX))
         return request_fail_malformed(error);
-    if (appends && arguments->count > WALRUS_BATCH_ENTRIES_MAX)
-        return service_fail(error, WALRUS_E_TOO_MANY, E2BIG, "cannot append a batch of more than %u entries; split it",
-                            WALRUS_BATCH_ENTRIES_MAX);
+    if (appends && arguments->count > entries_max(source))
+        return service_fail(error, WALRUS_E_TOO_MANY, E2BIG, "cannot append a batch of more than %zu entries; split it",
+                            entries_max(source));
     if (appends && arguments->count > 0 && arguments->slices == NULL && arguments->batch == NULL)
         return request_fail_memory(error);
     if (arguments->limits.max_bytes > REQUEST_READ_BYTES_MAX)

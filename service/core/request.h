@@ -61,6 +61,7 @@ struct operation_source {
     struct service_topic *(*topic)(void *context, uint64_t number);
     struct service_cursor *(*cursor)(void *context, uint64_t number);
     void *context;
+    size_t entries_max; /* of an append; 0: WALRUS_BATCH_ENTRIES_MAX */
 };
 
 /*
