@@ -86,7 +86,7 @@ static void apply(struct replica *replica, uint64_t seed, uint64_t step, bool ma
     }
     struct walrus_topic_info info = info_of(topic);
     uint64_t until = info.first_sequence + random_next(&random) % (info.next_sequence - info.first_sequence + 1);
-    if (kind == 0 && may_trim)
+    if (kind == 0 && may_trim && step % 4 == 0)
         OK(walrus_topic_trim(topic, count > 9 ? info.next_sequence : until, &failure));
     else if (kind == 1)
         OK(walrus_append(topic, payload, random_next(&random) % ENTRY_MAX, 0, NULL, &failure));
@@ -219,6 +219,7 @@ static void a_merged_replica_equals_its_donor(void **state)
     struct pair pair;
     begin(state, &pair);
     uint64_t random = pair.seed, step = 1;
+    unsigned damaged_rounds = 0;
     apply(&pair.donor, pair.seed, 0, false);
     OK(merge(&pair, false));
     for (unsigned round = 0; round < ROUNDS; round++) {
@@ -227,14 +228,17 @@ static void a_merged_replica_equals_its_donor(void **state)
         apply_steps(&pair.donor, pair.seed, step, common, true);
         apply_steps(&pair.node, pair.seed, step, common, true);
         apply_steps(&pair.donor, pair.seed, common, ahead, !repairs);
-        for (uint64_t count = repairs ? random_next(&random) % 4 : 0; count > 0; count--)
+        for (uint64_t count = repairs ? random_next(&random) % 8 : 0; count > 0; count--)
             damage(&pair.node, &random);
+        damaged_rounds += count_findings(&pair.node) > 0;
         OK(merge(&pair, repairs));
         if (repairs)
             apply_steps(&pair.node, pair.seed, common, ahead, false);
         assert_equal_replicas(&pair);
         step = ahead;
     }
+    print_message("%u rounds repaired damage\n", damaged_rounds);
+    assert_int_not_equal(damaged_rounds, 0);
     end(&pair);
 }
 
