@@ -27,6 +27,7 @@
 struct appending {
     struct framing framing;
     uint64_t last_writer;       /* the lock owner of the last write */
+    pid_t last_thread;          /* of the last write; the kernel soon gives a dead process's lock owner to another */
     bool continued_a_line;      /* the last write ended a line that earlier ones had begun */
     bool was_left;              /* unfinished=drop: the last writer has closed the file within a line */
     bool positioned;            /* constant: the creator opened it without O_APPEND, so the kernel sends a position */
@@ -220,11 +221,13 @@ static bool handle_write(struct request *request, bool may_wait)
         return false;
     }
     /* A shell closes a copy of the descriptor after each command, and may go on with its line. No other process may. */
-    if (appending->was_left && appending->last_writer != request->file_info.lock_owner &&
-        framing_holds_entry(&appending->framing)) {
+    pid_t thread = fuse_req_ctx(request->req)->pid;
+    if (appending->was_left && framing_holds_entry(&appending->framing) &&
+        (appending->last_writer != request->file_info.lock_owner || appending->last_thread != thread)) {
         drop_unfinished(request->fs, file);
     }
     appending->was_left = false;
+    appending->last_thread = thread;
     int misplaced = check_position(request, file);
     int status = misplaced != 0 ? misplaced : prepare(request, file);
     if (status == 0) {
@@ -349,6 +352,7 @@ static void save_append(struct open_file *file, struct handover *state)
 {
     const struct appending *appending = file->state;
     handover_put_number(state, "last_writer", appending->last_writer);
+    handover_put_number(state, "last_thread", (uint64_t)appending->last_thread);
     handover_put_number(state, "line_was_left", appending->was_left);
     handover_put_number(state, "positioned", appending->positioned);
     handover_put_number(state, "write_end", atomic_load(&appending->write_end));
@@ -365,6 +369,7 @@ static int restore_append(struct fs *fs, struct open_file *file, const struct no
         return ENOMEM;
     }
     appending->last_writer = handover_number(record, "last_writer");
+    appending->last_thread = (pid_t)handover_number(record, "last_thread");
     appending->was_left = handover_number(record, "line_was_left") != 0;
     appending->positioned = handover_number(record, "positioned") != 0;
     atomic_store(&appending->write_end, handover_number(record, "write_end"));

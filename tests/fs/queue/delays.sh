@@ -83,6 +83,7 @@ exec 5>>"$MNT/lines"
 printf tw >&5 && printf 'o\n' >&5 # the shell goes on with its line
 env printf killed >&5             # another process does not
 echo three >&5
+for _ in {1..20}; do env printf killed && env echo again; done >&5 # even if the kernel reuses the lock owner
 exec 5>&-
 python3 -c 'import os; os.write(1, b"fo"); os.fsync(1); os.write(1, b"ur\n")' >>"$MNT/lines"
 printf 'five\nsi' | "$WALRUS" produce lines 2>"$WORK/notes"
@@ -93,7 +94,7 @@ printf cut | "$WALRUS" produce lines 2>/dev/null
 expect "the setting is stored" unfinished=drop "$("$WALRUS" topic config lines | tail -n 1)"
 "$WALRUS" topic config lines unfinished=append
 printf six | "$WALRUS" produce lines
-expect "whole lines only" "one two three four five six" "$("$WALRUS" cat lines | xargs)"
+expect "whole lines only" "one two three four five six" "$("$WALRUS" cat lines | grep -vx again | xargs)"
 
 # ---- Without a daemon, nothing writes to the log when a delay ends.
 retry alone
