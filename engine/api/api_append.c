@@ -1,5 +1,5 @@
 /* api_append.c - appending: the limits, then one call down. */
-#include <walrus/walrus.h>
+#include <walrus/walrus_metadata.h>
 
 #include <errno.h>
 
@@ -50,6 +50,15 @@ static enum walrus_code check_entry(const void *data, size_t length, struct walr
     return WALRUS_OK;
 }
 
+/* Adds the metadata's length to *bytes. */
+static enum walrus_code check_metadata(struct walrus_slice metadata, size_t payload_bytes, uint64_t *bytes,
+                                       struct walrus_error *error)
+{
+    enum walrus_code code = walrus_metadata_check(metadata, payload_bytes, error);
+    *bytes += metadata.length;
+    return code == WALRUS_OK ? check_entry("", payload_bytes + metadata.length, error) : code;
+}
+
 enum walrus_code walrus_append(struct walrus_topic *topic, const void *data, size_t length, unsigned flags,
                                struct walrus_receipt *receipt, struct walrus_error *error)
 {
@@ -62,15 +71,15 @@ enum walrus_code walrus_append(struct walrus_topic *topic, const void *data, siz
     struct room_wanted wanted = {.bytes = length, .flags = flags};
     PROBE3(append_begin, topic->id, topic->name, length);
     do
-        code = topic_append(topic, data, length, flags, NULL, receipt, &own);
+        code = topic_append(topic, (struct walrus_slice){data, length}, NO_METADATA, flags, NULL, receipt, &own);
     while (api_retry(topic->log, &wanted, &code, &own));
     PROBE3(append_end, topic->id, length, code);
     return topic_note_fault(topic, code, &own, error);
 }
 
 static enum walrus_code append_entries(struct walrus_topic *topic, const struct walrus_slice *entries,
-                                       size_t entry_count, unsigned flags, struct walrus_pending *pending,
-                                       struct walrus_receipt *receipt, struct walrus_error *error)
+                                       const struct walrus_slice *metadata, size_t entry_count, unsigned flags,
+                                       struct walrus_pending *pending, struct walrus_receipt *receipt, struct walrus_error *error)
 {
     uint64_t bytes = 0;
     enum walrus_code code = api_check_flags(flags, BATCH_FLAGS, error);
@@ -84,6 +93,8 @@ static enum walrus_code append_entries(struct walrus_topic *topic, const struct 
         code = check_entry(entries[i].data, entries[i].length, error);
         bytes += entries[i].length;
     }
+    for (size_t i = 0; metadata && code == WALRUS_OK && i < entry_count; i++)
+        code = check_metadata(metadata[i], entries[i].length, &bytes, error);
     if (code == WALRUS_OK)
         code = check_bytes(bytes, error);
     if (code != WALRUS_OK)
@@ -93,13 +104,13 @@ static enum walrus_code append_entries(struct walrus_topic *topic, const struct 
     if (entry_count == 1 && !(flags & WALRUS_USE_RING)) {
         PROBE3(append_begin, topic->id, topic->name, bytes);
         do
-            code = topic_append(topic, entries[0].data, entries[0].length, flags, pending, receipt, &own);
+            code = topic_append(topic, entries[0], metadata ? metadata[0] : NO_METADATA, flags, pending, receipt, &own);
         while (api_retry(topic->log, &wanted, &code, &own));
         PROBE3(append_end, topic->id, bytes, code);
     } else if (entry_count > 0) {
         PROBE4(batch_begin, topic->id, topic->name, entry_count, bytes);
         do
-            code = topic_append_batch(topic, entries, entry_count, flags, pending, receipt, &own);
+            code = topic_append_batch(topic, entries, metadata, entry_count, flags, pending, receipt, &own);
         while (api_retry(topic->log, &wanted, &code, &own));
         PROBE4(batch_end, topic->id, entry_count, bytes, code);
     }
@@ -116,7 +127,20 @@ static enum walrus_code append_entries(struct walrus_topic *topic, const struct 
 enum walrus_code walrus_append_batch(struct walrus_topic *topic, const struct walrus_slice *entries, size_t entry_count,
                                      unsigned flags, struct walrus_receipt *receipt, struct walrus_error *error)
 {
-    return append_entries(topic, entries, entry_count, flags, NULL, receipt, error);
+    return append_entries(topic, entries, NULL, entry_count, flags, NULL, receipt, error);
+}
+
+enum walrus_code walrus_append_with_metadata(struct walrus_topic *topic, const struct walrus_slice *entries,
+                                             const struct walrus_slice *metadata, size_t entry_count, unsigned flags,
+                                             struct walrus_pending *pending, struct walrus_receipt *receipt,
+                                             struct walrus_error *error)
+{
+    struct walrus_pending got = {0};
+    enum walrus_code code =
+        append_entries(topic, entries, metadata, entry_count, flags, pending ? &got : NULL, receipt, error);
+    if (code == WALRUS_OK && pending)
+        *pending = got;
+    return code;
 }
 
 enum walrus_code walrus_append_start(struct walrus_topic *topic, const struct walrus_slice *entries, size_t entry_count,
@@ -125,11 +149,7 @@ enum walrus_code walrus_append_start(struct walrus_topic *topic, const struct wa
 {
     if (!pending)
         return error_set(error, WALRUS_E_INVALID, 0, "the argument 'pending' is NULL");
-    struct walrus_pending got = {0};
-    enum walrus_code code = append_entries(topic, entries, entry_count, flags, &got, receipt, error);
-    if (code == WALRUS_OK)
-        *pending = got;
-    return code;
+    return walrus_append_with_metadata(topic, entries, NULL, entry_count, flags, pending, receipt, error);
 }
 
 enum walrus_code walrus_append_complete(struct walrus_topic *topic, const struct walrus_pending *pending,
@@ -158,6 +178,14 @@ enum walrus_code walrus_append_batch_topics(struct walrus_log *log, const struct
                                             size_t entry_count, unsigned flags, struct walrus_receipt *receipts,
                                             struct walrus_error *error)
 {
+    return walrus_append_topics_with_metadata(log, entries, NULL, entry_count, flags, receipts, error);
+}
+
+enum walrus_code walrus_append_topics_with_metadata(struct walrus_log *log, const struct walrus_batch_entry *entries,
+                                                    const struct walrus_slice *metadata, size_t entry_count,
+                                                    unsigned flags, struct walrus_receipt *receipts,
+                                                    struct walrus_error *error)
+{
     uint64_t bytes = 0;
     enum walrus_code code = api_check_flags(flags, BATCH_FLAGS, error);
     if (code == WALRUS_OK)
@@ -170,6 +198,8 @@ enum walrus_code walrus_append_batch_topics(struct walrus_log *log, const struct
             code = check_entry(entries[i].data, entries[i].length, error);
         bytes += entries[i].length;
     }
+    for (size_t i = 0; metadata && code == WALRUS_OK && i < entry_count; i++)
+        code = check_metadata(metadata[i], entries[i].length, &bytes, error);
     if (code == WALRUS_OK)
         code = check_bytes(bytes, error);
     if (code != WALRUS_OK || entry_count == 0)
@@ -178,7 +208,7 @@ enum walrus_code walrus_append_batch_topics(struct walrus_log *log, const struct
     struct room_wanted wanted = {.bytes = bytes, .flags = flags};
     PROBE4(batch_begin, (uint64_t)0, "", entry_count, bytes);
     do
-        code = log_append_batch(log, entries, entry_count, flags, receipts, &own);
+        code = log_append_batch(log, entries, metadata, entry_count, flags, receipts, &own);
     while (api_retry(log, &wanted, &code, &own));
     PROBE4(batch_end, (uint64_t)0, entry_count, bytes, code);
     for (size_t i = 0; code != WALRUS_OK && i < entry_count; i++)

@@ -110,6 +110,11 @@ enum walrus_code walrus_replica_step_back(struct walrus_log *log, uint64_t step_
     return consumer_snapshot_step_back(log, step_ns, error);
 }
 
+void walrus_replica_label_dead_letters(struct walrus_log *log)
+{
+    atomic_store(&log->replica_labels_dead_letters, true);
+}
+
 void walrus_write_back(struct walrus_log *log)
 {
     segment_set_write_back_all(&log->segments);

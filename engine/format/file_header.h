@@ -14,8 +14,9 @@
 #define FORMAT_SHARED_BATCHES 0x1u /* incompatible: batches over several topics; needed in segments that hold parts */
 #define FORMAT_JOURNAL 0x2u /* incompatible: the journal may hold what a segment file with this lacks after a crash */
 #define FORMAT_UNLINKED 0x4u /* incompatible: a catalog with this may have records of unlinked and restored topics */
+#define FORMAT_METADATA 0x8u /* incompatible: the log of a catalog with this may have entries with metadata */
 #define FORMAT_INCOMPATIBLE (FORMAT_SHARED_BATCHES | FORMAT_JOURNAL) /* what every new file has */
-#define FORMAT_KNOWN (FORMAT_INCOMPATIBLE | FORMAT_UNLINKED)
+#define FORMAT_KNOWN (FORMAT_INCOMPATIBLE | FORMAT_UNLINKED | FORMAT_METADATA)
 
 enum file_kind { FILE_CATALOG = 1, FILE_SEGMENT, FILE_CURSORS, FILE_MARK, FILE_JOURNAL, FILE_ACKNOWLEDGED, FILE_QUEUE };
 

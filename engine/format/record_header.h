@@ -30,6 +30,11 @@ enum record_kind {
 /* Flags of an entry. */
 #define RECORD_IN_BATCH 0x01u        /* counts only with the commit mark that follows its batch */
 #define RECORD_IN_SHARED_BATCH 0x02u /* with the above: its batch is over several topics */
+#define RECORD_HAS_METADATA 0x04u    /* its extension is metadata (metadata.h) */
+/* The other bits of that byte are the high bits of the extension's length. */
+#define RECORD_FLAG_BITS 3u
+#define RECORD_FLAG_MASK ((1u << RECORD_FLAG_BITS) - 1)
+#define RECORD_EXTENSION_MAX (((1u << (16 - RECORD_FLAG_BITS)) - 1) * 8)
 
 #define RECORD_LAG_UNKNOWN 0xffu
 
@@ -59,7 +64,7 @@ struct record_header {
     uint8_t kind;
     uint8_t flags;
     uint8_t durable_lag;     /* when written, all entries up to 2^lag - 1 before this one were durable; 0xff: unknown */
-    uint8_t extension_words; /* 8-byte units between header and payload (for example a Raft index); 0 in version 1 */
+    uint16_t extension_words; /* 8-byte units between header and payload */
     uint64_t time_ns;
 };
 
@@ -74,9 +79,14 @@ static inline uint64_t record_bytes(uint64_t payload_bytes)
     return round_up(RECORD_HEADER_BYTES + payload_bytes, RECORD_ALIGNMENT);
 }
 
+static inline size_t record_extension_bytes(const struct record_header *header)
+{
+    return (size_t)header->extension_words * 8;
+}
+
 static inline uint64_t record_total_bytes(const struct record_header *header)
 {
-    return record_bytes((uint64_t)header->extension_words * 8 + header->payload_bytes);
+    return record_bytes((uint64_t)record_extension_bytes(header) + header->payload_bytes);
 }
 
 /*
@@ -87,8 +97,9 @@ static inline uint64_t record_total_bytes(const struct record_header *header)
 static inline uint32_t record_header_encode(const struct record_header *header, uint32_t seed,
                                             uint8_t bytes[RECORD_HEADER_BYTES])
 {
-    uint32_t kind = header->kind | (uint32_t)header->flags << 8 | (uint32_t)header->durable_lag << 16 |
-                    (uint32_t)header->extension_words << 24;
+    uint32_t flags = header->flags | (uint32_t)(header->extension_words >> 8) << RECORD_FLAG_BITS;
+    uint32_t kind =
+        header->kind | flags << 8 | (uint32_t)header->durable_lag << 16 | (uint32_t)header->extension_words << 24;
     uint64_t second = header->payload_bytes | (uint64_t)header->index << 32;
     uint64_t third = header->stream_offset | (uint64_t)kind << 32;
     uint32_t crc = crc32c_28(seed, header->payload_crc, second, third, header->time_ns);
@@ -131,9 +142,10 @@ static inline __attribute__((always_inline)) bool record_header_decode(const uin
     header->index = load_le32(bytes + RECORD_AT_INDEX);
     header->stream_offset = load_le32(bytes + RECORD_AT_STREAM_OFFSET);
     header->kind = bytes[RECORD_AT_KIND];
-    header->flags = bytes[RECORD_AT_FLAGS];
+    header->flags = bytes[RECORD_AT_FLAGS] & RECORD_FLAG_MASK;
     header->durable_lag = bytes[RECORD_AT_DURABLE_LAG];
-    header->extension_words = bytes[RECORD_AT_EXTENSION_WORDS];
+    header->extension_words =
+        (uint16_t)(bytes[RECORD_AT_EXTENSION_WORDS] | bytes[RECORD_AT_FLAGS] >> RECORD_FLAG_BITS << 8);
     header->time_ns = load_le64(bytes + RECORD_AT_TIME_NS);
     switch (header->kind) {
     case RECORD_BATCH_COMMIT:
@@ -151,7 +163,8 @@ static inline __attribute__((always_inline)) bool record_header_decode(const uin
  * stored the two fields that this compares apart, as decoding does. */
 static inline bool record_header_is_plain_entry(const uint8_t bytes[RECORD_HEADER_BYTES])
 {
-    return bytes[20] == RECORD_ENTRY && bytes[23] == 0;
+    const uint32_t ignored = (RECORD_IN_BATCH | RECORD_IN_SHARED_BATCH) << 8 | 0xffu << 16;
+    return (load_le32(bytes + RECORD_AT_KIND) & ~ignored) == RECORD_ENTRY;
 }
 
 /* How far behind `sequence` the durable horizon is, as durable_lag says it: rounded so that it never claims too much.

@@ -50,21 +50,26 @@ static inline size_t encode(struct record_run *run, struct record_run_batch *bat
     return (size_t)(at - to);
 }
 
+/* `extended` is a constant. Without it the loop ends at an entry with an extension, and is the faster for it. */
 static inline size_t decode(struct record_run *run, const uint8_t *from, size_t size, uint64_t count, uint8_t delimiter,
-                            uint8_t *to, size_t room, checked_copy *copy)
+                            uint8_t *to, size_t room, checked_copy *copy, bool extended)
 {
     struct record_run next = *run;
     const uint64_t end_index = next.index + count;
     const uint8_t *at = from;
     while (next.index < end_index && room > 0 && size >= RECORD_HEADER_BYTES) {
         struct record_header header;
-        if (!record_header_is_plain_entry(at) || !record_header_decode(at, next.seed, &header) ||
-            header.index != next.index || header.stream_offset != next.stream_offset)
+        if (!(extended ? at[RECORD_AT_KIND] == RECORD_ENTRY : record_header_is_plain_entry(at)) ||
+            !record_header_decode(at, next.seed, &header) || header.index != next.index ||
+            header.stream_offset != next.stream_offset)
             break;
-        uint64_t total = record_bytes(header.payload_bytes);
+        size_t extension = extended ? record_extension_bytes(&header) : 0;
+        uint64_t total = record_bytes(extension + header.payload_bytes);
         size_t shown = (size_t)header.payload_bytes + next.delimiter_bytes;
-        if (total > size || shown > room ||
-            copy(0, to, at + RECORD_HEADER_BYTES, header.payload_bytes) != header.payload_crc)
+        if (total > size || shown > room)
+            break;
+        uint32_t crc = extension > 0 ? crc32c(0, at + RECORD_HEADER_BYTES, extension) : 0;
+        if (copy(crc, to, at + RECORD_HEADER_BYTES + extension, header.payload_bytes) != header.payload_crc)
             break;
         if (next.delimiter_bytes > 0)
             to[header.payload_bytes] = delimiter;
@@ -90,7 +95,7 @@ BY_64 FLAT static size_t encode_by_64(struct record_run *run, struct record_run_
 BY_64 FLAT static size_t decode_by_64(struct record_run *run, const uint8_t *from, size_t size, uint64_t count,
                                       uint8_t delimiter, uint8_t *to, size_t room)
 {
-    return decode(run, from, size, count, delimiter, to, room, crc32c_copy_by_64);
+    return decode(run, from, size, count, delimiter, to, room, crc32c_copy_by_64, false);
 }
 #endif
 
@@ -104,12 +109,25 @@ FLAT size_t record_run_encode(struct record_run *run, struct record_run_batch *b
     return encode(run, batch, entries, count, to, room, copy_portably);
 }
 
-FLAT size_t record_run_decode(struct record_run *run, const uint8_t *from, size_t size, uint64_t count,
-                              uint8_t delimiter, uint8_t *to, size_t room)
+FLAT static size_t decode_plain(struct record_run *run, const uint8_t *from, size_t size, uint64_t count,
+                                uint8_t delimiter, uint8_t *to, size_t room)
 {
 #ifdef CHECKSUM_HAS_FOLD_STEPS
     if (!run->portable && works_by_64())
         return decode_by_64(run, from, size, count, delimiter, to, room);
 #endif
-    return decode(run, from, size, count, delimiter, to, room, copy_portably);
+    return decode(run, from, size, count, delimiter, to, room, copy_portably, false);
+}
+
+FLAT size_t record_run_decode(struct record_run *run, const uint8_t *from, size_t size, uint64_t count,
+                              uint8_t delimiter, uint8_t *to, size_t room)
+{
+    const struct record_run first = *run;
+    size_t taken = decode_plain(run, from, size, count, delimiter, to, room);
+    if (size - taken < RECORD_HEADER_BYTES || from[taken + RECORD_AT_KIND] != RECORD_ENTRY ||
+        record_header_is_plain_entry(from + taken))
+        return taken;
+    size_t shown = (size_t)(run->stream_offset - first.stream_offset);
+    return taken + decode(run, from + taken, size - taken, count - (run->index - first.index), delimiter, to + shown,
+                          room - shown, copy_portably, true);
 }

@@ -1,5 +1,5 @@
 /*
- * record_run.h - the records of many plain entries, one behind the other in a block: made of payloads, and turned into
+ * record_run.h - the records of many entries, one behind the other in a block: made of payloads, and turned into
  * the topic's stream. These two loops are where a log of lines spends its time in this library, so they stand by
  * themselves and are built a second time for processors with AVX-512, with the checksum inside.
  *
@@ -34,7 +34,7 @@ struct record_run_batch {
 };
 
 /*
- * Makes the records of entries at `to`, up to the first that is longer than batch->length_max or would end behind
+ * Makes the records of entries without metadata at `to`, up to the first that is longer than batch->length_max or would end behind
  * `room` bytes. Returns the bytes that they take; none behind those is touched.
  */
 size_t record_run_encode(struct record_run *run, struct record_run_batch *batch, const struct walrus_slice *entries,
@@ -42,7 +42,7 @@ size_t record_run_encode(struct record_run *run, struct record_run_batch *batch,
 
 /*
  * Verifies up to `count` of the records in the `size` bytes at `from`, and puts their payloads at `to`, each with the
- * delimiter behind it. Ends before one that is no plain entry, not the expected one, damaged, not whole in `size`, or
+ * delimiter behind it. Ends before one that is no entry, not the expected one, damaged, not whole in `size`, or
  * too long for what is left of `room`. Returns the bytes of the records that are done; what they gave is the growth of
  * run->stream_offset. The rest of `room` may be overwritten.
  */

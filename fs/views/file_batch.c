@@ -251,11 +251,13 @@ static int append_staged(struct fs *fs, struct batch_session *session, struct se
     struct walrus_error error;
     struct service_batch_entry *entries = malloc(parser->entry_count * sizeof *entries);
     struct walrus_receipt *receipts = malloc(parser->entry_count * sizeof *receipts);
+    struct walrus_slice *metadata = malloc(parser->entry_count * sizeof *metadata);
     int status = 0;
-    if (entries == NULL || receipts == NULL) {
+    if (entries == NULL || receipts == NULL || metadata == NULL) {
         add_refusal(fs, session, ENOMEM, "out of memory");
         free(entries);
         free(receipts);
+        free(metadata);
         return ENOMEM;
     }
     for (size_t i = 0; i < parser->entry_count; i++) {
@@ -265,9 +267,11 @@ static int append_staged(struct fs *fs, struct batch_session *session, struct se
         entries[i] = (struct service_batch_entry){.topic = topics[entry->topic],
                                                   .data = entry->length > 0 ? parser->data + entry->offset : NULL,
                                                   .length = entry->length};
+        metadata[i] = batch_parser_metadata(parser, i);
     }
     unsigned flags = fs->options->batch_uring ? WALRUS_USE_RING : 0;
-    if (service_append_batch_topics(fs->log, entries, parser->entry_count, flags, receipts, &error) != WALRUS_OK) {
+    if (service_append_topics_with_metadata(fs->log, entries, metadata, parser->entry_count, flags, receipts, &error) !=
+        WALRUS_OK) {
         status = error.system_errno;
         add_refusal(fs, session, status, error.message);
     } else if (parser->topic_count > 1) {
@@ -278,6 +282,7 @@ static int append_staged(struct fs *fs, struct batch_session *session, struct se
     }
     free(entries);
     free(receipts);
+    free(metadata);
     return status;
 }
 
@@ -418,12 +423,32 @@ static void batch_save(struct open_file *file, struct handover *state)
     handover_put_number(state, "bytes_left", parser->bytes_left);
     handover_put_number(state, "errno", (uint64_t)parser->failed_errno);
     handover_put_text(state, "reason", parser->reason);
+    if (parser->metadata_length + parser->field_length > 0) {
+        const uint8_t *field = parser->data + parser->data_length - parser->field_length;
+        handover_put_bytes(state, "metadata", field - parser->metadata_length, parser->metadata_length);
+        handover_put_bytes(state, "field", field, parser->field_length);
+    }
+    handover_put_number(state, "field_kind", parser->field_kind);
     for (size_t i = 0; i < parser->entry_count; i++) {
         const struct batch_staged_entry *entry = &parser->entries[i];
         handover_begin(state, "batch_entry");
         handover_put_text(state, "topic", parser->topics[entry->topic]);
         handover_put_bytes(state, "payload", entry->length > 0 ? parser->data + entry->offset : NULL, entry->length);
+        if (entry->metadata_length > 0) {
+            handover_put_bytes(state, "metadata", batch_parser_metadata(parser, i).data, entry->metadata_length);
+        }
     }
+}
+
+/* Stages the metadata that the record has, for the entry that comes next. */
+static bool restore_metadata(struct batch_parser *parser, const struct handover_record *record)
+{
+    struct walrus_slice metadata = {0};
+    struct walrus_slice field = {0};
+    metadata.data = handover_bytes(record, "metadata", &metadata.length);
+    field.data = handover_bytes(record, "field", &field.length);
+    return batch_parser_restage_metadata(parser, metadata, (enum walrus_field_kind)handover_number(record, "field_kind"),
+                                         field);
 }
 
 static int restore_parser(struct batch_parser *parser, const struct handover_record *record)
@@ -433,14 +458,18 @@ static int restore_parser(struct batch_parser *parser, const struct handover_rec
          entry = handover_following(entry, "batch_entry")) {
         const char *topic = handover_text(entry, "topic");
         const void *payload = handover_bytes(entry, "payload", &length);
-        if (!batch_parser_restage(parser, topic != NULL ? topic : "", payload, length)) {
+        if (!restore_metadata(parser, entry) ||
+            !batch_parser_restage(parser, topic != NULL ? topic : "", payload, length)) {
             return parser->failed_errno;
         }
+    }
+    if (!restore_metadata(parser, record)) {
+        return parser->failed_errno;
     }
     const void *head = handover_bytes(record, "head", &length);
     const char *reason = handover_text(record, "reason");
     uint64_t parser_state = handover_number(record, "parser_state");
-    bool in_entry = parser_state == BATCH_IN_TEXT || parser_state == BATCH_IN_BYTES;
+    bool in_entry = (parser_state == BATCH_IN_TEXT || parser_state == BATCH_IN_BYTES) && parser->field_kind == 0;
     if (length >= sizeof parser->head || parser_state > BATCH_AFTER_CR || (in_entry && parser->entry_count == 0)) {
         return EPROTO;
     }

@@ -17,6 +17,7 @@
 #include "service/base/escape.h"
 #include "service/core/handover.h"
 #include "service/report/json.h"
+#include "service/report/metadata_json.h"
 #include "fs/transport/request.h"
 #include "service/base/buffer.h"
 #include "service/parse/time_text.h"
@@ -168,6 +169,7 @@ static void begin_line(struct records *records, const struct walrus_entry *entry
     buffer_add_number(text, entry->time_ns);
     add_literal(text, ",\"length\":");
     buffer_add_number(text, entry->length);
+    json_add_metadata(text, walrus_entry_metadata(entry));
     add_literal(text, records->is_text ? ",\"data\":\"" : ",\"base64\":\"");
 }
 

@@ -17,6 +17,8 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include <walrus/walrus_metadata.h>
+
 #include "service/base/clock.h"
 #include "service/control/control_session.h"
 #include "service/released/released_calls.h"
@@ -45,21 +47,28 @@ static enum walrus_code require(const struct control_session *session, unsigned 
 /* ---- results ----------------------------------------------------------------------------------------------------- */
 
 /* Copying many small payloads costs less than having the kernel gather them. A single one may be large. */
-static void put_entries(struct control_session *session)
+static void put_entries(struct control_session *session, const struct operation_request *request)
 {
     const struct walrus_entries *entries = &session->entries;
     assert(entries->count <= WALRUS_BATCH_ENTRIES_MAX); /* the client would drop entries that are consumed */
     wire_put_number(&session->reply, entries->count);
-    for (size_t i = 0; i < entries->count; i++) {
-        wire_put_number(&session->reply, entries->items[i].length);
-        wire_put_number(&session->reply, entries->items[i].sequence);
-        wire_put_number(&session->reply, entries->items[i].offset);
-        wire_put_number(&session->reply, entries->items[i].time_ns);
+    size_t rows = session->reply.length;
+    (void)buffer_extend(&session->reply, entries->count * CONTROL_ENTRY_ROW_BYTES);
+    for (size_t i = 0; i < entries->count && !session->reply.failed; i++) {
+        const struct walrus_entry *entry = &entries->items[i];
+        size_t before = request->is_released ? 0 : walrus_entry_metadata(entry).length + REQUEST_METADATA_LENGTH_BYTES;
+        struct walrus_slice bytes = {(const uint8_t *)entry->data - before, before + entry->length};
+        uint8_t *row = session->reply.bytes + rows + i * CONTROL_ENTRY_ROW_BYTES;
+        wire_store32(row, (uint32_t)entry->length);
+        wire_store32(row + 4, (uint32_t)before);
+        wire_store64(row + 8, entry->sequence);
+        wire_store64(row + 16, entry->offset);
+        wire_store64(row + 24, entry->time_ns);
+        if (entries->count == 1)
+            session->payload = bytes;
+        else
+            buffer_append(&session->reply, bytes.data, bytes.length);
     }
-    if (entries->count == 1)
-        session->payload = (struct walrus_slice){entries->items[0].data, entries->items[0].length};
-    for (size_t i = 0; entries->count > 1 && i < entries->count; i++)
-        buffer_append(&session->reply, entries->items[i].data, entries->items[i].length);
 }
 
 struct listing {
@@ -277,7 +286,7 @@ static enum walrus_code answer_query(struct control_session *session, const stru
     if ((request->results & RESULT_NUMBER) != 0)
         wire_put_number(&session->reply, row.number);
     if ((request->results & RESULT_ENTRIES) != 0)
-        put_entries(session);
+        put_entries(session, request);
     if ((request->results & RESULT_ROW) != 0)
         row_put(&session->reply, operation->row, &row);
     return WALRUS_OK;
@@ -307,7 +316,7 @@ static enum walrus_code submit_change(struct control_session *session, const str
     for (size_t i = 0; code == WALRUS_OK && i < receipt_count; i++)
         row_put(&session->reply, &row_receipt, &receipts[i]);
     if (code == WALRUS_OK && (request->results & RESULT_ENTRIES) != 0)
-        put_entries(session);
+        put_entries(session, request);
     if (receipts != &only)
         free(receipts);
     return code;
@@ -399,7 +408,7 @@ enum walrus_code control_decode(struct control_session *session, uint32_t call, 
 {
     struct operation_source source = {
         {.at = session->body.bytes, .left = session->body.length}, find_topic, find_cursor, session};
-    *request = (struct operation_request){0};
+    *request = (struct operation_request){.is_released = call != CONTROL_OPERATE};
     if (call == CONTROL_OPERATE)
         return request_decode(&source, request, error);
     enum walrus_code code =

@@ -17,7 +17,8 @@ enum walrus_code remote_call(struct connection *remote, struct operation_request
 {
     const struct mutation *arguments = &request->arguments;
     uint32_t call = CONTROL_OPERATE;
-    if (call < remote->call_end)
+    request->is_released = call >= remote->call_end;
+    if (!request->is_released)
         request_encode(connection_begin(remote), request);
     else
         call = released_encode(connection_begin(remote), request, remote->call_end);
@@ -60,9 +61,29 @@ static enum walrus_code get_topic(struct service *service, const char *name, str
     return WALRUS_OK;
 }
 
+/* `before`: the bytes of the metadata and of its length. */
+static const void *get_payload(struct wire_reader *reply, size_t before, size_t length)
+{
+    const uint8_t *bytes = before >= REQUEST_METADATA_LENGTH_BYTES ? wire_take(reply, before + length) : NULL;
+    if (bytes != NULL && (bytes[before - 2] | (size_t)bytes[before - 1] << 8) == before - REQUEST_METADATA_LENGTH_BYTES)
+        return bytes + before;
+    reply->failed = true;
+    return NULL;
+}
+
+/* An older daemon sends no metadata. The payload moves `distance` bytes forward, to get a length of 0 before it. */
+static const void *get_bare_payload(struct wire_reader *reply, size_t distance, size_t length)
+{
+    uint8_t *bytes = (uint8_t *)wire_take(reply, length);
+    if (bytes == NULL)
+        return NULL;
+    memset(bytes - distance - REQUEST_METADATA_LENGTH_BYTES, 0, REQUEST_METADATA_LENGTH_BYTES);
+    return distance > 0 ? memmove(bytes - distance, bytes, length) : bytes;
+}
+
 /* Swaps the memory of the reply with that of `entries`, so that no payload is copied. */
-static enum walrus_code get_entries(struct connection *remote, struct walrus_entries *entries,
-                                    struct walrus_error *error)
+static enum walrus_code get_entries(struct connection *remote, const struct operation_request *request,
+                                    struct walrus_entries *entries, struct walrus_error *error)
 {
     struct wire_reader *reply = &remote->reply;
     const struct buffer body = remote->body;
@@ -74,14 +95,22 @@ static enum walrus_code get_entries(struct connection *remote, struct walrus_ent
         entries->items = items;
         entries->items_capacity = count;
     }
-    for (size_t i = 0; i < count; i++) {
-        entries->items[i].length = (size_t)row_get_bounded(reply, CONTROL_BODY_MAX);
-        entries->items[i].sequence = wire_number(reply);
-        entries->items[i].offset = wire_number(reply);
-        entries->items[i].time_ns = wire_number(reply);
+    const uint8_t *row = wire_take(reply, count * CONTROL_ENTRY_ROW_BYTES);
+    for (size_t i = 0; i < count && !reply->failed; i++, row += CONTROL_ENTRY_ROW_BYTES) {
+        struct walrus_entry *entry = &entries->items[i];
+        *entry = (struct walrus_entry){.length = wire_load32(row),
+                                       .sequence = wire_load64(row + 8),
+                                       .offset = wire_load64(row + 16),
+                                       .time_ns = wire_load64(row + 24)};
+        if (request->is_released)
+            reply->failed = wire_load32(row + 4) != 0;
+        else
+            entry->data = get_payload(reply, wire_load32(row + 4), entry->length);
     }
-    for (size_t i = 0; i < count; i++)
-        entries->items[i].data = wire_take(reply, entries->items[i].length);
+    /* The rows have been read, so their bytes are free. */
+    for (size_t i = 0; request->is_released && i < count && !reply->failed; i++)
+        entries->items[i].data =
+            get_bare_payload(reply, (count - 1 - i) * REQUEST_METADATA_LENGTH_BYTES, entries->items[i].length);
     if (reply->failed)
         return connection_break(remote, EPROTO, error);
     remote->body = (struct buffer){.bytes = entries->buffer, .capacity = entries->buffer_capacity};
@@ -160,7 +189,7 @@ static enum walrus_code send_mutation(struct service *service, const struct muta
         get_number(&remote->reply, (request.results & RESULT_CURSOR) != 0 ? &mutation->cursor->number : result->number);
     for (size_t i = 0; result->receipts != NULL && i < request_receipt_count(&request); i++)
         row_get(&remote->reply, &row_receipt, &result->receipts[i]);
-    return (request.results & RESULT_ENTRIES) != 0 ? get_entries(remote, result->entries, result->error)
+    return (request.results & RESULT_ENTRIES) != 0 ? get_entries(remote, &request, result->entries, result->error)
                                                    : end_reply(remote, result->error);
 }
 
@@ -190,8 +219,9 @@ static enum walrus_code get_values(struct connection *remote, const struct opera
         row_get(reply, operation_of(request->number)->row, query->row);
     if ((request->results & RESULT_BYTES) != 0 && (*query->got = MIN(reply->left, query->count)) > 0)
         memcpy(query->bytes, reply->at, *query->got);
-    enum walrus_code code = (request->results & RESULT_ENTRIES) != 0 ? get_entries(remote, query->entries, error)
-                                                                     : end_reply(remote, error);
+    enum walrus_code code = (request->results & RESULT_ENTRIES) != 0
+                                ? get_entries(remote, request, query->entries, error)
+                                : end_reply(remote, error);
     if (code == WALRUS_OK && (request->results & RESULT_POSITION) != 0)
         *query->position = position;
     return code;

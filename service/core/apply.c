@@ -11,6 +11,8 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include <walrus/walrus_metadata.h>
+
 #include "service/core/apply_cursor.h"
 #include "service/core/gate.h"
 #include "service/core/holders.h"
@@ -80,14 +82,11 @@ static enum walrus_code change_topic(struct service *service, struct mutation *m
     struct walrus_error *error = mutation->result.error;
     switch (mutation->kind) {
     case MUTATION_APPEND:
-        if (mutation->pending != NULL)
-            return walrus_append_start(topic, mutation->slices, mutation->count, mutation->flags, mutation->pending,
-                                       mutation->result.receipts, error);
-        if (mutation->count == 1 && mutation->slices != NULL)
+        if (mutation->count == 1 && mutation->slices != NULL && mutation->pending == NULL && !mutation->has_metadata)
             return walrus_append(topic, mutation->slices->data, mutation->slices->length, mutation->flags,
                                  mutation->result.receipts, error);
-        return walrus_append_batch(topic, mutation->slices, mutation->count, mutation->flags, mutation->result.receipts,
-                                   error);
+        return walrus_append_with_metadata(topic, mutation->slices, mutation->metadata, mutation->count,
+                                           mutation->flags, mutation->pending, mutation->result.receipts, error);
     case MUTATION_TOPIC_CONFIGURE:
         return walrus_topic_configure(topic, settings_of(mutation), mutation->flags, error);
     case MUTATION_TOPIC_SYNC:
@@ -143,8 +142,8 @@ static enum walrus_code append_to_topics(struct service *service, const struct m
             (struct walrus_batch_entry){.topic = topic, .data = batch[found].data, .length = batch[found].length};
     }
     if (code == WALRUS_OK)
-        code =
-            walrus_append_batch_topics(service->log, entries, count, mutation->flags, mutation->result.receipts, error);
+        code = walrus_append_topics_with_metadata(service->log, entries, mutation->metadata, count, mutation->flags,
+                                                  mutation->result.receipts, error);
     for (size_t i = 0; i < found; i++) {
         if (starts_run(batch, i))
             release_topic(batch[i].topic, entries[i].topic);

@@ -108,6 +108,8 @@ struct mutation {
     uint64_t count;
     const struct walrus_slice *slices;
     const struct service_batch_entry *batch;
+    const struct walrus_slice *metadata; /* with has_metadata: that of each of the `count` entries */
+    bool has_metadata;
     uint32_t max_deliveries;
     bool has_queue; /* the queue settings are lease_ms, max_deliveries and other_name */
     bool has_settings;

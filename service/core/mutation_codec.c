@@ -59,6 +59,7 @@ static const struct number_field numbers[] = {
     NUMBER(has_queue),
     NUMBER(max_deliveries),
     NUMBER(delay_ms),
+    NUMBER(has_metadata),
 };
 
 #define NUMBER_COUNT (sizeof numbers / sizeof numbers[0])
@@ -151,6 +152,8 @@ static size_t put_mutation(const struct mutation *mutation, void *bytes)
     } else if (mutation->kind == MUTATION_APPEND_TOPICS) {
         put_batch(&output, mutation->batch, mutation->count);
     }
+    for (uint64_t i = 0; mutation->has_metadata && i < mutation->count; i++)
+        put_payload(&output, mutation->metadata[i].data, mutation->metadata[i].length);
     return output.length;
 }
 
@@ -225,6 +228,14 @@ static bool get_batch(struct wire_reader *input, struct decoded_mutation *decode
     return true;
 }
 
+static bool get_metadata(struct wire_reader *input, struct decoded_mutation *decoded, size_t count)
+{
+    decoded->mutation.metadata = decoded->metadata = calloc(count, sizeof *decoded->metadata);
+    for (size_t i = 0; decoded->metadata != NULL && i < count; i++)
+        decoded->metadata[i] = get_payload(input);
+    return decoded->metadata != NULL;
+}
+
 static bool get_entries(struct wire_reader *input, struct decoded_mutation *decoded)
 {
     enum mutation_kind kind = decoded->mutation.kind;
@@ -235,8 +246,9 @@ static bool get_entries(struct wire_reader *input, struct decoded_mutation *deco
         input->failed = true;
         return true;
     }
-    return kind == MUTATION_APPEND ? get_slices(input, decoded, (size_t)count)
-                                   : get_batch(input, decoded, (size_t)count);
+    bool has_memory =
+        kind == MUTATION_APPEND ? get_slices(input, decoded, (size_t)count) : get_batch(input, decoded, (size_t)count);
+    return has_memory && (!decoded->mutation.has_metadata || get_metadata(input, decoded, (size_t)count));
 }
 
 static void get_fields(struct wire_reader *input, uint64_t present, struct decoded_mutation *decoded)
@@ -289,5 +301,7 @@ enum walrus_code mutation_decode(const void *bytes, size_t length, struct decode
 void decoded_mutation_free(struct decoded_mutation *decoded)
 {
     free(decoded->storage);
+    free(decoded->metadata);
     decoded->storage = NULL;
+    decoded->metadata = NULL;
 }

@@ -18,6 +18,7 @@ struct decoded_mutation {
     struct service_topic topic;
     struct walrus_slice only_slice;
     void *storage;
+    struct walrus_slice *metadata;
 };
 
 /*

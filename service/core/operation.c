@@ -12,10 +12,10 @@ _Static_assert(MUTATION_KIND_END <= READ_OPERATION(0), "reads follow the changes
 
 /* The columns are name, rights, fields, results and optional fields. */
 static const struct operation_type operations[READ_OPERATION(QUERY_KIND_END)] = {
-    CHANGE(APPEND) = {"append", RIGHT_WRITE, FIELD_TOPIC | FIELD_FLAGS | FIELD_ENTRIES, RESULT_RECEIPTS,
-                      .haste = WALRUS_NONBLOCK},
-    CHANGE(APPEND_TOPICS) = {"append a batch", RIGHT_WRITE, FIELD_FLAGS | FIELD_BATCH, RESULT_RECEIPTS,
-                             .haste = WALRUS_NONBLOCK},
+    CHANGE(APPEND) = {"append", RIGHT_WRITE, FIELD_TOPIC | FIELD_FLAGS | FIELD_METADATA | FIELD_ENTRIES,
+                      RESULT_RECEIPTS, FIELD_METADATA, .haste = WALRUS_NONBLOCK},
+    CHANGE(APPEND_TOPICS) = {"append a batch", RIGHT_WRITE, FIELD_FLAGS | FIELD_METADATA | FIELD_BATCH, RESULT_RECEIPTS,
+                             FIELD_METADATA, .haste = WALRUS_NONBLOCK},
     CHANGE(SYNC) = {"sync the log", RIGHT_ANY},
     CHANGE(LOG_CONFIGURE) = {"configure the log", RIGHT_ADMIN, FIELD_FLAGS | FIELD_DEFAULTS},
     CHANGE(NAMESPACE_CREATE) = {"create a namespace", RIGHT_WRITE, FIELD_NAME | FIELD_SETTINGS, 0, FIELD_SETTINGS},
@@ -122,7 +122,7 @@ unsigned operation_absent_fields(const struct mutation *arguments)
     return (arguments->topic == NULL ? FIELD_TOPIC : 0) | (arguments->holder.number == 0 ? FIELD_CURSOR : 0) |
            (arguments->name == NULL ? FIELD_NAME : 0) | (arguments->other_name == NULL ? FIELD_OTHER_NAME : 0) |
            (arguments->has_consistency ? 0 : FIELD_CONSISTENCY) | (arguments->has_settings ? 0 : FIELD_SETTINGS) |
-           (arguments->has_queue ? 0 : FIELD_QUEUE);
+           (arguments->has_queue ? 0 : FIELD_QUEUE) | (arguments->has_metadata ? 0 : FIELD_METADATA);
 }
 
 static enum walrus_code refuse(const struct operation_type *operation, const char *missing, struct walrus_error *error)
@@ -176,6 +176,17 @@ static bool has_payloads(const struct mutation *mutation)
     return true;
 }
 
+static bool lacks_metadata(const struct mutation *mutation)
+{
+    if ((operation_of(mutation->kind)->fields & FIELD_METADATA) == 0 || mutation->metadata == NULL)
+        return true;
+    for (uint64_t i = 0; i < mutation->count; i++) {
+        if (mutation->metadata[i].data == NULL && mutation->metadata[i].length > 0)
+            return true;
+    }
+    return mutation->count == 0;
+}
+
 enum walrus_code mutation_check(const struct mutation *mutation, struct walrus_error *error)
 {
     const struct operation_type *operation = operation_of(mutation->kind);
@@ -187,6 +198,8 @@ enum walrus_code mutation_check(const struct mutation *mutation, struct walrus_e
         return refuse(operation, "session", error);
     if (!has_payloads(mutation))
         return refuse(operation, "data", error);
+    if (mutation->has_metadata && lacks_metadata(mutation))
+        return refuse(operation, "entry for the metadata", error);
     return operation_check(operation, operation_absent_fields(mutation), error);
 }
 

@@ -34,6 +34,7 @@ enum operation_field {
     FIELD_QUEUE = 1 << 14,    /* lease_ms, max_deliveries and other_name */
     FIELD_UNDO = 1 << 15,
     FIELD_DELAY = 1 << 16,
+    FIELD_METADATA = 1 << 26, /* of the entries that follow */
     /* Each of these runs to the end of a request, so it has a higher bit than all other fields. */
     FIELD_NAMES = 1 << 27,
     FIELD_ENTRIES = 1 << 28, /* slices and count */

@@ -85,6 +85,16 @@ static void put_lengths(struct buffer *wire, const struct mutation *append, bool
     }
 }
 
+static void put_metadata(struct buffer *wire, const struct mutation *append)
+{
+    size_t start = wire->length;
+    wire_put_number(wire, 0);
+    for (size_t i = 0; i < append->count; i++)
+        wire_put_block(wire, append->metadata[i].data, append->metadata[i].length);
+    if (!wire->failed)
+        wire_store64(wire->bytes + start, wire->length - start - sizeof(uint64_t));
+}
+
 void request_encode_field(struct buffer *wire, const struct operation_request *request, enum operation_field field)
 {
     const struct mutation *arguments = &request->arguments;
@@ -125,6 +135,8 @@ void request_encode_field(struct buffer *wire, const struct operation_request *r
         return row_put_text(wire, arguments->other_name != NULL ? arguments->other_name : "");
     case FIELD_UNDO:
         return row_put(wire, &row_undo, &arguments->undo);
+    case FIELD_METADATA:
+        return put_metadata(wire, arguments);
     case FIELD_NAMES:
         for (size_t i = 0; i < arguments->count; i++)
             row_put_text(wire, request->names[i]);
@@ -168,6 +180,24 @@ static size_t entries_max(const struct operation_source *source)
     return source->entries_max != 0 ? source->entries_max : WALRUS_BATCH_ENTRIES_MAX;
 }
 
+/* The number of entries is not known yet. */
+static void keep_metadata(struct wire_reader *reader, struct operation_request *request)
+{
+    struct walrus_slice list = wire_block(reader);
+    request->metadata_list = (struct wire_reader){.at = list.data, .left = list.length};
+    request->arguments.has_metadata = true;
+}
+
+/* Returns false unless the list has one block for each entry. */
+static bool get_metadata(struct operation_request *request, struct walrus_slice *metadata)
+{
+    struct wire_reader *list = &request->metadata_list;
+    for (size_t i = 0; i < request->arguments.count; i++)
+        metadata[i] = wire_block(list);
+    request->arguments.metadata = metadata;
+    return !list->failed && list->left == 0 && request->arguments.count > 0;
+}
+
 /* Leaves `storage` NULL if there are too many entries or there is no memory. request_end() reports both. */
 static void get_entries(struct operation_source *source, struct operation_request *request, bool names_topics)
 {
@@ -176,8 +206,9 @@ static void get_entries(struct operation_source *source, struct operation_reques
     uint64_t number;
     reader->failed |= count > reader->left / sizeof(uint64_t); /* each entry has at least its length */
     request->arguments.count = count;
+    size_t metadata_bytes = request->arguments.has_metadata ? sizeof(struct walrus_slice) : 0;
     if (!reader->failed && count <= entries_max(source))
-        request->storage = calloc(count + 1, sizeof(struct service_batch_entry));
+        request->storage = calloc(count + 1, sizeof(struct service_batch_entry) + metadata_bytes);
     if (request->storage == NULL) {
         (void)wire_take(reader, reader->left);
         return;
@@ -194,6 +225,8 @@ static void get_entries(struct operation_source *source, struct operation_reques
         else
             slices[i] = (struct walrus_slice){wire_take(&payloads, length), length};
     }
+    if (request->arguments.has_metadata && !get_metadata(request, (struct walrus_slice *)(batch + count)))
+        payloads.failed = true;
     payloads.failed |= reader->failed;
     *reader = payloads;
     request->arguments.batch = names_topics ? batch : NULL;
@@ -251,6 +284,8 @@ void request_decode_field(struct operation_source *source, struct operation_requ
         return;
     case FIELD_UNDO:
         return row_get(reader, &row_undo, &arguments->undo);
+    case FIELD_METADATA:
+        return keep_metadata(reader, request);
     case FIELD_NAMES:
         request->name_list = *reader;
         while (reader->left > 0 && !reader->failed)

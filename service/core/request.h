@@ -12,9 +12,16 @@
 
 #define REQUEST_READ_BYTES_MAX ((uint64_t)1 << 20) /* payload that one read returns, unless one entry is larger */
 
+/*
+ * RESULT_ENTRIES has each payload after its metadata and the length of that, in so many bytes. The engine keeps entries
+ * in this layout, and walrus_entry_metadata() relies on it, so neither side converts them.
+ */
+#define REQUEST_METADATA_LENGTH_BYTES 2U
+
 struct operation_request {
     unsigned number;           /* of the operation */
     unsigned results;          /* what the reply has; normally the operation's results */
+    bool is_released;          /* it travels as a released call, whose RESULT_ENTRIES has no metadata */
     bool is_brief;             /* RESULT_REPORTS has a row_cursor for each cursor, not a row_report */
     struct mutation arguments; /* also those of a read, whose kind is 0 here */
     struct walrus_position position;
@@ -24,6 +31,7 @@ struct operation_request {
     uint64_t topic_number;
     uint64_t cursor_number;
     struct wire_reader name_list;
+    struct wire_reader metadata_list;
     struct walrus_slice only_entry;
     void *storage; /* of a batch; end it with free() */
 };

@@ -174,6 +174,15 @@ enum walrus_code service_append_batch_topics(struct service *service, const stru
                                              size_t entry_count, unsigned flags, struct walrus_receipt *receipts,
                                              struct walrus_error *error);
 
+/* The same with `metadata` (walrus_metadata.h), which is NULL or has an element for each entry. */
+enum walrus_code service_append_with_metadata(struct service_topic *topic, const struct walrus_slice *entries,
+                                              const struct walrus_slice *metadata, size_t entry_count, unsigned flags,
+                                              struct walrus_receipt *receipt, struct walrus_error *error);
+enum walrus_code service_append_topics_with_metadata(struct service *service, const struct service_batch_entry *entries,
+                                                     const struct walrus_slice *metadata, size_t entry_count,
+                                                     unsigned flags, struct walrus_receipt *receipts,
+                                                     struct walrus_error *error);
+
 /*
  * With a back end that is not local, service_append_complete() may report any failure of the append, and a caller that
  * asks for a receipt waits for the whole append in service_append_start().

@@ -325,12 +325,29 @@ enum walrus_code service_append_batch(struct service_topic *topic, const struct 
                                       size_t entry_count, unsigned flags, struct walrus_receipt *receipt,
                                       struct walrus_error *error)
 {
+    return service_append_with_metadata(topic, entries, NULL, entry_count, flags, receipt, error);
+}
+
+/* An append whose metadata is all empty stays one that older daemons and nodes understand. */
+static void set_metadata(struct mutation *append, const struct walrus_slice *metadata)
+{
+    for (size_t i = 0; metadata != NULL && !append->has_metadata && i < append->count; i++)
+        append->has_metadata = metadata[i].length > 0;
+    if (append->has_metadata)
+        append->metadata = metadata;
+}
+
+enum walrus_code service_append_with_metadata(struct service_topic *topic, const struct walrus_slice *entries,
+                                              const struct walrus_slice *metadata, size_t entry_count, unsigned flags,
+                                              struct walrus_receipt *receipt, struct walrus_error *error)
+{
     struct mutation append = {.kind = MUTATION_APPEND,
                               .topic = topic,
                               .slices = entries,
                               .count = entry_count,
                               .flags = flags,
                               .result.receipts = receipt};
+    set_metadata(&append, metadata);
     return service_submit(topic->service, &append, error);
 }
 
@@ -338,11 +355,20 @@ enum walrus_code service_append_batch_topics(struct service *service, const stru
                                              size_t entry_count, unsigned flags, struct walrus_receipt *receipts,
                                              struct walrus_error *error)
 {
+    return service_append_topics_with_metadata(service, entries, NULL, entry_count, flags, receipts, error);
+}
+
+enum walrus_code service_append_topics_with_metadata(struct service *service, const struct service_batch_entry *entries,
+                                                     const struct walrus_slice *metadata, size_t entry_count,
+                                                     unsigned flags, struct walrus_receipt *receipts,
+                                                     struct walrus_error *error)
+{
     struct mutation append = {.kind = MUTATION_APPEND_TOPICS,
                               .batch = entries,
                               .count = entry_count,
                               .flags = flags,
                               .result.receipts = receipts};
+    set_metadata(&append, metadata);
     /* Another service's id or handle number could name a topic here by accident. */
     for (size_t i = 0; entries != NULL && i < entry_count; i++) {
         if (entries[i].topic == NULL || entries[i].topic->service != service)

@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "service/mounted/request_file.h"
+#include "service/parse/batch_parser.h"
 #include "service/parse/words.h"
 
 /* The kernel's answers once the daemon is gone. */
@@ -211,6 +212,11 @@ enum walrus_code mounted_append_topics(struct mounted *mounted, const struct mut
             append->result.receipts[i] = (struct walrus_receipt){WALRUS_NOWHERE, WALRUS_NOWHERE};
     }
     for (size_t i = 0; i < append->count; i++) {
+        if (append->has_metadata && !batch_add_metadata_lines(&text, append->metadata[i])) {
+            buffer_free(&text);
+            return service_fail(error, WALRUS_E_INVALID, EINVAL,
+                                "a batch on the mount cannot have a header whose name is empty or contains '='");
+        }
         buffer_printf(&text, "%s =%zu\n", append->batch[i].topic->name, append->batch[i].length);
         buffer_append(&text, append->batch[i].data, append->batch[i].length);
         buffer_append(&text, "\n", 1);

@@ -8,12 +8,20 @@
 #include <string.h>
 #include <strings.h>
 
+#include "service/parse/time_text.h"
 #include "service/parse/words.h"
 
 /* Memory above this is given back with the batch that needed it. */
 #define DATA_KEEP_BYTES ((size_t)1 << 20)
 
 #define LENGTH_DIGITS_MAX 19
+
+/* As metadata, a field takes at most this much more than its text. */
+#define FIELD_GROWTH_BYTES 16
+#define FIELD_TIME_MAX 100
+
+static const char *const field_words[] = {
+    [WALRUS_FIELD_KEY] = "@key", [WALRUS_FIELD_HEADER] = "@header", [WALRUS_FIELD_PRODUCER_TIME] = "@time"};
 
 void batch_parser_init(struct batch_parser *parser, const struct batch_limits *limits)
 {
@@ -45,6 +53,9 @@ void batch_parser_reset(struct batch_parser *parser)
     forget_topics(parser);
     parser->entry_count = 0;
     parser->data_length = 0;
+    parser->metadata_length = 0;
+    parser->field_kind = 0;
+    parser->field_length = 0;
     parser->head_length = 0;
     parser->state = BATCH_IN_HEAD;
     parser->failed_errno = 0;
@@ -85,13 +96,15 @@ static bool fail_for_entry_size(struct batch_parser *parser)
                 (unsigned long long)parser->limits.entry_bytes);
 }
 
-/* Adds bytes to the entry that is being staged, the last one. */
-static bool stage_bytes(struct batch_parser *parser, const uint8_t *bytes, size_t length)
+static bool fail_for_metadata_size(struct batch_parser *parser)
 {
-    struct batch_staged_entry *entry = &parser->entries[parser->entry_count - 1];
-    if (length > parser->limits.entry_bytes - entry->length) {
-        return fail_for_entry_size(parser);
-    }
+    return fail(parser, EMSGSIZE, "the key and headers exceed the limit of %u bytes; move data into the payload",
+                WALRUS_METADATA_MAX);
+}
+
+/* `bytes` may lie in the unused part of the data. */
+static bool add_data(struct batch_parser *parser, const void *bytes, size_t length)
+{
     if (length > parser->limits.total_bytes - parser->data_length) {
         return fail(parser, EFBIG, "the batch exceeds the limit of %llu bytes; %s",
                     (unsigned long long)parser->limits.total_bytes,
@@ -102,12 +115,134 @@ static bool stage_bytes(struct batch_parser *parser, const uint8_t *bytes, size_
         return fail_for_memory(parser);
     }
     if (length > 0) {
-        memcpy(parser->data + parser->data_length, bytes, length);
+        memmove(parser->data + parser->data_length, bytes, length);
     }
     parser->data_length = needed;
-    entry->length += length;
     return true;
 }
+
+/* Adds bytes to the field that is being read, or else to the last entry. */
+static bool stage_bytes(struct batch_parser *parser, const uint8_t *bytes, size_t length)
+{
+    if (parser->field_kind != 0) {
+        parser->field_length += length;
+        return parser->metadata_length + parser->field_length > WALRUS_METADATA_BUFFER_BYTES
+                   ? fail_for_metadata_size(parser)
+                   : add_data(parser, bytes, length);
+    }
+    struct batch_staged_entry *entry = &parser->entries[parser->entry_count - 1];
+    if (length > parser->limits.entry_bytes - entry->length) {
+        return fail_for_entry_size(parser);
+    }
+    if (parser->is_null && length > 0) {
+        return fail(parser, EINVAL, "an entry after @null must have an empty payload");
+    }
+    entry->length += length;
+    return add_data(parser, bytes, length);
+}
+
+/* ---- metadata ---- */
+
+static bool read_time(struct batch_parser *parser, struct walrus_slice text, uint64_t *time_ns)
+{
+    char string[FIELD_TIME_MAX];
+    const char *start = word_trim(text.data, &text.length);
+    const char *problem = "it is too long, or has a NUL byte";
+    if (text.length < sizeof string && memchr(start, '\0', text.length) == NULL) {
+        snprintf(string, sizeof string, "%.*s", (int)text.length, start);
+        problem = time_text_parse(string, time_ns);
+    }
+    return problem == NULL || fail(parser, EINVAL, "invalid @time: %s", problem);
+}
+
+static bool read_field(struct batch_parser *parser, struct walrus_slice text, struct walrus_field *field)
+{
+    const char *start = text.data;
+    if (field->kind == WALRUS_FIELD_PRODUCER_TIME) {
+        return read_time(parser, text, &field->time_ns);
+    }
+    if (field->kind != WALRUS_FIELD_HEADER) {
+        field->value = text;
+        return true;
+    }
+    const char *equals = memchr(start, '=', text.length);
+    field->name = (struct walrus_slice){start, equals != NULL ? (size_t)(equals - start) : text.length};
+    if (equals != NULL) {
+        field->value = (struct walrus_slice){equals + 1, text.length - field->name.length - 1};
+    }
+    return field->name.length > 0 || fail(parser, EINVAL, "a header needs a name: @header TAB <name>=<value>");
+}
+
+/* Replaces the text of the field that has ended, if there is one, with its metadata. */
+static bool end_field(struct batch_parser *parser)
+{
+    struct walrus_field field = {.kind = parser->field_kind};
+    struct walrus_error error;
+    size_t room = parser->field_length + FIELD_GROWTH_BYTES;
+    size_t length = 0;
+    if (field.kind == 0) {
+        return true;
+    }
+    if (!budget_grow(parser->share, &parser->data, &parser->data_capacity, parser->data_length + room, false)) {
+        return fail_for_memory(parser);
+    }
+    uint8_t *end = parser->data + parser->data_length;
+    if (!read_field(parser, (struct walrus_slice){end - parser->field_length, parser->field_length}, &field)) {
+        return false;
+    }
+    enum walrus_code code = walrus_metadata_add(end, room, &length, &field, &error);
+    if (code != WALRUS_OK) {
+        return code == WALRUS_E_TOO_LARGE ? fail_for_metadata_size(parser) : fail(parser, EINVAL, "%s", error.message);
+    }
+    parser->data_length -= parser->field_length;
+    parser->field_kind = 0;
+    parser->field_length = 0;
+    parser->metadata_length += length;
+    return parser->metadata_length > WALRUS_METADATA_BUFFER_BYTES ? fail_for_metadata_size(parser)
+                                                                  : add_data(parser, end, length);
+}
+
+/* Checks the metadata that is staged for the next entry. */
+static bool check_metadata(struct batch_parser *parser)
+{
+    struct walrus_slice metadata = {parser->data + parser->data_length - parser->metadata_length,
+                                    parser->metadata_length};
+    struct walrus_field field;
+    struct walrus_error error;
+    enum walrus_code code = walrus_metadata_check(metadata, 0, &error);
+    if (code != WALRUS_OK) {
+        return code == WALRUS_E_TOO_LARGE ? fail_for_metadata_size(parser) : fail(parser, EINVAL, "%s", error.message);
+    }
+    parser->is_null = walrus_metadata_find(metadata, WALRUS_FIELD_NULL, NULL, &field);
+    return true;
+}
+
+bool batch_add_metadata_lines(struct buffer *text, struct walrus_slice metadata)
+{
+    struct walrus_field field;
+    char time[TIME_TEXT_MAX];
+    while (walrus_metadata_next(&metadata, &field)) {
+        bool is_header = field.kind == WALRUS_FIELD_HEADER;
+        size_t equals = is_header && field.value.data != NULL;
+        if (is_header && (field.name.length == 0 || memchr(field.name.data, '=', field.name.length) != NULL)) {
+            return false;
+        }
+        if (field.kind == WALRUS_FIELD_NULL) {
+            buffer_printf(text, "@null\n");
+        } else if (field.kind == WALRUS_FIELD_PRODUCER_TIME) {
+            buffer_printf(text, "@time\t%s\n", time_text(field.time_ns, time));
+        } else {
+            buffer_printf(text, "%s =%zu\n", field_words[field.kind], field.name.length + equals + field.value.length);
+            buffer_append(text, field.name.data, field.name.length);
+            buffer_append(text, "=", equals);
+            buffer_append(text, field.value.data, field.value.length);
+            buffer_append(text, "\n", 1);
+        }
+    }
+    return true;
+}
+
+/* ---- entries ---- */
 
 /* The place of a name in the table, where it is put if need be. */
 static bool find_topic(struct batch_parser *parser, const char *name, size_t *index)
@@ -176,9 +311,28 @@ static bool stage_entry(struct batch_parser *parser, size_t length)
     if (!find_topic(parser, topic, &index)) {
         return false;
     }
-    parser->entries[parser->entry_count++] = (struct batch_staged_entry){.topic = index, .offset = parser->data_length};
+    parser->is_null = false;
+    if (parser->metadata_length > 0 && !check_metadata(parser)) {
+        return false;
+    }
+    parser->entries[parser->entry_count++] = (struct batch_staged_entry){
+        .topic = index, .offset = parser->data_length, .metadata_length = parser->metadata_length};
+    parser->metadata_length = 0;
     parser->head_length = 0;
     return true;
+}
+
+/* Starts the field or the entry that the first `length` bytes of the head name. */
+static bool stage_line(struct batch_parser *parser, size_t length)
+{
+    for (unsigned kind = WALRUS_FIELD_KEY; parser->head[0] == '@' && kind <= WALRUS_FIELD_PRODUCER_TIME; kind++) {
+        if (word_is(parser->head, length, field_words[kind])) {
+            parser->field_kind = (enum walrus_field_kind)kind;
+            parser->head_length = 0;
+            return true;
+        }
+    }
+    return stage_entry(parser, length);
 }
 
 /* The command in the head, which a comment may follow. BATCH_MORE if there is none. */
@@ -220,7 +374,7 @@ static bool start_binary(struct batch_parser *parser, size_t at, size_t end)
     if (length > parser->limits.entry_bytes) {
         return fail_for_entry_size(parser);
     }
-    if (!stage_entry(parser, at - 2)) {
+    if (!stage_line(parser, at - 2)) {
         return false;
     }
     parser->line++;
@@ -240,7 +394,15 @@ static bool end_head(struct batch_parser *parser, enum batch_event *event)
     size_t length = parser->head_length;
     const char *text = word_trim(parser->head, &length);
     *event = command_in_head(parser);
-    if (*event == BATCH_MORE && length > 0 && text[0] != '#') {
+    if (*event == BATCH_COMMIT && parser->metadata_length > 0) {
+        return fail(parser, EINVAL, BATCH_LOOSE_METADATA);
+    }
+    if (word_is(text, length, "@null")) {
+        parser->field_kind = WALRUS_FIELD_NULL;
+        if (!end_field(parser)) {
+            return false;
+        }
+    } else if (*event == BATCH_MORE && length > 0 && text[0] != '#') {
         return fail(parser, EINVAL, "expected '<topic> TAB <payload>', '<topic> =<length>', COMMIT or ABORT");
     }
     parser->line++;
@@ -256,7 +418,7 @@ static bool take_head(struct batch_parser *parser, const uint8_t **at, const uin
         uint8_t byte = *(*at)++;
         if (byte == '\t') {
             parser->state = BATCH_IN_TEXT;
-            return stage_entry(parser, parser->head_length);
+            return stage_line(parser, parser->head_length);
         }
         if (byte == '\n') {
             return end_head(parser, event);
@@ -288,6 +450,9 @@ static bool take_text(struct batch_parser *parser, const uint8_t **at, const uin
         return false;
     }
     if (stop != NULL) {
+        if (parser->field_kind != 0 && !end_field(parser)) {
+            return false;
+        }
         parser->line++;
         parser->state = BATCH_IN_HEAD;
     }
@@ -324,6 +489,9 @@ static bool take_end_of_bytes(struct batch_parser *parser, const uint8_t **at)
     }
     if (byte != '\n') {
         return fail(parser, EINVAL, "no newline after the bytes of an entry; check its length");
+    }
+    if (!end_field(parser)) {
+        return false;
     }
     parser->line++;
     parser->state = BATCH_IN_HEAD;
@@ -410,7 +578,9 @@ static bool head_starts_a_topic(const struct batch_parser *parser)
 
 enum batch_event batch_parser_last_command(const struct batch_parser *parser)
 {
-    return parser->state == BATCH_IN_HEAD && !head_starts_a_topic(parser) ? command_in_head(parser) : BATCH_MORE;
+    enum batch_event event =
+        parser->state == BATCH_IN_HEAD && !head_starts_a_topic(parser) ? command_in_head(parser) : BATCH_MORE;
+    return event == BATCH_COMMIT && parser->metadata_length > 0 ? BATCH_MORE : event;
 }
 
 enum batch_event batch_parser_finish(struct batch_parser *parser)
@@ -442,6 +612,14 @@ const char *batch_parser_missed_commit(const struct batch_parser *parser)
     }
     return found[-1] == '\r' ? "the lines end in CR alone, which is part of a payload; save the text with LF"
                              : "the last entry ends in COMMIT; add a newline to the line before COMMIT";
+}
+
+bool batch_parser_restage_metadata(struct batch_parser *parser, struct walrus_slice metadata,
+                                   enum walrus_field_kind kind, struct walrus_slice field)
+{
+    parser->metadata_length = metadata.length;
+    parser->field_kind = kind;
+    return add_data(parser, metadata.data, metadata.length) && (kind == 0 || stage_bytes(parser, field.data, field.length));
 }
 
 bool batch_parser_restage(struct batch_parser *parser, const char *topic, const void *payload, size_t length)

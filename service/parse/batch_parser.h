@@ -3,8 +3,14 @@
  *
  *   <topic> TAB <payload> NL               stages one entry
  *   <topic> SPACE = <length> NL <bytes> NL stages one entry of any bytes
+ *   @key TAB <key> NL                      gives the next entry a key
+ *   @header TAB <name> [= <value>] NL      gives it a header; without "=" the value is null
+ *   @time TAB <time> NL                    gives it a producer's time
+ *   @null NL                               marks it as null; its payload must be empty
  *   COMMIT NL                              the staged entries are to be appended as one batch
  *   ABORT NL                               drops them
+ *
+ * @key, @header and @time also have the form with a length, for any bytes.
  *
  * Commands may have any letter case, and white space or a # comment around them. Blank lines, comment lines without a
  * TAB, and a byte order mark at the start of a batch are skipped. A CR before NL belongs to the payload of a text
@@ -23,9 +29,13 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include <walrus/walrus.h>
+#include <walrus/walrus_metadata.h>
 
+#include "service/base/buffer.h"
 #include "service/host/budget.h"
+
+/* Why a batch cannot end while the parser's metadata_length is not 0. */
+#define BATCH_LOOSE_METADATA "no entry follows the last @key, @header, @time or @null"
 
 enum batch_event {
     BATCH_MORE,   /* all input is taken */
@@ -36,7 +46,7 @@ enum batch_event {
 
 struct batch_limits {
     size_t entry_count;   /* over it: E2BIG */
-    uint64_t total_bytes; /* of payload, over it: EFBIG */
+    uint64_t total_bytes; /* of payload and metadata, over it: EFBIG */
     uint64_t entry_bytes; /* over it: EMSGSIZE */
     /* For the message about total_bytes: how to raise it. A constant, or NULL. */
     const char *total_advice;
@@ -46,6 +56,7 @@ struct batch_staged_entry {
     size_t topic;  /* in topics */
     size_t offset; /* in data */
     size_t length;
+    size_t metadata_length; /* the metadata is in data too, and ends at offset */
 };
 
 /* A restart saves these numbers: add new ones at the end. */
@@ -67,13 +78,17 @@ struct batch_parser {
     uint8_t *data;
     struct batch_staged_entry *entries;
     size_t entry_count;
+    size_t metadata_length; /* of what is staged for the next entry; in data, after the last entry */
     /* after BATCH_FAILED */
     int failed_errno;
     char reason[240]; /* with the number of the line */
     /* after BATCH_ABORT */
     size_t aborted_count;
 
-    /* private, except to a restart, which saves and sets state, line, head and bytes_left */
+    /* private, except to a restart, which saves and sets state, line, head and bytes_left, and reads the next two */
+    enum walrus_field_kind field_kind; /* of the field that is being read, or 0 */
+    size_t field_length;               /* of its text so far, which is the end of data */
+    bool is_null;                      /* the last entry has the null mark */
     enum batch_parser_state state;
     uint64_t line; /* number of the line that is being read, from 1 */
     char head[WALRUS_NAME_MAX + 32];
@@ -103,6 +118,20 @@ const char *batch_parser_missed_commit(const struct batch_parser *parser);
 
 /* For a restart: stages an entry again. Returns false after an error, as BATCH_FAILED. */
 bool batch_parser_restage(struct batch_parser *parser, const char *topic, const void *payload, size_t length);
+
+/* For a restart: stages the next entry's metadata again, and the start of a field unless `kind` is 0. */
+bool batch_parser_restage_metadata(struct batch_parser *parser, struct walrus_slice metadata,
+                                   enum walrus_field_kind kind, struct walrus_slice field);
+
+static inline struct walrus_slice batch_parser_metadata(const struct batch_parser *parser, size_t index)
+{
+    const struct batch_staged_entry *entry = &parser->entries[index];
+    size_t length = entry->metadata_length;
+    return (struct walrus_slice){length > 0 ? parser->data + entry->offset - length : NULL, length};
+}
+
+/* Adds the lines that give this metadata to the next entry. False if a header's name is empty or has a "=". */
+bool batch_add_metadata_lines(struct buffer *text, struct walrus_slice metadata);
 
 /* Drops what is staged and starts the next batch. Line numbers go on. */
 void batch_parser_reset(struct batch_parser *parser);

@@ -310,8 +310,10 @@ static enum walrus_code end_session(struct step *step, uint64_t id, enum session
 
 void machine_apply_level(struct machine *machine)
 {
-    if (machine->level >= LEVEL_DIGESTS)
-        walrus_replica_keep_dead_letters_private(machine->service->log);
+    if (machine->level < LEVEL_DIGESTS)
+        return;
+    walrus_replica_keep_dead_letters_private(machine->service->log);
+    walrus_replica_label_dead_letters(machine->service->log);
 }
 
 static enum walrus_code raise_level(struct step *step, uint64_t level)

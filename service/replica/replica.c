@@ -81,6 +81,11 @@ static enum walrus_code check_room(const struct service_topic *topic, size_t ent
                                               : WALRUS_OK;
 }
 
+static uint64_t metadata_bytes(const struct mutation *append, size_t index)
+{
+    return append->has_metadata ? append->metadata[index].length : 0;
+}
+
 /* Quotas depend on this node's blocks and disk, so the node that is asked decides. */
 static enum walrus_code check_quotas(struct service *service, const struct mutation *mutation)
 {
@@ -90,11 +95,11 @@ static enum walrus_code check_quotas(struct service *service, const struct mutat
     points_use_log(service->points);
     if (mutation->kind == MUTATION_APPEND) {
         for (size_t i = 0; i < mutation->count; i++)
-            bytes += mutation->slices[i].length;
+            bytes += mutation->slices[i].length + metadata_bytes(mutation, i);
         code = check_room(mutation->topic, mutation->count, bytes, error);
     } else if (mutation->kind == MUTATION_APPEND_TOPICS) {
         for (size_t i = 0, first = 0; code == WALRUS_OK && i < mutation->count; i++) {
-            bytes += mutation->batch[i].length;
+            bytes += mutation->batch[i].length + metadata_bytes(mutation, i);
             if (i + 1 < mutation->count && mutation->batch[i + 1].topic == mutation->batch[i].topic)
                 continue;
             code = check_room(mutation->batch[i].topic, i + 1 - first, bytes, error);
@@ -127,11 +132,14 @@ static enum walrus_code check_level(const struct service *service, const struct 
     const _Atomic uint64_t *level = config_of(service)->level;
     bool sets_unfinished = mutation->kind == MUTATION_TOPIC_CONFIGURE &&
                            (mutation->flags & (WALRUS_SET_UNFINISHED_APPEND | WALRUS_SET_UNFINISHED_DROP)) != 0;
-    if ((mutation->kind <= MUTATION_EXPIRE && !sets_unfinished) || level == NULL || *level >= LEVEL_DIGESTS)
+    const char *action = sets_unfinished                    ? "set 'unfinished'"
+                         : mutation->has_metadata           ? "store keys and headers"
+                         : mutation->kind > MUTATION_EXPIRE ? mutation_name(mutation->kind)
+                                                            : NULL;
+    if (action == NULL || level == NULL || *level >= LEVEL_DIGESTS)
         return WALRUS_OK;
     return service_fail(mutation->result.error, WALRUS_E_VERSION, EOPNOTSUPP,
-                        "cannot %s before cluster level %d; run 'walrus cluster upgrade'",
-                        sets_unfinished ? "set 'unfinished'" : mutation_name(mutation->kind), LEVEL_DIGESTS);
+                        "cannot %s before cluster level %d; run 'walrus cluster upgrade'", action, LEVEL_DIGESTS);
 }
 
 static enum submit_outcome refuse(struct mutation *mutation, enum walrus_code code)

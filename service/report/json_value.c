@@ -38,14 +38,19 @@ json_t *json_name(const char *name)
     return string_of(&text);
 }
 
-bool json_set_payload(json_t *object, const void *data, size_t length)
+bool json_set_bytes(json_t *object, const char *text_member, const char *base64_member, const void *data, size_t length)
 {
     struct buffer text = {0};
     json_t *string = json_text(data, length);
     if (string != NULL)
-        return json_object_set_new_nocheck(object, "data", string) == 0;
+        return json_object_set_new_nocheck(object, text_member, string) == 0;
     json_add_base64(&text, data, length);
-    return json_object_set_new_nocheck(object, "base64", string_of(&text)) == 0;
+    return json_object_set_new_nocheck(object, base64_member, string_of(&text)) == 0;
+}
+
+bool json_set_payload(json_t *object, const void *data, size_t length)
+{
+    return json_set_bytes(object, "data", "base64", data, length);
 }
 
 json_t *json_with_figures(json_t *object, const struct figures *figures)

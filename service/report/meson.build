@@ -3,5 +3,6 @@ service_sources += files(
   'figures.c',
   'json.c',
   'json_value.c',
+  'metadata_json.c',
   'prometheus.c',
 )

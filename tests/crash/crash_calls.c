@@ -3,6 +3,8 @@
  */
 #include "crash_script.h"
 
+#include "../support/sample_metadata.h"
+
 #include "store/log/log.h"
 
 #include <stdio.h>
@@ -155,7 +157,7 @@ static void append_one(struct script *script)
     unsigned flags = random_percent(&script->random, 15) ? WALRUS_DURABLE : 0;
     script_note(script, flags ? "durable append to" : "append to", topic->name);
     struct model_entry *entry = model_add_pending(&script->model, topic, some_length(&script->random), true);
-    enum walrus_code code = walrus_append(topic->handle, entry->bytes, entry->length, flags, &receipt, &error);
+    enum walrus_code code = sample_append_one(topic->handle, entry->bytes, entry->length, flags, &receipt, &error);
     append_ended(script, topic, code, flags, &receipt, &error);
 }
 
@@ -215,7 +217,7 @@ static void append_together(struct script *script)
         struct model_entry *entry = model_add_pending(&script->model, topic, length, true);
         struct walrus_slice slice = {entry->bytes, entry->length};
         waiting[count].topic = topic;
-        if (walrus_append_start(topic->handle, &slice, 1, WALRUS_DURABLE, &waiting[count].pending, NULL, &error) ==
+        if (sample_append(topic->handle, &slice, 1, WALRUS_DURABLE, &waiting[count].pending, NULL, &error) ==
             WALRUS_OK) {
             count++;
             continue;
@@ -248,7 +250,7 @@ static void append_batch(struct script *script)
         struct model_entry *entry = model_add_pending(&script->model, topic, length, i == 0);
         slices[i] = (struct walrus_slice){entry->bytes, entry->length};
     }
-    enum walrus_code code = walrus_append_batch(topic->handle, slices, count, flags, &receipt, &error);
+    enum walrus_code code = sample_append(topic->handle, slices, count, flags, NULL, &receipt, &error);
     append_ended(script, topic, code, flags, &receipt, &error);
 }
 
@@ -282,7 +284,7 @@ static void append_shared(struct script *script)
         receipts[i].sequence = topics[i]->count + topics[i]->pending_count - 1;
     }
     struct walrus_receipt got[40];
-    enum walrus_code code = walrus_append_batch_topics(script->log, entries, count, flags, got, &error);
+    enum walrus_code code = sample_append_topics(script->log, entries, count, flags, got, &error);
     for (size_t i = 0; code == WALRUS_OK && i < count; i++) {
         if (got[i].sequence != receipts[i].sequence)
             finding_set(&script->visits->finding,

@@ -8,8 +8,8 @@
  *                          journal-sync|journal-reused|journal-kept|read-errors|gaps|move|counts [...]
  *   crash_explorer --script S [--operation K] [--crash C] [--kill]     one script, as a finding names it
  *
- * With --queue most calls take, acknowledge and move jobs.
- * To repeat a finding add the --break, --faults, --queue and --atomic-sectors of its run.
+ * With --queue most calls take, acknowledge and move jobs. With --metadata half of the entries have a key and headers.
+ * To repeat a finding add the --break, --faults, --queue, --metadata and --atomic-sectors of its run.
  * --keep DIR puts the log of the state
  * that --crash names into an empty directory, for a look with `walrus`.
  *
@@ -18,6 +18,7 @@
 #include "crash_script.h"
 #include "cut_break.h"
 #include "support/keep_memory.h"
+#include "support/sample_metadata.h"
 
 #include <getopt.h>
 #include <inttypes.h>
@@ -96,7 +97,7 @@ int main(int argc, char **argv)
         {"crash", required_argument, NULL, 'C'},  {"verbose", no_argument, NULL, 'v'},
         {"kill", no_argument, NULL, 'k'},         {"atomic-sectors", no_argument, NULL, 'a'},
         {"keep", required_argument, NULL, 'K'},   {"queue", no_argument, NULL, 'q'},
-        {NULL, 0, NULL, 0},
+        {"metadata", no_argument, NULL, 'm'},     {NULL, 0, NULL, 0},
     };
     struct script_plan plan = {.crashes_per_operation = 4, .fault_percent = 15, .states_max = 100000};
     struct crash_visits visits = {0};
@@ -143,6 +144,9 @@ int main(int argc, char **argv)
             break;
         case 'K':
             visits.keep = optarg;
+            break;
+        case 'm':
+            sample_metadata_is_on = true;
             break;
         case 'q':
             plan.queue = true;

@@ -1,6 +1,6 @@
 #include "crash_states.h"
 
-#include "../support/payload.h"
+#include "../support/sample_metadata.h"
 #include "cut_break.h"
 
 #include <errno.h>
@@ -276,9 +276,9 @@ static bool append_more(struct continuation *more, size_t index)
     enum walrus_code code = WALRUS_OK;
     struct walrus_receipt receipt = {0};
     if (as_batch)
-        code = walrus_append_batch(more->handles[index], slices, add_count, WALRUS_DURABLE, &receipt, &error);
+        code = sample_append(more->handles[index], slices, add_count, WALRUS_DURABLE, NULL, &receipt, &error);
     for (size_t i = 0; !as_batch && code == WALRUS_OK && i < add_count; i++)
-        code = walrus_append(more->handles[index], slices[i].data, slices[i].length,
+        code = sample_append_one(more->handles[index], slices[i].data, slices[i].length,
                              i + 1 == add_count ? WALRUS_DURABLE : 0, &receipt, &error);
     return check_more(more, index, code, receipt.sequence, first + (as_batch ? 0 : add_count - 1), &error);
 }
@@ -304,7 +304,7 @@ static bool append_more_shared(struct continuation *more, size_t index)
     bool synced = random_percent(more->random, 50);
     uint64_t wanted = more->old_count[topics[0]];
     enum walrus_code code =
-        walrus_append_batch_topics(more->log, entries, add_count, synced ? 0 : WALRUS_DURABLE, receipts, &error);
+        sample_append_topics(more->log, entries, add_count, synced ? 0 : WALRUS_DURABLE, receipts, &error);
     more->expected.may_be_unsynced = synced;
     if (code == WALRUS_OK && synced)
         code = walrus_topic_sync(more->handles[topics[random_below(more->random, 2)]], &error);

@@ -5,7 +5,11 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "../support/sample_metadata.h"
 #include "cursor_state.h"
+#include "format/file_header.h"
+#include "store/state/log_state.h"
+#include "store/state/topic_state.h"
 
 void finding_set(struct finding *finding, const char *format, ...)
 {
@@ -120,6 +124,8 @@ static bool entry_matches(const struct expected_topic *topic, const struct walru
                     entry->length, model->length);
     else if (memcmp(entry->data, model->bytes, model->length) != 0)
         finding_set(finding, "topic %s: entry %llu has other bytes", topic->name, (unsigned long long)sequence);
+    else if (!sample_metadata_matches(entry))
+        finding_set(finding, "topic %s: entry %llu has other metadata", topic->name, (unsigned long long)sequence);
     return !finding->found;
 }
 
@@ -168,6 +174,9 @@ static bool verify_entries(struct walrus_topic *handle, const struct expected_to
                 break;
             }
             entry_matches(topic, &entries.items[i], sequence, offset, finding);
+            if (walrus_entry_metadata(&entries.items[i]).length > 0 &&
+                !catalog_has(&handle->log->catalog, FORMAT_METADATA))
+                finding_set(finding, "topic %s has metadata, but older versions would open the log", topic->name);
             offset += topic->entries[sequence].length + 1;
             sequence++;
         }

@@ -15,6 +15,10 @@ foreach script : [['15544375650761950244', '15'], ['13299793395653529934', '15']
 endforeach
 test('crash states, some', crash_explorer, args: ['--states', '4000', '--seed', '2'], suite: 'property', timeout: 120)
 test('crash states of a work queue', crash_explorer, args: ['--queue', '--states', '8000', '--seed', '1'], suite: 'crash', timeout: 300)
+foreach name, more : {'': [], ' in a work queue': ['--queue']}
+  test('crash states of metadata' + name, crash_explorer, args: ['--metadata', '--states', '3000', '--seed', '1'] + more,
+    suite: 'crash', timeout: 300)
+endforeach
 # Rare states that the model must know: held entries after a clean close, and a cut during a trim of held entries.
 foreach script : [['11101590402538462470', '4'], ['15720711698008698097', '1']]
   test('crash states of a work queue, script ' + script[0], crash_explorer,

@@ -18,8 +18,9 @@ RUNS_MAX, LONG_RUN = 64, 8192
 BLOCK_HEADER, BLOCK_MAX, NAME_MAX = 128, 1 << 31, 1023
 RECORD_HEADER, PAYLOAD_MAX, RESERVE = 32, 1 << 30, 32
 KINDS = ENTRY, COMMIT_MARK, DURABLE_MARK, SHARED_MARK = 1, 2, 3, 4
-IN_BATCH, IN_SHARED_BATCH, LAG_UNKNOWN = 1, 2, 255
-SHARED_BATCHES, JOURNAL, UNLINKED = 1, 2, 4  # incompatible features
+IN_BATCH, IN_SHARED_BATCH, HAS_METADATA, LAG_UNKNOWN = 1, 2, 4, 255
+EXTENSION_MAX = 65528
+SHARED_BATCHES, JOURNAL, UNLINKED, METADATA = 1, 2, 4, 8  # incompatible features
 FRAME_HEADER, FRAME_MAX, RANGE_HEADER, BLOT = 32, 1 << 17, 16, b"\xff" * 32
 TOPIC_CREATED, TOPIC_DELETED, TOPIC_TRIMMED, GROUP_CREATED, GROUP_DELETED, GROUP_CHANGED = 1, 2, 16, 9, 10, 11
 ENTRIES_GONE, GONE_FIELDS = 17, (12, 13, 14, 15)
@@ -91,8 +92,9 @@ class File:
         self.stated = self.log_id, found_id
         if file_id is not None and found_id != file_id:
             return
-        if version != 1 or size != FILE_HEADER or incompatible & ~(SHARED_BATCHES | JOURNAL | UNLINKED):
+        if version != 1 or size != FILE_HEADER or incompatible & ~(SHARED_BATCHES | JOURNAL | UNLINKED | METADATA):
             raise Refused(f"{name}: version {version}, incompatible features {incompatible:#x}")
+        self.features = incompatible
         self.valid = True
 
     def is_torn(self):
@@ -111,6 +113,7 @@ class Record:
         self.block, self.place = block, place
         self.sequence = block.first_sequence + index
         self.offset = block.first_offset + stream
+        words += self.flags >> 3 << 8
         start = place + RECORD_HEADER
         end = start + 8 * words + self.size
         self.end = up8(end)
@@ -121,7 +124,29 @@ class Record:
     def fits(self, place, sequence, offset):
         """Whether it can stand where it does, behind a place where that entry was expected at that stream offset."""
         entries, size, distance = self.sequence - sequence, self.offset - offset, self.place - place
-        return entries >= 0 and size >= 0 and size + 31 * entries <= distance <= size + 216 * (entries + 1)
+        most = size + 216 * (entries + 1) + (EXTENSION_MAX * entries if self.block.file.has_metadata else 0)
+        return entries >= 0 and size >= 0 and size + 31 * entries <= distance <= most
+
+    def metadata(self):
+        """Its key, headers, producer's time and null mark, with bytes in base64."""
+        def text(data):
+            return base64.b64encode(data).decode()
+
+        found = {}
+        rest = self.body[:len(self.body) - self.size].lstrip(b"\0") if self.flags & HAS_METADATA else b""
+        while len(rest) >= 3:
+            tag, size = struct.unpack_from("<BH", rest)
+            body, rest = rest[3:3 + size], rest[3 + size:]
+            if tag == 1:
+                found["key"] = text(body)
+            elif tag in (2, 3):
+                end = 2 + int.from_bytes(body[:2], "little")
+                found.setdefault("headers", []).append([text(body[2:end]), text(body[end:]) if tag == 2 else None])
+            elif tag == 4:
+                found["producer_time_ns"] = int.from_bytes(body, "little")
+            elif tag == 5:
+                found["null"] = True
+        return found
 
     def behind(self):
         """Place, sequence and stream offset of what comes next."""
@@ -163,7 +188,8 @@ class Block:
         if place + RECORD_HEADER > self.size:
             return None
         header = self.data[place:place + RECORD_HEADER]
-        size, kind, words = struct.unpack_from("<8xI8xBxxB", header)
+        size, kind, flags, words = struct.unpack_from("<8xI8xBBxB", header)
+        words += flags >> 3 << 8
         room = self.size - place - RECORD_HEADER - (0 if kind == DURABLE_MARK else RESERVE)
         if kind in KINDS and size <= PAYLOAD_MAX and up8(8 * words + size) <= room:
             if struct.unpack_from("<I", header)[0] == crc(u64(self.salt), header[4:]):
@@ -623,6 +649,7 @@ class Log:
         if not catalog.valid:
             raise Refused("catalog: no valid file header")
         self.log_id = catalog.log_id
+        self.has_metadata = bool(catalog.features & METADATA)
         self.read_catalog(catalog)
         self.segments = 0
         self.headers = set()  # (segment, place) of every block header
@@ -817,6 +844,7 @@ class Log:
 
     def read_segment(self, name):
         file = File(self.directory, name, b"walrusSG", int(name[8:], 16))
+        file.has_metadata = self.has_metadata
         self.put_journaled(file)
         if file.id not in self.made and len(file.data) <= PAGE and not file.stated and file.is_torn():
             return  # what a crash may leave
@@ -897,7 +925,7 @@ class Log:
                    "first_sequence": topic.head, "next_sequence": topic.next_sequence}
             for entry in topic.entries:
                 line = {"kind": "entry", "topic": topic.name, "sequence": entry.sequence, "offset": entry.offset,
-                        "time_ns": entry.time, "length": entry.size}
+                        "time_ns": entry.time, "length": entry.size, **entry.metadata()}
                 if with_data:
                     line["data"] = base64.b64encode(entry.payload).decode()
                 else:

@@ -14,6 +14,8 @@ for archive in "$here"/fixtures/*.tar.gz; do
     "$here/fixtures/describe.sh" "$WALRUS" log >found.txt
     # These logs have the default retention, which versions before 0.2.2 showed as "consumed".
     sed 's/"retention":"consumed"/"retention":"default"/' "${archive%.tar.gz}.txt" >expected.txt
+    # write_log.c asks for "consumed", which only 0.2.0 did not store.
+    case $name in 0.2.1-closed | 0.2.1-killed) cp "${archive%.tar.gz}.txt" expected.txt ;; esac
     same "$name: contents (< expected, > found)" expected.txt found.txt
     echo appended | walrus -D log produce jobs
     same "$name: append" <(echo appended) <(walrus -D log tail -n 1 jobs)

@@ -32,7 +32,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
                 for (size_t b = 0; b < entry->length; b++) {
                     sum = (uint8_t)(sum + parser.data[entry->offset + b]);
                 }
-                total += entry->length;
+                MUST(walrus_metadata_check(batch_parser_metadata(&parser, i), entry->length, NULL) == WALRUS_OK);
+                total += entry->length + entry->metadata_length;
             }
             MUST(total <= limits.total_bytes);
             batch_parser_reset(&parser);

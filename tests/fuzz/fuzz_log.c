@@ -13,6 +13,8 @@
 #include <string.h>
 #include <sys/random.h>
 
+#include <walrus/walrus_metadata.h>
+
 #include "fault/corrupt_sample.h"
 #include "fuzz.h"
 #include "fuzz_sums.h"
@@ -87,6 +89,10 @@ static void read_all(struct walrus_topic *topic)
             code = walrus_skip_damage(topic, &position, &skipped, &error);
         } else if (entries.count == 0) {
             break;
+        }
+        for (size_t i = 0; i < entries.count; i++) {
+            struct walrus_slice metadata = walrus_entry_metadata(&entries.items[i]);
+            MUST((const uint8_t *)metadata.data >= entries.buffer && metadata.length <= WALRUS_METADATA_BUFFER_BYTES);
         }
     }
     walrus_entries_free(&entries);

@@ -6,6 +6,10 @@ model_test = executable('model_test', model_sources, include_directories: test_i
 foreach backend : ['fd', 'fd-no-uring', 'mmap', 'memory']
   test('model on ' + backend, model_test, args: ['--ops', '5000', '--backend', backend], suite: 'property', timeout: 180)
 endforeach
+foreach backend : ['fd', 'memory']
+  test('model with metadata on ' + backend, model_test, args: ['--metadata', '--ops', '3000', '--backend', backend],
+    suite: 'property', timeout: 180)
+endforeach
 # A sanitizer wants to be the first library that is loaded.
 if get_option('b_sanitize') == 'none'
   test('model with jitter', model_test, args: ['--ops', '10000', '--backend', 'fd'], env: {'LD_PRELOAD': jitter.full_path()},

@@ -3,7 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "../support/payload.h"
+#include "../support/sample_metadata.h"
 
 const char *const topic_names[TOPICS] = {"one", "two", "space/three", "space/deep/four", "five"};
 const char *const group_names[GROUPS] = {"default", "billing", "audit", "x"};
@@ -101,7 +101,7 @@ void check_entries(struct run *run, const struct model_topic *topic, const struc
         const struct walrus_entry *entry = &entries->items[i];
         const struct place *place = &topic->places[sequence + i];
         if (entry->sequence != sequence + i || entry->offset != place->offset ||
-            !model_place_is(place, entry->data, entry->length))
+            !model_place_is(place, entry->data, entry->length) || !sample_metadata_matches(entry))
             differ(run, "%s: entry %" PRIu64 " is another one (says %" PRIu64 " at %" PRIu64 ", %zu bytes)",
                    name_of(run, topic), sequence + i, entry->sequence, entry->offset, entry->length);
         if (entry->time_ns < place->from_ns || entry->time_ns > place->until_ns ||

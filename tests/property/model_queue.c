@@ -1,6 +1,11 @@
 /* model_queue.c - what the work queue adds to the model: durable acknowledgements, delivery counts, dead letters. */
 #include "model.h"
 
+#include <stdio.h>
+#include <string.h>
+
+#include <walrus/walrus_metadata.h>
+
 #include "../crash/cursor_state.h"
 
 void model_promise_done(struct model_cursor *cursor, uint64_t first, uint64_t count)
@@ -97,6 +102,35 @@ void recover_cursor(struct run *run, struct model_topic *topic, unsigned group, 
     note_limit(run, topic);
 }
 
+static void check_header(struct run *run, const struct walrus_entry *letter, const char *name, const char *wanted)
+{
+    struct walrus_field field;
+    if (!walrus_metadata_find(walrus_entry_metadata(letter), WALRUS_FIELD_HEADER, name, &field) ||
+        field.value.length != strlen(wanted) || memcmp(field.value.data, wanted, field.value.length) != 0)
+        differ(run, "a dead letter's %s is not '%s'", name, wanted);
+}
+
+/* Of the last entry of `target`, unless retention has freed it. */
+static void check_origin(struct run *run, struct model_topic *target, const char *topic, uint64_t sequence,
+                         uint32_t deliveries)
+{
+    struct walrus_position position = {.sequence = target->count - 1};
+    struct walrus_entries entries = {0};
+    struct walrus_error error = {0};
+    char number[24];
+    enum walrus_code code =
+        walrus_read_entries(target->handle, &position, &(struct walrus_read_limits){0}, &entries, &error);
+    if (code != WALRUS_E_RANGE) {
+        must(run, code, &error, "read a dead letter");
+        check_header(run, entries.items, "walrus.topic", topic);
+        snprintf(number, sizeof number, "%" PRIu64, sequence);
+        check_header(run, entries.items, "walrus.sequence", number);
+        snprintf(number, sizeof number, "%" PRIu32, deliveries);
+        check_header(run, entries.items, "walrus.deliveries", number);
+    }
+    walrus_entries_free(&entries);
+}
+
 bool move_to_dead_letters(struct run *run, struct model_topic *topic, struct walrus_cursor *handle, uint64_t sequence)
 {
     struct model_topic *target = some_topic(run);
@@ -104,6 +138,8 @@ bool move_to_dead_letters(struct run *run, struct model_topic *topic, struct wal
     uint64_t from_ns = now_ns();
     if (target->count + 4 * BATCH_MAX > PLACES_MAX)
         return false;
+    uint32_t deliveries = 0;
+    (void)walrus_cursor_deliveries(handle, sequence, &deliveries, NULL);
     enum walrus_code code = walrus_cursor_dead_letter(handle, sequence, name_of(run, target), &error);
     if (target == topic && code != WALRUS_E_INVALID)
         differ(run, "%s: a move to the topic itself is %s", name_of(run, topic), walrus_code_name(code));
@@ -111,6 +147,7 @@ bool move_to_dead_letters(struct run *run, struct model_topic *topic, struct wal
         return false;
     must(run, code, &error, "dead letter");
     model_add(target, topic->places[sequence].length, topic->places[sequence].key, 0, from_ns, now_ns());
+    check_origin(run, target, name_of(run, topic), sequence, deliveries);
     target->durable = target->count;
     target->name_durable = true;
     run->tally.dead_letters++;

@@ -3,6 +3,7 @@
  * (on the simulated disk) power cuts in between.
  *
  *   model_test [--ops N] [--seed S] [--backend fd|fd-no-uring|mmap|memory] [--dir PARENT] [--break gaps|counts]
+ *              [--metadata]
  *
  * Without --backend all are run, each with the same seed. Exit status 1: a difference; the seed is printed. On the
  * simulated disk an even seed repeats a run exactly; an odd one leaves a say to the clock and to a thread that makes
@@ -15,6 +16,7 @@
 
 #include "support/keep_memory.h"
 #include "model.h"
+#include "support/sample_metadata.h"
 #include "store/files/sabotage.h"
 
 static void one_call(struct run *run)
@@ -99,6 +101,7 @@ int main(int argc, char **argv)
         {"backend", required_argument, NULL, 'b'},
         {"dir", required_argument, NULL, 'd'},
         {"break", required_argument, NULL, 'B'},
+        {"metadata", no_argument, NULL, 'm'},
         {NULL, 0, NULL, 0},
     };
     static const char *const backends[] = {"fd", "fd-no-uring", "mmap", "memory"};
@@ -122,6 +125,9 @@ int main(int argc, char **argv)
             break;
         case 'd':
             parent = optarg;
+            break;
+        case 'm':
+            sample_metadata_is_on = true;
             break;
         case 'B':
             if (!break_something(optarg))

@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "../support/payload.h"
+#include "../support/sample_metadata.h"
 
 #define OVERLONG (WALRUS_BATCH_ENTRIES_MAX + 1)
 
@@ -248,7 +248,7 @@ void append_one(struct run *run)
     uint8_t *bytes = malloc(length + 1);
     payload_fill(bytes, length, key);
     unsigned flags = some_flags(&run->random);
-    enum walrus_code code = walrus_append(topic->handle, length ? bytes : NULL, length, flags, &receipt, &error);
+    enum walrus_code code = sample_append_one(topic->handle, length ? bytes : NULL, length, flags, &receipt, &error);
     free(bytes);
     if (!appended(run, code, flags, &error, "append"))
         return;
@@ -298,7 +298,7 @@ static enum walrus_code append_in_two_steps(struct model_topic *topic, const str
                                             unsigned flags, struct walrus_receipt *receipt, struct walrus_error *error)
 {
     struct walrus_pending pending;
-    enum walrus_code code = walrus_append_start(topic->handle, slices, count, flags, &pending, receipt, error);
+    enum walrus_code code = sample_append(topic->handle, slices, count, flags, &pending, receipt, error);
     return code == WALRUS_OK ? walrus_append_complete(topic->handle, &pending, error) : code;
 }
 
@@ -320,7 +320,7 @@ void append_batch(struct run *run)
     unsigned flags = some_flags(&run->random);
     enum walrus_code code = WALRUS_OK;
     if (random_percent(&run->random, 50))
-        code = walrus_append_batch(topic->handle, slices, making.count, flags, &receipt, &error);
+        code = sample_append(topic->handle, slices, making.count, flags, NULL, &receipt, &error);
     else
         code = append_in_two_steps(topic, slices, making.count, flags, &receipt, &error);
     free_entries(&making);
@@ -418,7 +418,7 @@ void append_shared(struct run *run)
     sharing.durable |= (flags & WALRUS_DURABLE) != 0;
     uint64_t from_ns = now_ns();
     enum walrus_code code =
-        walrus_append_batch_topics(run->log, sharing.entries, sharing.making.count, flags, sharing.receipts, &error);
+        sample_append_topics(run->log, sharing.entries, sharing.making.count, flags, sharing.receipts, &error);
     if (appended(run, code, flags, &error, "batch over topics"))
         shared_appended(run, &sharing, from_ns);
     free_entries(&sharing.making);

@@ -4,6 +4,9 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "service/base/escape.h"
+#include "service/report/metadata_json.h"
+
 static const char escape_letters[] = "ntr0\\";
 static const char escape_bytes[] = "\n\t\r\0\\";
 
@@ -18,7 +21,9 @@ bool format_check(const char *format, const char **bad)
         *bad = at;
         if (*at == '%') {
             at++;
-            if (*at == '\0' || strchr("tosSTR%", *at) == NULL)
+            if (*at == '{' && at[1] != '}' && strchr(at, '}') != NULL)
+                at = strchr(at, '}');
+            else if (*at == '\0' || strchr("tosSTRkKhP%", *at) == NULL)
                 return false;
         } else if (*at == '\\') {
             at++;
@@ -32,6 +37,64 @@ bool format_check(const char *format, const char **bad)
         }
     }
     return true;
+}
+
+/* Escapes what would blur where a name, a value or the list ends, and what a terminal would obey. */
+static void print_header_text(struct out *out, struct walrus_slice text, const char *special)
+{
+    const char *at = text.data;
+
+    for (size_t left = text.length, plain = 0; left > 0; at++, left--) {
+        plain = plain > 0 ? plain : escape_plain_length(at, left);
+        if (plain == 0 || strchr(special, *at) != NULL)
+            out_printf(out, "\\x%02x", (unsigned char)*at);
+        else
+            out_write(out, at, 1);
+        plain -= plain > 0;
+    }
+}
+
+void print_headers(struct out *out, struct walrus_slice metadata)
+{
+    struct walrus_field field;
+
+    for (const char *comma = ""; walrus_metadata_next(&metadata, &field);) {
+        if (field.kind != WALRUS_FIELD_HEADER)
+            continue;
+        out_text(out, comma);
+        print_header_text(out, field.name, "\\,=\"");
+        out_text(out, field.value.data != NULL ? "=" : "");
+        print_header_text(out, field.value, "\\,\"");
+        comma = ",";
+    }
+}
+
+/* The value of the last header of that name. */
+static void print_header(struct out *out, struct walrus_slice metadata, const char *name, size_t length)
+{
+    struct walrus_slice value = {0};
+    struct walrus_field field;
+
+    while (walrus_metadata_next(&metadata, &field)) {
+        if (field.kind == WALRUS_FIELD_HEADER && field.name.length == length &&
+            memcmp(field.name.data, name, length) == 0)
+            value = field.value;
+    }
+    if (value.length > 0)
+        out_write(out, value.data, value.length);
+}
+
+/* %k, %K or %P */
+static void print_field(struct out *out, struct walrus_slice metadata, char token)
+{
+    struct walrus_field field;
+
+    if (!walrus_metadata_find(metadata, token == 'P' ? WALRUS_FIELD_PRODUCER_TIME : WALRUS_FIELD_KEY, NULL, &field))
+        out_text(out, token == 'k' ? "" : "-1");
+    else if (token == 'k')
+        out_write(out, field.value.data, field.value.length);
+    else
+        out_printf(out, "%" PRIu64, token == 'K' ? field.value.length : field.time_ns / 1000000u);
 }
 
 static void print_token(struct out *out, const struct entry_printer *printer, const struct walrus_entry *entry,
@@ -55,6 +118,14 @@ static void print_token(struct out *out, const struct entry_printer *printer, co
     case 'T':
         out_printf(out, "%" PRIu64, entry->time_ns / 1000000u);
         break;
+    case 'k':
+    case 'K':
+    case 'P':
+        print_field(out, walrus_entry_metadata(entry), token);
+        break;
+    case 'h':
+        print_headers(out, walrus_entry_metadata(entry));
+        break;
     case 'R':
         for (int i = 0; i < 4; i++)
             length_be[i] = (uint8_t)(entry->length >> (24 - 8 * i));
@@ -75,7 +146,12 @@ static void print_format(struct out *out, const struct entry_printer *printer, c
 
         out_write(out, at, literal);
         at += literal;
-        if (*at == '%') {
+        if (*at == '%' && at[1] == '{') {
+            size_t length = strcspn(at + 2, "}");
+
+            print_header(out, walrus_entry_metadata(entry), at + 2, length);
+            at += length + 3;
+        } else if (*at == '%') {
             print_token(out, printer, entry, at[1]);
             at += 2;
         } else if (*at == '\\' && at[1] == 'x') {
@@ -96,7 +172,8 @@ static bool print_json(struct out *out, const struct walrus_entry *entry)
         json_pack("{s:o, s:o, s:o, s:o}", "sequence", json_u64(entry->sequence), "offset", json_u64(entry->offset),
                   "time_ns", json_u64(entry->time_ns), "length", json_u64(entry->length));
 
-    if (object != NULL && !json_set_payload(object, entry->data, entry->length)) {
+    if (object != NULL && (!json_set_metadata(object, walrus_entry_metadata(entry)) ||
+                           !json_set_payload(object, entry->data, entry->length))) {
         json_decref(object);
         object = NULL;
     }

@@ -8,7 +8,8 @@
 
 /* The tokens, for --help texts. */
 #define FORMAT_HELP                                                                                                    \
-    "%t topic, %o sequence, %s payload, %S payload length, %T time in ms, %R length as 4 big-endian bytes, %%, and "   \
+    "%t topic, %o sequence, %s payload, %S payload length, %T time in ms, %R length as 4 big-endian bytes, %k key, "   \
+    "%K key length or -1, %h all headers, %{NAME} one header's value, %P producer's time in ms or -1, %%, and "        \
     "the escapes \\n \\t \\r \\0 \\\\ \\xHH"
 
 struct entry_printer {
@@ -20,6 +21,9 @@ struct entry_printer {
 
 /* True when `format` has only known tokens and escapes; else `*bad` points at the first that is not. */
 bool format_check(const char *format, const char **bad);
+
+/* Prints NAME=VALUE,NAME=VALUE on one line. A null value has no "=". Bytes with a meaning there become \xHH. */
+void print_headers(struct out *out, struct walrus_slice metadata);
 
 bool print_entry(struct out *out, const struct entry_printer *printer, const struct walrus_entry *entry);
 

@@ -86,22 +86,26 @@ static int append_staged(struct batch *batch, struct service_topic **topics)
     const struct batch_parser *parser = &batch->parser;
     struct service_batch_entry *entries = calloc(parser->entry_count, sizeof(*entries));
     struct walrus_receipt *receipts = calloc(parser->entry_count, sizeof(*receipts));
+    struct walrus_slice *metadata = calloc(parser->entry_count, sizeof(*metadata));
     struct walrus_error error = {0};
     int status = CLI_OK;
 
+    for (size_t i = 0; metadata != NULL && i < parser->entry_count; i++)
+        metadata[i] = batch_parser_metadata(parser, i);
     for (size_t i = 0; entries != NULL && i < parser->entry_count; i++)
         entries[i] = (struct service_batch_entry){.topic = topics[parser->entries[i].topic],
                                                   .data = parser->data + parser->entries[i].offset,
                                                   .length = parser->entries[i].length};
-    if (entries == NULL || receipts == NULL)
+    if (entries == NULL || receipts == NULL || metadata == NULL)
         status = cli_error(batch->cli, CLI_UNAVAILABLE, "out of memory");
-    else if (service_append_batch_topics(batch->log, entries, parser->entry_count, batch->durable ? WALRUS_DURABLE : 0,
-                                         receipts, &error) != WALRUS_OK)
+    else if (service_append_topics_with_metadata(batch->log, entries, metadata, parser->entry_count,
+                                                 batch->durable ? WALRUS_DURABLE : 0, receipts, &error) != WALRUS_OK)
         status = fail(batch, &error);
     else if (batch->cli->json)
         report(batch, receipts);
     free(entries);
     free(receipts);
+    free(metadata);
     return status;
 }
 
@@ -237,6 +241,8 @@ static int feed_end(struct batch *batch)
                       EINVAL);
     if (batch->parser.state != BATCH_IN_HEAD || batch->parser.head_length > 0)
         status = feed(batch, "\n", 1);
+    if (status == CLI_OK && batch->parser.metadata_length > 0)
+        return reject(batch, BATCH_LOOSE_METADATA, EINVAL);
     return status;
 }
 
@@ -280,7 +286,12 @@ static void write_unappended(void *context, FILE *file)
 
     for (size_t i = 0; i < parser->entry_count; i++) {
         const struct batch_staged_entry *entry = &parser->entries[i];
+        struct buffer lines = {0};
 
+        (void)batch_add_metadata_lines(&lines, batch_parser_metadata(parser, i)); /* they came from such lines */
+        if (lines.length > 0)
+            fwrite(lines.bytes, 1, lines.length, file);
+        buffer_free(&lines);
         fprintf(file, "%s =%zu\n", parser->topics[entry->topic], entry->length);
         if (entry->length > 0)
             fwrite(parser->data + entry->offset, 1, entry->length, file);
@@ -372,6 +383,7 @@ const struct command cmd_batch = {
     .doc =
         "Appends the entries in FILE or standard input as one batch. Either all entries are appended or none, even "
         "after a crash. A batch holds up to 2,000 entries for any number of topics.\vEach line is `TOPIC<tab>PAYLOAD`. "
+        "Lines `@key<tab>KEY`, `@header<tab>NAME=VALUE`, `@time<tab>TIME` and `@null` apply to the next entry. "
         "For binary payloads, write `TOPIC =LENGTH`, a newline, that many bytes, and a newline. The end of the input "
         "commits the batch. A line COMMIT commits earlier and starts the next batch, and a line ABORT discards the "
         "uncommitted entries. A syntax error (exit code 65) or a signal also discards them.\n\nWith COMMAND, the input "

@@ -4,6 +4,9 @@
 #include <string.h>
 #include <unistd.h>
 
+#include <walrus/walrus_metadata.h>
+
+#include "tools/cli/format.h"
 #include "tools/cmd/commands.h"
 #include "tools/report/items.h"
 
@@ -43,6 +46,30 @@ static const char *place_text(uint64_t number, char text[24])
     return text;
 }
 
+static void print_metadata(struct walrus_slice metadata)
+{
+    struct walrus_field field;
+    char time[TIME_TEXT_MAX];
+
+    if (walrus_metadata_find(metadata, WALRUS_FIELD_KEY, NULL, &field)) {
+        out_text(&std_out, " key=\"");
+        out_escaped(&std_out, field.value.data, field.value.length);
+        out_text(&std_out, "\"");
+    }
+    for (struct walrus_slice rest = metadata; walrus_metadata_next(&rest, &field);) {
+        if (field.kind != WALRUS_FIELD_HEADER)
+            continue;
+        out_text(&std_out, " headers=\"");
+        print_headers(&std_out, metadata);
+        out_text(&std_out, "\"");
+        break;
+    }
+    if (walrus_metadata_find(metadata, WALRUS_FIELD_PRODUCER_TIME, NULL, &field))
+        out_printf(&std_out, " producer_time=%s", time_text(field.time_ns, time));
+    if (walrus_metadata_find(metadata, WALRUS_FIELD_NULL, NULL, &field))
+        out_text(&std_out, " null=1");
+}
+
 static int visit(const struct walrus_item *item, void *context)
 {
     struct dump *dump = context;
@@ -67,6 +94,8 @@ static int visit(const struct walrus_item *item, void *context)
         out_printf(&std_out, " len=%s batch=%d", place_text(item->payload_bytes, numbers[3]), (int)item->in_batch);
     if (item->time_ns != 0 && item->time_ns != WALRUS_NOWHERE)
         out_printf(&std_out, " time=%s", time_text(item->time_ns, time));
+    if (dump->payload)
+        print_metadata(walrus_item_metadata(item));
     if (item->note[0] != '\0')
         out_printf(&std_out, " # %s", item->note);
     if (dump->payload && item->kind == WALRUS_ITEM_ENTRY && item->payload != NULL) {

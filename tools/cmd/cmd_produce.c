@@ -16,11 +16,13 @@
 #include "service/base/clock.h"
 #include "service/parse/words.h"
 #include "tools/cmd/commands.h"
+#include "tools/cmd/produce_metadata.h"
 #include "tools/cli/output.h"
 #include "tools/cli/pipe_input.h"
 #include "tools/cli/progress.h"
 
 #define BUFFER_BYTES ((size_t)256 << 10)
+#define METADATA_BYTES ((size_t)1 << 20) /* a batch ends once it has this much metadata */
 #define IDLE_MS 200        /* without input, and then the log is free */
 #define OWN_NS 1000000000u /* at a time, of a log that a daemon served before */
 #define WAY_MS 100
@@ -51,6 +53,7 @@ struct produce {
     int fd;         /* that they come from */
     struct walrus_slice slices[WALRUS_BATCH_ENTRIES_MAX];
     size_t slice_count;
+    struct produce_metadata metadata;
 
     uint64_t entries;
     uint64_t bytes;
@@ -91,7 +94,7 @@ static error_t parse(int key, char *argument, struct argp_state *state)
         produce->one_by_one = true;
         return 0;
     default:
-        return ARGP_ERR_UNKNOWN;
+        return produce_metadata_parse(&produce->metadata, key, argument, state);
     }
 }
 
@@ -180,16 +183,14 @@ static int append(struct produce *produce)
     unsigned flags = produce->sync == PRODUCE_SYNC_EACH ? WALRUS_DURABLE : 0;
     size_t step = produce->one_by_one ? 1 : produce->slice_count;
     struct walrus_error error = {0};
+    const struct walrus_slice *metadata = produce_metadata_list(&produce->metadata, produce->slice_count);
     struct walrus_receipt receipt;
     enum walrus_code code;
     int status = produce->topic == NULL && produce->slice_count > 0 ? open_topic(produce) : CLI_OK;
 
     for (size_t i = 0; status == CLI_OK && i < produce->slice_count;) {
-        if (step == 1)
-            code = service_append(produce->topic, produce->slices[i].data, produce->slices[i].length, flags, &receipt,
-                                  &error);
-        else
-            code = service_append_batch(produce->topic, produce->slices, produce->slice_count, flags, &receipt, &error);
+        code = service_append_with_metadata(produce->topic, produce->slices + i, metadata != NULL ? metadata + i : NULL,
+                                            step, flags, &receipt, &error);
         if (code != WALRUS_OK) {
             status = outlive_daemon(produce, &error);
             continue;
@@ -204,8 +205,25 @@ static int append(struct produce *produce)
     return status;
 }
 
+__attribute__((noinline)) static int add_with_metadata(struct produce *produce, struct walrus_slice entry)
+{
+    struct walrus_error error;
+
+    if (produce_metadata_add(&produce->metadata, produce->slice_count, &entry, &error) != WALRUS_OK) {
+        int status = append(produce);
+
+        return status == CLI_OK ? fail(produce, &error) : status;
+    }
+    produce->slices[produce->slice_count++] = entry;
+    if (produce->slice_count == WALRUS_BATCH_ENTRIES_MAX || produce->metadata.bytes.length >= METADATA_BYTES)
+        return append(produce);
+    return CLI_OK;
+}
+
 static int add(struct produce *produce, const char *data, size_t length)
 {
+    if (produce->metadata.is_used)
+        return add_with_metadata(produce, (struct walrus_slice){.data = data, .length = length});
     produce->slices[produce->slice_count++] = (struct walrus_slice){.data = data, .length = length};
     return produce->slice_count == WALRUS_BATCH_ENTRIES_MAX ? append(produce) : CLI_OK;
 }
@@ -482,6 +500,7 @@ static int run_produce(struct cli *cli, int argc, char **argv)
     if (status == CLI_OK && cli->json)
         report(&produce);
     free(produce.buffer);
+    produce_metadata_free(&produce.metadata);
     return status;
 }
 
@@ -492,6 +511,13 @@ static const struct argp_option produce_options[] = {
     {"sync", KEY_SYNC, "WHEN", OPTION_ARG_OPTIONAL,
      "sync to disk before exiting (end, the default WHEN) or before reading more input (each)", 0},
     {"each", KEY_EACH, NULL, 0, "append entries one at a time instead of in batches", 0},
+    {"entry-key", KEY_ENTRY_KEY, "KEY", 0, "give every entry this key", 0},
+    {"key-separator", KEY_KEY_SEPARATOR, "BYTE", 0,
+     "take the text before an entry's first BYTE as its key; an entry without BYTE gets only the --entry-key", 0},
+    {"header", KEY_HEADER, "NAME=VALUE", 0, "give every entry this header (may be repeated)", 0},
+    {"producer-time", KEY_PRODUCER_TIME, "TIME", 0,
+     "give every entry this time beside that of its append, such as 2026-01-31T12:00:00Z or @1769860800", 0},
+    {"empty-as-null", KEY_EMPTY_AS_NULL, NULL, 0, "mark entries with an empty payload as null", 0},
     {0},
 };
 
@@ -506,7 +532,8 @@ const struct command cmd_produce = {
         "Appends each line of the FILEs to TOPIC as an entry. Reads standard input if FILE is missing or is -. Creates "
         "the topic and its namespaces if needed.\vLines are appended as they arrive, in batches of up to 2,000. A last "
         "line without a newline is an entry too, unless a signal interrupted the input or the topic has "
-        "unfinished=drop.\n\nIf the upstream command "
+        "unfinished=drop.\n\nAn entry's key and headers may have 60 KiB together. Versions before 0.2.2 cannot open a "
+        "log that has any.\n\nIf the upstream command "
         "holds the log's lock, as in `walrus consume a | walrus produce b` without a mount, input is buffered until it "
         "exits. If produce is stopped during that wait, it saves the input in a file and prints the file's name. While "
         "no input arrives, produce releases the log, so other commands can use it and a mount can start or "

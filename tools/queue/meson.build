@@ -8,6 +8,7 @@ tool_sources += files(
   'job.c',
   'job_guard.c',
   'job_input.c',
+  'job_metadata.c',
   'job_processes.c',
   'queue_options.c',
   'worker.c',

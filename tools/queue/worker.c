@@ -8,6 +8,7 @@
 
 #include "service/base/clock.h"
 #include "tools/cli/child.h"
+#include "tools/queue/job_metadata.h"
 
 #define BACKOFF_MOST_NS ((uint64_t)60 * 1000000000u)
 
@@ -41,6 +42,8 @@ static int run_once(struct worker *worker, const struct cli *cli, const struct e
     /* First, so that the guard inherits nothing of the input. */
     int failure = job_guard_start(&worker->guard);
 
+    if (failure == 0)
+        failure = job_metadata_export(entry);
     if (failure != 0)
         return failure;
     out_init(&printed, -1);

@@ -1,5 +1,7 @@
 #include "tools/report/items.h"
 
+#include "service/report/metadata_json.h"
+
 const char *item_kind_name(enum walrus_item_kind kind)
 {
     switch (kind) {
@@ -76,7 +78,8 @@ json_t *item_json(const struct walrus_item *item, bool with_payload)
     if (complete && item->note[0] != '\0')
         complete = set(object, "note", json_name(item->note));
     if (complete && with_payload && is_entry && item->payload != NULL)
-        complete = json_set_payload(object, item->payload, (size_t)item->payload_bytes);
+        complete = json_set_metadata(object, walrus_item_metadata(item)) &&
+                   json_set_payload(object, item->payload, (size_t)item->payload_bytes);
     if (complete)
         return object;
     json_decref(object);

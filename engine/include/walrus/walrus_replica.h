@@ -41,6 +41,12 @@ enum walrus_code walrus_open_replica(const struct walrus_options *options, struc
                                      struct walrus_error *error);
 
 /*
+ * Makes a replica add the walrus.* headers to dead letters, as other logs always do. Version 0.2.1 does not add them,
+ * so all replicas must call this at the same point, and again after each open.
+ */
+void walrus_replica_label_dead_letters(struct walrus_log *log);
+
+/*
  * Starts to write appended entries to the disk, so that the next walrus_sync() has less to do. Makes nothing durable.
  * That sync reports any error.
  */

@@ -78,7 +78,9 @@ static enum walrus_code compare_topic(struct walrus_topic *theirs, void *context
     if (code != WALRUS_OK || comparison->ours.count == 0 || comparison->theirs.count == 0)
         return code;
     const struct walrus_entry *a = comparison->ours.items, *b = comparison->theirs.items;
-    bool same = a->time_ns == b->time_ns && a->offset == b->offset && a->length == b->length &&
+    struct walrus_slice ours_has = metadata_before(a->data), theirs_has = metadata_before(b->data);
+    bool same = ours_has.length == theirs_has.length && memcmp(ours_has.data, theirs_has.data, ours_has.length) == 0 &&
+                a->time_ns == b->time_ns && a->offset == b->offset && a->length == b->length &&
                 (a->length == 0 || memcmp(a->data, b->data, a->length) == 0);
     return same ? WALRUS_OK : refuse_history(comparison->succession, error);
 }

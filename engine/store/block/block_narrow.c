@@ -20,11 +20,11 @@ bool block_is_behind(const struct block *block, const struct record_header *head
 }
 
 /* Whether both can be records of one block. */
-static bool fits(const struct record_header *from, uint64_t from_place, const struct record_header *header,
-                 uint64_t place)
+static bool fits(const struct block_scan *scan, const struct record_header *from, uint64_t from_place,
+                 const struct record_header *header, uint64_t place)
 {
     const struct expected_record expected = {from_place, from->index, from->stream_offset};
-    return record_fits(&expected, place, header);
+    return record_fits(scan, &expected, place, header);
 }
 
 /* The first valid entry that begins in [place, end). 1: found; 0: none; 2: perhaps a large one, whose payload is too
@@ -61,7 +61,7 @@ int block_narrow(struct block_scan *scan, const struct block *block, const struc
         rc = probe(scan, middle, limit, &found, &header);
         if (rc < 0)
             break;
-        if (rc == 1 && fits(&low_header, low, &header, found)) {
+        if (rc == 1 && fits(scan, &low_header, low, &header, found)) {
             if (block_is_behind(block, &header, target)) {
                 high = middle;
             } else {

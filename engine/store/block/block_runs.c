@@ -26,14 +26,16 @@ struct run {
     uint64_t most_bytes; /* of this run and what can follow it */
 };
 
-bool record_fits(const struct expected_record *expected, uint64_t place, const struct record_header *header)
+bool record_fits(const struct block_scan *scan, const struct expected_record *expected, uint64_t place,
+                 const struct record_header *header)
 {
     if (header->index < expected->index || header->stream_offset < expected->stream_offset || place < expected->place)
         return false;
     uint64_t entries = header->index - expected->index;
     uint64_t bytes = header->stream_offset - expected->stream_offset;
     uint64_t distance = place - expected->place;
-    return distance >= bytes + entries * BESIDE_PAYLOAD_MIN && distance <= bytes + (entries + 1) * BESIDE_PAYLOAD_MAX;
+    uint64_t most = bytes + (entries + 1) * BESIDE_PAYLOAD_MAX + (scan->has_metadata ? entries * RECORD_EXTENSION_MAX : 0);
+    return distance >= bytes + entries * BESIDE_PAYLOAD_MIN && distance <= most;
 }
 
 /* Whether what is expected stands there, whole. Below 0: negated errno. */
@@ -80,17 +82,19 @@ static int gather(struct block_scan *scan, const struct expected_record *expecte
         } while (!ends && (rc = stands(scan, &run->behind, &header)) > 0);
         if (rc < 0)
             return rc;
-        ends = ends && record_fits(expected, run->place, &run->first);
+        ends = ends && record_fits(scan, expected, run->place, &run->first);
     }
     return 0;
 }
 
 /* The run that is to follow what is expected there, so that the most bytes count; NULL: none can. */
-static const struct run *choose(const struct expected_record *expected, const struct run *runs, size_t count)
+static const struct run *choose(const struct block_scan *scan, const struct expected_record *expected,
+                                const struct run *runs, size_t count)
 {
     const struct run *best = NULL;
     for (size_t i = 0; i < count; i++) {
-        if (record_fits(expected, runs[i].place, &runs[i].first) && (!best || runs[i].most_bytes > best->most_bytes))
+        if (record_fits(scan, expected, runs[i].place, &runs[i].first) &&
+            (!best || runs[i].most_bytes > best->most_bytes))
             best = &runs[i];
     }
     return best;
@@ -110,10 +114,10 @@ int block_scan_search_behind(struct block_scan *scan, const struct expected_reco
     if (rc < 0)
         return rc;
     for (size_t i = count; i-- > 0;) {
-        const struct run *next = choose(&runs[i].behind, runs + i + 1, count - i - 1);
+        const struct run *next = choose(scan, &runs[i].behind, runs + i + 1, count - i - 1);
         runs[i].most_bytes = runs[i].behind.place - runs[i].place + (next ? next->most_bytes : 0);
     }
-    const struct run *first = choose(&from, runs, count);
+    const struct run *first = choose(scan, &from, runs, count);
     if (!first)
         return 0;
     *found = first->place;

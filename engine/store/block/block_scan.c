@@ -115,7 +115,7 @@ int block_scan_search(struct block_scan *scan, uint64_t place, uint32_t least_in
         rc = block_scan_header(scan, place, header);
         if (rc > 0 && header->index >= least_index) {
             rc = block_scan_payload(scan, place, header);
-            scan->in_vain += rc == 0 ? header->payload_bytes : 0;
+            scan->in_vain += rc == 0 ? record_extension_bytes(header) + header->payload_bytes : 0;
         } else if (rc > 0) {
             rc = 0;
         }

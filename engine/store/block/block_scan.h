@@ -21,6 +21,7 @@ struct block_scan {
     uint64_t bytes;
     uint32_t seed;
     uint32_t delimiter_bytes;   /* of the topic's stream, behind each entry; set it before anything is expected */
+    bool has_metadata;          /* the log has FORMAT_METADATA; set it likewise */
     struct scan_window *window; /* the caller's; other scans may use it in between */
     uint64_t in_vain;           /* bytes of payloads that a search found not to hold */
     size_t read_bytes; /* so much is read at once: all of the window, unless somebody only looks here and there */
@@ -51,7 +52,8 @@ struct expected_record block_scan_behind(const struct block_scan *scan, uint64_t
 
 /* Whether a record can stand at `place`: as far behind the expected one as the entries between them, which the two
  * headers count, take up (block_runs.c). */
-bool record_fits(const struct expected_record *expected, uint64_t place, const struct record_header *header);
+bool record_fits(const struct block_scan *scan, const struct expected_record *expected, uint64_t place,
+                 const struct record_header *header);
 
 /*
  * Searches from `place` on for a whole valid record with at least that index. 1: found, at *found; 0: none to the end

@@ -15,6 +15,7 @@
 
 #include "base/bytes.h"
 #include "base/error.h"
+#include "format/metadata.h"
 #include "store/consume/acknowledged_file.h"
 #include "store/block/block_scan.h"
 #include "store/check/inspection.h"
@@ -144,18 +145,26 @@ static enum walrus_verdict verdict_of_entry(const struct placed_block *placed, u
                : WALRUS_VERDICT_TORN;
 }
 
+/* Gives the item its payload, with its metadata before it as a read has it. */
 static int load_payload(struct inspection *inspection, struct block_scan *scan, uint64_t place,
-                        const struct record_header *header)
+                        const struct record_header *header, struct walrus_item *item)
 {
-    if (inspection->payload_capacity < header->payload_bytes + 1u) {
-        uint8_t *grown = realloc(inspection->payload, header->payload_bytes + 1u);
+    size_t extension = record_extension_bytes(header);
+    size_t needed = METADATA_LENGTH_BYTES + extension + header->payload_bytes;
+    if (inspection->payload_capacity < needed) {
+        uint8_t *grown = realloc(inspection->payload, needed);
         if (!grown)
             return -ENOMEM;
         inspection->payload = grown;
-        inspection->payload_capacity = header->payload_bytes + 1u;
+        inspection->payload_capacity = needed;
     }
-    return block_scan_copy(scan, place + RECORD_HEADER_BYTES + (uint64_t)header->extension_words * 8,
-                           inspection->payload, header->payload_bytes);
+    uint8_t *payload = (uint8_t *)inspection->payload + METADATA_LENGTH_BYTES + extension;
+    int rc = block_scan_copy(scan, place + RECORD_HEADER_BYTES, payload - extension, extension + header->payload_bytes);
+    if (rc < 0)
+        return rc;
+    (void)metadata_unpack(payload, (header->flags & RECORD_HAS_METADATA) ? extension : 0);
+    item->payload = payload;
+    return 0;
 }
 
 static void describe_mark(struct walrus_item *item, struct block_scan *scan, uint64_t place,
@@ -208,10 +217,9 @@ static int show_record(struct inspection *inspection, const struct placed_block 
     else if (item.verdict == WALRUS_VERDICT_TORN)
         inspection_note(&item, "after a torn tail");
     if (is_entry && inspection->visit) {
-        int rc = load_payload(inspection, scan, place, header);
+        int rc = load_payload(inspection, scan, place, header, &item);
         if (rc < 0)
             return rc;
-        item.payload = inspection->payload;
     }
     inspection_show(inspection, &item);
     return 0;
@@ -260,6 +268,7 @@ static int inspect_records(struct inspection *inspection, const struct placed_bl
     struct expected_record expected = {.place = block->first_place};
     block_scan_init(&scan, block->segment->file, block->segment_offset, block->bytes, block->seed, &inspection->window);
     scan.delimiter_bytes = block->framing == WALRUS_FRAMING_WRITE ? 0 : 1;
+    scan.has_metadata = catalog_has(&inspection->log->catalog, FORMAT_METADATA);
     while (!inspection->stopped) {
         uint64_t place = expected.place;
         int rc = block_scan_header(&scan, place, &header);

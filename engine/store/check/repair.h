@@ -67,6 +67,7 @@ struct repair {
     bool rewrites_catalog;
     bool names_lost; /* records of the catalogue that may have said what to keep */
     bool removes_mark;
+    bool guesses_features; /* the catalog gets a new header, which has every feature */
 };
 
 /* A step that is filled in by the caller: all zero but kind and file. NULL when out of memory, which repair->failed

@@ -139,13 +139,14 @@ static uint64_t find_log_id(struct repair *repair, const struct listed *listed)
 }
 
 /* A catalogue keeps its date where the clean mark knows it: so the mark still tells what was in it. */
-static void encode_header(const struct repair *repair, enum file_kind kind, uint64_t log_id, uint64_t file_id,
+static void encode_header(struct repair *repair, enum file_kind kind, uint64_t log_id, uint64_t file_id,
                           uint8_t bytes[FILE_HEADER_BYTES])
 {
     struct mark_summary said;
     bool known = kind == FILE_CATALOG && recovery_peek_mark(repair->io, &said) && said.catalog_created_ns > 0;
-    /* Its records are not known yet. The next open drops the feature if none needs it. */
+    /* What the log needs is not known yet. The next open may drop FORMAT_UNLINKED, and the repair's end the other. */
     uint32_t features = kind == FILE_CATALOG ? FORMAT_KNOWN : FORMAT_INCOMPATIBLE;
+    repair->guesses_features |= kind == FILE_CATALOG;
     file_header_encode(&(struct file_header){.kind = kind,
                                              .compatible = FORMAT_COMPATIBLE,
                                              .incompatible = features,

@@ -188,10 +188,10 @@ static uint8_t *gather_records(struct repair *repair, const uint8_t *old, uint64
     struct file_header before = {0};
     if (old_size >= FILE_HEADER_BYTES)
         (void)file_header_decode(old, FILE_CATALOG, &before);
-    uint32_t unlinked = repair->inspection->recovery.has_unlinks ? FORMAT_UNLINKED : before.incompatible;
+    uint32_t unlinked = repair->inspection->recovery.has_unlinks ? FORMAT_UNLINKED : 0;
     file_header_encode(&(struct file_header){.kind = FILE_CATALOG,
                                              .compatible = FORMAT_COMPATIBLE,
-                                             .incompatible = FORMAT_INCOMPATIBLE | unlinked,
+                                             .incompatible = FORMAT_INCOMPATIBLE | before.incompatible | unlinked,
                                              .log_id = log_id,
                                              .created_ns = clock_realtime_ns()},
                        bytes);

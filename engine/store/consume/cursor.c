@@ -91,7 +91,7 @@ static enum walrus_code read_completely(struct walrus_topic *topic, const struct
 {
     enum walrus_code code = topic_read_entries(topic, position, limits, entries, error);
     if (!topic->log->is_replica || code != WALRUS_OK || entries->count == 0 ||
-        !read_limits_allow(limits, topic->delimiter_bytes, entries, 0))
+        !read_limits_allow(limits, topic->delimiter_bytes, entries, 0) || entries_have_most_metadata(entries, limits))
         return code;
     struct walrus_entries next = {0};
     struct walrus_position after = *position;

@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <inttypes.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "base/bytes.h"
@@ -153,6 +154,7 @@ struct move {
     struct queue_file *file;
     const struct queue_stream *stream;
     struct queue_move record;
+    struct dead_letter_origin origin;
     bool announced;
     uint64_t place;
 };
@@ -172,7 +174,17 @@ static enum walrus_code append_copy(struct move *move, struct walrus_topic *targ
 {
     move->record = (struct queue_move){
         .sequence = entry->sequence, .target_id = target->id, .payload_crc = crc32c(0, entry->data, entry->length)};
-    enum walrus_code code = topic_append_announced(target, entry->data, entry->length, announce, move, error);
+    struct walrus_slice metadata = metadata_before(entry->data);
+    uint8_t *labeled = NULL;
+    if (!target->log->is_replica || atomic_load(&target->log->replica_labels_dead_letters)) {
+        labeled = malloc(WALRUS_METADATA_BUFFER_BYTES);
+        if (!labeled)
+            return error_system(error, -ENOMEM, "add the headers");
+        metadata = (struct walrus_slice){labeled, metadata_of_dead_letter(metadata, &move->origin, labeled)};
+    }
+    enum walrus_code code = topic_append_announced(target, (struct walrus_slice){entry->data, entry->length}, metadata,
+                                                   announce, move, error);
+    free(labeled);
     /* After a failed sync the copy may still appear, so the next open has to decide. */
     if (code == WALRUS_OK)
         queue_file_commit_move(move->file, move->stream, entry->sequence, move->place);
@@ -193,7 +205,7 @@ static void advance_slot_locked(struct walrus_cursor *handle)
 
 /* Gives up the lock for the append. On failure the entry passes to `fallback`. */
 static enum walrus_code move_locked(struct walrus_cursor *handle, uint64_t sequence, struct walrus_topic *target,
-                                    const struct claim_terms *fallback, struct walrus_error *error)
+                                    const char *reason, const struct claim_terms *fallback, struct walrus_error *error)
 {
     struct group_cursor *cursor = handle->shared;
     struct outstanding *set = &cursor->claims.outstanding;
@@ -208,6 +220,11 @@ static enum walrus_code move_locked(struct walrus_cursor *handle, uint64_t seque
         code = group_cursor_no_memory(cursor->topic, error);
     if (code == WALRUS_OK) {
         struct move move = {.file = &log_groups(cursor->topic->log)->queue, .stream = cursor->checkpoint.stream};
+        move.origin = (struct dead_letter_origin){.topic = cursor->topic->name,
+                                                  .group = cursor->group->name,
+                                                  .sequence = sequence,
+                                                  .deliveries = outstanding_from(set, sequence)->deliveries,
+                                                  .reason = reason};
         struct holder mover = {0};
         struct claim_terms moving = {&mover, NO_LEASE, .taken_ns = group_cursor_clock_ns(cursor->topic->log)};
         outstanding_pass(set, sequence, sequence + 1, &moving);
@@ -277,7 +294,7 @@ enum walrus_code dead_letter_move_exhausted(struct walrus_cursor *handle, const 
     enum walrus_code code;
     pthread_mutex_lock(&cursor->lock);
     while ((code = prepare_locked(cursor, error)) == WALRUS_OK && find_exhausted_locked(cursor, &rest, &rest.first)) {
-        code = move_locked(handle, rest.first, target, &CLAIM_NONE, error);
+        code = move_locked(handle, rest.first, target, "max-deliveries", &CLAIM_NONE, error);
         if (code != WALRUS_OK)
             break;
         (*moved)++;
@@ -300,7 +317,7 @@ enum walrus_code dead_letter_move_held(struct walrus_cursor *handle, uint64_t se
                                    .lease_end_ns = range->available ? 1 : range->lease_end_ns, /* 1: long over */
                                    .taken_ns = range->taken_ns,
                                    .revocable = range->revocable};
-        code = move_locked(handle, sequence, target, &held, error);
+        code = move_locked(handle, sequence, target, "rejected", &held, error);
     }
     group_cursor_unlock(cursor);
     return code;

@@ -38,7 +38,7 @@ struct catalog {
     uint64_t next_number;
     uint32_t crc; /* of what stands between the file header and `end` */
     uint64_t created_ns;
-    uint32_t features; /* the incompatible ones in its header */
+    _Atomic uint32_t features; /* the incompatible ones in its header; may be read without the lock */
     bool damaged; /* constant: the file has places that hold no valid record though they did */
 };
 
@@ -109,6 +109,11 @@ enum walrus_code catalog_wait(struct catalog *catalog, uint64_t ticket, struct w
  * overwritten, so the first call copies the file. Other threads may use the catalog meanwhile.
  */
 enum walrus_code catalog_require(struct catalog *catalog, uint32_t feature, struct walrus_error *error);
+
+static inline bool catalog_has(const struct catalog *catalog, uint32_t feature)
+{
+    return (atomic_load(&catalog->features) & feature) != 0;
+}
 
 /*
  * Replaces the file by one that `emit` fills through catalog_append(), atomically. On failure the old one goes on, and

@@ -395,7 +395,8 @@ enum walrus_code recovery_run(struct walrus_log *log, struct walrus_error *error
         restore_undo(&recovery);
     bool rewrite = code == WALRUS_OK && should_rewrite(&recovery);
     if (rewrite) {
-        uint32_t features = FORMAT_INCOMPATIBLE | (log->names.unlinked ? FORMAT_UNLINKED : 0);
+        uint32_t features = FORMAT_INCOMPATIBLE | (log->names.unlinked ? FORMAT_UNLINKED : 0) |
+                            (log->catalog.features & FORMAT_METADATA);
         code = catalog_rewrite(&log->catalog, features, emit_names, &recovery, error);
         /* Who wants to free space on a full disk has to open the log. What is not on record is found by its blocks. */
         rewrite = code != WALRUS_E_NO_SPACE;

@@ -14,6 +14,7 @@ int block_walk_begin(struct block_walk *walk, struct walrus_topic *topic, struct
         return -ENOMEM;
     block_scan_init(&walk->scan, block->segment->file, block->segment_offset, block->bytes, block->seed, &walk->window);
     walk->scan.delimiter_bytes = topic->delimiter_bytes;
+    walk->scan.has_metadata = catalog_has(&topic->log->catalog, FORMAT_METADATA);
     return 0;
 }
 

@@ -38,13 +38,23 @@ bool entries_grow_items(struct walrus_entries *entries)
 
 bool entries_add_copy(struct walrus_entries *entries, const struct walrus_entry *entry)
 {
-    if (!entries_reserve(entries,
-                         entry->length + 1) || /* one more: data of an empty entry points into the buffer too */
-        !entries_add(entries, entries->buffer_used, entry->length, entry->sequence, entry->offset, entry->time_ns))
+    size_t before = metadata_before(entry->data).length + METADATA_LENGTH_BYTES;
+    size_t size = before + entry->length;
+    size_t at = entries->buffer_used;
+    if ((size > entries->buffer_capacity - at && !entries_reserve(entries, size)) ||
+        !entries_add(entries, at + before, entry->length, entry->sequence, entry->offset, entry->time_ns))
         return false;
-    memcpy(entries->buffer + entries->buffer_used, entry->data, entry->length);
-    entries->buffer_used += entry->length;
+    entries->buffer_used = at + size;
+    memcpy(entries->buffer + at, (const uint8_t *)entry->data - before, size);
     return true;
+}
+
+bool entries_have_most_metadata(const struct walrus_entries *entries, const struct walrus_read_limits *limits)
+{
+    size_t bytes = 0;
+    for (size_t i = 0; i < entries->count; i++)
+        bytes += metadata_before(entries->items[i].data).length;
+    return bytes > read_limits_metadata(limits);
 }
 
 void entries_settle(struct walrus_entries *entries)

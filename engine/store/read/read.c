@@ -140,6 +140,7 @@ struct reading {
     struct entry_place at;
     uint64_t sequence; /* of the next entry */
     uint64_t offset;
+    size_t metadata_bytes;
     bool full; /* the limits allow no more */
 };
 
@@ -178,6 +179,13 @@ static uint64_t left_in_block(const struct entry_place *at)
     return end > at->place ? end - at->place : 0;
 }
 
+static void take_metadata(struct reading *reading, uint8_t *record, size_t extension)
+{
+    bool is_metadata = (record[RECORD_AT_FLAGS] & RECORD_HAS_METADATA) != 0;
+    reading->metadata_bytes += metadata_unpack(record + RECORD_HEADER_BYTES + extension, is_metadata ? extension : 0);
+    reading->full = reading->metadata_bytes > read_limits_metadata(reading->limits);
+}
+
 /*
  * Takes the records out of `size` bytes at buffer_offset. Moves reading->at.place behind what it took. *need is set to
  * the bytes of a record that does not fit the chunk. Damage is a result only when there was no entry before it.
@@ -194,7 +202,7 @@ static enum walrus_code parse_chunk(struct reading *reading, size_t buffer_offse
     *need = 0;
     while (!damage && reading->sequence < limit && !reading->full) {
         struct record_header header;
-        const uint8_t *bytes = entries->buffer + buffer_offset + at;
+        uint8_t *bytes = entries->buffer + buffer_offset + at;
         if (at + RECORD_HEADER_BYTES > size) {
             *need = RECORD_HEADER_BYTES;
             break;
@@ -221,12 +229,17 @@ static enum walrus_code parse_chunk(struct reading *reading, size_t buffer_offse
             *need = total;
             break;
         }
-        size_t extension = (size_t)header.extension_words * 8;
+        size_t extension = record_extension_bytes(&header);
         if (!SABOTAGED(payloads_unchecked) &&
             crc32c(0, bytes + RECORD_HEADER_BYTES, extension + header.payload_bytes) != header.payload_crc) {
             damage = "its payload has a wrong checksum";
             break;
         }
+        /* The header is decoded, so its last bytes are free for the length of the metadata. */
+        if (__builtin_expect(extension == 0, true))
+            store_le16(bytes + RECORD_HEADER_BYTES - METADATA_LENGTH_BYTES, 0);
+        else
+            take_metadata(reading, bytes, extension);
         reading->offset = block->first_offset + header.stream_offset;
         if (!entries_add(entries, buffer_offset + at + RECORD_HEADER_BYTES + extension, header.payload_bytes,
                          reading->sequence, reading->offset, header.time_ns))

@@ -9,6 +9,7 @@
 
 #include <walrus/walrus.h>
 
+#include "format/metadata.h"
 #include "format/record_header.h"
 #include "store/topic/topic.h"
 
@@ -96,6 +97,18 @@ static inline size_t read_limits_entries(const struct walrus_read_limits *limits
 {
     return limits->max_entries ? limits->max_entries : WALRUS_BATCH_ENTRIES_MAX;
 }
+
+/*
+ * max_bytes counts only payloads, so metadata has a limit of its own: a read ends with the entry that takes its metadata
+ * over this many bytes.
+ */
+static inline size_t read_limits_metadata(const struct walrus_read_limits *limits)
+{
+    return (size_t)max_u64(limits->max_bytes, (size_t)1 << 20);
+}
+
+/* Whether that limit has ended the read of these settled entries. */
+bool entries_have_most_metadata(const struct walrus_entries *entries, const struct walrus_read_limits *limits);
 
 /* Whether one more entry of this length may join. */
 static inline bool read_limits_allow(const struct walrus_read_limits *limits, uint32_t delimiter_bytes,

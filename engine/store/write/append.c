@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <inttypes.h>
+#include <stdlib.h>
 #include <string.h>
 #include <time.h>
 
@@ -210,6 +211,23 @@ void append_give_up_tail(struct walrus_topic *topic, struct block *block, uint64
     topic->writer.tail = NULL;
 }
 
+enum walrus_code append_allow_metadata(struct walrus_log *log, unsigned flags, struct walrus_error *error)
+{
+    if (catalog_has(&log->catalog, FORMAT_METADATA))
+        return WALRUS_OK;
+    if (flags & WALRUS_NONBLOCK)
+        return error_set(error, WALRUS_E_WOULD_BLOCK, 0, "the log's first entry with metadata would wait for a sync");
+    return catalog_require(&log->catalog, FORMAT_METADATA, error);
+}
+
+struct new_entry {
+    struct walrus_slice payload;
+    uint8_t *head; /* room for the record's header, and after it the extension */
+    size_t extension_bytes;
+    append_announce *announce; /* may be NULL */
+    void *context;
+};
+
 /* Where an entry goes. A block that is made for it is written together with it, and in the topic only then. */
 struct append_place {
     struct block *block;
@@ -234,30 +252,32 @@ static enum walrus_code find_place(struct walrus_topic *topic, uint64_t need, st
     return code;
 }
 
-static int write_record(const struct append_place *at, const uint8_t header[RECORD_HEADER_BYTES], const void *data,
-                        size_t length)
+static int write_record(const struct append_place *at, const struct new_entry *entry, size_t total)
 {
+    const void *data = entry->payload.data;
+    size_t length = entry->payload.length, head_bytes = RECORD_HEADER_BYTES + entry->extension_bytes;
     static const uint8_t padding[RECORD_ALIGNMENT];
     struct io_file *file = at->block->segment->file;
     size_t before = at->made ? at->block->first_place : 0;
     uint64_t offset = at->block->segment_offset + at->place - before;
-    size_t total = (size_t)record_bytes(length);
     if (before + total <= COPY_MAX) {
         uint8_t copy[COPY_MAX];
         uint8_t *record = copy + before;
         if (before > 0)
             memcpy(copy, at->block_header, before);
-        memcpy(record, header, RECORD_HEADER_BYTES);
+        store_le64(record + total - RECORD_ALIGNMENT, 0); /* the padding, before what may lie over it */
+        memcpy(record, entry->head, RECORD_HEADER_BYTES);
+        if (entry->extension_bytes > 0)
+            memcpy(record + RECORD_HEADER_BYTES, entry->head + RECORD_HEADER_BYTES, entry->extension_bytes);
         if (length > 0)
-            memcpy(record + RECORD_HEADER_BYTES, data, length);
-        memset(record + RECORD_HEADER_BYTES + length, 0, total - RECORD_HEADER_BYTES - length);
+            memcpy(record + head_bytes, data, length);
         return io_full_write_bytes(file, copy, before + total, offset);
     }
     struct iovec iov[4] = {
         {.iov_base = (void *)(uintptr_t)at->block_header, .iov_len = before},
-        {.iov_base = (void *)(uintptr_t)header, .iov_len = RECORD_HEADER_BYTES},
+        {.iov_base = entry->head, .iov_len = head_bytes},
         {.iov_base = (void *)(uintptr_t)data, .iov_len = length},
-        {.iov_base = (void *)(uintptr_t)padding, .iov_len = total - RECORD_HEADER_BYTES - length},
+        {.iov_base = (void *)(uintptr_t)padding, .iov_len = total - head_bytes - length},
     };
     return io_full_write(file, iov, iov[3].iov_len > 0 ? 4 : 3, offset);
 }
@@ -290,12 +310,15 @@ static void give_up_record(struct walrus_topic *topic, const struct append_place
         append_give_up_tail(topic, at->block, at->place);
 }
 
-static enum walrus_code append_one(struct walrus_topic *topic, const void *data, size_t length, unsigned flags,
-                                   append_announce *announce, void *context, struct walrus_pending *pending,
-                                   struct walrus_receipt *receipt, struct walrus_error *error)
+static enum walrus_code append_one(struct walrus_topic *topic, const struct new_entry *entry, unsigned flags,
+                                   struct walrus_pending *pending, struct walrus_receipt *receipt,
+                                   struct walrus_error *error)
 {
     struct append_turn turn;
-    uint32_t payload_crc = crc32c(0, data, length); /* before the lock: others append meanwhile */
+    const size_t length = entry->payload.length, extension = entry->extension_bytes;
+    /* Before the lock: others append meanwhile. */
+    uint32_t payload_crc = extension > 0 ? crc32c(0, entry->head + RECORD_HEADER_BYTES, extension) : 0;
+    payload_crc = crc32c(payload_crc, entry->payload.data, length);
     enum walrus_code code = marker_await(&topic->log->marker, flags, error);
     if (code == WALRUS_OK)
         code = append_begin(topic, flags, false, &turn, error);
@@ -303,10 +326,12 @@ static enum walrus_code append_one(struct walrus_topic *topic, const void *data,
         return code;
 
     struct append_place at;
-    uint64_t need = record_bytes(length);
+    uint64_t need = record_bytes(extension + length);
     uint64_t time_ns = topic_tick(topic);
-    if (announce)
-        code = announce(topic->writer.next_sequence, time_ns, context, error);
+    if (extension > 0)
+        code = append_allow_metadata(topic->log, flags, error);
+    if (code == WALRUS_OK && entry->announce)
+        code = entry->announce(topic->writer.next_sequence, time_ns, entry->context, error);
     if (code == WALRUS_OK)
         code = find_place(topic, need, &at, error);
     if (code != WALRUS_OK) {
@@ -321,11 +346,12 @@ static enum walrus_code append_one(struct walrus_topic *topic, const void *data,
         .index = (uint32_t)(topic->writer.next_sequence - block->first_sequence),
         .stream_offset = (uint32_t)(topic->writer.next_offset - block->first_offset),
         .kind = RECORD_ENTRY,
+        .flags = extension > 0 ? RECORD_HAS_METADATA : 0,
+        .extension_words = (uint16_t)(extension / 8),
         .durable_lag = record_lag_encode(topic->writer.next_sequence, topic->durable_sequence),
         .time_ns = time_ns,
     };
-    uint8_t bytes[RECORD_HEADER_BYTES];
-    record_header_encode(&header, block->seed, bytes);
+    record_header_encode(&header, block->seed, entry->head);
 
     struct append_result result = {
         .segment = block->segment,
@@ -334,14 +360,15 @@ static enum walrus_code append_one(struct walrus_topic *topic, const void *data,
     };
     if (turn.prewrite.piece_bytes > 0 && at.place + need > block->prewritten_end)
         prewrite_ahead(block, at.place, at.place + need, &turn.prewrite);
-    int rc = write_record(&at, bytes, data, length);
+    int rc = write_record(&at, entry, (size_t)need);
     if (rc < 0) {
         code = error_system(error, rc, "append to '%s': write at byte %" PRIu64 " of segment %" PRIu64, topic->name,
                             block->segment_offset + at.place, block->segment->id);
         error_place(error, block->segment->id, block->segment_offset + at.place, topic->writer.next_sequence);
     } else {
-        const struct written_bytes written = {block->segment_offset + at.place,
-                                              {{bytes, sizeof(bytes)}, {(void *)(uintptr_t)data, length}}};
+        const struct written_bytes written = {
+            block->segment_offset + at.place,
+            {{entry->head, RECORD_HEADER_BYTES + extension}, {(void *)(uintptr_t)entry->payload.data, length}}};
         code = adopt_record(topic, &at, at.place + need, &written, &turn, &result, error);
     }
     if (code != WALRUS_OK) {
@@ -360,15 +387,39 @@ static enum walrus_code append_one(struct walrus_topic *topic, const void *data,
     return code;
 }
 
-enum walrus_code topic_append(struct walrus_topic *topic, const void *data, size_t length, unsigned flags,
-                              struct walrus_pending *pending, struct walrus_receipt *receipt,
-                              struct walrus_error *error)
+/* Not inlined, so that an append without metadata does not pay for the buffer. */
+__attribute__((noinline)) static enum walrus_code
+append_with_metadata(struct walrus_topic *topic, struct new_entry *entry, struct walrus_slice metadata, unsigned flags,
+                     struct walrus_pending *pending, struct walrus_receipt *receipt, struct walrus_error *error)
 {
-    return append_one(topic, data, length, flags, NULL, NULL, pending, receipt, error);
+    uint8_t small[COPY_MAX];
+    entry->extension_bytes = metadata_extension_bytes(metadata);
+    size_t head_bytes = RECORD_HEADER_BYTES + entry->extension_bytes;
+    entry->head = head_bytes <= sizeof(small) ? small : malloc(head_bytes);
+    if (!entry->head)
+        return error_set(error, WALRUS_E_NO_MEMORY, 0, "append to '%s': out of memory", topic->name);
+    metadata_store(metadata, entry->head + RECORD_HEADER_BYTES);
+    enum walrus_code code = append_one(topic, entry, flags, pending, receipt, error);
+    if (entry->head != small)
+        free(entry->head);
+    entry->head = NULL;
+    return code;
 }
 
-enum walrus_code topic_append_announced(struct walrus_topic *topic, const void *data, size_t length,
-                                        append_announce *announce, void *context, struct walrus_error *error)
+enum walrus_code topic_append(struct walrus_topic *topic, struct walrus_slice payload, struct walrus_slice metadata,
+                              unsigned flags, struct walrus_pending *pending, struct walrus_receipt *receipt,
+                              struct walrus_error *error)
 {
-    return append_one(topic, data, length, WALRUS_DURABLE, announce, context, NULL, NULL, error);
+    uint8_t head[RECORD_HEADER_BYTES];
+    struct new_entry entry = {.payload = payload, .head = head};
+    return metadata.length > 0 ? append_with_metadata(topic, &entry, metadata, flags, pending, receipt, error)
+                               : append_one(topic, &entry, flags, pending, receipt, error);
+}
+
+enum walrus_code topic_append_announced(struct walrus_topic *topic, struct walrus_slice payload,
+                                        struct walrus_slice metadata, append_announce *announce, void *context,
+                                        struct walrus_error *error)
+{
+    struct new_entry entry = {.payload = payload, .announce = announce, .context = context};
+    return append_with_metadata(topic, &entry, metadata, WALRUS_DURABLE, NULL, NULL, error);
 }

@@ -12,6 +12,7 @@
 #ifndef WALRUS_STORE_APPEND_H
 #define WALRUS_STORE_APPEND_H
 
+#include "format/metadata.h"
 #include "store/block/prewrite.h"
 #include "store/topic/topic.h"
 
@@ -65,9 +66,12 @@ enum walrus_code append_complete(struct walrus_topic *topic, const struct walrus
 /* Gives the tail block up after a failed write at `place` of `block`. Needs append_lock. */
 void append_give_up_tail(struct walrus_topic *topic, struct block *block, uint64_t place);
 
+/* Durably puts FORMAT_METADATA into the catalog, unless it is there. Call it before any metadata is written. */
+enum walrus_code append_allow_metadata(struct walrus_log *log, unsigned flags, struct walrus_error *error);
+
 /* One entry. `pending` (with APPEND_DEFERRED) as in append_finish(), or NULL. */
-enum walrus_code topic_append(struct walrus_topic *topic, const void *data, size_t length, unsigned flags,
-                              struct walrus_pending *pending, struct walrus_receipt *receipt,
+enum walrus_code topic_append(struct walrus_topic *topic, struct walrus_slice payload, struct walrus_slice metadata,
+                              unsigned flags, struct walrus_pending *pending, struct walrus_receipt *receipt,
                               struct walrus_error *error);
 
 /* Told the sequence and time that an entry is about to get, under append_lock. A failure cancels the append. */
@@ -75,8 +79,9 @@ typedef enum walrus_code append_announce(uint64_t sequence, uint64_t time_ns, vo
                                          struct walrus_error *error);
 
 /* Appends one entry durably, and calls `announce` before anything is written. */
-enum walrus_code topic_append_announced(struct walrus_topic *topic, const void *data, size_t length,
-                                        append_announce *announce, void *context, struct walrus_error *error);
+enum walrus_code topic_append_announced(struct walrus_topic *topic, struct walrus_slice payload,
+                                        struct walrus_slice metadata, append_announce *announce, void *context,
+                                        struct walrus_error *error);
 
 /* Notes what was written for the durable horizon. Needs append_lock. */
 void append_note_probe(struct walrus_topic *topic, const struct append_result *result);

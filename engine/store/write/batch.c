@@ -15,11 +15,12 @@ static void note_runs(const struct batch_plan *plan, const struct batch_part *pa
     }
 }
 
-enum walrus_code topic_append_batch(struct walrus_topic *topic, const struct walrus_slice *entries, size_t entry_count,
-                                    unsigned flags, struct walrus_pending *pending, struct walrus_receipt *receipt,
+enum walrus_code topic_append_batch(struct walrus_topic *topic, const struct walrus_slice *entries,
+                                    const struct walrus_slice *metadata, size_t entry_count, unsigned flags,
+                                    struct walrus_pending *pending, struct walrus_receipt *receipt,
                                     struct walrus_error *error)
 {
-    struct batch_part part = {.topic = topic, .entries = entries, .entry_count = entry_count};
+    struct batch_part part = {.topic = topic, .entries = entries, .metadata = metadata, .entry_count = entry_count};
     struct batch_plan plan = {.log = topic->log, .parts = &part, .part_count = 1, .flags = flags};
     enum walrus_code code = marker_await(&topic->log->marker, flags, error);
     if (code == WALRUS_OK)

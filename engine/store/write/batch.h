@@ -14,9 +14,10 @@
 
 #include "store/topic/topic.h"
 
-/* entry_count >= 2; limits were checked. */
-enum walrus_code topic_append_batch(struct walrus_topic *topic, const struct walrus_slice *entries, size_t entry_count,
-                                    unsigned flags, struct walrus_pending *pending, struct walrus_receipt *receipt,
+/* entry_count >= 2; limits were checked. `metadata` is NULL or has an element for each entry. */
+enum walrus_code topic_append_batch(struct walrus_topic *topic, const struct walrus_slice *entries,
+                                    const struct walrus_slice *metadata, size_t entry_count, unsigned flags,
+                                    struct walrus_pending *pending, struct walrus_receipt *receipt,
                                     struct walrus_error *error);
 
 #endif

@@ -121,34 +121,46 @@ static uint8_t entry_flags(const struct batch_plan *plan)
 
 /* `reserve`: bytes that must be left in the block after the record. */
 static enum walrus_code add_record(struct batch_plan *plan, struct batch_part *part, enum record_kind kind,
-                                   const void *data, size_t length, uint64_t reserve, struct walrus_error *error)
+                                   struct walrus_slice payload, struct walrus_slice metadata, uint64_t reserve,
+                                   struct walrus_error *error)
 {
-    uint64_t total = record_bytes(length);
+    const void *data = payload.data;
+    const size_t length = payload.length, extension = metadata_extension_bytes(metadata);
+    const size_t head_bytes = RECORD_HEADER_BYTES + extension;
+    uint64_t total = record_bytes(extension + length);
     enum walrus_code code = ready_run(plan, part, total + reserve, error);
     if (code != WALRUS_OK)
         return code;
     struct batch_run *run = current_run(plan, part);
     struct block *block = run->block;
-    size_t padding = (size_t)(total - RECORD_HEADER_BYTES - length);
+    size_t padding = (size_t)(total - head_bytes - length);
     bool copied = length <= COPY_MAX;
-    uint8_t *bytes = stage(plan, RECORD_HEADER_BYTES + (copied ? length + padding : 0));
+    uint8_t *bytes = stage(plan, head_bytes + (copied ? length + padding : 0));
+    uint8_t flags = kind == RECORD_ENTRY ? entry_flags(plan) : 0;
+    uint32_t crc = 0;
+    if (extension > 0) {
+        metadata_store(metadata, bytes + RECORD_HEADER_BYTES);
+        crc = crc32c(0, bytes + RECORD_HEADER_BYTES, extension);
+        flags |= RECORD_HAS_METADATA;
+    }
     struct record_header header = {
-        .payload_crc = copied ? crc32c_copy(0, bytes + RECORD_HEADER_BYTES, data, length) : crc32c(0, data, length),
+        .payload_crc = copied ? crc32c_copy(crc, bytes + head_bytes, data, length) : crc32c(crc, data, length),
         .payload_bytes = (uint32_t)length,
         .index = (uint32_t)(part->sequence - block->first_sequence),
         .stream_offset = (uint32_t)(part->offset - block->first_offset),
         .kind = (uint8_t)kind,
-        .flags = kind == RECORD_ENTRY ? entry_flags(plan) : 0,
+        .flags = flags,
+        .extension_words = (uint16_t)(extension / 8),
         .durable_lag = record_lag_encode(part->sequence, part->topic->durable_sequence),
         .time_ns = plan->time_ns,
     };
     uint32_t header_crc = record_header_encode(&header, block->seed, bytes);
     if (copied) {
-        memset(bytes + RECORD_HEADER_BYTES + length, 0, padding);
+        memset(bytes + head_bytes + length, 0, padding);
         code = add_piece(plan, run, bytes, (size_t)total, error);
     } else {
         static const uint8_t zeros[RECORD_ALIGNMENT];
-        code = add_piece(plan, run, bytes, RECORD_HEADER_BYTES, error);
+        code = add_piece(plan, run, bytes, head_bytes, error);
         if (code == WALRUS_OK)
             code = add_piece(plan, run, data, length, error);
         if (code == WALRUS_OK && padding > 0)
@@ -176,6 +188,7 @@ static enum walrus_code size_plan(struct batch_plan *plan, struct walrus_error *
 {
     size_t mark = record_bytes(mark_bytes(plan));
     size_t staged = 0;
+    bool has_metadata = false;
     for (size_t p = 0; p < plan->part_count; p++) {
         struct batch_part *part = &plan->parts[p];
         part->first_sequence = part->sequence = part->topic->writer.next_sequence;
@@ -187,7 +200,15 @@ static enum walrus_code size_plan(struct batch_plan *plan, struct walrus_error *
             part->remaining_bytes += total;
             staged += part->entries[i].length <= COPY_MAX ? (size_t)total : RECORD_HEADER_BYTES;
         }
+        for (size_t i = 0; part->metadata && i < part->entry_count; i++) {
+            part->remaining_bytes += metadata_extension_bytes(part->metadata[i]);
+            staged += metadata_extension_bytes(part->metadata[i]);
+            has_metadata |= part->metadata[i].length > 0;
+        }
     }
+    enum walrus_code code = has_metadata ? append_allow_metadata(plan->log, plan->flags, error) : WALRUS_OK;
+    if (code != WALRUS_OK)
+        return code;
     plan->staging = log_take_buffer(plan->log, staged, &plan->staging_capacity);
     return plan->staging ? WALRUS_OK : out_of_memory(error);
 }
@@ -202,7 +223,8 @@ static enum walrus_code add_mark(struct batch_plan *plan, struct batch_part *par
     uint8_t mark[SHARED_COMMIT_BYTES];
     if (plan->part_count == 1) {
         batch_commit_encode(&commit, mark);
-        return add_record(plan, part, RECORD_BATCH_COMMIT, mark, BATCH_COMMIT_BYTES, 0, error);
+        return add_record(plan, part, RECORD_BATCH_COMMIT, (struct walrus_slice){mark, BATCH_COMMIT_BYTES}, NO_METADATA,
+                          0, error);
     }
     size_t number = (size_t)(part - plan->parts);
     const struct walrus_topic *next = plan->parts[(number + 1) % plan->part_count].topic;
@@ -213,7 +235,8 @@ static enum walrus_code add_mark(struct batch_plan *plan, struct batch_part *par
                                                  .next_topic_id = next->id,
                                                  .next_sequence = next->writer.next_sequence},
                          mark);
-    return add_record(plan, part, RECORD_SHARED_COMMIT, mark, SHARED_COMMIT_BYTES, 0, error);
+    return add_record(plan, part, RECORD_SHARED_COMMIT, (struct walrus_slice){mark, SHARED_COMMIT_BYTES}, NO_METADATA, 0,
+                      error);
 }
 
 /*
@@ -257,11 +280,12 @@ static enum walrus_code lay_out_part(struct batch_plan *plan, struct batch_part 
     const size_t last = part->entry_count - 1;
     part->first_run = plan->run_count;
     for (size_t i = 0; code == WALRUS_OK && i <= last; i++) {
-        i = add_small_entries(plan, part, i, last);
+        if (!part->metadata)
+            i = add_small_entries(plan, part, i, last);
         /* The mark stands in the block of the last entry: a block without entries may be superseded and freed later. */
         uint64_t reserve = i == last ? record_bytes(mark_bytes(plan)) : 0;
-        const struct walrus_slice *entry = &part->entries[i];
-        code = add_record(plan, part, RECORD_ENTRY, entry->data, entry->length, reserve, error);
+        code = add_record(plan, part, RECORD_ENTRY, part->entries[i], part->metadata ? part->metadata[i] : NO_METADATA,
+                          reserve, error);
     }
     uint64_t payload_bytes =
         part->offset - part->first_offset - (uint64_t)part->entry_count * part->topic->delimiter_bytes;

@@ -31,6 +31,7 @@ struct batch_part {
     /* the caller's */
     struct walrus_topic *topic;
     const struct walrus_slice *entries;
+    const struct walrus_slice *metadata; /* of each entry, or NULL */
     size_t entry_count;
     struct append_turn turn;
     /* set by batch_lay_out() */

@@ -24,6 +24,7 @@ struct shared_batch {
     struct walrus_log *log;
     size_t *order;               /* of the entries: by topic, and within one as they were given */
     struct walrus_slice *slices; /* in that order */
+    struct walrus_slice *metadata; /* likewise, or NULL; it shares the memory of `slices` */
     struct batch_part *parts;    /* by growing topic id */
     size_t part_count;
     struct need *needs; /* each segment once */
@@ -65,14 +66,26 @@ static void sort_entries(struct shared_batch *batch, const struct walrus_batch_e
     }
 }
 
-static bool prepare(struct shared_batch *batch, const struct walrus_batch_entry *entries, size_t count)
+static void sort_metadata(struct shared_batch *batch, const struct walrus_slice *metadata, size_t count)
+{
+    batch->metadata = batch->slices + count;
+    for (size_t i = 0; i < count; i++)
+        batch->metadata[i] = metadata[batch->order[i]];
+    for (size_t p = 0; p < batch->part_count; p++)
+        batch->parts[p].metadata = batch->parts[p].entries + count;
+}
+
+static bool prepare(struct shared_batch *batch, const struct walrus_batch_entry *entries,
+                    const struct walrus_slice *metadata, size_t count)
 {
     batch->order = malloc(count * sizeof(*batch->order));
-    batch->slices = malloc(count * sizeof(*batch->slices));
+    batch->slices = malloc((metadata ? 2 : 1) * count * sizeof(*batch->slices));
     batch->parts = malloc(count * sizeof(*batch->parts));
     if (!batch->order || !batch->slices || !batch->parts)
         return false;
     sort_entries(batch, entries, count);
+    if (metadata)
+        sort_metadata(batch, metadata, count);
     return true;
 }
 
@@ -365,9 +378,10 @@ static enum walrus_code append_one_topic(struct shared_batch *batch, size_t coun
     struct walrus_topic *topic = batch->parts[0].topic;
     struct walrus_receipt next;
     bool single = count == 1 && !(flags & WALRUS_USE_RING);
+    struct walrus_slice first = batch->metadata ? batch->metadata[0] : NO_METADATA;
     enum walrus_code code =
-        single ? topic_append(topic, batch->slices[0].data, batch->slices[0].length, flags, NULL, &next, error)
-               : topic_append_batch(topic, batch->slices, count, flags, NULL, &next, error);
+        single ? topic_append(topic, batch->slices[0], first, flags, NULL, &next, error)
+               : topic_append_batch(topic, batch->slices, batch->metadata, count, flags, NULL, &next, error);
     for (size_t i = 0; code == WALRUS_OK && receipts && i < count; i++) {
         receipts[i] = next; /* one topic: the order is the caller's */
         next.sequence++;
@@ -376,12 +390,13 @@ static enum walrus_code append_one_topic(struct shared_batch *batch, size_t coun
     return code;
 }
 
-enum walrus_code log_append_batch(struct walrus_log *log, const struct walrus_batch_entry *entries, size_t entry_count,
-                                  unsigned flags, struct walrus_receipt *receipts, struct walrus_error *error)
+enum walrus_code log_append_batch(struct walrus_log *log, const struct walrus_batch_entry *entries,
+                                  const struct walrus_slice *metadata, size_t entry_count, unsigned flags,
+                                  struct walrus_receipt *receipts, struct walrus_error *error)
 {
     struct shared_batch batch = {.log = log};
     enum walrus_code code;
-    if (!prepare(&batch, entries, entry_count)) {
+    if (!prepare(&batch, entries, metadata, entry_count)) {
         code = out_of_memory(error);
     } else if (batch.part_count == 1) {
         code = append_one_topic(&batch, entry_count, flags, receipts, error);

@@ -29,8 +29,9 @@
 #include "store/topic/topic.h"
 
 /* All topics are of `log`; limits were checked. Entries of one topic only are appended as an ordinary batch. */
-enum walrus_code log_append_batch(struct walrus_log *log, const struct walrus_batch_entry *entries, size_t entry_count,
-                                  unsigned flags, struct walrus_receipt *receipts, struct walrus_error *error);
+enum walrus_code log_append_batch(struct walrus_log *log, const struct walrus_batch_entry *entries,
+                                  const struct walrus_slice *metadata, size_t entry_count, unsigned flags,
+                                  struct walrus_receipt *receipts, struct walrus_error *error);
 
 /*
  * Before something durable says that the topic's entries are no longer needed: makes all batches over several topics

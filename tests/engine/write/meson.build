@@ -8,4 +8,5 @@ on_backends += {
 }
 on_memory += {
   'flags': files('test_flags.c'),
+  'metadata': files('test_metadata.c'),
 }

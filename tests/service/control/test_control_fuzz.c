@@ -159,14 +159,28 @@ static void put_any_entries(struct buffer *body, struct random_source *seed, boo
     }
 }
 
+/* Some of these lists have as many blocks as there are entries. Most blocks are a valid key. */
+static void put_any_metadata(struct buffer *body, struct random_source *seed)
+{
+    struct buffer list = {0};
+    for (uint64_t i = random_below(seed, 9); i > 0; i--) {
+        wire_put_block(&list, "\1\1\0k", random_below(seed, 8) == 0 ? random_below(seed, 4) : 4);
+    }
+    wire_put_block(body, list.bytes, list.length);
+    buffer_free(&list);
+}
+
 static void put_any(struct buffer *body, struct random_source *seed, char kind);
 
 static void put_any_operation(struct buffer *body, struct random_source *seed)
 {
-    static const char *const field_shapes[32] = {"h", "k", "t", "t",   "n", "f",        "n",        "n",       "f", "nn",
-                                                 "l", "l", "s", "s", "fft", "l", [27] = "t", [28] = "e", [29] = "E"};
+    static const char *const field_shapes[32] = {"h", "k", "t", "t", "n", "f", "n", "n", "f", "nn", "l", "l", "s", "s",
+                                                 "fft", "l", "f", [26] = "m", [27] = "t", [28] = "e", [29] = "E"};
     uint64_t number = random_below(seed, 2) * READ_OPERATION(0) + random_below(seed, MUTATION_KIND_END + 1);
     uint64_t fields = operation_of(number)->fields & (random_below(seed, 4) == 0 ? random_next(seed) : UINT64_MAX);
+    if (random_below(seed, 2) == 0) {
+        fields &= ~(uint64_t)FIELD_METADATA;
+    }
     wire_put_number(body, number);
     wire_put_number(body, fields);
     for (unsigned bit = 0; bit < 32; bit++) {
@@ -227,6 +241,9 @@ static void put_any(struct buffer *body, struct random_source *seed, char kind)
     case 'e':
     case 'E':
         put_any_entries(body, seed, kind == 'E');
+        break;
+    case 'm':
+        put_any_metadata(body, seed);
         break;
     case 'p':
         put_any_bytes(body, seed);

@@ -1,0 +1,182 @@
+#include "format/metadata.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "format/record_header.h"
+
+enum tag { TAG_KEY = 1, TAG_HEADER, TAG_NULL_HEADER, TAG_PRODUCER_TIME, TAG_NULL };
+
+enum {
+    FIELD_HEAD_BYTES = 3, /* the tag, and the length of the body */
+    NAME_HEAD_BYTES = 2,  /* a header's body starts with the length of its name */
+    TIME_BYTES = 8,
+    DEAD_LETTER_HEADERS = 5,
+};
+
+static const char *const dead_letter_names[DEAD_LETTER_HEADERS] = {"walrus.topic", "walrus.group", "walrus.sequence",
+                                                                   "walrus.deliveries", "walrus.reason"};
+
+_Static_assert(WALRUS_METADATA_BUFFER_BYTES == RECORD_EXTENSION_MAX, "metadata is a record's extension");
+_Static_assert(WALRUS_METADATA_MAX + WALRUS_NAME_MAX + WALRUS_NAME_COMPONENT_MAX + 256 <= WALRUS_METADATA_BUFFER_BYTES,
+               "the headers of a dead letter always fit");
+
+static uint8_t *put(uint8_t *at, struct walrus_slice bytes)
+{
+    if (bytes.length > 0)
+        memcpy(at, bytes.data, bytes.length);
+    return at + bytes.length;
+}
+
+bool metadata_add(uint8_t *buffer, size_t size, size_t *length, const struct walrus_field *field)
+{
+    uint8_t fixed[TIME_BYTES];
+    struct walrus_slice head = {fixed, 0};
+    struct walrus_slice name = NO_METADATA;
+    struct walrus_slice value = NO_METADATA;
+    enum tag tag = TAG_NULL;
+    if (field->kind == WALRUS_FIELD_KEY) {
+        tag = TAG_KEY;
+        value = field->value;
+    } else if (field->kind == WALRUS_FIELD_HEADER) {
+        tag = field->value.data != NULL ? TAG_HEADER : TAG_NULL_HEADER;
+        name = field->name;
+        value = field->value;
+        head.length = NAME_HEAD_BYTES;
+        store_le16(fixed, (uint16_t)name.length);
+    } else if (field->kind == WALRUS_FIELD_PRODUCER_TIME) {
+        tag = TAG_PRODUCER_TIME;
+        head.length = TIME_BYTES;
+        store_le64(fixed, field->time_ns);
+    }
+    size = (size_t)min_u64(size, WALRUS_METADATA_BUFFER_BYTES);
+    if (*length > size || name.length > size || value.length > size)
+        return false;
+    size_t body = head.length + name.length + value.length;
+    if (FIELD_HEAD_BYTES + body > size - *length)
+        return false;
+    uint8_t *at = buffer + *length;
+    at[0] = (uint8_t)tag;
+    store_le16(at + 1, (uint16_t)body);
+    (void)put(put(put(at + FIELD_HEAD_BYTES, head), name), value);
+    *length += FIELD_HEAD_BYTES + body;
+    return true;
+}
+
+/* Takes the bytes of the first field off `*rest`. They are empty if the field is not whole. */
+static struct walrus_slice take_field(struct walrus_slice *rest)
+{
+    const uint8_t *at = rest->data;
+    if (rest->length < FIELD_HEAD_BYTES || load_le16(at + 1) > rest->length - FIELD_HEAD_BYTES)
+        return NO_METADATA;
+    size_t length = FIELD_HEAD_BYTES + (size_t)load_le16(at + 1);
+    *rest = (struct walrus_slice){at + length, rest->length - length};
+    return (struct walrus_slice){at, length};
+}
+
+/* False if the tag is unknown, or the body does not suit it. */
+static bool decode_field(struct walrus_slice bytes, struct walrus_field *field)
+{
+    uint8_t tag = *(const uint8_t *)bytes.data;
+    const uint8_t *body = (const uint8_t *)bytes.data + FIELD_HEAD_BYTES;
+    size_t length = bytes.length - FIELD_HEAD_BYTES;
+    if (tag == TAG_KEY) {
+        *field = (struct walrus_field){.kind = WALRUS_FIELD_KEY, .value = {body, length}};
+    } else if (tag == TAG_NULL && length == 0) {
+        *field = (struct walrus_field){.kind = WALRUS_FIELD_NULL};
+    } else if (tag == TAG_PRODUCER_TIME && length == TIME_BYTES && load_le64(body) <= INT64_MAX) {
+        *field = (struct walrus_field){.kind = WALRUS_FIELD_PRODUCER_TIME, .time_ns = load_le64(body)};
+    } else if ((tag == TAG_HEADER || tag == TAG_NULL_HEADER) && length >= NAME_HEAD_BYTES) {
+        size_t name_end = NAME_HEAD_BYTES + (size_t)load_le16(body);
+        if (name_end > length || (tag == TAG_NULL_HEADER && name_end < length))
+            return false;
+        *field = (struct walrus_field){.kind = WALRUS_FIELD_HEADER,
+                                       .name = {body + NAME_HEAD_BYTES, name_end - NAME_HEAD_BYTES},
+                                       .value = {tag == TAG_HEADER ? body + name_end : NULL, length - name_end}};
+    } else {
+        return false;
+    }
+    return true;
+}
+
+bool metadata_next(struct walrus_slice *rest, struct walrus_field *field)
+{
+    for (struct walrus_slice bytes = take_field(rest); bytes.length > 0; bytes = take_field(rest)) {
+        if (decode_field(bytes, field))
+            return true;
+    }
+    return false;
+}
+
+static bool is_dead_letter_header(const struct walrus_field *field)
+{
+    for (size_t i = 0; field->kind == WALRUS_FIELD_HEADER && i < DEAD_LETTER_HEADERS; i++) {
+        if (field->name.length == strlen(dead_letter_names[i]) &&
+            memcmp(field->name.data, dead_letter_names[i], field->name.length) == 0)
+            return true;
+    }
+    return false;
+}
+
+const char *metadata_problem(struct walrus_slice metadata, size_t payload_bytes, size_t *counted)
+{
+    unsigned seen = 0;
+    *counted = 0;
+    while (metadata.length > 0) {
+        struct walrus_field field;
+        struct walrus_slice bytes = take_field(&metadata);
+        if (bytes.length == 0 || !decode_field(bytes, &field))
+            return "its bytes are malformed";
+        if (field.kind != WALRUS_FIELD_HEADER && (seen >> field.kind & 1) != 0)
+            return field.kind == WALRUS_FIELD_KEY    ? "it has two keys"
+                   : field.kind == WALRUS_FIELD_NULL ? "it has two null marks"
+                                                     : "it has two times";
+        if (field.kind == WALRUS_FIELD_NULL && payload_bytes > 0)
+            return "a null entry cannot have a payload";
+        seen |= 1U << field.kind;
+        *counted += is_dead_letter_header(&field) ? 0 : bytes.length;
+    }
+    return NULL;
+}
+
+size_t metadata_of_dead_letter(struct walrus_slice metadata, const struct dead_letter_origin *origin, uint8_t *buffer)
+{
+    char sequence[24];
+    char deliveries[12];
+    const char *values[DEAD_LETTER_HEADERS] = {origin->topic, origin->group, sequence, deliveries, origin->reason};
+    struct walrus_slice rest = metadata;
+    struct walrus_field field;
+    size_t length = 0;
+    (void)snprintf(sequence, sizeof(sequence), "%" PRIu64, origin->sequence);
+    (void)snprintf(deliveries, sizeof(deliveries), "%" PRIu32, origin->deliveries);
+    for (struct walrus_slice bytes = take_field(&rest); bytes.length > 0; bytes = take_field(&rest)) {
+        if (!decode_field(bytes, &field) || !is_dead_letter_header(&field))
+            length = (size_t)(put(buffer + length, bytes) - buffer);
+    }
+    for (size_t i = 0; i < DEAD_LETTER_HEADERS; i++) {
+        field = (struct walrus_field){.kind = WALRUS_FIELD_HEADER,
+                                      .name = {dead_letter_names[i], strlen(dead_letter_names[i])},
+                                      .value = {values[i], strlen(values[i])}};
+        if (!metadata_add(buffer, WALRUS_METADATA_BUFFER_BYTES, &length, &field))
+            return (size_t)(put(buffer, metadata) - buffer);
+    }
+    return length;
+}
+
+void metadata_store(struct walrus_slice metadata, uint8_t *extension)
+{
+    size_t padding = metadata_extension_bytes(metadata) - metadata.length;
+    memset(extension, 0, padding);
+    (void)put(extension + padding, metadata);
+}
+
+size_t metadata_unpack(uint8_t *payload, size_t extension_bytes)
+{
+    size_t length = extension_bytes;
+    while (length > 0 && *(payload - length) == 0)
+        length--;
+    memmove(payload - length - METADATA_LENGTH_BYTES, payload - length, length);
+    store_le16(payload - METADATA_LENGTH_BYTES, (uint16_t)length);
+    return length;
+}

@@ -1,0 +1,66 @@
+/*
+ * metadata.h - the bytes of an entry's key, headers and producer's time. docs/internals/format.md, "Metadata".
+ *
+ * A record has them at the end of its extension, after zeros. A buffer that a read hands out has them before the
+ * payload too, followed by their length in METADATA_LENGTH_BYTES. Every entry there has that length, so that struct
+ * walrus_entry needs no member for it. The control socket sends entries in the same layout.
+ */
+#ifndef WALRUS_FORMAT_METADATA_H
+#define WALRUS_FORMAT_METADATA_H
+
+#include <walrus/walrus_metadata.h>
+
+#include "base/bytes.h"
+
+#define METADATA_LENGTH_BYTES 2U
+
+#define NO_METADATA ((struct walrus_slice){NULL, 0})
+
+/* Adds a field of a known kind at buffer + *length. False if it would end after `size`. */
+bool metadata_add(uint8_t *buffer, size_t size, size_t *length, const struct walrus_field *field);
+
+/* As walrus_metadata_next(). Malformed bytes end the fields. */
+bool metadata_next(struct walrus_slice *rest, struct walrus_field *field);
+
+/* Returns why an append must refuse the metadata, or NULL. Sets *counted to the bytes that count for the limit. */
+const char *metadata_problem(struct walrus_slice metadata, size_t payload_bytes, size_t *counted);
+
+/* What the headers of a dead letter say. */
+struct dead_letter_origin {
+    const char *topic;
+    const char *group;
+    uint64_t sequence;
+    uint32_t deliveries;
+    const char *reason;
+};
+
+/*
+ * Copies metadata to `buffer`, which has WALRUS_METADATA_BUFFER_BYTES, and adds the five headers of a dead letter in
+ * place of any earlier ones. Returns the length. Metadata that leaves no room for them is copied unchanged.
+ */
+size_t metadata_of_dead_letter(struct walrus_slice metadata, const struct dead_letter_origin *origin, uint8_t *buffer);
+
+/* The bytes that the metadata takes in a record. */
+static inline size_t metadata_extension_bytes(struct walrus_slice metadata)
+{
+    return (size_t)round_up(metadata.length, 8);
+}
+
+/* Writes those bytes. */
+void metadata_store(struct walrus_slice metadata, uint8_t *extension);
+
+/*
+ * Turns the extension before `payload` into the layout of a read, in place. This overwrites up to
+ * METADATA_LENGTH_BYTES before the extension. Returns the length of the metadata.
+ */
+size_t metadata_unpack(uint8_t *payload, size_t extension_bytes);
+
+/* The metadata of a payload in the layout of a read. */
+static inline struct walrus_slice metadata_before(const void *payload)
+{
+    const uint8_t *end = (const uint8_t *)payload - METADATA_LENGTH_BYTES;
+    size_t length = load_le16(end);
+    return (struct walrus_slice){end - length, length};
+}
+
+#endif

@@ -1,0 +1,84 @@
+#!/usr/bin/env python3
+"""A cluster of 0.2.1 stores keys and headers only after its upgrade. Then every node has them, even after a catch-up."""
+import json
+import os
+import pathlib
+import shutil
+import signal
+import sys
+import unittest
+
+sys.dont_write_bytecode = True
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "cluster" / "faults"))
+from nodes import Cluster, can_unshare  # noqa: E402
+from stored import FIXTURES, FLAGS, unpack  # noqa: E402
+
+METADATA_FEATURE = 8
+
+
+def records(node, topic):
+    return [json.loads(line) for line in node.walrus("cat", "--json", topic).splitlines()]
+
+
+def has_feature(node):
+    return bool((node.data / "catalog").read_bytes()[16] & METADATA_FEATURE)
+
+
+def fail_a_job(node):
+    node.walrus("consume", "-n", 2, "--exec", "false", "--max-deliveries", 2, "--dead-letter", "failed", "work")
+
+
+class Metadata(unittest.TestCase):
+    def test_upgrade_and_catch_up(self):
+        with Cluster(*FLAGS, "--raft-log-bytes", "16K") as cluster:
+            one, two, slow = nodes = unpack(cluster, FIXTURES / "0.2.1.tar.zst")
+            refusal = one.attempt("produce", "--entry-key", "k", "work", input="keyed\n")
+            self.assertNotEqual(refusal.returncode, 0)
+            self.assertIn("walrus cluster upgrade", refusal.stderr)
+            with self.assertRaises(OSError):
+                (two.mount / ".batch").write_text("@key\tk\nwork\tkeyed\nCOMMIT\n")
+            one.walrus("produce", "work", input="plain\n")
+            fail_a_job(two)
+            for node in nodes:
+                self.assertEqual([(row["data"], "headers" in row) for row in records(node, "failed")], [("plain", False)])
+                self.assertFalse(has_feature(node))
+
+            one.walrus("cluster", "upgrade")
+            one.lead()
+            slow.process.send_signal(signal.SIGSTOP)
+            try:
+                two.walrus("produce", "--entry-key", "k", "--header", "a=b", "work", input="keyed\n")
+                fail_a_job(two)
+                (one.mount / ".batch").write_text("@key\tleft\nx\t1\n@null\ny\t\nCOMMIT\n")
+                one.walrus("produce", "--each", "--key-separator", ":", "large",
+                           input="".join(f"{number:060000}:{number}\n" for number in range(300)))
+            finally:
+                slow.process.send_signal(signal.SIGCONT)
+            letter = records(slow, "failed")[1]
+            self.assertIn("catching up from", slow.messages())
+            self.assertEqual((letter["key"], {header["key"]: header["value"] for header in letter["headers"]}), ("k", {
+                "a": "b", "walrus.topic": "work", "walrus.group": "default", "walrus.sequence": "1",
+                "walrus.deliveries": "2", "walrus.reason": "max-deliveries"}))
+            self.assertEqual((records(slow, "x")[0]["key"], records(slow, "y")[0]["null"]), ("left", True))
+            self.assertEqual(slow.walrus("consume", "-f", "%K\n", "large").split(), ["60000"] * 300)
+
+            # A node that has loaded an image or restarted must go on adding the headers.
+            two.kill()
+            two.start()
+            one.walrus("produce", "work", input="late\n")
+            fail_a_job(one)
+            for topic in ("failed", "large"):
+                self.assertTrue(records(one, topic) == records(two, topic) == records(slow, topic), topic)
+            self.assertEqual(len(records(two, "failed")[2]["headers"]), 5)
+            one.walrus("cluster", "verify")
+            for node in nodes:
+                node.stop()
+                self.assertTrue(has_feature(node))
+                self.assertRegex(node.walrus("check"), "^clean")
+
+
+if __name__ == "__main__":
+    if not (os.access("/dev/fuse", os.W_OK) and can_unshare("--net") and all(map(shutil.which, ("zstd", "ip")))):
+        print("skipped: needs /dev/fuse, a network namespace, ip and zstd")
+        sys.exit(77)
+    unittest.main(warnings="ignore")

@@ -1,0 +1,132 @@
+#include "tools/cmd/produce_metadata.h"
+
+#include <string.h>
+
+#include "service/core/failure.h"
+#include "service/parse/time_text.h"
+
+static void add_header(struct produce_metadata *metadata, const char *argument, struct argp_state *state)
+{
+    size_t name_length = strcspn(argument, "=");
+    struct walrus_error error;
+
+    if (name_length == 0 || argument[name_length] == '\0') {
+        argp_error(state, "invalid value '%s' for --header: expected NAME=VALUE", argument);
+        return;
+    }
+    const char *value = argument + name_length + 1;
+    const struct walrus_field header = {
+        .kind = WALRUS_FIELD_HEADER, .name = {argument, name_length}, .value = {value, strlen(value)}};
+
+    if (walrus_metadata_add(metadata->headers, sizeof(metadata->headers), &metadata->header_bytes, &header, &error) !=
+        WALRUS_OK)
+        argp_error(state, "invalid --header: %s", error.message);
+}
+
+static void set_time(struct produce_metadata *metadata, const char *argument, struct argp_state *state)
+{
+    const char *problem = time_text_parse(argument, &metadata->time_ns);
+
+    if (problem != NULL)
+        argp_error(state, "invalid value '%s' for --producer-time: %s", argument, problem);
+    metadata->has_time = true;
+}
+
+/* Finds what is wrong with the options before anything is created. */
+static void try_options(struct produce_metadata *metadata, struct argp_state *state)
+{
+    struct walrus_slice entry = {"", 0};
+    struct walrus_error error;
+
+    if (metadata->is_used && produce_metadata_add(metadata, 0, &entry, &error) != WALRUS_OK)
+        argp_error(state, "%s", error.message);
+}
+
+error_t produce_metadata_parse(struct produce_metadata *metadata, int key, const char *argument,
+                               struct argp_state *state)
+{
+    switch (key) {
+    case KEY_ENTRY_KEY:
+        metadata->key = argument;
+        break;
+    case KEY_HEADER:
+        add_header(metadata, argument, state);
+        break;
+    case KEY_KEY_SEPARATOR:
+        if (!cli_parse_byte(argument, &metadata->separator))
+            argp_error(state, "invalid value '%s' for --key-separator: expected one character, \\n, \\t, \\0 or \\xHH",
+                       argument);
+        metadata->has_separator = true;
+        break;
+    case KEY_PRODUCER_TIME:
+        set_time(metadata, argument, state);
+        break;
+    case KEY_EMPTY_AS_NULL:
+        metadata->empty_is_null = true;
+        break;
+    case ARGP_KEY_END:
+        try_options(metadata, state);
+        return 0;
+    default:
+        return ARGP_ERR_UNKNOWN;
+    }
+    metadata->is_used = true;
+    return 0;
+}
+
+/* The entry's own key, or else that of --entry-key. Its data is NULL if there is neither. */
+static struct walrus_slice take_key(const struct produce_metadata *metadata, struct walrus_slice *entry)
+{
+    const char *start = entry->data;
+    const char *separator = metadata->has_separator ? memchr(start, metadata->separator, entry->length) : NULL;
+
+    if (separator == NULL)
+        return (struct walrus_slice){metadata->key, metadata->key != NULL ? strlen(metadata->key) : 0};
+    size_t length = (size_t)(separator - start);
+
+    *entry = (struct walrus_slice){separator + 1, entry->length - length - 1};
+    return (struct walrus_slice){start, length};
+}
+
+enum walrus_code produce_metadata_add(struct produce_metadata *metadata, size_t index, struct walrus_slice *entry,
+                                      struct walrus_error *error)
+{
+    const size_t size = WALRUS_METADATA_BUFFER_BYTES;
+    const struct walrus_field key = {.kind = WALRUS_FIELD_KEY, .value = take_key(metadata, entry)};
+    const struct walrus_field time = {.kind = WALRUS_FIELD_PRODUCER_TIME, .time_ns = metadata->time_ns};
+    size_t length = metadata->header_bytes;
+    enum walrus_code code = WALRUS_OK;
+
+    if (index == 0)
+        buffer_clear(&metadata->bytes);
+    uint8_t *room = buffer_reserve(&metadata->bytes, size);
+
+    if (room == NULL)
+        return service_fail_memory(error, "add a key and headers");
+    memcpy(room, metadata->headers, length);
+    if (key.value.data != NULL)
+        code = walrus_metadata_add(room, size, &length, &key, error);
+    if (code == WALRUS_OK && metadata->has_time)
+        code = walrus_metadata_add(room, size, &length, &time, error);
+    if (code == WALRUS_OK && metadata->empty_is_null && entry->length == 0)
+        code = walrus_metadata_add(room, size, &length, &(struct walrus_field){.kind = WALRUS_FIELD_NULL}, error);
+    if (code == WALRUS_OK && length > WALRUS_METADATA_MAX)
+        code = walrus_metadata_check((struct walrus_slice){room, length}, entry->length, error);
+    metadata->slices[index].length = length;
+    metadata->bytes.length += length;
+    return code;
+}
+
+const struct walrus_slice *produce_metadata_list(struct produce_metadata *metadata, size_t count)
+{
+    if (!metadata->is_used)
+        return NULL;
+    for (size_t i = 0, at = 0; i < count; at += metadata->slices[i++].length)
+        metadata->slices[i].data = metadata->bytes.bytes + at;
+    return metadata->slices;
+}
+
+void produce_metadata_free(struct produce_metadata *metadata)
+{
+    buffer_free(&metadata->bytes);
+}

@@ -1,0 +1,48 @@
+/* produce_metadata.h - the keys, headers and times that the options of produce give to entries. */
+#ifndef WALRUS_TOOLS_PRODUCE_METADATA_H
+#define WALRUS_TOOLS_PRODUCE_METADATA_H
+
+#include <walrus/walrus_metadata.h>
+
+#include "service/base/buffer.h"
+#include "tools/cli/cli.h"
+
+/* The keys of the options. */
+enum {
+    KEY_ENTRY_KEY = CLI_KEY_PRIVATE + 32,
+    KEY_HEADER,
+    KEY_KEY_SEPARATOR,
+    KEY_PRODUCER_TIME,
+    KEY_EMPTY_AS_NULL,
+};
+
+/* Zero-initialize it, and end it with produce_metadata_free(). */
+struct produce_metadata {
+    bool is_used; /* one of the options was given */
+    const char *key;
+    bool has_separator;
+    char separator;
+    bool has_time;
+    uint64_t time_ns;
+    bool empty_is_null;
+    uint8_t headers[WALRUS_METADATA_BUFFER_BYTES];
+    size_t header_bytes;
+
+    struct buffer bytes; /* the metadata of the entries that wait for their append */
+    struct walrus_slice slices[WALRUS_BATCH_ENTRIES_MAX];
+};
+
+/* Takes one of the options, or returns ARGP_ERR_UNKNOWN. */
+error_t produce_metadata_parse(struct produce_metadata *metadata, int key, const char *argument,
+                               struct argp_state *state);
+
+/* Builds the metadata of the entry with this index, in order from 0. Cuts a key and its separator off the entry. */
+enum walrus_code produce_metadata_add(struct produce_metadata *metadata, size_t index, struct walrus_slice *entry,
+                                      struct walrus_error *error);
+
+/* The metadata of the first `count` entries, or NULL if no option asks for any. */
+const struct walrus_slice *produce_metadata_list(struct produce_metadata *metadata, size_t count);
+
+void produce_metadata_free(struct produce_metadata *metadata);
+
+#endif
