@@ -1,5 +1,6 @@
 #include "fs/network.h"
 
+#include <errno.h>
 #include <inttypes.h>
 #include <signal.h>
 #include <stdatomic.h>
@@ -91,7 +92,9 @@ static int prepare(struct server *server, struct sandbox_rules *rules)
             settings->text.connections_max = (unsigned)(files.rlim_max / 2);
     }
     int status = open_port("client", settings->client_address, &settings->text.fd, &is_loopback);
-    settings->text.key = is_loopback || settings->insecure ? NULL : network.key;
+    settings->text.key = network.key;
+    settings->text.admits_plain = (is_loopback || settings->insecure) && !settings->requires_credential;
+    settings->text.explains_refusal = settings->requires_credential;
     if (status != 0 || settings->cluster.node_id == 0)
         return status;
     rules->connects = true;
@@ -107,6 +110,7 @@ static void finish(struct server *server)
         close(network.settings.text.fd);
     if (network.settings.cluster.listen_fd >= 0)
         close(network.settings.cluster.listen_fd);
+    gateway_free(network.settings.text.gateway);
     link_key_free(network.key);
 }
 
@@ -252,6 +256,28 @@ static void report_metrics(void *context, struct buffer *json)
     view_describe(&view, json);
 }
 
+static enum walrus_code refuse_revocation(const struct walrus_slice *argument, struct service_reply *reply,
+                                          void *context, struct walrus_error *error)
+{
+    (void)argument, (void)reply, (void)context;
+    return service_fail(error, WALRUS_E_INVALID, EINVAL, "this server has no --cluster-key, so it admits no credential");
+}
+
+static enum walrus_code start_gateway(struct server *server, struct walrus_error *error)
+{
+    if (network.key == NULL)
+        return service_offer(server->service,
+                             &(struct service_offer){GATEWAY_REVOKE_REQUEST, .handle = refuse_revocation}, error);
+    struct gateway_config config = {.service = server->service,
+                                    .directory_fd = server->directory_fd,
+                                    .read_only = &server->options->read_only,
+                                    .claim_timeout_ms = network.settings.cluster.claim_timeout_ms,
+                                    .request_timeout_ms = network.settings.text.request_timeout_ms};
+    if (network.shard != NULL)
+        config.cluster = cluster_for_gateway(network.shard);
+    return gateway_start(&config, &network.settings.text.gateway, error);
+}
+
 static int start(struct server *server)
 {
     struct text_server_config *text = &network.settings.text;
@@ -259,14 +285,16 @@ static int start(struct server *server)
     char address[ADDRESS_MAX];
     text->service = server->service;
     text->reports = (struct text_reports){.state = report_state, .metrics = report_metrics};
-    if (text_server_start(text, &network.text, &error) != WALRUS_OK) {
+    if (start_gateway(server, &error) != WALRUS_OK ||
+        text_server_start(text, &network.text, &error) != WALRUS_OK) {
+        gateway_stop(text->gateway);
         report("%s", error.message);
         return EX_OSERR;
     }
     network.has_configurer =
         network.shard != NULL && pthread_create(&network.configurer, NULL, configure_log, server) == 0;
     address_of(text->fd, false, address);
-    say(SAY_INFO, "listening for clients on %s%s", address, text->key != NULL ? " with TLS" : "");
+    say(SAY_INFO, "listening for clients on %s%s", address, text->key != NULL && !text->admits_plain ? " with TLS" : "");
     return 0;
 }
 
@@ -275,6 +303,7 @@ static void stop(struct server *server)
     (void)server;
     network.stopping = true;
     text_server_stop(network.text);
+    gateway_stop(network.settings.text.gateway);
     if (network.has_configurer)
         pthread_join(network.configurer, NULL);
 }

@@ -14,6 +14,7 @@ struct serve_settings {
     char raft_address[ADDRESS_MAX]; /* to listen on */
     const char *key_path;           /* or NULL */
     bool insecure;
+    bool requires_credential;
     struct text_server_config text; /* the limits */
     struct cluster_config cluster;  /* node_id is 0 for a server without a cluster */
 };

@@ -8,6 +8,7 @@
 
 #include "service/node/cluster_config.h"
 #include "service/core/service.h"
+#include "service/gateway/gateway.h"
 #include "service/replica/view.h"
 
 struct shard;
@@ -17,6 +18,8 @@ enum walrus_code cluster_open(const struct cluster_config *config, struct servic
                               struct walrus_error *error);
 
 void cluster_view(struct shard *shard, struct shard_view *view);
+
+struct gateway_cluster cluster_for_gateway(struct shard *shard);
 
 /* Appends the reply to STATE. */
 void cluster_describe_topic(struct shard *shard, uint64_t topic_id, uint64_t next_sequence, struct buffer *json);

@@ -22,3 +22,9 @@ void cluster_describe_topic(struct shard *shard, uint64_t topic_id, uint64_t nex
     (void)shard, (void)topic_id, (void)next_sequence;
     json->failed = true;
 }
+
+struct gateway_cluster cluster_for_gateway(struct shard *shard)
+{
+    (void)shard;
+    return (struct gateway_cluster){0};
+}

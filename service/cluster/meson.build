@@ -1,6 +1,7 @@
 if have_cluster
   service_sources += files(
     'admin.c',
+    'clients.c',
     'cluster.c',
     'enroll.c',
     'leader.c',

@@ -29,8 +29,9 @@ enum command_type {
     COMMAND_EXPIRY = 3,   /* u64 policy version and an encoded mutation; skipped if that version has changed */
     COMMAND_RELEASE = 4,  /* u64 session; gives back the entries that its consumers hold */
     COMMAND_FORGET = 5,   /* u64 session; closes its consumers */
-    COMMAND_LEVEL = 6,    /* u64 level; raises the cluster's level. This and the next need level 2 on every node */
-    COMMAND_DIGEST = 7    /* no body; every node notes a digest of its state */
+    COMMAND_LEVEL = 6,    /* u64 level; raises the cluster's level. This and the rest need level 2 on every node */
+    COMMAND_DIGEST = 7,   /* no body; every node notes a digest of its state */
+    COMMAND_CLIENTS = 8   /* an encoded command for the sessions of remote clients */
 };
 
 /*

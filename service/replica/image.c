@@ -142,6 +142,8 @@ enum walrus_code machine_save(struct machine *machine, uint64_t index, struct im
     save_sessions(machine, &to);
     segments_save(&machine->segments, &to);
     code = save_consumers(machine, &to, error);
+    if (machine->level >= LEVEL_DIGESTS)
+        sessions_save(&machine->clients, &to);
     if (code == WALRUS_OK)
         code = image_wrap(&to, image, error);
     buffer_free(&to);
@@ -241,7 +243,7 @@ static bool load_state(struct machine *machine, struct loading *loading)
     pthread_mutex_unlock(&machine->mutex);
     loading->opens = wire_block(&from);
     loading->consumers = wire_block(&from);
-    return valid && !from.failed;
+    return valid && !from.failed && sessions_load(&machine->clients, &from);
 }
 
 static enum walrus_code load(struct machine *machine, struct machine *state, struct image *image,

@@ -33,6 +33,7 @@ void machine_init(struct machine *machine, struct service *service, struct outbo
 {
     *machine = (struct machine){.service = service, .outbox = outbox, .level = LEVEL_FIRST};
     pthread_mutex_init(&machine->mutex, NULL);
+    sessions_init(&machine->clients);
 }
 
 void machine_clear_locked(struct machine *machine)
@@ -50,6 +51,7 @@ void machine_fini(struct machine *machine)
 {
     machine_clear_locked(machine);
     pthread_mutex_destroy(&machine->mutex);
+    sessions_fini(&machine->clients);
 }
 
 struct session *machine_add_session_locked(struct machine *machine)
@@ -181,7 +183,6 @@ static bool is_routine(const struct mutation *mutation)
 
 static enum walrus_code apply_decoded(struct step *step, struct mutation *mutation)
 {
-    mutation->result = step->result;
     if (mutation->kind == MUTATION_SYNC || mutation->kind == MUTATION_TOPIC_SYNC)
         return WALRUS_OK; /* everything before it is durable in the Raft log */
     if (mutation->kind == MUTATION_APPEND || mutation->kind == MUTATION_APPEND_TOPICS)
@@ -218,6 +219,30 @@ static bool mend(struct step *step, const struct mutation *mutation, enum walrus
     return outcome != MEND_FAILED;
 }
 
+/* Every node keeps the results of a client's change, so they are wanted even after its waiter has gone. */
+static enum walrus_code apply_for_client(void *context, struct mutation *mutation)
+{
+    struct step *step = context;
+    const struct mutation_result wanted = mutation->result;
+    unsigned attempt = 0;
+    enum walrus_code code;
+    do {
+        mutation->result = wanted;
+        mutation->result.error = step->result.error;
+        code = apply_decoded(step, mutation);
+    } while (mend(step, mutation, code, attempt++));
+    if (code != WALRUS_OK && wanted.error != step->result.error)
+        *wanted.error = *step->result.error;
+    return code;
+}
+
+static enum walrus_code let_client_go(void *context, uint64_t id, bool keeps_handles, struct walrus_error *error);
+
+static struct session_effects effects_of(struct step *step)
+{
+    return (struct session_effects){apply_for_client, let_client_go, step, .is_replica = true};
+}
+
 static enum walrus_code apply_mutation(struct step *step, const uint8_t *body, size_t size, bool is_expiry)
 {
     struct machine *machine = step->machine;
@@ -230,9 +255,15 @@ static enum walrus_code apply_mutation(struct step *step, const uint8_t *body, s
     mutation->stamp.time_ns = machine->time_ns;
     if (!is_expiry && !is_routine(mutation))
         machine->policy_version++;
-    do
-        code = apply_decoded(step, mutation);
-    while (mend(step, mutation, code, attempt++));
+    if (mutation->session != 0 && machine->level >= LEVEL_DIGESTS) {
+        const struct session_effects effects = effects_of(step);
+        code = sessions_change(&machine->clients, mutation, &effects, step->result.error);
+    } else {
+        do {
+            mutation->result = step->result;
+            code = apply_decoded(step, mutation);
+        } while (mend(step, mutation, code, attempt++));
+    }
     if (code == WALRUS_OK && mutation->kind == MUTATION_APPEND)
         write_back_early(machine, size);
     decoded_mutation_free(&decoded);
@@ -306,6 +337,22 @@ static enum walrus_code end_session(struct step *step, uint64_t id, enum session
     return state == SESSION_RELEASED ? release_claims(step, id) : close_handles(machine, id, step->result.error);
 }
 
+static enum walrus_code let_client_go(void *context, uint64_t id, bool keeps_handles, struct walrus_error *error)
+{
+    struct step *step = context;
+    enum walrus_code code = keeps_handles ? release_claims(step, id) : close_handles(step->machine, id, error);
+    return mutation_failed_locally(code) ? code : WALRUS_OK;
+}
+
+static enum walrus_code command_clients(struct step *step, const uint8_t *body, size_t size)
+{
+    const struct session_effects effects = effects_of(step);
+    struct session_command command;
+    if (!session_command_decode(body, size, &command))
+        return service_fail(step->result.error, WALRUS_E_INVALID, EINVAL, "a session command is malformed");
+    return sessions_command(&step->machine->clients, &command, &effects, step->result.error);
+}
+
 /* ---- commands ---- */
 
 void machine_apply_level(struct machine *machine)
@@ -335,6 +382,7 @@ static enum walrus_code note_digest(struct step *step)
     enum walrus_code code = digest_log(machine->service->log, &sum, step->result.error);
     if (code != WALRUS_OK)
         return code;
+    sum += sessions_digest(&machine->clients);
     pthread_mutex_lock(&machine->mutex);
     for (size_t i = 0; i < machine->session_count; i++) {
         const struct session *session = &machine->sessions[i];
@@ -369,6 +417,8 @@ static enum walrus_code execute(struct step *step, uint32_t type, const uint8_t 
         return raise_level(step, number);
     case COMMAND_DIGEST:
         return note_digest(step);
+    case COMMAND_CLIENTS:
+        return command_clients(step, body, size);
     default:
         return service_fail(step->result.error, WALRUS_E_VERSION, EPROTONOSUPPORT,
                             "command type %" PRIu32 " needs a newer version of walrus", type);

@@ -1,5 +1,5 @@
 /*
- * machine.h - the replicated state machine: a walrus log, the sessions of the nodes, and the topic segments.
+ * machine.h - the replicated state machine: a walrus log, the sessions of nodes and clients, and the topic segments.
  *
  * The same chunks in the same order give every node the same state. One thread applies, saves and loads. Other threads
  * may call the functions that say so.
@@ -10,6 +10,7 @@
 #ifndef WALRUS_REPLICA_MACHINE_H
 #define WALRUS_REPLICA_MACHINE_H
 
+#include "service/gateway/sessions.h"
 #include "service/replica/replica.h"
 #include "service/replica/segments.h"
 #include "service/replica/view.h"
@@ -48,6 +49,7 @@ struct machine {
     _Atomic uint64_t level;
     _Atomic uint64_t partial_bytes;
     _Atomic uint64_t policy_version; /* grows with each change that could make retention keep more */
+    struct client_sessions clients;
     pthread_mutex_t mutex;           /* held to change the rest, and by other threads to read it */
     struct segments segments;
     struct digest digests[DIGESTS_KEPT]; /* the newest first; an image has none */

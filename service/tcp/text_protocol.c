@@ -15,6 +15,7 @@
 #include <stdlib.h>
 
 #include "service/consumer/consumer.h"
+#include "service/gateway/access.h"
 #include "service/tcp/utf8.h"
 
 #define KEPT_TOPICS 16
@@ -43,6 +44,7 @@ struct gathered {
 struct text_session {
     struct service *service;
     const struct text_reports *reports;
+    const struct credential *credential; /* NULL: everything is allowed */
     struct kept_topic kept[KEPT_TOPICS];
     unsigned next_kept;
     struct gathered puts;
@@ -62,6 +64,18 @@ struct text_session *text_session_create(struct service *service, const struct t
         session->reports = reports;
     }
     return session;
+}
+
+void text_session_limit(struct text_session *session, const struct credential *credential)
+{
+    session->credential = credential;
+}
+
+static enum walrus_code permit(const struct text_session *session, unsigned operation, struct mutation *arguments,
+                               struct walrus_error *error)
+{
+    return session->credential != NULL ? access_check(session->service, session->credential, operation, arguments, error)
+                                       : WALRUS_OK;
 }
 
 static void drop(struct kept_topic *kept)
@@ -134,7 +148,12 @@ static enum walrus_code open_topic(struct text_session *session, struct walrus_s
         return service_fail(error, WALRUS_E_INVALID, EINVAL, "a topic name cannot contain a NUL byte");
     /* One byte more than the limit, so that the engine refuses a name that is too long. */
     (void)snprintf(text, sizeof text, "%.*s", (int)name.length, (const char *)name.data);
-    return service_topic_open(session->service, text, flags, NULL, topic, error);
+    struct mutation open = {.name = text};
+    enum walrus_code code =
+        permit(session, flags != 0 ? MUTATION_TOPIC_CREATE : READ_OPERATION(QUERY_TOPIC_OPEN), &open, error);
+    if (code != WALRUS_OK)
+        return code;
+    return service_topic_open(session->service, text, flags, open.has_settings ? &open.settings : NULL, topic, error);
 }
 
 static bool means_unknown(enum walrus_code code)
@@ -174,7 +193,9 @@ static void on_topic(struct text_session *session, struct walrus_slice name, top
 static enum walrus_code put(struct text_session *session, struct kept_topic *kept, struct walrus_error *error)
 {
     struct gathered *puts = &session->puts;
-    enum walrus_code code = service_append_batch(kept->topic, puts->payloads, puts->count, 0, NULL, error);
+    enum walrus_code code = permit(session, MUTATION_APPEND, &(struct mutation){.topic = kept->topic}, error);
+    if (code == WALRUS_OK)
+        code = service_append_batch(kept->topic, puts->payloads, puts->count, 0, NULL, error);
     for (size_t i = 0; code == WALRUS_OK && i < puts->count; i++)
         reply_plain(session->replies, "OK");
     return code;
@@ -196,6 +217,8 @@ static enum walrus_code get(struct text_session *session, struct kept_topic *kep
     enum walrus_code code = service_topic_info(kept->topic, &info, error);
     if (code == WALRUS_OK && info.deleted) /* its cursor would go on reading what was there */
         return WALRUS_E_DELETED;
+    if (code == WALRUS_OK)
+        code = permit(session, MUTATION_CURSOR_READ, &(struct mutation){.topic = kept->topic}, error);
     if (code == WALRUS_OK && kept->consumer == NULL)
         code = consumer_open(&config, &kept->consumer, error);
     if (code == WALRUS_OK)

@@ -8,6 +8,7 @@
 
 #include "service/core/service.h"
 #include "service/base/wire.h"
+#include "service/net/credential.h"
 
 #define TEXT_REQUEST_MAX 65536
 
@@ -23,6 +24,9 @@ struct text_session;
 /* NULL without memory. */
 struct text_session *text_session_create(struct service *service, const struct text_reports *reports);
 void text_session_destroy(struct text_session *session);
+
+/* From now on the session may do only what the credential allows. The credential must outlive it. */
+void text_session_limit(struct text_session *session, const struct credential *credential);
 
 /*
  * Executes whole requests at the start of `bytes`, in order, and appends their replies. Returns how many bytes it used:

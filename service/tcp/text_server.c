@@ -1,9 +1,11 @@
 #include "service/tcp/text_server.h"
 
 #include <errno.h>
+#include <poll.h>
 #include <stdlib.h>
 #include <sys/socket.h>
 
+#include "service/gateway/protocol.h"
 #include "service/net/address.h"
 #include "service/base/clock.h"
 #include "service/net/listener.h"
@@ -13,6 +15,8 @@
 #define INPUT_BYTES ((size_t)512 << 10)
 #define REST_AFTER_MS 2000
 #define LINGER_MS 1000
+#define PEEK_AGAIN_MS 20
+#define TLS_HANDSHAKE_RECORD 22
 
 struct text_server {
     struct text_server_config config;
@@ -26,6 +30,9 @@ struct client {
     struct buffer replies;
     uint8_t *input;
     size_t filled;
+    size_t input_limit;
+    bool has_credential; /* or the cluster key, on a port with a gateway */
+    struct credential credential;
     uint64_t partial_since_ms; /* when the first bytes of an incomplete request were seen */
 };
 
@@ -44,9 +51,14 @@ static int read_input(struct client *client, uint64_t deadline_ms)
 {
     size_t got = 0;
     int status =
-        link_read_some(&client->link, client->input + client->filled, INPUT_BYTES - client->filled, &got, deadline_ms);
+        link_read_some(&client->link, client->input + client->filled, client->input_limit - client->filled, &got, deadline_ms);
     client->filled += status == 0 ? got : 0;
     return status;
+}
+
+static bool is_admitted(const struct client *client, struct walrus_error *error)
+{
+    return !client->has_credential || gateway_check(client->config->gateway, &client->credential, error) == WALRUS_OK;
 }
 
 static int await_request(struct client *client)
@@ -58,7 +70,12 @@ static int await_request(struct client *client)
     if (status == ETIMEDOUT) {
         /* An open cursor keeps entries from being freed and its group from being removed. */
         text_session_rest(client->session);
-        status = read_input(client, deadline_ms);
+    }
+    while (status == ETIMEDOUT && (now = monotonic_ms()) < deadline_ms) {
+        if (!is_admitted(client, NULL))
+            return EACCES;
+        bool checks = client->has_credential && now + REST_AFTER_MS < deadline_ms;
+        status = read_input(client, checks ? now + REST_AFTER_MS : deadline_ms);
     }
     client->partial_since_ms = monotonic_ms();
     return status;
@@ -75,7 +92,7 @@ static bool receive(struct client *client)
         (void)send_replies(client);
     }
     /* TLS hands out one record at a time. Take all that has arrived, so that the batches are large. */
-    while (status == 0 && client->link.tls != NULL && client->filled < INPUT_BYTES && read_input(client, 0) == 0) {
+    while (status == 0 && client->link.tls != NULL && client->filled < client->input_limit && read_input(client, 0) == 0) {
     }
     return status == 0;
 }
@@ -111,22 +128,105 @@ static bool answer(struct client *client)
     return !broken;
 }
 
+enum opening { OPENING_NONE, OPENING_TEXT, OPENING_TLS };
+
+/* Looks at the first bytes and leaves them unread. Those of a TLS handshake are a length beyond TEXT_REQUEST_MAX. */
+static enum opening peek_opening(int fd, uint64_t deadline_ms)
+{
+    for (uint64_t now; (now = monotonic_ms()) < deadline_ms;) {
+        uint8_t bytes[3];
+        struct pollfd wanted = {.fd = fd, .events = POLLIN | POLLRDHUP};
+        if (poll(&wanted, 1, deadline_ms - now > INT32_MAX ? -1 : (int)(deadline_ms - now)) <= 0)
+            continue;
+        ssize_t got = recv(fd, bytes, sizeof bytes, MSG_PEEK | MSG_DONTWAIT);
+        if (got == sizeof bytes && bytes[0] == TLS_HANDSHAKE_RECORD && bytes[1] == 3 && bytes[2] != 0)
+            return OPENING_TLS;
+        if (got == sizeof bytes || got <= 0 || (wanted.revents & POLLRDHUP) != 0)
+            return OPENING_TEXT;
+        sleep_ms(PEEK_AGAIN_MS);
+    }
+    return OPENING_NONE;
+}
+
+static void turn_away(struct client *client, const char *reason)
+{
+    text_reply_error(&client->replies, reason);
+    if (send_replies(client))
+        linger(client);
+}
+
+/* False if the connection must end. */
+static bool admit(struct client *client, int fd, const char *peer)
+{
+    const struct text_server_config *config = client->config;
+    uint64_t timeout_ms = config->admits_plain ? config->idle_timeout_ms : config->request_timeout_ms;
+    enum opening opening =
+        config->key != NULL ? peek_opening(fd, timeout_ms > 0 ? monotonic_ms() + timeout_ms : LINK_NEVER) : OPENING_TEXT;
+    uint64_t deadline_ms = monotonic_ms() + config->request_timeout_ms;
+    int status = opening == OPENING_TLS && config->gateway != NULL
+                     ? link_admit(&client->link, fd, config->key, deadline_ms)
+                     : link_begin(&client->link, fd, opening == OPENING_TLS ? config->key : NULL, true, deadline_ms);
+    if (status == 0 && opening == OPENING_TLS && config->gateway != NULL) {
+        client->has_credential = credential_of_link(&client->link, &client->credential);
+        status = client->has_credential ? 0 : EKEYREJECTED;
+    }
+    bool lacks_tls = opening == OPENING_TEXT && config->key != NULL && !config->admits_plain;
+    if (status == EKEYREJECTED || lacks_tls)
+        say(SAY_WARN, "refused the client at %s: it does not have the cluster key or a credential", peer);
+    if (status == 0 && lacks_tls && config->explains_refusal)
+        turn_away(client, "this port admits only clients with a credential; use --credential FILE");
+    else if (status == 0 && opening == OPENING_NONE && config->admits_plain)
+        turn_away(client, "closing an idle connection (see --idle-timeout)");
+    return status == 0 && !lacks_tls && opening != OPENING_NONE;
+}
+
+/* Reads no more than the bytes that tell a remote client from one of the text protocol. */
+static bool receive_start(struct client *client)
+{
+    client->input_limit = GATEWAY_MAGIC_BYTES;
+    while (client->filled < GATEWAY_MAGIC_BYTES) {
+        if (!receive(client))
+            return false;
+    }
+    client->input_limit = INPUT_BYTES;
+    return true;
+}
+
+static void converse(struct client *client)
+{
+    const struct text_server_config *config = client->config;
+    struct walrus_error error;
+    if (client->has_credential) {
+        text_session_limit(client->session, &client->credential);
+        if (!receive_start(client))
+            return;
+        if (memcmp(client->input, GATEWAY_MAGIC, GATEWAY_MAGIC_BYTES) == 0) {
+            gateway_serve(config->gateway, &client->link, &client->credential);
+            return;
+        }
+    }
+    /* A length of 0 or beyond the limit has its reply at once. */
+    for (bool has_input = client->filled > 0; has_input || receive(client); has_input = false) {
+        if (!is_admitted(client, &error)) {
+            turn_away(client, error.message);
+            return;
+        }
+        if (!answer(client))
+            return;
+    }
+}
+
 static void serve(int fd, void *context)
 {
-    struct client client = {.config = context};
+    struct client client = {.config = context, .input = malloc(INPUT_BYTES), .input_limit = INPUT_BYTES};
     char peer[ADDRESS_MAX];
     address_of(fd, true, peer);
-    int status =
-        link_begin(&client.link, fd, client.config->key, true, monotonic_ms() + client.config->request_timeout_ms);
-    if (status == EKEYREJECTED)
-        say(SAY_WARN, "refused the client at %s: it does not have the cluster key", peer);
-    if (status == 0) {
+    if (client.input != NULL && admit(&client, fd, peer)) {
         say(SAY_DEBUG, "client %s connected", peer);
         client.session = text_session_create(client.config->service, &client.config->reports);
-        client.input = malloc(INPUT_BYTES);
     }
-    while (client.session != NULL && client.input != NULL && receive(&client) && answer(&client)) {
-    }
+    if (client.session != NULL)
+        converse(&client);
     text_session_destroy(client.session);
     free(client.input);
     buffer_free(&client.replies);
@@ -139,7 +239,7 @@ static void refuse(int fd, void *context)
     const struct text_server_config *config = context;
     struct buffer reply = {0};
     text_reply_error(&reply, "too many connections (see --max-connections)");
-    if (config->key == NULL && !reply.failed)
+    if ((config->key == NULL || config->admits_plain) && !reply.failed)
         (void)send(fd, reply.bytes, reply.length, MSG_DONTWAIT | MSG_NOSIGNAL);
     buffer_free(&reply);
 }

@@ -1,7 +1,8 @@
-/* text_server.h - serves the text protocol on a listening socket. */
+/* text_server.h - serves the client port: the text protocol, and remote clients through the gateway. */
 #ifndef WALRUS_TCP_TEXT_SERVER_H
 #define WALRUS_TCP_TEXT_SERVER_H
 
+#include "service/gateway/gateway.h"
 #include "service/net/link.h"
 #include "service/tcp/text_protocol.h"
 
@@ -12,6 +13,9 @@ struct text_server_config {
     int fd;
     struct service *service;
     const struct link_key *key; /* NULL: no TLS */
+    bool admits_plain;          /* with a key: a client may do without TLS */
+    bool explains_refusal;      /* otherwise it is told so, and not just disconnected */
+    struct gateway *gateway;    /* with a key; NULL: no credentials */
     struct text_reports reports;
     unsigned connections_max;
     uint64_t request_timeout_ms; /* to receive the rest of a request, and to send replies */

@@ -6,4 +6,7 @@ subdir('consumer')
 subdir('replica')
 if get_option('mount') and get_option('tools')
   subdir('tcp')
+  if have_cluster
+    subdir('gateway')
+  endif
 endif

@@ -11,14 +11,14 @@
 #include "service/base/escape.h"
 #include "service/core/service.h"
 #include "service/base/clock.h"
-#include "service/net/link.h"
+#include "service/net/credential.h"
 #include "service/tcp/text_protocol.h"
 #include "tools/client/prompt.h"
 
 #define CONNECT_TIMEOUT_MS 10000
 #define REPLY_TIMEOUT_MS 120000
 
-enum { KEY_ADDRESS = 0x100, KEY_CLUSTER_KEY, KEY_VERSION };
+enum { KEY_ADDRESS = 0x100, KEY_CLUSTER_KEY, KEY_CREDENTIAL, KEY_VERSION };
 
 struct subcommand {
     const char *name;
@@ -35,6 +35,7 @@ static const struct subcommand subcommands[] = {
 struct client {
     const char *address;
     const char *key_path;
+    const char *credential_path;
     const struct subcommand *subcommand;
     char **arguments;
     struct link_key *key;
@@ -126,7 +127,7 @@ static bool exchange(struct client *client, const char *request, size_t size)
         bool closed = status == EPIPE || status == ECONNRESET;
         code = service_fail(&error, WALRUS_E_IO, status, "no reply from %s: %s%s", client->address,
                             closed ? "it closed the connection" : strerror(status),
-                            closed && client->key == NULL ? "; if it uses TLS, add --cluster-key" : "");
+                            closed && client->key == NULL ? "; if it uses TLS, add --cluster-key or --credential" : "");
         link_close(&client->link);
     } else if (code == WALRUS_OK && !reply_is_valid(client, request, size)) {
         code = service_fail(&error, WALRUS_E_IO, EPROTO,
@@ -206,6 +207,9 @@ static error_t parse(int key, char *argument, struct argp_state *state)
     case KEY_CLUSTER_KEY:
         client->key_path = argument;
         return 0;
+    case KEY_CREDENTIAL:
+        client->credential_path = argument;
+        return 0;
     case KEY_VERSION:
         printf("walrus-cli %s\n", walrus_version());
         exit(EXIT_SUCCESS);
@@ -221,6 +225,7 @@ static const struct argp_option options[] = {
     {"addr", KEY_ADDRESS, "HOST:PORT", 0,
      "client port of the server (default: 127.0.0.1:9091; `walrus serve` uses port 8080 unless told otherwise)", 0},
     {"cluster-key", KEY_CLUSTER_KEY, "FILE", 0, "use TLS with this key", 0},
+    {"credential", KEY_CREDENTIAL, "FILE", 0, "use TLS with this credential instead", 0},
     {"version", KEY_VERSION, NULL, 0, "print the version", -1},
     {0},
 };
@@ -242,7 +247,9 @@ int main(int argc, char **argv)
     argp_err_exit_status = EXIT_FAILURE;
     (void)argp_parse(&parser, argc, argv, 0, NULL, &client);
     (void)signal(SIGPIPE, SIG_IGN);
-    if (client.key_path != NULL && link_key_load(client.key_path, &client.key, &error) != WALRUS_OK) {
+    if (client.credential_path != NULL
+            ? credential_load(client.credential_path, NULL, &client.key, &error) != WALRUS_OK
+            : client.key_path != NULL && link_key_load(client.key_path, &client.key, &error) != WALRUS_OK) {
         print(stderr, "walrus-cli: ", error.message, strlen(error.message));
         return EXIT_FAILURE;
     }

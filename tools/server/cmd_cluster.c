@@ -1,17 +1,12 @@
 /* walrus cluster status, remove, transfer, move, upgrade and key. */
-#include <errno.h>
-#include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/random.h>
-#include <unistd.h>
 
 #include "tools/cli/output.h"
 #include "tools/server/cluster_ask.h"
 #include "tools/server/commands.h"
-
-#define KEY_BYTES 32
+#include "tools/server/key_files.h"
 
 /* ---- status ---- */
 
@@ -202,22 +197,8 @@ const struct command cmd_cluster_upgrade = {
 
 static int run_key(struct cli *cli, int argc, char **argv)
 {
-    unsigned char secret[KEY_BYTES];
-    char text[2 * KEY_BYTES + 2];
     cli_parse(cli, argc, argv, NULL);
-    const char *path = cli->arguments[0];
-    if (getrandom(secret, sizeof secret, 0) != sizeof secret)
-        return cli_error(cli, CLI_UNAVAILABLE, "cannot get random bytes: %s", strerror(errno));
-    for (size_t i = 0; i < KEY_BYTES; i++)
-        (void)snprintf(text + 2 * i, 4, "%02x\n", secret[i]);
-    int fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-    bool written = fd >= 0 && write(fd, text, strlen(text)) == (ssize_t)strlen(text) && fsync(fd) == 0;
-    int status = written ? CLI_OK : cli_error(cli, CLI_IO, "cannot create '%s': %s", path, strerror(errno));
-    if (fd >= 0)
-        close(fd);
-    if (fd >= 0 && !written)
-        unlink(path);
-    return status;
+    return key_file_create(cli, cli->arguments[0]);
 }
 
 const struct command cmd_cluster_key = {

@@ -12,17 +12,21 @@
 #include <unistd.h>
 
 #include "service/node/cluster_config.h"
+#include "service/core/operation.h"
 #include "service/host/mount_table.h"
 #include "service/base/buffer.h"
 #include "service/base/clock.h"
 #include "tools/cli/child.h"
 #include "tools/cli/output.h"
+#include "tools/server/key_files.h"
 #include "tools/server/local_nodes.h"
 
 #define LOOK_MS 50
 #define TIMEOUT_DEFAULT_NS (UINT64_C(120) * 1000000000u)
 #define SHOWN_LOG_BYTES 2048
-#define OWN_ARGUMENTS 12
+#define OWN_ARGUMENTS 13
+#define KEY_NAME "cluster.key"
+#define CREDENTIAL_NAME "admin.credential"
 
 enum { KEY_TIMEOUT = CLI_KEY_PRIVATE };
 
@@ -32,6 +36,7 @@ struct up {
     struct local_nodes local;
     pid_t started[LOCAL_NODES]; /* children of this command that have not exited */
     off_t log_start[LOCAL_NODES];
+    char key_path[PATH_MAX + sizeof KEY_NAME]; /* empty if the cluster has no key, or one of the user's */
 };
 
 static error_t parse(int key, char *argument, struct argp_state *state)
@@ -48,6 +53,35 @@ static error_t parse(int key, char *argument, struct argp_state *state)
 }
 
 /* ---- starting ---- */
+
+/* A cluster that was started without a key stays so, because its running nodes could not talk to one that has it. */
+static int prepare_key(struct up *up, bool is_new)
+{
+    const struct credential admin = {"admin", RIGHT_ANY, CREDENTIAL_NO_ID, CREDENTIAL_NO_ID};
+    char path[PATH_MAX + sizeof CREDENTIAL_NAME];
+    struct buffer text = {0};
+    int status = CLI_OK;
+    for (unsigned i = 1; i < up->cli->argument_count; i++) {
+        if (strstr(up->cli->arguments[i], "cluster-key") != NULL)
+            return CLI_OK;
+    }
+    (void)snprintf(up->key_path, sizeof up->key_path, "%s/" KEY_NAME, up->local.directory);
+    (void)snprintf(path, sizeof path, "%s/" CREDENTIAL_NAME, up->local.directory);
+#ifdef WALRUS_CLUSTER /* without it the nodes say why they cannot start */
+    if (is_new && access(up->key_path, F_OK) != 0)
+        status = key_file_create(up->cli, up->key_path);
+#else
+    (void)is_new;
+#endif
+    if (access(up->key_path, F_OK) != 0) {
+        up->key_path[0] = '\0';
+    } else if (status == CLI_OK && access(path, F_OK) != 0) {
+        status = credential_make(up->cli, &admin, up->key_path, &text);
+        status = status == CLI_OK ? secret_file_create(up->cli, path, text.chars, text.length) : status;
+    }
+    buffer_free(&text);
+    return status;
+}
 
 /* The node says this too, but only in its log file. */
 static void warn_of_hidden_files(const struct cli *cli, const struct local_node *node)
@@ -88,12 +122,16 @@ static int start_node(struct up *up, unsigned index, bool is_new)
                    up->local.nodes[index == 2 ? 1 : 2].raft_port);
     const char *own[] = {"walrus", "serve",  "-D",     node->data_dir, "--mount", node->mount,
                          words[0], words[1], words[2], words[3],       words[4]};
-    _Static_assert(sizeof own / sizeof own[0] <= OWN_ARGUMENTS, "room for all");
+    _Static_assert(sizeof own / sizeof own[0] + 2 <= OWN_ARGUMENTS, "room for all");
     size_t count = sizeof own / sizeof own[0];
     if (is_new) {
         count -= index == 0 ? 2 : 1;
     }
     memcpy(argv, own, count * sizeof *argv);
+    if (up->key_path[0] != '\0') {
+        argv[count++] = "--cluster-key";
+        argv[count++] = up->key_path;
+    }
     memcpy(argv + count, up->cli->arguments + 1, extra * sizeof *argv);
 
     warn_of_hidden_files(up->cli, node);
@@ -241,6 +279,13 @@ static void print_for_people(const struct up *up)
                "\nTry:\n  echo hello >>%s/mnt1/orders\n  cat %s/mnt2/orders\n  walrus cluster status %s\n  "
                "walrus cluster down %s\n",
                directory, directory, directory, directory);
+    if (up->key_path[0] != '\0') {
+        const struct local_node *nodes = up->local.nodes;
+        out_printf(&std_out,
+                   "\nFor a mount that stores nothing and outlives any one node:\n  mkdir -p %s/remote\n  walrusfs "
+                   "walrus://127.0.0.1:%u,127.0.0.1:%u,127.0.0.1:%u %s/remote -o credential=%s/" CREDENTIAL_NAME "\n",
+                   directory, nodes[0].client_port, nodes[1].client_port, nodes[2].client_port, directory, directory);
+    }
     buffer_free(&word);
 }
 
@@ -253,6 +298,9 @@ static int run_up(struct cli *cli, int argc, char **argv)
     int status = local_nodes_open(&up.local, cli, cli->arguments[0], true);
     bool is_open = status == CLI_OK;
     bool is_new = is_open && !local_node_has_data(&nodes[1]) && !local_node_has_data(&nodes[2]);
+    if (is_open) {
+        status = prepare_key(&up, is_new && !local_node_has_data(&nodes[0]));
+    }
     for (unsigned i = 0; status == CLI_OK && i < LOCAL_NODES; i++) {
         status = local_node_process(&nodes[i]) == 0 ? start_node(&up, i, is_new) : CLI_OK;
     }
@@ -290,8 +338,10 @@ const struct command cmd_cluster_up = {
     .arguments_max = COMMAND_ARGUMENTS_ANY,
     .doc = "Starts three nodes in the background and waits until they form a cluster. Node N keeps its data in "
            "DIR/dataN, is mounted on DIR/mntN, and writes its messages to DIR/nodeN.log. Run the command again to "
-           "resume the cluster, or to start only the nodes that are down.\v"
-           "The nodes use free ports on 127.0.0.1, which are saved in DIR/ports. Every local user can connect to them. "
+           "resume the cluster, or to start only the nodes that are down. A new cluster gets the key DIR/" KEY_NAME
+           " and a credential with all rights, DIR/" CREDENTIAL_NAME ".\v"
+           "The nodes use free ports on 127.0.0.1, which are saved in DIR/ports. Every local user can connect to them, "
+           "unless the nodes have --require-credential. "
            "Options after -- go to `walrus serve` for each node that is started; they are not saved. One machine gives "
            "no protection against losing that machine, so use this for trying out and testing.\n"
            "--json prints one object per node: node, pid, data_dir, mount, client_port, raft_port.",

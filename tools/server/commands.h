@@ -13,5 +13,8 @@ extern const struct command cmd_cluster_move;
 extern const struct command cmd_cluster_upgrade;
 extern const struct command cmd_cluster_verify;
 extern const struct command cmd_cluster_key;
+extern const struct command cmd_credential_create;
+extern const struct command cmd_credential_show;
+extern const struct command cmd_credential_revoke;
 
 #endif

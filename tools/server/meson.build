@@ -4,6 +4,8 @@ tool_sources += files(
   'cmd_cluster.c',
   'cmd_cluster_up.c',
   'cmd_cluster_verify.c',
+  'cmd_credential.c',
   'cmd_serve.c',
+  'key_files.c',
   'local_nodes.c',
 )

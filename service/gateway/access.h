@@ -1,0 +1,19 @@
+/* access.h - what a credential may do. */
+#ifndef WALRUS_GATEWAY_ACCESS_H
+#define WALRUS_GATEWAY_ACCESS_H
+
+#include "service/core/backend.h"
+#include "service/net/credential.h"
+
+/*
+ * Checks the rights for an operation, and with a uid also the permissions of the names that it uses. Makes that user
+ * the owner of what the operation creates. A refusal is WALRUS_E_PERMISSION with EACCES. Never waits for other nodes.
+ */
+enum walrus_code access_check(struct service *service, const struct credential *credential, unsigned number,
+                              struct mutation *arguments, struct walrus_error *error);
+
+/* The same for a named request. */
+enum walrus_code access_check_request(const struct credential *credential, const char *name,
+                                      struct walrus_error *error);
+
+#endif

@@ -1,0 +1,9 @@
+gateway_environment = {'WALRUS': walrus_tool.full_path(), 'WALRUS_CLI': walrus_cli.full_path()}
+foreach name, arguments : {
+  'admission': [files('test_admission.py')],
+  'once on one server': [files('test_once.py'), 'Single'],
+  'once on a cluster': [files('test_once.py'), 'Cluster'],
+}
+  test('gateway ' + name, python, args: ['-B', arguments], env: gateway_environment,
+    depends: [walrusfs, walrus_tool, walrus_cli], suite: 'tools', timeout: 300)
+endforeach

@@ -1,0 +1,250 @@
+"""Every change of a remote client is applied once, whenever its server dies."""
+import os
+import re
+import struct
+import subprocess
+import unittest
+
+from remote_rig import (BYE, CHANGES, OPERATE, PING, PUSH_END, RETRY, Case, numbers, operation, row, text, until)
+
+CREATE_EXCLUSIVE = 3
+ONE = row(0, 1)
+SETTINGS = row(0o600, 0, 0, 0, 0, 0, 0, 0)
+NO_CLIENT_MAY = {"END_SESSION", "RELOADED"}
+
+
+def every_change(client):
+    """Yields the kind and the fields of one change of each kind. The caller applies each before the next."""
+    topic, other = client.create("t"), client.create("u")
+    yield "APPEND", dict(topic=topic, flags=0, entries=[b"%d" % i for i in range(20)])
+    yield "APPEND_TOPICS", dict(flags=0, batch=[(topic, b"a"), (other, b"b"), (other, b"c"), (topic, b"d")])
+    yield "SYNC", {}
+    yield "TOPIC_SYNC", dict(topic=topic)
+    yield "LOG_CONFIGURE", dict(flags=0, defaults=SETTINGS)
+    yield "UNDO_CONFIGURE", dict(undo=row(3600000, 1 << 30))
+    yield "NAMESPACE_CREATE", dict(name="n")
+    yield "SET_ATTRIBUTES", dict(name="n", id=0, flags=1, settings=SETTINGS)
+    yield "NAMESPACE_REMOVE", dict(name="n")
+    yield "TOPIC_CREATE", dict(name="v", flags=CREATE_EXCLUSIVE)
+    yield "TOPIC_UNLINK", dict(name="v")
+    yield "TOPIC_RESTORE", dict(name="v", id=0)
+    yield "TOPIC_DELETE", dict(name="v")
+    client.create("w")
+    client.change("TOPIC_UNLINK", name="w")
+    yield "TOPIC_PURGE", dict(name="w", id=0)
+    yield "TOPIC_CONFIGURE", dict(topic=topic, flags=0, settings=SETTINGS)
+    yield "TOPIC_TRIM", dict(topic=other, start=1)
+    yield "GROUP_CREATE", dict(name="g")
+    yield "GROUP_CONFIGURE", dict(name="g", consistency=row(0, 0))
+    yield "GROUP_SET_QUEUE", dict(name="g", queue=numbers(0, 5) + text("dead"))
+    yield "GROUP_SET_BACKOFF", dict(name="g", delay=0)
+    cursor = 64 * (client.count + 1) + client.next_slot
+    yield "CURSOR_OPEN", dict(topic=topic, name="g")
+    yield "CURSOR_READ", dict(cursor=cursor, flags=0, limits=ONE)
+    yield "CURSOR_TAKE", dict(cursor=cursor, flags=0, ms=0, limits=row(1000, 7))
+    yield "ACKNOWLEDGE", dict(cursor=cursor, start=1, count=1)
+    yield "EXTEND", dict(cursor=cursor, start=2, count=1, ms=3600000)
+    yield "DEAD_LETTER", dict(cursor=cursor, other="dead", start=2)
+    yield "DELAY", dict(cursor=cursor, start=3, count=1, delay=3600000)
+    yield "GIVE_BACK", dict(cursor=cursor, start=4, count=1)
+    yield "REJECT", dict(cursor=cursor, start=5, count=1)
+    yield "RELEASE", dict(cursor=cursor, start=6, count=1)
+    yield "CLAIM", dict(cursor=cursor, start=6, count=1, ms=0)
+    yield "TAKE_JOBS", dict(cursor=cursor, flags=0, limits=ONE)
+    yield "TAKE_MISSED", dict(cursor=cursor)
+    yield "CURSOR_SKIP", dict(cursor=cursor)
+    yield "EXPIRE", {}
+    yield "CURSOR_SET", dict(cursor=cursor, start=15)
+    yield "CURSOR_CLOSE", dict(cursor=cursor)
+    yield "CURSOR_DELETE", dict(topic=topic, name="g")
+    yield "FORGET_DAMAGED", {}
+    yield "GROUP_DELETE", dict(name="g")
+
+
+def results(kind, reply):
+    """Without the topic's info, which is that of the moment."""
+    size = {"APPEND": 24, "APPEND_TOPICS": 96, "TOPIC_CREATE": 8}.get(kind) if reply.code == "OK" else None
+    return reply.code, reply.body[:size]
+
+
+def apply_every_change(client):
+    """Each in a slot of its own, so that none is confirmed."""
+    done, client.next_slot = [], 1
+    for kind, fields in every_change(client):
+        request = client.numbered(kind, client.next_slot, **fields)
+        reply = client.call(OPERATE, request)
+        assert reply.code == "OK", (kind, reply)
+        done.append((kind, request, results(kind, reply)))
+        client.next_slot += 1
+    assert {kind for kind, _, _ in done} == set(CHANGES) - NO_CLIENT_MAY
+    return done
+
+
+def contents(server):
+    names = server.walrus("topic", "ls").stdout
+    return sorted(re.findall(r"^(\S+)", names, re.M)), [server.walrus("cat", name).stdout for name in ("t", "u", "dead")]
+
+
+def cut_last_record(server):
+    """Leaves the journal as a crash would between applying a change and noting its result."""
+    path = os.path.join(server.directory, "sessions")
+    with open(path, "rb") as file:
+        data = file.read()
+    start = 0
+    while (end := start + 16 + struct.unpack_from("<Q", data, start)[0]) < len(data):
+        start = end
+    os.truncate(path, start + 20)
+
+
+class Cluster(Case):
+    def test_a_node_dies_before_its_replies_arrive(self):
+        nodes = self.cluster("--raft-log-bytes=64K")
+        client = self.client(nodes[0])
+        done = apply_every_change(client)
+        jobs = client.create("jobs")
+        client.append(jobs, b"held", b"free")
+        cursor = client.cursor(jobs)
+        self.assertEqual(client.take(cursor), 0)
+        before = contents(nodes[1])
+
+        def repeat_all(node):
+            client.connect(node)
+            for kind, request, expected in done:
+                self.assertEqual(results(kind, client.call(OPERATE, request)), expected, kind)
+            self.assertEqual(contents(node), before)
+        nodes[0].kill()
+        repeat_all(nodes[1])
+        # The first node has to copy an image, and the results come with it.
+        for _ in range(40):
+            client.append(jobs, bytes(50000))
+        nodes[0].start()
+        repeat_all(nodes[0])
+        rival = self.client(nodes[2])
+        self.assertEqual(rival.take(rival.cursor(jobs)), 1)
+        client.change("ACKNOWLEDGE", cursor=cursor, start=0, count=1)
+        verified = nodes[0].walrus("cluster", "verify")
+        self.assertEqual(verified.returncode, 0, verified)
+        until(lambda: all(b"127.0.0.1:%d\0" % node.port in client.call(PING).body for node in nodes), "all are listed")
+
+        self.assertEqual(nodes[1].walrus("credential", "revoke", "admin").returncode, 0)
+        self.assertIn(b"was revoked", client.push(PUSH_END).body)
+        nodes[2].kill()
+        self.assertIn(b"was revoked", client.refusal(nodes[2].start()))
+
+    def test_appends_in_flight_keep_their_order(self):
+        nodes = self.cluster()
+        client = self.client(nodes[0])
+        topic = client.create("t")
+        for turn, node in enumerate(nodes):
+            requests = [client.numbered("APPEND", slot, topic=topic, flags=0, entries=[b"%d" % (64 * turn + slot)])
+                        for slot in range(64)]
+            sent = [client.send(OPERATE, request) for request in requests]
+            client.reply(sent[0])
+            node.kill()
+            client.connect(nodes[(turn + 1) % 3])
+            replies = [client.reply(number) for number in [client.send(OPERATE, request) for request in requests]]
+            self.assertEqual([reply.number(1) for reply in replies], list(range(64 * turn, 64 * turn + 64)))
+            node.start()
+        self.assertEqual(client.stream(topic), b"".join(b"%d\n" % i for i in range(192)))
+
+    def test_a_silent_client_loses_its_claims(self):
+        nodes = self.cluster("--claim-timeout=2s")
+        check_silence(self, nodes[1], nodes[2])
+
+
+def check_silence(case, server, other):
+    client = case.client(server)
+    topic = client.create("t")
+    client.append(topic, b"lost", b"kept")
+    cursor = client.cursor(topic)
+    case.assertEqual(client.take(cursor), 0)
+    pinging = case.client(other)
+    held = pinging.cursor(topic)
+    case.assertEqual(pinging.take(held), 1)
+    rival = case.client(other)
+    wanted = rival.cursor(topic)
+    case.assertEqual(until(lambda: pinging.call(PING) and (got := rival.take(wanted)) is not None and [got],
+                           "the claim ends"), [0])
+    case.assertEqual(client.push(PUSH_END).flags, RETRY)
+    case.assertIsNone(client.connect(server).take(cursor))  # its handle is still open
+    pinging.change("ACKNOWLEDGE", cursor=held, start=1, count=1)
+    case.assertEqual(rival.call(BYE).code, "OK")
+    case.assertEqual(client.take(cursor), 0)
+    case.assertEqual(rival.hello(other).code, "DELETED")
+
+
+class Single(Case):
+    def test_it_dies_before_its_replies_arrive(self):
+        server = self.single()
+        client = self.client(server)
+        done = apply_every_change(client)
+        cursor = client.cursor(client.create("jobs"))
+        before = contents(server)
+        for _ in range(2):  # from the records, then from the table
+            server.kill()
+            client.connect(server.start())
+            for kind, request, expected in done:
+                reply = client.call(OPERATE, request)
+                if kind not in ("CURSOR_TAKE", "TAKE_JOBS"):  # their claims are gone, so they run again
+                    self.assertEqual(results(kind, reply), expected, kind)
+            self.assertEqual(contents(server), before)
+            self.assertIsNone(client.take(cursor))
+
+    def test_it_dies_before_it_has_noted_the_result(self):
+        server = self.single()
+        client = self.client(server)
+        client.next_slot = 0
+        for kind, fields in every_change(client):
+            request = client.numbered(kind, **fields)
+            expected = results(kind, client.call(OPERATE, request))
+            if kind == "CURSOR_OPEN":
+                break
+            before = contents(server)
+            server.kill()
+            cut_last_record(server)
+            reply = client.connect(server.start()).call(OPERATE, request)
+            if kind != "TOPIC_PURGE":  # it finds nothing to purge
+                self.assertEqual(results(kind, reply), expected, kind)
+            self.assertEqual(contents(server), before, kind)
+
+    def test_an_equal_entry_of_another_writer_is_no_evidence(self):
+        server = self.single()
+        client = self.client(server)
+        topic = client.create("t")
+        server.stop()
+        subprocess.run(["cp", "-a", "--sparse=always", server.directory, os.path.join(self.work, "before")], check=True)
+        request = client.numbered("APPEND", topic=topic, flags=0, entries=[b"same"])
+        client.connect(server.start()).call(OPERATE, request)
+        server.kill()
+        cut_last_record(server)
+        # The journal announces an append that this log lacks, and somebody else appends the same bytes.
+        os.replace(os.path.join(server.directory, "sessions"), os.path.join(self.work, "before", "sessions"))
+        server.directory = os.path.join(self.work, "before")
+        self.assertEqual(server.walrus("produce", "t", given="same\n").returncode, 0)
+        self.assertEqual(client.connect(server.start()).call(OPERATE, request).number(1), 1)
+        self.assertEqual(client.stream(topic), b"same\nsame\n")
+
+    def test_an_old_serial_and_an_old_connection_change_nothing(self):
+        server = self.single()
+        client = self.client(server)
+        topic = client.create("t")
+        old = client.numbered("APPEND", topic=topic, flags=0, entries=[b"old"])
+        client.append(topic, b"new")
+        self.assertEqual(client.call(OPERATE, old).code, "INVALID")
+        successor = self.client(None)
+        successor.session, successor.resumes = client.session, 1
+        successor.connect(server)
+        try:
+            client.send(OPERATE, operation(6400, "APPEND", topic=topic, flags=0, entries=[b"late"]))
+        except ConnectionResetError:
+            pass
+        self.assertEqual(client.push(PUSH_END).flags, RETRY)
+        self.assertEqual(successor.stream(topic), b"new\n")
+
+    def test_a_silent_client_loses_its_claims(self):
+        server = self.single("--claim-timeout=2s")
+        check_silence(self, server, server)
+
+
+if __name__ == "__main__":
+    unittest.main()
