@@ -2,6 +2,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "service/core/service.h"
 #include "service/parse/time_text.h"
@@ -105,18 +106,29 @@ static void print_json(const struct service_cursor_report *report)
                        json_u64(report->backlog.delayed_entries)));
 }
 
+/* Scripts read the five columns of the table, so only a terminal gets more. */
+static bool shows_backlog(void)
+{
+    return isatty(STDOUT_FILENO);
+}
+
 static void print_text(const struct service_cursor_report *report)
 {
     const struct walrus_cursor_info *cursor = &report->cursor;
     const struct walrus_queue_info *queue = &report->queue;
     const struct service_last_consumer *last = &report->last_consumer;
+    uint64_t lag_seconds = report->backlog.lag_ns / 1000000000U;
+    uint64_t delayed = report->backlog.delayed_entries;
     char text[TIME_TEXT_MAX];
 
-    out_printf(&std_out,
-               "%-24s %12" PRIu64 " %12" PRIu64 " %12" PRIu64 " %14" PRIu64 " %10" PRIu64 " %10" PRIu64 "%s\n",
-               report->topic, cursor->sequence, report->next_sequence, cursor->lag_entries, cursor->lag_bytes,
-               report->backlog.lag_ns / 1000000000U, report->backlog.delayed_entries,
+    out_printf(&std_out, "%-24s %12" PRIu64 " %12" PRIu64 " %12" PRIu64 " %14" PRIu64, report->topic, cursor->sequence,
+               report->next_sequence, cursor->lag_entries, cursor->lag_bytes);
+    if (shows_backlog())
+        out_printf(&std_out, " %10" PRIu64 " %10" PRIu64, lag_seconds, delayed);
+    out_printf(&std_out, "%s\n",
                cursor->damaged ? "  damaged: the position is lost; `walrus cursor set` lets retention go on" : "");
+    if (!shows_backlog() && delayed > 0)
+        out_printf(&std_out, "  delayed: %" PRIu64 ", lag: %" PRIu64 "s\n", delayed, lag_seconds);
     if (queue->in_flight > 0 || queue->redeliveries > 0 || queue->dead_letters > 0)
         out_printf(
             &std_out, "  in flight: %" PRIu64 ", oldest: %s, redeliveries: %" PRIu64 ", dead letters: %" PRIu64 "\n",
@@ -134,8 +146,8 @@ static void print_group(struct describe *describe, const char *group)
     if (!json && describe->cli->argument_count != 1)
         out_printf(&std_out, "%s%s:\n", describe->printed ? "\n" : "", group);
     if (!json)
-        out_printf(&std_out, "%-24s %12s %12s %12s %14s %10s %10s\n", "TOPIC", "CURSOR", "END", "LAG", "BYTES",
-                   "SECONDS", "DELAYED");
+        out_printf(&std_out, "%-24s %12s %12s %12s %14s%s\n", "TOPIC", "CURSOR", "END", "LAG", "BYTES",
+                   shows_backlog() ? "    SECONDS    DELAYED" : "");
     describe->printed = true;
     for (size_t i = first_row_of(describe, group);
          i < describe->count && strcmp(describe->rows[i]->report.cursor.group, group) == 0; i++)
@@ -209,8 +221,9 @@ const struct command cmd_group_describe = {
     .arguments_max = COMMAND_ARGUMENTS_ANY,
     .doc =
         "Shows, for each topic that a group uses, the group's next entry, the end of the topic, and the entries and "
-        "bytes that are not consumed yet. SECONDS is the age of the oldest such entry, and DELAYED counts those that "
-        "were given back for later. Without GROUP, it shows all groups.\v"
+        "bytes that are not consumed yet. On a terminal, SECONDS is the age of the oldest such entry, and DELAYED "
+        "counts those that were given back for later; scripts get both from --json. "
+        "Without GROUP, it shows all groups.\v"
         "Indented lines add the entries in flight (held but not acknowledged), the age of the oldest one, the totals "
         "of redeliveries and dead letters, and the last program that consumed by opening the topic with "
         "O_NONBLOCK.\n"

@@ -56,7 +56,9 @@ expect "after a kill" "4 5; 1 " \
 [ "$(stat_of jobs default lag_ns)" -gt 0 ] || fail "no lag_ns"
 grep -qx 'walrus_group_delayed_entries{topic="retried",group="slow"} 4' "$MNT/.walrus/metrics" || fail "the metric"
 grep -q '^walrus_group_lag_seconds{topic="jobs",group="default"} [0-9.]*[1-9]' "$MNT/.walrus/metrics" || fail "the lag"
-expect "describe" 4 "$("$WALRUS" group describe slow | awk '$1 == "retried" { print $7 }')"
+expect "describe" "delayed: 4," "$("$WALRUS" group describe slow | grep -o 'delayed: [0-9]*,')"
+expect "describe on a terminal" 4 "$(python3 -c 'import pty, sys; pty.spawn(sys.argv[1:])' "$WALRUS" group describe slow </dev/null |
+    awk '$1 == "retried" { print $7 + 0 }')"
 echo end >"$MNT/.cursor/jobs"
 expect "a moved cursor" "0 0" "$(stat_of jobs default delayed) $(stat_of jobs default lag_ns)"
 

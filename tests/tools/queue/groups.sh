@@ -49,18 +49,17 @@ out_is "$tmp/wanted"
 
 # ---- describe
 expect 0 "$WALRUS" group describe billing
-printf '%s\n' 'TOPIC CURSOR END LAG BYTES SECONDS DELAYED' "a/orders 40 100 60 $(tail -n 60 "$tmp/lines" | wc -c) S 0" \
-    'events 4 4 0 0 S 0' >"$tmp/wanted"
-tr -s ' ' <"$tmp/out" | sed -E 's/ [0-9]+ 0$/ S 0/' >"$tmp/squeezed"
+printf '%s\n' 'TOPIC CURSOR END LAG BYTES' "a/orders 40 100 60 $(tail -n 60 "$tmp/lines" | wc -c)" 'events 4 4 0 0' >"$tmp/wanted"
+tr -s ' ' <"$tmp/out" >"$tmp/squeezed"
 cmp "$tmp/squeezed" "$tmp/wanted" || fail "describe: $(cat "$tmp/squeezed")"
 expect 0 "$WALRUS" group describe --json billing default
 json '([(c["group"], c["topic"], c["cursor"], c["durable"], c["lag"]) for c in o] ==
     [("billing", "a/orders", 40, 40, 60), ("billing", "events", 4, 4, 0), ("default", "events", 1, 1, 3)])'
 expect 66 "$WALRUS" group describe nobody
 expect 0 "$WALRUS" group describe
-tr -s ' ' <"$tmp/out" | sed -E 's/ [0-9]+ 0$/ S 0/' >"$tmp/squeezed"
+tr -s ' ' <"$tmp/out" >"$tmp/squeezed"
 head=$(head -n 1 "$tmp/wanted")
-printf '%s\n' default: "$head" 'events 1 4 3 15 S 0' '' billing: "$(cat "$tmp/wanted")" '' 'audit trail:' "$head" '' slow: "$head" >"$tmp/all"
+printf '%s\n' default: "$head" 'events 1 4 3 15' '' billing: "$(cat "$tmp/wanted")" '' 'audit trail:' "$head" '' slow: "$head" >"$tmp/all"
 cmp "$tmp/squeezed" "$tmp/all" || fail "all groups: $(cat "$tmp/squeezed")"
 expect 0 "$WALRUS" group describe --json
 json '[(c["group"], c["topic"]) for c in o] == [("default", "events"), ("billing", "a/orders"), ("billing", "events")]'
