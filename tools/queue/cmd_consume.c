@@ -732,7 +732,8 @@ const struct command cmd_consume = {
         "While the log is mounted, several workers of one group share the entries.\n"
         "Without --follow, the command still waits for the entries that it has delayed.\n"
         "A job finds WALRUS_ENTRY_TOPIC, WALRUS_ENTRY_SEQUENCE, WALRUS_ENTRY_DELIVERY (1, 2, ... across workers) and "
-        "WALRUS_ENTRY_ATTEMPT (1, 2, ... within one delivery) in its environment. The worker ends all processes of "
+        "WALRUS_ENTRY_ATTEMPT (1, 2, ... within one delivery) in its environment, and the entry's metadata in "
+        "WALRUS_ENTRY_KEY, WALRUS_ENTRY_HEADER_NAME, WALRUS_ENTRY_PRODUCER_TIME and WALRUS_ENTRY_NULL. The worker ends all processes of "
         "a job before it gives the entry back, and kills them if it loses its daemon.\n"
         "--job-timeout, --max-deliveries and --dead-letter default to the settings of `walrus group config`.\n"
         "--json: one object per entry: sequence, offset, time_ns, length, and data (text) or base64.",

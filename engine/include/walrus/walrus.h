@@ -672,7 +672,7 @@ struct walrus_read_limits {
  * Reads entries from `position` and advances it. A count of 0 means the end. Every checksum is verified. A read stops
  * before a damaged entry, and the next one returns WALRUS_E_DAMAGED without moving. WALRUS_E_RANGE means that the
  * position was freed; continue at the topic's first_sequence. Entries that a repair gave up are skipped between two
- * reads.
+ * reads. A read also ends once its entries' metadata (walrus_metadata.h) exceeds both max_bytes and 1 MiB.
  */
 enum walrus_code walrus_read_entries(struct walrus_topic *topic, struct walrus_position *position,
                                      const struct walrus_read_limits *limits, struct walrus_entries *entries,

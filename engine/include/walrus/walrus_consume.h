@@ -292,6 +292,10 @@ enum walrus_code walrus_cursor_release(struct walrus_cursor *cursor, uint64_t se
  * framing of the cursor's topic. On failure the handle still holds the entry. WALRUS_E_RANGE if it does not hold it or
  * the entry was trimmed; WALRUS_E_INVALID if `dead_letter` is the cursor's own topic.
  *
+ * The copy keeps the entry's metadata (walrus_metadata.h), and gets five headers in place of earlier ones of their names:
+ * walrus.topic, walrus.group, walrus.sequence, walrus.deliveries and walrus.reason. The reason is "rejected" here, and
+ * "max-deliveries" where that limit moves the entry.
+ *
  * A move never shows the entry to a user who cannot read the cursor's topic. A new topic gets stricter attributes if
  * the namespaces of the cursor's topic require them. An existing topic that admits more readers is WALRUS_E_INVALID
  * (EACCES).
