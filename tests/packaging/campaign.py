@@ -219,33 +219,45 @@ def try_cluster_by_hand(machines):
         elif command not in serves:
             on_all(machines, lambda machine: machine.sh(command))
 
-    def start(machine):
-        command = for_node(machine, serves[min(machine.number, len(serves)) - 1])
+    def start(machine, flags=""):
+        command = f"{for_node(machine, serves[0])} {flags}"
         machine.sh(f"systemd-run --collect --unit=by-hand -p KillMode=mixed sh -c {shlex.quote('exec ' + command)}")
 
     data, place = (re.search(rf" {flag} (\S+)", serves[0])[1] for flag in ("-D", "--mount"))
     on_all(machines, start)
     check_cluster(machines, place, "one")
 
-    step("cluster.md: watching it")
+    step("cluster.md: watching it, and looking for damage")
     status = f"walrus -D {data} cluster status"
     wait_for(lambda: len(re.findall(r":6000 .*(leader|follower)", first.sh(status))) == 3, "three voters")
-    for line in "".join(CLUSTER.blocks("Watching it")).splitlines():
-        if line.startswith("$ "):
-            first.sh(line[2:])
+    for line in "".join(CLUSTER.blocks("Watching it") + CLUSTER.blocks("Damage and healing")).splitlines():
+        if line.startswith(("$ ", "walrus ")):
+            first.sh(f"export WALRUS_DATA_DIR={data}; {line.removeprefix('$ ')}")
 
     step("cluster.md: changing the nodes")
 
     def control(command, node=""):
         return first.sh(f"WALRUS_DATA_DIR={data} {CLUSTER.quoted(command).replace('ID', str(node))}")
 
+    control("walrus cluster upgrade")
     control("walrus cluster transfer ID", 2)
     wait_for(lambda: "led by node 2" in first.sh(status), "node 2 to lead")
     control("walrus cluster remove ID", 3)
+    wait_for(lambda: not machines[2].succeeds("systemctl is-active by-hand"), "the removed node to exit")
     machines[2].sh(f"systemctl stop by-hand || true; rm -r {data}")
     check_cluster(machines[:2], place, "two")
     start(machines[2])
     check_cluster(machines, place, "three")
+
+    step("cluster.md: a majority is lost for good")
+    cluster = re.search(r"cluster (\w+),", first.sh(status))[1]
+    on_all(machines, lambda machine: machine.sh("systemctl stop by-hand"))
+    on_all(machines[1:], lambda machine: machine.sh(f"rm -r {data}"))
+    start(first, CLUSTER.quoted("--recover ID").replace("ID", cluster))
+    check_cluster([first], place, "four")
+    on_all(machines[1:], start)
+    check_cluster(machines, place, "five")
+    expect("entries", "one two three four five", machines[2].sh(f"xargs <{place}/orders"))
     on_all(machines, lambda machine: machine.sh(f"systemctl stop by-hand; rm -r {data}"))
 
 
