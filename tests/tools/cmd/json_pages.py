@@ -140,6 +140,7 @@ def run_all(runner):
     run("produce", "t", stdin=b"one\ntwo\n\xff\xfe\nfour\n")
     run("produce", "--sync", "bad", stdin=b"first\nspoil me\nlast\n")
     run("batch", stdin=b"t\tfive\nu\tsix\n")
+    run("batch", stdin=b"@key\tk\n@header\ta=b\n@header\tc\n@time\t@5\n@null\nt\t\n@key\t\xff\n@header\t\xff=\xff\nt\tx\n")
     run("cat", "t")
     run("tail", "t")
     run("group ls")
