@@ -147,6 +147,22 @@ class Stored(unittest.TestCase):
                     self.assertNotIn("damage", node.messages())
                     self.assertRegex(node.walrus("check"), "^clean")
 
+    def test_delays_wait_for_the_upgrade(self):
+        changes = (("group", "config", "audit", "--backoff", "1h"), ("topic", "config", "jobs", "unfinished=drop"))
+        with Cluster(*FLAGS) as cluster:
+            node = unpack(cluster, FIXTURES / "0.2.1.tar.zst")[0]
+            for words in changes:
+                self.assertRaisesRegex(RuntimeError, "walrus cluster upgrade", node.walrus, *words)
+            with (node.mount / ".work" / "jobs").open("r+b", buffering=0) as queue:
+                queue.read(100)
+                for answer in (b"nack 1h", b"extend 1h"):
+                    self.assertRaisesRegex(OSError, "not supported", queue.write, answer)
+                node.walrus("cluster", "upgrade")
+                queue.write(b"nack 1h")
+            for words in changes:
+                node.walrus(*words)
+            self.assertIn("group.default.delayed 1", (node.mount / ".stat" / "jobs").read_text())
+
 
 if __name__ == "__main__":
     if not (os.access("/dev/fuse", os.W_OK) and can_unshare("--net") and all(map(shutil.which, ("zstd", "ip")))):
