@@ -9,6 +9,7 @@ import collections
 import concurrent.futures
 import contextlib
 import errno
+import itertools
 import json
 import os
 import random
@@ -18,14 +19,14 @@ import subprocess
 import sys
 import time
 
-from damage import HARMS, KINDS, await_healed, await_sound, copy_directory, damage_anywhere
+from damage import HARMS, KINDS, await_healed, await_sound, copy_directory, damage_anywhere, expect_running
 from load import APPEND, TOPICS, Load, opened
-from nodes import Cluster, can_unshare, expect, faketime_library, run, wait_until
+from nodes import Cluster, can_unshare, expect, faketime_library, wait_until
 from verdict import judge, settle
 
 SEGMENT_ENTRIES = 60
 DAY_SECONDS = 86_400
-FLAGS = ["--election-timeout", "200ms", "--write-timeout", "1s", "--claim-timeout", "500ms", "--raft-log-bytes", "128K",
+FLAGS = ["--election-timeout", "300ms", "--write-timeout", "1s", "--claim-timeout", "500ms", "--raft-log-bytes", "128K",
          "--scrub-interval", "500ms", "-o", "undo=0"]
 
 
@@ -140,7 +141,7 @@ def read_topics(node):
 def healing(node):
     """After the block, the node may fail reads or lag for a while, but must never show other entries."""
     def shows_everything():
-        expect(node.is_running(), f"node {node.id} has exited: {node.messages_of_this_run()[-2000:]}")
+        expect_running(node)
         with contextlib.suppress(OSError):
             seen = read_topics(node)
             for topic, content in known.items():
@@ -225,27 +226,36 @@ def clock_behind(cluster):
     jump_clock(cluster, -random.choice((2, 400, 10_000)) * DAY_SECONDS)
 
 
+def leave_free(nodes, free_bytes):
+    """Another program takes the rest of the disks."""
+    for node in nodes:
+        filler = node.disk / "filler"
+        if (excess := shutil.disk_usage(node.disk).free - free_bytes) > 0:
+            with open(filler, "ab") as file, contextlib.suppress(OSError):
+                os.posix_fallocate(file.fileno(), file.tell(), excess if free_bytes else 2 << 30)
+
+
 @contextlib.contextmanager
 def filled(nodes, free_bytes):
-    for node in nodes:
-        size = shutil.disk_usage(node.disk).free - free_bytes if free_bytes else 2 << 30
-        run("fallocate", "-l", size, node.disk / "filler", accepted=(0, 1))
+    leave_free(nodes, free_bytes)
     yield
     for node in nodes:
-        expect(node.is_running(), f"a full disk stopped node {node.id}: {node.messages_of_this_run()[-2000:]}")
+        expect_running(node)
         (node.disk / "filler").unlink()
 
 
 def full_disk(cluster):
-    """Another program takes the last byte of one disk."""
     with filled([victim(cluster)], 0):
         time.sleep(random.uniform(0.3, 1))
 
 
 def disks_fill_together(cluster):
+    steps_mib = itertools.chain(range(24, 6, -2), itertools.repeat(6))
+
     def is_refused():
         for each in cluster.nodes:
-            expect(each.is_running(), f"a full disk stopped node {each.id}: {each.messages_of_this_run()[-2000:]}")
+            expect_running(each)
+        leave_free(cluster.nodes, next(steps_mib) << 20)
         try:
             with opened(node.mount / "bulk", APPEND) as descriptor:
                 os.write(descriptor, b"f" * 500_000 + b"\n")
@@ -257,7 +267,7 @@ def disks_fill_together(cluster):
             return node.walrus(*words) is not None
 
     node = random.choice(cluster.nodes)
-    with filled(cluster.nodes, random.choice((20, 40, 60)) << 20):
+    with filled(cluster.nodes, 24 << 20):
         wait_until(is_refused, "an append fails with ENOSPC")
         if random.random() < 0.3:
             restarted = victim(cluster)
@@ -274,7 +284,7 @@ FAULTS = [kill, suspend, restart_all, stop_cleanly, power_cut, partition, one_wa
 # ---- running ----
 
 def can_isolate():
-    programs = ("unshare", "nsenter", "ip", "nft", "mkfs.ext4", "fallocate")
+    programs = ("unshare", "nsenter", "ip", "nft", "mkfs.ext4")
     return (os.geteuid() == 0 and all(map(shutil.which, programs)) and os.access("/dev/loop-control", os.W_OK) and
             can_unshare("--net") and faketime_library())
 

@@ -84,9 +84,8 @@ def copy_directory(source, destination):
     run("cp", "-a", "--sparse=always", source, destination)
 
 
-def running_status(node):
+def expect_running(node):
     expect(node.is_running(), f"node {node.id} has exited: {node.messages_of_this_run()[-2000:]}")
-    return node.own_status()
 
 
 def is_sound(status):
@@ -95,18 +94,27 @@ def is_sound(status):
 
 def await_sound(*nodes):
     """Waits until the nodes know of no damage, vote, and have applied what was committed before this call."""
-    for node in nodes:
-        committed = max(member.get("commit_index", 0) for member in node.status()["nodes"])
-        wait_until(lambda: is_sound(own := running_status(node)) and own["applied_index"] >= committed,
-                   f"node {node.id} is sound")
+    def are_sound():
+        nonlocal committed
+        for node in nodes:
+            expect_running(node)
+        members = {member["id"]: member for member in nodes[0].status()["nodes"]}
+        committed = committed or max(member.get("commit_index", 0) for member in members.values())
+        own = [members[node.id] for node in nodes]
+        return all(is_sound(status) and status["applied_index"] >= committed for status in own) and own
+
+    committed = 0
+    return wait_until(are_sound, f"nodes {[node.id for node in nodes]} are sound")
 
 
 def await_healed(node):
     """Waits until a whole scrub that began after this call has found nothing. Needs a short --scrub-interval."""
     def scrub_finds_nothing():
-        await_sound(node)
-        before = running_status(node)
-        wait_until(lambda: running_status(node)["scrubs"] >= before["scrubs"] + 2, f"node {node.id} scrubs its files")
-        after = running_status(node)
-        return is_sound(before) and is_sound(after) and after["damages"] == before["damages"]
+        def after_a_whole_scrub():
+            expect_running(node)
+            return (status := node.own_status())["scrubs"] >= before["scrubs"] + 2 and status
+
+        before, = await_sound(node)
+        after = wait_until(after_a_whole_scrub, f"node {node.id} scrubs its files")
+        return is_sound(after) and after["damages"] == before["damages"]
     wait_until(scrub_finds_nothing, f"node {node.id} has healed")

@@ -88,6 +88,7 @@ def consume(mount, _names, record):
 
 def client(actions, mount, name, stop, path):
     random.seed()
+    os.nice(15)  # on a busy machine, the nodes and the faults come first
     names = (f"{name}-{number}" for number in itertools.count())
     parent = os.getppid()
     with open(path, "wb") as events:

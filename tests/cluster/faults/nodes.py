@@ -7,6 +7,7 @@ WALRUS_TEST_PATIENCE sets how many seconds a test waits for a condition.
 import contextlib
 import fcntl
 import functools
+import glob
 import json
 import os
 import pathlib
@@ -64,7 +65,8 @@ def can_unshare(kind):
 @functools.cache
 def faketime_library():
     """The path of libfaketime for programs with threads, or None."""
-    return run("faketime", "-m", "-f", "+0", "printenv", "LD_PRELOAD").strip() if shutil.which("faketime") else None
+    patterns = (f"/usr/{folder}/faketime/libfaketimeMT.so.1" for folder in ("lib/*", "lib*", "local/lib"))
+    return next((path for pattern in patterns for path in glob.glob(pattern)), None)
 
 
 def run_tests():
@@ -162,13 +164,13 @@ class Node:
         if self.process is not None:
             self.process.kill()
             self.process.wait()
-            for name in ("faketime_shm", "sem.faketime_sem") if self.clock.exists() else ():
-                pathlib.Path(f"/dev/shm/{name}_{self.process.pid}").unlink(missing_ok=True)
+            self.remove_clock_memory()
         subprocess.run(["fusermount3", "-uzq", self.mount], stderr=subprocess.DEVNULL)
 
     def stop(self):
         self.process.send_signal(signal.SIGTERM)
         code = self.process.wait(PATIENCE_SECONDS)
+        self.remove_clock_memory()
         expect(code == 0, f"node {self.id} exited with {code}: {self.messages_of_this_run()[-2000:]}")
 
     def walrus(self, *words, **options):
@@ -210,6 +212,11 @@ class Node:
         new = self.clock.with_suffix(".new")
         new.write_text(f"{offset_seconds:+}\n")
         new.replace(self.clock)
+
+    def remove_clock_memory(self):
+        """libfaketime leaves these behind in a process that is killed or sandboxed."""
+        for name in ("faketime_shm", "sem.faketime_sem") if self.clock.exists() else ():
+            pathlib.Path(f"/dev/shm/{name}_{self.process.pid}").unlink(missing_ok=True)
 
     def mount_disk(self):
         run("mount", "-o", "loop,errors=remount-ro,noinit_itable", f"{self.disk}.img", self.disk)
