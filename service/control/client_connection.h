@@ -10,7 +10,7 @@ struct connection {
     int fd;
     char *directory;   /* of the log */
     uint64_t call_end; /* the daemon knows the calls below this one */
-    bool broken;
+    _Atomic bool broken;
     bool by_parts;            /* each part of a reply is received by itself */
     struct buffer request;    /* of the current call, without its payloads */
     struct buffer body;       /* of the last reply; the caller may take it over */

@@ -45,10 +45,9 @@ static void get_number(struct wire_reader *reply, uint64_t *number)
 }
 
 /* On failure the daemon keeps its handle until the connection ends. */
-static enum walrus_code get_topic(struct service *service, const char *name, struct service_topic **topic,
-                                  struct walrus_error *error)
+static enum walrus_code get_topic(struct connection *remote, struct service *service, const char *name,
+                                  struct service_topic **topic, struct walrus_error *error)
 {
-    struct connection *remote = service->own;
     uint64_t number = wire_number(&remote->reply);
     if (remote->reply.failed || name == NULL) /* a daemon refuses to open a topic without a name */
         return connection_break(remote, EPROTO, error);
@@ -174,28 +173,28 @@ static enum walrus_code end_reply(struct connection *remote, struct walrus_error
 
 /* ---- mutations --------------------------------------------------------------------------------------------------- */
 
-static enum walrus_code send_mutation(struct service *service, const struct mutation *mutation)
+enum walrus_code remote_change(struct connection *remote, struct service *service, const struct mutation *mutation)
 {
     const struct mutation_result *result = &mutation->result;
-    struct connection *remote = service->own;
     struct operation_request request;
     request_from_mutation(&request, mutation);
     enum walrus_code code = remote_call(remote, &request, result->error);
     if (code != WALRUS_OK)
         return code;
     if ((request.results & RESULT_TOPIC) != 0)
-        return get_topic(service, mutation->name, result->topic, result->error);
+        return get_topic(remote, service, mutation->name, result->topic, result->error);
     if ((request.results & (RESULT_CURSOR | RESULT_NUMBER)) != 0)
         get_number(&remote->reply, (request.results & RESULT_CURSOR) != 0 ? &mutation->cursor->number : result->number);
-    for (size_t i = 0; result->receipts != NULL && i < request_receipt_count(&request); i++)
-        row_get(&remote->reply, &row_receipt, &result->receipts[i]);
+    for (size_t i = 0; i < request_receipt_count(&request); i++)
+        row_get(&remote->reply, &row_receipt,
+                result->receipts != NULL ? &result->receipts[i] : &(struct walrus_receipt){0});
     return (request.results & RESULT_ENTRIES) != 0 ? get_entries(remote, &request, result->entries, result->error)
                                                    : end_reply(remote, result->error);
 }
 
 enum submit_outcome remote_submit(struct service *service, struct mutation *mutation)
 {
-    mutation->result.code = send_mutation(service, mutation);
+    mutation->result.code = remote_change(service->own, service, mutation);
     if (mutation->result.code == WALRUS_OK)
         service_tell_applied(service, mutation);
     return mutation->result.code == WALRUS_E_WOULD_BLOCK ? SUBMIT_WOULD_WAIT : SUBMIT_DONE;
@@ -227,9 +226,9 @@ static enum walrus_code get_values(struct connection *remote, const struct opera
     return code;
 }
 
-enum walrus_code remote_query(struct service *service, struct query *query, struct walrus_error *error)
+enum walrus_code remote_ask(struct connection *remote, struct service *service, struct query *query,
+                            struct walrus_error *error)
 {
-    struct connection *remote = service->own;
     struct operation_request request;
     if (query->at_hand)
         return service_fail(error, WALRUS_E_WOULD_BLOCK, EAGAIN, "cannot read through a daemon without waiting");
@@ -242,9 +241,14 @@ enum walrus_code remote_query(struct service *service, struct query *query, stru
     if (code != WALRUS_OK)
         return code;
     if ((request.results & RESULT_TOPIC) != 0)
-        return get_topic(service, query->name, query->opened, error);
+        return get_topic(remote, service, query->name, query->opened, error);
     return (request.results & (RESULT_ROWS | RESULT_REPORTS)) != 0 ? get_rows(remote, &request, query, error)
                                                                    : get_values(remote, &request, query, error);
+}
+
+enum walrus_code remote_query(struct service *service, struct query *query, struct walrus_error *error)
+{
+    return remote_ask(service->own, service, query, error);
 }
 
 void remote_topic_close(struct service_topic *topic)
