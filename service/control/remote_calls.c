@@ -208,6 +208,7 @@ static enum walrus_code get_values(struct connection *remote, const struct opera
 {
     struct wire_reader *reply = &remote->reply;
     struct walrus_position position = {0};
+    struct walrus_position *moved = (request->results & RESULT_POSITION) != 0 ? query->position : NULL;
     if ((request->results & RESULT_POSITION) != 0) {
         position.sequence = wire_number(reply);
         position.offset = wire_number(reply);
@@ -221,8 +222,8 @@ static enum walrus_code get_values(struct connection *remote, const struct opera
     enum walrus_code code = (request->results & RESULT_ENTRIES) != 0
                                 ? get_entries(remote, request, query->entries, error)
                                 : end_reply(remote, error);
-    if (code == WALRUS_OK && (request->results & RESULT_POSITION) != 0)
-        *query->position = position;
+    if (code == WALRUS_OK && moved != NULL)
+        *moved = position;
     return code;
 }
 

@@ -3,7 +3,7 @@
  */
 #include "crash_script.h"
 
-#include "../support/sample_metadata.h"
+#include "sample_metadata.h"
 
 #include "store/log/log.h"
 

@@ -18,7 +18,7 @@
 #include "crash_script.h"
 #include "cut_break.h"
 #include "support/keep_memory.h"
-#include "support/sample_metadata.h"
+#include "sample_metadata.h"
 
 #include <getopt.h>
 #include <inttypes.h>

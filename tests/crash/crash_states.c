@@ -1,6 +1,6 @@
 #include "crash_states.h"
 
-#include "../support/sample_metadata.h"
+#include "sample_metadata.h"
 #include "cut_break.h"
 
 #include <errno.h>

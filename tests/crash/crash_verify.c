@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "../support/sample_metadata.h"
+#include "sample_metadata.h"
 #include "cursor_state.h"
 #include "format/file_header.h"
 #include "store/state/log_state.h"

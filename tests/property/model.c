@@ -3,7 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "../support/sample_metadata.h"
+#include "../crash/sample_metadata.h"
 
 const char *const topic_names[TOPICS] = {"one", "two", "space/three", "space/deep/four", "five"};
 const char *const group_names[GROUPS] = {"default", "billing", "audit", "x"};

@@ -16,7 +16,7 @@
 
 #include "support/keep_memory.h"
 #include "model.h"
-#include "support/sample_metadata.h"
+#include "../crash/sample_metadata.h"
 #include "store/files/sabotage.h"
 
 static void one_call(struct run *run)

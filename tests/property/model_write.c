@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "../support/sample_metadata.h"
+#include "../crash/sample_metadata.h"
 
 #define OVERLONG (WALRUS_BATCH_ENTRIES_MAX + 1)
 

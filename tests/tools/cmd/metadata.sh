@@ -1,7 +1,7 @@
 #!/bin/bash
 # Keys and headers from produce and .batch to every way of reading them: directly, through a daemon and over a restart.
 # shellcheck source=tests/fs/lib.sh
-# shellcheck disable=SC2016 # jobs expand their own variables
+# shellcheck disable=SC2016,SC2119 # jobs expand their own variables; the mount needs no options
 . "$(dirname "$0")/../../fs/lib.sh"
 : "${WALRUS:=walrus}"
 setup

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""A cluster of 0.2.1 stores keys and headers only after its upgrade. Then every node has them, even after a catch-up."""
+"""A cluster of 0.2.1 stores keys and headers only after its upgrade. Then all nodes have them, also by catch-up."""
 import json
 import os
 import pathlib
@@ -40,7 +40,8 @@ class Metadata(unittest.TestCase):
             one.walrus("produce", "work", input="plain\n")
             fail_a_job(two)
             for node in nodes:
-                self.assertEqual([(row["data"], "headers" in row) for row in records(node, "failed")], [("plain", False)])
+                letters = [(row["data"], "headers" in row) for row in records(node, "failed")]
+                self.assertEqual(letters, [("plain", False)])
                 self.assertFalse(has_feature(node))
 
             one.walrus("cluster", "upgrade")

@@ -11,7 +11,7 @@
 
 #include <walrus/walrus_metadata.h>
 
-#include "payload.h"
+#include "../support/payload.h"
 
 #define SAMPLE_METADATA_BYTES 6000U
 
