@@ -260,7 +260,8 @@ static enum walrus_code refuse_revocation(const struct walrus_slice *argument, s
                                           void *context, struct walrus_error *error)
 {
     (void)argument, (void)reply, (void)context;
-    return service_fail(error, WALRUS_E_INVALID, EINVAL, "this server has no --cluster-key, so it admits no credential");
+    return service_fail(error, WALRUS_E_INVALID, EINVAL,
+                        "this server has no --cluster-key, so it admits no credential");
 }
 
 static enum walrus_code start_gateway(struct server *server, struct walrus_error *error)
@@ -285,8 +286,7 @@ static int start(struct server *server)
     char address[ADDRESS_MAX];
     text->service = server->service;
     text->reports = (struct text_reports){.state = report_state, .metrics = report_metrics};
-    if (start_gateway(server, &error) != WALRUS_OK ||
-        text_server_start(text, &network.text, &error) != WALRUS_OK) {
+    if (start_gateway(server, &error) != WALRUS_OK || text_server_start(text, &network.text, &error) != WALRUS_OK) {
         gateway_stop(text->gateway);
         report("%s", error.message);
         return EX_OSERR;
@@ -294,7 +294,8 @@ static int start(struct server *server)
     network.has_configurer =
         network.shard != NULL && pthread_create(&network.configurer, NULL, configure_log, server) == 0;
     address_of(text->fd, false, address);
-    say(SAY_INFO, "listening for clients on %s%s", address, text->key != NULL && !text->admits_plain ? " with TLS" : "");
+    say(SAY_INFO, "listening for clients on %s%s", address,
+        text->key != NULL && !text->admits_plain ? " with TLS" : "");
     return 0;
 }
 

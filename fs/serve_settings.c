@@ -165,9 +165,11 @@ enum walrus_code serve_settings_read(const struct fs_options *options, struct se
     *settings = (struct serve_settings){.key_path = options_extra(options, "cluster-key")};
     enum walrus_code code = walrus_boolean_parse(text_or(options, "insecure", "no"), &settings->insecure, error);
     if (code == WALRUS_OK)
-        code = walrus_boolean_parse(text_or(options, "require-credential", "no"), &settings->requires_credential, error);
+        code =
+            walrus_boolean_parse(text_or(options, "require-credential", "no"), &settings->requires_credential, error);
     if (code == WALRUS_OK && settings->requires_credential && (settings->key_path == NULL || settings->insecure))
-        return service_fail(error, WALRUS_E_INVALID, EINVAL, "--require-credential needs --cluster-key, without --insecure");
+        return service_fail(error, WALRUS_E_INVALID, EINVAL,
+                            "--require-credential needs --cluster-key, without --insecure");
     for (size_t i = 0; code == WALRUS_OK && i < sizeof numbers / sizeof numbers[0]; i++)
         code = read_number(options, &numbers[i], error);
     if (code != WALRUS_OK)

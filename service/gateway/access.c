@@ -29,8 +29,8 @@ static bool is_limited(const struct credential *user)
 static bool grants(const struct credential *user, struct walrus_attributes attributes, unsigned wanted)
 {
     bool is_member = user->gid != CREDENTIAL_NO_ID && attributes.gid == user->gid;
-    unsigned granted = attributes.uid == user->uid ? OWNS | (attributes.mode >> 6 & 7)
-                                                   : attributes.mode >> (is_member ? 3 : 0) & 7;
+    unsigned granted =
+        attributes.uid == user->uid ? OWNS | (attributes.mode >> 6 & 7) : attributes.mode >> (is_member ? 3 : 0) & 7;
     return (wanted & ~granted) == 0;
 }
 
@@ -167,7 +167,8 @@ static void set_owner(const struct credential *user, unsigned number, struct mut
 {
     if (!create->has_settings) {
         walrus_topic_settings_init(&create->settings);
-        create->settings.attributes.mode = number == MUTATION_NAMESPACE_CREATE ? 0755 : create->settings.attributes.mode;
+        create->settings.attributes.mode =
+            number == MUTATION_NAMESPACE_CREATE ? 0755 : create->settings.attributes.mode;
     }
     create->has_settings = true;
     create->settings.attributes.uid = user->uid;

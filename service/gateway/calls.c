@@ -18,10 +18,10 @@
 #include "service/gateway/journal.h"
 
 #define CLIENT_SESSION_BIT (UINT64_C(1) << 63) /* keeps a client from naming the local session */
-#define ENTRIES_MAX ((size_t)1 << 20) /* of an append, as for a write to a mount */
+#define ENTRIES_MAX ((size_t)1 << 20)          /* of an append, as for a write to a mount */
 #define PING_MS_MAX 2000U
-#define CURSORS_MAX 16384U                     /* of one session */
-#define KEPT_BYTES_MAX ((uint64_t)256 << 20)   /* of one credential's results */
+#define CURSORS_MAX 16384U                   /* of one session */
+#define KEPT_BYTES_MAX ((uint64_t)256 << 20) /* of one credential's results */
 
 static struct service *service_of(const struct job *job)
 {
@@ -334,7 +334,8 @@ static enum walrus_code recall(struct job *job)
     job->header.kind = code;
     for (size_t i = 0; code == WALRUS_OK && (job->request.results & RESULT_RECEIPTS) != 0 && i < job->topic_count; i++)
         topic_put_info(job->topics[i].topic, &job->reply);
-    if (code == WALRUS_OK && (job->request.results & RESULT_TOPIC) != 0 && job->reply.length == GATEWAY_HEADER_BYTES + 8) {
+    if (code == WALRUS_OK && (job->request.results & RESULT_TOPIC) != 0 &&
+        job->reply.length == GATEWAY_HEADER_BYTES + 8) {
         struct service_topic absent = {.id = wire_load64(job->reply.bytes + GATEWAY_HEADER_BYTES)};
         struct service_topic *topic = &absent;
         (void)topic_open_exact(service_of(job), absent.id, job->request.arguments.name, &topic, NULL);
@@ -353,7 +354,8 @@ static enum walrus_code answer_named(struct job *job, struct wire_reader *body)
     struct service_reply reply = {0};
     const char *name = row_get_text(body);
     const struct service_offer *offer = service_find_offer(service_of(job), name);
-    enum walrus_code code = body->failed ? malformed(job) : access_check_request(&client->credential, name, &job->error);
+    enum walrus_code code =
+        body->failed ? malformed(job) : access_check_request(&client->credential, name, &job->error);
     if (code == WALRUS_OK && offer != NULL && offer->changes)
         code = require_writable(job);
     if (code != WALRUS_OK)

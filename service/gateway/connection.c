@@ -25,10 +25,10 @@
 #define JOBS_MAX 256U
 #define HELLO_BYTES_MAX 4096U
 #define FIRST_BODY_BYTES ((size_t)64 << 10)
-#define REQUEST_BYTES_ENOUGH ((uint64_t)32 << 20)                  /* of a connection; no further request is begun */
-#define REPLY_BYTES_ENOUGH ((uint64_t)8 << 20)                     /* likewise; no further request is run */
+#define REQUEST_BYTES_ENOUGH ((uint64_t)32 << 20)                    /* of a connection; no further request is begun */
+#define REPLY_BYTES_ENOUGH ((uint64_t)8 << 20)                       /* likewise; no further request is run */
 #define ACCOUNT_BYTES_MAX (GATEWAY_BODY_MAX + ((uint64_t)256 << 20)) /* of a credential's requests */
-#define GATHERED_BYTES ((size_t)16 << 10)                          /* small replies share a TLS record */
+#define GATHERED_BYTES ((size_t)16 << 10)                            /* small replies share a TLS record */
 #define CHECK_INTERVAL_MS 200
 #define FAREWELL_MS 1000U
 
@@ -367,7 +367,8 @@ static void say_farewell(struct exchange *exchange)
     (void)link_write(exchange->link, output->bytes + exchange->sent_bytes, output->length - exchange->sent_bytes,
                      deadline_ms);
     (void)shutdown(exchange->link->fd, SHUT_WR);
-    while (link_read_some(exchange->link, unused, sizeof unused, &got, deadline_ms) == 0 && monotonic_ms() < deadline_ms) {
+    while (link_read_some(exchange->link, unused, sizeof unused, &got, deadline_ms) == 0 &&
+           monotonic_ms() < deadline_ms) {
     }
 }
 

@@ -115,7 +115,8 @@ static enum trace search(struct service_topic *topic, const struct run *run, uin
             trace = TRACE_UNKNOWN;
         for (size_t i = 0; i < entries.count && trace == TRACE_ABSENT; i++) {
             const struct walrus_entry *entry = &entries.items[i];
-            bool has_time = entry->time_ns == time_ns || (entry->time_ns > time_ns && (entry->time_ns == before_ns || !run->is_alone));
+            bool has_time = entry->time_ns == time_ns ||
+                            (entry->time_ns > time_ns && (entry->time_ns == before_ns || !run->is_alone));
             if (entry->sequence >= run->start && has_time && checksum(entry->data, entry->length) == run->checksum)
                 trace = TRACE_FOUND;
             *sequence = entry->sequence;

@@ -79,10 +79,10 @@ struct remote_client {
     _Atomic uint64_t session;
     _Atomic uint64_t heard_kinds;
 
-    atomic_bool is_heard;    /* since the last SESSION_TOUCH */
-    atomic_bool has_left;    /* it has sent BYE */
-    uint64_t change_count;   /* only for the thread that runs the changes */
-    pthread_mutex_t asking;  /* held during a named request */
+    atomic_bool is_heard;   /* since the last SESSION_TOUCH */
+    atomic_bool has_left;   /* it has sent BYE */
+    uint64_t change_count;  /* only for the thread that runs the changes */
+    pthread_mutex_t asking; /* held during a named request */
     struct service_caller caller;
 
     pthread_mutex_t mutex; /* for the rest; never held during a call of the service */
@@ -100,7 +100,7 @@ struct remote_client {
     bool has_missed;
 };
 
-/* ---- gateway.c ---- */
+/* ---- gateway_life.c ---- */
 
 enum walrus_code gateway_command(struct gateway *gateway, const struct session_command *command,
                                  struct walrus_error *error);
@@ -141,7 +141,7 @@ enum walrus_code topic_open_exact(struct service *service, uint64_t id, const ch
 /* Appends the topic's info, or that of a deleted topic. */
 void topic_put_info(struct service_topic *topic, struct buffer *to);
 
-/* These two and notices_collect() run on the connection's thread. */
+/* These three and notices_collect() run on the connection's thread. */
 enum walrus_code watch_begin(struct remote_client *client, uint64_t id, const char *name, struct buffer *reply,
                              struct walrus_error *error);
 void watch_end(struct remote_client *client, uint64_t id);

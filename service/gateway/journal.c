@@ -90,7 +90,8 @@ static int put_handle(const struct mutation *open, struct walrus_cursor *cursor,
 
 static void put_handles(struct journal *journal, uint64_t session, struct buffer *to)
 {
-    (void)holders_list(journal->service->holders, put_handle, &(struct handles){session, journal->service->session, to});
+    (void)holders_list(journal->service->holders, put_handle,
+                       &(struct handles){session, journal->service->session, to});
 }
 
 /* A handle whose topic or group is gone stays closed, and its client gets WALRUS_E_DELETED. */
@@ -296,7 +297,38 @@ static bool next_record(struct wire_reader *file, struct wire_reader *record)
     return !file->failed && size > 0 && crc64_ecma_refl(0, record->at, size) == crc;
 }
 
-static void replay_result(struct journal *journal, struct wire_reader record)
+/* A handle that was open when the records ended. Opening a closed one could bring a deleted cursor back. */
+struct open_handle {
+    struct holder_id holder;
+    struct wire_reader open; /* one block */
+};
+
+static void note_handles(struct buffer *handles, struct wire_reader mutations)
+{
+    while (mutations.left > 0 && !mutations.failed) {
+        struct decoded_mutation decoded;
+        struct open_handle handle = {.open = mutations};
+        struct walrus_slice bytes = wire_block(&mutations);
+        if (mutation_decode(bytes.data, bytes.length, &decoded, NULL) != WALRUS_OK)
+            continue;
+        handle.holder = decoded.mutation.holder;
+        handle.open.left -= mutations.left;
+        if (decoded.mutation.kind == MUTATION_CURSOR_OPEN)
+            buffer_append(handles, &handle, sizeof handle);
+        for (size_t at = handles->length; decoded.mutation.kind == MUTATION_CURSOR_CLOSE && at > 0;
+             at -= sizeof handle) {
+            uint8_t *place = handles->bytes + at - sizeof handle;
+            if (memcmp(place, &handle.holder, sizeof handle.holder) == 0) {
+                handles->length -= sizeof handle;
+                memmove(place, handles->bytes + handles->length, sizeof handle);
+                break;
+            }
+        }
+        decoded_mutation_free(&decoded);
+    }
+}
+
+static void replay_result(struct journal *journal, struct wire_reader record, struct buffer *handles)
 {
     struct buffer reply = {0};
     uint64_t token = wire_number(&record);
@@ -306,7 +338,7 @@ static void replay_result(struct journal *journal, struct wire_reader record)
     if (bytes.length > 0)
         buffer_append(&reply, bytes.data, bytes.length);
     sessions_keep(&journal->sessions, token, serial, code, &reply);
-    submit_all(journal, record);
+    note_handles(handles, record);
 }
 
 static void settle_intent(struct journal *journal, struct wire_reader record)
@@ -331,23 +363,32 @@ static void settle_intents(struct journal *journal, struct wire_reader *records,
     }
 }
 
-static void replay(struct journal *journal, struct wire_reader file)
+static void replay(struct journal *journal, struct wire_reader opens, struct wire_reader file)
 {
+    struct buffer handles = {0};
     struct wire_reader unsettled = file;
     struct wire_reader record;
     struct session_command command;
     struct walrus_error error;
     const uint8_t *end = file.at;
+    note_handles(&handles, opens);
     for (; next_record(&file, &record); end = file.at) {
         uint64_t kind = wire_number(&record);
         if (kind == RECORD_RESULT)
-            replay_result(journal, record);
+            replay_result(journal, record, &handles);
         if (kind == RECORD_COMMAND && session_command_decode(record.at, record.left, &command)) {
             settle_intents(journal, &unsettled, end);
             (void)sessions_command(&journal->sessions, &command, &journal->effects, &error);
         }
     }
     settle_intents(journal, &unsettled, end);
+    for (size_t at = 0; at < handles.length; at += sizeof(struct open_handle)) {
+        struct open_handle handle;
+        memcpy(&handle, handles.bytes + at, sizeof handle);
+        if (sessions_has(&journal->sessions, handle.holder.session))
+            submit_all(journal, handle.open);
+    }
+    buffer_free(&handles);
 }
 
 static enum walrus_code load(struct journal *journal, struct wire_reader file, struct walrus_error *error)
@@ -364,8 +405,7 @@ static enum walrus_code load(struct journal *journal, struct wire_reader file, s
                             "revoked credentials again");
     if (boot_id[0] != '\0' && strcmp(boot_id, journal->boot_id) == 0) {
         sessions_drop_takes(&journal->sessions);
-        submit_all(journal, table);
-        replay(journal, file);
+        replay(journal, table, file);
     } else {
         sessions_drop_all(&journal->sessions);
     }

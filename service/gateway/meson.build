@@ -3,7 +3,7 @@ service_sources += files(
   'calls.c',
   'connection.c',
   'evidence.c',
-  'gateway.c',
+  'gateway_life.c',
   'journal.c',
   'notices.c',
   'results.c',

@@ -63,8 +63,8 @@ enum walrus_code results_of_change(const struct mutation *change, change_applier
                                    struct buffer *reply, struct walrus_error *error)
 {
     struct relay relay = {change, apply, context};
-    bool is_handle =
-        (operation_of(change->kind)->results & (RESULT_TOPIC | RESULT_CURSOR)) != 0 || change->kind == MUTATION_CURSOR_CLOSE;
+    bool is_handle = (operation_of(change->kind)->results & (RESULT_TOPIC | RESULT_CURSOR)) != 0 ||
+                     change->kind == MUTATION_CURSOR_CLOSE;
     *reply = (struct buffer){0};
     enum walrus_code code = is_handle ? change_handle(&relay, reply, error) : change_other(&relay, reply, error);
     if (code == WALRUS_OK && reply->failed)

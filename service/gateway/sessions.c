@@ -3,7 +3,8 @@
  *
  * A change is applied if it is the next one of the session's current connection and its serial is new for its slot. A
  * later connection replaces the token, so nothing that an earlier one still has on its way can be applied afterwards.
- * The hash tables keep the order of insertion, which is the same on every node. The mutex is never held during an effect.
+ * The hash tables keep the order of insertion, which is the same on every node. The mutex is never held during an
+ * effect.
  */
 #include "service/gateway/sessions.h"
 
@@ -389,11 +390,20 @@ uint64_t sessions_kept_bytes(struct client_sessions *table, uint64_t token, uint
     uint64_t bytes = 0;
     pthread_mutex_lock(&table->mutex);
     const struct client_session *own = find_token(table, token);
-    for (const struct client_session *session = table->by_id; own != NULL && session != NULL; session = session->hh.next)
+    for (const struct client_session *session = table->by_id; own != NULL && session != NULL;
+         session = session->hh.next)
         bytes += strcmp(session->credential, own->credential) == 0 ? session->kept_bytes : 0;
     bytes -= own != NULL ? own->slots[serial % GATEWAY_SLOTS].reply.length : 0;
     pthread_mutex_unlock(&table->mutex);
     return bytes;
+}
+
+bool sessions_has(struct client_sessions *table, uint64_t id)
+{
+    pthread_mutex_lock(&table->mutex);
+    bool found = find(table, id) != NULL;
+    pthread_mutex_unlock(&table->mutex);
+    return found;
 }
 
 bool sessions_is_revoked(struct client_sessions *table, const char *credential)
@@ -428,8 +438,8 @@ bool sessions_find_silent(struct client_sessions *table, uint64_t claim_timeout_
            table->clock_ms - session->heard_ms < claim_timeout_ms * (session->token != 0 ? 1 : SESSION_EXPIRY_FACTOR))
         session = session->hh.next;
     if (session != NULL)
-        *command = (struct session_command){session->token != 0 ? SESSION_RELEASE : SESSION_END, session->id,
-                                            session->beats};
+        *command =
+            (struct session_command){session->token != 0 ? SESSION_RELEASE : SESSION_END, session->id, session->beats};
     pthread_mutex_unlock(&table->mutex);
     return session != NULL;
 }

@@ -89,6 +89,7 @@ void sessions_keep(struct client_sessions *table, uint64_t token, uint64_t seria
 /* The bytes of the results that a credential's sessions keep, without the one that `serial` would replace. */
 uint64_t sessions_kept_bytes(struct client_sessions *table, uint64_t token, uint64_t serial);
 
+bool sessions_has(struct client_sessions *table, uint64_t id);
 bool sessions_is_revoked(struct client_sessions *table, const char *credential);
 
 /* `visit` must not use the table. */

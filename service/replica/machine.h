@@ -50,7 +50,7 @@ struct machine {
     _Atomic uint64_t partial_bytes;
     _Atomic uint64_t policy_version; /* grows with each change that could make retention keep more */
     struct client_sessions clients;
-    pthread_mutex_t mutex;           /* held to change the rest, and by other threads to read it */
+    pthread_mutex_t mutex; /* held to change the rest, and by other threads to read it */
     struct segments segments;
     struct digest digests[DIGESTS_KEPT]; /* the newest first; an image has none */
     struct session *sessions;

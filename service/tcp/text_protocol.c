@@ -74,8 +74,9 @@ void text_session_limit(struct text_session *session, const struct credential *c
 static enum walrus_code permit(const struct text_session *session, unsigned operation, struct mutation *arguments,
                                struct walrus_error *error)
 {
-    return session->credential != NULL ? access_check(session->service, session->credential, operation, arguments, error)
-                                       : WALRUS_OK;
+    return session->credential != NULL
+               ? access_check(session->service, session->credential, operation, arguments, error)
+               : WALRUS_OK;
 }
 
 static void drop(struct kept_topic *kept)

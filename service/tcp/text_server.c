@@ -50,8 +50,8 @@ static bool send_replies(struct client *client)
 static int read_input(struct client *client, uint64_t deadline_ms)
 {
     size_t got = 0;
-    int status =
-        link_read_some(&client->link, client->input + client->filled, client->input_limit - client->filled, &got, deadline_ms);
+    int status = link_read_some(&client->link, client->input + client->filled, client->input_limit - client->filled,
+                                &got, deadline_ms);
     client->filled += status == 0 ? got : 0;
     return status;
 }
@@ -92,7 +92,8 @@ static bool receive(struct client *client)
         (void)send_replies(client);
     }
     /* TLS hands out one record at a time. Take all that has arrived, so that the batches are large. */
-    while (status == 0 && client->link.tls != NULL && client->filled < client->input_limit && read_input(client, 0) == 0) {
+    while (status == 0 && client->link.tls != NULL && client->filled < client->input_limit &&
+           read_input(client, 0) == 0) {
     }
     return status == 0;
 }
@@ -160,8 +161,9 @@ static bool admit(struct client *client, int fd, const char *peer)
 {
     const struct text_server_config *config = client->config;
     uint64_t timeout_ms = config->admits_plain ? config->idle_timeout_ms : config->request_timeout_ms;
-    enum opening opening =
-        config->key != NULL ? peek_opening(fd, timeout_ms > 0 ? monotonic_ms() + timeout_ms : LINK_NEVER) : OPENING_TEXT;
+    enum opening opening = config->key != NULL
+                               ? peek_opening(fd, timeout_ms > 0 ? monotonic_ms() + timeout_ms : LINK_NEVER)
+                               : OPENING_TEXT;
     uint64_t deadline_ms = monotonic_ms() + config->request_timeout_ms;
     int status = opening == OPENING_TLS && config->gateway != NULL
                      ? link_admit(&client->link, fd, config->key, deadline_ms)

@@ -21,10 +21,11 @@ static int check_name(const struct cli *cli, const char *name)
 {
     if (credential_name_is_valid(name))
         return CLI_OK;
-    return cli_error(cli, CLI_USAGE,
-                     "invalid name '%s': expected up to %d letters, digits, '.', '_' and '-', starting with a letter or "
-                     "digit",
-                     name, CREDENTIAL_NAME_MAX);
+    return cli_error(
+        cli, CLI_USAGE,
+        "invalid name '%s': expected up to %d letters, digits, '.', '_' and '-', starting with a letter or "
+        "digit",
+        name, CREDENTIAL_NAME_MAX);
 }
 
 /* ---- create ---- */
@@ -156,8 +157,8 @@ static int run_show(struct cli *cli, int argc, char **argv)
     buffer_append(&rights, "", 1);
     int status = rights.failed ? cli_error(cli, CLI_UNAVAILABLE, "out of memory") : CLI_OK;
     if (status == CLI_OK && cli->json)
-        out_json(&std_out, json_pack("{s:s, s:s, s:o, s:o, s:o}", "name", credential.name, "rights", rights.chars, "uid",
-                                     number_or_null(credential.uid, CREDENTIAL_NO_ID), "gid",
+        out_json(&std_out, json_pack("{s:s, s:s, s:o, s:o, s:o}", "name", credential.name, "rights", rights.chars,
+                                     "uid", number_or_null(credential.uid, CREDENTIAL_NO_ID), "gid",
                                      number_or_null(credential.gid, CREDENTIAL_NO_ID), "expires_s",
                                      number_or_null(credential.expires_s, 0)));
     else if (status == CLI_OK)
@@ -198,7 +199,8 @@ const struct command cmd_credential_revoke = {
     .arguments = "NAME",
     .arguments_min = 1,
     .arguments_max = 1,
-    .doc = "Tells the running server or cluster to refuse every credential named NAME, for ever. Their connections end, "
-           "and the entries that their clients hold are given back. Give a replacement another name.",
+    .doc =
+        "Tells the running server or cluster to refuse every credential named NAME, for ever. Their connections end, "
+        "and the entries that their clients hold are given back. Give a replacement another name.",
     .run = run_revoke,
 };

@@ -7,3 +7,5 @@ foreach name, arguments : {
   test('gateway ' + name, python, args: ['-B', arguments], env: gateway_environment,
     depends: [walrusfs, walrus_tool, walrus_cli], suite: 'tools', timeout: 300)
 endforeach
+
+test('gateway sessions', executable('test_sessions', 'test_sessions.c', dependencies: [service_dep, cmocka]), suite: 'unit')

@@ -8,7 +8,7 @@ import subprocess
 import unittest
 
 from remote_rig import (CHANGES, CODES, HELLO, OPERATE, PING, PUSH_CHANGE, PUSH_END, PUSH_TOPIC, REQUEST, UNWATCH, WALRUS,
-                        WATCH, Case, Client, Tls, numbers, operation, row, text, until)
+                        WATCH, Case, Tls, numbers, operation, row, text, until)
 
 NEXT_SEQUENCE = 15  # in a row of topic info, after its length
 
@@ -174,13 +174,8 @@ class Admission(Case):
             request[chance.randrange(8, len(request))] = chance.choice([0, 1, 64, 255, chance.randrange(100)])
             if b"malformed" in client.call(OPERATE, bytes(request)).body:
                 client.connect(server)
-        self.assertIn(b"another version", self.other_version(server))
-
-    def other_version(self, server):
-        client = Client(self.credential())
-        self.addCleanup(client.close)
         client.open(server)
-        return client.call(HELLO, numbers(2)).body
+        self.assertIn(b"another version", client.call(HELLO, numbers(2)).body)
 
 
 if __name__ == "__main__":

@@ -224,6 +224,21 @@ class Single(Case):
         self.assertEqual(client.connect(server.start()).call(OPERATE, request).number(1), 1)
         self.assertEqual(client.stream(topic), b"same\nsame\n")
 
+    def test_a_restart_opens_no_handle_that_was_closed(self):
+        server = self.single()
+        client, gone = self.client(server), self.client(server)
+        topic = client.create("t")
+        closed, kept, ended = client.cursor(topic), client.cursor(topic), gone.cursor(topic)
+        client.change("CURSOR_CLOSE", cursor=closed)
+        gone.call(BYE)
+        server.kill()
+        client.connect(server.start())
+        gone.resumes = 0
+        gone.connect(server)
+        self.assertEqual([owner.read("CURSOR_GET", cursor=cursor).code
+                          for owner, cursor in ((client, closed), (client, kept), (gone, ended))],
+                         ["DELETED", "OK", "DELETED"])
+
     def test_an_old_serial_and_an_old_connection_change_nothing(self):
         server = self.single()
         client = self.client(server)

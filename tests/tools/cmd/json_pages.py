@@ -16,12 +16,13 @@ sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../import"))
 from crate_writer import HEADER, Crate
 
 NOTHING = {"mount", "umount", "help", "completion", "group config", "metrics", "top", "restart", "serve",
-           "cluster remove", "cluster transfer", "cluster key", "cluster down"}
+           "cluster remove", "cluster transfer", "cluster key", "cluster down", "credential create", "credential revoke"}
 # Only a mount can delete a topic so that it can be restored.
 MOUNTS = "WALRUSFS" in os.environ and os.access("/dev/fuse", os.W_OK)
 UNSEEN = set() if MOUNTS else {"topic restore", "deleted topic"}
 CLUSTERS = MOUNTS and "WALRUS_TEST_CLUSTER" in os.environ
 UNSEEN |= set() if CLUSTERS else {"cluster up", "cluster status", "bench cluster", "local node", "cluster", "node", "cluster topic"}
+UNSEEN |= set() if CLUSTERS else {"credential show", "credential"}
 TYPES = {"string": str, "integer": int, "number": (int, float), "boolean": bool, "null": type(None)}
 # An item of the page: "- `name`, `name` (type): meaning", which may continue on indented lines.
 ITEM = re.compile(r"^- ((?:`\w+`,?\s+)+)\(([^)]+)\).*\n(?:  .*\n)*", re.M)
@@ -121,6 +122,7 @@ def run_cluster(runner):
         runner.run("cluster up", "cluster")
         runner.run("produce", "t", "-D", "cluster/data1", stdin=b"entry\n")
         runner.run("cluster status", "-D", "cluster/data1")
+        runner.run("credential show", "cluster/admin.credential")
     finally:
         runner.run("cluster down", "cluster")
     runner.run("bench cluster", "--runs=1", "--duration=10ms", "--bytes=1M", "--no-nats", "--dir", runner.folder,

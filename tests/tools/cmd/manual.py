@@ -68,7 +68,7 @@ def run_examples(page, programs, folder):
         print(f"note: {page.name}: no mount here, so its examples were not run", file=sys.stderr)
         return []
     clustered = "cluster up" in " ".join(lines)
-    if clustered and "WALRUS_TEST_CLUSTER" not in os.environ:
+    if (clustered or "credential" in " ".join(lines)) and "WALRUS_TEST_CLUSTER" not in os.environ:
         print(f"note: {page.name}: built without clusters, so its examples were not run", file=sys.stderr)
         return []
     bin_dir = pathlib.Path(folder, "bin")

@@ -1,8 +1,9 @@
 /*
- * gateway.c - the parts of the gateway that belong to no connection.
+ * gateway_life.c - the parts of the gateway that belong to no connection.
  *
  * Its thread reports the clients that this node has heard from, four times in each claim timeout. On the leader it also
- * ends the claims and then the sessions of the clients that no node has reported. Time without a majority does not count.
+ * ends the claims and then the sessions of the clients that no node has reported. Time without a majority does not
+ * count.
  */
 #include "service/gateway/gateway_state.h"
 
@@ -152,7 +153,8 @@ static void report_heard(struct gateway *gateway)
     }
     pthread_mutex_unlock(&gateway->mutex);
     if (ids.length > 0)
-        (void)gateway_command(gateway, &(struct session_command){SESSION_TOUCH, .ids = {ids.bytes, ids.length}}, &error);
+        (void)gateway_command(gateway, &(struct session_command){SESSION_TOUCH, .ids = {ids.bytes, ids.length}},
+                              &error);
     buffer_free(&ids);
 }
 
@@ -221,7 +223,6 @@ enum walrus_code gateway_start(const struct gateway_config *config, struct gatew
         made->stopping = true;
         code = service_fail(error, WALRUS_E_NO_MEMORY, status, "cannot start a thread: %s", strerror(status));
     }
-    /* The listener and the offer point to the gateway, so the caller frees it also after a failure. */
     *gateway = made;
     if (code == WALRUS_OK)
         code = service_listen(config->service, notices_kinds(GATEWAY_HEAR_CHANGES | GATEWAY_HEAR_APPENDS), notices_hear,
