@@ -8,5 +8,6 @@ if get_option('mount') and get_option('tools')
   subdir('tcp')
   if have_cluster
     subdir('gateway')
+    subdir('client')
   endif
 endif
