@@ -114,6 +114,7 @@ static enum walrus_code create_service(struct node *node, struct walrus_error *e
                                            .outbox = shard->outbox,
                                            .stop = stop,
                                            .await_current = current_await,
+                                           .check_stale = current_check_stale,
                                            .check_space = space_admit,
                                            .report_damage = health_await_repair,
                                            .context = node,

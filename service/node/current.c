@@ -1,5 +1,6 @@
 #include "service/node/current.h"
 
+#include <errno.h>
 #include <stdlib.h>
 
 #include "service/base/clock.h"
@@ -251,4 +252,17 @@ bool current_await(void *context)
     } while (monotonic_ms() < deadline_ms && !outbox_is_stalled(shard->outbox) && shard_wait(shard, RETRY_MS));
     outbox_stall(shard->outbox);
     return true;
+}
+
+enum walrus_code current_check_stale(void *context, struct walrus_error *error)
+{
+    struct shard *shard = context;
+    pthread_mutex_lock(&shard->mutex);
+    const struct report *leader = shard_report_locked(shard, shard->view.leader);
+    bool others_go_on = leader->answers && leader->is_leader && leader->room_bytes > 0;
+    pthread_mutex_unlock(&shard->mutex);
+    if (!others_go_on || !(shard->is_full || shard->space.is_starved || shard->is_blocked))
+        return WALRUS_OK;
+    return service_fail(error, WALRUS_E_TIMED_OUT, ETIMEDOUT,
+                        "this node has fallen behind, because its disk is full or it is healing; use another node");
 }

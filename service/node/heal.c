@@ -277,6 +277,11 @@ static void take_care(struct healer *healer)
         set_healing(shard, true, 0);
         set_healing(shard, false, repair(healer, LOAD_LOG) ? 0 : monotonic_ms() + 4 * next_pause_ms(healer));
     }
+    /* A peer's newer state may need less space. */
+    if (shard->is_loaded && shard->space.is_starved && monotonic_ms() >= healer->fetch_at_ms) {
+        (void)replace(healer, shard->machine.applied_index + 1);
+        healer->fetch_at_ms = monotonic_ms() + next_pause_ms(healer);
+    }
     recover_state(healer);
     pthread_mutex_lock(&shard->mutex);
     if (trouble.offered_index > 0)

@@ -90,5 +90,6 @@ void health_set_full(struct shard *shard, bool is_full)
 
 bool health_is_unfit(struct shard *shard)
 {
-    return !shard->is_loaded || shard->is_full || shard->is_blocked || shard->has_wrong_clock;
+    return !shard->is_loaded || shard->is_full || shard->space.is_starved || shard->is_blocked ||
+           shard->has_wrong_clock;
 }

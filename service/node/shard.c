@@ -40,7 +40,7 @@ static enum node_health health_locked(const struct shard *shard)
 {
     if (shard->trouble.has_diverged)
         return HEALTH_DIVERGED;
-    if (shard->is_full)
+    if (shard->is_full || shard->space.is_starved)
         return HEALTH_FULL;
     if (!shard->is_loaded || shard->is_blocked || shard->trouble.is_healing)
         return HEALTH_HEALING;

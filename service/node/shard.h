@@ -60,6 +60,9 @@ struct space {
     _Atomic uint64_t free_bytes;
     _Atomic uint64_t own_room_bytes; /* free beyond the reserve */
     _Atomic uint64_t room_bytes;     /* that a majority has too */
+    atomic_bool is_starved;          /* the Raft log has no space, and the leader's log goes on */
+    uint64_t seen_index;             /* the commit index at `seen_ms`; both are the monitor's */
+    uint64_t seen_ms;
 };
 
 struct scrub {

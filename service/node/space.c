@@ -107,10 +107,33 @@ static uint64_t measure_room(struct shard *shard)
     return space->room_bytes;
 }
 
+/* libraft only waits for space. Meanwhile the node would never learn of the trim that frees it. */
+static void check_starving(struct shard *shard)
+{
+    struct space *space = &shard->space;
+    uint64_t now_ms = monotonic_ms();
+    pthread_mutex_lock(&shard->mutex);
+    const struct report *leader = shard_report_locked(shard, shard->view.leader);
+    bool is_stuck = !space->has_ballast && space->free_bytes < space->segment_bytes + MIB && leader->answers &&
+                    leader->last_index > space->seen_index && shard->view.commit_index == space->seen_index;
+    space->seen_index = shard->view.commit_index;
+    pthread_mutex_unlock(&shard->mutex);
+    if (!is_stuck)
+        space->seen_ms = now_ms;
+    bool is_starved = now_ms > space->seen_ms + 2 * shard->config.election_timeout_ms;
+    if (atomic_exchange(&space->is_starved, is_starved) != is_starved)
+        say(is_starved ? SAY_WARN : SAY_INFO, "%s",
+            is_starved ? "the disk is too full for the Raft log; this node waits for a trim or for free space"
+                       : "the Raft log has room again");
+    if (is_starved)
+        shard->needs_care = true;
+}
+
 void space_check(struct shard *shard)
 {
     struct space *space = &shard->space;
     (void)measure_room(shard);
+    check_starving(shard);
     if (space->has_ballast && space->free_bytes < space->segment_bytes + MIB)
         (void)space_release_ballast(shard);
     else if (!space->has_ballast && space->own_room_bytes > 0 && !shard->is_full && shard->is_loaded &&

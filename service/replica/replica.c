@@ -65,11 +65,17 @@ enum walrus_code replica_command(struct service *service, enum command_type type
 static enum walrus_code barrier(struct service *service, enum barrier_reason reason, struct walrus_error *error)
 {
     const struct replica_config *config = config_of(service);
-    if (reason != BARRIER_NAMES || outbox_is_stalled(config->outbox) ||
-        (config->await_current != NULL && config->await_current(config->context)))
+    if (reason != BARRIER_NAMES)
         return WALRUS_OK;
-    enum walrus_code code = replica_command(service, COMMAND_BARRIER, NULL, 0, error);
-    return code == WALRUS_E_TIMED_OUT ? WALRUS_OK : code;
+    if (!outbox_is_stalled(config->outbox) &&
+        (config->await_current == NULL || !config->await_current(config->context))) {
+        enum walrus_code code = replica_command(service, COMMAND_BARRIER, NULL, 0, error);
+        if (code != WALRUS_E_TIMED_OUT)
+            return code;
+    }
+    return outbox_is_stalled(config->outbox) && config->check_stale != NULL
+               ? config->check_stale(config->context, error)
+               : WALRUS_OK;
 }
 
 static enum walrus_code check_room(const struct service_topic *topic, size_t entries, uint64_t bytes,

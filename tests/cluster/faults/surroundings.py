@@ -88,11 +88,30 @@ class Space(unittest.TestCase):
         self.assertEqual(refusal.exception.errno, errno.ENOSPC)
         return count
 
+    def shrink_disk(self, node, size):
+        run("mount", "-t", "tmpfs", "-o", f"size={size}", "none", node.disk)
+        node.cluster.callback(subprocess.run, ["umount", "-l", node.disk])
+
+    def test_one_full_node_shows_nothing_old_and_returns_after_a_trim(self):
+        with Cluster("--election-timeout", "300ms", "--write-timeout", "3s", "-o", "retention=all,undo=0") as cluster:
+            one, _, small = cluster.prepare_peers(1, 2, 3)
+            self.shrink_disk(small, "48m")
+            cluster.found()
+            wait_until(lambda: one.attempt("produce", "t", input="old\n").returncode == 0, "the cluster takes writes")
+            for _ in range(14):
+                one.attempt("produce", "big", input=("x" * 400_000 + "\n") * 10)
+            wait_until(lambda: small.own_status()["health"] == "full", "the status shows the full disk")
+            wait_until(lambda: one.attempt("produce", "t", input="new\n").returncode == 0, "the others go on")
+            look = small.attempt("cat", "t")
+            self.assertTrue(look.returncode != 0 or "new" in look.stdout, look)
+            wait_until(lambda: one.attempt("trim", "big", "end").returncode == 0, "a trim succeeds")
+            await_sound(small)
+            self.assertIn("new", small.walrus("cat", "t"))
+
     def test_full_disks_refuse_appends_and_nothing_else(self):
         with Cluster(*FLAGS, "-o", "retention=all,undo=0") as cluster:
             for node in cluster.prepare_peers(1, 2, 3):
-                run("mount", "-t", "tmpfs", "-o", "size=128m", "none", node.disk)
-                cluster.callback(subprocess.run, ["umount", "-l", node.disk])
+                self.shrink_disk(node, "128m")
             one, two, three = cluster.found()
             one.walrus("produce", "jobs", input=numbered("job", 20))
             one.walrus("produce", "unwanted", input="x\n")
