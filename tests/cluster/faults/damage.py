@@ -99,6 +99,7 @@ def await_sound(*nodes):
         for node in nodes:
             expect_running(node)
         members = {member["id"]: member for member in nodes[0].status()["nodes"]}
+        expect({node.id for node in nodes} <= set(members), f"node {nodes[0].id} knows only the members {members}")
         committed = committed or max(member.get("commit_index", 0) for member in members.values())
         own = [members[node.id] for node in nodes]
         return all(is_sound(status) and status["applied_index"] >= committed for status in own) and own
