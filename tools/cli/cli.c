@@ -274,6 +274,8 @@ int cli_fail(const struct cli *cli, const struct walrus_error *error, const char
         hint = "free disk space, or lower the mount option free_bytes_min";
     if (hint == NULL && error->code == WALRUS_E_VERSION && error->system_errno == EPROTO)
         hint = "the running daemon is a different version; run `walrus umount MOUNTPOINT` and mount the log again";
+    if (hint == NULL && error->code == WALRUS_E_VERSION && error->system_errno == EOPNOTSUPP)
+        hint = "every node must run this version first; `walrus cluster status` shows the cluster's level";
     /* EPERM: the message says what to change. */
     if (hint == NULL && !(error->code == WALRUS_E_PERMISSION && error->system_errno == EPERM))
         hint = default_hint(error->code);

@@ -35,6 +35,7 @@ class Metadata(unittest.TestCase):
             refusal = one.attempt("produce", "--entry-key", "k", "work", input="keyed\n")
             self.assertNotEqual(refusal.returncode, 0)
             self.assertIn("walrus cluster upgrade", refusal.stderr)
+            self.assertNotIn("newer version", refusal.stderr)
             with self.assertRaises(OSError):
                 (two.mount / ".batch").write_text("@key\tk\nwork\tkeyed\nCOMMIT\n")
             one.walrus("produce", "work", input="plain\n")
