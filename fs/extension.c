@@ -3,8 +3,10 @@
 #include <string.h>
 
 #include "fs/network.h"
+#include "fs/remote.h"
 
 static const struct extension *const extensions[] = {
+    &remote_extension,
     &network_extension,
     NULL,
 };

@@ -68,12 +68,12 @@ static int start(struct fs_options *options)
     if (options->remount) {
         return mountpoint_remount(options->mountpoint, options->read_only);
     }
-    bool created;
+    bool created = false;
     int code = extension_check_build(options);
     if (code != 0) {
         return code;
     }
-    code = data_dir_prepare(options, &created);
+    code = options->is_remote ? 0 : data_dir_prepare(options, &created);
     if (code == 0 && options->mountpoint != NULL && !options->is_successor) {
         code = prepare_mountpoint(options);
         if (code != 0 && created) {

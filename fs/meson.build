@@ -8,6 +8,7 @@ fs_sources = files(
   'network.c',
   'reclaim.c',
   'reload.c',
+  'remote.c',
   'restart.c',
   'serve.c',
   'serve_settings.c',
@@ -47,6 +48,8 @@ installed_paths = {
 mount_helper = configure_file(input: 'mount.walrusfs.in', output: 'mount.walrusfs', configuration: installed_paths,
   install: true, install_dir: helper_dir, install_mode: 'rwxr-xr-x')
 systemd_unit = configure_file(input: 'walrusfs@.service.in', output: 'walrusfs@.service', configuration: installed_paths,
+  install: true, install_dir: prefix / 'lib/systemd/system')
+configure_file(input: 'walrusfs-remote@.service.in', output: 'walrusfs-remote@.service', configuration: installed_paths,
   install: true, install_dir: prefix / 'lib/systemd/system')
 if get_option('tools')
   configure_file(input: 'walrus-node@.service.in', output: 'walrus-node@.service', configuration: installed_paths,

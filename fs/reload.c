@@ -71,8 +71,8 @@ bool reload_undo(struct service *service, const struct fs_options *options)
     struct walrus_log_info log;
     struct walrus_undo_info stored;
     struct walrus_error error;
-    if (options->read_only || service_log_info(service, &log, NULL) != WALRUS_OK || log.read_only ||
-        service_undo_info(service, &stored, NULL) != WALRUS_OK) {
+    if (options->read_only || options->is_remote || service_log_info(service, &log, NULL) != WALRUS_OK ||
+        log.read_only || service_undo_info(service, &stored, NULL) != WALRUS_OK) {
         return false;
     }
     struct walrus_undo_settings settings = {WALRUS_UNDO_TIME_MS_DEFAULT, WALRUS_UNDO_BYTES_DEFAULT};
@@ -166,7 +166,9 @@ void reload_options(struct service *log, struct fs_options *options, char *error
     if (options_parse_again(&fresh, options) != OPTIONS_OK) {
         report("the configuration file has an error, so nothing was changed");
     } else {
-        take_for_log(log, &options->log, &fresh.log, &changes);
+        if (!options->is_remote) {
+            take_for_log(log, &options->log, &fresh.log, &changes);
+        }
         if (reload_undo(log, &fresh)) {
             add(changes.taken, "undo");
         }

@@ -90,6 +90,9 @@ static void start_control(struct daemon *daemon)
     struct server *server = &daemon->server;
     char directory[PATH_MAX];
     bool read_only = server->options->read_only;
+    if (server->options->is_remote) {
+        return;
+    }
     data_dir_log_path(&server->options->log, directory);
     int status =
         daemon->restoring != NULL
@@ -136,7 +139,8 @@ static void tell_recovery(struct daemon *daemon)
     const struct fs_options *options = daemon->server.options;
     struct walrus_log_info info;
     char text[ERROR_TEXT_BYTES];
-    if (service_log_info(daemon->server.service, &info, NULL) != WALRUS_OK || info.recovery_note[0] == '\0') {
+    if (options->is_remote || service_log_info(daemon->server.service, &info, NULL) != WALRUS_OK ||
+        info.recovery_note[0] == '\0') {
         return;
     }
     if (!options->log.quiet) {
@@ -253,7 +257,7 @@ static int open_log(struct server *server)
     if (open_service(server, &error) != WALRUS_OK) {
         bool readable = !options->read_only && (error.code == WALRUS_E_READ_ONLY || error.code == WALRUS_E_NO_SPACE);
         report("%s%s", error.message, readable ? "; use -o ro to read the log" : "");
-        return server_exit_code(&error);
+        return options->is_remote && error.code == WALRUS_E_IO ? EX_UNAVAILABLE : server_exit_code(&error);
     }
     data_dir_log_path(&options->log, path);
     if (adds_log && !options->log.quiet) {
@@ -263,6 +267,9 @@ static int open_log(struct server *server)
     server->log_read_only = service_log_info(server->service, &info, NULL) == WALRUS_OK && info.read_only;
     service_pause_retention(server->service, options->read_only);
     server->started_ns = realtime_ns();
+    if (options->is_remote) {
+        return 0;
+    }
     server->directory_fd = data_dir_open_log(&options->log);
     if (server->directory_fd < 0) {
         report("cannot open the directory %s: %s", path, strerror(errno));
@@ -285,7 +292,9 @@ static int serve_log(struct daemon *daemon)
         return code;
     }
     code = serve_extensions(daemon, extension_next(server->options, NULL));
-    close(server->directory_fd);
+    if (server->directory_fd >= 0) {
+        close(server->directory_fd);
+    }
     if (service_close(server->service, &error) != WALRUS_OK) {
         report("%s", error.message);
         code = code != 0 ? code : server_exit_code(&error);

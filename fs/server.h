@@ -24,7 +24,7 @@ struct server {
     /* valid while the log is open */
     struct service *service;
     bool log_read_only; /* it could not be opened for writing */
-    int directory_fd;   /* of the log: the data directory, or the key's directory in it */
+    int directory_fd;   /* of the log: the data directory, or the key's directory in it; -1 if it is remote */
     uint64_t started_ns;
     struct control_server control;
 

@@ -27,6 +27,14 @@ These options may come before or after the command.
 	that starts with /, ./ or ../ is a path in a mount, and selects that mount's log. Users other than root and the
 	log's owner then work through the mount, with the permissions that they have there.
 
+*--credential*=_FILE_
+	The credential for a log on other machines, which *-D* names as walrus://HOST:PORT[,HOST:PORT...]. The default is
+	*$WALRUS\_CREDENTIAL*.
+
+*--remote-timeout*=_TIME_
+	Fail if no node of such a log answers a request in this time. The default is *$WALRUS\_REMOTE\_TIMEOUT*, or else to
+	wait.
+
 *-k*, *--key*=_KEY_
 	Use the separate log in DIR/KEY. The default is *$WALRUS\_INSTANCE\_KEY*. This is not a message key. KEY must not be
 	the name of one of a log's own files, such as _catalog_ or _journal_.

@@ -8,6 +8,8 @@ walrusfs - mount a message log: each topic is a file
 
 *walrusfs* [_DATADIR_] _MOUNTPOINT_ [*-o* _OPTION_[,_OPTION_...]] [*-f*] [*-d*]
 
+*walrusfs* *walrus://*_HOST_:_PORT_[,_HOST_:_PORT_...] _MOUNTPOINT_ *-o* *credential*=_FILE_[,_OPTION_...]
+
 *walrusfs* *--no-mount* [_DATADIR_] [*-o* _OPTION_[,_OPTION_...]] [*-f*]
 
 *mount* *-t* *walrusfs* _DATADIR_ _MOUNTPOINT_
@@ -86,6 +88,13 @@ A _SIZE_ is like 64K or 1.5GiB, and a _TIME_ like 500ms or 7d. Put a value that 
 
 *-o free\_bytes\_min*=_SIZE_
 	Disk space that appends must leave free. Otherwise they fail with ENOSPC. The default is 0.
+
+*-o credential*=_FILE_
+	The credential for a walrus:// log, from *walrus credential create*. Such a mount stores nothing, and moves to
+	another node when one fails. The log's settings and limits are the server's.
+
+*-o remote\_timeout*=_TIME_
+	Fail a call with ETIMEDOUT if no node of a walrus:// log answers in this time. The default, 0, means to wait.
 
 *-o config*=_FILE_
 	Read options from _FILE_, or from no file if it is *none*. The default is /etc/walrus/walrusfs.conf.

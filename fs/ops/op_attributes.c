@@ -210,6 +210,34 @@ static uint64_t bytes_of_log(int directory_fd)
     return sum;
 }
 
+/* The file system of the node that answers. Only its size and free space are known. */
+static int find_remote_space(struct fs *fs, struct statvfs *figures)
+{
+    struct service_space space;
+    struct walrus_error error;
+    if (service_space_info(fs->log, &space, &error) != WALRUS_OK) {
+        return fs_errno(fs, &error);
+    }
+    *figures = (struct statvfs){.f_bsize = TOPIC_BYTES_MIN,
+                                .f_frsize = TOPIC_BYTES_MIN,
+                                .f_blocks = space.total_bytes / TOPIC_BYTES_MIN,
+                                .f_bfree = space.free_bytes / TOPIC_BYTES_MIN,
+                                .f_bavail = space.free_bytes / TOPIC_BYTES_MIN};
+    return 0;
+}
+
+static int find_space(struct fs *fs, struct statvfs *figures)
+{
+    if (fs->options->is_remote) {
+        return find_remote_space(fs, figures);
+    }
+    if (fstatvfs(fs->data_dir_fd, figures) != 0) {
+        return errno;
+    }
+    figures->f_blocks = bytes_of_log(fs->data_dir_fd) / figures->f_frsize + figures->f_bfree;
+    return 0;
+}
+
 /*
  * What is free is what the file system below has; what is used is what the log uses of it. A topic needs no inode but a
  * block of its own, so as many can be made as there is space for.
@@ -219,19 +247,19 @@ static bool handle_statfs(struct request *request, bool may_wait)
     struct fs *fs = request->fs;
     struct walrus_log_info info;
     struct walrus_error error;
-    struct statvfs figures;
+    struct statvfs figures = {0};
     if (!may_wait) {
         return false;
     }
-    if (fstatvfs(fs->data_dir_fd, &figures) != 0) {
-        fuse_reply_err(request->req, errno);
+    int status = find_space(fs, &figures);
+    if (status != 0) {
+        fuse_reply_err(request->req, status);
         return true;
     }
     if (service_log_info(fs->log, &info, &error) != WALRUS_OK) {
         fuse_reply_err(request->req, fs_errno(fs, &error));
         return true;
     }
-    figures.f_blocks = bytes_of_log(fs->data_dir_fd) / figures.f_frsize + figures.f_bfree;
     figures.f_ffree = figures.f_bavail * figures.f_frsize / TOPIC_BYTES_MIN;
     figures.f_favail = figures.f_ffree;
     figures.f_files = info.topic_count + info.namespace_count + figures.f_ffree;

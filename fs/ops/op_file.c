@@ -67,6 +67,9 @@ void op_write(fuse_req_t req, fuse_ino_t node_id, const char *data, size_t size,
     request->data = data;
     request->size = size;
     request->offset = offset;
+    if (request->fs->options->is_remote) {
+        atomic_store(&open_file_of(request)->last_writer, file_info->lock_owner);
+    }
     use_appenders_if_it_appends(request);
     run_or(request, open_file_of(request)->kind->write, "cannot write this control file; append to the topic itself");
 }
@@ -84,6 +87,11 @@ void op_flush(fuse_req_t req, fuse_ino_t node_id, struct fuse_file_info *file_in
         if (node != NULL) {
             file_lock_drop_owner(&fs->locks, node->inode_number, file_info->lock_owner);
         }
+    }
+    /* Only the last writer's close has an effect. A child that starts a program must not wait for a stuck write. */
+    if (fs->options->is_remote && atomic_load(&open_file_of(request)->last_writer) != file_info->lock_owner) {
+        fuse_reply_err(req, 0);
+        return;
     }
     use_appenders_if_it_appends(request);
     run_or(request, open_file_of(request)->kind->flush, NULL);

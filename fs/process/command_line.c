@@ -9,6 +9,7 @@
 
 #include "fs/process/option_values.h"
 #include "service/base/say.h"
+#include "service/client/client.h"
 #include "service/parse/config_file.h"
 #include "service/parse/words.h"
 
@@ -34,6 +35,7 @@ static const char *const for_libfuse[] = {"exec",    "suid",      "dev",        
 void options_print_help(void)
 {
     fputs("usage: walrusfs [DATADIR] MOUNTPOINT [-o OPTION[,OPTION...]] [-f] [-d]\n"
+          "       walrusfs walrus://HOST:PORT[,HOST:PORT...] MOUNTPOINT -o credential=FILE[,OPTION...]\n"
           "       walrusfs --no-mount [DATADIR] [-o OPTION[,OPTION...]] [-f]\n"
           "\n"
           "Mounts the log in DATADIR so that each topic is a file. DATADIR is created if it is\n"
@@ -69,6 +71,11 @@ void options_print_help(void)
           "                            peek or off\n"
           "    -o showctl              list .drain and the other control directories;\n"
           "                            grep -r on the mount then consumes entries\n"
+          "\n"
+          "A log on another machine:\n"
+          "    -o credential=FILE      a file from walrus credential create\n"
+          "    -o remote_timeout=TIME  fail a call with ETIMEDOUT if no node answers in this time\n"
+          "                            (default 0: wait)\n"
           "\n"
           "Limits:\n"
           "    -o batch_bytes=SIZE     largest batch (default 1G); each user may use 32M more memory than this\n"
@@ -331,6 +338,7 @@ static bool take_positional(struct parser *parser)
     }
     options->data_dir = strdup(count == 1 ? parser->positional[0] : options->log.data_dir);
     options->log.data_dir = options->data_dir;
+    options->is_remote = options->data_dir != NULL && client_is_url(options->data_dir);
     return options->data_dir != NULL || out_of_memory();
 }
 

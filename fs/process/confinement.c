@@ -51,7 +51,7 @@ int confine_writes_to(const char *directory, bool moves_files)
     if (ruleset < 0) {
         return errno;
     }
-    int status = allow(ruleset, directory, WRITING | truncating | moving);
+    int status = directory != NULL ? allow(ruleset, directory, WRITING | truncating | moving) : 0;
     if (status == 0) {
         /* For what is to go nowhere, once the daemon has left its terminal; without it that stays as it is. */
         (void)allow(ruleset, "/dev/null", LANDLOCK_ACCESS_FS_WRITE_FILE | truncating);

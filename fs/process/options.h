@@ -56,6 +56,7 @@ struct fs_options {
     /* Nothing that is asked for changes the log: neither what the kernel refuses, nor consuming. Follows the mount
      * (mount_watch.h). */
     atomic_bool read_only;
+    bool is_remote;    /* data_dir is a walrus:// address */
     bool is_successor; /* started by a restart, with the descriptors of spawn.h */
     bool remount; /* change a mount that is there, and nothing else */
     enum transport_choice transport;

@@ -20,7 +20,7 @@ struct sandbox {
 };
 
 struct sandbox_rules {
-    const char *data_dir;
+    const char *data_dir; /* NULL: it writes no files */
     bool gives_away;  /* files are created for another user */
     bool connects;    /* may open IPv4 and IPv6 sockets and resolve names. Accepting on an open socket needs no rule */
     bool moves_files; /* may rename and link between directories inside data_dir */

@@ -2,6 +2,10 @@
 
 #include <errno.h>
 
+#define RELIEF_THREADS_MAX 4096
+
+static _Thread_local struct workers *own_pool;
+
 /* A thread inherits where its maker may run, and its maker may be pinned to one CPU: not so a worker. */
 static void run_anywhere(const struct workers *workers)
 {
@@ -22,9 +26,54 @@ static void leave_locked(struct workers *workers)
     }
 }
 
+static void run_first_locked(struct workers *workers)
+{
+    struct work *work = workers->first;
+    workers->first = work->next;
+    if (workers->first == NULL) {
+        workers->last = NULL;
+    }
+    workers->queued_count--;
+    pthread_mutex_unlock(&workers->mutex);
+    work->run(work);
+    pthread_mutex_lock(&workers->mutex);
+}
+
+static void *relief_main(void *argument)
+{
+    struct workers *workers = argument;
+    own_pool = workers;
+    pthread_mutex_lock(&workers->mutex);
+    while (workers->first != NULL) {
+        run_first_locked(workers);
+    }
+    workers->relief_count--;
+    pthread_cond_broadcast(&workers->relieved);
+    pthread_mutex_unlock(&workers->mutex);
+    return NULL;
+}
+
+bool workers_relieve(void)
+{
+    struct workers *workers = own_pool;
+    pthread_t thread;
+    if (workers == NULL) {
+        return false;
+    }
+    pthread_mutex_lock(&workers->mutex);
+    if (workers->queued_count > workers->idle_count && workers->relief_count < RELIEF_THREADS_MAX &&
+        pthread_create(&thread, NULL, relief_main, workers) == 0) {
+        pthread_detach(thread);
+        workers->relief_count++;
+    }
+    pthread_mutex_unlock(&workers->mutex);
+    return true;
+}
+
 static void *worker_main(void *argument)
 {
     struct workers *workers = argument;
+    own_pool = workers;
     run_anywhere(workers);
     pthread_mutex_lock(&workers->mutex);
     for (;;) {
@@ -33,21 +82,13 @@ static void *worker_main(void *argument)
             pthread_cond_wait(&workers->wanted, &workers->mutex);
             workers->idle_count--;
         }
-        struct work *work = workers->first;
-        if (work == NULL) {
+        if (workers->first == NULL) {
             if (workers->surplus_count > 0) {
                 leave_locked(workers);
             }
             break;
         }
-        workers->first = work->next;
-        if (workers->first == NULL) {
-            workers->last = NULL;
-        }
-        workers->queued_count--;
-        pthread_mutex_unlock(&workers->mutex);
-        work->run(work);
-        pthread_mutex_lock(&workers->mutex);
+        run_first_locked(workers);
     }
     pthread_mutex_unlock(&workers->mutex);
     return NULL;
@@ -71,6 +112,7 @@ int workers_start(struct workers *workers, unsigned thread_limit)
     pthread_mutex_init(&workers->mutex, NULL);
     pthread_cond_init(&workers->wanted, NULL);
     pthread_cond_init(&workers->shrunk, NULL);
+    pthread_cond_init(&workers->relieved, NULL);
     pthread_mutex_lock(&workers->mutex);
     int status = add_thread_locked(workers);
     pthread_mutex_unlock(&workers->mutex);
@@ -132,6 +174,12 @@ void workers_stop(struct workers *workers)
     for (unsigned i = 0; i < thread_count; i++) {
         pthread_join(workers->threads[i], NULL);
     }
+    pthread_mutex_lock(&workers->mutex);
+    while (workers->relief_count > 0) {
+        pthread_cond_wait(&workers->relieved, &workers->mutex);
+    }
+    pthread_mutex_unlock(&workers->mutex);
+    pthread_cond_destroy(&workers->relieved);
     pthread_cond_destroy(&workers->shrunk);
     pthread_cond_destroy(&workers->wanted);
     pthread_mutex_destroy(&workers->mutex);

@@ -27,6 +27,8 @@ struct workers {
     unsigned thread_limit; /* constant, as the next */
     cpu_set_t cpus;        /* where whoever started them may run */
     bool stopping;
+    unsigned relief_count; /* threads of workers_relieve() */
+    pthread_cond_t relieved;
     pthread_t threads[WORKERS_THREADS_MAX];
     /* during workers_shrink() */
     pthread_cond_t shrunk;
@@ -49,6 +51,12 @@ void workers_submit(struct workers *workers, struct work *work);
  * the rest. One caller at a time, and none beside workers_stop().
  */
 void workers_shrink(struct workers *workers);
+
+/*
+ * For work that is stuck: if other work is queued in this thread's pool and no thread is idle, a thread above the limit
+ * runs it. False if this thread is no worker.
+ */
+bool workers_relieve(void);
 
 /* Runs what is queued, then ends the threads. */
 void workers_stop(struct workers *workers);

@@ -4,6 +4,7 @@ fs_sources += files(
   'loop.c',
   'parked.c',
   'request.c',
+  'requester.c',
   'transport.c',
   'uring_entry.c',
   'uring_group.c',

@@ -1,5 +1,9 @@
 #include "fs/transport/request.h"
 
+#include <linux/fuse.h>
+
+#include "service/client/client.h"
+
 static _Thread_local struct request *current;
 
 void request_set_current(struct request *request)
@@ -15,12 +19,14 @@ struct request *request_current(void)
 struct request *request_begin(fuse_req_t req)
 {
     struct request *request = current;
+    const struct fuse_in_header *in = request->buffer.mem;
     *request = (struct request){.fs = request->fs,
                                 .source = request->source,
                                 .buffer = request->buffer,
                                 .reply = request->reply,
                                 .ring_entry = request->ring_entry,
                                 .req = req,
+                                .requester = {(pid_t)in->pid, in->unique},
                                 .workers = request->source->host->workers};
     return request;
 }
@@ -29,7 +35,11 @@ static void run_on_worker(struct work *work)
 {
     struct request *request = (struct request *)((char *)work - offsetof(struct request, work));
     request_set_current(request);
+    requester_set_current(request->requester);
+    client_thread_answers(true);
     request->handler(request, true);
+    client_thread_answers(false);
+    requester_set_current((struct requester){0});
     if (current != NULL) {
         request_set_current(NULL);
         request_release(request);
@@ -46,7 +56,7 @@ void request_defer(struct request *request, bool (*handler)(struct request *requ
 
 void request_run(struct request *request, bool (*handler)(struct request *request, bool may_wait))
 {
-    if (!handler(request, false)) {
+    if (request->source->host->always_waits || !handler(request, false)) {
         request_defer(request, handler);
     }
 }

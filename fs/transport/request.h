@@ -18,6 +18,7 @@
 #include <walrus/walrus.h>
 
 #include "fs/process/workers.h"
+#include "fs/transport/requester.h"
 
 struct fs; /* the file system's state, which the transport only passes on */
 struct open_file;
@@ -33,6 +34,7 @@ struct request_host {
     void (*on_activity)(void *context); /* memory may have been used */
     void (*on_failure)(void *context);  /* the session cannot go on: call transport_interrupt() */
     void *context;
+    bool always_waits; /* the log is on another machine, so no handler is tried on the receiving thread */
 };
 
 /* Where a request came from: the loop or a ring. */
@@ -61,6 +63,7 @@ struct request {
     struct ring_entry *ring_entry; /* where it came in, or NULL: the device */
 
     fuse_req_t req;
+    struct requester requester;
     bool (*handler)(struct request *request, bool may_wait);
     struct workers *workers; /* who runs it if it has to wait; the host's unless set */
 

@@ -108,7 +108,9 @@ static ssize_t read_device(int fd, void *buffer, size_t size, void *userdata)
     if (got >= (ssize_t)sizeof *in && in->opcode == FUSE_INIT) {
         note_init(transport, in, (size_t)got);
     } else if (got >= (ssize_t)(sizeof *in + sizeof(struct fuse_interrupt_in)) && in->opcode == FUSE_INTERRUPT) {
-        parked_interrupt(&transport->loop.parked, ((const struct fuse_interrupt_in *)(in + 1))->unique);
+        uint64_t unique = ((const struct fuse_interrupt_in *)(in + 1))->unique;
+        parked_interrupt(&transport->loop.parked, unique);
+        requester_note_interrupt(unique);
     }
     return got;
 }
@@ -130,6 +132,17 @@ static ssize_t accept_offer(struct transport *transport, int fd, const struct io
     return written;
 }
 
+/*
+ * Otherwise the kernel makes one lookup at a time in a directory, and no signal reaches the callers that queue behind a
+ * stuck one. libfuse 3.14 does not pass this flag on. Every kernel since 4.7 offers it.
+ */
+static void allow_parallel_lookups(const struct iovec *parts, int part_count)
+{
+    if (part_count == 2 && parts[1].iov_len >= offsetof(struct fuse_init_out, max_background)) {
+        ((struct fuse_init_out *)parts[1].iov_base)->flags |= FUSE_PARALLEL_DIROPS;
+    }
+}
+
 static ssize_t answer_init(struct transport *transport, int fd, const struct iovec *parts, int part_count)
 {
     const struct fuse_out_header *out = parts[0].iov_base;
@@ -137,6 +150,9 @@ static ssize_t answer_init(struct transport *transport, int fd, const struct iov
     transport->initialised = out->error == 0;
     if (transport->resumed) {
         return (ssize_t)out->len; /* the kernel has the first daemon's answer */
+    }
+    if (transport->host.always_waits) {
+        allow_parallel_lookups(parts, part_count);
     }
     if (transport->prepared && transport->offered && out->error == 0 && part_count == 2 &&
         parts[1].iov_len >= offsetof(struct fuse_init_out, flags2) + sizeof(uint32_t)) {

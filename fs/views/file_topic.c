@@ -33,7 +33,7 @@ static uint64_t skipped_bytes_of(const struct open_file *file)
     return replay != NULL ? atomic_load(&replay->skipped_bytes) : 0;
 }
 
-int file_topic_rest(const struct fs *fs, const struct open_file *file, uint64_t offset, struct file_rest *rest)
+static int find_rest(const struct fs *fs, const struct open_file *file, uint64_t offset, struct file_rest *rest)
 {
     struct walrus_topic_info info;
     struct walrus_error error;
@@ -45,6 +45,20 @@ int file_topic_rest(const struct fs *fs, const struct open_file *file, uint64_t 
     *rest = (struct file_rest){.bytes = offset < size ? size - offset : 0, .deleted = info.deleted};
     rest->fresh = rest->bytes > 0 && realtime_ns() - info.appended_ns < FRESH_NS;
     return 0;
+}
+
+int file_topic_rest(const struct fs *fs, const struct open_file *file, uint64_t offset, struct file_rest *rest)
+{
+    /* A remote mount asks a node only at the end that it knows of. A parked read has a watch instead. */
+    if (fs->options->is_remote) {
+        bool could_wait = service_thread_may_wait(false);
+        int status = find_rest(fs, file, offset, rest);
+        (void)service_thread_may_wait(could_wait);
+        if (status == 0 && (rest->bytes > 0 || request_current() == NULL)) {
+            return 0;
+        }
+    }
+    return find_rest(fs, file, offset, rest);
 }
 
 static void note_read(struct open_file *file, uint64_t end, bool saw_end)

@@ -1,1 +1,11 @@
-service_sources += files()
+service_sources += files(
+  'client.c',
+  'client_calls.c',
+  'client_cursors.c',
+  'client_events.c',
+  'client_link.c',
+  'client_nodes.c',
+  'client_operate.c',
+  'client_stream.c',
+  'client_topics.c',
+)

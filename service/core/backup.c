@@ -3,8 +3,8 @@
  *
  * backup.begin holds a point for the connection and returns its manifest. The client then reads the segment files
  * itself. backup.confirm says whether the hold has lasted; a restart of the daemon ends it, and the client then begins
- * again. The files of a log that was recovered in memory differ from its point. For such a log the client passes an
- * argument to backup.begin, and fetches the bytes with backup.read and backup.checksum.
+ * again. The files of a log that was recovered in memory differ from its point. For such a log, and for one on another
+ * machine, the client passes an argument to backup.begin, and fetches the bytes with backup.read and backup.checksum.
  */
 #include "service/core/backup.h"
 
@@ -192,7 +192,9 @@ static enum walrus_code hold_point(struct run *run, struct walrus_slice *manifes
 {
     struct service_reply reply = {0};
     walrus_point_source_close(&run->files);
-    enum walrus_code code = service_request(run->service, BEGIN_REQUEST, NULL, &reply, error);
+    enum walrus_code code = run->backup->data_dir != NULL
+                                ? service_request(run->service, BEGIN_REQUEST, NULL, &reply, error)
+                                : WALRUS_E_READ_ONLY;
     if (code == WALRUS_OK)
         code = walrus_point_source_open(run->backup->data_dir, run->backup->instance_key, &run->files, error);
     else if (code == WALRUS_E_READ_ONLY)

@@ -10,7 +10,8 @@
 enum walrus_code service_offer_backup(struct service *service, struct walrus_error *error);
 
 struct service_backup {
-    const char *data_dir; /* of the service's log: this process reads the segment files itself */
+    const char
+        *data_dir; /* of the service's log: this process reads the segment files itself. NULL: the service does */
     const char *instance_key;
     const char *destination;
     unsigned flags;                      /* enum walrus_backup_flags */

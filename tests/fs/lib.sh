@@ -9,6 +9,7 @@ WORK=
 MNT=
 DATA=
 DAEMON=
+SERVER=
 FAILURES=0
 FS_TESTS=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 RANDOM=${WALRUS_TEST_SEED:-$RANDOM}
@@ -54,6 +55,7 @@ cleanup() {
     trap - EXIT
     [ -n "$MNT" ] && fusermount3 -u -z -q "$MNT" 2>/dev/null
     [ -n "$DAEMON" ] && kill -9 "$DAEMON" 2>/dev/null
+    [ -n "$SERVER" ] && kill -9 "$SERVER" 2>/dev/null
     wait 2>/dev/null
     [ -n "$MNT" ] && chattr -i "$MNT" 2>/dev/null # -o guard
     [ -n "$WORK" ] && rm -rf -- "$WORK"
@@ -115,10 +117,36 @@ start() {
     fi
 }
 
+# WALRUS_TEST_REMOTE=1: `walrus serve` holds the log, and the mount is a remote one. Both get the options.
+start_server() {
+    local i port
+    if [ ! -e "$WORK/key" ]; then
+        "$WALRUS" cluster key "$WORK/key" >/dev/null
+        (umask 077 && "$WALRUS" credential create test --cluster-key "$WORK/key" --rights read,write,admin >"$WORK/credential")
+    fi
+    : >"$WORK/server"
+    RUST_LOG=info "$WALRUS" serve -D "$DATA" --port 0 --cluster-key "$WORK/key" "$@" 2> >(tee -a "$WORK/server" | grep --line-buffered -v "^walrusfs: serving" >>"$WORK/stderr") &
+    SERVER=$!
+    for ((i = 0; i < 1200; i++)); do
+        grep -q "^walrusfs: serving" "$WORK/server" && break
+        sleep 0.05
+    done
+    port=$(sed -n 's/.*listening for clients on [^ ]*:\([0-9]*\).*/\1/p' "$WORK/server")
+    SOURCE=("walrus://127.0.0.1:$port" -o "credential=$WORK/credential")
+}
+
+# stop_server SIGNAL
+stop_server() {
+    [ -n "$SERVER" ] && kill "-$1" "$SERVER" && wait "$SERVER" 2>/dev/null
+    SERVER=
+}
+
 start_here() {
-    local before
+    local before SOURCE=("$DATA")
+    stop_server TERM
+    [ -z "${WALRUS_TEST_REMOTE-}" ] || start_server "$@"
     before=$(grep -c "^walrusfs: serving" "$WORK/stderr" 2>/dev/null)
-    "$WALRUSFS" "$DATA" "$MNT" -f "$@" 2>>"$WORK/stderr" &
+    "$WALRUSFS" "${SOURCE[@]}" "$MNT" -f "$@" 2>>"$WORK/stderr" &
     DAEMON=$!
     local i
     for ((i = 0; i < 200; i++)); do
@@ -151,6 +179,7 @@ stop() {
     wait "$DAEMON"
     STOPPED=$?
     DAEMON=
+    stop_server TERM
     expect "exit code of the daemon" 0 "$STOPPED"
 }
 
@@ -159,6 +188,7 @@ crash() {
     kill -9 "$DAEMON"
     wait "$DAEMON" 2>/dev/null
     DAEMON=
+    stop_server KILL
 }
 
 # forbid CALL ERRNO: makes $WORK/forbidden, which is the daemon where this system call fails so.

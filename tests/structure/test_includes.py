@@ -19,7 +19,7 @@ FOLDERS = {
                "store/read", "store/write", "store/consume", "store/retain", "store/log", "store/check", "store/backup",
                "api"],
     "service": ["base", "host", "core", "net", "consumer", "parse", "report", "released", "control", "mounted",
-                "gateway", "replica", "node", "cluster", "tcp"],
+                "gateway", "client", "replica", "node", "cluster", "tcp"],
     "fs": ["process", "transport", "state", "views", "ops", ""],
     "tools": ["cli", "report", "queue", "server", "cmd", "client", "import",
               "bench/common", "bench/compare", "bench/reference", "bench/limits", "bench/scale",

@@ -44,7 +44,7 @@ extern const struct argp cli_global_argp;
 
 /* Keys of long options without a letter; ranges, so that none clashes: global, of shared_options.h, of one subcommand.
  */
-enum { CLI_KEY_JSON = 0x1000, CLI_KEY_SHARED = 0x1080, CLI_KEY_PRIVATE = 0x1100 };
+enum { CLI_KEY_JSON = 0x1000, CLI_KEY_CREDENTIAL, CLI_KEY_REMOTE_TIMEOUT, CLI_KEY_SHARED = 0x1080, CLI_KEY_PRIVATE = 0x1100 };
 
 /*
  * Parses the arguments of cli->command: `args` becomes state->input of its parse function, and what follows the options
@@ -63,6 +63,12 @@ enum walrus_code cli_resolve_name(const char *typed, char name[PATH_MAX], struct
 
 /* Prints an error of these calls, or of cli_read_options(), and returns its exit code. */
 int cli_fail_path(const struct cli *cli, const struct walrus_error *error);
+
+/* True for -D walrus://..., and for a remote mount. */
+bool cli_log_is_on_network(const struct cli *cli);
+
+/* Prints why cli_connect() has not reached a walrus:// log, and returns the exit code. */
+int cli_fail_remote(const struct cli *cli, const struct walrus_error *error);
 
 /* The exit code that stands for a code of the library. */
 int cli_exit_code(enum walrus_code code);
@@ -89,6 +95,8 @@ bool cli_is_in_mount(const char *dir, char log_dir[PATH_MAX]);
 enum walrus_code cli_read_options(const struct cli *cli, struct walrus_options *options, struct walrus_error *error);
 /* The same for a command that uses the data directory itself. Returns an exit code, having printed the reason. */
 int cli_options(const struct cli *cli, struct walrus_options *options);
+/* As cli_options(), for a command that also works with -D walrus://... */
+int cli_options_or_url(const struct cli *cli, struct walrus_options *options);
 
 /* With those options: service_open() or service_open_served(), or else the way through the mount. */
 enum walrus_code cli_connect(const struct walrus_options *options, bool only_served, struct service **log,

@@ -13,6 +13,7 @@
 #include "tools/cli/cli.h"
 #include "tools/cli/location.h"
 #include "tools/cli/log_notes.h"
+#include "tools/cli/remote_log.h"
 
 static struct location location; /* a process uses one log */
 
@@ -124,8 +125,8 @@ enum walrus_code cli_read_options(const struct cli *cli, struct walrus_options *
         options->access = cli->may_configure ? WALRUS_READ_UNTIL_CHANGED : WALRUS_READ_ONLY;
     if (cli->only_reads)
         options->retention = (struct walrus_retention){.mode = WALRUS_RETAIN_INHERIT};
-    if (location.root[0] == '\0' && location_find(options->data_dir, &found, name, &not_mounted) == WALRUS_OK &&
-        name[0] == '\0')
+    if (location.root[0] == '\0' && !client_is_url(options->data_dir) &&
+        location_find(options->data_dir, &found, name, &not_mounted) == WALRUS_OK && name[0] == '\0')
         code = use_location(cli, &found, error);
     if (location.root[0] != '\0') {
         options->data_dir = location.data_dir;
@@ -154,7 +155,7 @@ static int read_options(const struct cli *cli, struct walrus_options *options)
         return cli_fail(cli, &error, "correct or unset that environment variable");
     if (cli_read_options(cli, options, &error) != WALRUS_OK)
         return cli_fail_path(cli, &error);
-    if (location.root[0] != '\0' || !cli_is_in_mount(options->data_dir, mounted))
+    if (location.root[0] != '\0' || client_is_url(options->data_dir) || !cli_is_in_mount(options->data_dir, mounted))
         return CLI_OK;
     cli_error(cli, 0, "'%s' is inside a walrus mount, so it cannot be a data directory", options->data_dir);
     fprintf(stderr, "  hint: to use the mounted log, give -D MOUNTPOINT or -D %s\n", mounted);
@@ -163,8 +164,21 @@ static int read_options(const struct cli *cli, struct walrus_options *options)
 
 int cli_options(const struct cli *cli, struct walrus_options *options)
 {
+    int status = cli_options_or_url(cli, options);
+
+    if (status == CLI_OK && client_is_url(options->data_dir))
+        return cli_error(cli, CLI_USAGE,
+                         "this command reads the log's files; run it on a node, with -D DATA_DIRECTORY");
+    return status;
+}
+
+int cli_options_or_url(const struct cli *cli, struct walrus_options *options)
+{
     int status = read_options(cli, options);
 
+    if (status == CLI_OK && location.through_mount && client_is_url(options->data_dir))
+        return cli_error(cli, CLI_USAGE, "%s is a remote mount; give -D %s and --credential FILE", location.root,
+                         options->data_dir);
     if (status == CLI_OK && location.through_mount)
         return cli_error(cli, CLI_PERMISSION,
                          "this command needs the data directory of %s; only root and the log's owner may use it, with "
@@ -178,12 +192,22 @@ enum walrus_code cli_connect(const struct walrus_options *options, bool only_ser
 {
     if (location.through_mount)
         return service_open_mounted(location.root, log, error);
+    if (client_is_url(options->data_dir))
+        return remote_log_open(options, log, error);
     return only_served ? service_open_served(options, log, error) : service_open(options, log, error);
 }
 
 bool cli_goes_through_mount(void)
 {
     return location.through_mount;
+}
+
+bool cli_log_is_on_network(const struct cli *cli)
+{
+    struct walrus_options options;
+    struct walrus_error error;
+
+    return cli_read_options(cli, &options, &error) == WALRUS_OK && client_is_url(options.data_dir);
 }
 
 bool cli_log_is_replica(const struct cli *cli, const struct service *log)
@@ -193,7 +217,8 @@ bool cli_log_is_replica(const struct cli *cli, const struct service *log)
 
     if (location.through_mount)
         return service_mounted_is_replica(log);
-    return cli_read_options(cli, &options, &error) == WALRUS_OK && log_has_file(&options, "replica");
+    return cli_read_options(cli, &options, &error) == WALRUS_OK &&
+           (client_is_url(options.data_dir) || log_has_file(&options, "replica"));
 }
 
 static void note_opened(const struct cli *cli, const struct walrus_options *options, struct service *log, bool is_new,
@@ -214,6 +239,12 @@ static void note_opened(const struct cli *cli, const struct walrus_options *opti
         cli_note(cli, "%s (run `walrus check` for details)", info.recovery_note);
 }
 
+int cli_fail_remote(const struct cli *cli, const struct walrus_error *error)
+{
+    return cli_error(cli, error->code == WALRUS_E_IO ? CLI_UNAVAILABLE : cli_exit_code(error->code), "%s",
+                     error->message);
+}
+
 static int fail_to_open(const struct cli *cli, const struct walrus_options *options, const struct walrus_error *error)
 {
     char root[PATH_MAX];
@@ -221,6 +252,8 @@ static int fail_to_open(const struct cli *cli, const struct walrus_options *opti
     if (location.through_mount)
         return cli_error(cli, error->code == WALRUS_E_PERMISSION ? CLI_PERMISSION : CLI_UNAVAILABLE, "%s",
                          error->message);
+    if (client_is_url(options->data_dir))
+        return cli_fail_remote(cli, error);
     if (error->code == WALRUS_E_PERMISSION && location_of_data_dir(options->data_dir, root)) {
         cli_error(cli, 0, "%s", error->message);
         fprintf(stderr, "  hint: run as the log's owner or as root, or use its mount with -D %s\n", root);

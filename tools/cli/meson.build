@@ -9,6 +9,7 @@ tool_sources += files(
   'output.c',
   'pipe_input.c',
   'progress.c',
+  'remote_log.c',
   'shared_options.c',
   'suggest.c',
 )

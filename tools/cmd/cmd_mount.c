@@ -7,6 +7,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "tools/cli/remote_log.h"
 #include "tools/cmd/commands.h"
 
 #define ARGUMENTS_MAX 40
@@ -50,14 +51,14 @@ static error_t parse_mount(int key, char *argument, struct argp_state *state)
     }
 }
 
-/* "key=NAME", with the characters escaped that -o would interpret. NULL without memory. */
-static char *key_option(const char *name)
+/* "OPTION=NAME", with the characters escaped that -o would interpret. NULL without memory. */
+static char *named_option(const char *prefix, const char *name)
 {
-    char *option = malloc(sizeof("key=") + 2 * strlen(name));
+    char *option = malloc(strlen(prefix) + 1 + 2 * strlen(name));
 
     if (option == NULL)
         return NULL;
-    char *end = stpcpy(option, "key=");
+    char *end = stpcpy(option, prefix);
     for (; *name != '\0'; name++) {
         if (strchr(",\\\"", *name) != NULL)
             *end++ = '\\';
@@ -73,22 +74,28 @@ static int run_mount(struct cli *cli, int argc, char **argv)
     struct walrus_options log_options;
     char name[] = "walrusfs", o[] = "-o", f[] = "-f", separator[] = "--";
     char *arguments[2 * ARGUMENTS_MAX] = {name};
-    char *key = NULL;
+    static const char *const prefixes[] = {"key=", "credential=", "remote_timeout="};
+    char *named[3] = {NULL};
     size_t count = 1;
     int status;
 
     cli_parse(cli, argc, argv, &mount);
-    status = cli_options(cli, &log_options);
+    status = cli_options_or_url(cli, &log_options);
     if (status != CLI_OK)
         return status;
     if (mount.foreground)
         arguments[count++] = f;
-    if (log_options.instance_key != NULL && log_options.instance_key[0] != '\0') {
-        key = key_option(log_options.instance_key);
-        if (key == NULL)
-            return cli_error(cli, CLI_UNAVAILABLE, "out of memory");
+    bool is_remote = client_is_url(log_options.data_dir);
+    const char *values[] = {log_options.instance_key, is_remote ? remote_log_credential() : NULL,
+                            is_remote ? remote_log_timeout() : NULL};
+    for (size_t i = 0; i < 3; i++) {
+        if (values[i] == NULL || values[i][0] == '\0')
+            continue;
+        named[i] = named_option(prefixes[i], values[i]);
+        if (named[i] == NULL)
+            exit(cli_error(cli, CLI_UNAVAILABLE, "out of memory"));
         arguments[count++] = o;
-        arguments[count++] = key;
+        arguments[count++] = named[i];
     }
     for (size_t i = 0; i < mount.option_count; i++) {
         arguments[count++] = o;
@@ -98,7 +105,8 @@ static int run_mount(struct cli *cli, int argc, char **argv)
     arguments[count++] = (char *)log_options.data_dir;
     arguments[count] = cli->arguments[0];
     run_daemon(arguments);
-    free(key);
+    for (size_t i = 0; i < 3; i++)
+        free(named[i]);
     return cli_error(cli, CLI_UNAVAILABLE, "cannot run walrusfs: %s; install it, or add its directory to PATH",
                      strerror(errno));
 }

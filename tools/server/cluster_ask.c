@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "service/client/client.h"
 #include "service/control/remote.h"
 
 #define LOCAL_NODES_MAX 64
@@ -15,9 +16,10 @@ static enum walrus_code open_node(const struct walrus_options *options, struct s
 {
     char path[PATH_MAX];
     struct walrus_options local = *options;
-    enum walrus_code code = service_open_served(options, node, error);
+    enum walrus_code code = cli_connect(options, true, node, error);
     local.data_dir = path;
-    for (unsigned id = 1; code == WALRUS_E_NOT_FOUND && id <= LOCAL_NODES_MAX; id++) {
+    for (unsigned id = 1; code == WALRUS_E_NOT_FOUND && !client_is_url(options->data_dir) && id <= LOCAL_NODES_MAX;
+         id++) {
         (void)snprintf(path, sizeof path, "%s/data%u", options->data_dir, id);
         code = service_open_served(&local, node, error);
     }
@@ -31,10 +33,12 @@ int cluster_ask(const struct cli *cli, const char *request, const char *argument
     struct walrus_options options;
     struct walrus_error error;
     struct service *node = NULL;
-    int status = cli_options(cli, &options);
+    int status = cli_options_or_url(cli, &options);
     if (status != CLI_OK)
         return status;
     enum walrus_code code = open_node(&options, &node, &error);
+    if (code != WALRUS_OK && client_is_url(options.data_dir))
+        return cli_fail_remote(cli, &error);
     if (code == WALRUS_E_NOT_FOUND)
         return cli_error(cli, CLI_UNAVAILABLE, "no node is running in '%s'; give the data directory of one with -D",
                          options.data_dir);

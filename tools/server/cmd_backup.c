@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "service/client/client.h"
 #include "service/core/backup.h"
 #include "tools/cli/output.h"
 #include "tools/cli/progress.h"
@@ -65,7 +66,8 @@ static void report(const struct backup *backup, const char *destination)
 static int copy_log(struct service *log, void *context)
 {
     struct backup *backup = context;
-    const struct service_backup request = {.data_dir = backup->options.data_dir,
+    const char *data_dir = backup->options.data_dir;
+    const struct service_backup request = {.data_dir = client_is_url(data_dir) ? NULL : data_dir,
                                            .instance_key = backup->options.instance_key,
                                            .destination = backup->cli->arguments[0],
                                            .flags = backup->verifies ? WALRUS_BACKUP_VERIFY : 0,
@@ -123,7 +125,7 @@ static int run_backup(struct cli *cli, int argc, char **argv)
     struct backup backup = {.cli = cli};
     cli_parse(cli, argc, argv, &backup);
     cli->only_reads = true;
-    int status = cli_options(cli, &backup.options);
+    int status = cli_options_or_url(cli, &backup.options);
     if (status == CLI_OK)
         status = check_destination(&backup);
     return status == CLI_OK ? cli_on_log(cli, false, copy_log, &backup) : status;

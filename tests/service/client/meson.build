@@ -1,1 +1,12 @@
-# The client of a remote log, against real servers.
+client_environment = {
+  'WALRUS': walrus_tool.full_path(),
+  'PYTHONDONTWRITEBYTECODE': '1',
+  'PYTHONPATH': meson.project_source_root() / 'tests/cluster/faults',
+} + node_variables
+foreach name, suite : {'Single': 'fs', 'Failover': 'cluster'}
+  test('remote ' + name.to_lower(), python, args: [files('test_remote.py'), name], env: client_environment,
+    depends: [walrusfs, walrus_tool] + node_libraries, suite: suite, timeout: 200)
+endforeach
+
+test('remote conformance', executable('test_conformance', 'test_conformance.c', link_with: conformance,
+  include_directories: test_includes, dependencies: [service_dep, cmocka]), suite: ['unit', 'threads'], timeout: 120)

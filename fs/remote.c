@@ -1,0 +1,167 @@
+/*
+ * remote.c - a remote mount differs from a local one only in its service, and in that every request runs on a worker.
+ *
+ * While no node answers, each waiting worker looks ten times a second whether its caller was told to end. It also adds
+ * a thread to its pool if requests are queued, so that those can be answered or interrupted too.
+ */
+#include "fs/remote.h"
+
+#include <inttypes.h>
+#include <signal.h>
+#include <string.h>
+#include <sysexits.h>
+
+#include "fs/process/workers.h"
+#include "fs/reclaim.h"
+#include "fs/transport/requester.h"
+#include "service/base/clock.h"
+#include "service/base/say.h"
+#include "service/client/client.h"
+#include "service/net/credential.h"
+#include "service/report/prometheus.h"
+
+/* How long calls still wait once the daemon stops, and how long its own chores wait for a node. */
+#define GRACE_MS 2000
+
+/* A daemon serves one log, so it has one of these. */
+static struct remote {
+    struct link_key *key;
+    uint64_t timeout_ms;
+    _Atomic uint64_t stopped_ms; /* when a waiting thread first saw that the daemon stops */
+} remote;
+
+static bool is_enabled(const struct fs_options *options)
+{
+    return options->is_remote;
+}
+
+static int check_options(const struct fs_options *options)
+{
+    const char *timeout = options_extra(options, "remote_timeout");
+    const char *problem = NULL;
+    struct walrus_error error;
+    uint64_t timeout_ns = 0;
+    if (client_check_url(options->data_dir, &error) != WALRUS_OK) {
+        problem = error.message;
+    } else if (options->mountpoint == NULL || options_extra(options, "serve") != NULL) {
+        problem = "a remote log can only be mounted; to serve it, run 'walrus serve' on its data directory";
+    } else if (options->log.instance_key != NULL && options->log.instance_key[0] != '\0') {
+        problem = "a remote log has no instance key; leave out -o key and unset WALRUS_INSTANCE_KEY";
+    } else if (options_extra(options, "credential") == NULL) {
+        problem = "a remote log needs -o credential=FILE; create one with 'walrus credential create'";
+    } else if (timeout != NULL && walrus_duration_parse(timeout, 1000000000, &timeout_ns, &error) != WALRUS_OK) {
+        report("-o remote_timeout: %s", error.message);
+        return EX_USAGE;
+    }
+    if (problem != NULL) {
+        report("%s", problem);
+        return EX_USAGE;
+    }
+    remote.timeout_ms = timeout_ns / 1000000 + (timeout_ns % 1000000 != 0);
+    return 0;
+}
+
+/* A configuration file may be meant for local mounts too, so this is no error. */
+static void note_ignored_options(const struct fs_options *options)
+{
+    const struct walrus_options *log = &options->log;
+    struct walrus_options plain;
+    if (walrus_options_init(&plain, NULL) == WALRUS_OK &&
+        (log->sync.mode != plain.sync.mode || log->sync.interval_ms != plain.sync.interval_ms ||
+         log->consistency.mode != plain.consistency.mode || log->retention.mode != plain.retention.mode ||
+         options->undo_ms.given || options->undo_bytes.given)) {
+        report_note("a remote mount ignores sync, consistency, retention and undo; set them on the server");
+    }
+}
+
+static int prepare(struct server *server, struct sandbox_rules *rules)
+{
+    struct walrus_error error;
+    if (credential_load(options_extra(server->options, "credential"), NULL, &remote.key, &error) != WALRUS_OK) {
+        report("%s", error.message);
+        return server_exit_code(&error);
+    }
+    note_ignored_options(server->options);
+    (void)signal(SIGPIPE, SIG_IGN);
+    reclaim_tune_malloc_for_cluster();
+    *rules = (struct sandbox_rules){.connects = true};
+    return 0;
+}
+
+static bool gives_up(void *context, uint64_t waited_ms, bool is_connected)
+{
+    if (server_is_stopping(context)) {
+        uint64_t now = monotonic_ms();
+        uint64_t since = 0;
+        if (!atomic_compare_exchange_strong(&remote.stopped_ms, &since, now) && now > since + GRACE_MS) {
+            return true;
+        }
+    }
+    if (!workers_relieve()) {
+        return !is_connected && waited_ms > GRACE_MS;
+    }
+    return requester_wants_to_end();
+}
+
+static void tell(void *context, const char *text)
+{
+    (void)context;
+    report_note("%s", text);
+}
+
+static enum walrus_code open_service(struct server *server, struct service **service, struct walrus_error *error)
+{
+    const struct client_config config = {.url = server->options->data_dir,
+                                         .key = remote.key,
+                                         .timeout_ms = remote.timeout_ms,
+                                         .gives_up = gives_up,
+                                         .tell = tell,
+                                         .context = server,
+                                         .hears_changes = true,
+                                         .renews_session = true};
+    return service_open_client(&config, service, error);
+}
+
+static void add_value(struct buffer *text, const char *name, const char *help, uint64_t value)
+{
+    prometheus_add_head(text, name, help);
+    buffer_printf(text, "%s %" PRIu64 "\n", name, value);
+}
+
+static void add_metrics(struct server *server, struct buffer *text)
+{
+    struct client_status status;
+    client_status(server->service, &status);
+    add_value(text, "walrus_remote_requests_total", "Requests for which this remote mount has waited.",
+              status.requests);
+    add_value(text, "walrus_remote_connections_total", "Connections that this remote mount has made.",
+              status.connections);
+}
+
+static bool is_healthy(struct server *server, struct buffer *problem)
+{
+    struct client_status status;
+    client_status(server->service, &status);
+    if (status.node[0] == '\0') {
+        buffer_printf(problem, "this remote mount cannot reach any node");
+    }
+    return status.node[0] != '\0';
+}
+
+static void finish(struct server *server)
+{
+    (void)server;
+    link_key_free(remote.key);
+}
+
+const struct extension remote_extension = {
+    .name = "a remote log",
+    .options = (const char *const[]){"credential", "remote_timeout", NULL},
+    .is_enabled = is_enabled,
+    .check_build = check_options,
+    .prepare = prepare,
+    .open_service = open_service,
+    .add_metrics = add_metrics,
+    .is_healthy = is_healthy,
+    .finish = finish,
+};

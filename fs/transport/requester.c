@@ -1,0 +1,68 @@
+#include "fs/transport/requester.h"
+
+#include <signal.h>
+#include <stdatomic.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define INTERRUPTS_KEPT 1024U
+#define BIT(signal) ((uint64_t)1 << ((signal)-1))
+#define ENDING_SIGNALS                                                                                                 \
+    (BIT(SIGHUP) | BIT(SIGINT) | BIT(SIGQUIT) | BIT(SIGABRT) | BIT(SIGKILL) | BIT(SIGALRM) | BIT(SIGTERM))
+
+static _Thread_local struct requester current;
+static _Atomic uint64_t interrupts[INTERRUPTS_KEPT];
+static atomic_uint interrupt_count;
+
+void requester_set_current(struct requester requester)
+{
+    current = requester;
+}
+
+void requester_note_interrupt(uint64_t unique)
+{
+    interrupts[interrupt_count++ % INTERRUPTS_KEPT] = unique;
+}
+
+static bool was_interrupted(uint64_t unique)
+{
+    for (unsigned i = 0; i < INTERRUPTS_KEPT; i++) {
+        if (interrupts[i] == unique) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* False if /proc does not show the thread. */
+static bool read_pending_signals(pid_t thread_id, uint64_t *signals)
+{
+    char line[256];
+    uint64_t pending = 0;
+    uint64_t blocked = 0;
+    (void)snprintf(line, sizeof line, "/proc/%d/status", (int)thread_id);
+    FILE *status = fopen(line, "re");
+    if (status == NULL) {
+        return false;
+    }
+    while (fgets(line, sizeof line, status) != NULL) {
+        if (strncmp(line, "SigPnd:", 7) == 0 || strncmp(line, "ShdPnd:", 7) == 0) {
+            pending |= strtoull(line + 7, NULL, 16);
+        } else if (strncmp(line, "SigBlk:", 7) == 0) {
+            blocked = strtoull(line + 7, NULL, 16);
+        }
+    }
+    (void)fclose(status);
+    *signals = pending & ~blocked;
+    return true;
+}
+
+bool requester_wants_to_end(void)
+{
+    uint64_t signals = 0;
+    if (current.thread_id != 0 && read_pending_signals(current.thread_id, &signals)) {
+        return (signals & ENDING_SIGNALS) != 0;
+    }
+    return current.unique != 0 && was_interrupted(current.unique);
+}

@@ -1,0 +1,61 @@
+/*
+ * client.h - the back end of the service that reaches a log over the network, on one server or on a cluster.
+ *
+ * It is thread-safe, and all threads and watches share one connection. When a node fails, calls wait while the client
+ * moves to another one, and each change is applied once. See docs/internals/remote-client.md.
+ */
+#ifndef WALRUS_SERVICE_CLIENT_H
+#define WALRUS_SERVICE_CLIENT_H
+
+#include "service/core/service.h"
+#include "service/net/address.h"
+
+#define CLIENT_SCHEME "walrus://"
+
+struct link_key;
+
+struct client_config {
+    const char *url;            /* walrus://HOST:PORT[,HOST:PORT...] */
+    const struct link_key *key; /* of a credential; must outlive the service */
+    uint64_t timeout_ms;        /* a call without an answer fails with ETIMEDOUT after this time; 0: never */
+    /*
+     * A thread that waits for an answer calls this ten times a second. True ends the wait with WALRUS_E_TIMED_OUT. The
+     * errno is EINTR, or ETIMEDOUT for a change that a node may have received. May be NULL.
+     */
+    bool (*gives_up)(void *context, uint64_t waited_ms, bool is_connected);
+    /* Hears that a node was lost or found, on the client's own thread. May be NULL. */
+    void (*tell)(void *context, const char *text);
+    void *context;
+    bool hears_changes; /* listeners hear of changes by anybody, a moment later; otherwise of none */
+    /* A new session replaces one that has expired. Otherwise the service is cut off (service/control/remote.h). */
+    bool renews_session;
+};
+
+bool client_is_url(const char *text);
+
+/* WALRUS_E_INVALID unless the text is a list of addresses after the scheme. Resolves nothing. */
+enum walrus_code client_check_url(const char *url, struct walrus_error *error);
+
+/*
+ * Connects to the first node that answers. WALRUS_E_PERMISSION if the nodes refuse the credential, and WALRUS_E_IO if
+ * none answers. `error` must not be NULL here.
+ */
+enum walrus_code service_open_client(const struct client_config *config, struct service **service,
+                                     struct walrus_error *error);
+
+/*
+ * Says that this thread has begun to answer a new request, or with false that it has ended. Meanwhile,
+ * service_topic_info() may repeat what a node has said about the topic since that moment. Otherwise it always asks.
+ */
+void client_thread_answers(bool has_begun);
+
+struct client_status {
+    char node[ADDRESS_MAX]; /* empty while no node is connected */
+    uint64_t requests;      /* that callers have waited for */
+    uint64_t connections;   /* made so far */
+};
+
+/* `service` must come from service_open_client(). */
+void client_status(struct service *service, struct client_status *status);
+
+#endif

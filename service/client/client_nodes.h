@@ -1,0 +1,25 @@
+/* client_nodes.h - the addresses that a client tries: those of its URL, then those that nodes have told it of. */
+#ifndef WALRUS_SERVICE_CLIENT_NODES_H
+#define WALRUS_SERVICE_CLIENT_NODES_H
+
+#include "service/base/wire.h"
+#include "service/net/address.h"
+
+#define CLIENT_NODES_MAX 64U /* half of them may come from the URL */
+
+struct client_nodes {
+    char addresses[CLIENT_NODES_MAX][ADDRESS_MAX];
+    unsigned given_count;
+    unsigned count;
+    unsigned next;
+};
+
+enum walrus_code client_nodes_parse(struct client_nodes *nodes, const char *url, struct walrus_error *error);
+
+/* Replaces the learned addresses with the texts to the end of `list`, unless there are none. */
+void client_nodes_learn(struct client_nodes *nodes, struct wire_reader *list);
+
+/* Returns each address in turn. */
+const char *client_nodes_next(struct client_nodes *nodes);
+
+#endif

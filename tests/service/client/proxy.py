@@ -1,0 +1,63 @@
+"""A TCP proxy on loopback that can delay bytes, hold back a node's replies, and cut its connections."""
+import contextlib
+import queue
+import socket
+import threading
+import time
+
+
+class Proxy(contextlib.AbstractContextManager):
+    def __init__(self, port, delay_seconds=0.0):
+        """The delay applies to each direction."""
+        self.target, self.delay = port, delay_seconds
+        self.listener = socket.create_server(("127.0.0.1", 0))
+        self.port = self.listener.getsockname()[1]
+        self.sockets = []
+        self.loses_replies = False
+        threading.Thread(target=self.accept, daemon=True).start()
+
+    def __exit__(self, *_):
+        self.listener.shutdown(socket.SHUT_RDWR)
+        self.listener.close()
+        self.cut()
+
+    def accept(self):
+        with contextlib.suppress(OSError):
+            while True:
+                client = self.listener.accept()[0]
+                try:
+                    node = socket.create_connection(("127.0.0.1", self.target))
+                except OSError:
+                    client.close()
+                    continue
+                self.sockets += [client, node]
+                for source, sink in ((client, node), (node, client)):
+                    sink.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+                    parts = queue.SimpleQueue()
+                    threading.Thread(target=self.receive, args=(source, parts, source is node), daemon=True).start()
+                    threading.Thread(target=self.send, args=(sink, parts), daemon=True).start()
+
+    def receive(self, source, parts, is_reply):
+        has_lost = False
+        with contextlib.suppress(OSError):
+            while part := source.recv(1 << 20):
+                has_lost = has_lost or (is_reply and self.loses_replies)
+                if not has_lost:
+                    parts.put((time.monotonic() + self.delay, part))
+        parts.put(None)
+
+    @staticmethod
+    def send(sink, parts):
+        with contextlib.suppress(OSError):
+            while item := parts.get():
+                time.sleep(max(0.0, item[0] - time.monotonic()))
+                sink.sendall(item[1])
+            sink.shutdown(socket.SHUT_RDWR)
+
+    def cut(self):
+        sockets, self.sockets = self.sockets, []
+        self.loses_replies = False
+        for each in sockets:
+            with contextlib.suppress(OSError):
+                each.shutdown(socket.SHUT_RDWR)
+            each.close()

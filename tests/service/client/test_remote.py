@@ -1,0 +1,255 @@
+#!/usr/bin/env python3
+"""Remote mounts and `walrus -D walrus://...` against real servers. WALRUS_TEST_DELAY_MS delays every round trip."""
+import concurrent.futures
+import contextlib
+import errno
+import json
+import os
+import pathlib
+import select
+import signal
+import subprocess
+import unittest
+
+from nodes import PATIENCE_SECONDS, WALRUS, Cluster, Node, numbered, run, run_tests, wait_until
+from proxy import Proxy
+from remote_mount import RemoteMount, credential, url_of
+
+APPEND = os.O_WRONLY | os.O_APPEND
+DELAY_SECONDS = int(os.environ.get("WALRUS_TEST_DELAY_MS", 0)) / 2000
+
+
+class Server(Node):
+    """`walrus serve` without a cluster."""
+
+    def launch(self, *flags):
+        command = [WALRUS, "serve", "-D", self.data, "--mount", self.mount, "--port", self.port, *self.cluster.flags]
+        with open(self.log, "a") as log:
+            self.log_start = log.tell()
+            self.process = subprocess.Popen([str(word) for word in command], stderr=log, stdin=subprocess.DEVNULL)
+
+
+def is_blocked(process):
+    """True once the process sleeps in a call on a FUSE file system."""
+    place = pathlib.Path(f"/proc/{process.pid}/wchan").read_text()
+    return "request_wait_answer" in place
+
+
+class Case(unittest.TestCase):
+    def begin(self, *flags):
+        self.files = self.enterContext(contextlib.ExitStack())  # closed after the mounts, so that no close waits
+        self.pool = concurrent.futures.ThreadPoolExecutor(8)
+        self.addCleanup(self.pool.shutdown)
+        self.cluster = self.enterContext(Cluster(*flags))
+        self.cluster.flags += ["--cluster-key", self.cluster.key()]
+
+    def proxy(self, node):
+        return self.cluster.enter_context(Proxy(node.port, DELAY_SECONDS))
+
+    def open(self, path, flags):
+        descriptor = os.open(path, flags)
+        self.files.callback(os.closerange, descriptor, descriptor + 1)
+        return descriptor
+
+    def start(self, *command, **options):
+        process = subprocess.Popen([str(word) for word in command], **options)
+        self.cluster.callback(process.kill)
+        return process
+
+    def assert_fails(self, number, call, *arguments):
+        with self.assertRaises(OSError) as caught:
+            call(*arguments)
+        self.assertEqual(errno.errorcode[caught.exception.errno], errno.errorcode[number])
+
+
+class Single(Case):
+    def setUp(self):
+        self.begin()
+        self.server = Server(self.cluster, 1, 1)
+        self.cluster.nodes.append(self.server)
+        self.cluster.callback(self.server.kill)
+        self.server.start()
+        self.way = self.proxy(self.server)
+        self.url = url_of(self.way.port)
+
+    def words(self, *words, rights="read,write,admin"):
+        path = credential(self.cluster, rights.replace(",", "-"), rights)
+        return [WALRUS, "-D", self.url, "--credential", path, *words]
+
+    def walrus(self, *words, rights="read,write,admin", **options):
+        return run(*self.words(*words, rights=rights), **options)
+
+    def test_commands(self):
+        self.walrus("produce", "t", input=numbered("a", 3000))
+        self.assertEqual(self.walrus("cat", "t"), numbered("a", 3000))
+        self.assertEqual(self.walrus("consume", "-n", "2", "t"), numbered("a", 2))
+        self.assertEqual(self.walrus("consume", "-n", "1", "--exec", "cat", "t").strip(), "a-002")
+        self.assertEqual((self.server.mount / ".cursor" / "t").read_text(), "3\n")
+        self.assertEqual(self.walrus("topic", "ls"), self.server.walrus("topic", "ls"))
+        follower = self.start(*self.words("tail", "-f", "-n", "1", "t"), stdout=subprocess.PIPE)
+        self.assertEqual(follower.stdout.readline(), b"a-2999\n")
+        self.server.walrus("produce", "t", input="new\n")
+        self.assertEqual(follower.stdout.readline(), b"new\n")
+        self.walrus("backup", "--verify", self.cluster.root / "copy")
+        self.assertEqual(run(WALRUS, "-D", self.cluster.root / "copy", "cat", "t"), self.server.walrus("cat", "t"))
+
+    def test_mistakes_have_their_exit_codes(self):
+        good = ["--credential", credential(self.cluster)]
+        foreign = self.cluster.root / "foreign"
+        foreign.touch(0o600)
+        foreign.write_text(run(WALRUS, "credential", "create", "x", "--cluster-key", self.cluster.key("other"),
+                               "--rights", "read"))
+        mount = self.cluster.root / "unused"
+        mount.mkdir()
+        for code, url, options in ((64, self.url, []), (64, "walrus://", good), (64, f"{self.url},", good),
+                                   (64, f"{self.url}/t", good), (64, self.url, [*good, "--remote-timeout", "x"]),
+                                   (64, self.url, [*good, "-k", "x"]), (66, self.url, ["--credential", "missing"]),
+                                   (77, self.url, ["--credential", foreign]),
+                                   (69, url_of(self.cluster.reserve_port()), good)):
+            for command in (["topic", "ls"], ["mount", mount]):
+                run(WALRUS, "-D", url, *options, *command, accepted=[code], cwd=mount)
+        self.walrus("check", accepted=[64])
+        self.walrus("produce", "t", input="x\n", rights="read", accepted=[77])
+        self.assertEqual(os.listdir(mount), [])
+
+    def test_large_reads_and_writes(self):
+        remote = RemoteMount(self.cluster, self.url)
+        text = b"".join(b"%d %s\n" % (n, b"x" * (n % 997 if n % 5_000 != 2 else 1_200_000)) for n in range(9_000))
+        (remote.mount / "t").write_bytes(text)
+        self.assertTrue((self.server.mount / "t").read_bytes() == text)
+        for size in (100_000, 1 << 19, 1 << 20):
+            descriptor = self.open(remote.mount / "t", os.O_RDONLY)
+            self.assertTrue(b"".join(iter(lambda: os.read(descriptor, size), b"")) == text)
+            for offset in (size, 2 * size, 3 * size, 77, 77 + size, len(text) - 5):
+                self.assertTrue(os.pread(descriptor, size, offset) == text[offset:offset + size])
+        remote.stop()
+
+    def test_an_append_takes_three_round_trips(self):
+        remote = RemoteMount(self.cluster, self.url)
+        (remote.mount / "t").write_text("first\n")
+        first, second = remote.figure("requests"), remote.figure("requests")
+        run("sh", "-c", 'for i in $(seq 50); do echo "$i" >>"$0"; done', remote.mount / "t")
+        self.assertLessEqual(remote.figure("requests") - second - (second - first), 3 * 50 + 10)
+        remote.stop()
+
+    def test_followers_share_one_connection(self):
+        remote = RemoteMount(self.cluster, self.url)
+        (remote.mount / "t").touch()
+        followers = [self.open(remote.mount / ".follow" / "t", os.O_RDONLY) for _ in range(200)]
+        waiting = select.poll()
+        waiting.register(followers[0], select.POLLIN)
+        self.assertEqual(waiting.poll(0), [])
+        self.server.walrus("produce", "t", input="news\n")
+        self.assertTrue(waiting.poll(1000 * PATIENCE_SECONDS))
+        self.assertEqual({os.read(descriptor, 100) for descriptor in followers}, {b"news\n"})
+        self.assertEqual(remote.figure("connections"), 1)
+        remote.stop()
+
+    def test_calls_wait_for_a_restart_and_can_be_interrupted(self):
+        remote = RemoteMount(self.cluster, self.url)
+        (remote.mount / "t").write_text("before\n")
+        writer = self.open(remote.mount / "t", APPEND)
+        reader = self.open(remote.mount / "t", os.O_RDONLY)
+        following = self.pool.submit(os.read, self.open(remote.mount / ".follow" / "t", os.O_RDONLY), 100)
+        self.server.kill()
+        wait_until(lambda: "lost" in remote.messages(), "the mount notices")
+        writing = self.pool.submit(os.write, writer, b"during\n")
+        stuck = [self.start("head", "-c", "7", stdin=reader)]
+        stuck += [self.start("stat", remote.mount / f"name-{n}") for n in range(40)]  # more than a pool holds
+        wait_until(lambda: all(map(is_blocked, stuck)), "the callers wait")
+        for process in reversed(stuck):
+            process.terminate()
+            self.assertEqual(process.wait(PATIENCE_SECONDS), -signal.SIGTERM)
+        self.assertFalse(writing.done())
+        self.server.start()
+        self.assertEqual(writing.result(PATIENCE_SECONDS), 7)
+        self.assertEqual(following.result(PATIENCE_SECONDS), b"during\n")
+        self.assertEqual(os.read(reader, 100), b"before\nduring\n")
+        self.server.kill()
+        remote.stop()
+
+    def test_a_timeout_fails_calls_and_an_unsent_write_is_dropped(self):
+        remote = RemoteMount(self.cluster, self.url, "remote_timeout=2s")
+        (remote.mount / "t").write_text("before\n")
+        writer = self.open(remote.mount / "t", APPEND)
+        self.server.kill()
+        wait_until(lambda: "lost" in remote.messages(), "the mount notices")
+        self.assert_fails(errno.ETIMEDOUT, os.write, writer, b"lost\n")
+        self.server.start()
+        wait_until(lambda: "connected to" in remote.messages(), "the mount is back")
+        os.write(writer, b"after\n")
+        self.assertEqual((remote.mount / "t").read_text(), "before\nafter\n")
+
+    def test_an_append_is_applied_once_across_a_crash(self):
+        remote = RemoteMount(self.cluster, self.url)
+        (remote.mount / "t").write_text("before\n")
+        writer = self.open(remote.mount / "t", APPEND)
+        self.way.loses_replies = True
+        writing = self.pool.submit(os.write, writer, b"once\n")
+        wait_until(lambda: "once" in (self.server.mount / "t").read_text(), "the append is applied")
+        self.server.kill()
+        self.way.cut()
+        self.server.start()
+        self.assertEqual(writing.result(PATIENCE_SECONDS), 5)
+        self.assertEqual((remote.mount / "t").read_text(), "before\nonce\n")
+
+    def test_revoking_ends_waiting_calls(self):
+        remote = RemoteMount(self.cluster, self.url)
+        (remote.mount / "t").touch()
+        following = self.pool.submit(os.read, self.open(remote.mount / ".follow" / "t", os.O_RDONLY), 100)
+        self.server.walrus("credential", "revoke", "app")
+        self.assert_fails(errno.EACCES, following.result, PATIENCE_SECONDS)
+        self.assert_fails(errno.EACCES, os.stat, remote.mount / "t")
+        remote.stop()
+
+
+class Failover(Case):
+    def setUp(self):
+        self.begin("--election-timeout", "300ms", "--write-timeout", "2s")
+        self.nodes = self.cluster.found()
+
+    def test_the_other_nodes_are_learned(self):
+        first, second, third = self.nodes
+        remote = RemoteMount(self.cluster, url_of(self.proxy(first).port))
+        (remote.mount / "jobs").write_text("job-1\njob-2\n")
+        worker = self.open(remote.mount / ".consume" / "jobs", os.O_RDWR)
+        self.assertEqual(os.read(worker, 100), b"job-1\n")
+        writer = self.open(remote.mount / "t", APPEND | os.O_CREAT)
+        first.process.send_signal(signal.SIGSTOP)
+        os.write(writer, b"after\n")
+        self.assertEqual(second.walrus("consume", "jobs"), "job-2\n")
+        os.write(worker, b"ack\n")
+        self.assertEqual((third.mount / ".cursor" / "jobs").read_text(), "2\n")
+        self.assertEqual((third.mount / "t").read_text(), "after\n")
+        status = run(WALRUS, "-D", url_of(second.port), "--credential", credential(self.cluster), "cluster", "status",
+                     "--json")
+        self.assertEqual(len(json.loads(status)["nodes"]), 3)
+
+    def test_a_lost_reply_repeats_no_change(self):
+        first, second, third = self.nodes
+        there = third.mount
+        (there / "jobs").write_text("job-1\njob-2\njob-3\n")
+
+        def lose_reply(node, path, is_applied, call, *arguments):
+            """Kills the node once it has applied the change. Another node gets the change again."""
+            way = self.proxy(node)
+            remote = RemoteMount(self.cluster, url_of(way.port), name=f"remote-{node.id}")
+            descriptor = self.open(remote.mount / path, os.O_RDWR | os.O_APPEND)
+            way.loses_replies = True
+            result = self.pool.submit(call, descriptor, *arguments)
+            wait_until(is_applied, "the change is applied")
+            node.kill()
+            way.cut()
+            return descriptor, result.result(PATIENCE_SECONDS)
+
+        lose_reply(first, "jobs", lambda: "job-4" in (there / "jobs").read_text(), os.write, b"job-4\n")
+        first.start()
+        worker, job = lose_reply(second, ".consume/jobs", lambda: "job-1" not in (there / ".peek" / "jobs").read_text(),
+                                 os.read, 100)
+        self.assertEqual(job, b"job-1\n")
+        os.write(worker, b"ack\n")
+        self.assertEqual((there / ".drain" / "jobs").read_text(), "job-2\njob-3\njob-4\n")
+
+
+if __name__ == "__main__":
+    run_tests()

@@ -1,0 +1,71 @@
+#include "tools/cli/remote_log.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+#include "service/net/credential.h"
+#include "tools/cli/cli.h"
+
+/* After a signal to stop, a command still needs a moment to acknowledge what it has finished. */
+#define STOP_GRACE_MS 2000
+
+static const char *credential_path;
+static const char *timeout_text;
+static struct link_key *key; /* lasts as long as the process */
+
+void remote_log_set_credential(const char *path)
+{
+    credential_path = path;
+}
+
+void remote_log_set_timeout(const char *text)
+{
+    timeout_text = text;
+}
+
+static const char *option_or_variable(const char *option, const char *variable)
+{
+    const char *text = option != NULL ? option : getenv(variable);
+    return text != NULL && text[0] != '\0' ? text : NULL;
+}
+
+const char *remote_log_credential(void)
+{
+    return option_or_variable(credential_path, "WALRUS_CREDENTIAL");
+}
+
+const char *remote_log_timeout(void)
+{
+    return option_or_variable(timeout_text, "WALRUS_REMOTE_TIMEOUT");
+}
+
+static bool gives_up(void *context, uint64_t waited_ms, bool is_connected)
+{
+    (void)context;
+    return cli_stop_signal() != 0 && (!is_connected || waited_ms > STOP_GRACE_MS);
+}
+
+enum walrus_code remote_log_open(const struct walrus_options *options, struct service **log, struct walrus_error *error)
+{
+    const char *timeout = remote_log_timeout();
+    struct walrus_error own;
+    uint64_t timeout_ns = 0;
+    enum walrus_code code = client_check_url(options->data_dir, error);
+    if (code != WALRUS_OK)
+        return code;
+    if (options->instance_key != NULL && options->instance_key[0] != '\0')
+        return service_fail(error, WALRUS_E_INVALID, EINVAL,
+                            "a remote log has no instance key; leave out -k and unset WALRUS_INSTANCE_KEY");
+    if (remote_log_credential() == NULL)
+        return service_fail(error, WALRUS_E_INVALID, EINVAL,
+                            "a remote log needs --credential FILE; create one with 'walrus credential create'");
+    if (timeout != NULL && walrus_duration_parse(timeout, 1000000000, &timeout_ns, &own) != WALRUS_OK)
+        return service_fail(error, WALRUS_E_INVALID, EINVAL, "--remote-timeout: %s", own.message);
+    if (key == NULL && (code = credential_load(remote_log_credential(), NULL, &key, error)) != WALRUS_OK)
+        return code;
+    const struct client_config config = {.url = options->data_dir,
+                                         .key = key,
+                                         .timeout_ms = timeout_ns / 1000000 + (timeout_ns % 1000000 != 0),
+                                         .gives_up = gives_up};
+    return service_open_client(&config, log, error);
+}

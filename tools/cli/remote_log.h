@@ -1,0 +1,21 @@
+/* remote_log.h - opens the log that -D walrus://... names, with the credential and the timeout of the command line. */
+#ifndef WALRUS_TOOLS_REMOTE_LOG_H
+#define WALRUS_TOOLS_REMOTE_LOG_H
+
+#include "service/client/client.h"
+
+/* Take the values of --credential and --remote-timeout. The texts must outlive the process's use of the log. */
+void remote_log_set_credential(const char *path);
+void remote_log_set_timeout(const char *text);
+
+/* The file of --credential or WALRUS_CREDENTIAL, or NULL. */
+const char *remote_log_credential(void);
+
+/* The value of --remote-timeout or WALRUS_REMOTE_TIMEOUT, or NULL. */
+const char *remote_log_timeout(void);
+
+/* As service_open_client(). WALRUS_E_INVALID for a mistake on the command line. */
+enum walrus_code remote_log_open(const struct walrus_options *options, struct service **log,
+                                 struct walrus_error *error);
+
+#endif
