@@ -52,8 +52,8 @@ class Metadata(unittest.TestCase):
                 two.walrus("produce", "--entry-key", "k", "--header", "a=b", "work", input="keyed\n")
                 fail_a_job(two)
                 (one.mount / ".batch").write_text("@key\tleft\nx\t1\n@null\ny\t\nCOMMIT\n")
-                one.walrus("produce", "--each", "--key-separator", ":", "large",
-                           input="".join(f"{number:060000}:{number}\n" for number in range(300)))
+                one.walrus("produce", "--key-separator", ":", "large",
+                           input="".join(f"{number:060000}:{number:02000000}\n" for number in range(9)))
             finally:
                 slow.process.send_signal(signal.SIGCONT)
             letter = records(slow, "failed")[1]
@@ -62,7 +62,7 @@ class Metadata(unittest.TestCase):
                 "a": "b", "walrus.topic": "work", "walrus.group": "default", "walrus.sequence": "1",
                 "walrus.deliveries": "2", "walrus.reason": "max-deliveries"}))
             self.assertEqual((records(slow, "x")[0]["key"], records(slow, "y")[0]["null"]), ("left", True))
-            self.assertEqual(slow.walrus("consume", "-f", "%K\n", "large").split(), ["60000"] * 300)
+            self.assertEqual(slow.walrus("consume", "-f", "%K\n", "large").split(), ["60000"] * 9)
 
             # A node that has loaded an image or restarted must go on adding the headers.
             two.kill()
