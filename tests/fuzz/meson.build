@@ -15,6 +15,7 @@ fuzzers = {
   'tcp': [files('fuzz_tcp.c', '../fault/corrupt_sample.c', '../fault/sample_standing.c'), []],
   'chunks': [files('fuzz_machine.c'), []],
   'image': [files('fuzz_machine.c'), ['-DFUZZ_IMAGE']],
+  'gateway': [files('fuzz_gateway.c', '../fault/corrupt_sample.c', '../fault/sample_standing.c'), []],
   'metadata': [files('fuzz_metadata.c'), []],
   'mutation': [files('fuzz_mutation.c'), []],
   'queue': [files('fuzz_queue.c'), []],
