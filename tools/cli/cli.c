@@ -12,6 +12,7 @@
 
 #include "service/base/clock.h"
 #include "service/parse/words.h"
+#include "tools/cli/remote_log.h"
 
 static volatile sig_atomic_t stop_signal;
 
@@ -26,6 +27,12 @@ static error_t parse_global(int key, char *argument, struct argp_state *state)
     case 'k':
         cli->instance_key = argument;
         return 0;
+    case CLI_KEY_CREDENTIAL:
+        remote_log_set_credential(argument);
+        return 0;
+    case CLI_KEY_REMOTE_TIMEOUT:
+        remote_log_set_timeout(argument);
+        return 0;
     case CLI_KEY_JSON:
         cli->json = true;
         return 0;
@@ -36,7 +43,13 @@ static error_t parse_global(int key, char *argument, struct argp_state *state)
 
 static const struct argp_option global_options[] = {
     {"data-dir", 'D', "DIR", 0,
-     "data directory or mount point of the log (default: $WALRUS_DATA_DIR, or else wal_files)", 90},
+     "data directory or mount point of the log, or walrus://HOST:PORT,... (default: $WALRUS_DATA_DIR, or else "
+     "wal_files)",
+     90},
+    {"credential", CLI_KEY_CREDENTIAL, "FILE", 0, "credential for a walrus:// log (default: $WALRUS_CREDENTIAL)", 90},
+    {"remote-timeout", CLI_KEY_REMOTE_TIMEOUT, "TIME", 0,
+     "fail if no node of a walrus:// log answers a request in this time (default: $WALRUS_REMOTE_TIMEOUT, or else wait)",
+     90},
     {"key", 'k', "KEY", 0, "use the separate log in DIR/KEY; this is not a message key (default: $WALRUS_INSTANCE_KEY)",
      90},
     {"json", CLI_KEY_JSON, NULL, 0, "print reports as JSON, one object per line", 90},
