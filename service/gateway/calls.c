@@ -197,14 +197,22 @@ static enum walrus_code read_as_on_socket(struct job *job)
     struct control_server server = {.service = service_of(job)};
     struct control_handle handle = {.topic = request->arguments.topic};
     bool has_position = request->number == READ_OPERATION(QUERY_STREAM);
-    if (has_position)
+    struct kept_position *kept = NULL;
+    if (has_position) {
         (void)buffer_extend(&job->reply, 3 * sizeof(uint64_t));
+        kept = positions_begin(&job->client->positions, handle.topic->id, request->arguments.sequence,
+                               request->arguments.count, &handle.stream_position);
+    }
+    const size_t whole_length = job->reply.length + request->arguments.count;
     struct control_session session = {
         .server = &server, .fd = -1, .rights = RIGHT_ANY, .handles = &handle, .handle_count = 1, .reply = job->reply};
     request->topic_number = handle.topic != NULL;
     request->cursor_number = 0;
     enum walrus_code code = control_operate(&session, request, &job->error);
     job->reply = session.reply;
+    if (kept != NULL)
+        positions_end(&job->client->positions, kept,
+                      code == WALRUS_OK && job->reply.length == whole_length ? &handle.stream_position : NULL);
     if (session.payload.length > 0)
         buffer_append(&job->reply, session.payload.data, session.payload.length);
     walrus_entries_free(&session.entries);

@@ -426,6 +426,7 @@ void gateway_serve(struct gateway *gateway, struct link *link, const struct cred
     struct exchange exchange = {.client = {.gateway = gateway,
                                            .credential = *credential,
                                            .wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK),
+                                           .positions = POSITIONS_INITIALIZER,
                                            .asking = PTHREAD_MUTEX_INITIALIZER,
                                            .mutex = PTHREAD_MUTEX_INITIALIZER,
                                            .completed = PTHREAD_COND_INITIALIZER,

@@ -4,6 +4,7 @@
 
 #include "service/core/request.h"
 #include "service/gateway/gateway.h"
+#include "service/gateway/positions.h"
 #include "service/gateway/protocol.h"
 
 #define GATEWAY_READERS_MAX 8U
@@ -84,6 +85,7 @@ struct remote_client {
     uint64_t change_count;  /* only for the thread that runs the changes */
     pthread_mutex_t asking; /* held during a named request */
     struct service_caller caller;
+    struct positions positions;
 
     pthread_mutex_t mutex; /* for the rest; never held during a call of the service */
     pthread_cond_t completed;

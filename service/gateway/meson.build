@@ -6,6 +6,7 @@ service_sources += files(
   'gateway_life.c',
   'journal.c',
   'notices.c',
+  'positions.c',
   'results.c',
   'sessions.c',
 )
