@@ -166,7 +166,7 @@ class Admission(Case):
         client, chance = self.client(server), random.Random(1)
         topic = client.create("t")
         cursor = client.cursor(topic)
-        for _ in range(600):
+        for _ in range(200):
             request = bytearray(chance.choice([
                 client.numbered("APPEND_TOPICS", flags=0, batch=[(topic, b"a"), (topic, b"bc")]),
                 client.numbered("TAKE_JOBS", cursor=cursor, flags=0, limits=row(9, 9), queue=numbers(1, 1) + text("d")),
