@@ -202,6 +202,18 @@ static void drop_entries(struct raft_append_entries *append)
     append->n_entries = 0;
 }
 
+/*
+ * Guard: libraft notes a change of members under the index of the message's first entry. It would then never see the
+ * change committed, and store the earlier members in its snapshots. The leader sends the rest of the message again.
+ */
+static void cut_before_change(struct raft_append_entries *append)
+{
+    for (unsigned i = 1; i < append->n_entries; i++) {
+        if (append->entries[i].type == RAFT_CHANGE)
+            append->n_entries = i;
+    }
+}
+
 static void receive_entries(struct raft_node *node, struct raft_message *message)
 {
     struct raft_append_entries *append = &message->append_entries;
@@ -213,6 +225,7 @@ static void receive_entries(struct raft_node *node, struct raft_message *message
             return;
         node->throttled_ms = monotonic_ms();
     }
+    cut_before_change(append);
     /* Guard: libraft lets a follower's commit index move backwards. */
     raft_index commit = raft_commit_index(&node->raft);
     if (append->prev_log_index + append->n_entries < commit && append->leader_commit > commit)
@@ -268,11 +281,19 @@ static void on_receive(struct raft_io *io, struct raft_message *message)
         node->receive(io, message);
 }
 
+static void on_tick(struct raft_io *io)
+{
+    struct raft_node *node = node_of(io);
+    votes_before_tick(node);
+    node->tick(io);
+}
+
 static int start_io(struct raft_io *io, unsigned tick_ms, raft_io_tick_cb tick, raft_io_recv_cb receive)
 {
     struct raft_node *node = node_of(io);
     node->receive = receive;
-    return node->unguarded.start(io, tick_ms, tick, on_receive);
+    node->tick = tick;
+    return node->unguarded.start(io, tick_ms, on_tick, on_receive);
 }
 
 static int send_message(struct raft_io *io, struct raft_io_send *request, const struct raft_message *message,

@@ -72,6 +72,7 @@ struct raft_node {
     struct raft_io io;
     struct raft_io unguarded; /* the functions that the guards have replaced */
     raft_io_recv_cb receive;
+    raft_io_tick_cb tick;
     struct raft_fsm fsm;
     struct raft raft;
 

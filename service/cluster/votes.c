@@ -64,6 +64,22 @@ bool votes_admit(struct raft_node *node, const struct raft_message *message)
     return true;
 }
 
+/* A founder that receives the log again is at first its only member, and could elect itself without a message. */
+void votes_before_tick(struct raft_node *node)
+{
+    struct shard *shard = node->shard;
+    struct raft *raft = &node->raft;
+    unsigned voters = 0;
+    if (!shard->in_doubt || raft_state(raft) != RAFT_FOLLOWER)
+        return;
+    for (unsigned i = 0; i < raft->configuration.n; i++)
+        voters += raft->configuration.servers[i].role == RAFT_VOTER;
+    pthread_mutex_lock(&shard->mutex);
+    if (voters == 1 && roster_voters(&shard->identity.roster) > 1)
+        raft->election_timer_start = node->io.time(&node->io);
+    pthread_mutex_unlock(&shard->mutex);
+}
+
 /* Every majority that this node was part of shares a member with the voters that have answered. */
 static bool find_highest_term(struct shard *shard, uint64_t *term)
 {

@@ -23,4 +23,7 @@ void votes_work(struct raft_node *node, uint64_t now_ms);
 /* Writes the witness. Call it before any node or client can learn of a new entry, term or vote. */
 void votes_testify(struct raft_node *node);
 
+/* Call it before each of libraft's ticks. */
+void votes_before_tick(struct raft_node *node);
+
 #endif

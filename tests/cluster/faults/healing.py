@@ -263,6 +263,21 @@ class Votes(unittest.TestCase):
 
 
 class CatchUp(unittest.TestCase):
+    def test_a_founder_that_receives_the_whole_raft_log_remembers_its_peers(self):
+        with Cluster("--election-timeout", "300ms", "--write-timeout", "60s") as cluster:
+            one, two, three = cluster.found()
+            two.lead()
+            one.kill()
+            shutil.rmtree(one.data)
+            one.start("--raft-log-bytes", "16K")
+            wait_until(lambda: fill(one, 128) or not list(one.data.glob(".shard-1/raft/0000000000000001-*")),
+                       "only a snapshot has the members")
+            fill(one, 512)
+            for node in (one, two, three):
+                node.kill()
+            one.start()
+            self.assertEqual([member["voter"] for member in one.status()["nodes"]], [True] * 3)
+
     @unittest.skipUnless(can_unshare("--net"), "needs a network namespace")
     def test_a_node_fetches_about_what_it_lacks(self):
         with Cluster(*FLAGS, "-o", "retention=all") as cluster:
