@@ -227,8 +227,8 @@ void close_topic(struct run *run, struct model_topic *topic);
 
 void model_promise_done(struct model_cursor *cursor, uint64_t first, uint64_t count);
 /* Compares what an ending has left of a cursor that now stands `at`, and makes the model go on from that. */
-/* Of an existing cursor, from `first` on. A delayed entry is not the next one, but it is unfinished. */
-uint64_t first_unfinished(struct run *run, struct model_topic *topic, unsigned group, uint64_t first);
+/* The first retained entry that is delayed before `next`, which the cursor hands out next; or else `next`. */
+uint64_t first_unfinished(struct run *run, struct model_topic *topic, unsigned group, uint64_t next);
 void recover_cursor(struct run *run, struct model_topic *topic, unsigned group, uint64_t at);
 /* Moves a held entry to some topic. False: it was refused, and rightly. */
 bool move_to_dead_letters(struct run *run, struct model_topic *topic, struct walrus_cursor *handle, uint64_t sequence);

@@ -52,13 +52,12 @@ static void compare_entry(struct run *run, const struct model_topic *topic, unsi
         differ(run, "%s, group '%s': entry %" PRIu64 " %s", name_of(run, topic), group_names[group], sequence, wrong);
 }
 
-uint64_t first_unfinished(struct run *run, struct model_topic *topic, unsigned group, uint64_t first)
+uint64_t first_unfinished(struct run *run, struct model_topic *topic, unsigned group, uint64_t next)
 {
     struct walrus_error error = {0};
     struct walrus_cursor *handle = NULL;
-    uint64_t next = 0;
     must(run, walrus_cursor_open(topic->handle, group_names[group], NULL, &handle, &error), &error, "open cursor");
-    must(run, walrus_cursor_get(handle, &next, &error), &error, "get cursor");
+    uint64_t first = first_now(run, topic);
     pthread_mutex_lock(&handle->shared->lock);
     const struct outstanding_range *range = outstanding_from(&handle->shared->claims.outstanding, first);
     if (range && range->first < next)

@@ -142,6 +142,11 @@ static void compare_cursors(struct run *run, struct model_topic *topic)
     for (unsigned g = 0; g < GROUPS; g++)
         positions[g] = UINT64_MAX;
     must(run, walrus_cursor_list(topic->handle, note_position, positions, &error), &error, "list cursors");
+    /* Before `first` is learned, because retention may move the topic's head and the cursors at any moment. */
+    for (unsigned g = 0; g < GROUPS; g++) {
+        if (positions[g] != UINT64_MAX)
+            positions[g] = first_unfinished(run, topic, g, positions[g]);
+    }
     uint64_t first = learn_first(run, topic);
     for (unsigned g = 0; g < GROUPS; g++) {
         struct model_cursor *cursor = &topic->cursors[g];
@@ -152,7 +157,6 @@ static void compare_cursors(struct run *run, struct model_topic *topic)
             continue;
         uint64_t high = model_low(cursor, first);
         uint64_t low = run->ended == ENDS_CLOSED ? model_low(cursor, 0) : cursor->durable;
-        positions[g] = first_unfinished(run, topic, g, first);
         if (positions[g] < low || positions[g] > high || positions[g] > topic->count)
             differ(run, "%s, group '%s': the cursor is at %" PRIu64 ", not in %" PRIu64 "..%" PRIu64,
                    name_of(run, topic), group_names[g], positions[g], low, high);
