@@ -47,6 +47,7 @@ void queue_record_encode(const struct queue_record *record, uint64_t log_id, uin
         store_le64(bytes + AT_A, record->range.first);
         store_le64(bytes + AT_B, record->range.end);
         store_le64(bytes + AT_C, record->range.due_ns);
+        store_le64(bytes + AT_D, record->range.written_ns);
     }
     store_le32(bytes + AT_CRC, checksum(bytes, log_id));
 }
@@ -72,5 +73,6 @@ bool queue_record_decode(const uint8_t bytes[QUEUE_RECORD_BYTES], uint64_t log_i
     record->range.end = b;
     record->range.deliveries = small;
     record->range.due_ns = c;
+    record->range.written_ns = load_le64(bytes + AT_D);
     return a < b && c <= INT64_MAX;
 }

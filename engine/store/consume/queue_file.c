@@ -8,6 +8,7 @@
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "base/error.h"
+#include "base/stamp.h"
 #include "format/file_header.h"
 #include "store/consume/queue_file.h"
 
@@ -180,6 +181,8 @@ static int write_records(const struct queue_file *file, struct io_file *to, cons
         for (; next < count && used < WINDOW_BYTES; next++, used += QUEUE_RECORD_BYTES) {
             struct queue_record record = records[next];
             record.key = *key;
+            if (record.kind == QUEUE_DELIVERIES && record.range.due_ns != 0)
+                record.range.written_ns = stamp_time_ns();
             queue_record_encode(&record, file->log_id, window + used);
         }
         rc = io_full_write_bytes(to, window, used, place);
@@ -402,6 +405,18 @@ static int settle_move(struct loading *loading, const struct queue_record *recor
     return write_moved(file, &record->key, record->move.sequence, place);
 }
 
+/* If the clock was set back, a delay must not grow by that much. True: `record` has changed. */
+static bool shorten_delay(struct queue_record *record)
+{
+    if (record->kind != QUEUE_DELIVERIES || record->range.due_ns == 0)
+        return false;
+    uint64_t now_ns = stamp_time_ns(), written_ns = record->range.written_ns;
+    if (written_ns <= now_ns)
+        return false;
+    record->range.due_ns = now_ns + record->range.due_ns - min_u64(written_ns, record->range.due_ns);
+    return true;
+}
+
 static int check_record(const struct queue_record *record, uint64_t place, void *context)
 {
     struct loading *loading = context;
@@ -421,12 +436,13 @@ static int check_record(const struct queue_record *record, uint64_t place, void 
     /* The entries are gone, and their sequences will be given to others. */
     uint64_t end = record->kind == QUEUE_MOVING ? record->move.sequence + 1 : record->range.end;
     uint64_t topic_end = loading->loader->topic_end(&record->key, loading->loader->context);
-    if (end <= topic_end)
+    struct queue_record shorter = *record;
+    bool is_shorter = shorten_delay(&shorter);
+    if (end <= topic_end && !is_shorter)
         return record->kind == QUEUE_MOVING ? settle_move(loading, record, place) : 0;
     if (record->kind == QUEUE_MOVING || record->range.first >= topic_end)
         return erase(file, place);
-    struct queue_record shorter = *record;
-    shorter.range.end = topic_end;
+    shorter.range.end = min_u64(end, topic_end);
     return write_records(file, file->file, &record->key, &shorter, 1, place);
 }
 

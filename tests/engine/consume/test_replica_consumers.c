@@ -262,6 +262,29 @@ static void delays_follow_the_stamps(void **state)
     walrus_stamp_use(NULL);
 }
 
+static void a_clock_that_was_ahead_lengthens_no_stored_delay(void **state)
+{
+    struct temp_log *temp = *state;
+    struct replica replica = {.options = temp->options, .disk = memory_disk_create()};
+    struct walrus_stamp stamp = {.time_ns = 900000 * MS};
+    walrus_stamp_use(&stamp);
+    open_replica(&replica);
+    append_keyed(replica.topic, 10, 1);
+    take_job(replica.handles[0], NULL, 0, 1);
+    OK(walrus_cursor_delay(replica.handles[0], 0, 1, 50, NULL, NULL, &failure));
+    for (uint64_t now_ms = 1000; now_ms < 1040; now_ms += 20) {
+        OK(walrus_sync(replica.log, &failure));
+        struct memory_disk *copy = memory_disk_clone(replica.disk);
+        close_replica(&replica);
+        replica.disk = copy;
+        stamp.time_ns = now_ms * MS;
+        open_replica(&replica);
+        assert_int_equal(walrus_consumers_next_deadline(replica.log), 1050 * MS);
+    }
+    close_replica(&replica);
+    walrus_stamp_use(NULL);
+}
+
 static void a_local_failure_is_never_hidden(void **state)
 {
     static const struct walrus_queue_settings once = {.max_deliveries = 1, .dead_letter = "dead"};
@@ -294,6 +317,8 @@ static void a_local_failure_is_never_hidden(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {LOG_TEST(replicas_agree), LOG_TEST(only_a_stamp_ends_a_job),
-                                       LOG_TEST(delays_follow_the_stamps), LOG_TEST(a_local_failure_is_never_hidden)};
+                                       LOG_TEST(delays_follow_the_stamps),
+                                       LOG_TEST(a_clock_that_was_ahead_lengthens_no_stored_delay),
+                                       LOG_TEST(a_local_failure_is_never_hidden)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
