@@ -93,7 +93,7 @@ PY
 example() {
     local name=$1 worker
     shift
-    printf '1\nbad\n2\n3\n' >>"$name"
+    printf '1\n5\r6\n2\n3\n' >>"$name"
     "$@" ".work/$name" >"$WORK/$name.out" 2>"$WORK/$name.err" &
     worker=$!
     eventually has "$name" "lag 1" || cat "$WORK/$name.err" >&2
