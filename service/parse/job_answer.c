@@ -1,6 +1,7 @@
 #include "service/parse/job_answer.h"
 
 #include <string.h>
+#include <strings.h>
 
 #include <walrus/walrus.h>
 
@@ -37,9 +38,12 @@ const char *job_answer_parse(const void *bytes, size_t length, struct job_answer
     size_t verb_length = 0;
     while (verb_length < length && text[verb_length] != ' ' && text[verb_length] != '\t')
         verb_length++;
-    *answer = (struct job_answer){.verb = JOB_EXTEND, .has_time = verb_length < length};
-    while (answer->verb != JOB_BLANK && !word_is(text, verb_length, job_verb_name(answer->verb)))
-        answer->verb--;
+    *answer = (struct job_answer){.has_time = verb_length < length};
+    for (enum job_verb verb = JOB_ACK; verb <= JOB_EXTEND && answer->verb == JOB_BLANK; verb++) {
+        const char *name = job_verb_name(verb);
+        if (verb_length == strlen(name) && strncasecmp(text, name, verb_length) == 0)
+            answer->verb = verb;
+    }
     if ((answer->verb == JOB_BLANK && length > 0) || (answer->verb == JOB_ACK && answer->has_time))
         return "expected ack or nack, nack TIME, or extend TIME";
     if (answer->has_time && !parse_time(text + verb_length, length - verb_length, &answer->time_ms))
