@@ -108,7 +108,10 @@ static int open_node(struct request *request, const struct node *node, bool may_
     struct service_topic *topic = NULL;
     struct walrus_topic_info info;
     const struct file_kind *kind = NULL;
+    /* The kernel has just looked the name up, so a remote mount need not ask a node again. */
+    bool could_wait = service_thread_may_wait(may_wait && !request->fs->options->is_remote);
     int status = has_topic ? open_topic(request->fs, node, &topic, &info) : 0;
+    (void)service_thread_may_wait(could_wait);
     if (status == 0) {
         status = choose_kind(request, node, has_topic ? &info : NULL, &kind);
     }

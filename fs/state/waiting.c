@@ -87,8 +87,10 @@ static void serve_reads(struct waiting *waiting)
     struct waiting_read *read;
     bool waits_on = false;
     while (!waits_on && (read = take_first(waiting, &waiting->reads)) != NULL) {
+        requester_set_current(read->requester);
         waits_on = !waiting->serve(read) && put_back(waiting, &waiting->reads, read);
     }
+    requester_set_current((struct requester){0});
 }
 
 static void arm_poll_locked(struct waiting *waiting, struct waiting_poll *poll)
@@ -240,6 +242,7 @@ void waiting_park_read(struct waiting *waiting, struct request *request, struct 
     }
     *read = (struct waiting_read){.waiting = waiting,
                                   .req = request->req,
+                                  .requester = request->requester,
                                   .file = file,
                                   .offset = (uint64_t)request->offset,
                                   .size = request->size};

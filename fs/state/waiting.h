@@ -27,6 +27,7 @@
 
 #include <fuse_lowlevel.h>
 
+#include "fs/transport/requester.h"
 #include "service/core/service.h"
 
 struct fs;
@@ -43,6 +44,7 @@ struct waiting_read {
     /* private */
     struct waiting *waiting;
     fuse_req_t req;
+    struct requester requester;
     atomic_bool interrupted;
     struct waiting_read **queue; /* that it is in, or NULL; guarded by the waiting's mutex, as the next */
     struct waiting_read *prev;

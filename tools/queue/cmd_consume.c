@@ -68,6 +68,7 @@ struct consume {
     struct walrus_consistency consistency;
 
     bool on_cluster; /* with --follow --served, a cluster node serves the log */
+    bool acknowledges; /* takes each batch, and acknowledges it once it is written */
     bool in_outage;  /* the user knows that it has no majority */
     struct service_topic *topic;
     struct consumer *consumer;
@@ -269,7 +270,7 @@ static enum walrus_code read_batch(struct consume *consume, struct walrus_error 
         return consumer_peek(consume->consumer, consume->topic, &consume->place, &limits, &consume->entries, error);
     if (consume->takes)
         return job_source_take(&consume->source, &consume->entries, error);
-    if (consume->on_cluster)
+    if (consume->acknowledges)
         return take_batch(consume, limits, error);
     return consumer_read(consume->consumer, &limits, WALRUS_KEEP, &consume->entries, error);
 }
@@ -330,7 +331,7 @@ static enum walrus_code deliver(struct consume *consume, struct walrus_error *er
     consume->taken += complete;
     consume->seen_ns = entries->items[entries->count - 1].time_ns;
     consume->printing.count -= consume->printing.count == UINT64_MAX ? 0 : complete;
-    if (consume->on_cluster && !consume->peek)
+    if (consume->acknowledges && !consume->peek)
         return acknowledge_batch(consume, consume->consistency.mode == WALRUS_AT_LEAST_ONCE ? complete : begun, error);
     if (consume->peek || complete == entries->count)
         return WALRUS_OK;
@@ -541,6 +542,7 @@ static int consume_topic(struct consume *consume)
     if (status != CLI_OK)
         return status;
     consume->on_cluster = consume->served && consume->follow && cli_log_is_replica(consume->cli, log);
+    consume->acknowledges = consume->on_cluster || cli_log_is_on_network(consume->cli);
     status = open_cursor(consume, log);
     if (status == CLI_OK) {
         job_source_begin(&consume->source, log, consume->topic, consume->consumer);
