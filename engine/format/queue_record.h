@@ -44,7 +44,7 @@ struct queue_record {
         struct {
             uint64_t first, end;
             uint32_t deliveries;
-            uint64_t due_ns; /* since the epoch; 0: not delayed */
+            uint64_t due_ns;     /* since the epoch; 0: not delayed */
             uint64_t written_ns; /* of a delay: the time of the record */
         } range;
         struct queue_totals totals;
