@@ -233,7 +233,7 @@ static bool receive_body(struct exchange *exchange, struct job *job)
         job->charged_bytes += step;
         exchange->request_bytes += step;
         exchange->begun_ms = exchange->client.token != 0 ? exchange->heard_ms : exchange->begun_ms;
-        bool is_over = (exchange->client.account->request_bytes += step) > ACCOUNT_BYTES_MAX;
+        bool is_over = atomic_fetch_add(&exchange->client.account->request_bytes, step) + step > ACCOUNT_BYTES_MAX;
         if ((is_over && job->charged_bytes > FIRST_BODY_BYTES) || buffer_reserve(&job->body, step) == NULL) {
             end_for_now(exchange, WALRUS_E_NO_MEMORY, ENOMEM, "the server has no memory for this request now");
             return false;

@@ -82,13 +82,17 @@ struct watched_topic *watch_borrow(struct remote_client *client, uint64_t id, st
     return watched;
 }
 
-void watch_return(struct watched_topic *watched)
+static void free_watched(struct watched_topic *watched)
 {
-    if (--watched->references > 0)
-        return;
     if (watched->topic != NULL)
         service_topic_close(watched->topic);
     free(watched);
+}
+
+void watch_return(struct watched_topic *watched)
+{
+    if (--watched->references == 0)
+        free_watched(watched);
 }
 
 static void stop_watching(struct watched_topic *watched)
@@ -101,7 +105,6 @@ static void stop_watching(struct watched_topic *watched)
     if (watched->hh.tbl != NULL && client->watched != NULL)
         HASH_DELETE(hh, client->watched, watched);
     pthread_mutex_unlock(&client->mutex);
-    watch_return(watched);
 }
 
 /* Only this thread changes the table, so it reads it without the mutex. */
@@ -129,8 +132,10 @@ static enum walrus_code add(struct remote_client *client, uint64_t id, const cha
         pthread_mutex_unlock(&client->mutex);
         code = watched->hh.tbl != NULL ? WALRUS_OK : service_fail_memory(error, "watch a topic");
     }
-    if (code != WALRUS_OK)
+    if (code != WALRUS_OK) {
         stop_watching(watched);
+        free_watched(watched);
+    }
     return code;
 }
 
@@ -147,8 +152,10 @@ enum walrus_code watch_begin(struct remote_client *client, uint64_t id, const ch
 void watch_end(struct remote_client *client, uint64_t id)
 {
     struct watched_topic *watched = find(client, id);
-    if (watched != NULL)
-        stop_watching(watched);
+    if (watched == NULL)
+        return;
+    stop_watching(watched);
+    watch_return(watched);
 }
 
 void watch_end_all(struct remote_client *client)
@@ -156,6 +163,7 @@ void watch_end_all(struct remote_client *client)
     for (struct watched_topic *watched = client->watched, *next; watched != NULL; watched = next) {
         next = watched->hh.next;
         stop_watching(watched);
+        watch_return(watched);
     }
 }
 

@@ -287,8 +287,8 @@ class Case(unittest.TestCase):
 
     def credential(self, name="admin", rights="read,write,admin", *options):
         with open(os.path.join(self.work, name + ".credential"), "w+") as file:
-            subprocess.run([WALRUS, "credential", "create", name, "--cluster-key", self.key, "--rights", rights, *options],
-                           stdout=file, check=True)
+            subprocess.run([WALRUS, "credential", "create", name, "--cluster-key", self.key, "--rights", rights,
+                            *options], stdout=file, check=True)
             file.seek(0)
             return file.read()
 

@@ -7,8 +7,8 @@ import struct
 import subprocess
 import unittest
 
-from remote_rig import (CHANGES, CODES, HELLO, OPERATE, PING, PUSH_CHANGE, PUSH_END, PUSH_TOPIC, REQUEST, UNWATCH, WALRUS,
-                        WATCH, Case, Tls, numbers, operation, row, text, until)
+from remote_rig import (CHANGES, CODES, HELLO, OPERATE, PING, PUSH_CHANGE, PUSH_END, PUSH_TOPIC, REQUEST, UNWATCH,
+                        WALRUS, WATCH, Case, Tls, numbers, operation, row, text, until)
 
 NEXT_SEQUENCE = 15  # in a row of topic info, after its length
 
@@ -51,7 +51,8 @@ class Admission(Case):
                       reader.attempt("APPEND", topic=topic, flags=0, entries=[b"y"]),
                       reader.attempt("CURSOR_READ", cursor=cursor, flags=0, limits=row(0, 1)),
                       reader.attempt("TOPIC_CREATE", name="u", flags=1), writer.attempt("END_SESSION"),
-                      reader.call(REQUEST, text("restart")), writer.call(REQUEST, text("credential.revoke") + b"reader"),
+                      reader.call(REQUEST, text("restart")),
+                      writer.call(REQUEST, text("credential.revoke") + b"reader"),
                       writer.call(REQUEST, text("backup.begin"))):
             self.assertEqual(reply.code, "PERMISSION", reply)
         self.assertEqual(writer.attempt("CURSOR_READ", cursor=cursor, flags=0, limits=row(0, 1)).code, "DELETED")

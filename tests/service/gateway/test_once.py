@@ -82,7 +82,8 @@ def apply_every_change(client):
 
 def contents(server):
     names = server.walrus("topic", "ls").stdout
-    return sorted(re.findall(r"^(\S+)", names, re.M)), [server.walrus("cat", name).stdout for name in ("t", "u", "dead")]
+    entries = [server.walrus("cat", name).stdout for name in ("t", "u", "dead")]
+    return sorted(re.findall(r"^(\S+)", names, re.M)), entries
 
 
 def cut_last_record(server):
