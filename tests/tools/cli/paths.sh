@@ -77,7 +77,9 @@ expect "topics in reports" "jobs new/space/t open readable team" \
 other -D mnt group describe default >described || fail "group describe"
 grep -q team described || fail "group describe lacks a topic"
 grep -q 'private\|closed' described && fail "group describe shows a private topic"
-expect "the same report" "$(./walrus topic info --json ./mnt/open)" "$(other topic info --json ./mnt/open)"
+timeless() { sed 's/"lag_ns":[0-9]*/"lag_ns"/g'; }
+expect "the same report" "$(./walrus topic info --json ./mnt/open | timeless)" \
+    "$(other topic info --json ./mnt/open | timeless)"
 
 # ---- names in a directory of everybody's; a large entry; groups
 mkdir -m 1777 mnt/all
