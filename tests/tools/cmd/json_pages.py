@@ -11,18 +11,21 @@ import re
 import subprocess
 import sys
 import tempfile
+import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../import"))
 from crate_writer import HEADER, Crate
 
 NOTHING = {"mount", "umount", "help", "completion", "group config", "metrics", "top", "restart", "serve",
-           "cluster remove", "cluster transfer", "cluster key", "cluster down", "credential create", "credential revoke"}
+           "cluster remove", "cluster transfer", "cluster move", "cluster key", "cluster down",
+           "credential create", "credential revoke"}
 # Only a mount can delete a topic so that it can be restored.
 MOUNTS = "WALRUSFS" in os.environ and os.access("/dev/fuse", os.W_OK)
 UNSEEN = set() if MOUNTS else {"topic restore", "deleted topic"}
 CLUSTERS = MOUNTS and "WALRUS_TEST_CLUSTER" in os.environ
 UNSEEN |= set() if CLUSTERS else {"cluster up", "cluster status", "bench cluster", "local node", "cluster", "node", "cluster topic"}
 UNSEEN |= set() if CLUSTERS else {"credential show", "credential"}
+UNSEEN |= set() if CLUSTERS else {"cluster verify", "verified node", "cluster upgrade", "cluster level"}
 TYPES = {"string": str, "integer": int, "number": (int, float), "boolean": bool, "null": type(None)}
 # An item of the page: "- `name`, `name` (type): meaning", which may continue on indented lines.
 ITEM = re.compile(r"^- ((?:`\w+`,?\s+)+)\(([^)]+)\).*\n(?:  .*\n)*", re.M)
@@ -123,6 +126,15 @@ def run_cluster(runner):
         runner.run("produce", "t", "-D", "cluster/data1", stdin=b"entry\n")
         runner.run("cluster status", "-D", "cluster/data1")
         runner.run("credential show", "cluster/admin.credential")
+        runner.run("cluster verify", "-D", "cluster")
+        runner.run("cluster upgrade", "-D", "cluster")
+        for node in (2, 3):
+            runner.run("umount", f"cluster/mnt{node}")
+        for _ in range(300):
+            runner.run("cluster status", "cluster")
+            if runner.outputs["cluster status"][-1]["leader"] is None:
+                break
+            time.sleep(0.1)
     finally:
         runner.run("cluster down", "cluster")
     runner.run("bench cluster", "--runs=1", "--duration=10ms", "--bytes=1M", "--no-nats", "--dir", runner.folder,
