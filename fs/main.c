@@ -24,6 +24,7 @@
 #include "fs/process/notify.h"
 #include "fs/process/spawn.h"
 #include "fs/reclaim.h"
+#include "fs/revive/keeper.h"
 #include "fs/serve.h"
 #include "service/base/say.h"
 
@@ -63,6 +64,27 @@ static int prepare_mountpoint(struct fs_options *options)
     return 0;
 }
 
+static int check_revive(const struct fs_options *options)
+{
+    const struct extension *extension = extension_next(options, NULL);
+    struct rlimit file_size;
+    if (!options->revive || options->is_successor) {
+        return 0;
+    }
+    if (options->mountpoint == NULL) {
+        report("cannot use -o revive without a mount; let a service manager restart the daemon");
+    } else if (extension != NULL) {
+        report("cannot use -o revive with %s: a new daemon cannot take its connections over", extension->name);
+    } else if (options->transport == TRANSPORT_URING) {
+        report("cannot use -o revive with -o transport=uring: the kernel ends such a mount when its daemon dies");
+    } else if (getrlimit(RLIMIT_FSIZE, &file_size) == 0 && file_size.rlim_cur != RLIM_INFINITY) {
+        report("cannot use -o revive under a file size limit (ulimit -f): it also limits the daemon's saved state");
+    } else {
+        return 0;
+    }
+    return EX_USAGE;
+}
+
 static int start(struct fs_options *options)
 {
     if (options->remount) {
@@ -70,6 +92,7 @@ static int start(struct fs_options *options)
     }
     bool created = false;
     int code = extension_check_build(options);
+    code = code == 0 ? check_revive(options) : code;
     if (code != 0) {
         return code;
     }
@@ -88,6 +111,9 @@ static int start(struct fs_options *options)
         return EX_OSERR;
     }
     int status = daemon_start(options->foreground || options->is_successor);
+    if (status == 0 && options->revive && !options->is_successor) {
+        status = keeper_start(options);
+    }
     if (status != 0) {
         report("cannot start in the background: %s", strerror(status));
         return EX_OSERR;

@@ -17,6 +17,7 @@ fs_sources = files(
   'state/refusal.c',
 )
 subdir('process')
+subdir('revive')
 subdir('transport')
 subdir('state')
 subdir('views')

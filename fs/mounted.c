@@ -9,6 +9,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <sysexits.h>
@@ -17,7 +18,10 @@
 #include "fs/extension.h"
 #include "fs/ops/fs_handover.h"
 #include "fs/ops/fs_life.h"
+#include "fs/ops/fs_revival.h"
 #include "fs/reload.h"
+#include "fs/revive/ledger.h"
+#include "fs/revive/pending.h"
 #include "service/base/say.h"
 #include "service/consumer/consumer.h"
 #include "service/core/handover.h"
@@ -68,6 +72,9 @@ static void on_read_only(void *context, bool read_only)
         service_pause_retention(server->service, read_only);
     }
     atomic_store(&server->control.read_only, read_only);
+    if (ledger_header() != NULL) {
+        ledger_header()->read_only = read_only;
+    }
 }
 
 int mounted_open(struct mounted *mounted)
@@ -131,6 +138,11 @@ static int judge(struct mounted *mounted, int status)
     return code;
 }
 
+bool mounted_is_revival(const struct handover *state)
+{
+    return state != NULL && handover_first(state, "keeper") != NULL;
+}
+
 int mounted_connect(struct mounted *mounted, const struct handover *state)
 {
     struct fs *fs = &mounted->fs;
@@ -150,14 +162,35 @@ int mounted_connect(struct mounted *mounted, const struct handover *state)
         status = transport_start(&fs->transport);
     }
     if (status == 0 && state != NULL) {
-        status = fs_restore(fs, state);
+        status = mounted_is_revival(state) ? fs_revival_restore(fs) : fs_restore(fs, state);
     }
     return judge(mounted, status);
 }
 
+static void tell_revival(struct fs *fs)
+{
+    char text[ERROR_TEXT_BYTES];
+    snprintf(text, sizeof text, "the daemon crashed, and process %d has revived the mount (revival %llu)",
+             (int)getpid(), (unsigned long long)++ledger_header()->revivals);
+    fs_note_error(fs, EOWNERDEAD, text);
+    report("%s: %s", fs->options->mountpoint, text);
+}
+
 void mounted_replay(struct mounted *mounted, const struct handover *state)
 {
-    (void)judge(mounted, transport_replay(&mounted->fs.transport, state));
+    struct fs *fs = &mounted->fs;
+    if (fs->options->revive) {
+        fs_revival_record(fs);
+    }
+    if (mounted_is_revival(state)) {
+        tell_revival(fs);
+        (void)judge(mounted, fs_revival_replay(fs));
+    } else if (state != NULL) {
+        (void)judge(mounted, transport_replay(&fs->transport, state));
+    }
+    if (fs->options->revive) {
+        pending_end_recovery();
+    }
 }
 
 bool mounted_run(struct mounted *mounted)
@@ -189,14 +222,20 @@ static void quiesce(struct mounted *mounted, int status)
     consumers_await_answers();
 }
 
+void mounted_save_connection(struct mounted *mounted, struct handover *state)
+{
+    handover_begin(state, "mounter");
+    handover_put_fd(state, "socket", mounted->mounter.fd);
+    transport_save(&mounted->fs.transport, state);
+}
+
 void mounted_save(struct mounted *mounted, struct handover *state)
 {
     struct fs *fs = &mounted->fs;
     loop_settle(&fs->transport.loop);
     quiesce(mounted, ERESTART);
-    handover_begin(state, "mounter");
-    handover_put_fd(state, "socket", mounted->mounter.fd);
-    transport_save(&fs->transport, state);
+    ledger_pause();
+    mounted_save_connection(mounted, state);
     fs_save(fs, state);
 }
 

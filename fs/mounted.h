@@ -33,14 +33,20 @@ int mounted_prepare(struct mounted *mounted, struct server *server, bool is_succ
 /* Creates the session and the state for the open log. mounted_close() follows a success. */
 int mounted_open(struct mounted *mounted);
 
+/* True if `state` comes from the keeper, after a crash. NULL is allowed. */
+bool mounted_is_revival(const struct handover *state);
+
 /* Mounts, or continues the mount that `state` describes if that is not NULL. The mount answers afterwards. */
 int mounted_connect(struct mounted *mounted, const struct handover *state);
 
-/* Handles the requests that were blocked when the state was saved. */
+/* This daemon serves from now on. Handles the requests that its predecessor left, if `state` is not NULL. */
 void mounted_replay(struct mounted *mounted, const struct handover *state);
 
 /* Serves. Returns true if it was interrupted and the mount is still there. A failure stops the server. */
 bool mounted_run(struct mounted *mounted);
+
+/* Saves what stays the same for the life of the mount. */
+void mounted_save_connection(struct mounted *mounted, struct handover *state);
 
 /* Ends the threads and saves the state. The callers of blocked requests go on waiting. */
 void mounted_save(struct mounted *mounted, struct handover *state);

@@ -136,6 +136,10 @@ static void compare(const struct fs_options *options, const struct fs_options *f
     if (options->guard_mountpoint != fresh->guard_mountpoint) {
         add(changes->waiting, "guard");
     }
+    if (options->revive != fresh->revive || options->revive_limit != fresh->revive_limit ||
+        options->revive_reset_ms.value != fresh->revive_reset_ms.value) {
+        add(changes->waiting, "revive");
+    }
     if (texts_differ(options->metrics_address, fresh->metrics_address)) {
         add(changes->waiting, "metrics");
     }

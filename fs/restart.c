@@ -25,21 +25,21 @@
 #include <sys/mman.h>
 #include <sys/resource.h>
 #include <sys/socket.h>
+#include <sysexits.h>
 #include <unistd.h>
 
+#include "fs/data_dir.h"
 #include "fs/extension.h"
 #include "fs/process/notify.h"
 #include "fs/process/spawn.h"
 #include "fs/process/stand_in.h"
+#include "fs/revive/ledger.h"
+#include "fs/revive/pending.h"
 #include "service/base/say.h"
 #include "service/host/mount_table.h"
 
 #define TIMEOUT_MS_DEFAULT 30000
 #define NS_PER_MS 1000000U
-
-#define SUCCESSOR_STARTED 'S'
-#define SUCCESSOR_READY 'R'
-#define SUCCESSOR_GO 'G'
 
 static void close_fd(int *fd)
 {
@@ -314,6 +314,47 @@ static void save_locks(struct handover *state)
     }
 }
 
+static void save_ledger(struct handover *state)
+{
+    if (ledger_fd() >= 0) {
+        handover_begin(state, "ledger");
+        handover_put_fd(state, "memory", ledger_fd());
+    }
+}
+
+bool restart_enlist(struct restart *restart)
+{
+    char path[PATH_MAX];
+    int keeper_fd = restart->server->options->keeper_fd;
+    struct handover *state = handover_create();
+    int status = state != NULL ? 0 : errno;
+    if (state != NULL) {
+        handover_begin(state, "keeper");
+        handover_put_fd(state, "metrics", restart->metrics_fd);
+        handover_put_fd(state, "directory", restart->server->directory_fd);
+        handover_put_text(state, "path", data_dir_log_path(&restart->server->options->log, path));
+        save_ledger(state);
+        save_locks(state);
+        mounted_save_connection(restart->mounted, state);
+        status = handover_seal(state);
+    }
+    status = status == 0 ? handover_send(state, keeper_fd) : status;
+    handover_free(state);
+    if (status != 0) {
+        report("cannot set up -o revive: %s", strerror(status));
+        return false;
+    }
+    restart->stand_in_fds[1] = keeper_fd;
+    return true;
+}
+
+void restart_dismiss(struct restart *restart)
+{
+    if (restart->server->options->revive) {
+        stand_in_tell_exit(restart->stand_in_fds[1], EX_SOFTWARE); /* restart_finish() sends the real code */
+    }
+}
+
 struct handover *restart_save(struct restart *restart)
 {
     struct server *server = restart->server;
@@ -323,6 +364,7 @@ struct handover *restart_save(struct restart *restart)
     handover_begin(state, "daemon");
     handover_put_number(state, "read_only", server->options->read_only);
     handover_put_fd(state, "stand_in", restart->stand_in_fds[1]);
+    save_ledger(state);
     save_locks(state);
     control_server_hand_over(&server->control, state);
     mounted_save(restart->mounted, state);
@@ -411,9 +453,34 @@ struct handover *restart_receive(struct restart *restart)
     return state;
 }
 
+bool restart_open_ledger(struct restart *restart, const struct handover *state)
+{
+    struct fs_options *options = restart->server->options;
+    const struct handover_record *saved = state != NULL ? handover_first(state, "ledger") : NULL;
+    options->revive = state != NULL ? saved != NULL : options->revive;
+    if (!options->revive) {
+        return true;
+    }
+    int status = saved != NULL ? ledger_attach(handover_fd(saved, "memory")) : ledger_create();
+    status = status == 0 ? pending_attach() : status;
+    if (status != 0) {
+        report("cannot set up -o revive: %s",
+               status == EPROTO ? "this version cannot read the mount's state; mount it again" : strerror(status));
+        return false;
+    }
+    if (saved == NULL) {
+        ledger_header()->keeper = (uint32_t)getppid();
+        ledger_header()->read_only = options->read_only;
+    }
+    notify_fix_main_process((pid_t)ledger_header()->keeper);
+    return true;
+}
+
 void restart_adopt(struct restart *restart, const struct handover *state)
 {
-    restart->server->options->read_only = handover_number(handover_first(state, "daemon"), "read_only") != 0;
+    restart->server->options->read_only = mounted_is_revival(state)
+                                              ? ledger_header()->read_only != 0
+                                              : handover_number(handover_first(state, "daemon"), "read_only") != 0;
     for (const struct handover_record *lock = handover_first(state, "log lock");
          lock != NULL && restart->lock_count < RESTART_LOCKS_MAX; lock = handover_next(lock)) {
         restart->locks[restart->lock_count++] = handover_fd(lock, "descriptor");
@@ -437,9 +504,10 @@ bool restart_commit(struct restart *restart, const struct handover *state)
     if (tell(restart->predecessor_fd, SUCCESSOR_READY) != 0 || expect(restart->predecessor_fd, SUCCESSOR_GO, -1) != 0) {
         return false;
     }
+    restart->stand_in_fds[1] = mounted_is_revival(state) ? fcntl(restart->predecessor_fd, F_DUPFD_CLOEXEC, 0)
+                                                         : handover_fd(handover_first(state, "daemon"), "stand_in");
     close_fd(&restart->predecessor_fd);
     restart->mounted->owns_mount = true;
-    restart->stand_in_fds[1] = handover_fd(handover_first(state, "daemon"), "stand_in");
     stand_in_tell_daemon(restart->stand_in_fds[1], getpid());
     dup2(SPAWN_FD_STDERR, STDERR_FILENO);
     close(SPAWN_FD_STDERR);

@@ -8,6 +8,8 @@
  *   4. The daemon tells the successor to go on, and exits. If the successor failed instead, the daemon waits until it
  *      is gone and then restores the same state itself.
  *
+ * After a crash with -o revive, the keeper (fs/revive/keeper.h) takes the daemon's part in these steps.
+ *
  * The client learns the outcome from the request "restart.status": "pending", "serving PID" or "failed: REASON".
  */
 #ifndef WALRUSFS_RESTART_H
@@ -56,6 +58,13 @@ int restart_finish(struct restart *restart, bool handed_over, int exit_code);
 /* Offers the requests on the open log. */
 void restart_offer(struct restart *restart);
 
+/* With -o revive, once the first daemon has mounted: gives the keeper its descriptors. False after a reported failure.
+ */
+bool restart_enlist(struct restart *restart);
+
+/* This daemon is about to end the mount, so the keeper must close its descriptors and start no successor. */
+void restart_dismiss(struct restart *restart);
+
 /* True if a successor waits for the state. */
 bool restart_is_due(struct restart *restart);
 
@@ -69,6 +78,9 @@ bool restart_hand_over(struct restart *restart, const struct handover *state);
 
 /* In the successor, after the sandbox: waits for the state. NULL after a reported failure. The caller frees. */
 struct handover *restart_receive(struct restart *restart);
+
+/* With -o revive: creates the ledger, or attaches that of `state`. False after a reported failure. */
+bool restart_open_ledger(struct restart *restart, const struct handover *state);
 
 /* Call these before and after the log is opened. */
 void restart_adopt(struct restart *restart, const struct handover *state);

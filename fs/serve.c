@@ -17,6 +17,7 @@
 #include "fs/process/spawn.h"
 #include "fs/reload.h"
 #include "fs/restart.h"
+#include "fs/revive/ledger.h"
 #include "fs/server.h"
 #include "service/base/clock.h"
 #include "service/base/say.h"
@@ -95,7 +96,7 @@ static void start_control(struct daemon *daemon)
     }
     data_dir_log_path(&server->options->log, directory);
     int status =
-        daemon->restoring != NULL
+        daemon->restoring != NULL && !mounted_is_revival(daemon->restoring)
             ? control_server_take_over(&server->control, server->service, directory, read_only, daemon->restoring)
             : control_server_start(&server->control, server->service, directory, read_only);
     if (status != 0) {
@@ -158,6 +159,10 @@ static int serve_mount(struct daemon *daemon)
         daemon->serving = true;
         start_control(daemon);
         code = mounted_connect(mounted, NULL);
+        if (code == 0 && daemon->server.options->revive && !server_is_stopping(&daemon->server)) {
+            mounted_replay(mounted, NULL);
+            code = restart_enlist(&daemon->restart) ? 0 : EX_OSERR;
+        }
     } else {
         code = mounted_connect(mounted, daemon->restoring);
         daemon->serving = code == 0 && restart_commit(&daemon->restart, daemon->restoring);
@@ -180,6 +185,7 @@ static int serve_mount(struct daemon *daemon)
         if (code == 0) {
             notify_stopping();
         }
+        restart_dismiss(&daemon->restart);
         mounted_disconnect(mounted);
     }
     return code;
@@ -314,7 +320,8 @@ static bool serve_across_restarts(struct daemon *daemon, int *code)
     }
     bool handed_over = false;
     do {
-        *code = serve_log(daemon);
+        *code = restart_open_ledger(&daemon->restart, daemon->restoring) ? serve_log(daemon) : EX_OSERR;
+        ledger_detach();
         handover_free(daemon->restoring);
         daemon->restoring = daemon->saved;
         daemon->saved = NULL;
@@ -369,6 +376,9 @@ int serve(struct fs_options *options)
         }
     }
     metrics_http_finish(&daemon.metrics);
+    if (!handed_over) {
+        restart_dismiss(&daemon.restart);
+    }
     if (daemon.mounted != NULL) {
         mounted_finish(&mounted, handed_over || daemon.restart.predecessor_fd >= 0);
     }

@@ -61,6 +61,15 @@ A _SIZE_ is like 64K or 1.5GiB, and a _TIME_ like 500ms or 7d. Put a value that 
 *-o guard*
 	Keep the bare mount point unwritable while nothing is mounted, until a mount without this option.
 
+*-o revive*
+	Start a new daemon after a crash. Open files, locks and waiting readers go on. A call that was in progress completes or fails with EIO. Uses /dev/fuse, and is refused with *transport*=uring, a TCP port, a cluster or a remote log.
+
+*-o revive_limit*=_N_
+	Exit with 70 and leave the mount dead after more than _N_ crashes in a row. Default: 10.
+
+*-o revive_reset*=_TIME_
+	A daemon that has served for _TIME_ ends such a row, and with it the growing delay between starts. Default: 10s.
+
 *-o ro*
 	Refuse writing, consuming and moving cursors. No file of the log changes, and retention frees nothing. This also
 	mounts a log on a read-only or full file system.
@@ -143,6 +152,9 @@ A _SIZE_ is like 64K or 1.5GiB, and a _TIME_ like 500ms or 7d. Put a value that 
 
 *69*
 	The mount is not possible, the mount point is in use, or the address of *-o metrics* is not available.
+
+*70*
+	With *-f*, the last daemon was killed, or *-o revive* gave up.
 
 *71*, *74*
 	The system or the disk reported an error.

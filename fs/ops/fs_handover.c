@@ -25,34 +25,34 @@ static bool reply_stale(struct request *request, bool may_wait)
 static const struct file_kind file_kind_stale = {
     .read = reply_stale, .write = reply_stale, .sync = reply_stale, .punch = reply_stale};
 
+static bool reply_lost(struct request *request, bool may_wait)
+{
+    (void)may_wait;
+    fuse_reply_err(request->req,
+                   refusal(request, NULL, EIO, "a crash of the daemon lost this open file; open it again"));
+    return true;
+}
+
+static const struct file_kind file_kind_lost = {
+    .read = reply_lost, .write = reply_lost, .sync = reply_lost, .punch = reply_lost};
+
 /* Other versions read these names: never change one. */
 static const struct {
     const char *name;
     const struct file_kind *kind;
 } kinds[] = {
-    {"absolute", &file_kind_absolute},
-    {"append", &file_kind_append},
-    {"batch", &file_kind_batch},
-    {"config", &file_kind_config},
-    {"cursor", &file_kind_cursor},
-    {"directory", &file_kind_directory},
-    {"drain", &file_kind_drain},
-    {"errors", &file_kind_errors},
-    {"follow", &file_kind_follow},
-    {"hold", &file_kind_hold},
-    {"metrics", &file_kind_metrics},
-    {"nonblock", &file_kind_nonblock},
-    {"nonblock_peek", &file_kind_nonblock_peek},
-    {"options", &file_kind_options},
-    {"peek", &file_kind_peek},
-    {"records", &file_kind_records},
-    {"requests", &file_kind_requests},
-    {"stale", &file_kind_stale},
-    {"stat", &file_kind_stat},
-    {"stats", &file_kind_stats},
-    {"take", &file_kind_take},
-    {"topic", &file_kind_topic},
-    {"version", &file_kind_version},
+    {"absolute", &file_kind_absolute}, {"append", &file_kind_append},
+    {"batch", &file_kind_batch},       {"config", &file_kind_config},
+    {"cursor", &file_kind_cursor},     {"directory", &file_kind_directory},
+    {"drain", &file_kind_drain},       {"errors", &file_kind_errors},
+    {"follow", &file_kind_follow},     {"hold", &file_kind_hold},
+    {"lost", &file_kind_lost},         {"metrics", &file_kind_metrics},
+    {"nonblock", &file_kind_nonblock}, {"nonblock_peek", &file_kind_nonblock_peek},
+    {"options", &file_kind_options},   {"peek", &file_kind_peek},
+    {"records", &file_kind_records},   {"requests", &file_kind_requests},
+    {"stale", &file_kind_stale},       {"stat", &file_kind_stat},
+    {"stats", &file_kind_stats},       {"take", &file_kind_take},
+    {"topic", &file_kind_topic},       {"version", &file_kind_version},
     {"work", &file_kind_work},
 };
 
@@ -79,16 +79,28 @@ static const struct file_kind *kind_by_name(const char *name)
     return NULL;
 }
 
-static void save_file(struct open_file *file, struct handover *state)
+void fs_save_loss(bool is_directory, struct handover *state)
+{
+    if (is_directory) {
+        handover_put_number(state, "listing_is_lost", true);
+    } else {
+        handover_put_text(state, "kind", "lost");
+    }
+}
+
+void fs_save_file(struct open_file *file, bool is_lost, struct handover *state)
 {
     const char *kind = name_of_kind(file->kind);
     if (kind == NULL) {
         handover_fail(state, ENOTSUP);
         return;
     }
-    handover_begin(state, "file");
+    if (is_lost) {
+        fs_save_loss(file->kind->is_directory, state);
+    }
     handover_put_text(state, "kind", kind);
     handover_put_number(state, "handle", file->handle);
+    handover_put_number(state, "opened", file->kept.marks.opened);
     handover_put_number(state, "node_id", file->node_id);
     handover_put_number(state, "uid", file->uid);
     handover_put_number(state, "writes", file->writes);
@@ -99,10 +111,18 @@ static void save_file(struct open_file *file, struct handover *state)
     handover_put_number(state, "reader", (uint64_t)atomic_load(&file->reader));
     handover_put_number(state, "uses_cursor", file->consuming != NULL);
     handover_put_number(state, "consumer_is_noted", file->consumer_is_noted);
-    replay_save(atomic_load(&file->replay), state);
-    if (file->kind->save != NULL) {
+    if (!handover_is_brief(state)) { /* else see replay_keep() */
+        replay_save(atomic_load(&file->replay), state);
+    }
+    if (file->kind->save != NULL && !is_lost) {
         file->kind->save(file, state);
     }
+}
+
+static void save_file(struct open_file *file, struct handover *state)
+{
+    handover_begin(state, "file");
+    fs_save_file(file, false, state);
     /* libfuse cannot export a poll handle. The kernel sends the successor a new one when it polls again. */
     if (file->waiting != NULL) {
         waiting_poll_notify(file->waiting, &file->poll);
@@ -186,6 +206,9 @@ static int restore_file(struct fs *fs, const struct handover_record *record)
     if (status == ESTALE || status == ENOENT) {
         open_files_close(fs, file);
         status = open_files_add(fs, &file_kind_stale, uid, handle, &file);
+    }
+    if (status == 0) {
+        file->kept.marks.opened = handover_number(record, "opened");
     }
     if (status == 0 && handover_number(record, "node_id") != 0) {
         open_files_set_node(fs, file, handover_number(record, "node_id"), handover_number(record, "writes") != 0);

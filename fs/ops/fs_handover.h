@@ -5,11 +5,20 @@
 #ifndef WALRUSFS_FS_HANDOVER_H
 #define WALRUSFS_FS_HANDOVER_H
 
+#include <stdbool.h>
+
 struct fs;
 struct handover;
+struct open_file;
 
 /* After fs_stop(). Changes nothing, but makes the kernel repeat its polls. A failure is kept in `state`. */
 void fs_save(struct fs *fs, struct handover *state);
+
+/* Adds a file's fields to the current record. With `is_lost`, the file comes back as one that fails with EIO. */
+void fs_save_file(struct open_file *file, bool is_lost, struct handover *state);
+
+/* In front of those fields, has the effect of `is_lost`. */
+void fs_save_loss(bool is_directory, struct handover *state);
 
 /*
  * After fs_start() and before any request. Returns 0 or an errno; then call fs_stop() and fs_abandon(). A file whose

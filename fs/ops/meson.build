@@ -1,6 +1,7 @@
 fs_sources += files(
   'fs_handover.c',
   'fs_life.c',
+  'fs_revival.c',
   'op_attributes.c',
   'op_directory.c',
   'op_file.c',

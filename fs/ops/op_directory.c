@@ -15,6 +15,8 @@
 #include "service/base/buffer.h"
 #include "service/core/handover.h"
 
+#define BRIEF_ITEMS_MAX 256
+
 struct directory_item {
     size_t name_offset;
     uint64_t inode_number;
@@ -26,6 +28,7 @@ struct open_directory {
     size_t counted_bytes; /* of the listing, in the share */
     struct buffer items;  /* of struct directory_item */
     struct buffer names;  /* one after the other, each with its NUL */
+    bool is_lost;         /* in a crash; only reading from the start works */
 };
 
 static void free_snapshot(struct open_directory *directory)
@@ -155,6 +158,10 @@ static void save_directory(struct open_file *file, struct handover *state)
 {
     const struct open_directory *directory = file->state;
     const struct directory_item *item;
+    if (directory->is_lost || (handover_is_brief(state) && item_at(directory, BRIEF_ITEMS_MAX) != NULL)) {
+        handover_put_number(state, "listing_is_lost", true);
+        return;
+    }
     for (size_t i = 0; (item = item_at(directory, i)) != NULL; i++) {
         handover_begin(state, "directory_item");
         handover_put_text(state, "name", directory->names.chars + item->name_offset);
@@ -168,6 +175,10 @@ static int restore_directory(struct fs *fs, struct open_file *file, const struct
 {
     if (open_directory(NULL, file, node) != 0) {
         return ENOMEM;
+    }
+    if (handover_number(record, "listing_is_lost") != 0) {
+        ((struct open_directory *)file->state)->is_lost = true;
+        return 0;
     }
     while ((record = handover_following(record, "directory_item")) != NULL) {
         const char *name = handover_text(record, "name");
@@ -240,6 +251,12 @@ static bool handle_readdir(struct request *request, bool may_wait)
         struct node *node = node_table_find(&request->fs->nodes, request->node_id);
         status = node != NULL ? take_snapshot(request->fs, node, directory) : ESTALE;
         status = status == 0 ? count_snapshot(request->fs, file) : status;
+        directory->is_lost = false;
+    } else if (directory->is_lost) {
+        fs_note_error(request->fs, EIO, "a crash of the daemon lost a directory listing; list the directory again");
+        status = EIO;
+    } else {
+        file->kept.is_unchanged = true;
     }
     if (status == 0) {
         reply_items(request, directory);

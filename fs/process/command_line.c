@@ -86,6 +86,9 @@ void options_print_help(void)
           "Daemon:\n"
           "    -o config=FILE          read `option = value` lines from FILE, or none\n"
           "                            (default " CONFIG_DEFAULT_PATH "); the command line wins\n"
+          "    -o revive               start a new daemon after a crash; open files go on working\n"
+          "    -o revive_limit=N       give up after more than N crashes in a row (default 10)\n"
+          "    -o revive_reset=TIME    a daemon that served this long ends such a row (default 10s)\n"
           "    -o metrics=HOST:PORT    serve /metrics and /healthz over HTTP (default: off)\n"
           "    -o log_file=/PATH       append messages to this file; SIGHUP reopens it\n"
           "    -o sandbox=MODE         drop unneeded rights: try (default), on (or fail) or off\n"
@@ -420,6 +423,8 @@ static bool take_defaults(struct fs_options *options)
     options->log.batch_entries_max = 1u << 20;
     options->batch_bytes_max = (uint64_t)1 << 30;
     options->batch_uring = true;
+    options->revive_limit = 10;
+    options->revive_reset_ms.value = 10000;
     if (options->source.config != NULL) {
         free(options->config_text);
         options->config_text = strdup(options->source.config);
@@ -433,7 +438,7 @@ static bool take_defaults(struct fs_options *options)
 enum options_result options_parse(struct fs_options *options, const struct options_source *source)
 {
     struct parser parser = {.options = options, .first_pass = true, .result = OPTIONS_OK};
-    *options = (struct fs_options){.source = *source, .guard = -1};
+    *options = (struct fs_options){.source = *source, .guard = -1, .keeper_fd = -1};
     if (!take_arguments(&parser)) {
         return OPTIONS_BAD;
     }

@@ -65,11 +65,8 @@ int daemon_start(bool foreground)
     return 0;
 }
 
-void daemon_ready(void)
+void daemon_leave_terminal(void)
 {
-    if (ready_fd < 0) {
-        return;
-    }
     say_to_syslog();
     if (chdir("/") != 0) {
         report("cannot leave the current directory: %s", strerror(errno));
@@ -83,6 +80,14 @@ void daemon_ready(void)
             close(null_fd);
         }
     }
+}
+
+void daemon_ready(void)
+{
+    if (ready_fd < 0) {
+        return;
+    }
+    daemon_leave_terminal();
     char byte = 0;
     ssize_t written;
     do {

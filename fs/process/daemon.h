@@ -18,6 +18,9 @@ int daemon_start(bool foreground);
 /* Tells the parent that the mount answers, and lets go of the terminal. Nothing in the foreground. */
 void daemon_ready(void);
 
+/* In the background: sends messages to syslog, and turns the standard descriptors to /dev/null. */
+void daemon_leave_terminal(void);
+
 struct signal_watch {
     pthread_t thread;
     void (*on_stop)(void *context);

@@ -319,6 +319,13 @@ static bool await_unmount(const struct mounter *mounter)
     return code >= 0;
 }
 
+void mounter_unmount_closed(const struct mounter *mounter)
+{
+    if (!give_order(mounter, ORDER_UNMOUNT) || !await_unmount(mounter)) {
+        report("cannot unmount: the walrus-mounter process has exited; run fusermount3 -u on the mount point");
+    }
+}
+
 void mounter_unmount(const struct mounter *mounter, struct fuse_session *session)
 {
     int device_fd = fuse_session_fd(session);
@@ -326,7 +333,7 @@ void mounter_unmount(const struct mounter *mounter, struct fuse_session *session
     bool gone = poll(&device, 1, 0) == 1 && (device.revents & POLLERR) != 0;
     /* An open device would have the unmount wait for us. The number stays libfuse's, which closes it. */
     dup3(mounter->fd, device_fd, O_CLOEXEC);
-    if (!gone && (!give_order(mounter, ORDER_UNMOUNT) || !await_unmount(mounter))) {
-        report("cannot unmount: the walrus-mounter process has exited; run fusermount3 -u on the mount point");
+    if (!gone) {
+        mounter_unmount_closed(mounter);
     }
 }

@@ -48,4 +48,7 @@ bool mounter_restore_threads(void *context);
 /* Closes the device, and has the mount taken away, lazily, unless it is gone already. */
 void mounter_unmount(const struct mounter *mounter, struct fuse_session *session);
 
+/* The same for a caller that has closed the device already. */
+void mounter_unmount_closed(const struct mounter *mounter);
+
 #endif

@@ -13,6 +13,13 @@
 static struct sockaddr_un address; /* constant after notify_init() */
 static socklen_t address_length;   /* 0: nobody wants to know */
 
+static pid_t fixed_main_process;
+
+void notify_fix_main_process(pid_t keeper)
+{
+    fixed_main_process = keeper;
+}
+
 void notify_init(void)
 {
     const char *path = getenv("NOTIFY_SOCKET");
@@ -57,7 +64,8 @@ void notify_ready(const char *status)
 {
     char state[600];
     if (address_length > 0) {
-        snprintf(state, sizeof state, "READY=1\nMAINPID=%ld\nSTATUS=%s\n", (long)getpid(), status);
+        snprintf(state, sizeof state, "READY=1\nMAINPID=%ld\nSTATUS=%s\n", 
+                 (long)(fixed_main_process != 0 ? fixed_main_process : getpid()), status);
         send_state(state);
     }
 }
@@ -65,7 +73,7 @@ void notify_ready(const char *status)
 void notify_main_process(pid_t daemon)
 {
     char state[40];
-    if (address_length > 0) {
+    if (address_length > 0 && fixed_main_process == 0) {
         snprintf(state, sizeof state, "MAINPID=%ld\n", (long)daemon);
         send_state(state);
     }

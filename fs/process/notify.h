@@ -17,6 +17,9 @@ bool notify_is_wanted(void);
 /* Puts the variable back, for a successor. */
 void notify_export(void);
 
+/* This process stays the main one for the service manager, whichever daemon serves. Call before any thread. */
+void notify_fix_main_process(pid_t keeper);
+
 /* Another process is the daemon from now on. */
 void notify_main_process(pid_t daemon);
 

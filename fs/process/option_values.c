@@ -70,7 +70,7 @@ static bool is_off(const char *text)
     return walrus_boolean_parse(text, &on, NULL) == WALRUS_OK && !on;
 }
 
-static bool parse_undo_time(const char *text, void *field, struct walrus_error *error)
+static bool parse_time_ms(const char *text, void *field, struct walrus_error *error)
 {
     uint64_t ns = 0;
     bool valid = is_off(text) || walrus_duration_parse(text, 0, &ns, error) == WALRUS_OK;
@@ -167,7 +167,7 @@ static const struct option_rule {
     {"sync", parse_sync, AT(log.sync)},
     {"consistency", parse_consistency, AT(log.consistency)},
     {"retention", parse_retention, AT(log.retention)},
-    {"undo", parse_undo_time, AT(undo_ms)},
+    {"undo", parse_time_ms, AT(undo_ms)},
     {"undo_bytes", parse_undo_bytes, AT(undo_bytes)},
     {"key", parse_key, 0},
     {"nonblock", parse_nonblock, AT(nonblock)},
@@ -184,6 +184,9 @@ static const struct option_rule {
     {"ro", parse_atomic_flag, AT(read_only)},
     {"showctl", parse_atomic_flag, AT(show_control_files)},
     {"guard", parse_flag, AT(guard_mountpoint)},
+    {"revive", parse_flag, AT(revive)},
+    {"revive_limit", parse_count, AT(revive_limit)},
+    {"revive_reset", parse_time_ms, AT(revive_reset_ms)},
     {"no_uring", parse_flag, AT(log.io_uring_disabled)},
     {"no_colocation", parse_flag, AT(no_colocation)},
     {"no_busy_poll", parse_flag, AT(no_busy_poll)},

@@ -64,6 +64,10 @@ struct fs_options {
     struct optional_number undo_ms; /* left out: what the log has stored, else the default */
     struct optional_number undo_bytes;
     bool guard_mountpoint; /* the bare mount point stays unwritable between mounts */
+    bool revive;
+    uint64_t revive_limit; /* of crashes in a row */
+    struct optional_number revive_reset_ms; /* a daemon that served for so long ends such a row */
+    int keeper_fd; /* in the first daemon of a keeper (fs/revive/keeper.h); else -1 */
     bool no_colocation;
     bool no_busy_poll;
     bool foreground;

@@ -16,6 +16,11 @@ enum {
     SPAWN_FD_END,
 };
 
+/* Bytes on the channel; restart.c has their order. */
+#define SUCCESSOR_STARTED 'S'
+#define SUCCESSOR_READY 'R'
+#define SUCCESSOR_GO 'G'
+
 struct spawn_fds {
     int channel;
     int messages;

@@ -5,6 +5,7 @@
 
 #include <utlist.h>
 
+#include "fs/revive/ledger.h"
 #include "service/core/handover.h"
 
 struct file_lock_entry {
@@ -181,6 +182,21 @@ static void grant_waiters_locked(struct file_lock_table *table, struct file_lock
     }
 }
 
+static void keep_locked(struct file_lock_table *table)
+{
+    if (ledger_is_on()) {
+        file_lock_save(table, ledger_draft(SIZE_MAX));
+        ledger_put(&table->kept, LEDGER_LOCKS, 0, NULL);
+    }
+}
+
+void file_lock_keep_all(struct file_lock_table *table)
+{
+    pthread_mutex_lock(&table->mutex);
+    keep_locked(table);
+    pthread_mutex_unlock(&table->mutex);
+}
+
 static void answer_all(struct file_lock_waiter *answered, int status)
 {
     while (answered != NULL) {
@@ -241,6 +257,7 @@ static int set(struct file_lock_table *table, const struct file_lock *wanted, st
         }
     }
     grant_waiters_locked(table, &answered);
+    keep_locked(table);
     pthread_mutex_unlock(&table->mutex);
     change_end(&change);
     answer_all(answered, 0);
@@ -306,6 +323,7 @@ static void drop(struct file_lock_table *table, bool (*is_meant)(const struct fi
     }
     if (any) {
         grant_waiters_locked(table, &answered);
+        keep_locked(table);
     }
     pthread_mutex_unlock(&table->mutex);
     answer_all(answered, 0);

@@ -17,6 +17,7 @@
 #include <sys/types.h>
 
 struct handover;
+struct ledger_block;
 
 enum file_lock_type { FILE_LOCK_NONE, FILE_LOCK_SHARED, FILE_LOCK_EXCLUSIVE };
 
@@ -54,6 +55,7 @@ struct file_lock_table {
     struct file_lock_entry *entries;  /* guarded by mutex */
     struct file_lock_waiter *waiters; /* guarded by mutex; first come, first served as far as they can be */
     unsigned waiter_count;            /* guarded by mutex */
+    struct ledger_block *kept;        /* guarded by mutex */
     atomic_uint entry_count;
 };
 
@@ -92,5 +94,8 @@ void file_lock_close(struct file_lock_table *table, uint64_t open_file);
 /* For a restart, while no other thread runs. Waiters are not saved: their requests are sent again. 0 or an errno. */
 void file_lock_save(const struct file_lock_table *table, struct handover *state);
 int file_lock_restore(struct file_lock_table *table, const struct handover *state);
+
+/* For -o revive: stores all locks in the ledger. The table stores each later change itself. */
+void file_lock_keep_all(struct file_lock_table *table);
 
 #endif

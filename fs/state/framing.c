@@ -121,6 +121,9 @@ int framing_prepare(struct framing *framing, const void *data, size_t length)
     /* The last write was committed or abandoned; otherwise its bytes would vanish here. */
     assert(framing->slice_count == 0 && framing->tail_length == 0);
     int status;
+    if (framing->is_lost) {
+        return EIO;
+    }
     if (framing->refusal.status != 0) {
         drop_line_unless_repeated(framing, data, length);
     }
@@ -187,6 +190,7 @@ void framing_abandon(struct framing *framing)
 void framing_refuse(struct framing *framing, const void *data, size_t length, int status)
 {
     const uint8_t *bytes = data;
+    framing->is_lost = false;
     if (framing->mode == WALRUS_FRAMING_WRITE) {
         return;
     }
@@ -225,6 +229,13 @@ int framing_end_refused(struct framing *framing)
     return tells ? refusal->status : 0;
 }
 
+int framing_end_lost(struct framing *framing)
+{
+    bool was_lost = framing->is_lost;
+    framing->is_lost = false;
+    return was_lost ? EIO : 0;
+}
+
 bool framing_holds_entry(const struct framing *framing)
 {
     return framing->held_length > 0 && framing->refusal.status == 0;
@@ -246,8 +257,10 @@ void framing_drop_held(struct framing *framing)
 
 void framing_save(const struct framing *framing, struct handover *state)
 {
-    handover_put_bytes(state, "line", framing->held, framing->held_length);
-    handover_put_number(state, "line_skips", framing->skips);
+    bool is_long = handover_is_brief(state) && framing->held_length > HANDOVER_BRIEF_BYTES;
+    handover_put_bytes(state, "line", framing->held, is_long ? 0 : framing->held_length);
+    handover_put_number(state, "line_skips", framing->skips || is_long);
+    handover_put_number(state, "line_is_lost", framing->is_lost || is_long);
     handover_put_number(state, "refusal_errno", (uint64_t)framing->refusal.status);
     handover_put_number(state, "refusal_reported", framing->refusal.reported);
     handover_put_number(state, "refusal_ends_line", framing->refusal.ends_line);
@@ -267,6 +280,7 @@ int framing_restore(struct framing *framing, const struct handover_record *recor
     }
     framing->held_length = length;
     framing->skips = handover_number(record, "line_skips") != 0;
+    framing->is_lost = handover_number(record, "line_is_lost") != 0;
     framing->refusal = (struct framing_refusal){.status = (int)handover_number(record, "refusal_errno"),
                                                 .reported = handover_number(record, "refusal_reported") != 0,
                                                 .ends_line = handover_number(record, "refusal_ends_line") != 0,

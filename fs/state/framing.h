@@ -50,6 +50,7 @@ struct framing {
 
     struct framing_refusal refusal;
     bool skips;           /* the bytes up to the next delimiter are the rest of a dropped line */
+    bool is_lost;         /* a crash has dropped the start of that line, and the writer was not told yet */
     size_t dropped_bytes; /* that were accepted, of such lines; the owner reports and resets this */
 };
 
@@ -90,6 +91,9 @@ bool framing_holds_entry(const struct framing *framing);
 /* framing_refuse() for the last committed write, which has failed after all. */
 void framing_fail_committed(struct framing *framing, const void *data, size_t length, int status,
                             bool continued_a_line);
+
+/* The writer ends its line. Returns EIO once if a crash has dropped that line, as framing_prepare() does; else 0. */
+int framing_end_lost(struct framing *framing);
 
 /* Forgets the held partial entry. */
 void framing_drop_held(struct framing *framing);

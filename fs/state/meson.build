@@ -8,6 +8,7 @@ fs_sources += files(
   'file_table.c',
   'framing.c',
   'fs_state.c',
+  'kept_file.c',
   'node_table.c',
   'nonblock_consumer.c',
   'notify_process.c',

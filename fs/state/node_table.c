@@ -10,6 +10,7 @@
 #include <uthash.h>
 #include <utlist.h>
 
+#include "fs/revive/ledger.h"
 #include "service/base/clock.h"
 #include "service/core/handover.h"
 
@@ -30,6 +31,7 @@ struct node_entry {
     pid_t last_caller;
     bool awaits_open; /* no open for writing has followed the last lookup */
     bool stored;
+    struct ledger_block *kept;
     struct node_entry *prev; /* in its file's list */
     struct node_entry *next;
     UT_hash_handle hh;
@@ -63,6 +65,55 @@ uint64_t node_inode_number(const struct node_place *place)
 {
     struct file_key key = key_of(place);
     return (key.view << VIEW_SHIFT) ^ (key.group << GROUP_SHIFT) ^ key.id;
+}
+
+static void save_ids(const struct node_table *table, struct handover *state)
+{
+    handover_begin(state, "nodes");
+    handover_put_number(state, "next_node_id", table->next_node_id);
+}
+
+static void save_node(const struct node_entry *entry, struct handover *state)
+{
+    const struct node *node = &entry->node;
+    handover_begin(state, "node");
+    handover_put_number(state, "node_id", node->node_id);
+    handover_put_number(state, "lookups", entry->lookup_count);
+    handover_put_number(state, "write_opens", entry->write_opens - entry->writer_count);
+    handover_put_number(state, "view", node->view);
+    handover_put_number(state, "topic", node->kind == WALRUS_NODE_TOPIC);
+    handover_put_number(state, "id", node->id);
+    handover_put_text(state, "name", node->name);
+    handover_put_text(state, "group", node->group);
+    handover_put_number(state, "group_id", node->group_id);
+    handover_put_number(state, "base_offset", node->base_offset);
+}
+
+static void keep_ids_locked(struct node_table *table)
+{
+    if (ledger_is_on()) {
+        save_ids(table, ledger_draft(SIZE_MAX));
+        ledger_put(&table->kept_ids, LEDGER_NODE_IDS, 0, NULL);
+    }
+}
+
+/* A successor may count more lookups than the kernel has, but never fewer. */
+static void keep_locked(struct node_entry *entry)
+{
+    if (ledger_is_on() && entry->node.node_id != NODE_ROOT_ID) {
+        save_node(entry, ledger_draft(SIZE_MAX));
+        ledger_put(&entry->kept, LEDGER_NODE, entry->node.node_id, NULL);
+    }
+}
+
+void node_table_keep_all(struct node_table *table)
+{
+    pthread_mutex_lock(&table->mutex);
+    keep_ids_locked(table);
+    for (struct node_entry *entry = table->nodes; entry != NULL; entry = entry->hh.next) {
+        keep_locked(entry);
+    }
+    pthread_mutex_unlock(&table->mutex);
 }
 
 static struct node_entry *find_locked(struct node_table *table, uint64_t node_id)
@@ -145,6 +196,7 @@ static struct node_entry *add_locked(struct node_table *table, struct node_file 
 static void remove_locked(struct node_table *table, struct node_entry *entry)
 {
     struct node_file *file = entry->node.file;
+    ledger_drop(&entry->kept);
     HASH_DEL(table->nodes, entry);
     DL_DELETE(file->entries, entry);
     free(entry);
@@ -199,6 +251,7 @@ static struct node_entry *get_entry_locked(struct node_table *table, const struc
         return entry;
     }
     entry = add_locked(table, file, place, table->next_node_id++);
+    keep_ids_locked(table);
     if (entry == NULL) {
         drop_file_if_unused_locked(table, file);
     }
@@ -215,6 +268,7 @@ struct node *node_table_look_up(struct node_table *table, const struct node_plac
         entry->last_lookup_ns = looked_up_ns;
         entry->last_caller = caller;
         entry->awaits_open = true;
+        keep_locked(entry);
     }
     pthread_mutex_unlock(&table->mutex);
     return entry != NULL ? &entry->node : NULL;
@@ -226,6 +280,7 @@ struct node *node_table_look_up_again(struct node_table *table, uint64_t node_id
     struct node_entry *entry = find_locked(table, node_id);
     if (entry != NULL) {
         entry->lookup_count++;
+        keep_locked(entry);
     }
     pthread_mutex_unlock(&table->mutex);
     return entry != NULL ? &entry->node : NULL;
@@ -241,6 +296,7 @@ void node_table_forget(struct node_table *table, uint64_t node_id, uint64_t look
     if (entry != NULL) {
         if (entry->lookup_count > lookup_count) {
             entry->lookup_count -= lookup_count;
+            keep_locked(entry);
         } else {
             remove_locked(table, entry);
         }
@@ -393,24 +449,11 @@ void node_table_find_namespace(struct node_table *table, uint64_t id, const char
 
 void node_table_save(const struct node_table *table, struct handover *state)
 {
-    handover_begin(state, "nodes");
-    handover_put_number(state, "next_node_id", table->next_node_id);
+    save_ids(table, state);
     for (const struct node_entry *entry = table->nodes; entry != NULL; entry = entry->hh.next) {
-        const struct node *node = &entry->node;
-        if (node->node_id == NODE_ROOT_ID) {
-            continue;
+        if (entry->node.node_id != NODE_ROOT_ID) {
+            save_node(entry, state);
         }
-        handover_begin(state, "node");
-        handover_put_number(state, "node_id", node->node_id);
-        handover_put_number(state, "lookups", entry->lookup_count);
-        handover_put_number(state, "write_opens", entry->write_opens - entry->writer_count);
-        handover_put_number(state, "view", node->view);
-        handover_put_number(state, "topic", node->kind == WALRUS_NODE_TOPIC);
-        handover_put_number(state, "id", node->id);
-        handover_put_text(state, "name", node->name);
-        handover_put_text(state, "group", node->group);
-        handover_put_number(state, "group_id", node->group_id);
-        handover_put_number(state, "base_offset", node->base_offset);
     }
 }
 

@@ -35,6 +35,7 @@
 #define VIEW_TOPICS 0u /* the view (view.h) that shows topics as they are */
 
 struct handover;
+struct ledger_block;
 struct node_file;
 
 /* Fields without a comment are constant. */
@@ -87,6 +88,7 @@ struct node_table {
     struct node_entry *nodes; /* by node_id */
     struct node_file *files;  /* by view, group and id */
     uint64_t next_node_id;
+    struct ledger_block *kept_ids;
     uint64_t (*clock_ns)(void); /* constant; a test may put its own here */
 };
 
@@ -126,6 +128,9 @@ void node_table_find_namespace(struct node_table *table, uint64_t id, const char
 
 /* For a restart, while no other thread runs. Openers are not saved: restored files add themselves again. */
 void node_table_save(const struct node_table *table, struct handover *state);
+
+/* For -o revive: stores all nodes in the ledger. The table stores each later change itself. */
+void node_table_keep_all(struct node_table *table);
 
 /* Into a new table. Returns 0, ENOMEM, or EPROTO for a node that is invalid or has a view from `view_count` on. */
 int node_table_restore(struct node_table *table, const struct handover *state, unsigned view_count);

@@ -36,13 +36,20 @@ struct replay *open_file_replay(struct open_file *file)
 
 bool open_file_lock(struct open_file *file, bool may_wait)
 {
-    return (may_wait ? pthread_mutex_lock(&file->mutex) : pthread_mutex_trylock(&file->mutex)) == 0;
+    bool locked = (may_wait ? pthread_mutex_lock(&file->mutex) : pthread_mutex_trylock(&file->mutex)) == 0;
+    if (locked && file->kept.block != NULL) {
+        kept_file_locked(&file->kept);
+    }
+    return locked;
 }
 
 void open_file_unlock(struct open_file *file)
 {
     if (file->kind->unlocking != NULL) {
         file->kind->unlocking(file);
+    }
+    if (file->kept.block != NULL) {
+        kept_file_unlocking(&file->kept, file);
     }
     pthread_mutex_unlock(&file->mutex);
 }

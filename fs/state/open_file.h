@@ -15,6 +15,7 @@
 #include <walrus/walrus.h>
 
 #include "service/host/budget.h"
+#include "fs/state/kept_file.h"
 #include "fs/state/waiting.h"
 
 struct consuming;
@@ -94,6 +95,7 @@ struct open_file {
     _Atomic bool polled;     /* somebody polls or has polled it: `waiting` is there and stays */
     struct waiting_poll poll;
     _Atomic uint64_t last_writer; /* on a remote mount: the lock owner of the last write that has arrived */
+    struct kept_file kept;
 };
 
 /* Takes the framing from the topic's description. */

@@ -92,6 +92,11 @@ void open_files_close(struct fs *fs, struct open_file *file)
     }
     /* A second close would give this handle to two later files. */
     assert(file_table_find(&fs->files, file->handle) == file);
+    if (ledger_is_on()) {
+        pthread_mutex_lock(&file->mutex);
+        ledger_drop(&file->kept.block);
+        pthread_mutex_unlock(&file->mutex);
+    }
     /* The locks go first, because the next open may get the same handle. */
     file_lock_close(&fs->locks, file->handle);
     file_table_remove(&fs->files, file->handle);

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "fs/revive/ledger.h"
 #include "service/core/handover.h"
 
 struct replay *replay_create(struct budget_share *share)
@@ -22,6 +23,7 @@ void replay_destroy(struct replay *replay)
         pthread_mutex_lock(&replay->mutex);
         pthread_mutex_unlock(&replay->mutex);
         pthread_mutex_destroy(&replay->mutex);
+        ledger_drop(&replay->kept);
         cut_entry_fini(&replay->cut);
         free(replay);
     }
@@ -37,6 +39,23 @@ void replay_save(const struct replay *replay, struct handover *state)
         handover_put_number(state, "replay_cut_start", replay->cut.start);
         handover_put_bytes(state, "replay_cut", replay->cut.bytes, replay->cut.length);
     }
+}
+
+void replay_keep(struct replay *replay, uint64_t handle, uint64_t opened)
+{
+    if (replay == NULL || !ledger_is_on()) {
+        return;
+    }
+    if (atomic_load(&replay->skipped_bytes) == 0 && replay->cut.length == 0) {
+        ledger_drop(&replay->kept);
+        return;
+    }
+    struct handover *draft = ledger_draft(SIZE_MAX);
+    handover_begin(draft, "replay");
+    handover_put_number(draft, "handle", handle);
+    handover_put_number(draft, "opened", opened);
+    replay_save(replay, draft);
+    ledger_put(&replay->kept, LEDGER_REPLAY, opened, NULL);
 }
 
 int replay_restore(const struct handover_record *record, struct budget_share *share, struct replay **replay)

@@ -16,6 +16,7 @@
 struct budget_share;
 struct handover;
 struct handover_record;
+struct ledger_block;
 
 struct replay {
     _Atomic uint64_t skipped_bytes; /* that a read found freed and passed over; changed under the mutex */
@@ -27,6 +28,7 @@ struct replay {
     struct cut_entry cut;
     bool knows_framing;
     enum walrus_framing framing;
+    struct ledger_block *kept;
 };
 
 /* NULL without memory. */
@@ -37,6 +39,9 @@ void replay_destroy(struct replay *replay);
 
 /* Adds fields to the open file's record. NULL adds none. */
 void replay_save(const struct replay *replay, struct handover *state);
+
+/* For -o revive, under the mutex: stores what a successor cannot find out again. NULL is allowed. */
+void replay_keep(struct replay *replay, uint64_t handle, uint64_t opened);
 
 /* *replay stays NULL if none was saved. Returns 0 or ENOMEM. */
 int replay_restore(const struct handover_record *record, struct budget_share *share, struct replay **replay);

@@ -5,6 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "fs/revive/ledger.h"
+#include "fs/revive/pending.h"
 #include "service/base/clock.h"
 
 /* Each spare holds the memory of the largest request, about 1 MiB. */
@@ -16,7 +18,9 @@
 struct device_request {
     struct request request; /* first */
     /* A handler may build its reply over what was received. */
-    unsigned char head[PARKED_BYTES_MAX];
+    _Alignas(8) unsigned char head[PARKED_BYTES_MAX];
+    bool is_shared; /* with -o revive the buffer is one of pending.h */
+    uint32_t buffer_number;
 };
 
 static struct loop *loop_of(const struct request *request)
@@ -26,7 +30,9 @@ static struct loop *loop_of(const struct request *request)
 
 static bool park(struct request *request)
 {
-    return parked_add(&loop_of(request)->parked, ((struct device_request *)request)->head);
+    const unsigned char *head = ((struct device_request *)request)->head;
+    pending_note_parked(((const struct fuse_in_header *)head)->unique);
+    return parked_add(&loop_of(request)->parked, head);
 }
 
 static void take_back(struct request *request);
@@ -39,12 +45,30 @@ void loop_init(struct loop *loop, const struct request_host *host, struct coloca
     pthread_cond_init(&loop->returned, NULL);
 }
 
+/* Without a ledger, libfuse allocates the buffer. */
+static struct request *request_create(void)
+{
+    struct device_request *made = calloc(1, sizeof *made);
+    if (made != NULL && ledger_header() != NULL) {
+        made->is_shared = true;
+        made->request.buffer.mem = pending_buffer_get(&made->buffer_number);
+        if (made->request.buffer.mem == NULL) {
+            free(made);
+            made = NULL;
+        }
+    }
+    return (struct request *)made;
+}
+
 static void request_free(struct request *request)
 {
-    if (request != NULL) {
+    const struct device_request *own = (struct device_request *)request;
+    if (own != NULL && own->is_shared) {
+        pending_buffer_free(request->buffer.mem, own->buffer_number);
+    } else if (own != NULL) {
         free(request->buffer.mem);
-        free(request);
     }
+    free(request);
 }
 
 void loop_free_spares(struct loop *loop)
@@ -75,7 +99,7 @@ static struct request *request_get(struct loop *loop)
     pthread_mutex_lock(&loop->mutex);
     struct request *request = loop->spare;
     while (request == NULL) {
-        request = calloc(1, sizeof(struct device_request));
+        request = request_create();
         if (request != NULL) {
             request->fs = loop->source.host->fs;
             request->source = &loop->source;
@@ -137,7 +161,14 @@ int loop_step(struct loop *loop)
         if (loop->polls && !colocation_has_lease(&loop->server)) {
             busy_poll(&loop->busy_poll, fuse_session_fd(session));
         }
+        bool records = ledger_is_on();
+        if (records) {
+            pending_expect(loop->current->buffer.mem, ((struct device_request *)loop->current)->buffer_number);
+        }
         int received = fuse_session_receive_buf(session, &loop->current->buffer);
+        if (records) {
+            pending_receive(loop->current->buffer.mem, received);
+        }
         if (received > 0) {
             process(loop, loop->current);
             return 0;

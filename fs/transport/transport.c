@@ -8,6 +8,8 @@
 #include <fuse_lowlevel.h>
 #include <linux/fuse.h>
 
+#include "fs/revive/ledger.h"
+#include "fs/revive/pending.h"
 #include "fs/transport/fuse_uring_abi.h"
 #include "fs/transport/uring_nudge.h"
 #include "service/base/say.h"
@@ -62,6 +64,10 @@ int transport_prepare(struct transport *transport)
         give_reason(transport, "-o transport=plain", 0);
         return 0;
     }
+    if (transport->options->revive) {
+        give_reason(transport, "-o revive", 0);
+        return 0;
+    }
     int status = EOPNOTSUPP;
     if (switched_on(transport)) {
         status = uring_group_start(&transport->group, &transport->host, &transport->colocation);
@@ -104,6 +110,7 @@ static ssize_t read_device(int fd, void *buffer, size_t size, void *userdata)
     (void)userdata;
     struct transport *transport = the_transport;
     struct fuse_in_header *in = buffer;
+    size = ledger_header() != NULL && size > PENDING_BUFFER_BYTES ? PENDING_BUFFER_BYTES : size;
     ssize_t got = transport->replayed != NULL ? read_saved(transport, buffer, size) : read(fd, buffer, size);
     if (got >= (ssize_t)sizeof *in && in->opcode == FUSE_INIT) {
         note_init(transport, in, (size_t)got);
@@ -179,7 +186,7 @@ static ssize_t write_device(int fd, struct iovec *parts, int part_count, void *u
     if (parked_intercept(&transport->loop.parked, out->unique, &out->error)) {
         return (ssize_t)out->len;
     }
-    return writev(fd, parts, part_count);
+    return ledger_is_on() ? pending_answer(fd, parts, part_count) : writev(fd, parts, part_count);
 }
 
 static int attach_to(struct transport *transport, int device_fd)

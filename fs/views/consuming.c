@@ -114,15 +114,24 @@ void consuming_close(struct fs *fs, struct open_file *file)
 void consuming_save(struct open_file *file, struct handover *state)
 {
     const struct consuming *consuming = file->consuming;
-    handover_put_number(state, "last_start", consuming->last_start);
     handover_put_number(state, "last_end", consuming->last_end);
     handover_put_number(state, "peek_sequence", consuming->peek.position.sequence);
     handover_put_number(state, "peek_run_first", consuming->peek.run.first);
     handover_put_number(state, "peek_run_end", consuming->peek.run.end);
-    if (consuming->piece_active || consuming->last_start != consuming->last_end) {
+    bool has_entry = consuming->piece_active || consuming->last_start != consuming->last_end;
+    bool is_long = has_entry && handover_is_brief(state) && consuming->entries.items[0].length > HANDOVER_BRIEF_BYTES;
+    if ((consuming->piece_active && handover_is_brief(state)) ||
+        (is_long && atomic_load(&file->read_end) < consuming->last_end)) {
+        handover_fail(state, EFBIG); /* the reader would miss the rest of its entry */
+    }
+    /* Of a long entry that was read to its end, a stream needs only to know that it awaits an answer. */
+    has_entry = has_entry && (!is_long || file->kind->is_stream);
+    handover_put_number(state, "last_start", has_entry ? consuming->last_start : consuming->last_end);
+    if (has_entry) {
         /* The bytes go along, because the log may have freed a consumed entry. */
         handover_put_number(state, "has_entry", true);
-        handover_put_bytes(state, "entry", consuming->entries.items[0].data, consuming->entries.items[0].length);
+        handover_put_bytes(state, "entry", consuming->entries.items[0].data,
+                           is_long ? 0 : consuming->entries.items[0].length);
         handover_put_number(state, "piece_active", consuming->piece_active);
         handover_put_number(state, "piece_done", consuming->piece_done);
     }

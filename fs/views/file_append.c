@@ -12,6 +12,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "fs/revive/pending.h"
 #include "fs/state/framing.h"
 #include "fs/state/fs_state.h"
 #include "fs/state/refusal.h"
@@ -170,6 +171,8 @@ static int prepare(const struct request *request, struct open_file *file)
     status = framing_prepare(&appending->framing, request->data, request->size);
     if (status == ENOMEM) {
         fs_note_refusal(request, status, "cannot buffer an unfinished line: " BUDGET_REFUSAL);
+    } else if (status == EIO) {
+        fs_note_refusal(request, status, "a crash of the daemon lost the start of this line; write the line again");
     } else if (status == EMSGSIZE) {
         fs_note_refusal(request, status, "the line exceeds the limit of 1 GiB per entry; split it");
     }
@@ -196,6 +199,64 @@ static void reply_write(struct request *request, int status)
     }
 }
 
+void file_append_lose_write(struct open_file *file, const void *data, size_t size, uint64_t offset, bool is_included)
+{
+    struct appending *appending = file->state;
+    struct framing *framing = &appending->framing;
+    if (!is_included) {
+        framing_refuse(framing, data, size, EIO); /* settles an earlier refusal */
+        appending->continued_a_line = framing->held_length > 0 || framing->skips;
+    }
+    framing_fail_committed(framing, data, size, EIO, appending->continued_a_line);
+    atomic_store(&appending->write_end, offset);
+}
+
+void file_append_lose_unknown_write(struct open_file *file)
+{
+    struct framing *framing = &((struct appending *)file->state)->framing;
+    if (framing->mode != WALRUS_FRAMING_WRITE) {
+        framing_drop_held(framing);
+        framing->refusal = (struct framing_refusal){0};
+        framing->skips = framing->is_lost = true;
+    }
+}
+
+void file_append_lose_line(struct open_file *file)
+{
+    framing_drop_held(&((struct appending *)file->state)->framing);
+}
+
+/* True if nothing of earlier writes matters to the next one. */
+static bool is_plain(const struct appending *appending, uint64_t writer)
+{
+    const struct framing *framing = &appending->framing;
+    return framing->held_length == 0 && !framing->skips && framing->refusal.status == 0 && !appending->positioned &&
+           !appending->continued_a_line && !appending->was_left && appending->last_writer == writer;
+}
+
+/* As framing_end_refused(). With unfinished=drop a close or fsync ends no line, so a dropped one goes on being skipped. */
+static int end_refused(struct open_file *file)
+{
+    struct framing *framing = &((struct appending *)file->state)->framing;
+    struct walrus_topic_info info;
+    bool skipped = framing->skips;
+    bool ended_line = framing->refusal.ends_line;
+    int status = framing_end_refused(framing);
+    if ((skipped || framing->refusal.status != 0) && service_topic_info(file->topic, &info, NULL) == WALRUS_OK &&
+        info.drops_unfinished) {
+        framing->skips = framing->skips || skipped;
+        framing->refusal.ends_line = ended_line;
+    }
+    return status;
+}
+
+static void note_ending(const struct request *request, const struct appending *appending)
+{
+    if (appending->framing.held_length > 0 || appending->framing.is_lost) {
+        pending_note_change(request->requester.unique);
+    }
+}
+
 static void complete_write(struct request *request)
 {
     struct open_file *file = open_file_of(request);
@@ -207,6 +268,7 @@ static void complete_write(struct request *request)
         open_file_lock(file, true);
         framing_fail_committed(&appending->framing, request->data, request->size, status, appending->continued_a_line);
         atomic_store(&appending->write_end, (uint64_t)request->offset); /* the kernel's position stays, too */
+        kept_file_note_write(&file->kept, request->requester.unique, status);
         open_file_unlock(file);
     }
     reply_write(request, status);
@@ -220,11 +282,15 @@ static bool handle_write(struct request *request, bool may_wait)
     if (!open_file_lock(file, may_wait)) {
         return false;
     }
+    bool was_plain = is_plain(appending, request->file_info.lock_owner);
     /* A shell closes a copy of the descriptor after each command, and may go on with its line. No other process may. */
     pid_t thread = fuse_req_ctx(request->req)->pid;
-    if (appending->was_left && framing_holds_entry(&appending->framing) &&
+    if (appending->was_left &&
         (appending->last_writer != request->file_info.lock_owner || appending->last_thread != thread)) {
-        drop_unfinished(request->fs, file);
+        if (framing_holds_entry(&appending->framing)) {
+            drop_unfinished(request->fs, file);
+        }
+        (void)framing_end_refused(&appending->framing);
     }
     appending->was_left = false;
     appending->last_thread = thread;
@@ -254,6 +320,9 @@ static bool handle_write(struct request *request, bool may_wait)
         note_dropped(request->fs, file, appending->framing.dropped_bytes);
         appending->framing.dropped_bytes = 0;
     }
+    file->kept.is_unchanged = was_plain && is_plain(appending, request->file_info.lock_owner);
+    kept_file_note_write(&file->kept, request->requester.unique,
+                         status == 0 && request->pending.waits ? EINPROGRESS : status);
     open_file_unlock(file);
     if (status == 0 && request->pending.waits) {
         request->complete = complete_write;
@@ -275,7 +344,9 @@ static bool handle_flush(struct request *request, bool may_wait)
         return false;
     }
     if (appending->last_writer == request->file_info.lock_owner) {
-        (void)framing_end_refused(&appending->framing); /* the write has told of the failure */
+        note_ending(request, appending);
+        status = framing_end_lost(&appending->framing);
+        (void)end_refused(file); /* the write has told of the failure */
         enum walrus_code code = append_held(file, may_wait ? 0 : WALRUS_NONBLOCK, &error);
         if (code == WALRUS_E_WOULD_BLOCK && !may_wait) {
             open_file_unlock(file);
@@ -286,7 +357,8 @@ static bool handle_flush(struct request *request, bool may_wait)
             framing_drop_held(&appending->framing);
             status = fs_errno(request->fs, &error);
         }
-        appending->was_left = framing_holds_entry(&appending->framing);
+        appending->was_left = framing_holds_entry(&appending->framing) || appending->framing.skips ||
+                              (appending->framing.refusal.status != 0 && !appending->framing.refusal.ends_line);
     }
     open_file_unlock(file);
     fuse_reply_err(request->req, status);
@@ -302,7 +374,9 @@ static bool handle_sync(struct request *request, bool may_wait)
         return false;
     }
     open_file_lock(file, true);
-    int status = framing_end_refused(&appending->framing);
+    note_ending(request, appending);
+    int status = end_refused(file);
+    status = framing_end_lost(&appending->framing) != 0 ? EIO : status;
     enum walrus_code code = append_held(file, 0, &error);
     open_file_unlock(file);
     if (code == WALRUS_OK) {
@@ -354,6 +428,7 @@ static void save_append(struct open_file *file, struct handover *state)
     handover_put_number(state, "last_writer", appending->last_writer);
     handover_put_number(state, "last_thread", (uint64_t)appending->last_thread);
     handover_put_number(state, "line_was_left", appending->was_left);
+    handover_put_number(state, "continued_a_line", appending->continued_a_line);
     handover_put_number(state, "positioned", appending->positioned);
     handover_put_number(state, "write_end", atomic_load(&appending->write_end));
     framing_save(&appending->framing, state);
@@ -371,6 +446,7 @@ static int restore_append(struct fs *fs, struct open_file *file, const struct no
     appending->last_writer = handover_number(record, "last_writer");
     appending->last_thread = (pid_t)handover_number(record, "last_thread");
     appending->was_left = handover_number(record, "line_was_left") != 0;
+    appending->continued_a_line = handover_number(record, "continued_a_line") != 0;
     appending->positioned = handover_number(record, "positioned") != 0;
     atomic_store(&appending->write_end, handover_number(record, "write_end"));
     return framing_restore(&appending->framing, record);

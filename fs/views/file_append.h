@@ -5,11 +5,24 @@
 #define WALRUSFS_FILE_APPEND_H
 
 #include <stdbool.h>
+#include <stddef.h>
 #include <stdint.h>
 
 struct open_file;
 
 /* True if the file, of any kind, was opened without O_APPEND by the topic's creator and has written up to `size`. */
 bool file_append_ends_at(const struct open_file *file, uint64_t size);
+
+/*
+ * After a crash: this write fails, though its lines may have been appended. The lines that it continues or begins are
+ * dropped. `is_included`: the file's state is that after the write.
+ */
+void file_append_lose_write(struct open_file *file, const void *data, size_t size, uint64_t offset, bool is_included);
+
+/* Likewise if the bytes of the write are unknown. The next write fails too, since it may continue a dropped line. */
+void file_append_lose_unknown_write(struct open_file *file);
+
+/* After a crash: drops the unfinished line, which a close or an fsync may have appended. */
+void file_append_lose_line(struct open_file *file);
 
 #endif

@@ -4,6 +4,8 @@
  * The write(2) that holds the COMMIT carries its errno; on a read-write descriptor a read returns the same in words,
  * one line per COMMIT, ABORT or error.
  */
+#include "fs/views/file_batch.h"
+
 #include <assert.h>
 #include <errno.h>
 #include <stdarg.h>
@@ -11,6 +13,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "fs/revive/pending.h"
 #include "fs/state/access.h"
 #include "service/base/clock.h"
 #include "service/base/escape.h"
@@ -32,6 +35,7 @@ struct batch_session {
     size_t reply_length;
     size_t reply_capacity;
     uint64_t last_writer; /* lock owner of the last write */
+    bool is_lost;         /* a crash has failed the batch, and no call has said so yet */
 };
 
 static struct batch_session *attach(struct open_file *file, uint64_t total_bytes)
@@ -350,7 +354,10 @@ static bool batch_write(struct request *request, bool may_wait)
     open_file_lock(file, true);
     struct batch_session *session = file->state;
     session->last_writer = request->file_info.lock_owner;
-    int status = take_input(request->fs, session, request->data, request->size);
+    /* A writer that has not heard of the loss may be inside a payload, where ABORT is no command. */
+    int status = session->is_lost ? EIO : take_input(request->fs, session, request->data, request->size);
+    session->is_lost = false;
+    kept_file_note_write(&file->kept, request->requester.unique, status);
     open_file_unlock(file);
     if (status == 0) {
         fuse_reply_write(request->req, request->size);
@@ -373,8 +380,17 @@ static bool batch_flush(struct request *request, bool may_wait)
     if (!open_file_lock(file, may_wait)) {
         return false;
     }
-    bool ends = ends_input(request, file->state);
-    int status = ends && may_wait ? take_input(request->fs, file->state, "\n", 1) : 0;
+    struct batch_session *session = file->state;
+    bool ends = ends_input(request, session);
+    bool tells_loss = session->is_lost && session->last_writer == request->file_info.lock_owner;
+    if ((ends && may_wait) || tells_loss) {
+        pending_note_change(request->requester.unique);
+    }
+    int status = ends && may_wait ? take_input(request->fs, session, "\n", 1) : 0;
+    if (tells_loss) {
+        session->is_lost = false;
+        status = EIO;
+    }
     open_file_unlock(file);
     if (ends && !may_wait) {
         return false;
@@ -395,16 +411,37 @@ static bool batch_read(struct request *request, bool may_wait)
             open_file_unlock(file);
             return false;
         }
+        pending_note_change(request->requester.unique);
         (void)take_input(request->fs, session, "\n", 1); /* the reply carries the outcome */
     }
     size_t size = session->reply_length < request->size ? session->reply_length : request->size;
     fuse_reply_buf(request->req, (const char *)session->replies, size);
     session->reply_length -= size;
+    session->is_lost = session->is_lost && (size == 0 || session->reply_length > 0);
     if (size > 0) {
         memmove(session->replies, session->replies + size, session->reply_length);
     }
     open_file_unlock(file);
     return true;
+}
+
+static void lose_batch(struct batch_session *session)
+{
+    struct batch_parser *parser = &session->parser;
+    batch_parser_reset(parser);
+    parser->state = BATCH_IN_FAILURE;
+    parser->failed_errno = EIO;
+    snprintf(parser->reason, sizeof parser->reason, "the daemon crashed during this batch; write ABORT to go on");
+    session->is_lost = true;
+    add_reply(session, "ERR %d %s", EIO, parser->reason);
+}
+
+void file_batch_lose(struct open_file *file, bool is_told)
+{
+    struct batch_session *session = file->state;
+    session->reply_length = 0; /* they may have been read already */
+    lose_batch(session);
+    session->is_lost = !is_told;
 }
 
 static void batch_save(struct open_file *file, struct handover *state)
@@ -417,6 +454,12 @@ static void batch_save(struct open_file *file, struct handover *state)
     handover_put_number(state, "last_writer", session->last_writer);
     handover_put_bytes(state, "replies", session->replies, session->reply_length);
     handover_put_number(state, "total_bytes", parser->limits.total_bytes);
+    handover_put_number(state, "owes_error", session->is_lost);
+    if (handover_is_brief(state) && parser->entry_count > 0) {
+        handover_put_number(state, "batch_is_lost", true);
+        handover_put_number(state, "line", parser->line);
+        return;
+    }
     handover_put_number(state, "parser_state", parser->state);
     handover_put_number(state, "line", parser->line);
     handover_put_bytes(state, "head", parser->head, parser->head_length);
@@ -515,7 +558,12 @@ static int batch_restore(struct fs *fs, struct open_file *file, const struct nod
         memcpy(session->replies, replies, reply_length);
     }
     session->reply_length = reply_length;
-    return restore_parser(&session->parser, record);
+    session->is_lost = handover_number(record, "owes_error") != 0;
+    int status = restore_parser(&session->parser, record);
+    if (handover_number(record, "batch_is_lost") != 0) {
+        lose_batch(session);
+    }
+    return status;
 }
 
 /* A shell that reads replies from a file without positions reads them byte by byte, and loses none. */

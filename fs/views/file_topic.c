@@ -64,6 +64,7 @@ int file_topic_rest(const struct fs *fs, const struct open_file *file, uint64_t 
 static void note_read(struct open_file *file, uint64_t end, bool saw_end)
 {
     atomic_store_explicit(&file->read_end, end, memory_order_relaxed);
+    kept_file_note_read(&file->kept, end);
     atomic_uint *end_reads = &file->replay->end_reads;
     unsigned count = atomic_load_explicit(end_reads, memory_order_relaxed) > 0 ? 2 : 1;
     atomic_store_explicit(end_reads, saw_end ? count : 0, memory_order_relaxed);
@@ -149,6 +150,7 @@ int file_topic_read_locked(const struct fs *fs, struct open_file *file, uint64_t
         return fs_errno(fs, &error);
     }
     note_read(file, offset + *got, *got == 0);
+    replay_keep(file->replay, file->handle, file->kept.marks.opened);
     return 0;
 }
 

@@ -103,6 +103,7 @@ static int fill_options(struct request *request, const struct open_file *file, s
     buffer_printf(text, "batch_bytes=%llu\n", (unsigned long long)options->batch_bytes_max);
     buffer_printf(text, "batch_io=%s\n", options->batch_uring ? "uring" : "auto");
     buffer_printf(text, "guard=%s\n", yes_or_no(options->guard_mountpoint));
+    buffer_printf(text, "revive=%s\n", yes_or_no(options->revive));
     buffer_printf(text, "metrics=%s\n", options->metrics_address != NULL ? options->metrics_address : "");
     buffer_printf(text, "log_file=%s\n", options->log_file != NULL ? options->log_file : "");
     buffer_printf(text, "write_bytes_max=%zu\n", fs->whole_write_bytes);

@@ -223,6 +223,7 @@ bool held_entries_write(struct request *request, bool may_wait)
     }
     open_file_lock(file, true);
     int status = take_word(request, file);
+    kept_file_note_write(&file->kept, request->requester.unique, status);
     open_file_unlock(file);
     if (status == 0) {
         fuse_reply_write(request->req, request->size);

@@ -2,6 +2,7 @@
 
 #include <errno.h>
 
+#include "fs/revive/ledger.h"
 #include "fs/state/access.h"
 #include "fs/state/open_files.h"
 #include "service/report/figures.h"
@@ -51,6 +52,10 @@ int log_report_metrics(struct fs *fs, const struct caller *caller, struct buffer
     buffer_printf(text, "walrus_start_time_seconds %.3f\n", (double)fs->started_ns / 1e9);
     prometheus_add_head(text, "walrus_open_files", "Open files of the mount.");
     buffer_printf(text, "walrus_open_files %zu\n", open_files_count(fs));
+    if (ledger_header() != NULL) {
+        prometheus_add_head(text, "walrus_revivals_total", "Daemons that were started after a crash (-o revive).");
+        buffer_printf(text, "walrus_revivals_total %llu\n", (unsigned long long)ledger_header()->revivals);
+    }
     if (fs->add_metrics != NULL) {
         fs->add_metrics(text, fs->add_metrics_context);
     }

@@ -83,7 +83,7 @@ static void save_holding(const struct consumer *consumer, struct handover *state
     for (size_t i = 0; i < consumer->unsettled.count; i++)
         believed += consumer->unsettled.items[i].count;
     handover_put_number(state, "held_deadline_ms", consumer->deadline_ms);
-    uint64_t held = save_held(consumer, state);
+    uint64_t held = handover_is_brief(state) ? 0 : save_held(consumer, state); /* a crash gives all entries back */
     if (held < believed) {
         handover_begin(state, run_record_of(consumer));
         handover_put_number(state, "lost", believed - held);
@@ -92,6 +92,8 @@ static void save_holding(const struct consumer *consumer, struct handover *state
 
 void consumer_save(struct consumer *consumer, struct handover *state)
 {
+    if (consumer->style == CONSUMER_SHARES && handover_is_brief(state))
+        return; /* an at-least-once entry that was leaving in pieces comes again */
     assert(!consumer->is_sending);
     if (consumer->style == CONSUMER_SHARES) {
         save_pieces(consumer, state);

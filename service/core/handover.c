@@ -18,6 +18,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "service/base/buffer.h"
+
 /* A memory file holds items: this header, a name with its NUL, and a value. */
 struct item_header {
     uint32_t is_record;
@@ -47,6 +49,9 @@ struct handover {
     size_t size;
     struct handover_record *records;
     size_t record_count;
+    bool is_draft;
+    struct buffer draft;
+    size_t draft_limit;
 };
 
 void handover_fail(struct handover *state, int status)
@@ -107,14 +112,72 @@ void handover_free(struct handover *state)
     for (size_t i = 0; i < state->fd_count; i++) {
         close(state->fds[i]);
     }
+    buffer_free(&state->draft);
     free(state->fds);
     free(state->records);
     free(state);
 }
 
+struct handover *handover_draft_create(void)
+{
+    struct handover *draft = calloc(1, sizeof *draft);
+    if (draft != NULL) {
+        draft->is_draft = true;
+    }
+    return draft;
+}
+
+void handover_draft_reset(struct handover *draft, size_t limit)
+{
+    buffer_clear(&draft->draft);
+    draft->draft_limit = limit;
+    draft->status = 0;
+}
+
+const void *handover_draft_bytes(const struct handover *draft, size_t *length)
+{
+    *length = draft->draft.length;
+    if (draft->status != 0) {
+        return NULL;
+    }
+    return *length > 0 ? draft->draft.chars : "";
+}
+
+bool handover_is_brief(const struct handover *state)
+{
+    return state->is_draft;
+}
+
+void handover_put_draft(struct handover *state, const void *bytes, size_t length)
+{
+    if (state->status == 0 && length > 0 && fwrite(bytes, length, 1, state->stream) != 1) {
+        handover_fail(state, errno);
+    }
+}
+
+static void put_draft_item(struct handover *draft, const struct item_header *header, const char *name,
+                           const void *value)
+{
+    size_t size = sizeof *header + header->name_bytes + header->value_bytes;
+    bool fits = draft->status == 0 && size <= draft->draft_limit - draft->draft.length;
+    char *at = fits ? buffer_extend(&draft->draft, size) : NULL;
+    if (at == NULL) {
+        handover_fail(draft, ENOMEM);
+        return;
+    }
+    at = mempcpy(mempcpy(at, header, sizeof *header), name, header->name_bytes);
+    if (header->value_bytes > 0) {
+        memcpy(at, value, header->value_bytes);
+    }
+}
+
 static void put_item(struct handover *state, bool is_record, const char *name, const void *value, size_t length)
 {
     struct item_header header = {is_record, (uint32_t)strlen(name) + 1, length};
+    if (state->is_draft) {
+        put_draft_item(state, &header, name, value);
+        return;
+    }
     assert(state->stream != NULL); /* the successor would never see what is saved after sealing */
     if (state->status == 0 && (fwrite(&header, sizeof header, 1, state->stream) != 1 ||
                                fwrite(name, header.name_bytes, 1, state->stream) != 1 ||

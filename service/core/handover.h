@@ -6,7 +6,7 @@
  * as bytes, and never give an old name a new meaning. Raise HANDOVER_VERSION if an older daemon could misread the
  * state.
  *
- * Nothing here is thread-safe.
+ * If a record has two fields of one name, the first counts. Nothing here is thread-safe.
  */
 #ifndef WALRUS_SERVICE_HANDOVER_H
 #define WALRUS_SERVICE_HANDOVER_H
@@ -44,6 +44,25 @@ void handover_fail(struct handover *state, int status);
 
 /* Ends the writing and allows reading and sending. Returns 0 or the first errno. */
 int handover_seal(struct handover *state);
+
+/* ---- drafts: records in memory, in the brief form that -o revive stores after each change ---- */
+
+/* The brief form leaves out what is longer than this or costly to find, and says that it was lost. */
+#define HANDOVER_BRIEF_BYTES ((size_t)64 << 10)
+
+/* A draft takes no descriptors and is never sealed. NULL without memory. */
+struct handover *handover_draft_create(void);
+
+/* Empties the draft and forgets its failure. It fails if it grows beyond `limit` bytes. */
+void handover_draft_reset(struct handover *draft, size_t limit);
+
+/* NULL after a failure. */
+const void *handover_draft_bytes(const struct handover *draft, size_t *length);
+
+bool handover_is_brief(const struct handover *state);
+
+/* Adds the bytes of a draft. */
+void handover_put_draft(struct handover *state, const void *bytes, size_t length);
 
 /* ---- reading: all pointers are valid until handover_free() ---- */
 

@@ -20,7 +20,7 @@ FOLDERS = {
                "api"],
     "service": ["base", "host", "core", "net", "consumer", "parse", "report", "released", "control", "mounted",
                 "gateway", "client", "replica", "node", "cluster", "tcp"],
-    "fs": ["process", "transport", "state", "views", "ops", ""],
+    "fs": ["process", "revive", "transport", "state", "views", "ops", ""],
     "tools": ["cli", "report", "queue", "server", "cmd", "client", "import",
               "bench/common", "bench/compare", "bench/reference", "bench/limits", "bench/scale",
               "bench/mounts", "bench/cluster", "bench/all", "bench", ""],

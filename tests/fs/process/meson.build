@@ -29,6 +29,10 @@ test('mount confinement unit', executable('test_confinement', 'test_confinement.
 test('mount workers unit', executable('test_workers', 'test_workers.c', include_directories: test_includes,
   dependencies: [fs_dep, cmocka]), suite: ['unit', 'threads'], timeout: 120)
 test('mount restart', python, args: ['-B', files('restart.py')], env: fs_environment, depends: [walrusfs, walrus_tool], suite: 'fs', timeout: 180)
+foreach name : ['revive', 'revive_campaign']
+  test('mount ' + name, python, args: ['-B', files(name + '.py')], env: fs_environment, depends: [walrusfs, walrus_tool],
+    suite: 'fs', timeout: 180)
+endforeach
 test('mount metrics_pages unit', executable('test_metrics_pages', 'test_metrics_pages.c', include_directories: test_includes,
   dependencies: [fs_dep, cmocka]), suite: 'unit', timeout: 120)
 foreach name : ['log_file', 'refusals', 'settings', 'successor_names']

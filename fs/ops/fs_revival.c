@@ -1,0 +1,389 @@
+/*
+ * fs_revival.c - a successor joins the ledger's blocks to the state of a restart, and restores that. Then it gives each
+ * request that still waits a verdict:
+ *
+ *  - A request that had not begun to change anything is repeated.
+ *  - A write that the file's block includes gets the answer that the block names.
+ *  - Any other request may or may not have had its effect. It fails with EIO, and the file drops what it could store
+ *    twice or in part.
+ *
+ * The verdicts are stored before the new generation of blocks hides what they were based on.
+ */
+#include "fs/ops/fs_revival.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "fs/ops/fs_handover.h"
+#include "fs/ops/operations.h"
+#include "fs/revive/ledger.h"
+#include "fs/revive/pending.h"
+#include "fs/state/open_files.h"
+#include "fs/state/replay.h"
+#include "fs/views/consuming.h"
+#include "fs/views/file_append.h"
+#include "fs/views/file_batch.h"
+#include "fs/views/file_requests.h"
+#include "fs/views/kinds.h"
+#include "service/core/handover.h"
+
+#define FILE_BYTES_MAX (2 * HANDOVER_BRIEF_BYTES)
+#define STARTS_MAX 3 /* a request that so many daemons died of is not repeated */
+
+/* Flags of a file's block; part of the ledger's layout. */
+enum {
+    LOST_IF_BUSY = 1,   /* the kind answers before its state is final */
+    LOST_IF_UNREAD = 2, /* the last READ cannot be repeated, because its entry was too long to keep */
+    IS_DIRECTORY = 4,
+};
+
+static bool holds_jobs(const struct file_kind *kind)
+{
+    return kind == &file_kind_hold || kind == &file_kind_work;
+}
+
+static bool takes_entries(const struct file_kind *kind)
+{
+    return holds_jobs(kind) || kind == &file_kind_take || kind == &file_kind_drain;
+}
+
+/* The arguments of each request on an open file start with its handle. */
+static uint64_t handle_in(const struct fuse_in_header *header)
+{
+    return *(const uint64_t *)(header + 1);
+}
+
+/* ---- recording ---- */
+
+static void store_file(struct open_file *file)
+{
+    struct handover *draft = ledger_draft(FILE_BYTES_MAX);
+    size_t length = 0;
+    fs_save_file(file, file->kind == &file_kind_requests, draft);
+    if (handover_draft_bytes(draft, &length) == NULL) {
+        handover_draft_reset(draft, FILE_BYTES_MAX);
+        fs_save_file(file, true, draft);
+    }
+    ledger_put(&file->kept.block, LEDGER_FILE, file->handle, &file->kept.marks);
+}
+
+static void keep_file(struct open_file *file)
+{
+    const struct file_kind *kind = file->kind;
+    bool changes = kind->save != NULL && kind != &file_kind_requests;
+    bool has_rules = kind == &file_kind_append || kind == &file_kind_batch || takes_entries(kind);
+    file->kept.store = changes ? store_file : NULL;
+    file->kept.marks.flags = (changes && !has_rules ? LOST_IF_BUSY : 0) | (kind->is_directory ? IS_DIRECTORY : 0);
+    store_file(file);
+}
+
+static uint64_t on_received(void *context, const struct fuse_in_header *header)
+{
+    struct fs *fs = context;
+    bool releases = header->opcode == FUSE_RELEASE || header->opcode == FUSE_RELEASEDIR;
+    bool polls = header->opcode == FUSE_POLL;
+    struct open_file *file = releases || polls ? file_table_find(&fs->files, handle_in(header)) : NULL;
+    if (file != NULL && polls) {
+        file->kept.marks.poll_handle = ((const struct fuse_poll_in *)(header + 1))->kh;
+    }
+    return file != NULL ? file->kept.marks.opened : 0;
+}
+
+/* The entry may be consumed already, so the block gets it before the reader does. */
+static void keep_taken(struct open_file *file, uint64_t unique, size_t bytes)
+{
+    const struct walrus_entries *entries = &file->consuming->entries;
+    bool is_long = bytes > 0 && entries->items[0].length > HANDOVER_BRIEF_BYTES;
+    file->kept.marks.read = unique;
+    file->kept.marks.read_bytes = (uint32_t)bytes;
+    file->kept.marks.flags = is_long ? LOST_IF_UNREAD : 0;
+    store_file(file);
+    file->kept.is_unchanged = true;
+}
+
+static void on_answering(void *context, const struct pending *request, const struct iovec *parts, int part_count)
+{
+    struct fs *fs = context;
+    const struct fuse_out_header *out = parts[0].iov_base;
+    uint32_t opcode = request->header.opcode;
+    if (out->error != 0) {
+        return;
+    }
+    if (opcode == FUSE_READ) {
+        struct open_file *file = file_table_find(&fs->files, handle_in(&request->header));
+        if (takes_entries(file->kind) && kept_file_is_locked_here(&file->kept)) {
+            keep_taken(file, out->unique, out->len - sizeof *out);
+        }
+    } else if ((opcode == FUSE_OPEN || opcode == FUSE_OPENDIR || opcode == FUSE_CREATE) && part_count == 2) {
+        const char *end = (const char *)parts[1].iov_base + parts[1].iov_len;
+        struct open_file *file = file_table_find(&fs->files, ((const struct fuse_open_out *)end - 1)->fh);
+        pthread_mutex_lock(&file->mutex);
+        file->kept.marks.opened = out->unique;
+        keep_file(file);
+        pthread_mutex_unlock(&file->mutex);
+    }
+}
+
+void fs_revival_record(struct fs *fs)
+{
+    pending_set_hooks(&(struct pending_hooks){on_received, on_answering, fs});
+    ledger_begin_generation();
+    node_table_keep_all(&fs->nodes);
+    for (uint64_t handle = 1; handle <= fs->files.last_handle; handle++) {
+        struct open_file *file = file_table_find(&fs->files, handle);
+        if (file != NULL) {
+            keep_file(file);
+            replay_keep(atomic_load(&file->replay), handle, file->kept.marks.opened);
+        }
+    }
+    file_lock_keep_all(&fs->locks);
+    ledger_commit_generation();
+}
+
+/* ---- restoring the state ---- */
+
+static void add_blocks(struct handover *state, enum ledger_type type)
+{
+    size_t count = 0;
+    struct ledger_block *const *blocks = ledger_found(type, &count);
+    for (size_t i = 0; i < count; i++) {
+        handover_put_draft(state, blocks[i]->bytes, blocks[i]->length);
+    }
+}
+
+/* Of two fields with one name, the first counts. */
+static void add_file(struct handover *state, const struct ledger_block *block)
+{
+    const struct ledger_marks *marks = &block->marks;
+    if (pending_find(marks->opened) != NULL) {
+        return; /* the kernel never heard of the file */
+    }
+    handover_begin(state, "file");
+    if (((marks->flags & LOST_IF_BUSY) != 0 && marks->is_busy) ||
+        ((marks->flags & LOST_IF_UNREAD) != 0 && pending_find(marks->read) != NULL)) {
+        fs_save_loss((marks->flags & IS_DIRECTORY) != 0, state);
+    }
+    handover_put_draft(state, block->bytes, block->length);
+}
+
+static void add_files(struct handover *state)
+{
+    size_t count = 0;
+    struct ledger_block *const *blocks = ledger_found(LEDGER_FILE, &count);
+    for (size_t i = 0; i < count; i++) {
+        add_file(state, blocks[i]);
+    }
+}
+
+/* Applies what the marks say. */
+static void finish_files(struct fs *fs, const struct handover *state)
+{
+    int device_fd = fuse_session_fd(fs->session);
+    for (uint64_t handle = 1; handle <= fs->files.last_handle; handle++) {
+        struct open_file *file = file_table_find(&fs->files, handle);
+        const struct ledger_block *block = file != NULL ? ledger_find(LEDGER_FILE, handle) : NULL;
+        if (block == NULL) {
+            continue;
+        }
+        if (block->marks.poll_handle != 0) { /* the kernel then polls again, and sends a new handle */
+            const struct {
+                struct fuse_out_header header;
+                uint64_t handle;
+            } wake = {{.len = sizeof wake, .error = FUSE_NOTIFY_POLL}, block->marks.poll_handle};
+            (void)!write(device_fd, &wake, sizeof wake);
+        }
+        if (block->marks.read_end != 0) {
+            atomic_store(&file->read_end, block->marks.read_end);
+        }
+        if (takes_entries(file->kind) && pending_find(block->marks.read) != NULL) {
+            atomic_fetch_sub(&file->read_end, block->marks.read_bytes);
+        }
+        if (file->kind == &file_kind_batch && block->marks.is_busy) {
+            file_batch_lose(file, false);
+        }
+    }
+    for (const struct handover_record *lock = handover_first(state, "lock"); lock != NULL; lock = handover_next(lock)) {
+        if (file_table_find(&fs->files, handover_number(lock, "file")) == NULL) { /* it was being closed */
+            file_lock_close(&fs->locks, handover_number(lock, "file"));
+        }
+    }
+}
+
+/* A replay has a mutex of its own, and so a block of its own. It may outlive its file's block by a moment. */
+static int restore_replays(struct fs *fs, const struct handover *state)
+{
+    int status = 0;
+    for (const struct handover_record *record = handover_first(state, "replay"); record != NULL && status == 0;
+         record = handover_next(record)) {
+        struct open_file *file = file_table_find(&fs->files, handover_number(record, "handle"));
+        struct replay *replay = NULL;
+        if (file != NULL && file->kept.marks.opened == handover_number(record, "opened")) {
+            status = replay_restore(record, &file->share, &replay);
+            atomic_store(&file->replay, replay);
+        }
+    }
+    return status;
+}
+
+/* ---- verdicts ---- */
+
+static int judge_write(struct pending *request, struct open_file *file, const struct ledger_marks *marks)
+{
+    const struct fuse_write_in *in = (const struct fuse_write_in *)(&request->header + 1);
+    const char *data = (const char *)pending_bytes(request) + sizeof request->header + sizeof *in;
+    bool is_included = marks->write == request->header.unique;
+    if (is_included && marks->write_status != EINPROGRESS) {
+        return marks->write_status;
+    }
+    bool may_have_begun = is_included || marks->is_busy;
+    if (file->kind == &file_kind_append && (may_have_begun || request->starts >= STARTS_MAX)) {
+        file_append_lose_write(file, data, in->size, in->offset, is_included);
+        return EIO;
+    }
+    if (file->kind == &file_kind_batch && (may_have_begun || request->starts >= STARTS_MAX)) {
+        file_batch_lose(file, true);
+        return EIO;
+    }
+    if (holds_jobs(file->kind)) {
+        /* The file has lost its jobs, so the repeat settles none. It only brings the file's state up to date. */
+        request->is_doubtful = request->is_doubtful || may_have_begun;
+        return PENDING_REPEAT;
+    }
+    return file->kind == &file_kind_append || file->kind == &file_kind_batch ? PENDING_REPEAT : EIO;
+}
+
+static int judge_on_file(struct fs *fs, struct pending *request)
+{
+    const struct fuse_in_header *header = &request->header;
+    struct open_file *file = file_table_find(&fs->files, handle_in(header));
+    const struct ledger_block *block = ledger_find(LEDGER_FILE, handle_in(header));
+    if (header->opcode == FUSE_RELEASE || header->opcode == FUSE_RELEASEDIR) {
+        /* A close removes the block first. By now the handle may be another file's. */
+        return file != NULL && file->kept.marks.opened == request->subject ? PENDING_REPEAT : 0;
+    }
+    if (file == NULL || block == NULL) {
+        return EIO;
+    }
+    if (header->opcode == FUSE_WRITE) {
+        return judge_write(request, file, &block->marks);
+    }
+    if (request->has_changed) {
+        if (file->kind == &file_kind_append && block->marks.is_busy) {
+            file_append_lose_line(file);
+        }
+        return EIO;
+    }
+    if (header->opcode == FUSE_READ) {
+        bool consumes = takes_entries(file->kind) && !holds_jobs(file->kind);
+        return consumes && block->marks.is_busy && block->marks.read != header->unique ? EIO : PENDING_REPEAT;
+    }
+    return PENDING_REPEAT;
+}
+
+static int judge(struct fs *fs, struct pending *request)
+{
+    switch (request->header.opcode) {
+    case FUSE_READ:
+    case FUSE_WRITE:
+    case FUSE_FLUSH:
+    case FUSE_FSYNC:
+    case FUSE_RELEASE:
+    case FUSE_RELEASEDIR:
+        /* A read that was waiting counts no start either, but it may have been woken since. */
+        return request->starts == 0 && request->header.opcode != FUSE_READ ? PENDING_REPEAT
+                                                                           : judge_on_file(fs, request);
+    case FUSE_LOOKUP: /* a repeat may count one lookup too many, which only keeps the node */
+    case FUSE_GETATTR:
+    case FUSE_STATFS:
+    case FUSE_ACCESS:
+    case FUSE_GETXATTR:
+    case FUSE_LISTXATTR:
+    case FUSE_OPEN:
+    case FUSE_OPENDIR:
+    case FUSE_READDIR:
+    case FUSE_FSYNCDIR:
+    case FUSE_LSEEK:
+    case FUSE_POLL:
+    case FUSE_GETLK:
+    case FUSE_SETLK:
+    case FUSE_SETLKW:
+        return PENDING_REPEAT;
+    default:
+        return request->starts == 0 ? PENDING_REPEAT : EIO;
+    }
+}
+
+static void give_verdict(struct fs *fs, struct pending *request)
+{
+    int verdict = judge(fs, request);
+    bool releases = request->header.opcode == FUSE_RELEASE || request->header.opcode == FUSE_RELEASEDIR;
+    if (verdict == PENDING_REPEAT && (pending_bytes(request) == NULL || (request->starts >= STARTS_MAX && !releases))) {
+        verdict = EIO;
+    }
+    if (request->verdict == PENDING_REPEAT) {
+        request->verdict = verdict;
+    }
+}
+
+static void settle_broken_write(struct fs *fs)
+{
+    const struct pending *request = pending_broken_write();
+    struct open_file *file = request != NULL ? file_table_find(&fs->files, handle_in(&request->header)) : NULL;
+    if (file != NULL && file->kind == &file_kind_append) {
+        file_append_lose_unknown_write(file);
+    } else if (file != NULL && file->kind == &file_kind_batch) {
+        file_batch_lose(file, true);
+    }
+}
+
+int fs_revival_restore(struct fs *fs)
+{
+    size_t count = 0;
+    struct pending **requests = pending_list(fuse_session_fd(fs->session), &count);
+    struct handover *state = requests != NULL ? handover_create() : NULL;
+    int status = ENOMEM;
+    if (state != NULL) {
+        add_blocks(state, LEDGER_NODE_IDS);
+        add_blocks(state, LEDGER_NODE);
+        add_files(state);
+        add_blocks(state, LEDGER_LOCKS);
+        add_blocks(state, LEDGER_REPLAY);
+        status = handover_seal(state);
+    }
+    status = status == 0 ? fs_restore(fs, state) : status;
+    status = status == 0 ? restore_replays(fs, state) : status;
+    if (status == 0) {
+        finish_files(fs, state);
+        settle_broken_write(fs);
+    }
+    for (size_t i = 0; i < count && status == 0; i++) {
+        give_verdict(fs, requests[i]);
+    }
+    handover_free(state);
+    free(requests);
+    return status;
+}
+
+int fs_revival_replay(struct fs *fs)
+{
+    int device_fd = fuse_session_fd(fs->session);
+    size_t count = 0;
+    struct pending **requests = pending_list(device_fd, &count);
+    struct handover *state = requests != NULL ? handover_create() : NULL;
+    for (size_t i = 0; i < count && state != NULL; i++) {
+        if (requests[i]->verdict == PENDING_REPEAT) {
+            handover_begin(state, "request");
+            handover_put_bytes(state, "bytes", pending_bytes(requests[i]), requests[i]->header.len);
+        } else {
+            pending_send_verdict(device_fd, requests[i]);
+        }
+    }
+    int status = state != NULL ? handover_seal(state) : ENOMEM;
+    if (status == 0) {
+        status = transport_replay(&fs->transport, state);
+    }
+    handover_free(state);
+    free(requests);
+    return status;
+}

@@ -1,0 +1,19 @@
+/*
+ * fs_revival.h - keeps the state of a mount with -o revive in the ledger, and continues from it after a crash.
+ * docs/internals/revive.md has the rules.
+ */
+#ifndef WALRUSFS_FS_REVIVAL_H
+#define WALRUSFS_FS_REVIVAL_H
+
+struct fs;
+
+/* Replaces fs_restore() after a crash, and decides on the requests that still wait. Returns 0 or an errno. */
+int fs_revival_restore(struct fs *fs);
+
+/* Writes the whole state to the ledger, and every change from then on. Call before the first request. */
+void fs_revival_record(struct fs *fs);
+
+/* After a crash and fs_revival_record(): answers or repeats the requests that wait. Returns as transport_replay(). */
+int fs_revival_replay(struct fs *fs);
+
+#endif

@@ -1,0 +1,5 @@
+fs_sources += files(
+  'keeper.c',
+  'ledger.c',
+  'pending.c',
+)
