@@ -1,11 +1,11 @@
-gateway_environment = {'WALRUS': walrus_tool.full_path(), 'WALRUS_CLI': walrus_cli.full_path()}
+gateway_environment = {'WALRUS': walrus_tool.full_path(), 'WALRUS_CLI': walrus_cli.full_path()} + node_variables
 foreach name, arguments : {
   'admission': [files('test_admission.py')],
   'once on one server': [files('test_once.py'), 'Single'],
   'once on a cluster': [files('test_once.py'), 'Cluster'],
 }
   test('gateway ' + name, python, args: ['-B', arguments], env: gateway_environment,
-    depends: [walrusfs, walrus_tool, walrus_cli], suite: 'tools', timeout: 300)
+    depends: [walrusfs, walrus_tool, walrus_cli] + node_libraries, suite: 'tools', timeout: 300)
 endforeach
 
 test('gateway sessions', executable('test_sessions', 'test_sessions.c', dependencies: [service_dep, cmocka]), suite: 'unit')
