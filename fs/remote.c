@@ -6,6 +6,7 @@
  */
 #include "fs/remote.h"
 
+#include <errno.h>
 #include <inttypes.h>
 #include <signal.h>
 #include <string.h>
@@ -88,19 +89,19 @@ static int prepare(struct server *server, struct sandbox_rules *rules)
     return 0;
 }
 
-static bool gives_up(void *context, uint64_t waited_ms, bool is_connected)
+static int gives_up(void *context, uint64_t waited_ms, bool is_connected)
 {
     if (server_is_stopping(context)) {
         uint64_t now = monotonic_ms();
         uint64_t since = 0;
         if (!atomic_compare_exchange_strong(&remote.stopped_ms, &since, now) && now > since + GRACE_MS) {
-            return true;
+            return ENOTCONN;
         }
     }
     if (!workers_relieve()) {
-        return !is_connected && waited_ms > GRACE_MS;
+        return !is_connected && waited_ms > GRACE_MS ? ETIMEDOUT : 0;
     }
-    return requester_wants_to_end();
+    return requester_interruption();
 }
 
 static void tell(void *context, const char *text)

@@ -9,6 +9,7 @@
 #include "fs/state/refusal.h"
 #include "fs/transport/request.h"
 #include "fs/views/file_requests.h"
+#include "fs/views/kinds.h"
 
 /* `refused` explains the EPERM of a file without a handler. If it is NULL, there is nothing to do for such a file. */
 static void run_or(struct request *request, bool (*handler)(struct request *request, bool may_wait),
@@ -40,6 +41,7 @@ void op_read(fuse_req_t req, fuse_ino_t node_id, size_t size, off_t offset, stru
     request->size = size < request->fs->read_bytes_max ? size : request->fs->read_bytes_max;
     request->offset = offset;
     struct open_file *file = open_file_of(request);
+    request->requester.cannot_repeat = file->kind == &file_kind_batch;
     remember_reader(request->fs, file);
     if (file->kind->reads_on_readers) {
         request->workers = &request->fs->readers;
@@ -65,6 +67,7 @@ void op_write(fuse_req_t req, fuse_ino_t node_id, const char *data, size_t size,
         return;
     }
     request->data = data;
+    request->requester.cannot_repeat = open_file_of(request)->kind != &file_kind_append;
     request->size = size;
     request->offset = offset;
     if (request->fs->options->is_remote) {
@@ -81,6 +84,7 @@ void op_flush(fuse_req_t req, fuse_ino_t node_id, struct fuse_file_info *file_in
         return;
     }
     struct fs *fs = request->fs;
+    request->requester.cannot_repeat = true;
     /* As with any file, a close by a process ends all locks that it has on it. */
     if (file_lock_any(&fs->locks)) {
         struct node *node = node_table_find(&fs->nodes, node_id);
@@ -104,6 +108,7 @@ void op_fsync(fuse_req_t req, fuse_ino_t node_id, int data_only, struct fuse_fil
     if (request == NULL) {
         return;
     }
+    request->requester.cannot_repeat = open_file_of(request)->kind == &file_kind_batch;
     run_or(request, open_file_of(request)->kind->sync, NULL);
 }
 
@@ -121,6 +126,7 @@ void op_ioctl(fuse_req_t req, fuse_ino_t node_id, unsigned command, void *addres
         fuse_reply_err(req, ENOTTY);
     } else if (request != NULL) {
         request->data = input;
+        request->requester.cannot_repeat = true;
         request_run(request, file_requests_ioctl);
     }
 }
@@ -141,6 +147,10 @@ void op_release(fuse_req_t req, fuse_ino_t node_id, struct fuse_file_info *file_
     struct request *request = operation_begin_on_file(req, node_id, file_info);
     if (request == NULL) {
         return;
+    }
+    /* Now, because another worker could answer the caller's next request for the lock first. */
+    if (request->fs->options->is_remote) {
+        file_lock_close(&request->fs->locks, request->file->handle);
     }
     request_run(request, handle_release);
 }

@@ -1,5 +1,6 @@
 #include "fs/transport/requester.h"
 
+#include <errno.h>
 #include <signal.h>
 #include <stdatomic.h>
 #include <stdio.h>
@@ -58,11 +59,19 @@ static bool read_pending_signals(pid_t thread_id, uint64_t *signals)
     return true;
 }
 
-bool requester_wants_to_end(void)
+static bool wants_to_end(void)
 {
     uint64_t signals = 0;
     if (current.thread_id != 0 && read_pending_signals(current.thread_id, &signals)) {
         return (signals & ENDING_SIGNALS) != 0;
     }
     return current.unique != 0 && was_interrupted(current.unique);
+}
+
+int requester_interruption(void)
+{
+    if (!wants_to_end()) {
+        return 0;
+    }
+    return current.cannot_repeat ? ETIMEDOUT : EINTR;
 }

@@ -7,8 +7,9 @@
 #include <sys/types.h>
 
 struct requester {
-    pid_t thread_id; /* 0: the kernel itself, or a process outside the daemon's PID namespace */
-    uint64_t unique; /* of the request */
+    pid_t thread_id;    /* 0: the kernel itself, or a process outside the daemon's PID namespace */
+    uint64_t unique;    /* of the request */
+    bool cannot_repeat; /* a failed attempt has an effect, and programs repeat a call after EINTR */
 };
 
 /* Says whom this thread works for. A zeroed value means nobody. */
@@ -18,9 +19,10 @@ void requester_set_current(struct requester requester);
 void requester_note_interrupt(uint64_t unique);
 
 /*
- * True if the current caller has a signal such as SIGINT, SIGTERM or SIGKILL. Routine signals such as SIGCHLD do not
+ * EINTR, or with `cannot_repeat` ETIMEDOUT, if the current caller has a signal such as SIGINT or SIGKILL. Otherwise 0.
+ * Routine signals such as SIGCHLD do not
  * count, because programs do not expect them to fail a call on a file. If /proc does not show the caller, all count.
  */
-bool requester_wants_to_end(void);
+int requester_interruption(void);
 
 #endif

@@ -93,7 +93,7 @@ static enum walrus_code send_query(struct client *client, const struct query *qu
     return code;
 }
 
-static enum walrus_code answer(struct service *service, struct query *query, struct walrus_error *error)
+static enum walrus_code find_answer(struct service *service, struct query *query, struct walrus_error *error)
 {
     struct client *client = service->own;
     bool is_fresh = needs_node;
@@ -124,6 +124,15 @@ static enum walrus_code answer(struct service *service, struct query *query, str
         break;
     }
     return send_query(client, query, error);
+}
+
+static enum walrus_code answer(struct service *service, struct query *query, struct walrus_error *error)
+{
+    enum walrus_code code = find_answer(service, query, error);
+    /* The caller may ask why, and a trim that came after the known info must show then. */
+    if (code != WALRUS_OK)
+        topics_outdate_for_thread();
+    return code;
 }
 
 static enum walrus_code request(struct service *service, const char *name, const struct walrus_slice *argument,

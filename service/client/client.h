@@ -19,10 +19,10 @@ struct client_config {
     const struct link_key *key; /* of a credential; must outlive the service */
     uint64_t timeout_ms;        /* a call without an answer fails with ETIMEDOUT after this time; 0: never */
     /*
-     * A thread that waits for an answer calls this ten times a second. True ends the wait with WALRUS_E_TIMED_OUT. The
-     * errno is EINTR, or ETIMEDOUT for a change that a node may have received. May be NULL.
+     * A thread that waits for an answer calls this ten times a second. An errno other than 0 ends the wait with
+     * WALRUS_E_TIMED_OUT. A change that a node may have received gets ETIMEDOUT instead. May be NULL.
      */
-    bool (*gives_up)(void *context, uint64_t waited_ms, bool is_connected);
+    int (*gives_up)(void *context, uint64_t waited_ms, bool is_connected);
     /* Hears that a node was lost or found, on the client's own thread. May be NULL. */
     void (*tell)(void *context, const char *text);
     void *context;

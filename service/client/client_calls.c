@@ -136,9 +136,9 @@ static int reason_to_stop_locked(struct client *client, uint64_t waited_ms)
     if (never_stalls)
         return is_connected && !client->is_closing ? 0 : EINTR;
     pthread_mutex_unlock(&client->mutex);
-    bool gives_up = config->gives_up != NULL && config->gives_up(config->context, waited_ms, is_connected);
+    int reason = config->gives_up != NULL ? config->gives_up(config->context, waited_ms, is_connected) : 0;
     pthread_mutex_lock(&client->mutex);
-    return gives_up ? EINTR : 0;
+    return reason;
 }
 
 static enum walrus_code await_locked(struct client *client, struct call *call, struct walrus_error *error)
@@ -155,8 +155,7 @@ static enum walrus_code await_locked(struct client *client, struct call *call, s
     bool is_unknown = call->serial != 0;
     call_abandon_locked(client, call);
     /* Programs repeat a call after EINTR, which could apply a change twice. */
-    return service_fail(error, WALRUS_E_TIMED_OUT, is_unknown ? ETIMEDOUT : reason, "%s%s",
-                        reason == EINTR ? "stopped waiting for a node" : "no node answered in time",
+    return service_fail(error, WALRUS_E_TIMED_OUT, is_unknown ? ETIMEDOUT : reason, "no node has answered%s",
                         is_unknown ? "; the change may have been applied" : "");
 }
 

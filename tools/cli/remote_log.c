@@ -39,10 +39,10 @@ const char *remote_log_timeout(void)
     return option_or_variable(timeout_text, "WALRUS_REMOTE_TIMEOUT");
 }
 
-static bool gives_up(void *context, uint64_t waited_ms, bool is_connected)
+static int gives_up(void *context, uint64_t waited_ms, bool is_connected)
 {
     (void)context;
-    return cli_stop_signal() != 0 && (!is_connected || waited_ms > STOP_GRACE_MS);
+    return cli_stop_signal() != 0 && (!is_connected || waited_ms > STOP_GRACE_MS) ? EINTR : 0;
 }
 
 enum walrus_code remote_log_open(const struct walrus_options *options, struct service **log, struct walrus_error *error)

@@ -9,6 +9,7 @@ import pathlib
 import select
 import signal
 import subprocess
+import sys
 import unittest
 
 from nodes import PATIENCE_SECONDS, WALRUS, Cluster, Node, numbered, run, run_tests, wait_until
@@ -179,6 +180,28 @@ class Single(Case):
         wait_until(lambda: "connected to" in remote.messages(), "the mount is back")
         os.write(writer, b"after\n")
         self.assertEqual((remote.mount / "t").read_text(), "before\nafter\n")
+
+    def test_an_interrupted_commit_is_not_repeated(self):
+        remote = RemoteMount(self.cluster, self.url)
+        program = """import os, signal, sys
+signal.signal(signal.SIGHUP, lambda *_: None)
+batch = os.open(sys.argv[1], os.O_WRONLY)
+os.write(batch, b"t\\tstaged\\n")
+print(flush=True)
+input()
+try:
+    os.write(batch, b"COMMIT\\n")
+except OSError as error:
+    sys.exit(error.errno)"""
+        writer = self.start(sys.executable, "-c", program, remote.mount / ".batch", stdin=subprocess.PIPE,
+                            stdout=subprocess.PIPE, bufsize=0)
+        writer.stdout.readline()
+        self.server.kill()
+        wait_until(lambda: "lost" in remote.messages(), "the mount notices")
+        writer.stdin.write(b"\n")
+        wait_until(lambda: is_blocked(writer), "the commit waits")
+        writer.send_signal(signal.SIGHUP)
+        self.assertEqual(writer.wait(PATIENCE_SECONDS), errno.ETIMEDOUT)
 
     def test_an_append_is_applied_once_across_a_crash(self):
         remote = RemoteMount(self.cluster, self.url)
