@@ -1,5 +1,5 @@
 service_sources += files(
-  'client.c',
+  'client_backend.c',
   'client_calls.c',
   'client_cursors.c',
   'client_events.c',

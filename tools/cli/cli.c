@@ -237,6 +237,8 @@ static const char *default_hint(enum walrus_code code)
         return "the log is read-only; `cat` and `peek` still work, but changes need both walrusfs and the disk mounted "
                "without -o ro";
     case WALRUS_E_PERMISSION:
+        if (remote_log_credential() != NULL)
+            return "`walrus credential show FILE` lists the rights and the user of a credential";
         return "only root and the owner of the data directory may open it; other users name a mount of the log, with -D "
                "MOUNTPOINT or a path in place of the topic";
     default:

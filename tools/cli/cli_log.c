@@ -193,7 +193,7 @@ enum walrus_code cli_connect(const struct walrus_options *options, bool only_ser
     if (location.through_mount)
         return service_open_mounted(location.root, log, error);
     if (client_is_url(options->data_dir))
-        return remote_log_open(options, log, error);
+        return remote_log_open(options, cli_stop_signal, log, error);
     return only_served ? service_open_served(options, log, error) : service_open(options, log, error);
 }
 

@@ -4,13 +4,13 @@
 #include <stdlib.h>
 
 #include "service/net/credential.h"
-#include "tools/cli/cli.h"
 
 /* After a signal to stop, a command still needs a moment to acknowledge what it has finished. */
 #define STOP_GRACE_MS 2000
 
 static const char *credential_path;
 static const char *timeout_text;
+static int (*pending_stop)(void);
 static struct link_key *key; /* lasts as long as the process */
 
 void remote_log_set_credential(const char *path)
@@ -42,10 +42,11 @@ const char *remote_log_timeout(void)
 static int gives_up(void *context, uint64_t waited_ms, bool is_connected)
 {
     (void)context;
-    return cli_stop_signal() != 0 && (!is_connected || waited_ms > STOP_GRACE_MS) ? EINTR : 0;
+    return pending_stop() != 0 && (!is_connected || waited_ms > STOP_GRACE_MS) ? EINTR : 0;
 }
 
-enum walrus_code remote_log_open(const struct walrus_options *options, struct service **log, struct walrus_error *error)
+enum walrus_code remote_log_open(const struct walrus_options *options, int (*stop_signal)(void), struct service **log,
+                                 struct walrus_error *error)
 {
     const char *timeout = remote_log_timeout();
     struct walrus_error own;
@@ -63,6 +64,7 @@ enum walrus_code remote_log_open(const struct walrus_options *options, struct se
         return service_fail(error, WALRUS_E_INVALID, EINVAL, "--remote-timeout: %s", own.message);
     if (key == NULL && (code = credential_load(remote_log_credential(), NULL, &key, error)) != WALRUS_OK)
         return code;
+    pending_stop = stop_signal;
     const struct client_config config = {.url = options->data_dir,
                                          .key = key,
                                          .timeout_ms = timeout_ns / 1000000 + (timeout_ns % 1000000 != 0),

@@ -14,8 +14,9 @@ const char *remote_log_credential(void);
 /* The value of --remote-timeout or WALRUS_REMOTE_TIMEOUT, or NULL. */
 const char *remote_log_timeout(void);
 
-/* As service_open_client(). WALRUS_E_INVALID for a mistake on the command line. */
-enum walrus_code remote_log_open(const struct walrus_options *options, struct service **log,
+/* As service_open_client(). WALRUS_E_INVALID for a mistake on the command line. Once stop_signal() is not 0, calls stop
+ * waiting. */
+enum walrus_code remote_log_open(const struct walrus_options *options, int (*stop_signal)(void), struct service **log,
                                  struct walrus_error *error);
 
 #endif

@@ -1,4 +1,4 @@
-/* client.c - the entries of the back end, and the client's life. */
+/* client_backend.c - the entries of the back end, and the client's life. */
 #include "service/client/client_state.h"
 
 #include <errno.h>
