@@ -36,7 +36,7 @@ class NodeUnit(rig.MountTest):
         node, mount = settings(UNIT), settings(MOUNT_UNIT)
         self.assertEqual({key for key in mount if mount[key] != node.get(key)},
                          {"Description", "Documentation", "After", "ExecStart", "ExecStop", "RestrictAddressFamilies",
-                          "IPAddressDeny"})
+                          "IPAddressDeny", "NotifyAccess", "OOMPolicy"})
         copy = self.work / UNIT.name
         copy.write_text(re.sub(r"(?m)^ExecStart=\S+", f"ExecStart={WALRUS}", UNIT.read_text()))
         done = subprocess.run(["systemd-analyze", "--man=no", "verify", copy], capture_output=True, text=True)

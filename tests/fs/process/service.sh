@@ -125,8 +125,12 @@ printf '#!/bin/sh\nexec %s\n' "$(unit_commands ExecStart | sed "s|^[^ ]*|$WALRUS
 chmod 755 "$WORK/start"
 start_unit
 exec 7>>"$MNT/access"
-echo one >&7
-crash
+kill -9 "$(grep -o '[0-9]*' "$DATA/lock" | head -n1)"
+echo one >&7 || fail "the unit does not revive its daemon"
+revived=$(grep -o '[0-9]*' "$DATA/lock" | head -n1)
+crash # the keeper
+kill -9 "$revived"
+while stat -f "$MNT" >/dev/null 2>&1; do sleep 0.01; done
 run_unit ExecStop
 ls "$MNT" >/dev/null 2>&1 && fail "the test does not test: no dead mount is there"
 start_unit
