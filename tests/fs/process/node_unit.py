@@ -79,7 +79,8 @@ class NodeUnit(rig.MountTest):
         served = rig.request(metrics, "/metrics")[1]
         rules = (pathlib.Path(__file__).resolve().parents[3] / "docs/prometheus/walrus.rules.yml").read_text()
         for name in re.findall(r"walrus_cluster_\w+", rules):
-            self.assertEqual(served.count(f"\n{name} "), 1, name)
+            self.assertEqual(served.count(f"\n# TYPE {name} "), 1, name)
+            self.assertRegex(served, rf"\n{name}[ {{]")
         self.assertIn("walrus_cluster_has_leader", (self.mnt / ".walrus/metrics").read_text())
         wait_for(lambda: rig.request(metrics, "/healthz")[0] == 200, "a healthy node")
         refused = self.walrus("restart", "mnt")
