@@ -77,8 +77,8 @@ struct pending **pending_list(int device_fd, size_t *count);
 struct pending *pending_find(uint64_t unique);
 
 /*
- * After pending_list(): the WRITE whose bytes the kernel was copying when the daemon died, or NULL. The kernel has failed
- * it with EIO, and only its head is known.
+ * After pending_list(): the WRITE whose bytes the kernel was copying when the daemon died, or NULL. The kernel has
+ * failed it with EIO, and only its head is known.
  */
 const struct pending *pending_broken_write(void);
 

@@ -234,7 +234,8 @@ static bool is_plain(const struct appending *appending, uint64_t writer)
            !appending->continued_a_line && !appending->was_left && appending->last_writer == writer;
 }
 
-/* As framing_end_refused(). With unfinished=drop a close or fsync ends no line, so a dropped one goes on being skipped. */
+/* As framing_end_refused(). With unfinished=drop a close or fsync ends no line, so a dropped one goes on being skipped.
+ */
 static int end_refused(struct open_file *file)
 {
     struct framing *framing = &((struct appending *)file->state)->framing;
