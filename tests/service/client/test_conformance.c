@@ -56,7 +56,8 @@ static struct service *open_client(const struct walrus_options *options)
     OK(listener_start(&port, &listener, &error));
     address_of(listen_fd, false, address);
     (void)snprintf(url, sizeof url, CLIENT_SCHEME "%s", address);
-    OK(service_open_client(&(struct client_config){.url = url, .key = key, .timeout_ms = PATIENCE_MS}, &opened, &error));
+    OK(service_open_client(&(struct client_config){.url = url, .key = key, .timeout_ms = PATIENCE_MS}, &opened,
+                           &error));
     return opened;
 }
 
