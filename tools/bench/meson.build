@@ -38,6 +38,7 @@ bench_sources = files(
   'scale/scale_report.c',
 )
 bench_sources += files('cluster/cmd_bench_cluster.c', 'cluster/nats_replicas.c', 'cluster/nodes.c', 'cluster/servers.c',
+  'cluster/remote.c',
   have_cluster ? 'cluster/bare_raft.c' : 'cluster/bare_raft_missing.c')
 
 # commands.c here takes the place of walrus's table, so the linker leaves walrus's other commands in the archive.

@@ -21,13 +21,14 @@ import time
 
 from damage import HARMS, KINDS, await_healed, await_sound, copy_directory, damage_anywhere, expect_running
 from load import APPEND, TOPICS, Load, opened
-from nodes import Cluster, can_unshare, expect, faketime_library, wait_until
+from nodes import Cluster, can_unshare, expect, faketime_library, run, wait_until
+from remote_mount import RemoteMount
 from verdict import judge, settle
 
 SEGMENT_ENTRIES = 60
 DAY_SECONDS = 86_400
 FLAGS = ["--election-timeout", "300ms", "--write-timeout", "1s", "--claim-timeout", "500ms", "--raft-log-bytes", "128K",
-         "--scrub-interval", "500ms", "-o", "undo=0"]
+         "--scrub-interval", "500ms", "-o", "undo=0", "--client-host", "0.0.0.0", "--insecure"]
 
 
 def linger():
@@ -289,6 +290,13 @@ def can_isolate():
             can_unshare("--net") and faketime_library())
 
 
+def mount_remotely(cluster):
+    """The mount runs in the namespace of the switch, so partitions between the nodes do not cut it off."""
+    run(*cluster.switch, "ip", "address", "add", "10.77.0.254/24", "dev", "switch")
+    url = "walrus://" + ",".join(f"{node.host}:{node.port}" for node in cluster.nodes)
+    return RemoteMount(cluster, url, enter=cluster.switch)
+
+
 def run_plan(plan):
     with Cluster(*FLAGS, isolated=True, WALRUS_MAX_SEGMENT_ENTRIES=str(SEGMENT_ENTRIES),
                  WALRUS_MONITOR_CHECK_MS="300") as cluster:
@@ -297,6 +305,7 @@ def run_plan(plan):
         cluster.found()
         cluster.nodes[0].walrus("topic", "create", "probe", "bulk")
         load = Load(cluster)
+        load.add(mount_remotely(cluster), never_fails=True)
         for number, fault in enumerate(plan, 1):
             print(f"{number}: {fault.__name__}", flush=True)
             cluster.mark(f"{number}: {fault.__name__}")

@@ -3,6 +3,7 @@
 Each is a process of its own, because a request to a suspended node blocks its caller.
 """
 import contextlib
+import errno
 import itertools
 import multiprocessing
 import os
@@ -32,11 +33,12 @@ def opened(path, flags):
 
 
 def timed_write(descriptor, text):
+    """The last item is True for success, None for a full disk, and False for any other failure."""
     start = time.monotonic()
     try:
         ok = os.write(descriptor, text.encode()) == len(text)
-    except OSError:
-        ok = False
+    except OSError as error:
+        ok = None if error.errno == errno.ENOSPC else False
     return start, time.monotonic(), ok
 
 
@@ -109,7 +111,8 @@ class Load:
         for node in cluster.nodes:
             self.add(node)
 
-    def add(self, node):
+    def add(self, node, never_fails=False):
+        """`node` may be a remote mount. With `never_fails`, only a full disk may fail its writes."""
         for actions in ([write_lines, write_batch], [write_lines, write_churn], [consume, consume, read_tail]):
             name = f"c{len(self.clients)}"
             path = self.cluster.root / f"events-{name}"
@@ -117,7 +120,7 @@ class Load:
                                               daemon=True)
             process.start()
             self.cluster.callback(process.kill)
-            self.clients.append((process, path))
+            self.clients.append((process, path, never_fails))
 
     def finish(self):
         """Stops the clients and returns their events."""
@@ -125,10 +128,12 @@ class Load:
         wait_until(lambda: int(cursor.read_text()) > 10, "the consumers have done some jobs")
         self.stop.set()
         events = []
-        for process, path in self.clients:
+        for process, path, never_fails in self.clients:
             process.join(PATIENCE_SECONDS)
             expect(process.exitcode == 0, f"a client hangs or has failed: {process.exitcode}")
             with open(path, "rb") as file:
                 while file.peek(1):
-                    events.append(pickle.load(file))
+                    events.append(event := pickle.load(file))
+                    if never_fails and isinstance(event, Write):
+                        expect(event.ok is not False, f"a write has failed: {event}")
         return events

@@ -73,6 +73,7 @@ def judge(cluster, events, segment_entries):
         expect(node.walrus("check").startswith("clean"), f"the log of node {node.id} is not clean")
     writes = [event for event in events if isinstance(event, Write)]
     acks = sum(isinstance(event, Delivery) and bool(event.acked) for event in events)
-    expect(any(write.ok for write in writes) and acks > 0, "the clients got nothing done")
-    return (f"{sum(write.ok for write in writes)} writes acknowledged, {sum(not write.ok for write in writes)} failed, "
+    written = sum(bool(write.ok) for write in writes)
+    expect(written > 0 and acks > 0, "the clients got nothing done")
+    return (f"{written} writes acknowledged, {len(writes) - written} failed, "
             f"{acks} jobs done, {sealed} segments sealed")

@@ -8,7 +8,8 @@ few=(--runs=1 --duration=100ms --bytes=2M --dir="$tmp/bench" --json)
 expect 0 "$WALRUS" bench cluster "${few[@]}" --no-nats
 json '[row.get("side") or row["what"] for row in o] == ["walrus batches", "bare libraft loop", "walrus PUT, pipelined",
     "bare libraft loop", "walrus PUT", "bare libraft loop", "failover", "peak memory, replicating",
-    "peak memory, catching up"] + ["ls -l on a follower"] * __import__("os").access("/dev/fuse", 2)'
+    "peak memory, catching up"] + ["ls -l on a follower", "remote mount, cat >>", "remote mount, cat",
+    "remote mount, echo >>", "remote mount, followers"] * __import__("os").access("/dev/fuse", 2)'
 json 'all(row.get("entries_per_second", row.get("value")) > 0 for row in o)'
 if command -v nats-server >/dev/null; then
     expect 0 "$WALRUS" bench cluster "${few[@]}" pipelined

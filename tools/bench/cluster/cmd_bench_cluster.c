@@ -120,6 +120,37 @@ static int run_memory(struct cluster_bench *cluster)
     return CLI_OK;
 }
 
+static void report_speed(const struct cluster_bench *cluster, const char *what, double seconds[2][BENCH_RUNS_MAX],
+                         uint64_t bytes)
+{
+    double own_s = bench_median(seconds[0], cluster->options.runs, NULL, NULL);
+    double remote_s = bench_median(seconds[1], cluster->options.runs, NULL, NULL);
+    char detail[96];
+
+    snprintf(detail, sizeof(detail), "%.0f MiB/s against %.0f MiB/s", (double)bytes / MIB / remote_s,
+             (double)bytes / MIB / own_s);
+    report(cluster, what, own_s / remote_s, "of a node's mount", detail);
+}
+
+static int run_remote(struct cluster_bench *cluster)
+{
+    uint64_t bytes = cluster->memory_bytes / 2 / cluster->options.runs;
+    struct remote_figures figures;
+
+    if (access("/dev/fuse", W_OK) != 0) {
+        cli_note(cluster->bench.cli, "the row remote needs /dev/fuse; skipping it");
+        return CLI_OK;
+    }
+    int status = remote_measure(&cluster->bench, cluster->options.runs, bytes, &figures);
+    if (status != CLI_OK)
+        return status;
+    report_speed(cluster, "remote mount, cat >>", figures.append_s, bytes);
+    report_speed(cluster, "remote mount, cat", figures.read_s, bytes);
+    report(cluster, "remote mount, echo >>", figures.round_trips, "round trips", "open, write and close");
+    report(cluster, "remote mount, followers", figures.connections, "connections", "1,000 readers of .follow");
+    return CLI_OK;
+}
+
 /* ---- the rows ---- */
 
 static const struct row {
@@ -129,6 +160,7 @@ static const struct row {
 } rows[] = {
     {"batches", THREADS, run_batches}, {"pipelined", THREADS, run_pipelined}, {"single", 1, run_single},
     {"failover", 1, run_failover},     {"memory", THREADS, run_memory},       {"listing", 1, run_listing},
+    {"remote", 1, run_remote},
 };
 #define ROW_COUNT (sizeof(rows) / sizeof(rows[0]))
 
@@ -242,7 +274,8 @@ static int run_bench_cluster(struct cli *cli, int argc, char **argv)
 static const struct argp_option bench_cluster_options[] = {
     {"runs", KEY_RUNS, "N", 0, "runs of each side, 1 to 101 (default 3)", 0},
     {"duration", KEY_DURATION, "TIME", 0, "length of a run (default 2s)", 0},
-    {"bytes", KEY_BYTES, "BYTES", 0, "data for the row memory; it needs four times as much disk (default 1G)", 0},
+    {"bytes", KEY_BYTES, "BYTES", 0, "data for the rows memory and remote; needs four times as much disk (default 1G)",
+     0},
     {"election-timeout", KEY_ELECTION, "TIME", 0, "election timeout of the walrus nodes (default 1s)", 0},
     {"no-nats", KEY_NO_NATS, NULL, 0, "do not measure NATS, even if it is installed", 0},
     BENCH_DIR_OPTION,
@@ -263,7 +296,8 @@ const struct command cmd_bench_cluster = {
         "The rows, all by default: batches (four clients of the control socket, 256 entries each); pipelined (four TCP "
         "clients with 256 PUTs in flight each); single (one PUT at a time); failover (the time from killing the leader "
         "until a write succeeds); memory (the peak of any node while replicating, and while a new node catches up); "
-        "listing (the time of ls -l with 2,000 topics on a follower's mount, against that on a single node).\n\n"
+        "listing (the time of ls -l with 2,000 topics on a follower's mount, against that on a single node); "
+        "remote (a remote mount against the leader's own: cat >>, cat, round trips and connections).\n\n"
         "The libraft loop has no client and stores only its Raft log. It packs the payloads into entries of 256 KiB "
         "and "
         "keeps four in flight. walrus and the loop sync before they acknowledge; NATS does not.\n\n"

@@ -120,6 +120,10 @@ static int serve(struct bench *bench, struct server *server, const char *const *
         words[count++] = server->mount;
         words[count++] = "-oauto_unmount";
     }
+    if (((struct servers *)bench->context)->key[0] != '\0') {
+        words[count++] = "--cluster-key";
+        words[count++] = ((struct servers *)bench->context)->key;
+    }
     while (*flags != NULL)
         words[count++] = *flags++;
     return server_start(bench, server, words);
@@ -157,8 +161,7 @@ static bool all_vote(struct bench *bench, void *unused)
     return all;
 }
 
-/* After servers_begin(), whose exit code is `status`. */
-static int start_nodes(struct bench *bench, int status)
+int nodes_start(struct bench *bench, int status)
 {
     for (unsigned i = 0; status == CLI_OK && i < REPLICAS; i++) {
         status = start_node(bench, i);
@@ -172,7 +175,7 @@ static int start_nodes(struct bench *bench, int status)
 
 static int start(struct bench *bench)
 {
-    return start_nodes(bench, servers_begin(bench));
+    return nodes_start(bench, servers_begin(bench));
 }
 
 static bool has_caught_up(struct bench *bench, void *server)
@@ -339,7 +342,7 @@ int nodes_measure_listing(struct bench *bench, unsigned runs, double *on_followe
         status = server_add_mount(bench, follower);
     if (status == CLI_OK)
         status = server_add_mount(bench, single);
-    status = start_nodes(bench, status);
+    status = nodes_start(bench, status);
     if (status != CLI_OK)
         return status;
     status = serve(bench, single, (const char *[]){NULL});

@@ -50,6 +50,7 @@ int servers_begin(struct bench *bench)
     struct servers *servers = bench->context;
 
     snprintf(servers->dir, sizeof(servers->dir), "%s/servers", bench->dir);
+    servers->key[0] = '\0';
     bool created = mkdir(servers->dir, 0700) == 0;
     for (unsigned i = 0; created && i < SERVERS_MAX; i++) {
         struct server *server = &servers->list[i];

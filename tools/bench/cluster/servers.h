@@ -20,8 +20,9 @@ struct server {
 struct servers {
     struct server list[SERVERS_MAX];
     char dir[BENCH_PATH_BYTES + 16];
-    uint64_t election_ms; /* of walrus */
-    void *side;           /* the running side's own state */
+    char key[BENCH_PATH_BYTES + 32]; /* the cluster key's file; empty: none */
+    uint64_t election_ms;            /* of walrus */
+    void *side;                      /* the running side's own state */
 };
 
 /* Picks free ports and creates the directories. Returns an exit code, having printed the reason. */

@@ -13,6 +13,9 @@
 struct bench_side nodes_side_batches(void);   /* through the control socket */
 struct bench_side nodes_side_puts(bool many); /* over TCP */
 
+/* Starts three nodes after servers_begin(), whose exit code is `status`. Returns an exit code. */
+int nodes_start(struct bench *bench, int status);
+
 /* Kills the leader, and measures how long a PUT on a follower then takes. Returns an exit code. */
 int nodes_measure_failover(struct bench *bench, double *seconds);
 
@@ -30,6 +33,20 @@ struct nodes_memory {
 
 /* Replicates bench->limit_per_thread entries for each thread, then lets a fourth node join. Returns an exit code. */
 int nodes_measure_memory(struct bench *bench, struct nodes_memory *memory);
+
+/* ---- remote.c: a remote mount ---- */
+
+#define REMOTE_FOLLOWERS 1000U
+
+struct remote_figures {
+    double append_s[2][BENCH_RUNS_MAX]; /* of `cat >>`, on the leader's own mount and on the remote one */
+    double read_s[2][BENCH_RUNS_MAX];
+    double round_trips; /* of one `echo >>` */
+    double connections; /* that the mount has made by the time it has served its followers */
+};
+
+/* Appends and reads `bytes` on each mount, in turn and `runs` times. Returns an exit code. */
+int remote_measure(struct bench *bench, unsigned runs, uint64_t bytes, struct remote_figures *figures);
 
 /* ---- bare_raft.c: libraft with a state machine that does nothing ---- */
 
