@@ -166,7 +166,7 @@ static void put_draft_item(struct handover *draft, const struct item_header *hea
         return;
     }
     at = mempcpy(mempcpy(at, header, sizeof *header), name, header->name_bytes);
-    if (header->value_bytes > 0) {
+    if (value != NULL) {
         memcpy(at, value, header->value_bytes);
     }
 }
