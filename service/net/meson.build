@@ -3,8 +3,8 @@ service_sources += files(
   'credential.c',
   'link.c',
   'listener.c',
-  have_cluster ? 'tls.c' : 'tls_missing.c',
+  openssl.found() ? 'tls.c' : 'tls_missing.c',
 )
-if have_cluster
+if openssl.found()
   service_dependencies += openssl
 endif
