@@ -18,7 +18,7 @@ static void print_commands(FILE *stream)
           stream);
     for (size_t i = 0; i < command_count; i++) {
         if (!commands[i]->hidden)
-            fprintf(stream, "  %-17s %s\n", commands[i]->name, commands[i]->summary);
+            fprintf(stream, "  %-18s %s\n", commands[i]->name, commands[i]->summary);
     }
     fputs("\nRun `walrus COMMAND --help` for the options of a command.\nExit codes: 0 success, 1 nothing to consume, "
           "64 usage error, 65 damaged or invalid data,\n66 no such topic, group or log, 69 unavailable, 74 I/O error, "
@@ -70,7 +70,7 @@ static int unknown_command(const struct cli *cli, int argc, char **argv)
     buffer_free(&guess);
     for (size_t i = 0; i < command_count; i++) {
         if (strncmp(commands[i]->name, argv[0], length) == 0 && commands[i]->name[length] == ' ')
-            fprintf(to, "  walrus %-17s %s\n", commands[i]->name, commands[i]->summary);
+            fprintf(to, "  walrus %-18s %s\n", commands[i]->name, commands[i]->summary);
     }
     return asked ? CLI_OK : CLI_USAGE;
 }
