@@ -148,6 +148,11 @@ static enum walrus_code settle(struct fs *fs, struct open_file *file, const stru
     if (answer->verb == JOB_EXTEND) {
         return consumer_extend(file->consuming->consumer, answer->time_ms, tally, error);
     }
+    if (answer->verb == JOB_ACK && file->consuming->owes_nack && consumer_has_unsettled(file->consuming->consumer)) {
+        static const char text[] = "cannot acknowledge: an earlier nack has timed out; repeat it first";
+        fs_note_error(fs, EINVAL, text);
+        return service_fail(error, WALRUS_E_INVALID, EINVAL, "%s", text);
+    }
     if (answer->verb == JOB_ACK) {
         return consumer_settle(file->consuming->consumer, CONSUMER_ACKNOWLEDGE, NULL, tally, error);
     }
@@ -158,6 +163,7 @@ static enum walrus_code settle(struct fs *fs, struct open_file *file, const stru
         code = consumer_settle(file->consuming->consumer, CONSUMER_REJECT, &rules, tally, error);
         note_moved(fs, file, &rules, tally->dead_letters);
     }
+    file->consuming->owes_nack = code == WALRUS_E_TIMED_OUT;
     return code;
 }
 

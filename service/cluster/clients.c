@@ -14,7 +14,7 @@ static enum walrus_code send_command(void *context, const struct buffer *command
     if (code == WALRUS_OK && shard->machine.level < LEVEL_DIGESTS)
         return service_fail(error, WALRUS_E_INVALID, ENOTSUP,
                             "cannot serve remote clients or revoke credentials before cluster level %d; run 'walrus "
-                            "cluster upgrade'",
+                            "cluster upgrade' on a node",
                             LEVEL_DIGESTS);
     return code == WALRUS_OK ? replica_command(shard->service, COMMAND_CLIENTS, command->bytes, command->length, error)
                              : code;

@@ -33,7 +33,7 @@ def check_functions(headers, pages):
     declared = {}
     for header in sorted(headers.glob("*.h")):
         text = re.sub(r"/\*.*?\*/", "", header.read_text(), flags=re.S)
-        for prototype, name in re.findall(r"^((?:enum|const|void|bool|uint64_t|int|struct)[\w *]*?(walrus_\w+)\([^;{]*\);)", text, re.M):
+        for prototype, name in re.findall(r"^((?:enum|const|void|bool|uint32_t|uint64_t|int|struct)[\w *]*?(walrus_\w+)\([^;{]*\);)", text, re.M):
             declared[name] = "".join(prototype.split())
     named, shown, found = [], {}, []
     for page in pages:
