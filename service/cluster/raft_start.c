@@ -135,6 +135,16 @@ static int start(struct raft_node *node)
     return status == 0 ? raft_start(&node->raft) : status;
 }
 
+/* libraft elects the only voter of a log at once. This log is from the time when the node had no peers. */
+static bool leads_by_mistake(struct raft_node *node)
+{
+    struct shard *shard = node->shard;
+    pthread_mutex_lock(&shard->mutex);
+    bool has_peers = roster_voters(&shard->identity.roster) > 1;
+    pthread_mutex_unlock(&shard->mutex);
+    return has_peers && shard->in_doubt && raft_state(&node->raft) == RAFT_LEADER;
+}
+
 enum walrus_code raft_node_start(struct raft_node *node, struct walrus_error *error)
 {
     struct shard *shard = node->shard;
@@ -142,11 +152,17 @@ enum walrus_code raft_node_start(struct raft_node *node, struct walrus_error *er
         return service_fail(error, WALRUS_E_DAMAGED, EBADMSG,
                             "cannot recover: this node's copy of the log is damaged; start it without --recover beside "
                             "another survivor first, or choose that one");
+    bool stands_alone = recovers(shard);
     enum walrus_code code = check_files(node, error);
     if (code == WALRUS_OK)
         code = begin_witness(node, error);
     int status = code == WALRUS_OK ? start(node) : 0;
     node->caution.started_ms = node->caution.led_ms = monotonic_ms();
+    if (code == WALRUS_OK && status == 0 && !stands_alone && leads_by_mistake(node))
+        return service_fail(error, WALRUS_E_DAMAGED, EBADMSG,
+                            "the Raft log in '%s' is older than the cluster's other members; empty the data directory "
+                            "and start the node again",
+                            shard->files.raft_path);
     if (status == 0)
         return code;
     return service_fail(error, status == RAFT_CORRUPT ? WALRUS_E_DAMAGED : WALRUS_E_IO, EIO,

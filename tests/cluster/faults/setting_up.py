@@ -88,6 +88,24 @@ class OneCluster(unittest.TestCase):
 
 
 class Mistakes(unittest.TestCase):
+    def test_a_founder_with_its_first_raft_log_does_not_lead_alone(self):
+        with Cluster(*FLAGS) as cluster:
+            one, = cluster.add(1)
+            raft, copy = one.data / ".shard-1" / "raft", one.disk / "copy"
+            one.stop()
+            shutil.copytree(raft, copy)
+            one.start()
+            cluster.add(2, 3)
+            await_sound(*cluster.nodes)
+            one.stop()
+            shutil.rmtree(raft)
+            shutil.copytree(copy, raft)
+            for _ in range(2):
+                self.assertIn("older than the cluster's other members", one.refusal())
+            shutil.rmtree(one.data)
+            one.start("--join", cluster.nodes[1].address)
+            await_sound(one)
+
     def test_an_address_is_checked_before_it_is_stored(self):
         with Cluster(*FLAGS) as cluster:
             node = cluster.prepare(1)
