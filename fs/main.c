@@ -64,25 +64,28 @@ static int prepare_mountpoint(struct fs_options *options)
     return 0;
 }
 
-static int check_revive(const struct fs_options *options)
+static int check_revive(struct fs_options *options)
 {
     const struct extension *extension = extension_next(options, NULL);
     struct rlimit file_size;
+    char why[160] = "";
     if (!options->revive || options->is_successor) {
         return 0;
     }
     if (options->mountpoint == NULL) {
-        report("cannot use -o revive without a mount; let a service manager restart the daemon");
+        (void)snprintf(why, sizeof why, "without a mount; let a service manager restart the daemon");
     } else if (extension != NULL) {
-        report("cannot use -o revive with %s: a new daemon cannot take its connections over", extension->name);
+        (void)snprintf(why, sizeof why, "with %s: a new daemon cannot take its connections over", extension->name);
     } else if (options->transport == TRANSPORT_URING) {
-        report("cannot use -o revive with -o transport=uring: the kernel ends such a mount when its daemon dies");
+        (void)snprintf(why, sizeof why, "with -o transport=uring: the kernel ends such a mount when its daemon dies");
     } else if (getrlimit(RLIMIT_FSIZE, &file_size) == 0 && file_size.rlim_cur != RLIM_INFINITY) {
-        report("cannot use -o revive under a file size limit (ulimit -f): it also limits the daemon's saved state");
+        (void)snprintf(why, sizeof why, "under a file size limit (ulimit -f): it also limits the daemon's saved state");
     } else {
         return 0;
     }
-    return EX_USAGE;
+    options->revive = false;
+    report("%s -o revive %s", options->revive_is_optional ? "not using" : "cannot use", why);
+    return options->revive_is_optional ? 0 : EX_USAGE;
 }
 
 static int start(struct fs_options *options)

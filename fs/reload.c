@@ -136,7 +136,8 @@ static void compare(const struct fs_options *options, const struct fs_options *f
     if (options->guard_mountpoint != fresh->guard_mountpoint) {
         add(changes->waiting, "guard");
     }
-    if (options->revive != fresh->revive || options->revive_limit != fresh->revive_limit ||
+    if ((options->revive != fresh->revive && !fresh->revive_is_optional) ||
+        options->revive_limit != fresh->revive_limit ||
         options->revive_reset_ms.value != fresh->revive_reset_ms.value) {
         add(changes->waiting, "revive");
     }

@@ -86,7 +86,7 @@ void options_print_help(void)
           "Daemon:\n"
           "    -o config=FILE          read `option = value` lines from FILE, or none\n"
           "                            (default " CONFIG_DEFAULT_PATH "); the command line wins\n"
-          "    -o revive               start a new daemon after a crash; open files go on working\n"
+          "    -o revive[=auto]        start a new daemon after a crash; open files go on working\n"
           "    -o revive_limit=N       give up after more than N crashes in a row (default 10)\n"
           "    -o revive_reset=TIME    a daemon that served this long ends such a row (default 10s)\n"
           "    -o metrics=HOST:PORT    serve /metrics and /healthz over HTTP (default: off)\n"

@@ -30,6 +30,14 @@ static bool parse_opposite_flag(const char *text, void *field, struct walrus_err
     return valid;
 }
 
+/* It sets two fields, so it gets the options as a whole. */
+static bool parse_revive(const char *text, void *field, struct walrus_error *error)
+{
+    struct fs_options *options = field;
+    options->revive = options->revive_is_optional = strcmp(text, "auto") == 0;
+    return options->revive_is_optional || parse_flag(text, &options->revive, error);
+}
+
 static bool parse_atomic_flag(const char *text, void *field, struct walrus_error *error)
 {
     bool value = false;
@@ -184,7 +192,7 @@ static const struct option_rule {
     {"ro", parse_atomic_flag, AT(read_only)},
     {"showctl", parse_atomic_flag, AT(show_control_files)},
     {"guard", parse_flag, AT(guard_mountpoint)},
-    {"revive", parse_flag, AT(revive)},
+    {"revive", parse_revive, 0},
     {"revive_limit", parse_count, AT(revive_limit)},
     {"revive_reset", parse_time_ms, AT(revive_reset_ms)},
     {"no_uring", parse_flag, AT(log.io_uring_disabled)},

@@ -65,6 +65,7 @@ struct fs_options {
     struct optional_number undo_bytes;
     bool guard_mountpoint; /* the bare mount point stays unwritable between mounts */
     bool revive;
+    bool revive_is_optional; /* revive=auto: `revive` is cleared where it cannot work */
     uint64_t revive_limit; /* of crashes in a row */
     struct optional_number revive_reset_ms; /* a daemon that served for so long ends such a row */
     int keeper_fd; /* in the first daemon of a keeper (fs/revive/keeper.h); else -1 */

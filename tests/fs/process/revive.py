@@ -233,5 +233,14 @@ class Revive(rig.MountTest):
             self.assertEqual(done.returncode, code, done.stderr)
             self.assertIn(reason, done.stderr)
 
+    def test_auto_goes_on_where_it_cannot_revive(self):
+        with subprocess.Popen([WALRUSFS, "-f", "-o", "config=none,revive=auto", "other", "--no-mount"], cwd=self.work,
+                              text=True, stderr=subprocess.PIPE) as daemon:
+            try:
+                self.assertIn("not using -o revive without a mount", daemon.stderr.readline())
+                self.assertIn("serving", daemon.stderr.readline())
+            finally:
+                daemon.terminate()
+
 
 rig.main()
