@@ -19,7 +19,7 @@ def run(data, args, stdin=b''):
 
 def norm(b, data):
     t = b.decode('utf-8', 'backslashreplace').replace(data, 'DATA')
-    t = re.sub('"(id|created_ns|appended_ns|checkpointed_ns|time_ns|durable_sequence|durable)": ?\\d+', '"\\1":0', t)
+    t = re.sub('"(id|created_ns|appended_ns|checkpointed_ns|time_ns|lag_ns|durable_sequence|durable)": ?\\d+', '"\\1":0', t)
     t = re.sub('(?m)^(id|created|last entry|durable sequence) .*', '\\1', t)
     return re.sub('\\d{4}-\\d\\d-\\d\\dT[0-9TZ:.-]{9,}', 'TIME', t)
 alone, served = (T + '/alone', T + '/served')
@@ -28,6 +28,8 @@ for _ in range(100):
     if os.path.exists(served + '/control.sock') and os.path.ismount(T + '/mnt'):
         break
     time.sleep(0.05)
+run(alone, ['topic', 'create', 'first'])
+run(served, ['topic', 'create', 'first'])
 count = bad = 0
 
 def both(*args, stdin=b''):
