@@ -389,7 +389,7 @@ static void what_is_out_of_range_changes_nothing(void **state)
         {{.retention = {WALRUS_RETAIN_AGE, 0}}, WALRUS_SET_RETENTION},
         {{.framing = 3}, WALRUS_SET_FRAMING},
         {{.sync = {WALRUS_SYNC_EACH, 0}, .framing = 3}, WALRUS_SET_SYNC | WALRUS_SET_FRAMING},
-        {{.sync = {WALRUS_SYNC_EACH, 0}}, WALRUS_SET_SYNC | 1u << 3},
+        {{.sync = {WALRUS_SYNC_EACH, 0}}, WALRUS_SET_SYNC | 1u << 30},
     };
     for (size_t i = 0; i < sizeof(wrong) / sizeof(wrong[0]); i++)
         FAILS(WALRUS_E_INVALID, walrus_topic_configure(topic, &wrong[i].settings, wrong[i].which, &failure));
