@@ -44,7 +44,7 @@ start -o guard
 stop
 expect "when the option comes with the replacement of a dead mount" no "$(accepts)"
 chattr -i "$MNT"
-grep -q '^ExecStart=.* -o guard ' "$SYSTEMD_UNIT" || fail "the unit has no guard"
+grep -q '^ExecStart=.* -o guard[, ]' "$SYSTEMD_UNIT" || fail "the unit has no guard"
 
 # Another user cannot make a directory immutable, and takes the write permissions away. The private namespace has a
 # /dev/fuse that this user may open.

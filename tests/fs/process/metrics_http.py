@@ -32,6 +32,17 @@ ALERTS = {
     "WalrusNoLeader": ({"walrus_cluster_has_leader": "1x80 0x10"}, {"walrus_cluster_has_leader": "1x89 0"}),
     "WalrusReplicationLag": ({"walrus_cluster_replication_lag_entries": "5000x90"},
                              {"walrus_cluster_replication_lag_entries": "0x89 5000"}),
+    "WalrusLagOld": ({"walrus_group_lag_seconds": "0+60x90"}, {"walrus_group_lag_seconds": "600x90"}),
+    "WalrusManyJobsDelayed": ({"walrus_group_delayed_entries": "5000x90"},
+                              {"walrus_group_delayed_entries": "0x85 5000x5"}),
+    "WalrusNodeUnhealthy": ({'walrus_cluster_health{state="damaged"}': "1x90"},
+                            {'walrus_cluster_health{state="ok"}': "1x90",
+                             'walrus_cluster_health{state="healing"}': "0x89 1"}),
+    "WalrusNodeRepaired": ({"walrus_cluster_damages_total": "0x80 1x10"}, {"walrus_cluster_damages_total": "1x90"}),
+    "WalrusNodeCannotVote": ({"walrus_cluster_votes": "0x90"}, {"walrus_cluster_votes": "1x85 0x5"}),
+    "WalrusNodeFull": ({"walrus_cluster_room_bytes": "0x90"}, {"walrus_cluster_room_bytes": "4096x90"}),
+    "WalrusClockWrong": ({"walrus_cluster_clock_offset_seconds": "-60x90"},
+                         {"walrus_cluster_clock_offset_seconds": "1x90"}),
 }
 
 

@@ -69,5 +69,7 @@ done
 chown 0:0 "$DATA/mark" && chmod 600 "$DATA/mark"
 message=$(owner topic ls 2>&1 >/dev/null)
 expect "what is said of a mark that is root's" "" "$message"
+expect "the mark after a command that only reads" 0 "$(stat -c %u "$DATA/mark")"
+expect "what is said by a writer" "" "$(echo 8 | owner produce t 2>&1)"
 expect "the mark" 4242 "$(stat -c %u "$DATA/mark")"
 finish
