@@ -259,6 +259,28 @@ static void receive_result(struct raft_node *node, struct raft_message *message)
     node->receive(&node->io, message);
 }
 
+/*
+ * Guard: a node that has not received its promotion refuses its vote, which the candidate may need to send it. A
+ * candidate asks only its voters, so the node answers as one. A vote changes no configuration.
+ */
+static void receive_vote_request(struct raft_node *node, struct raft_message *message)
+{
+    const struct raft_configuration *members = &node->raft.configuration;
+    struct raft_server *self = NULL;
+    for (unsigned i = 0; i < members->n; i++) {
+        if (members->servers[i].id == node->raft.id && members->servers[i].role != RAFT_VOTER &&
+            raft_state(&node->raft) == RAFT_FOLLOWER)
+            self = &members->servers[i];
+    }
+    const struct raft_server *servers = members->servers;
+    int role = self != NULL ? self->role : RAFT_VOTER;
+    if (self != NULL)
+        self->role = RAFT_VOTER;
+    node->receive(&node->io, message);
+    if (self != NULL && members->servers == servers)
+        self->role = role;
+}
+
 static void on_receive(struct raft_io *io, struct raft_message *message)
 {
     struct raft_node *node = node_of(io);
@@ -277,6 +299,8 @@ static void on_receive(struct raft_io *io, struct raft_message *message)
         receive_install(node, message, !node->shard->stopping);
     else if (message->type == RAFT_APPEND_ENTRIES)
         receive_entries(node, message);
+    else if (message->type == RAFT_REQUEST_VOTE)
+        receive_vote_request(node, message);
     else
         node->receive(io, message);
 }

@@ -4,7 +4,7 @@ import shutil
 import subprocess
 import unittest
 
-from damage import await_sound
+from damage import await_sound, damage_text
 from nodes import PATIENCE_SECONDS, WALRUS, Client, Cluster, numbered, run_tests, wait_until
 
 FLAGS = ["--election-timeout", "300ms", "--write-timeout", "60s"]
@@ -88,6 +88,17 @@ class OneCluster(unittest.TestCase):
 
 
 class Mistakes(unittest.TestCase):
+    def test_a_node_that_lacks_its_promotion_votes(self):
+        with Cluster(*FLAGS) as cluster:
+            one, two = cluster.add(1, 2)
+            one.walrus("produce", "t", input="kept\n")
+            for node in (one, two):
+                node.kill()
+            damage_text(two, "open_segment", two.address + "\0\1")  # a member's address, and the role "voter"
+            cluster.start_all()
+            await_sound(one, two)
+            self.assertEqual(two.walrus("cat", "t"), "kept\n")
+
     def test_a_founder_with_its_first_raft_log_does_not_lead_alone(self):
         with Cluster(*FLAGS) as cluster:
             one, = cluster.add(1)
