@@ -7,6 +7,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "tools/cli/programs.h"
 #include "tools/cli/remote_log.h"
 #include "tools/cmd/commands.h"
 
@@ -23,14 +24,7 @@ struct mount {
 static void run_daemon(char *const argv[])
 {
     char path[PATH_MAX];
-    ssize_t length = readlink("/proc/self/exe", path, sizeof(path) - sizeof("/walrusfs"));
-
-    if (length > 0) {
-        path[length] = '\0';
-        strcpy(strrchr(path, '/'), "/walrusfs");
-        execv(path, argv);
-    }
-    execvp("walrusfs", argv);
+    execvp(program_find("walrusfs", "../fs", ".", path) ? path : "walrusfs", argv);
 }
 
 static error_t parse_mount(int key, char *argument, struct argp_state *state)
