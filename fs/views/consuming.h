@@ -31,7 +31,7 @@ struct consuming {
 
     /* O_NONBLOCK */
     size_t piece_done; /* bytes of entries.items[0] that were returned */
-    bool owes_nack; /* a nack has timed out, so an ack would cover its entries by mistake */
+    bool owes_nack;    /* a nack has timed out, so an ack would cover its entries by mistake */
     bool piece_active;
 };
 
