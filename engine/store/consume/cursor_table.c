@@ -96,11 +96,11 @@ static struct group_cursor *enter(struct walrus_topic *topic, struct group *grou
 /* Nothing ends delays while no handle is open, and on a replica a peek does not end them either. */
 static void resume_delays(struct group_cursor *cursor)
 {
+    if (cursor->claims.outstanding.delayed_entries == 0)
+        return;
     pthread_mutex_lock(&cursor->lock);
-    if (cursor->claims.outstanding.delayed_entries > 0) {
-        group_cursor_expire_locked(cursor);
-        cursor_worker_note_leases(cursor);
-    }
+    group_cursor_expire_locked(cursor);
+    cursor_worker_note_leases(cursor);
     group_cursor_unlock(cursor);
 }
 

@@ -53,7 +53,7 @@ struct outstanding {
     struct outstanding_range *root;
     uint64_t held_entries; /* by somebody, lease ended or not */
     uint64_t given_back_entries;
-    uint64_t delayed_entries; /* of those */
+    _Atomic uint64_t delayed_entries; /* of those; an open reads it without the lock */
     size_t range_count;
     uint64_t random;
     struct outstanding_range *spare; /* saves an allocation for each take */
