@@ -273,6 +273,7 @@ enum option_outcome option_set(struct fs_options *options, const char *name, con
     const char *text = value != NULL ? value : "yes";
     bool valid;
     if (rule != NULL && value == NULL && rule->parse != parse_flag && rule->parse != parse_atomic_flag &&
+        rule->parse != parse_revive &&
         rule->parse != parse_opposite_flag) {
         snprintf(error.message, sizeof error.message, "a value is required (see walrusfs --help)");
         valid = false;

@@ -153,7 +153,9 @@ class Revive(rig.MountTest):
 
     def test_a_long_listing_fails_instead_of_ending_early(self):
         self.start("sync=none")
-        (self.mnt / ".batch").write_text("".join(f"{number:0200}\tx\n" for number in range(300)) + "COMMIT\n")
+        for first in range(0, 300, 20):  # TSan ends a thread that holds more than 64 locks
+            lines = "".join(f"{number:0200}\tx\n" for number in range(first, first + 20))
+            (self.mnt / ".batch").write_text(lines + "COMMIT\n")
         with os.scandir(self.mnt) as names:
             next(names)
             self.crash()
