@@ -45,8 +45,12 @@ static int open_kind(struct request *request, struct open_file *file, const stru
     int status = file->kind->open != NULL ? file->kind->open(request, file, node) : 0;
     if (status != 0) {
         open_files_close(request->fs, file);
+        return status;
     }
-    return status;
+    /* Publishes the kind's part to whoever locks the file next. Otherwise only the kernel would order the two. */
+    pthread_mutex_lock(&file->mutex);
+    pthread_mutex_unlock(&file->mutex);
+    return 0;
 }
 
 /* What the kernel is told of an open file, and its node of one more: before the answer, so that whoever looks the name
