@@ -5,7 +5,7 @@
 : "${WALRUS:?}"
 examples=$FS_TESTS/../../examples/workers
 setup
-start -o retention=all
+start -o "retention=all,transport=${WALRUS_TEST_TRANSPORT:-plain}"
 export WALRUS_DATA_DIR=$DATA
 cd "$MNT" || exit 99
 

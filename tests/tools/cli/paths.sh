@@ -123,7 +123,7 @@ start -o allow_other,key=second
 eventually runs 1
 crash
 eventually flock -n scratch/busy true
-start -o allow_other,key=second
+start -o allow_other,key=second,transport=plain
 eventually runs 2
 ./walrus restart mnt >/dev/null 2>&1 || fail "restart"
 expect "held across the restart" 3 "$(./walrus consume -n 1 ./mnt/team)"

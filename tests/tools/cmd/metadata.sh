@@ -65,7 +65,7 @@ END
 same "the environment of jobs" wanted.jobs got
 [ ! -e pwned ] || fail "a key was executed"
 
-start
+start -o transport=plain
 produce_and_read served
 same ".records" wanted <(fields <"$MNT/.records/served")
 expect "size" 19 "$(stat -c %s "$MNT/served")"

@@ -18,7 +18,7 @@ worker=$!
 eventually runs 1
 crash
 eventually flock -n busy true
-start
+start -o transport=plain
 eventually runs 2
 "$WALRUS" restart "$MNT" >/dev/null 2>&1 || fail "restart"
 touch go
