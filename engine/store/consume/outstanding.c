@@ -278,7 +278,9 @@ void outstanding_clear(struct outstanding *set)
 {
     clear(set->root);
     free(set->spare);
-    *set = (struct outstanding){.random = set->random};
+    set->root = set->spare = NULL;
+    set->held_entries = set->given_back_entries = set->range_count = 0;
+    set->delayed_entries = 0; /* by an atomic store, which assigning the struct is not */
 }
 
 bool outstanding_add(struct outstanding *set, const struct outstanding_span *span, const struct claim_terms *claim)
