@@ -48,7 +48,14 @@ endif
 
 microhttpd = dependency('libmicrohttpd', required: get_option('metrics_http').disable_auto_if(not get_option('mount')))
 editline = dependency('libedit', required: get_option('line_editing').disable_auto_if(not get_option('tools')))
-foreach macro, found : {'CLUSTER': have_cluster, 'METRICS_HTTP': microhttpd.found(), 'LINE_EDITING': editline.found()}
+have_kafka = true
+kafka_libraries = []
+foreach name : ['zlib', 'liblz4', 'libzstd', 'snappy', 'openssl']
+  kafka_libraries += dependency(name, required: get_option('kafka'))
+  have_kafka = have_kafka and kafka_libraries[-1].found()
+endforeach
+
+foreach macro, found : {'CLUSTER': have_cluster, 'KAFKA': have_kafka, 'METRICS_HTTP': microhttpd.found(), 'LINE_EDITING': editline.found()}
   if found
     add_project_arguments('-DWALRUS_' + macro, language: 'c')
   endif
