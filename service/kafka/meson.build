@@ -1,1 +1,4 @@
-service_sources += files()
+if have_kafka
+  service_dependencies += kafka_libraries
+  subdir('wire')
+endif

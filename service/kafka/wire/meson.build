@@ -1,0 +1,6 @@
+service_sources += files(
+  'api.c',
+  'codec.c',
+  'errors.c',
+  'request.c',
+)

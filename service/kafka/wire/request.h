@@ -1,0 +1,77 @@
+/*
+ * request.h - what a handler of a Kafka call gets.
+ *
+ * Each connection has a thread, which runs one handler at a time, so a handler may block. Its stack is small: keep
+ * buffers above 16 KiB on the heap. A handler reads the body from `in` and writes the body of the reply to `out`, each
+ * with its last tagged fields. If `in` or `out` has failed afterwards, the connection ends without a reply. A handler
+ * changes nothing until it has read the whole request.
+ */
+#ifndef WALRUS_KAFKA_REQUEST_H
+#define WALRUS_KAFKA_REQUEST_H
+
+#include "service/core/mutation.h"
+#include "service/kafka/wire/api.h"
+#include "service/kafka/wire/codec.h"
+#include "service/kafka/wire/errors.h"
+#include "service/net/address.h"
+#include "service/net/credential.h"
+
+#define KAFKA_BROKERS_MAX 64
+
+struct kafka_broker {
+    int32_t id; /* the node's id; 1 without a cluster */
+    int32_t port;
+    char host[ADDRESS_MAX];
+};
+
+/* What all connections of a port share. */
+struct kafka_site {
+    struct service *service;
+    struct kafka_broker self;
+    bool is_cluster;
+    /* Fills up to KAFKA_BROKERS_MAX live brokers in the order of their ids, and returns how many. Never waits. */
+    size_t (*list_brokers)(void *context, struct kafka_broker *brokers);
+    void *context;
+};
+
+/* Lets other threads end a handler's wait. A connection has one. */
+struct kafka_waiter {
+    int socket_fd;
+    int wake_fd; /* an eventfd */
+};
+
+struct kafka_request {
+    const struct kafka_site *site;
+    enum kafka_api_key key;
+    int16_t version;
+    struct walrus_slice client_id; /* never null */
+    const char *host;              /* the client's IP address */
+    const struct credential *user; /* without a login: all rights and no uid; a read-only log leaves only RIGHT_READ */
+    struct kafka_waiter *waiter;
+    struct kafka_reader in;
+    struct kafka_writer out;
+};
+
+enum kafka_wakeup {
+    KAFKA_WOKEN, /* possibly by a call that was meant for an earlier wait, so check the condition again */
+    KAFKA_TIMED_OUT,
+    KAFKA_CANCELLED /* the client has gone, or the server is stopping: return soon */
+};
+
+/* Waits until `deadline_ms`, a time of monotonic_ms(). A kafka_wake() since the last wait ends it at once. */
+enum kafka_wakeup kafka_wait(struct kafka_waiter *waiter, uint64_t deadline_ms);
+
+/* Any thread may call this, also with a lock held. The waiter is valid only until its handler returns. */
+void kafka_wake(struct kafka_waiter *waiter);
+
+/* Reads the last tagged fields. True if the request was well formed. */
+bool kafka_end_request(struct kafka_request *request);
+
+/* True if the user may do an operation of operation.h, with the arguments that access_check() needs for it. */
+bool kafka_may(const struct kafka_request *request, unsigned operation, struct mutation *arguments);
+
+/* Logs why a request was refused, because most replies have no room for a message. Ten a second at most. */
+__attribute__((format(printf, 2, 3))) void kafka_log_refusal(const struct kafka_request *request, const char *format,
+                                                             ...);
+
+#endif

@@ -1,0 +1,33 @@
+/*
+ * topics.h - Kafka's topics and partitions in the log's names. A file is a topic with one partition. A partitioned
+ * directory is a topic whose partitions are its files.
+ */
+#ifndef WALRUS_KAFKA_TOPICS_H
+#define WALRUS_KAFKA_TOPICS_H
+
+#include "service/kafka/wire/request.h"
+
+struct kafka_topic {
+    enum kafka_error error; /* of the search; the rest, except a valid name, is set only without one */
+    uint64_t id;            /* of the file or directory */
+    uint32_t partition_count;
+    bool is_directory;
+    char name[WALRUS_NAME_MAX + 1];
+};
+
+/* Looks a topic up. In a cluster, "unknown" is the answer only after a barrier. Returns topic->error. */
+enum kafka_error kafka_topic_find(const struct kafka_request *request, struct walrus_slice name,
+                                  struct kafka_topic *topic);
+
+/* The name of a partition's file. Fails with topic->error, or if there is no such partition. */
+enum kafka_error kafka_partition_name(const struct kafka_topic *topic, int32_t partition,
+                                      char name[WALRUS_NAME_MAX + 1]);
+
+/* Opens a partition's file, and checks no rights. Close it with service_topic_close(). */
+enum kafka_error kafka_partition_open(const struct kafka_request *request, const struct kafka_topic *topic,
+                                      int32_t partition, struct service_topic **opened);
+
+/* The reverse: the file `name` is partition `*partition` of the topic that its first `*length` bytes name. */
+enum kafka_error kafka_partition_of(struct service *service, const char *name, size_t *length, int32_t *partition);
+
+#endif
