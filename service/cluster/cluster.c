@@ -20,10 +20,10 @@
 #include "service/cluster/peer_server.h"
 #include "service/cluster/raft_loop.h"
 #include "service/node/upkeep.h"
+#include "service/router/directory_calls.h"
 #include "service/base/clock.h"
 #include "service/base/say.h"
 
-#define FIRST_SHARD 1
 
 struct node {
     struct shard shard; /* first, so that the node can stand for it */
