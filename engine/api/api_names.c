@@ -42,8 +42,9 @@ enum walrus_code walrus_list_topics(struct walrus_log *log, int (*visit)(const s
     return names_list(log, NULL, visit, context, error);
 }
 
-enum walrus_code walrus_namespace_create(struct walrus_log *log, const char *name,
-                                         const struct walrus_attributes *attributes, struct walrus_error *error)
+static enum walrus_code create_namespace(struct walrus_log *log, const char *name,
+                                         const struct walrus_attributes *attributes, uint32_t partitions,
+                                         struct walrus_error *error)
 {
     enum walrus_code code = api_check_name(name, error);
     if (code == WALRUS_OK && attributes)
@@ -55,9 +56,42 @@ enum walrus_code walrus_namespace_create(struct walrus_log *log, const char *nam
     struct room_wanted wanted = {0};
     struct walrus_error own;
     do
-        code = names_create_namespace(log, name, attributes, &own);
+        code = names_create_namespace(log, name, attributes, partitions, &own);
     while (api_retry(log, &wanted, &code, &own));
     return error_pass(error, code, &own);
+}
+
+enum walrus_code walrus_namespace_create(struct walrus_log *log, const char *name,
+                                         const struct walrus_attributes *attributes, struct walrus_error *error)
+{
+    return create_namespace(log, name, attributes, 0, error);
+}
+
+static enum walrus_code check_partitions(uint32_t partitions, struct walrus_error *error)
+{
+    if (partitions == 0 || partitions > WALRUS_PARTITIONS_MAX)
+        return error_set(error, WALRUS_E_INVALID, 0, "the number of partitions must be from 1 to %u, not %u",
+                         WALRUS_PARTITIONS_MAX, partitions);
+    return WALRUS_OK;
+}
+
+enum walrus_code walrus_partitions_create(struct walrus_log *log, const char *name,
+                                          const struct walrus_attributes *attributes, uint32_t partitions,
+                                          struct walrus_error *error)
+{
+    enum walrus_code code = check_partitions(partitions, error);
+    return code == WALRUS_OK ? create_namespace(log, name, attributes, partitions, error) : code;
+}
+
+enum walrus_code walrus_partitions_grow(struct walrus_log *log, const char *name, uint32_t partitions,
+                                        struct walrus_error *error)
+{
+    enum walrus_code code = api_check_name(name, error);
+    if (code == WALRUS_OK)
+        code = check_partitions(partitions, error);
+    if (code == WALRUS_OK)
+        code = log_check_writable(log, error);
+    return code == WALRUS_OK ? names_grow_partitions(log, name, partitions, error) : code;
 }
 
 enum walrus_code walrus_namespace_remove(struct walrus_log *log, const char *name, struct walrus_error *error)

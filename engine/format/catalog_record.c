@@ -40,6 +40,7 @@ enum {
     FIELD_HELD = 21,
     FIELD_BACKOFF_MS = 22,
     FIELD_DROPS_UNFINISHED = 23,
+    FIELD_PARTITIONS = 24,
 };
 
 static uint32_t checksum(const uint8_t *bytes, size_t size, uint64_t log_id)
@@ -91,6 +92,8 @@ size_t catalog_record_encode(const struct catalog_record *record, uint64_t log_i
         p = put_u32(p, FIELD_SYNC_INTERVAL_MS, record->sync_interval_ms);
         if (record->drops_unfinished)
             p = put(p, FIELD_DROPS_UNFINISHED, &record->drops_unfinished, 1);
+        if (record->partitions)
+            p = put_u32(p, FIELD_PARTITIONS, record->partitions);
     }
     if (record->retention_mode != 0) {
         p = put(p, FIELD_RETENTION_MODE, &record->retention_mode, 1);
@@ -198,6 +201,9 @@ static void take(struct catalog_record *record, uint16_t tag, const uint8_t *val
         break;
     case FIELD_DROPS_UNFINISHED:
         record->drops_unfinished = size == 1 ? value[0] : record->drops_unfinished;
+        break;
+    case FIELD_PARTITIONS:
+        record->partitions = size == 4 ? load_le32(value) : record->partitions;
         break;
     case FIELD_UNDO_MS:
         record->has_undo = record->has_undo || size == 8;

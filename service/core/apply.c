@@ -224,7 +224,11 @@ static enum walrus_code execute(struct service *service, struct mutation *mutati
     case MUTATION_LOG_CONFIGURE:
         return configure_log(log, mutation);
     case MUTATION_NAMESPACE_CREATE:
-        return walrus_namespace_create(log, mutation->name, attributes_of(mutation), error);
+        return mutation->partitions == 0 ? walrus_namespace_create(log, mutation->name, attributes_of(mutation), error)
+                                         : walrus_partitions_create(log, mutation->name, attributes_of(mutation),
+                                                                    mutation->partitions, error);
+    case MUTATION_PARTITIONS_GROW:
+        return walrus_partitions_grow(log, mutation->name, mutation->partitions, error);
     case MUTATION_NAMESPACE_REMOVE:
         return walrus_namespace_remove(log, mutation->name, error);
     case MUTATION_SET_ATTRIBUTES:

@@ -274,6 +274,7 @@ __attribute__((noinline)) static enum walrus_code ask_log(struct service *servic
         walrus_log_release_memory(log);
         return WALRUS_OK;
     case QUERY_LOOKUP:
+    case QUERY_LOOKUP_CURRENT:
         return walrus_lookup(log, query->name, query->row, error);
     case QUERY_LIST:
         return query->name != NULL ? walrus_list(log, query->name, pass_node, query, error)
@@ -315,6 +316,7 @@ static enum walrus_code local_query(struct service *service, struct query *query
         return (query->at_hand ? walrus_read_stream_cached : walrus_read_stream)(
             topic, query->position, query->start, query->bytes, query->count, query->got, error);
     case QUERY_TOPIC_INFO:
+    case QUERY_TOPIC_INFO_CURRENT:
         return walrus_topic_info(topic, query->row, error);
     case QUERY_TOPIC_WAIT:
         return walrus_topic_wait(topic, query->start, query->timeout_ms, error);

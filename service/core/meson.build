@@ -2,6 +2,7 @@ service_sources += files(
   'apply.c',
   'apply_cursor.c',
   'backup.c',
+  'broker.c',
   'failure.c',
   'gate.c',
   'handover.c',

@@ -10,7 +10,7 @@
 
 #include <walrus/walrus_replica.h>
 
-#include "service/core/service.h"
+#include "service/core/broker.h"
 
 /* The numbers are encoded and stored: never change or reuse one. */
 enum mutation_kind {
@@ -56,8 +56,17 @@ enum mutation_kind {
     MUTATION_DELAY = 40,       /* number: entries moved to the dead-letter topic */
     MUTATION_EXTEND = 41,
     MUTATION_GROUP_SET_BACKOFF = 42, /* delay_ms: the backoff */
+    MUTATION_PARTITIONS_GROW = 43,
+    MUTATION_OFFSETS_COMMIT = 44,  /* name: the group; sequence: the epoch; batch: see COMMIT_OFFSET_BYTES */
+    MUTATION_GROUP_RESERVE = 45,   /* sequence: the epoch */
+    MUTATION_GROUPS_EXPIRE = 46,   /* lease_ms: the idle time; number: groups deleted */
+    MUTATION_BROKER_ANNOUNCE = 47, /* id: the node; name: its address; number: its epoch as the coordinator */
+    MUTATION_FENCE = 48,           /* sequence: the epoch; the topic only says which log */
     MUTATION_KIND_END
 };
+
+/* An entry of MUTATION_OFFSETS_COMMIT is the offset in so many bytes, little-endian, and then the text. */
+#define COMMIT_OFFSET_BYTES 8U
 
 #define MUTATION_BIT(kind) ((uint64_t)1 << (kind))
 
@@ -110,6 +119,9 @@ struct mutation {
     const struct service_batch_entry *batch;
     const struct walrus_slice *metadata; /* with has_metadata: that of each of the `count` entries */
     bool has_metadata;
+    bool has_producer;
+    struct service_producer producer;
+    uint32_t partitions; /* of a namespace; 0: none */
     uint32_t max_deliveries;
     bool has_queue; /* the queue settings are lease_ms, max_deliveries and other_name */
     bool has_settings;

@@ -60,6 +60,11 @@ static const struct number_field numbers[] = {
     NUMBER(max_deliveries),
     NUMBER(delay_ms),
     NUMBER(has_metadata),
+    NUMBER(partitions),
+    NUMBER(has_producer),
+    NUMBER(producer.id),
+    NUMBER(producer.epoch),
+    NUMBER(producer.first_number),
 };
 
 #define NUMBER_COUNT (sizeof numbers / sizeof numbers[0])
@@ -149,7 +154,7 @@ static size_t put_mutation(const struct mutation *mutation, void *bytes)
     if (mutation->kind == MUTATION_APPEND) {
         for (uint64_t i = 0; i < mutation->count; i++)
             put_payload(&output, mutation->slices[i].data, mutation->slices[i].length);
-    } else if (mutation->kind == MUTATION_APPEND_TOPICS) {
+    } else if ((operation_of(mutation->kind)->fields & FIELD_BATCH) != 0) {
         put_batch(&output, mutation->batch, mutation->count);
     }
     for (uint64_t i = 0; mutation->has_metadata && i < mutation->count; i++)
@@ -240,7 +245,7 @@ static bool get_entries(struct wire_reader *input, struct decoded_mutation *deco
 {
     enum mutation_kind kind = decoded->mutation.kind;
     uint64_t count = decoded->mutation.count;
-    if ((kind != MUTATION_APPEND && kind != MUTATION_APPEND_TOPICS) || count == 0)
+    if ((operation_of(kind)->fields & (FIELD_ENTRIES | FIELD_BATCH)) == 0 || count == 0)
         return true;
     if (input->failed || count > input->left) { /* each entry takes at least one byte */
         input->failed = true;

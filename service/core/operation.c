@@ -12,13 +12,15 @@ _Static_assert(MUTATION_KIND_END <= READ_OPERATION(0), "reads follow the changes
 
 /* The columns are name, rights, fields, results and optional fields. */
 static const struct operation_type operations[READ_OPERATION(QUERY_KIND_END)] = {
-    CHANGE(APPEND) = {"append", RIGHT_WRITE, FIELD_TOPIC | FIELD_FLAGS | FIELD_METADATA | FIELD_ENTRIES,
-                      RESULT_RECEIPTS, FIELD_METADATA, .haste = WALRUS_NONBLOCK},
+    CHANGE(APPEND) = {"append", RIGHT_WRITE,
+                      FIELD_TOPIC | FIELD_FLAGS | FIELD_PRODUCER | FIELD_METADATA | FIELD_ENTRIES, RESULT_RECEIPTS,
+                      FIELD_PRODUCER | FIELD_METADATA, .haste = WALRUS_NONBLOCK},
     CHANGE(APPEND_TOPICS) = {"append a batch", RIGHT_WRITE, FIELD_FLAGS | FIELD_METADATA | FIELD_BATCH, RESULT_RECEIPTS,
                              FIELD_METADATA, .haste = WALRUS_NONBLOCK},
     CHANGE(SYNC) = {"sync the log", RIGHT_ANY},
     CHANGE(LOG_CONFIGURE) = {"configure the log", RIGHT_ADMIN, FIELD_FLAGS | FIELD_DEFAULTS},
-    CHANGE(NAMESPACE_CREATE) = {"create a namespace", RIGHT_WRITE, FIELD_NAME | FIELD_SETTINGS, 0, FIELD_SETTINGS},
+    CHANGE(NAMESPACE_CREATE) = {"create a namespace", RIGHT_WRITE, FIELD_NAME | FIELD_SETTINGS | FIELD_PARTITIONS, 0,
+                                FIELD_SETTINGS | FIELD_PARTITIONS},
     CHANGE(NAMESPACE_REMOVE) = {"remove a namespace", RIGHT_ADMIN, FIELD_NAME},
     CHANGE(SET_ATTRIBUTES) = {"set attributes", RIGHT_ADMIN, FIELD_NAME | FIELD_ID | FIELD_FLAGS | FIELD_SETTINGS},
     CHANGE(TOPIC_CREATE) = {"create a topic", RIGHT_WRITE, FIELD_NAME | FIELD_FLAGS | FIELD_SETTINGS, RESULT_TOPIC,
@@ -62,6 +64,13 @@ static const struct operation_type operations[READ_OPERATION(QUERY_KIND_END)] = 
     CHANGE(DELAY) = {"delay jobs", RIGHT_WRITE, RUN | FIELD_QUEUE | FIELD_DELAY, RESULT_NUMBER, FIELD_QUEUE},
     CHANGE(EXTEND) = {"extend a job timeout", RIGHT_WRITE, RUN | FIELD_MILLISECONDS},
     CHANGE(GROUP_SET_BACKOFF) = {"set a group's backoff", RIGHT_ADMIN, FIELD_NAME | FIELD_DELAY},
+    CHANGE(PARTITIONS_GROW) = {"add partitions", RIGHT_ADMIN, FIELD_NAME | FIELD_PARTITIONS},
+    CHANGE(OFFSETS_COMMIT) = {"commit offsets", RIGHT_WRITE, FIELD_NAME | FIELD_START | FIELD_BATCH},
+    CHANGE(FENCE) = {"fence former coordinators", RIGHT_WRITE, FIELD_TOPIC | FIELD_START},
+    CHANGE(GROUP_RESERVE) = {"reserve a group", RIGHT_ADMIN, FIELD_NAME | FIELD_START | FIELD_MILLISECONDS},
+    CHANGE(GROUPS_EXPIRE) = {"delete idle groups", RIGHT_ADMIN, FIELD_MILLISECONDS, RESULT_NUMBER},
+    CHANGE(BROKER_ANNOUNCE) = {"announce a broker", RIGHT_ADMIN, FIELD_NAME | FIELD_ID | FIELD_MILLISECONDS,
+                               RESULT_NUMBER},
 
     READ(LOOKUP) = {"look a name up", RIGHT_ANY, FIELD_NAME, RESULT_ROW, .barrier = BARRIER_NAMES, &row_node},
     READ(LIST) = {"list", RIGHT_READ, FIELD_NAME, RESULT_ROWS, FIELD_NAME, .barrier = BARRIER_NAMES, &row_node},
@@ -104,6 +113,12 @@ static const struct operation_type operations[READ_OPERATION(QUERY_KIND_END)] = 
     READ(GROUP_BACKOFF) = {"get a group's backoff", RIGHT_ANY, FIELD_NAME, RESULT_ROW, FIELD_NAME,
                            .barrier = BARRIER_FIGURES, &row_number},
     READ(TOPIC_REPORTS) = {"report on topics", RIGHT_READ, FIELD_NAMES, RESULT_REPORTS, .barrier = BARRIER_NAMES},
+    READ(LOOKUP_CURRENT) = {"look a name up", RIGHT_ANY, FIELD_NAME, RESULT_ROW, .barrier = BARRIER_STRICT, &row_node},
+    READ(TOPIC_INFO_CURRENT) = {"describe a topic", RIGHT_ANY, FIELD_TOPIC, RESULT_ROW, .barrier = BARRIER_STRICT,
+                                &row_topic_info},
+    READ(OFFSETS) = {"list committed offsets", RIGHT_READ, FIELD_TOPIC | FIELD_NAME, RESULT_ROWS, FIELD_TOPIC,
+                     .barrier = BARRIER_STRICT, &row_offset},
+    READ(BROKERS) = {"list brokers", RIGHT_ANY, 0, RESULT_ROWS, .barrier = BARRIER_FIGURES, &row_broker},
 };
 
 bool operation_is_known(uint64_t number)
@@ -122,7 +137,8 @@ unsigned operation_absent_fields(const struct mutation *arguments)
     return (arguments->topic == NULL ? FIELD_TOPIC : 0) | (arguments->holder.number == 0 ? FIELD_CURSOR : 0) |
            (arguments->name == NULL ? FIELD_NAME : 0) | (arguments->other_name == NULL ? FIELD_OTHER_NAME : 0) |
            (arguments->has_consistency ? 0 : FIELD_CONSISTENCY) | (arguments->has_settings ? 0 : FIELD_SETTINGS) |
-           (arguments->has_queue ? 0 : FIELD_QUEUE) | (arguments->has_metadata ? 0 : FIELD_METADATA);
+           (arguments->has_queue ? 0 : FIELD_QUEUE) | (arguments->has_metadata ? 0 : FIELD_METADATA) |
+           (arguments->has_producer ? 0 : FIELD_PRODUCER) | (arguments->partitions != 0 ? 0 : FIELD_PARTITIONS);
 }
 
 static enum walrus_code refuse(const struct operation_type *operation, const char *missing, struct walrus_error *error)
@@ -166,7 +182,7 @@ static bool has_payloads(const struct mutation *mutation)
             if (mutation->slices == NULL || (mutation->slices[i].data == NULL && mutation->slices[i].length > 0))
                 return false;
         }
-    } else if (mutation->kind == MUTATION_APPEND_TOPICS) {
+    } else if ((operation_of(mutation->kind)->fields & FIELD_BATCH) != 0) {
         for (uint64_t i = 0; i < mutation->count; i++) {
             if (mutation->batch == NULL || mutation->batch[i].topic == NULL ||
                 (mutation->batch[i].data == NULL && mutation->batch[i].length > 0))

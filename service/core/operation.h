@@ -34,6 +34,8 @@ enum operation_field {
     FIELD_QUEUE = 1 << 14,    /* lease_ms, max_deliveries and other_name */
     FIELD_UNDO = 1 << 15,
     FIELD_DELAY = 1 << 16,
+    FIELD_PARTITIONS = 1 << 17,
+    FIELD_PRODUCER = 1 << 18,
     FIELD_METADATA = 1 << 26, /* of the entries that follow */
     /* Each of these runs to the end of a request, so it has a higher bit than all other fields. */
     FIELD_NAMES = 1 << 27,
@@ -65,8 +67,9 @@ enum right {
 /* What a read must have seen. A back end with replicas decides whether it waits for that. */
 enum barrier_reason {
     BARRIER_NONE,
-    BARRIER_NAMES,  /* an open, a lookup or a listing */
-    BARRIER_FIGURES /* the info of the log or of a topic, or the position of a cursor; these calls are frequent */
+    BARRIER_NAMES,   /* an open, a lookup or a listing */
+    BARRIER_FIGURES, /* the info of the log or of a topic, or the position of a cursor; these calls are frequent */
+    BARRIER_STRICT   /* a stale answer would do harm, so a node without a majority fails */
 };
 
 struct operation_type {
@@ -84,7 +87,7 @@ struct operation_type {
 const struct operation_type *operation_of(uint64_t number);
 bool operation_is_known(uint64_t number);
 
-/* The handles, names and settings that `arguments` lacks. A number is never absent. */
+/* The handles, names and settings that `arguments` lacks. Of the numbers, only 0 partitions are absent. */
 unsigned operation_absent_fields(const struct mutation *arguments);
 
 /* WALRUS_E_INVALID if a field that is not optional is in `absent`. */

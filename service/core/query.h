@@ -37,6 +37,10 @@ enum query_kind {
     QUERY_TOPIC_REPORTS = 29,
     QUERY_CURSOR_RUN = 30, /* flags: enum walrus_run_kind */
     QUERY_GROUP_BACKOFF = 31,
+    QUERY_LOOKUP_CURRENT = 32,
+    QUERY_TOPIC_INFO_CURRENT = 33,
+    QUERY_OFFSETS = 34, /* name: the group; without a topic: of all topics */
+    QUERY_BROKERS = 35,
     QUERY_KIND_END
 };
 

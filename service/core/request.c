@@ -119,6 +119,12 @@ void request_encode_field(struct buffer *wire, const struct operation_request *r
         return wire_put_number(wire, arguments->lease_ms);
     case FIELD_DELAY:
         return wire_put_number(wire, arguments->delay_ms);
+    case FIELD_PARTITIONS:
+        return wire_put_number(wire, arguments->partitions);
+    case FIELD_PRODUCER:
+        wire_put_number(wire, arguments->producer.id);
+        wire_put_number(wire, arguments->producer.epoch);
+        return wire_put_number(wire, arguments->producer.first_number);
     case FIELD_POSITION:
         wire_put_number(wire, request->position.sequence);
         return wire_put_number(wire, request->position.offset);
@@ -263,6 +269,15 @@ void request_decode_field(struct operation_source *source, struct operation_requ
     case FIELD_DELAY:
         arguments->delay_ms = (uint32_t)row_get_bounded(reader, UINT32_MAX);
         return;
+    case FIELD_PARTITIONS:
+        arguments->partitions = (uint32_t)row_get_bounded(reader, UINT32_MAX);
+        return;
+    case FIELD_PRODUCER:
+        arguments->has_producer = true;
+        arguments->producer.id = wire_number(reader);
+        arguments->producer.epoch = (uint32_t)row_get_bounded(reader, UINT32_MAX);
+        arguments->producer.first_number = (uint32_t)row_get_bounded(reader, UINT32_MAX);
+        return;
     case FIELD_POSITION:
         request->position.sequence = wire_number(reader);
         request->position.offset = wire_number(reader);
@@ -301,7 +316,7 @@ enum walrus_code request_end(struct operation_source *source, struct operation_r
                              struct walrus_error *error)
 {
     struct mutation *arguments = &request->arguments;
-    bool appends = (request->results & RESULT_RECEIPTS) != 0;
+    bool appends = (operation_of(request->number)->fields & (FIELD_ENTRIES | FIELD_BATCH)) != 0;
     if (source->reader.failed || source->reader.left != 0 ||
         ((request->results & RESULT_BYTES) != 0 && arguments->count > REQUEST_READ_BYTES_MAX))
         return request_fail_malformed(error);

@@ -128,7 +128,7 @@ TABLE(settings, 40);
 #define STRUCT struct walrus_node
 static const struct row_field node_fields[] = {
     NUMBER(kind),           NUMBER(id),         POINTER(name),      NUMBER(attributes.mode), NUMBER(attributes.uid),
-    NUMBER(attributes.gid), NUMBER(created_ns), NUMBER(changed_ns),
+    NUMBER(attributes.gid), NUMBER(created_ns), NUMBER(changed_ns), NUMBER(partitions),
 };
 TABLE(node, 56);
 #undef STRUCT
@@ -243,6 +243,16 @@ TABLE(undo, 16);
 #define STRUCT struct walrus_run
 static const struct row_field run_fields[] = {NUMBER(first), NUMBER(end)};
 TABLE(run, 16);
+#undef STRUCT
+
+#define STRUCT struct service_offset
+static const struct row_field offset_fields[] = {POINTER(topic), NUMBER(offset), POINTER(text)};
+TABLE(offset, 24);
+#undef STRUCT
+
+#define STRUCT struct service_broker
+static const struct row_field broker_fields[] = {NUMBER(node), POINTER(address), NUMBER(epoch)};
+TABLE(broker, 24);
 #undef STRUCT
 
 void row_put_text(struct buffer *wire, const char *text)

@@ -8,7 +8,7 @@
 #define WALRUS_SERVICE_ROWS_H
 
 #include "service/base/wire.h"
-#include "service/core/service.h"
+#include "service/core/broker.h"
 
 struct row_type {
     const struct row_field *fields;
@@ -16,9 +16,9 @@ struct row_type {
     size_t bytes; /* of the struct */
 };
 
-extern const struct row_type row_consistency, row_cursor, row_deleted, row_error, row_group, row_limits, row_log_info,
-    row_node, row_number, row_queue, row_receipt, row_report, row_run, row_settings, row_space, row_topic_info,
-    row_undo;
+extern const struct row_type row_broker, row_consistency, row_cursor, row_deleted, row_error, row_group, row_limits,
+    row_log_info, row_node, row_number, row_offset, row_queue, row_receipt, row_report, row_run, row_settings,
+    row_space, row_topic_info, row_undo;
 
 /* Room for the result of any query. */
 union any_row {
@@ -31,6 +31,8 @@ union any_row {
     struct walrus_group_info group;
     struct walrus_queue_settings queue;
     struct service_space space;
+    struct service_offset offset;
+    struct service_broker broker;
     struct service_cursor_report report;
 };
 

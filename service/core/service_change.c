@@ -351,6 +351,31 @@ enum walrus_code service_append_with_metadata(struct service_topic *topic, const
     return service_submit(topic->service, &append, error);
 }
 
+enum walrus_code service_batch_start(struct service_batch *batch, struct walrus_error *error)
+{
+    struct service *service = batch->topic->service;
+    struct mutation append = {.kind = MUTATION_APPEND,
+                              .topic = batch->topic,
+                              .slices = batch->entries,
+                              .count = batch->count,
+                              .flags = batch->flags,
+                              .has_producer = batch->has_producer,
+                              .result.receipts = &batch->receipt};
+    if (batch->has_producer)
+        append.producer = batch->producer;
+    set_metadata(&append, batch->metadata);
+    batch->pending = (struct walrus_pending){0};
+    if (!service->backend->applies_inline)
+        return start_elsewhere(service, &append, &batch->pending, error);
+    append.pending = &batch->pending;
+    return service_submit(service, &append, error);
+}
+
+enum walrus_code service_batch_complete(struct service_batch *batch, struct walrus_error *error)
+{
+    return service_append_complete(batch->topic, &batch->pending, error);
+}
+
 enum walrus_code service_append_batch_topics(struct service *service, const struct service_batch_entry *entries,
                                              size_t entry_count, unsigned flags, struct walrus_receipt *receipts,
                                              struct walrus_error *error)

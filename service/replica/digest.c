@@ -1,11 +1,15 @@
 #include "service/replica/digest.h"
 
+#include <stdio.h>
+#include <stdlib.h>
+
 #include <isa-l/crc64.h>
 
 #include <walrus/walrus_replica.h>
 #include <walrus/walrus_undo.h>
 
 #include "service/base/wire.h"
+#include "service/core/failure.h"
 
 /* The lists have no order, so their items are summed. */
 struct walk {
@@ -67,6 +71,32 @@ static int add_topic(const struct walrus_node *node, void *context)
     return walk->code != WALRUS_OK;
 }
 
+struct namespace_walk {
+    struct walk *walk;
+    const char *parent;
+};
+
+static int add_partitions(const struct walrus_node *node, void *context)
+{
+    const struct namespace_walk *above = context;
+    struct walk *walk = above->walk;
+    char *name = NULL;
+    if (node->kind != WALRUS_NODE_NAMESPACE)
+        return 0;
+    if (node->partitions != 0)
+        walk->sum += DIGEST_OF(node->id, node->partitions);
+    if (asprintf(&name, "%s%s%s", above->parent, above->parent[0] != '\0' ? "/" : "", node->name) < 0) {
+        walk->code = service_fail_memory(walk->error, "compute a digest");
+        return 1;
+    }
+    enum walrus_code code =
+        walrus_list(walk->log, name, add_partitions, &(struct namespace_walk){walk, name}, walk->error);
+    free(name);
+    if (code != WALRUS_OK)
+        walk->code = code;
+    return walk->code != WALRUS_OK;
+}
+
 static int add_deleted(const struct walrus_deleted_topic *topic, void *context)
 {
     struct walk *walk = context;
@@ -95,6 +125,8 @@ enum walrus_code digest_log(struct walrus_log *log, uint64_t *digest, struct wal
         code = walrus_deleted_list(log, add_deleted, &walk, error);
     if (code == WALRUS_OK && walk.code == WALRUS_OK)
         code = walrus_group_list(log, add_group, &walk, error);
+    if (code == WALRUS_OK && walk.code == WALRUS_OK)
+        code = walrus_list(log, "", add_partitions, &(struct namespace_walk){&walk, ""}, error);
     *digest = walk.sum;
     return code != WALRUS_OK ? code : walk.code;
 }

@@ -61,10 +61,23 @@ enum walrus_code replica_command(struct service *service, enum command_type type
     return waiter.mutation.result.code;
 }
 
+static enum walrus_code strict_barrier(struct service *service, struct walrus_error *error)
+{
+    const struct replica_config *config = config_of(service);
+    if (outbox_is_stalled(config->outbox))
+        return service_fail(error, WALRUS_E_TIMED_OUT, ETIMEDOUT,
+                            "this node reaches no majority, so its copy may be stale");
+    if (config->await_current != NULL && config->await_current(config->context))
+        return WALRUS_OK;
+    return replica_command(service, COMMAND_BARRIER, NULL, 0, error);
+}
+
 /* A node without a majority serves its own copy, and reports that it is stale. */
 static enum walrus_code barrier(struct service *service, enum barrier_reason reason, struct walrus_error *error)
 {
     const struct replica_config *config = config_of(service);
+    if (reason == BARRIER_STRICT)
+        return strict_barrier(service, error);
     if (reason != BARRIER_NAMES)
         return WALRUS_OK;
     if (!outbox_is_stalled(config->outbox) &&
@@ -140,6 +153,8 @@ static enum walrus_code check_level(const struct service *service, const struct 
                            (mutation->flags & (WALRUS_SET_UNFINISHED_APPEND | WALRUS_SET_UNFINISHED_DROP)) != 0;
     const char *action = sets_unfinished                    ? "set 'unfinished'"
                          : mutation->has_metadata           ? "store keys and headers"
+                         : mutation->has_producer           ? "append as an idempotent producer"
+                         : mutation->partitions != 0        ? "make partitions"
                          : mutation->kind > MUTATION_EXPIRE ? mutation_name(mutation->kind)
                                                             : NULL;
     if (action == NULL || level == NULL || *level >= LEVEL_DIGESTS)

@@ -352,6 +352,7 @@ struct walrus_node {
     uint64_t id;      /* unique in the log for ever, never 0; the root namespace is 1 */
     const char *name; /* last component; valid during the call that hands it out */
     struct walrus_attributes attributes;
+    uint32_t partitions; /* of a namespace, or 0; this was padding before version 0.2.2 */
     uint64_t created_ns; /* 0 for the root */
     /*
      * For a namespace: when a name was last created or removed in it. This is not stored; after an open it is the
@@ -382,6 +383,24 @@ enum walrus_code walrus_namespace_create(struct walrus_log *log, const char *nam
 
 /* Durable on return. WALRUS_E_NOT_EMPTY while anything is in it. */
 enum walrus_code walrus_namespace_remove(struct walrus_log *log, const char *name, struct walrus_error *error);
+
+#define WALRUS_PARTITIONS_MAX 10000U
+
+/*
+ * Creates a namespace that stores a number of partitions, from 1 to WALRUS_PARTITIONS_MAX. Front ends treat its topics
+ * "0", "1" and so on as one topic. The library does not create them, and refuses any other name there with
+ * WALRUS_E_INVALID and EPERM. Versions before 0.2.2 refuse to open a log that has such a namespace.
+ */
+enum walrus_code walrus_partitions_create(struct walrus_log *log, const char *name,
+                                          const struct walrus_attributes *attributes, uint32_t partitions,
+                                          struct walrus_error *error);
+
+/*
+ * Raises the number of a namespace, which may be 0 so far; durable on return. A lower one is WALRUS_E_INVALID.
+ * WALRUS_E_NOT_EMPTY if the namespace holds anything but partitions.
+ */
+enum walrus_code walrus_partitions_grow(struct walrus_log *log, const char *name, uint32_t partitions,
+                                        struct walrus_error *error);
 
 enum walrus_topic_setting {
     WALRUS_SET_SYNC = 1 << 0,

@@ -144,7 +144,7 @@ static void encode_header(struct repair *repair, enum file_kind kind, uint64_t l
 {
     struct mark_summary said;
     bool known = kind == FILE_CATALOG && recovery_peek_mark(repair->io, &said) && said.catalog_created_ns > 0;
-    /* What the log needs is not known yet. The next open may drop FORMAT_UNLINKED, and the repair's end the other. */
+    /* What the log needs is not known yet. The repair's end may drop FORMAT_METADATA, and an open the others. */
     uint32_t features = kind == FILE_CATALOG ? FORMAT_KNOWN : FORMAT_INCOMPATIBLE;
     repair->guesses_features |= kind == FILE_CATALOG;
     file_header_encode(&(struct file_header){.kind = kind,

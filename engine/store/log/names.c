@@ -31,15 +31,39 @@ static enum walrus_code no_memory(struct walrus_error *error)
     return error_set(error, WALRUS_E_NO_MEMORY, 0, "names: out of memory");
 }
 
+/* Whether the node is a topic whose last component is a plain decimal number below `partitions`. */
+static bool is_partition(const struct table_node *node, uint32_t partitions)
+{
+    const char *digits = node->name + node->last_component;
+    size_t length = strspn(digits, "0123456789");
+    return node->topic && digits[length] == '\0' && (digits[0] != '0' || length == 1) &&
+           strtoull(digits, NULL, 10) < partitions;
+}
+
+static enum walrus_code check_place(const struct table_node *node, const struct table_node *parent,
+                                    struct walrus_error *error)
+{
+    if (parent->partitions == 0 || is_partition(node, parent->partitions))
+        return WALRUS_OK;
+    return error_set(error, WALRUS_E_INVALID, EPERM,
+                     "cannot create '%s': '%s' is a partitioned topic, which holds only the partitions 0 to %" PRIu32,
+                     node->name, parent->name, parent->partitions - 1);
+}
+
 /* Adds a node below its parent and writes its record; takes nothing back but itself on failure. */
 static enum walrus_code create_locked(struct walrus_log *log, struct table_node *node, struct table_node *parent,
                                       uint64_t *ticket, struct walrus_error *error)
 {
     struct catalog_record record;
-    if (!table_add(&log->names, parent, node))
-        return no_memory(error);
+    enum walrus_code code = check_place(node, parent, error);
+    if (code == WALRUS_OK && !table_add(&log->names, parent, node))
+        code = no_memory(error);
+    if (code != WALRUS_OK) {
+        free(node);
+        return code;
+    }
     table_record(node, node->topic ? CATALOG_TOPIC_CREATED : CATALOG_NAMESPACE_CREATED, &record);
-    enum walrus_code code = catalog_append(&log->catalog, &record, ticket, error);
+    code = catalog_append(&log->catalog, &record, ticket, error);
     if (code == WALRUS_OK) {
         log->names.next_id = node->id + 1;
         return WALRUS_OK;
@@ -87,8 +111,8 @@ enum walrus_code names_check_quota(struct walrus_log *log, const char *name, str
 }
 
 static enum walrus_code make_namespace_locked(struct walrus_log *log, const char *name, struct table_node *parent,
-                                              const struct walrus_attributes *attributes, uint64_t *ticket,
-                                              struct table_node **made, struct walrus_error *error)
+                                              const struct walrus_attributes *attributes, uint32_t partitions,
+                                              uint64_t *ticket, struct table_node **made, struct walrus_error *error)
 {
     enum walrus_code code = check_room_locked(log, 1, error);
     if (code != WALRUS_OK)
@@ -98,6 +122,7 @@ static enum walrus_code make_namespace_locked(struct walrus_log *log, const char
         return no_memory(error);
     node->id = stamp_id(log->names.next_id);
     node->attributes = attributes ? *attributes : stamp_attributes(0755);
+    node->partitions = partitions;
     node->created_ns = stamp_time_ns();
     code = create_locked(log, node, parent, ticket, error);
     if (code == WALRUS_OK)
@@ -126,7 +151,7 @@ static enum walrus_code parent_locked(struct walrus_log *log, const char *name, 
         uint64_t ticket;
         enum walrus_code code = parent_locked(log, above, true, attributes, &grandparent, error);
         if (code == WALRUS_OK)
-            code = make_namespace_locked(log, above, grandparent, attributes, &ticket, &found, error);
+            code = make_namespace_locked(log, above, grandparent, attributes, 0, &ticket, &found, error);
         if (code != WALRUS_OK)
             return code;
     }
@@ -163,7 +188,7 @@ static enum walrus_code create_topic_locked(struct walrus_log *log, const char *
         made->retention = settings->retention;
     }
     made->created_ns = made->visible.time_ns = made->writer.append_ns = stamp_time_ns();
-    uint64_t ticket;
+    uint64_t ticket = 0;
     code = create_locked(log, node, parent, &ticket, error);
     atomic_store(&made->catalog_ticket, ticket);
     if (code != WALRUS_OK)
@@ -346,6 +371,8 @@ static enum walrus_code relink_locked(struct table_node *node, struct topic_name
     enum walrus_code code = check_room_locked(log, names_needed_locked(log, node->name), error);
     if (code == WALRUS_OK)
         code = parent_locked(log, node->name, true, &topic->undo.parent, &parent, error);
+    if (code == WALRUS_OK)
+        code = check_place(node, parent, error);
     if (code == WALRUS_OK && !table_add(&log->names, parent, node))
         code = no_memory(error);
     if (code != WALRUS_OK) {
@@ -404,22 +431,67 @@ enum walrus_code names_remove_namespace(struct walrus_log *log, const char *name
 }
 
 enum walrus_code names_create_namespace(struct walrus_log *log, const char *name,
-                                        const struct walrus_attributes *attributes, struct walrus_error *error)
+                                        const struct walrus_attributes *attributes, uint32_t partitions,
+                                        struct walrus_error *error)
 {
     uint64_t ticket = 0;
     struct table_node *parent, *made;
+    enum walrus_code code = partitions > 0 ? catalog_require(&log->catalog, FORMAT_PARTITIONS, error) : WALRUS_OK;
+    if (code != WALRUS_OK)
+        return code;
     pthread_mutex_lock(&log->names.lock);
-    enum walrus_code code = WALRUS_OK;
     if (table_find(&log->names, name, strlen(name)))
         code = error_set(error, WALRUS_E_EXISTS, 0, "'%s' exists", name);
     if (code == WALRUS_OK)
         code = parent_locked(log, name, false, NULL, &parent, error);
     if (code == WALRUS_OK)
-        code = make_namespace_locked(log, name, parent, attributes, &ticket, &made, error);
+        code = make_namespace_locked(log, name, parent, attributes, partitions, &ticket, &made, error);
     pthread_mutex_unlock(&log->names.lock);
     if (code != WALRUS_OK)
         return code;
     return error_prefix(error, catalog_wait(&log->catalog, ticket, error), "create '%s'", name);
+}
+
+static enum walrus_code grow_locked(struct walrus_log *log, const char *name, uint32_t partitions, uint64_t *ticket,
+                                    struct walrus_error *error)
+{
+    struct table_node *node = table_find(&log->names, name, strlen(name));
+    struct catalog_record record;
+    if (!node || node->leaving)
+        return error_set(error, WALRUS_E_NOT_FOUND, 0, "no such namespace");
+    if (node->topic)
+        return error_set(error, WALRUS_E_NOT_NAMESPACE, 0, "it is a topic without partitions");
+    if (partitions < node->partitions)
+        return error_set(error, WALRUS_E_INVALID, 0, "it has %" PRIu32 " partitions, and cannot lose any",
+                         node->partitions);
+    for (const struct table_node *child = node->children; node->partitions == 0 && child; child = child->next) {
+        if (!is_partition(child, partitions))
+            return error_set(error, WALRUS_E_NOT_EMPTY, 0, "it holds '%s', which is no partition", child->name);
+    }
+    /* The same number is written again, because the call that set it may still wait for its sync. */
+    table_record(node, node->unrecorded ? CATALOG_NAMESPACE_CREATED : CATALOG_CHANGED, &record);
+    record.partitions = partitions;
+    enum walrus_code code = catalog_append(&log->catalog, &record, ticket, error);
+    if (code == WALRUS_OK) {
+        node->partitions = partitions;
+        node->unrecorded = false;
+    }
+    return code;
+}
+
+enum walrus_code names_grow_partitions(struct walrus_log *log, const char *name, uint32_t partitions,
+                                       struct walrus_error *error)
+{
+    uint64_t ticket = 0;
+    enum walrus_code code = catalog_require(&log->catalog, FORMAT_PARTITIONS, error);
+    if (code == WALRUS_OK) {
+        pthread_mutex_lock(&log->names.lock);
+        code = grow_locked(log, name, partitions, &ticket, error);
+        pthread_mutex_unlock(&log->names.lock);
+    }
+    if (code == WALRUS_OK)
+        code = catalog_wait(&log->catalog, ticket, error);
+    return error_prefix(error, code, "add partitions to '%s'", name);
 }
 
 enum walrus_code names_set_attributes(struct walrus_log *log, const char *name,
@@ -456,6 +528,7 @@ static void describe(const struct table_node *node, bool whole_name, struct walr
     out->id = node->id;
     out->name = whole_name ? node->name : node->name + node->last_component;
     out->attributes = node->topic ? node->topic->attributes : node->attributes;
+    out->partitions = node->partitions;
     out->created_ns = node->topic ? node->topic->created_ns : node->created_ns;
     out->changed_ns = node->changed_ns > out->created_ns ? node->changed_ns : out->created_ns;
 }

@@ -101,6 +101,7 @@ struct node_record {
     uint8_t sync_mode;
     uint8_t retention_mode;
     uint8_t drops_unfinished;
+    uint32_t partitions;
     uint32_t sync_interval_ms;
     uint64_t retention_limit;
     const char *name; /* owned; empty if nothing says it */
@@ -206,6 +207,7 @@ struct recovery {
     struct expected_segment *expected_segments; /* on record; by growing id */
     size_t expected_segment_count;
     size_t expected_segment_capacity;
+    bool has_partitions; /* a namespace that exists needs FORMAT_PARTITIONS */
     bool has_unlinks; /* the catalog has records that need FORMAT_UNLINKED */
     bool cursors_on_record;
     bool journal_on_record;

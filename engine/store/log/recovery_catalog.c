@@ -88,6 +88,7 @@ static void take_settings(struct found_node *node, const struct catalog_record *
     into->gid = record->gid;
     into->framing = record->framing;
     into->drops_unfinished = record->drops_unfinished;
+    into->partitions = record->partitions;
     into->sync_mode = record->sync_mode;
     into->sync_interval_ms = record->sync_interval_ms;
     into->retention_mode = record->retention_mode;

@@ -60,9 +60,11 @@ static enum walrus_code make_namespaces(struct recovery *recovery, struct walrus
         struct walrus_attributes attributes = {node->record.mode, node->record.uid, node->record.gid};
         bool added;
         enum walrus_code code = topic_table_insert_namespace(&recovery->log->names, node->record.name, node->id,
-                                                             &attributes, node->record.time_ns, &added, error);
+                                                             &attributes, node->record.partitions,
+                                                             node->record.time_ns, &added, error);
         if (code != WALRUS_OK)
             return code;
+        recovery->has_partitions |= node->record.partitions > 0;
     }
     return WALRUS_OK;
 }
@@ -278,6 +280,9 @@ static bool should_rewrite(const struct recovery *recovery)
     if ((recovery->log->catalog.features & FORMAT_UNLINKED) && !recovery->log->names.unlinked &&
         !recovery->log->catalog_damaged)
         return true;
+    if (catalog_has(&recovery->log->catalog, FORMAT_PARTITIONS) != recovery->has_partitions &&
+        !recovery->log->catalog_damaged)
+        return true;
     return recovery->dead_records > REWRITE_DEAD_MIN && recovery->dead_records * 2 > recovery->record_count;
 }
 
@@ -396,6 +401,7 @@ enum walrus_code recovery_run(struct walrus_log *log, struct walrus_error *error
     bool rewrite = code == WALRUS_OK && should_rewrite(&recovery);
     if (rewrite) {
         uint32_t features = FORMAT_INCOMPATIBLE | (log->names.unlinked ? FORMAT_UNLINKED : 0) |
+                            (recovery.has_partitions ? FORMAT_PARTITIONS : 0) |
                             (log->catalog.features & FORMAT_METADATA);
         code = catalog_rewrite(&log->catalog, features, emit_names, &recovery, error);
         /* Who wants to free space on a full disk has to open the log. What is not on record is found by its blocks. */

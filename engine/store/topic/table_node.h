@@ -14,6 +14,7 @@ struct table_node {
     struct walrus_topic *topic; /* NULL: a namespace */
     uint64_t id;
     struct walrus_attributes attributes; /* namespaces; a topic has its own */
+    uint32_t partitions;                 /* namespaces */
     uint64_t created_ns;
     uint64_t changed_ns; /* namespaces: when a child last came or went, if that is known */
     struct table_node *children;

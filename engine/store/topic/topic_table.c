@@ -197,13 +197,14 @@ struct walrus_topic *topic_table_settle_name(struct topic_table *table, struct w
 }
 
 enum walrus_code topic_table_insert_namespace(struct topic_table *table, const char *name, uint64_t id,
-                                              const struct walrus_attributes *attributes, uint64_t created_ns,
-                                              bool *added, struct walrus_error *error)
+                                              const struct walrus_attributes *attributes, uint32_t partitions,
+                                              uint64_t created_ns, bool *added, struct walrus_error *error)
 {
     struct table_node *node = table_node_create(name, NULL);
     if (node) {
         node->id = id;
         node->attributes = *attributes;
+        node->partitions = partitions;
         node->created_ns = created_ns;
     }
     return insert(table, node, added, error);
@@ -224,6 +225,7 @@ void table_record(const struct table_node *node, enum catalog_record_type type, 
         .mode = attributes->mode,
         .uid = attributes->uid,
         .gid = attributes->gid,
+        .partitions = node->partitions,
     };
     if (node->topic)
         topic_settings_to_record(node->topic, record);

@@ -32,8 +32,8 @@ enum walrus_code topic_table_insert_topic(struct topic_table *table, struct walr
  * name. */
 struct walrus_topic *topic_table_settle_name(struct topic_table *table, struct walrus_topic *topic);
 enum walrus_code topic_table_insert_namespace(struct topic_table *table, const char *name, uint64_t id,
-                                              const struct walrus_attributes *attributes, uint64_t created_ns,
-                                              bool *added, struct walrus_error *error);
+                                              const struct walrus_attributes *attributes, uint32_t partitions,
+                                              uint64_t created_ns, bool *added, struct walrus_error *error);
 void topic_table_set_root(struct topic_table *table, const struct walrus_attributes *attributes);
 /* Writes a record for every node, parents first. highest_id: that was written so far, of things that are no nodes. */
 enum walrus_code topic_table_emit(struct topic_table *table, struct catalog *into, uint64_t highest_id,
@@ -50,7 +50,10 @@ enum walrus_code names_restore_topic(struct walrus_log *log, const char *name, u
                                      struct walrus_error *error);
 enum walrus_code names_check_quota(struct walrus_log *log, const char *name, struct walrus_error *error);
 enum walrus_code names_create_namespace(struct walrus_log *log, const char *name,
-                                        const struct walrus_attributes *attributes, struct walrus_error *error);
+                                        const struct walrus_attributes *attributes, uint32_t partitions,
+                                        struct walrus_error *error);
+enum walrus_code names_grow_partitions(struct walrus_log *log, const char *name, uint32_t partitions,
+                                       struct walrus_error *error);
 enum walrus_code names_remove_namespace(struct walrus_log *log, const char *name, struct walrus_error *error);
 enum walrus_code names_set_attributes(struct walrus_log *log, const char *name,
                                       const struct walrus_attributes *attributes, unsigned which,
