@@ -186,7 +186,8 @@ static enum walrus_code configure_log(struct walrus_log *log, const struct mutat
                                 mutation->result.error);
 }
 
-static enum walrus_code change_attributes(struct walrus_log *log, const struct mutation *mutation)
+/* With an id, the name must still stand for that node. */
+static enum walrus_code change_node(struct walrus_log *log, const struct mutation *mutation)
 {
     struct walrus_error *error = mutation->result.error;
     struct walrus_node node;
@@ -195,9 +196,11 @@ static enum walrus_code change_attributes(struct walrus_log *log, const struct m
         if (code != WALRUS_OK)
             return code;
         if (node.id != mutation->id)
-            return service_fail(error, WALRUS_E_DELETED, ESTALE, "cannot set attributes: '%s' was deleted",
-                                mutation->name);
+            return service_fail(error, WALRUS_E_DELETED, ESTALE, "cannot %s: '%s' was deleted",
+                                mutation_name(mutation->kind), mutation->name);
     }
+    if (mutation->kind == MUTATION_NAMESPACE_REMOVE)
+        return walrus_namespace_remove(log, mutation->name, error);
     return walrus_change_attributes(log, mutation->name, attributes_of(mutation), mutation->flags, error);
 }
 
@@ -230,9 +233,10 @@ static enum walrus_code execute(struct service *service, struct mutation *mutati
     case MUTATION_PARTITIONS_GROW:
         return walrus_partitions_grow(log, mutation->name, mutation->partitions, error);
     case MUTATION_NAMESPACE_REMOVE:
-        return walrus_namespace_remove(log, mutation->name, error);
     case MUTATION_SET_ATTRIBUTES:
-        return change_attributes(log, mutation);
+        return change_node(log, mutation);
+    case MUTATION_RETIRE:
+        return service_fail(error, WALRUS_E_INVALID, EINVAL, "this log is not a shard");
     case MUTATION_TOPIC_CREATE:
         return create_topic(service, mutation);
     case MUTATION_TOPIC_DELETE:

@@ -62,6 +62,7 @@ enum mutation_kind {
     MUTATION_GROUPS_EXPIRE = 46,   /* lease_ms: the idle time; number: groups deleted */
     MUTATION_BROKER_ANNOUNCE = 47, /* id: the node; name: its address; number: its epoch as the coordinator */
     MUTATION_FENCE = 48,           /* sequence: the epoch; the topic only says which log */
+    MUTATION_RETIRE = 49, /* ends the assignment of a name to this shard; number: the least ticket from now on */
     MUTATION_KIND_END
 };
 
@@ -122,6 +123,7 @@ struct mutation {
     bool has_producer;
     struct service_producer producer;
     uint32_t partitions; /* of a namespace; 0: none */
+    uint64_t ticket;     /* from the directory of a sharded cluster; see service/replica/fence.h */
     uint32_t max_deliveries;
     bool has_queue; /* the queue settings are lease_ms, max_deliveries and other_name */
     bool has_settings;

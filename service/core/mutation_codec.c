@@ -65,6 +65,7 @@ static const struct number_field numbers[] = {
     NUMBER(producer.id),
     NUMBER(producer.epoch),
     NUMBER(producer.first_number),
+    NUMBER(ticket),
 };
 
 #define NUMBER_COUNT (sizeof numbers / sizeof numbers[0])

@@ -36,6 +36,7 @@ enum operation_field {
     FIELD_DELAY = 1 << 16,
     FIELD_PARTITIONS = 1 << 17,
     FIELD_PRODUCER = 1 << 18,
+    FIELD_TICKET = 1 << 25,
     FIELD_METADATA = 1 << 26, /* of the entries that follow */
     /* Each of these runs to the end of a request, so it has a higher bit than all other fields. */
     FIELD_NAMES = 1 << 27,
@@ -87,7 +88,8 @@ struct operation_type {
 const struct operation_type *operation_of(uint64_t number);
 bool operation_is_known(uint64_t number);
 
-/* The handles, names and settings that `arguments` lacks. Of the numbers, only 0 partitions are absent. */
+/* The handles, names and settings that `arguments` lacks. Of the numbers, only 0 partitions and the ticket 0 are
+ * absent. */
 unsigned operation_absent_fields(const struct mutation *arguments);
 
 /* WALRUS_E_INVALID if a field that is not optional is in `absent`. */

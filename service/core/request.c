@@ -119,6 +119,8 @@ void request_encode_field(struct buffer *wire, const struct operation_request *r
         return wire_put_number(wire, arguments->lease_ms);
     case FIELD_DELAY:
         return wire_put_number(wire, arguments->delay_ms);
+    case FIELD_TICKET:
+        return wire_put_number(wire, arguments->ticket);
     case FIELD_PARTITIONS:
         return wire_put_number(wire, arguments->partitions);
     case FIELD_PRODUCER:
@@ -268,6 +270,9 @@ void request_decode_field(struct operation_source *source, struct operation_requ
         return;
     case FIELD_DELAY:
         arguments->delay_ms = (uint32_t)row_get_bounded(reader, UINT32_MAX);
+        return;
+    case FIELD_TICKET:
+        arguments->ticket = wire_number(reader);
         return;
     case FIELD_PARTITIONS:
         arguments->partitions = (uint32_t)row_get_bounded(reader, UINT32_MAX);

@@ -31,7 +31,8 @@ enum command_type {
     COMMAND_FORGET = 5,   /* u64 session; closes its consumers */
     COMMAND_LEVEL = 6,    /* u64 level; raises the cluster's level. This and the rest need level 2 on every node */
     COMMAND_DIGEST = 7,   /* no body; every node notes a digest of its state */
-    COMMAND_CLIENTS = 8   /* an encoded command for the sessions of remote clients */
+    COMMAND_CLIENTS = 8,  /* an encoded command for the sessions of remote clients */
+    COMMAND_FENCE = 9     /* a step of the conversion to shards; see fence.h */
 };
 
 /*

@@ -137,8 +137,11 @@ enum walrus_code machine_save(struct machine *machine, uint64_t index, struct im
     wire_put_number(&to, machine->rules.consistency.mode);
     wire_put_number(&to, machine->rules.consistency.interval_entries);
     wire_put_number(&to, machine->rules.batch_entries_max);
-    if (machine->level >= LEVEL_DIGESTS)
+    if (machine->level >= LEVEL_DIGESTS) {
         wire_put_number(&to, machine->input_sum);
+        wire_put_number(&to, machine->fence.floor);
+        wire_put_number(&to, machine->fence.directory_id);
+    }
     save_sessions(machine, &to);
     segments_save(&machine->segments, &to);
     code = save_consumers(machine, &to, error);
@@ -237,6 +240,8 @@ static bool load_state(struct machine *machine, struct loading *loading)
     machine->rules.consistency.interval_entries = (uint32_t)wire_number(&from);
     machine->rules.batch_entries_max = (uint32_t)wire_number(&from);
     machine->input_sum = machine->level >= LEVEL_DIGESTS ? wire_number(&from) : 0;
+    machine->fence.floor = machine->level >= LEVEL_DIGESTS ? wire_number(&from) : 0;
+    machine->fence.directory_id = machine->level >= LEVEL_DIGESTS ? wire_number(&from) : 0;
     pthread_mutex_lock(&machine->mutex);
     machine_clear_locked(machine);
     bool valid = load_sessions_locked(machine, &from) && segments_load(&machine->segments, &from);

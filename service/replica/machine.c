@@ -187,6 +187,11 @@ static enum walrus_code apply_decoded(struct step *step, struct mutation *mutati
         return WALRUS_OK; /* everything before it is durable in the Raft log */
     if (mutation->kind == MUTATION_APPEND || mutation->kind == MUTATION_APPEND_TOPICS)
         return apply_append(step, mutation);
+    if (mutation->kind == MUTATION_RETIRE)
+        return fence_retire(&step->machine->fence, step->machine->service->log, mutation);
+    enum walrus_code code = fence_check(&step->machine->fence, step->machine->service->log, mutation);
+    if (code != WALRUS_OK)
+        return code;
     if (mutation->kind == MUTATION_TOPIC_DELETE || mutation->kind == MUTATION_TOPIC_UNLINK)
         return apply_deletion(step->machine, mutation);
     if (mutation->kind == MUTATION_TOPIC_PURGE)
@@ -253,6 +258,8 @@ static enum walrus_code apply_mutation(struct step *step, const uint8_t *body, s
     if (code != WALRUS_OK)
         return code;
     mutation->stamp.time_ns = machine->time_ns;
+    if (machine->first_id != 0)
+        mutation->stamp.first_id = machine->first_id;
     if (!is_expiry && !is_routine(mutation))
         machine->policy_version++;
     if (mutation->session != 0 && machine->level >= LEVEL_DIGESTS) {
@@ -382,7 +389,7 @@ static enum walrus_code note_digest(struct step *step)
     enum walrus_code code = digest_log(machine->service->log, &sum, step->result.error);
     if (code != WALRUS_OK)
         return code;
-    sum += sessions_digest(&machine->clients);
+    sum += sessions_digest(&machine->clients) + DIGEST_OF(machine->fence.floor, machine->fence.directory_id);
     pthread_mutex_lock(&machine->mutex);
     for (size_t i = 0; i < machine->session_count; i++) {
         const struct session *session = &machine->sessions[i];
@@ -417,6 +424,8 @@ static enum walrus_code execute(struct step *step, uint32_t type, const uint8_t 
         return raise_level(step, number);
     case COMMAND_DIGEST:
         return note_digest(step);
+    case COMMAND_FENCE:
+        return fence_command(&step->machine->fence, body, size, step->result.error);
     case COMMAND_CLIENTS:
         return command_clients(step, body, size);
     default:

@@ -11,6 +11,7 @@
 #define WALRUS_REPLICA_MACHINE_H
 
 #include "service/gateway/sessions.h"
+#include "service/replica/fence.h"
 #include "service/replica/replica.h"
 #include "service/replica/segments.h"
 #include "service/replica/view.h"
@@ -37,6 +38,7 @@ struct machine {
     struct service *service;
     struct outbox *outbox;
     struct replica_rules rules;
+    uint64_t first_id; /* of new names, so that the ids of shards differ */
     /* May be NULL. `attempt` counts from 0 for each mutation. It may call machine_load_log(). */
     enum mend_outcome (*mend)(void *context, const struct walrus_error *error, unsigned attempt);
     void *context;
@@ -49,6 +51,7 @@ struct machine {
     _Atomic uint64_t level;
     _Atomic uint64_t partial_bytes;
     _Atomic uint64_t policy_version; /* grows with each change that could make retention keep more */
+    struct fence fence;
     struct client_sessions clients;
     pthread_mutex_t mutex; /* held to change the rest, and by other threads to read it */
     struct segments segments;

@@ -1,6 +1,7 @@
 service_sources += files(
   'chunk.c',
   'digest.c',
+  'fence.c',
   'image.c',
   'machine.c',
   'outbox.c',
