@@ -11,3 +11,6 @@ if get_option('mount') and get_option('tools')
     subdir('client')
   endif
 endif
+if have_kafka
+  subdir('kafka_groups')
+endif

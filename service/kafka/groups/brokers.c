@@ -1,0 +1,64 @@
+#include "service/kafka/groups/brokers.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "service/core/broker.h"
+
+struct broker_list {
+    struct kafka_broker *brokers;
+    size_t count;
+    size_t capacity;
+    bool wants_coordinator;
+};
+
+enum walrus_code kafka_brokers_announce(const struct kafka_site *site, uint32_t lease_ms, uint64_t *epoch,
+                                        struct walrus_error *error)
+{
+    char address[ADDRESS_MAX + 16];
+    (void)snprintf(address, sizeof address, "%s:%d", site->self.host, (int)site->self.port);
+    return service_broker_announce(site->service, (uint64_t)site->self.id, address, lease_ms, epoch, error);
+}
+
+static int add_broker(const struct service_broker *broker, void *context)
+{
+    struct broker_list *list = context;
+    const char *colon = strrchr(broker->address, ':');
+    if (colon == NULL || broker->node > INT32_MAX || (list->wants_coordinator && broker->epoch == 0) ||
+        list->count == list->capacity)
+        return 0;
+    struct kafka_broker *added = &list->brokers[list->count++];
+    added->id = (int32_t)broker->node;
+    added->port = (int32_t)strtol(colon + 1, NULL, 10);
+    (void)snprintf(added->host, sizeof added->host, "%.*s", (int)(colon - broker->address), broker->address);
+    return 0;
+}
+
+static void collect(struct service *service, struct broker_list *list)
+{
+    bool may_wait = service_thread_may_wait(false);
+    (void)service_broker_list(service, add_broker, list, NULL);
+    (void)service_thread_may_wait(may_wait);
+}
+
+static int compare_brokers(const void *left, const void *right)
+{
+    const struct kafka_broker *a = left;
+    const struct kafka_broker *b = right;
+    return (a->id > b->id) - (a->id < b->id);
+}
+
+size_t kafka_brokers_list(struct service *service, struct kafka_broker *brokers)
+{
+    struct broker_list list = {.brokers = brokers, .capacity = KAFKA_BROKERS_MAX};
+    collect(service, &list);
+    qsort(brokers, list.count, sizeof *brokers, compare_brokers);
+    return list.count;
+}
+
+bool kafka_brokers_coordinator(struct service *service, struct kafka_broker *coordinator)
+{
+    struct broker_list list = {.brokers = coordinator, .capacity = 1, .wants_coordinator = true};
+    collect(service, &list);
+    return list.count > 0;
+}

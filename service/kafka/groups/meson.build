@@ -1,0 +1,11 @@
+service_sources += files(
+  'brokers.c',
+  'calls_admin.c',
+  'calls_commit.c',
+  'calls_fetch.c',
+  'calls_members.c',
+  'coordinator.c',
+  'group.c',
+  'groups.c',
+  'member.c',
+)
