@@ -1,0 +1,319 @@
+/* partitions.c - finds, opens, creates and grows partitioned topics. partitions_remove.c deletes and restores them. */
+#include "service/consumer/partitions.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "service/consumer/partitions_private.h"
+#include "service/core/broker.h"
+
+#define COPIED_SETTINGS (WALRUS_SET_SYNC | WALRUS_SET_RETENTION | WALRUS_SET_FRAMING)
+
+/* ---- names ---- */
+
+enum walrus_code partitions_find(struct service *service, const char *name, struct partitions *found,
+                                 struct walrus_error *error)
+{
+    struct service_topic *topic = NULL;
+    struct walrus_error own;
+    struct walrus_node node = {0};
+    enum walrus_code code = service_topic_open(service, name, 0, NULL, &topic, error);
+
+    service_topic_close(topic);
+    *found = (struct partitions){.service = service, .name = name, .count = 1};
+    if (code != WALRUS_E_NOT_TOPIC)
+        return code;
+    code = service_lookup(service, name, &node, &own);
+    uint32_t count = node.partitions;
+    if (code == WALRUS_E_VERSION || (code == WALRUS_OK && count == 0))
+        return WALRUS_E_NOT_TOPIC;
+    if (code != WALRUS_OK) {
+        *error = own;
+        return code;
+    }
+    if (count > PARTITIONS_MAX)
+        return service_fail(error, WALRUS_E_TOO_MANY, E2BIG, "'%s' has %" PRIu32 " partitions; the limit is %u", name,
+                            count, PARTITIONS_MAX);
+    found->count = count;
+    found->is_directory = true;
+    return WALRUS_OK;
+}
+
+const char *partitions_name(const struct partitions *partitions, uint32_t index, char buffer[WALRUS_NAME_MAX + 1])
+{
+    int length = partitions->is_directory
+                     ? snprintf(buffer, WALRUS_NAME_MAX + 1, "%s/%" PRIu32, partitions->name, index)
+                     : snprintf(buffer, WALRUS_NAME_MAX + 1, "%s", partitions->name);
+
+    if (length > (int)WALRUS_NAME_MAX)
+        buffer[0] = '\0'; /* a cut name could be that of another partition */
+    return buffer;
+}
+
+bool partitions_parse_name(const char *name, size_t *directory_length, uint32_t *index)
+{
+    const char *slash = strrchr(name, '/');
+    uint32_t number = 0;
+
+    if (slash == NULL || slash == name || slash[1] == '\0' || (slash[1] == '0' && slash[2] != '\0'))
+        return false;
+    for (const char *digit = slash + 1; *digit != '\0'; digit++) {
+        number = number * 10 + (uint32_t)(*digit - '0');
+        if (*digit < '0' || *digit > '9' || number >= PARTITIONS_MAX)
+            return false;
+    }
+    *directory_length = (size_t)(slash - name);
+    *index = number;
+    return true;
+}
+
+uint32_t partitions_of_key(const void *key, size_t length, uint32_t count)
+{
+    const uint32_t factor = 0x5bd1e995U;
+    const uint8_t *bytes = key;
+    uint32_t hash = 0x9747b28cU ^ (uint32_t)length;
+
+    for (; length >= 4; bytes += 4, length -= 4) {
+        uint32_t word =
+            (bytes[0] | (uint32_t)bytes[1] << 8 | (uint32_t)bytes[2] << 16 | (uint32_t)bytes[3] << 24) * factor;
+
+        hash = hash * factor ^ (word ^ word >> 24) * factor;
+    }
+    for (size_t i = 0; i < length; i++)
+        hash ^= (uint32_t)bytes[i] << (8 * i);
+    if (length > 0)
+        hash *= factor;
+    hash = (hash ^ hash >> 13) * factor;
+    return ((hash ^ hash >> 15) & 0x7fffffffU) % count;
+}
+
+/* ---- single partitions ---- */
+
+struct model {
+    struct walrus_topic_settings settings;
+    bool drops_unfinished;
+};
+
+/* Takes the settings of partition 0. If that is missing, `model` stays as it is. */
+static enum walrus_code read_model(const struct partitions *partitions, struct model *model, struct walrus_error *error)
+{
+    char name[WALRUS_NAME_MAX + 1];
+    struct service_topic *first = NULL;
+    struct walrus_topic_info info;
+    enum walrus_code code =
+        service_topic_open(partitions->service, partitions_name(partitions, 0, name), 0, NULL, &first, error);
+
+    if (code == WALRUS_OK)
+        code = service_topic_info(first, &info, error);
+    service_topic_close(first);
+    if (code != WALRUS_OK)
+        return code == WALRUS_E_NOT_FOUND ? WALRUS_OK : code;
+    *model = (struct model){.settings = info.settings, .drops_unfinished = info.drops_unfinished};
+    if (info.sync_inherited)
+        model->settings.sync = (struct walrus_sync_policy){.mode = WALRUS_SYNC_INHERIT};
+    if (info.retention_inherited)
+        model->settings.retention = (struct walrus_retention){.mode = WALRUS_RETAIN_INHERIT};
+    return WALRUS_OK;
+}
+
+/* For a topic that was interrupted before it had partition 0: the defaults, and no more access than the directory
+ * gives. */
+static struct model default_model(const struct partitions *partitions)
+{
+    struct model model = {0};
+    struct walrus_node directory;
+
+    walrus_topic_settings_init(&model.settings);
+    if (service_lookup(partitions->service, partitions->name, &directory, NULL) == WALRUS_OK) {
+        model.settings.attributes = directory.attributes;
+        model.settings.attributes.mode &= 0666;
+    }
+    return model;
+}
+
+/* WALRUS_E_EXISTS if the partition is there. */
+static enum walrus_code create_partition(const struct partitions *partitions, uint32_t index, const struct model *model,
+                                         struct walrus_error *error)
+{
+    char name[WALRUS_NAME_MAX + 1];
+    struct service_topic *topic = NULL;
+    enum walrus_code code = service_topic_open(partitions->service, partitions_name(partitions, index, name),
+                                               WALRUS_CREATE | WALRUS_EXCLUSIVE, &model->settings, &topic, error);
+
+    if (code == WALRUS_OK && model->drops_unfinished)
+        code = service_topic_configure(topic, &model->settings, WALRUS_SET_UNFINISHED_DROP, error);
+    service_topic_close(topic);
+    return code;
+}
+
+struct namesake {
+    const char *name;
+    bool is_kept;
+};
+
+static int find_namesake(const struct walrus_deleted_topic *topic, void *context)
+{
+    struct namesake *namesake = context;
+
+    namesake->is_kept |= strcmp(topic->name, namesake->name) == 0;
+    return namesake->is_kept;
+}
+
+/* An empty partition in the place of one that undo keeps would hide its entries, and stop its restore. */
+static enum walrus_code check_not_kept(const struct partitions *partitions, const char *name,
+                                       struct walrus_error *error)
+{
+    struct namesake namesake = {.name = name};
+    enum walrus_code code = service_deleted_list(partitions->service, find_namesake, &namesake, error);
+
+    if (namesake.is_kept)
+        return service_fail(error, WALRUS_E_DELETED, ESTALE,
+                            "partition '%s' was deleted; finish with `walrus topic restore`, `rm` or `grow`", name);
+    return code == WALRUS_E_PERMISSION ? WALRUS_OK : code; /* only administrators see the list */
+}
+
+enum walrus_code partitions_open(const struct partitions *partitions, uint32_t index, unsigned flags,
+                                 struct service_topic **topic, struct walrus_error *error)
+{
+    char name[WALRUS_NAME_MAX + 1];
+
+    if (index >= partitions->count)
+        return service_fail(error, WALRUS_E_RANGE, ERANGE, "topic '%s' has no partition %" PRIu32, partitions->name,
+                            index);
+    enum walrus_code code =
+        service_topic_open(partitions->service, partitions_name(partitions, index, name), 0, NULL, topic, error);
+    if (code != WALRUS_E_NOT_FOUND || (flags & WALRUS_CREATE) == 0 || !partitions->is_directory)
+        return code;
+    struct model model = default_model(partitions);
+    code = check_not_kept(partitions, name, error);
+    if (code == WALRUS_OK)
+        code = read_model(partitions, &model, error);
+    if (code == WALRUS_OK)
+        code = create_partition(partitions, index, &model, error);
+    if (code != WALRUS_OK && code != WALRUS_E_EXISTS)
+        return code;
+    return service_topic_open(partitions->service, name, 0, NULL, topic, error);
+}
+
+/* ---- creating and growing ---- */
+
+static enum walrus_code check_count(const char *name, uint32_t count, struct walrus_error *error)
+{
+    const struct partitions wanted = {.name = name, .count = count, .is_directory = true};
+    char last[WALRUS_NAME_MAX + 1];
+
+    if (count == 0 || count > PARTITIONS_MAX)
+        return service_fail(error, WALRUS_E_INVALID, EINVAL, "a topic has 1 to %u partitions, not %" PRIu32,
+                            PARTITIONS_MAX, count);
+    if (!walrus_name_is_valid(name))
+        return service_fail(error, WALRUS_E_INVALID, EINVAL, "invalid topic name");
+    if (!walrus_name_is_valid(partitions_name(&wanted, count - 1, last)))
+        return service_fail(error, WALRUS_E_NAME_TOO_LONG, ENAMETOOLONG,
+                            "the topic's name leaves no room for the numbers of its partitions");
+    return WALRUS_OK;
+}
+
+enum walrus_code partitions_create_directory(struct service *service, const char *name, uint32_t count,
+                                             struct walrus_attributes attributes, struct walrus_error *error)
+{
+    char parent[WALRUS_NAME_MAX + 1];
+    enum walrus_code code = check_count(name, count, error);
+
+    attributes.mode = 0700 | ((attributes.mode & 0060) != 0 ? 0050 : 0) | ((attributes.mode & 0006) != 0 ? 0005 : 0);
+    for (const char *slash = strchr(name, '/'); code == WALRUS_OK && slash != NULL; slash = strchr(slash + 1, '/')) {
+        struct walrus_attributes shared = attributes;
+
+        shared.mode = 0755;
+        (void)snprintf(parent, sizeof parent, "%.*s", (int)(slash - name), name);
+        if (service_lookup(service, parent, &(struct walrus_node){0}, NULL) != WALRUS_OK)
+            code = service_namespace_create(service, parent, &shared, error);
+        code = code == WALRUS_E_EXISTS ? WALRUS_OK : code;
+    }
+    return code == WALRUS_OK ? service_partitions_create(service, name, &attributes, count, error) : code;
+}
+
+/* `created` gets the number of partitions that were missing. */
+static enum walrus_code create_missing(const struct partitions *partitions, struct model model, uint32_t *created,
+                                       struct walrus_error *error)
+{
+    enum walrus_code code = read_model(partitions, &model, error);
+
+    *created = 0;
+    for (uint32_t i = 0; code == WALRUS_OK && i < partitions->count; i++) {
+        code = create_partition(partitions, i, &model, error);
+        *created += code == WALRUS_OK;
+        code = code == WALRUS_E_EXISTS ? WALRUS_OK : code;
+    }
+    return code;
+}
+
+/* A producer may have come between the directory and a partition, and created it with other settings. */
+static enum walrus_code impose(const struct partitions *partitions, uint32_t index, const struct model *model,
+                               struct walrus_error *error)
+{
+    struct service_topic *topic = NULL;
+    enum walrus_code code = partitions_open(partitions, index, 0, &topic, error);
+
+    if (code == WALRUS_OK)
+        code = service_topic_configure(topic, &model->settings, COPIED_SETTINGS, error);
+    if (code == WALRUS_OK)
+        code =
+            service_set_attributes(partitions->service, service_topic_name(topic), &model->settings.attributes, error);
+    service_topic_close(topic);
+    return code;
+}
+
+enum walrus_code partitions_create(struct service *service, const char *name, uint32_t count,
+                                   const struct walrus_topic_settings *settings, struct walrus_error *error)
+{
+    struct partitions partitions = {.service = service, .name = name, .count = count, .is_directory = true};
+    struct model model = {0};
+    struct walrus_error own;
+    uint32_t created = 0;
+
+    walrus_topic_settings_init(&model.settings);
+    if (settings != NULL)
+        model.settings = *settings;
+    enum walrus_code code = partitions_create_directory(service, name, count, model.settings.attributes, error);
+    if (code == WALRUS_E_EXISTS) {
+        if (partitions_find(service, name, &partitions, &own) != WALRUS_OK || !partitions.is_directory ||
+            partitions.count != count)
+            return code;
+        code = create_missing(&partitions, model, &created, error);
+        if (code == WALRUS_OK && created == 0)
+            return service_fail(error, WALRUS_E_EXISTS, EEXIST, "topic '%s' already exists", name);
+        return code;
+    }
+    for (uint32_t i = 0; code == WALRUS_OK && i < count; i++) {
+        code = create_partition(&partitions, i, &model, error);
+        if (code == WALRUS_E_EXISTS)
+            code = impose(&partitions, i, &model, error);
+    }
+    return code;
+}
+
+enum walrus_code partitions_grow(struct service *service, const char *name, uint32_t count, struct walrus_error *error)
+{
+    struct partitions partitions;
+    uint32_t created;
+    enum walrus_code code = partitions_find(service, name, &partitions, error);
+
+    if (code != WALRUS_OK)
+        return code;
+    if (!partitions.is_directory)
+        return service_fail(error, WALRUS_E_INVALID, EINVAL,
+                            "cannot add partitions to '%s': it is a plain topic, and a file cannot become a directory; "
+                            "create a partitioned topic and copy the entries",
+                            name);
+    if (count < partitions.count)
+        return service_fail(error, WALRUS_E_INVALID, EINVAL,
+                            "topic '%s' has %" PRIu32 " partitions, and a partition cannot be removed", name,
+                            partitions.count);
+    code = check_count(name, count, error);
+    if (code == WALRUS_OK && count > partitions.count)
+        code = service_partitions_grow(service, name, count, error);
+    partitions.count = count;
+    return code == WALRUS_OK ? create_missing(&partitions, default_model(&partitions), &created, error) : code;
+}

@@ -1,0 +1,14 @@
+/* partitions_private.h - what partitions.c and partitions_remove.c share. */
+#ifndef WALRUS_SERVICE_PARTITIONS_PRIVATE_H
+#define WALRUS_SERVICE_PARTITIONS_PRIVATE_H
+
+#include "service/core/service.h"
+
+/*
+ * Creates the directory with its count, and the namespaces above it. `attributes` are those of the partitions: whoever
+ * may use them may enter the directory, and only the owner may change it.
+ */
+enum walrus_code partitions_create_directory(struct service *service, const char *name, uint32_t count,
+                                             struct walrus_attributes attributes, struct walrus_error *error);
+
+#endif
