@@ -12,6 +12,7 @@
 
 #define CLIENT_SCHEME "walrus://"
 
+struct link;
 struct link_key;
 
 struct client_config {
@@ -25,7 +26,18 @@ struct client_config {
     int (*gives_up)(void *context, uint64_t waited_ms, bool is_connected);
     /* Hears that a node was lost or found, on the client's own thread. May be NULL. */
     void (*tell)(void *context, const char *text);
+    /*
+     * If set, it replaces `url` and `key`: it makes a link on which the peer calls gateway_serve(). `attempt` counts
+     * the calls, so that it can try the shard's nodes in turn. It runs on the client's own thread.
+     */
+    enum walrus_code (*dial)(void *context, uint64_t shard, uint64_t attempt, struct link *link,
+                             struct walrus_error *error);
+    /* Hears that the cluster is sharded, before any caller gets the reply that said so. May be NULL. */
+    void (*found_shards)(void *context);
+    /* Hears that no call can succeed any more. May be NULL. */
+    void (*ended)(void *context);
     void *context;
+    uint64_t shard;     /* for client_create() */
     bool hears_changes; /* listeners hear of changes by anybody, a moment later; otherwise of none */
     /* A new session replaces one that has expired. Otherwise the service is cut off (service/control/remote.h). */
     bool renews_session;
@@ -42,6 +54,14 @@ enum walrus_code client_check_url(const char *url, struct walrus_error *error);
  */
 enum walrus_code service_open_client(const struct client_config *config, struct service **service,
                                      struct walrus_error *error);
+
+/*
+ * A client for one shard of a sharded cluster. It connects at its first call, and asks only for the changes that it has
+ * listeners for by then. Once the shard has been unavailable for a while, calls fail at once with EIO. That is
+ * `timeout_ms` with `dial`; otherwise it is 15 seconds, which count only while some node of the cluster answers.
+ */
+enum walrus_code client_create(const struct client_config *config, struct service **service,
+                               struct walrus_error *error);
 
 /*
  * Says that this thread has begun to answer a new request, or with false that it has ended. Meanwhile,

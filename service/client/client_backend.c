@@ -231,8 +231,8 @@ static const struct service_backend client_backend = {.reads = &client_reads,
                                                       .request = request,
                                                       .close = close_client};
 
-enum walrus_code service_open_client(const struct client_config *config, struct service **service,
-                                     struct walrus_error *error)
+static enum walrus_code create(const struct client_config *config, bool is_lazy, struct service **service,
+                               struct walrus_error *error)
 {
     struct client *client = malloc(sizeof *client);
     if (client == NULL)
@@ -240,6 +240,8 @@ enum walrus_code service_open_client(const struct client_config *config, struct 
     *client = (struct client){.face.fd = -1,
                               .config = *config,
                               .wake_fd = -1,
+                              .is_lazy = is_lazy,
+                              .is_sharded = is_lazy,
                               .mutex = PTHREAD_MUTEX_INITIALIZER,
                               .topic_changed = PTHREAD_COND_INITIALIZER,
                               .event_added = PTHREAD_COND_INITIALIZER,
@@ -250,7 +252,8 @@ enum walrus_code service_open_client(const struct client_config *config, struct 
         free(client);
         return code;
     }
-    code = client_nodes_parse(&client->nodes, config->url, error);
+    if (config->dial == NULL)
+        code = client_nodes_parse(&client->nodes, config->url, error);
     if (code == WALRUS_OK)
         code = open_descriptors(client, error);
     if (code == WALRUS_OK)
@@ -260,6 +263,19 @@ enum walrus_code service_open_client(const struct client_config *config, struct 
     else
         (void)service_close(client->service, NULL);
     return code;
+}
+
+enum walrus_code service_open_client(const struct client_config *config, struct service **service,
+                                     struct walrus_error *error)
+{
+    struct client_config first = *config;
+    first.shard = GATEWAY_FIRST_SHARD;
+    return create(&first, false, service, error);
+}
+
+enum walrus_code client_create(const struct client_config *config, struct service **service, struct walrus_error *error)
+{
+    return create(config, true, service, error);
 }
 
 void client_status(struct service *service, struct client_status *status)

@@ -15,6 +15,7 @@
 #include "service/base/clock.h"
 
 #define LOOK_MS 100
+#define UNAVAILABLE_MS 15000U /* longer than any election */
 
 static _Thread_local bool never_stalls;
 
@@ -66,6 +67,12 @@ static void fail_locked(struct client *client, struct call *call, const struct w
     call->code = error->code;
     row_put(&call->reply, &row_error, error);
     finish_locked(client, call);
+}
+
+static bool is_unavailable_locked(const struct client *client)
+{
+    uint64_t limit_ms = client->config.dial != NULL ? client->config.timeout_ms : UNAVAILABLE_MS;
+    return client->doubted_ms != 0 && monotonic_ms() >= client->doubted_ms + limit_ms;
 }
 
 static enum walrus_code check_locked(const struct client *client, const struct call *call, struct walrus_error *error)
@@ -146,7 +153,7 @@ static enum walrus_code await_locked(struct client *client, struct call *call, s
     uint64_t began_ms = monotonic_ms();
     int reason = 0;
     client->status.requests++;
-    while (!call->is_done && reason == 0) {
+    while (!call->is_done && reason == 0 && !is_unavailable_locked(client)) {
         if (wait_until_ms(&call->done, &client->mutex, monotonic_ms() + LOOK_MS) != 0 && !call->is_done)
             reason = reason_to_stop_locked(client, monotonic_ms() - began_ms);
     }
@@ -154,6 +161,9 @@ static enum walrus_code await_locked(struct client *client, struct call *call, s
         return WALRUS_OK;
     bool is_unknown = call->serial != 0;
     call_abandon_locked(client, call);
+    if (!is_unknown && (reason == 0 || (reason == ETIMEDOUT && client->doubted_ms != 0)))
+        return service_fail(error, WALRUS_E_IO, EIO, "shard %u is unavailable; see 'walrus cluster status'",
+                            (unsigned)client->config.shard);
     /* Programs repeat a call after EINTR, which could apply a change twice. */
     return service_fail(error, WALRUS_E_TIMED_OUT, is_unknown ? ETIMEDOUT : reason, "no node has answered%s",
                         is_unknown ? "; the change may have been applied" : "");

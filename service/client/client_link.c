@@ -21,7 +21,9 @@
 #define STEADY_MS 30000U /* a connection that lasts this long restores the first patience */
 #define PING_MS_MAX 1000U
 #define PING_MS_MIN 10U
-#define ROUND_PAUSE_MS 100
+#define ROUND_PAUSE_MS 100U
+#define ROUND_PAUSE_MS_MAX 500U /* for a shard that stays unavailable */
+#define DIALS_PER_ROUND 3U
 #define FIRST_CONTACT_MS 15000U /* for nodes that accept connections and are still electing a leader */
 #define FAREWELL_MS 2000U
 #define TIDY_MS 1000U
@@ -66,6 +68,8 @@ static void end_for_good(struct client *client, const struct walrus_error *error
     topics_wake_all_locked(client);
     pthread_mutex_unlock(&client->mutex);
     (void)shutdown(client->face.fd, SHUT_RDWR);
+    if (client->config.ended != NULL)
+        client->config.ended(client->config.context);
 }
 
 static void note_expiry(struct client *client)
@@ -95,18 +99,46 @@ enum contact {
     CONTACT_EXPIRED
 };
 
+static void note_flags(struct client *client, uint32_t flags)
+{
+    if ((flags & GATEWAY_SHARDED) == 0 || client->is_sharded)
+        return;
+    client->is_sharded = true;
+    if (client->config.found_shards != NULL)
+        client->config.found_shards(client->config.context);
+}
+
+static void set_doubt(struct client *client, bool is_doubted)
+{
+    pthread_mutex_lock(&client->mutex);
+    if (!is_doubted || client->doubted_ms == 0)
+        client->doubted_ms = is_doubted ? monotonic_ms() : 0;
+    pthread_mutex_unlock(&client->mutex);
+}
+
+static uint64_t wishes_of(const struct client *client)
+{
+    uint64_t heard = client->is_lazy ? client->service->heard_kinds : UINT64_MAX;
+    heard = client->config.hears_changes ? heard : 0;
+    return (heard != 0 ? GATEWAY_HEAR_CHANGES : 0) |
+           ((heard & MUTATION_BIT(MUTATION_APPEND)) != 0 ? GATEWAY_HEAR_APPENDS : 0) |
+           (client->is_sharded || client->status.connections > 0 ? 0 : GATEWAY_UNLESS_SHARDED);
+}
+
 /* Returns 0 or an errno. */
 static int say_hello(struct client *client, struct gateway_header *header, struct buffer *body)
 {
     const uint64_t deadline_ms = monotonic_ms() + client->patience_ms;
     uint8_t head[GATEWAY_HEADER_BYTES] = {0};
-    buffer_append(body, GATEWAY_MAGIC, GATEWAY_MAGIC_BYTES);
-    gateway_header_store(head, (struct gateway_header){4 * sizeof(uint64_t), GATEWAY_HELLO, 0, 1});
+    if (client->config.dial == NULL)
+        buffer_append(body, GATEWAY_MAGIC, GATEWAY_MAGIC_BYTES);
+    gateway_header_store(head, (struct gateway_header){5 * sizeof(uint64_t), GATEWAY_HELLO, 0, 1});
     buffer_append(body, head, sizeof head);
     wire_put_number(body, GATEWAY_VERSION);
     wire_put_number(body, client->session);
     wire_put_number(body, client->has_session);
-    wire_put_number(body, client->config.hears_changes ? GATEWAY_HEAR_CHANGES | GATEWAY_HEAR_APPENDS : 0);
+    wire_put_number(body, wishes_of(client));
+    wire_put_number(body, client->config.shard);
     int status = body->failed ? ENOMEM : link_write(&client->link, body->bytes, body->length, deadline_ms);
     if (status == 0)
         status = link_read(&client->link, head, sizeof head, deadline_ms);
@@ -123,6 +155,11 @@ static enum contact judge_hello(struct client *client, const char *address, stru
 {
     struct wire_reader reply = {.at = body->bytes, .left = body->length};
     enum walrus_code code = call_outcome(header.number == 0 ? WALRUS_E_IO : header.kind, body, error);
+    note_flags(client, header.flags);
+    if (code != WALRUS_OK && (header.flags & GATEWAY_ELSEWHERE) != 0) {
+        (void)wire_block(&reply); /* the error */
+        client_nodes_redirect(&client->nodes, &reply);
+    }
     if (code != WALRUS_OK && (header.flags & GATEWAY_RETRY) != 0)
         return CONTACT_NOT_READY;
     if (code != WALRUS_OK)
@@ -147,9 +184,11 @@ static enum contact contact_next(struct client *client, struct walrus_error *err
     struct gateway_header header = {0};
     struct buffer body = {0};
     char address[ADDRESS_MAX];
-    (void)snprintf(address, sizeof address, "%s", client_nodes_next(&client->nodes));
+    const struct client_config *config = &client->config;
+    (void)snprintf(address, sizeof address, "%s", config->dial != NULL ? "a peer" : client_nodes_next(&client->nodes));
     enum walrus_code code =
-        link_connect(&client->link, address, client->config.key, (uint32_t)client->patience_ms, error);
+        config->dial != NULL ? config->dial(config->context, config->shard, client->dial_count++, &client->link, error)
+                             : link_connect(&client->link, address, config->key, (uint32_t)client->patience_ms, error);
     if (code != WALRUS_OK)
         return code == WALRUS_E_PERMISSION ? CONTACT_WRONG_KEY : CONTACT_NONE;
     int status = say_hello(client, &header, &body);
@@ -159,9 +198,12 @@ static enum contact contact_next(struct client *client, struct walrus_error *err
         (void)service_fail(error, WALRUS_E_IO, status, "%s did not answer: %s", address, strerror(status));
     if (contact != CONTACT_MADE) {
         link_close(&client->link);
+        if (client->is_sharded)
+            set_doubt(client, true);
         return contact;
     }
     pthread_mutex_lock(&client->mutex);
+    client->doubted_ms = 0;
     memcpy(client->status.node, address, sizeof address);
     if (client->status.connections++ > 0) {
         topics_watch_again_locked(client);
@@ -181,10 +223,14 @@ static enum contact contact_any(struct client *client, struct walrus_error *erro
 {
     enum contact best = CONTACT_NONE;
     bool was_slow = false;
-    for (unsigned left = client->nodes.count; left > 0 && !is_closing(client); left--) {
+    const bool was_sharded = client->is_sharded;
+    const bool dials = client->config.dial != NULL;
+    if (dials)
+        set_doubt(client, true);
+    for (unsigned tried = 0; tried < (dials ? DIALS_PER_ROUND : client->nodes.count) && !is_closing(client); tried++) {
         struct walrus_error own = {0};
         enum contact contact = contact_next(client, &own);
-        bool is_final = contact == CONTACT_MADE || contact == CONTACT_EXPIRED ||
+        bool is_final = contact == CONTACT_MADE || contact == CONTACT_EXPIRED || client->is_sharded != was_sharded ||
                         (contact == CONTACT_REFUSED && own.code == WALRUS_E_PERMISSION);
         was_slow = was_slow || own.system_errno == ETIMEDOUT;
         if (is_final || best == CONTACT_NONE || contact == CONTACT_NOT_READY) {
@@ -196,6 +242,8 @@ static enum contact contact_any(struct client *client, struct walrus_error *erro
     }
     if (was_slow)
         grow_patience(client);
+    if (best == CONTACT_NONE && !dials) /* the network is to blame, so calls wait */
+        set_doubt(client, false);
     return best;
 }
 
@@ -205,8 +253,16 @@ enum walrus_code client_link_open(struct client *client, struct walrus_error *er
     const uint64_t began_ms = monotonic_ms();
     enum contact contact;
     client->patience_ms = PATIENCE_MS;
-    choose_session_locked(client); /* no other thread runs yet */
+    choose_session_locked(client);                            /* no other thread runs yet */
+    client->nodes.redirect_count = (unsigned)client->session; /* spreads the clients over a shard's nodes */
+    if (client->is_lazy)
+        return WALRUS_OK;
     while ((contact = contact_any(client, error)) == CONTACT_NOT_READY) {
+        if (client->is_sharded) {
+            client->is_lazy = true;
+            client->doubted_ms = 0;
+            return WALRUS_OK;
+        }
         uint64_t waited_ms = monotonic_ms() - began_ms;
         if (waited_ms >= (config->timeout_ms != 0 ? config->timeout_ms : FIRST_CONTACT_MS))
             break;
@@ -222,10 +278,12 @@ static bool reconnect(struct client *client)
 {
     struct walrus_error error = {0};
     bool has_told = false;
+    uint64_t pause_ms = ROUND_PAUSE_MS;
     while (!is_closing(client) && client->end.code == WALRUS_OK) {
         enum contact contact = contact_any(client, &error);
         if (contact == CONTACT_MADE) {
-            tell(client, "connected to ", client->status.node, "");
+            if (has_told || client->status.connections > 1)
+                tell(client, "connected to ", client->status.node, "");
             return true;
         }
         if (contact == CONTACT_EXPIRED) {
@@ -236,7 +294,8 @@ static bool reconnect(struct client *client)
             if (!has_told && contact != CONTACT_NONE)
                 tell(client, "still waiting for a node: ", error.message, "");
             has_told = has_told || contact != CONTACT_NONE;
-            sleep_ms(ROUND_PAUSE_MS);
+            sleep_ms(pause_ms);
+            pause_ms += client->is_sharded && pause_ms < ROUND_PAUSE_MS_MAX ? ROUND_PAUSE_MS / 10 : 0;
         }
     }
     return false;
@@ -320,6 +379,7 @@ static bool take_push_locked(struct client *client, struct traffic *traffic, str
 static bool take_message(struct client *client, struct traffic *traffic, struct gateway_header header)
 {
     bool goes_on;
+    note_flags(client, header.flags);
     if (header.number != 0 && header.kind != WALRUS_OK && (header.flags & GATEWAY_RETRY) != 0) {
         (void)call_outcome(header.kind, &traffic->body, &traffic->error);
         return false;
@@ -433,7 +493,12 @@ static void carry(struct client *client, struct traffic *traffic)
 void *client_link_main(void *argument)
 {
     struct client *client = argument;
+    struct pollfd first_call = {.fd = client->wake_fd, .events = POLLIN};
     pthread_setname_np(pthread_self(), "walrus-link");
+    while (client->is_lazy && poll(&first_call, 1, -1) < 0) {
+    }
+    if (client->is_lazy && !reconnect(client))
+        return NULL;
     do {
         struct traffic traffic = {0};
         char node[ADDRESS_MAX + 16];

@@ -63,6 +63,23 @@ void client_nodes_learn(struct client_nodes *nodes, struct wire_reader *list)
     }
 }
 
+void client_nodes_redirect(struct client_nodes *nodes, struct wire_reader *list)
+{
+    unsigned places[CLIENT_NODES_MAX];
+    unsigned count = 0;
+    struct wire_reader again = *list;
+    client_nodes_learn(nodes, list);
+    while (again.left > 0 && !again.failed) {
+        const char *address = row_get_text(&again);
+        for (unsigned i = 0; i < nodes->count && count < CLIENT_NODES_MAX; i++) {
+            if (strcmp(nodes->addresses[i], address) == 0)
+                places[count++] = i;
+        }
+    }
+    if (count > 0)
+        nodes->next = places[nodes->redirect_count++ % count];
+}
+
 const char *client_nodes_next(struct client_nodes *nodes)
 {
     nodes->next %= nodes->count;

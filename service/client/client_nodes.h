@@ -12,12 +12,16 @@ struct client_nodes {
     unsigned given_count;
     unsigned count;
     unsigned next;
+    unsigned redirect_count;
 };
 
 enum walrus_code client_nodes_parse(struct client_nodes *nodes, const char *url, struct walrus_error *error);
 
 /* Replaces the learned addresses with the texts to the end of `list`, unless there are none. */
 void client_nodes_learn(struct client_nodes *nodes, struct wire_reader *list);
+
+/* As client_nodes_learn(), and makes one of them the next. They take turns at that. */
+void client_nodes_redirect(struct client_nodes *nodes, struct wire_reader *list);
 
 /* Returns each address in turn. */
 const char *client_nodes_next(struct client_nodes *nodes);

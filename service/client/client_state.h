@@ -58,6 +58,7 @@ struct client {
     uint64_t used_slots; /* a bit for each slot whose change is unanswered */
     uint64_t session;
     bool is_closing;
+    uint64_t doubted_ms;     /* since when the shard has been unavailable; or 0 */
     struct walrus_error end; /* why no call can succeed any more; WALRUS_OK until then */
     struct client_status status;
 
@@ -77,6 +78,9 @@ struct client {
     struct client_nodes nodes;
     struct link link;
     bool has_session;
+    bool is_sharded;
+    bool is_lazy;
+    uint64_t dial_count;
     uint64_t ping_ms;
     uint64_t patience_ms; /* a node that is silent for this long has failed */
 };

@@ -129,6 +129,7 @@ static bool is_permitted(struct service *service, const struct credential *user,
     case MUTATION_TOPIC_TRIM:
         return may_use_topic(service, user, arguments->topic, W_OK);
     case MUTATION_APPEND_TOPICS:
+    case MUTATION_OFFSETS_COMMIT:
         return may_append_all(service, user, arguments);
     case MUTATION_TOPIC_CREATE:
     case MUTATION_NAMESPACE_CREATE:
@@ -139,9 +140,12 @@ static bool is_permitted(struct service *service, const struct credential *user,
         return may_delete(service, user, arguments->name);
     case MUTATION_SET_ATTRIBUTES:
         return may_set_attributes(service, user, arguments);
+    case MUTATION_PARTITIONS_GROW:
+        return may_use(service, user, arguments->name, OWNS);
     case MUTATION_CURSOR_OPEN:
         return may_use_topic(service, user, arguments->topic, R_OK);
     case READ_OPERATION(QUERY_LOOKUP):
+    case READ_OPERATION(QUERY_LOOKUP_CURRENT):
     case READ_OPERATION(QUERY_TOPIC_OPEN):
         return may_use(service, user, arguments->name, 0);
     case READ_OPERATION(QUERY_LIST):
@@ -196,13 +200,64 @@ enum walrus_code access_check(struct service *service, const struct credential *
     return WALRUS_OK;
 }
 
+bool access_is_for_directory(unsigned number, const struct mutation *arguments)
+{
+    switch (number) {
+    case MUTATION_SET_ATTRIBUTES:
+    case READ_OPERATION(QUERY_LOOKUP):
+    case READ_OPERATION(QUERY_LOOKUP_CURRENT):
+        return arguments->name[0] == '\0';
+    case MUTATION_OFFSETS_COMMIT:
+        return arguments->count == 0;
+    case MUTATION_LOG_CONFIGURE:
+    case MUTATION_UNDO_CONFIGURE:
+    case MUTATION_GROUP_CREATE:
+    case MUTATION_GROUP_CONFIGURE:
+    case MUTATION_GROUP_DELETE:
+    case MUTATION_GROUP_SET_QUEUE:
+    case MUTATION_GROUP_SET_BACKOFF:
+    case MUTATION_GROUP_RESERVE:
+    case MUTATION_GROUPS_EXPIRE:
+    case MUTATION_BROKER_ANNOUNCE:
+    case READ_OPERATION(QUERY_LOG_INFO):
+    case READ_OPERATION(QUERY_SPACE):
+    case READ_OPERATION(QUERY_GROUP_FIND):
+    case READ_OPERATION(QUERY_GROUP_LIST):
+    case READ_OPERATION(QUERY_GROUP_QUEUE):
+    case READ_OPERATION(QUERY_GROUP_BACKOFF):
+    case READ_OPERATION(QUERY_BROKERS):
+        return true;
+    default:
+        return false;
+    }
+}
+
 /* A request that is not named here needs the right to administer, whatever its offer says. */
+static const struct request_rule {
+    const char *prefix;
+    unsigned rights;
+    bool allows_uid;
+} request_rules[] = {{"cluster.status", RIGHT_READ, true},
+                     {"backup.", RIGHT_READ, false},
+                     {"directory.find", RIGHT_ANY, true},
+                     {"directory.list", RIGHT_ANY, true},
+                     {"directory.shards", RIGHT_ANY, true},
+                     {"directory.assign", RIGHT_WRITE | RIGHT_ADMIN, true},
+                     {"directory.", 0, false},
+                     {"", RIGHT_ADMIN, false}};
+
 enum walrus_code access_check_request(const struct credential *credential, const char *name, struct walrus_error *error)
 {
-    bool is_status = strcmp(name, "cluster.status") == 0;
-    unsigned right = is_status || strncmp(name, "backup.", strlen("backup.")) == 0 ? RIGHT_READ : RIGHT_ADMIN;
-    if ((credential->rights & right) != 0 && (is_status || !is_limited(credential)))
+    const struct request_rule *rule = request_rules;
+    while (strncmp(name, rule->prefix, strlen(rule->prefix)) != 0)
+        rule++;
+    if ((credential->rights & rule->rights) != 0 && (rule->allows_uid || !is_limited(credential)))
         return WALRUS_OK;
+    if (rule->rights == 0)
+        return service_fail(error, WALRUS_E_PERMISSION, EACCES, "no client may send the request '%s'", name);
     return service_fail(error, WALRUS_E_PERMISSION, EACCES, "this command needs a credential with the right '%s'%s",
-                        right == RIGHT_READ ? "read" : "admin", is_status ? "" : " and without a uid");
+                        (rule->rights & RIGHT_READ) != 0    ? "read"
+                        : (rule->rights & RIGHT_WRITE) != 0 ? "write"
+                                                            : "admin",
+                        rule->allows_uid ? "" : " and without a uid");
 }

@@ -12,7 +12,11 @@
 enum walrus_code access_check(struct service *service, const struct credential *credential, unsigned number,
                               struct mutation *arguments, struct walrus_error *error);
 
-/* The same for a named request. */
+/* True for the operations on groups, on brokers and on the settings of the whole log. The directory allows no others.
+ */
+bool access_is_for_directory(unsigned number, const struct mutation *arguments);
+
+/* As access_check(), for a named request. */
 enum walrus_code access_check_request(const struct credential *credential, const char *name,
                                       struct walrus_error *error);
 

@@ -25,7 +25,7 @@
 
 static struct service *service_of(const struct job *job)
 {
-    return job->client->gateway->config.service;
+    return job->client->shard->service;
 }
 
 static enum walrus_code malformed(struct job *job)
@@ -48,6 +48,17 @@ static enum walrus_code require_writable(struct job *job)
 
 /* ---- sessions ---- */
 
+static enum walrus_code send_elsewhere(struct job *job, uint64_t shard)
+{
+    const struct gateway_config *config = &job->client->gateway->config;
+    job->flags = GATEWAY_RETRY | GATEWAY_ELSEWHERE;
+    (void)service_fail(&job->error, WALRUS_E_NOT_FOUND, EREMOTE, "no node that has shard %u answers", (unsigned)shard);
+    row_put(&job->reply, &row_error, &job->error);
+    if (config->locate != NULL)
+        config->locate(config->context, shard, &job->reply);
+    return WALRUS_E_NOT_FOUND;
+}
+
 static enum walrus_code greet(struct job *job, struct wire_reader *body)
 {
     struct remote_client *client = job->client;
@@ -60,15 +71,19 @@ static enum walrus_code greet(struct job *job, struct wire_reader *body)
                             "the server uses another version of the protocol; use the walrus that came with it");
     attach.id = wire_number(body) | CLIENT_SESSION_BIT;
     attach.verb = row_get_bounded(body, 1) != 0 ? SESSION_RESUME : SESSION_CREATE;
-    uint64_t kinds = notices_kinds(wire_number(body));
-    if (body->failed || client->token != 0)
+    uint64_t wishes = wire_number(body);
+    uint64_t kinds = notices_kinds(wishes);
+    uint64_t shard = body->left > 0 ? row_get_bounded(body, GATEWAY_SHARD_MAX) : GATEWAY_FIRST_SHARD;
+    if (body->failed || client->shard != NULL)
         return malformed(job);
+    if (((wishes & GATEWAY_UNLESS_SHARDED) != 0 && gateway_is_sharded(gateway)) || !gateway_join(client, shard))
+        return send_elsewhere(job, shard);
     if (getrandom(&attach.number, sizeof attach.number, 0) != sizeof attach.number)
         return service_fail(&job->error, WALRUS_E_IO, errno, "the server has no random numbers");
     attach.number = (attach.number | CLIENT_SESSION_BIT) & ~SESSION_COUNT_MASK;
-    if (gateway->standing == NODE_CUT_OFF)
+    if (client->shard->standing == NODE_CUT_OFF)
         return service_fail(&job->error, WALRUS_E_TIMED_OUT, ETIMEDOUT, "this node cannot reach a majority");
-    enum walrus_code code = gateway_command(gateway, &attach, &job->error);
+    enum walrus_code code = served_shard_command(client->shard, &attach, &job->error);
     if (gateway_check(gateway, credential, &job->error) != WALRUS_OK) /* this node may just have caught up */
         return WALRUS_E_PERMISSION;
     if (code != WALRUS_OK)
@@ -76,15 +91,15 @@ static enum walrus_code greet(struct job *job, struct wire_reader *body)
     client->token = attach.number;
     client->session = attach.id;
     client->heard_kinds = kinds;
-    gateway->hearing += kinds != 0;
+    client->shard->hearing += kinds != 0;
     wire_put_number(&job->reply, GATEWAY_VERSION);
     row_put_text(&job->reply, walrus_version());
     wire_put_number(&job->reply, credential->rights);
     wire_put_number(&job->reply, credential->uid);
     wire_put_number(&job->reply, credential->gid);
     wire_put_number(&job->reply, MIN(gateway->config.claim_timeout_ms / 4, PING_MS_MAX));
-    wire_put_number(&job->reply, gateway->journal == NULL);
-    gateway_put_addresses(gateway, &job->reply);
+    wire_put_number(&job->reply, client->shard->journal == NULL);
+    served_shard_put_addresses(client->shard, &job->reply);
     return WALRUS_OK;
 }
 
@@ -92,7 +107,7 @@ static enum walrus_code leave(struct job *job)
 {
     struct remote_client *client = job->client;
     client->has_left = true;
-    return gateway_command(client->gateway, &(struct session_command){SESSION_END, client->session}, &job->error);
+    return served_shard_command(client->shard, &(struct session_command){SESSION_END, client->session}, &job->error);
 }
 
 /* ---- handles ---- */
@@ -101,7 +116,8 @@ static enum walrus_code leave(struct job *job)
 static enum walrus_code open_topics(struct job *job, struct wire_reader *body)
 {
     enum walrus_code failure = WALRUS_OK;
-    size_t count = (size_t)row_get_bounded(body, WALRUS_BATCH_ENTRIES_MAX);
+    size_t count =
+        (size_t)row_get_bounded(body, job->client->shard->id != GATEWAY_DIRECTORY_SHARD ? WALRUS_BATCH_ENTRIES_MAX : 0);
     job->topics = count > 0 && !body->failed ? calloc(count, sizeof *job->topics) : NULL;
     body->failed |= count > 0 && job->topics == NULL;
     while (job->topics != NULL && job->topic_count < count && !body->failed) {
@@ -264,7 +280,7 @@ static enum walrus_code check_limits(struct job *job)
         return service_fail(&job->error, WALRUS_E_TOO_MANY, EMFILE, "a client may have %u cursors open at most",
                             CURSORS_MAX);
     if ((job->request.results & RESULT_ENTRIES) != 0 &&
-        sessions_kept_bytes(client->gateway->sessions, client->token, job->serial) > KEPT_BYTES_MAX)
+        sessions_kept_bytes(client->shard->sessions, client->token, job->serial) > KEPT_BYTES_MAX)
         return service_fail(&job->error, WALRUS_E_NO_MEMORY, ENOMEM,
                             "the clients of the credential '%s' have too many unconfirmed entries; try again later",
                             client->credential.name);
@@ -292,14 +308,23 @@ static enum walrus_code submit(struct job *job, bool *is_pending)
     if (code != WALRUS_OK)
         return code;
     job->awaits_result = true;
-    if (client->gateway->journal != NULL) {
-        code = journal_change(client->gateway->journal, change, &job->error);
+    if (client->shard->journal != NULL) {
+        code = journal_change(client->shard->journal, change, &job->error);
     } else {
         *is_pending = service->backend->submit(service, change) == SUBMIT_PENDING;
         code = *is_pending ? WALRUS_OK : change->result.code;
     }
     client->change_count += code == WALRUS_OK;
     return code;
+}
+
+static enum walrus_code check_access(struct job *job, unsigned number, struct mutation *arguments)
+{
+    const struct remote_client *client = job->client;
+    if (client->shard->id == GATEWAY_DIRECTORY_SHARD && !access_is_for_directory(number, arguments))
+        return service_fail(&job->error, WALRUS_E_PERMISSION, EACCES, "a client cannot %s in the directory of shards",
+                            operation_of(number)->name);
+    return access_check(service_of(job), &client->credential, number, arguments, &job->error);
 }
 
 static enum walrus_code operate(struct job *job, struct wire_reader *body, bool *is_pending)
@@ -318,11 +343,11 @@ static enum walrus_code operate(struct job *job, struct wire_reader *body, bool 
         return malformed(job);
     if (code != WALRUS_OK)
         return code;
-    job->awaits_result = job->serial != 0 && sessions_recall(client->gateway->sessions, client->token, job->serial,
-                                                             NULL, NULL) != RECALL_NEW;
+    job->awaits_result = job->serial != 0 &&
+                         sessions_recall(client->shard->sessions, client->token, job->serial, NULL, NULL) != RECALL_NEW;
     if (job->awaits_result || opened != WALRUS_OK)
         return job->awaits_result ? WALRUS_OK : opened;
-    code = access_check(service_of(job), &client->credential, request->number, &request->arguments, &job->error);
+    code = check_access(job, request->number, &request->arguments);
     if (code != WALRUS_OK)
         return code;
     return job->serial == 0 ? answer_read(job) : submit(job, is_pending);
@@ -333,8 +358,7 @@ static enum walrus_code recall(struct job *job)
 {
     struct remote_client *client = job->client;
     enum walrus_code code = WALRUS_OK;
-    enum recollection found =
-        sessions_recall(client->gateway->sessions, client->token, job->serial, &code, &job->reply);
+    enum recollection found = sessions_recall(client->shard->sessions, client->token, job->serial, &code, &job->reply);
     if (found == RECALL_CONFIRMED)
         return service_fail(&job->error, WALRUS_E_INVALID, EALREADY, "a later change has replaced this one");
     if (found != RECALL_KEPT || job->reply.failed)
@@ -361,17 +385,23 @@ static enum walrus_code answer_named(struct job *job, struct wire_reader *body)
     struct remote_client *client = job->client;
     struct service_reply reply = {0};
     const char *name = row_get_text(body);
-    const struct service_offer *offer = service_find_offer(service_of(job), name);
+    struct service *service = client->gateway->config.service;
+    if (service_find_offer(service, name) == NULL)
+        service = service_of(job);
+    const struct service_offer *offer = service_find_offer(service, name);
+    bool keeps_state = offer != NULL && offer->release != NULL;
     enum walrus_code code =
         body->failed ? malformed(job) : access_check_request(&client->credential, name, &job->error);
     if (code == WALRUS_OK && offer != NULL && offer->changes)
         code = require_writable(job);
     if (code != WALRUS_OK)
         return code;
-    pthread_mutex_lock(&client->asking);
-    code = service_answer(service_of(job), &client->caller, name, &(struct walrus_slice){body->at, body->left}, &reply,
+    if (keeps_state)
+        pthread_mutex_lock(&client->asking);
+    code = service_answer(service, &client->caller, name, &(struct walrus_slice){body->at, body->left}, &reply,
                           &job->error);
-    pthread_mutex_unlock(&client->asking);
+    if (keeps_state)
+        pthread_mutex_unlock(&client->asking);
     if (code == WALRUS_OK && reply.length > 0)
         buffer_append(&job->reply, reply.data, reply.length);
     free(reply.data);
@@ -388,8 +418,7 @@ static enum walrus_code watch(struct job *job, struct wire_reader *body)
         watch_end(job->client, id);
         return WALRUS_OK;
     }
-    enum walrus_code code = access_check(service_of(job), &job->client->credential, READ_OPERATION(QUERY_TOPIC_OPEN),
-                                         &(struct mutation){.name = name}, &job->error);
+    enum walrus_code code = check_access(job, READ_OPERATION(QUERY_TOPIC_OPEN), &(struct mutation){.name = name});
     return code == WALRUS_OK ? watch_begin(job->client, id, name, &job->reply, &job->error) : code;
 }
 
@@ -419,7 +448,7 @@ static enum walrus_code run(struct job *job, bool *is_pending)
     case GATEWAY_UNWATCH:
         return watch(job, &body);
     case GATEWAY_PING:
-        gateway_put_addresses(job->client->gateway, &job->reply);
+        served_shard_put_addresses(job->client->shard, &job->reply);
         return WALRUS_OK;
     case GATEWAY_BYE:
         return leave(job);
@@ -450,14 +479,16 @@ void call_finish(struct job *job)
         job->code = job->awaits_result ? ask_to_retry(job) : request_fail_memory(&job->error);
     if (job->code == WALRUS_E_TIMED_OUT && may_repeat)
         job->flags = GATEWAY_RETRY;
-    if (job->code != WALRUS_OK) {
+    if ((job->flags & GATEWAY_ELSEWHERE) != 0) {
+        job->header.kind = job->code;
+    } else if (job->code != WALRUS_OK) {
         buffer_free(&job->reply);
         (void)buffer_extend(&job->reply, GATEWAY_HEADER_BYTES);
         job->header.kind = job->error.code = job->code;
         row_put(&job->reply, &row_error, &job->error);
     }
     job->header.body_bytes = (uint32_t)(job->reply.length - GATEWAY_HEADER_BYTES);
-    job->header.flags = job->flags;
+    job->header.flags = job->flags | (gateway_is_sharded(job->client->gateway) ? GATEWAY_SHARDED : 0);
     if (!job->reply.failed)
         gateway_header_store(job->reply.bytes, job->header);
     call_release(job);

@@ -394,10 +394,12 @@ static void check(struct exchange *exchange)
         return;
     else if (now_ms - exchange->heard_ms > gateway->config.claim_timeout_ms)
         end_for_now(exchange, WALRUS_E_TIMED_OUT, ETIMEDOUT, "closing a silent connection (see --claim-timeout)");
-    else if (gateway->standing == NODE_CUT_OFF)
+    else if (client->shard->stopping)
+        end_for_now(exchange, WALRUS_E_TIMED_OUT, ECONNRESET, "the shard is leaving this node");
+    else if (client->shard->standing == NODE_CUT_OFF)
         end_for_now(exchange, WALRUS_E_TIMED_OUT, ETIMEDOUT, "this node cannot reach a majority");
     else if ((!client->has_left || exchange->job_count == 0) &&
-             sessions_recall(gateway->sessions, client->token, 0, NULL, NULL) == RECALL_CUT_OFF)
+             sessions_recall(client->shard->sessions, client->token, 0, NULL, NULL) == RECALL_CUT_OFF)
         end_for_now(exchange, WALRUS_E_TIMED_OUT, ECONNRESET, "the session has left this connection");
 }
 

@@ -32,8 +32,13 @@ struct gateway_cluster {
 
 /* What the pointers refer to must outlive the gateway. */
 struct gateway_config {
-    struct service *service;
-    struct gateway_cluster cluster;
+    struct service *service;        /* answers the named requests. Without `locate`, it is also the first shard */
+    struct gateway_cluster cluster; /* of that shard */
+    /* Adds the client addresses of the nodes that have the shard, each with row_put_text(). It must not wait. */
+    void (*locate)(void *context, uint64_t shard, struct buffer *addresses);
+    /* Must be true by the time that this node has applied the conversion. Called for each reply. May be NULL. */
+    bool (*is_sharded)(void *context);
+    void *context;
     int directory_fd;             /* of the log, for the journal of a server without a cluster */
     const atomic_bool *read_only; /* clients then have only the right to read */
     uint64_t claim_timeout_ms;
@@ -43,6 +48,13 @@ struct gateway_config {
 /* Unless `*gateway` stays NULL, the two calls below must follow, also after a failure. */
 enum walrus_code gateway_start(const struct gateway_config *config, struct gateway **gateway,
                                struct walrus_error *error);
+
+/* Serves a further shard. WALRUS_E_EXISTS if it is served already. */
+enum walrus_code gateway_add_shard(struct gateway *gateway, uint64_t id, struct service *service,
+                                   struct gateway_cluster cluster, struct walrus_error *error);
+
+/* Ends the shard's connections, and returns when nothing uses its service. Does nothing for an unknown shard. */
+void gateway_remove_shard(struct gateway *gateway, uint64_t id);
 
 /* No call of gateway_serve() may be running. Both accept NULL. Free it after the service is closed. */
 void gateway_stop(struct gateway *gateway);

@@ -1,46 +1,119 @@
-/*
- * gateway_life.c - the parts of the gateway that belong to no connection.
- *
- * Its thread reports the clients that this node has heard from, four times in each claim timeout. On the leader it also
- * ends the claims and then the sessions of the clients that no node has reported. Time without a majority does not
- * count.
- */
+/* gateway_life.c - what the connections to all shards share: the list of shards, and the credentials. */
 #include "service/gateway/gateway_state.h"
 
 #include <errno.h>
 #include <stdlib.h>
-#include <sys/param.h>
 
 #include <utlist.h>
 
 #include "service/base/clock.h"
 #include "service/base/say.h"
-#include "service/gateway/journal.h"
 
 #define CONNECTIONS_PER_CREDENTIAL 512U
-#define TICK_MS_MAX 200U
 
-enum walrus_code gateway_command(struct gateway *gateway, const struct session_command *command,
-                                 struct walrus_error *error)
+/* ---- shards ---- */
+
+bool gateway_is_sharded(const struct gateway *gateway)
 {
-    const struct gateway_cluster *cluster = &gateway->config.cluster;
-    struct buffer bytes = {0};
-    if (gateway->journal != NULL)
-        return journal_command(gateway->journal, command, error);
-    session_command_encode(command, &bytes);
-    enum walrus_code code =
-        bytes.failed ? service_fail_memory(error, "send a command") : cluster->send(cluster->context, &bytes, error);
-    buffer_free(&bytes);
-    return code;
+    return gateway->config.is_sharded != NULL && gateway->config.is_sharded(gateway->config.context);
+}
+
+/* NULL if the shard is not here. */
+static struct served_shard *use_shard(struct gateway *gateway, uint64_t id)
+{
+    pthread_mutex_lock(&gateway->mutex);
+    struct served_shard *shard = id <= GATEWAY_SHARD_MAX ? gateway->shards[id] : NULL;
+    if (shard != NULL)
+        shard->user_count++;
+    pthread_mutex_unlock(&gateway->mutex);
+    return shard;
+}
+
+static void leave_shard(struct served_shard *shard)
+{
+    struct gateway *gateway = shard->gateway;
+    pthread_mutex_lock(&gateway->mutex);
+    if (--shard->user_count == 0)
+        pthread_cond_broadcast(&gateway->user_left);
+    pthread_mutex_unlock(&gateway->mutex);
+}
+
+bool gateway_join(struct remote_client *client, uint64_t shard)
+{
+    client->shard = use_shard(client->gateway, shard);
+    if (client->shard == NULL)
+        return false;
+    pthread_mutex_lock(&client->shard->mutex);
+    DL_APPEND(client->shard->clients, client);
+    pthread_mutex_unlock(&client->shard->mutex);
+    return true;
+}
+
+static void end_shard(struct served_shard *shard)
+{
+    struct gateway *gateway = shard->gateway;
+    served_shard_stop(shard);
+    pthread_mutex_lock(&gateway->mutex);
+    while (shard->user_count > 0)
+        pthread_cond_wait(&gateway->user_left, &gateway->mutex);
+    pthread_mutex_unlock(&gateway->mutex);
+    service_unlisten(shard->service, notices_hear, shard);
+    served_shard_free(shard);
+}
+
+enum walrus_code gateway_add_shard(struct gateway *gateway, uint64_t id, struct service *service,
+                                   struct gateway_cluster cluster, struct walrus_error *error)
+{
+    struct served_shard *shard = NULL;
+    if (id > GATEWAY_SHARD_MAX)
+        return service_fail(error, WALRUS_E_INVALID, EINVAL, "a cluster has at most %u shards", GATEWAY_SHARD_MAX);
+    enum walrus_code code = served_shard_start(gateway, id, service, cluster, &shard, error);
+    if (code != WALRUS_OK)
+        return code;
+    pthread_mutex_lock(&gateway->mutex);
+    bool is_free = gateway->shards[id] == NULL;
+    if (is_free)
+        gateway->shards[id] = shard;
+    pthread_mutex_unlock(&gateway->mutex);
+    if (is_free)
+        return WALRUS_OK;
+    end_shard(shard);
+    return service_fail(error, WALRUS_E_EXISTS, EEXIST, "shard %u is served already", (unsigned)id);
+}
+
+void gateway_remove_shard(struct gateway *gateway, uint64_t id)
+{
+    if (id > GATEWAY_SHARD_MAX)
+        return;
+    pthread_mutex_lock(&gateway->mutex);
+    struct served_shard *shard = gateway->shards[id];
+    gateway->shards[id] = NULL;
+    pthread_mutex_unlock(&gateway->mutex);
+    if (shard != NULL)
+        end_shard(shard);
 }
 
 /* ---- credentials ---- */
+
+/* The directory has the revocations of a sharded cluster, and the first shard those from before. */
+static bool is_revoked(struct gateway *gateway, const char *name)
+{
+    bool found = false;
+    for (uint64_t id = GATEWAY_DIRECTORY_SHARD; id <= GATEWAY_FIRST_SHARD && !found; id++) {
+        struct served_shard *shard = use_shard(gateway, id);
+        if (shard != NULL) {
+            found = sessions_is_revoked(shard->sessions, name);
+            leave_shard(shard);
+        }
+    }
+    return found;
+}
 
 enum walrus_code gateway_check(struct gateway *gateway, const struct credential *credential, struct walrus_error *error)
 {
     if (credential->expires_s != 0 && realtime_ns() / 1000000000 >= credential->expires_s)
         return service_fail(error, WALRUS_E_PERMISSION, EACCES, "the credential '%s' has expired", credential->name);
-    if (sessions_is_revoked(gateway->sessions, credential->name))
+    if (is_revoked(gateway, credential->name))
         return service_fail(error, WALRUS_E_PERMISSION, EACCES, "the credential '%s' was revoked", credential->name);
     return WALRUS_OK;
 }
@@ -54,7 +127,13 @@ static enum walrus_code on_revoke(const struct walrus_slice *argument, struct se
         memcpy(name, argument->data, argument->length);
     if (!credential_name_is_valid(name) || strlen(name) != argument->length)
         return service_fail(error, WALRUS_E_INVALID, EINVAL, "that is not the name of a credential");
-    enum walrus_code code = gateway_command(context, &(struct session_command){SESSION_REVOKE, .text = name}, error);
+    struct served_shard *shard = use_shard(context, GATEWAY_DIRECTORY_SHARD);
+    if (shard == NULL && !gateway_is_sharded(context))
+        shard = use_shard(context, GATEWAY_FIRST_SHARD);
+    if (shard == NULL)
+        return service_fail(error, WALRUS_E_IO, EIO, "this node is still joining the cluster; try again");
+    enum walrus_code code = served_shard_command(shard, &(struct session_command){SESSION_REVOKE, .text = name}, error);
+    leave_shard(shard);
     if (code == WALRUS_OK)
         say(SAY_INFO, "revoked the credential '%s'", name);
     return code;
@@ -81,7 +160,6 @@ enum walrus_code gateway_enter(struct remote_client *client, struct walrus_error
     } else {
         account->connections++;
         client->account = account;
-        DL_APPEND(gateway->clients, client);
     }
     pthread_mutex_unlock(&gateway->mutex);
     return code;
@@ -90,116 +168,20 @@ enum walrus_code gateway_enter(struct remote_client *client, struct walrus_error
 void gateway_leave(struct remote_client *client)
 {
     struct gateway *gateway = client->gateway;
-    gateway->hearing -= client->heard_kinds != 0;
+    struct served_shard *shard = client->shard;
+    if (shard != NULL) {
+        shard->hearing -= client->heard_kinds != 0;
+        pthread_mutex_lock(&shard->mutex);
+        DL_DELETE(shard->clients, client);
+        pthread_mutex_unlock(&shard->mutex);
+        leave_shard(shard);
+    }
     pthread_mutex_lock(&gateway->mutex);
-    DL_DELETE(gateway->clients, client);
     if (--client->account->connections == 0) {
         DL_DELETE(gateway->accounts, client->account);
         free(client->account);
     }
     pthread_mutex_unlock(&gateway->mutex);
-}
-
-/* ---- addresses ---- */
-
-static void copy_address(uint64_t node, const char *address, void *context)
-{
-    wire_put_number(context, node);
-    row_put_text(context, address);
-}
-
-void gateway_put_addresses(struct gateway *gateway, struct buffer *to)
-{
-    const struct gateway_cluster *cluster = &gateway->config.cluster;
-    struct buffer all = {0};
-    if (gateway->journal == NULL)
-        sessions_list_addresses(gateway->sessions, copy_address, &all);
-    for (struct wire_reader from = {.at = all.bytes, .left = all.length}; from.left > 0 && !from.failed;) {
-        uint64_t node = wire_number(&from);
-        const char *address = row_get_text(&from);
-        if (!from.failed && cluster->is_member(cluster->context, node))
-            row_put_text(to, address);
-    }
-    buffer_free(&all);
-}
-
-static void clear_if_announced(uint64_t node, const char *address, void *context)
-{
-    struct session_command *announcement = context;
-    if (node == announcement->id && strcmp(address, announcement->text) == 0)
-        announcement->id = 0;
-}
-
-static void announce_address(struct gateway *gateway)
-{
-    const struct gateway_cluster *cluster = &gateway->config.cluster;
-    struct session_command announcement = {SESSION_ADDRESS, cluster->node, .text = cluster->client_address};
-    struct walrus_error error;
-    sessions_list_addresses(gateway->sessions, clear_if_announced, &announcement);
-    if (announcement.id != 0)
-        (void)gateway_command(gateway, &announcement, &error);
-}
-
-/* ---- upkeep ---- */
-
-static void report_heard(struct gateway *gateway)
-{
-    struct buffer ids = {0};
-    struct walrus_error error;
-    pthread_mutex_lock(&gateway->mutex);
-    for (struct remote_client *client = gateway->clients; client != NULL; client = client->next) {
-        if (client->session != 0 && atomic_exchange(&client->is_heard, false))
-            wire_put_number(&ids, client->session);
-    }
-    pthread_mutex_unlock(&gateway->mutex);
-    if (ids.length > 0)
-        (void)gateway_command(gateway, &(struct session_command){SESSION_TOUCH, .ids = {ids.bytes, ids.length}},
-                              &error);
-    buffer_free(&ids);
-}
-
-static void end_silent(struct gateway *gateway)
-{
-    struct session_command command;
-    struct walrus_error error;
-    while (!gateway->stopping && sessions_find_silent(gateway->sessions, gateway->config.claim_timeout_ms, &command) &&
-           gateway_command(gateway, &command, &error) == WALRUS_OK)
-        say(SAY_DEBUG, "a client is silent; %s",
-            command.verb == SESSION_END ? "its session has expired" : "giving back the entries that it holds");
-}
-
-static bool await_tick(struct gateway *gateway, uint64_t ms)
-{
-    pthread_mutex_lock(&gateway->mutex);
-    if (!gateway->stopping)
-        wait_ms(&gateway->stopped, &gateway->mutex, ms);
-    pthread_mutex_unlock(&gateway->mutex);
-    return !gateway->stopping;
-}
-
-static void *keep_up(void *argument)
-{
-    struct gateway *gateway = argument;
-    const struct gateway_cluster *cluster = &gateway->config.cluster;
-    uint64_t report_interval_ms = gateway->config.claim_timeout_ms / 4;
-    uint64_t tick_ms = MIN(report_interval_ms / 2, TICK_MS_MAX);
-    uint64_t reported_ms = 0;
-    (void)pthread_setname_np(pthread_self(), "walrus-sessions");
-    do {
-        gateway->standing = gateway->journal != NULL ? NODE_LEADING : cluster->standing(cluster->context);
-        if (gateway->standing < NODE_FOLLOWING)
-            continue;
-        sessions_tick(gateway->sessions, tick_ms);
-        if (gateway->journal == NULL)
-            announce_address(gateway);
-        if (monotonic_ms() >= reported_ms + report_interval_ms) {
-            reported_ms = monotonic_ms();
-            report_heard(gateway);
-        }
-        if (gateway->standing == NODE_LEADING)
-            end_silent(gateway);
-    } while (await_tick(gateway, tick_ms));
-    return NULL;
 }
 
 /* ---- starting and stopping ---- */
@@ -210,45 +192,36 @@ enum walrus_code gateway_start(const struct gateway_config *config, struct gatew
     struct gateway *made = malloc(sizeof *made);
     if (made == NULL)
         return service_fail_memory(error, "start the server");
-    *made = (struct gateway){.config = *config, .sessions = config->cluster.sessions, .standing = NODE_WAITING};
-    pthread_mutex_init(&made->mutex, NULL);
-    pthread_cond_init(&made->stopped, NULL);
-    enum walrus_code code =
-        made->sessions == NULL ? journal_open(config->service, config->directory_fd, &made->journal, error) : WALRUS_OK;
-    if (made->journal != NULL)
-        made->sessions = journal_sessions(made->journal);
-    made->stopping = code != WALRUS_OK;
-    int status = code == WALRUS_OK ? pthread_create(&made->upkeep, NULL, keep_up, made) : 0;
-    if (status != 0) {
-        made->stopping = true;
-        code = service_fail(error, WALRUS_E_NO_MEMORY, status, "cannot start a thread: %s", strerror(status));
-    }
+    *made =
+        (struct gateway){.config = *config, .mutex = PTHREAD_MUTEX_INITIALIZER, .user_left = PTHREAD_COND_INITIALIZER};
     *gateway = made;
-    if (code == WALRUS_OK)
-        code = service_listen(config->service, notices_kinds(GATEWAY_HEAR_CHANGES | GATEWAY_HEAR_APPENDS), notices_hear,
-                              made, error);
+    enum walrus_code code = config->locate == NULL
+                                ? gateway_add_shard(made, GATEWAY_FIRST_SHARD, config->service, config->cluster, error)
+                                : WALRUS_OK;
     const struct service_offer offer = {GATEWAY_REVOKE_REQUEST, .changes = true, .handle = on_revoke, .context = made};
     return code == WALRUS_OK ? service_offer(config->service, &offer, error) : code;
 }
 
 void gateway_stop(struct gateway *gateway)
 {
-    if (gateway == NULL)
-        return;
-    pthread_mutex_lock(&gateway->mutex);
-    bool has_thread = !atomic_exchange(&gateway->stopping, true);
-    pthread_cond_signal(&gateway->stopped);
-    pthread_mutex_unlock(&gateway->mutex);
-    if (has_thread)
-        pthread_join(gateway->upkeep, NULL);
+    for (uint64_t id = 0; gateway != NULL && id <= GATEWAY_SHARD_MAX; id++) {
+        struct served_shard *shard = use_shard(gateway, id);
+        if (shard != NULL) {
+            served_shard_stop(shard);
+            leave_shard(shard);
+        }
+    }
 }
 
 void gateway_free(struct gateway *gateway)
 {
     if (gateway == NULL)
         return;
-    journal_close(gateway->journal);
-    pthread_cond_destroy(&gateway->stopped);
+    for (uint64_t id = 0; id <= GATEWAY_SHARD_MAX; id++) {
+        if (gateway->shards[id] != NULL)
+            served_shard_free(gateway->shards[id]);
+    }
+    pthread_cond_destroy(&gateway->user_left);
     pthread_mutex_destroy(&gateway->mutex);
     free(gateway);
 }

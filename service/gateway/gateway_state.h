@@ -11,15 +11,26 @@
 
 struct gateway {
     struct gateway_config config;
+    pthread_mutex_t mutex; /* for the rest, and for the users of each shard */
+    pthread_cond_t user_left;
+    struct served_shard *shards[GATEWAY_SHARD_MAX + 1];
+    struct account *accounts;
+};
+
+struct served_shard {
+    struct gateway *gateway;
+    uint64_t id;
+    struct service *service;
+    struct gateway_cluster cluster;
     struct client_sessions *sessions;
     struct journal *journal; /* NULL on a cluster */
+    unsigned user_count;
     pthread_t upkeep;
     atomic_bool stopping;
     _Atomic enum node_standing standing;
-    pthread_mutex_t mutex; /* for the next three; taken before a client's */
+    pthread_mutex_t mutex; /* for the next two; taken before a client's */
     pthread_cond_t stopped;
     struct remote_client *clients;
-    struct account *accounts;
     atomic_uint hearing; /* clients that want to hear of changes */
 };
 
@@ -76,6 +87,7 @@ struct remote_client {
     int wake_fd;
     struct remote_client *prev, *next;
     /* Set by HELLO, before any other thread runs. */
+    struct served_shard *shard;
     uint64_t token;
     _Atomic uint64_t session;
     _Atomic uint64_t heard_kinds;
@@ -83,7 +95,7 @@ struct remote_client {
     atomic_bool is_heard;   /* since the last SESSION_TOUCH */
     atomic_bool has_left;   /* it has sent BYE */
     uint64_t change_count;  /* only for the thread that runs the changes */
-    pthread_mutex_t asking; /* held during a named request */
+    pthread_mutex_t asking; /* held during a named request that keeps state */
     struct service_caller caller;
     struct positions positions;
 
@@ -104,14 +116,28 @@ struct remote_client {
 
 /* ---- gateway_life.c ---- */
 
-enum walrus_code gateway_command(struct gateway *gateway, const struct session_command *command,
-                                 struct walrus_error *error);
+bool gateway_is_sharded(const struct gateway *gateway);
 
-/* Adds the client to the gateway and to its credential's account, unless that has too many. */
+/* Makes the shard the client's. False if it is not here. */
+bool gateway_join(struct remote_client *client, uint64_t shard);
+
+/* Adds the client to its credential's account, unless that has too many. */
 enum walrus_code gateway_enter(struct remote_client *client, struct walrus_error *error);
 void gateway_leave(struct remote_client *client);
 
-void gateway_put_addresses(struct gateway *gateway, struct buffer *to);
+/* ---- served_shard.c ---- */
+
+enum walrus_code served_shard_start(struct gateway *gateway, uint64_t id, struct service *service,
+                                    struct gateway_cluster cluster, struct served_shard **shard,
+                                    struct walrus_error *error);
+
+/* Ends its connections soon, and its thread now. */
+void served_shard_stop(struct served_shard *shard);
+void served_shard_free(struct served_shard *shard);
+
+enum walrus_code served_shard_command(struct served_shard *shard, const struct session_command *command,
+                                      struct walrus_error *error);
+void served_shard_put_addresses(struct served_shard *shard, struct buffer *to);
 
 /* ---- connection.c ---- */
 
@@ -156,8 +182,8 @@ void watch_return(struct watched_topic *watched);
 /* The mutation kinds for GATEWAY_HEAR_ flags. */
 uint64_t notices_kinds(uint64_t flags);
 
-/* The gateway's listener. */
-void notices_hear(const struct mutation *mutation, void *gateway);
+/* The listener of a served shard. */
+void notices_hear(const struct mutation *mutation, void *context);
 
 /* Appends the notifications that are due, as whole messages. */
 void notices_collect(struct remote_client *client, struct buffer *to);

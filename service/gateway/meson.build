@@ -8,5 +8,6 @@ service_sources += files(
   'notices.c',
   'positions.c',
   'results.c',
+  'served_shard.c',
   'sessions.c',
 )

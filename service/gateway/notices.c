@@ -13,6 +13,8 @@
 #include <uthash.h>
 #include <utlist.h>
 
+#include "service/gateway/access.h"
+
 #define WATCHES_MAX 65536U
 #define NOTICE_BYTES_MAX ((size_t)1 << 20)
 
@@ -123,7 +125,7 @@ static enum walrus_code add(struct remote_client *client, uint64_t id, const cha
     if (watched == NULL)
         return service_fail_memory(error, "watch a topic");
     *watched = (struct watched_topic){.id = id, .client = client, .references = 1};
-    enum walrus_code code = topic_open_exact(client->gateway->config.service, id, name, &watched->topic, error);
+    enum walrus_code code = topic_open_exact(client->shard->service, id, name, &watched->topic, error);
     if (code == WALRUS_OK)
         code = service_watch_create(watched->topic, mark, watched, &watched->watch, error);
     if (code == WALRUS_OK) {
@@ -175,7 +177,8 @@ uint64_t notices_kinds(uint64_t flags)
     for (unsigned kind = 1; kind < MUTATION_KIND_END; kind++) {
         const struct operation_type *operation = operation_of(kind);
         bool is_routine = ((operation->fields & FIELD_CURSOR) != 0 && kind != MUTATION_TAKE_MISSED) ||
-                          operation->rights == RIGHT_ANY || kind == MUTATION_END_SESSION || kind == MUTATION_EXPIRE;
+                          operation->rights == RIGHT_ANY || kind == MUTATION_END_SESSION || kind == MUTATION_EXPIRE ||
+                          (kind >= MUTATION_OFFSETS_COMMIT && kind <= MUTATION_FENCE);
         unsigned flag = (operation->results & RESULT_RECEIPTS) != 0 ? GATEWAY_HEAR_APPENDS : GATEWAY_HEAR_CHANGES;
         kinds |= (flags & flag) != 0 && (!is_routine || kind == MUTATION_TAKE_MISSED) ? MUTATION_BIT(kind) : 0;
     }
@@ -229,27 +232,29 @@ static void tell(struct remote_client *client, const struct mutation *change)
         client_wake(client);
 }
 
-static void tell_all(struct gateway *gateway, const struct mutation *change)
+static void tell_all(struct served_shard *shard, const struct mutation *change)
 {
-    pthread_mutex_lock(&gateway->mutex);
-    for (struct remote_client *client = gateway->clients; client != NULL; client = client->next) {
+    pthread_mutex_lock(&shard->mutex);
+    for (struct remote_client *client = shard->clients; client != NULL; client = client->next) {
         if ((client->heard_kinds & MUTATION_BIT(change->kind)) != 0)
             tell(client, change);
     }
-    pthread_mutex_unlock(&gateway->mutex);
+    pthread_mutex_unlock(&shard->mutex);
 }
 
-void notices_hear(const struct mutation *mutation, void *gateway)
+void notices_hear(const struct mutation *mutation, void *context)
 {
-    if (((struct gateway *)gateway)->hearing == 0)
+    struct served_shard *shard = context;
+    if (shard->hearing == 0 ||
+        (shard->id == GATEWAY_DIRECTORY_SHARD && !access_is_for_directory(mutation->kind, mutation)))
         return;
     if (mutation->kind == MUTATION_APPEND)
-        tell_all(gateway, &(struct mutation){.kind = MUTATION_APPEND, .topic = mutation->topic});
+        tell_all(shard, &(struct mutation){.kind = MUTATION_APPEND, .topic = mutation->topic});
     else if (mutation->kind != MUTATION_APPEND_TOPICS)
-        tell_all(gateway, mutation);
+        tell_all(shard, mutation);
     for (size_t i = 0; mutation->kind == MUTATION_APPEND_TOPICS && i < mutation->count; i++) {
         if (i == 0 || mutation->batch[i].topic != mutation->batch[i - 1].topic)
-            tell_all(gateway, &(struct mutation){.kind = MUTATION_APPEND, .topic = mutation->batch[i].topic});
+            tell_all(shard, &(struct mutation){.kind = MUTATION_APPEND, .topic = mutation->batch[i].topic});
     }
 }
 

@@ -28,9 +28,19 @@ enum gateway_call {
 /* What a client wants to hear of, in HELLO. */
 #define GATEWAY_HEAR_CHANGES 1U /* every change other than appending, syncing and consuming */
 #define GATEWAY_HEAR_APPENDS 2U
+#define GATEWAY_UNLESS_SHARDED 4U /* a sharded cluster makes no session, and answers as for a shard that is elsewhere  \
+                                   */
+
+#define GATEWAY_DIRECTORY_SHARD 0U
+#define GATEWAY_FIRST_SHARD 1U /* the only one of a single server, and of a cluster that is not sharded */
+#define GATEWAY_SHARD_MAX 128U
 
 /* A flag of a failed reply: this node cannot answer. The client sends the same request on a new connection. */
 #define GATEWAY_RETRY 1U
+/* A flag of any reply: the cluster is sharded. */
+#define GATEWAY_SHARDED 2U
+/* With GATEWAY_RETRY, for HELLO: the shard is not on this node. Client addresses follow the error. */
+#define GATEWAY_ELSEWHERE 4U
 
 /* The kinds of the messages with the request number 0, which the server sends by itself. */
 enum gateway_push { GATEWAY_PUSH_TOPIC = 1, GATEWAY_PUSH_CHANGE = 2, GATEWAY_PUSH_END = 3 };

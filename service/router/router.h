@@ -1,0 +1,54 @@
+/*
+ * router.h - the back end of the service that spreads a log over shards. docs/internals/shards.md has the design.
+ *
+ * Each shard is reached through a service in this process, or else through a client. Until the cluster is sharded,
+ * every call goes to the first shard. Handles, watches and cursors are the router's own, and outlast a change of the
+ * way to their shard. Thread-safe.
+ */
+#ifndef WALRUS_ROUTER_ROUTER_H
+#define WALRUS_ROUTER_ROUTER_H
+
+#include "service/router/directory_calls.h"
+
+struct router_config {
+    /* Opens a client for a shard, which the router then owns. It must not wait, and must not call the router. */
+    enum walrus_code (*connect)(void *context, uint64_t shard, struct service **client, struct walrus_error *error);
+    /* Must be true by the time that the first shard refuses a creation without a ticket. Called often. */
+    bool (*is_sharded)(void *context);
+    /* Called last by service_close(), when the router uses no service any more. May be NULL. */
+    void (*closed)(void *context);
+    void *context;
+    uint64_t timeout_ms; /* for a change that waits for the conversion */
+    uint64_t idle_ms;    /* a client without a handle ends after this time without a call; 0: 30 seconds */
+    bool is_remote;      /* for service_is_remote(); named requests then go to a node */
+};
+
+/* service_close() ends it. Offer named requests on the router itself; it offers those of a backup already. */
+enum walrus_code router_open(const struct router_config *config, struct service **router, struct walrus_error *error);
+
+/*
+ * From now on the shard is reached through `local`, which stays the caller's to close. Changes wait while the open
+ * cursors move. WALRUS_E_EXISTS if the shard has a local service already.
+ */
+enum walrus_code router_attach(struct service *router, uint64_t shard, struct service *local,
+                               struct walrus_error *error);
+
+/* Returns when the router no longer uses the shard's local service, if it has one. Later calls go through a client. */
+void router_detach(struct service *router, uint64_t shard);
+
+/*
+ * Lends the service of a shard, local or remote, until router_leave(). Close its handles before that. Attaching and
+ * detaching the shard wait meanwhile.
+ */
+enum walrus_code router_enter(struct service *router, uint64_t shard, struct service **service,
+                              struct walrus_error *error);
+void router_leave(struct service *router, uint64_t shard, struct service *service);
+
+/* Makes service_is_cut_off() true for a router with `is_remote`. */
+void router_cut_off(struct service *router);
+
+/* The next two accept any service. One that is no router has only FIRST_SHARD. */
+uint64_t router_topic_shard(const struct service_topic *topic);
+bool router_is_sharded(struct service *service);
+
+#endif
