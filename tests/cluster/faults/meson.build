@@ -2,6 +2,8 @@ python_environment = {'WALRUS': walrus_tool.full_path(), 'PYTHONDONTWRITEBYTECOD
 node_programs = [walrusfs, walrus_tool, walrus_cli] + node_libraries
 
 test('cluster history checker', python, args: files('test_history.py'), env: python_environment, suite: 'structure')
+test('cluster Kafka history checker', python, args: files('test_kafka_history.py'), env: python_environment,
+  suite: 'structure')
 foreach name, suite : {'Reference': 'cluster', 'Members': 'fs', 'Refusals': 'cluster'}
   test('cluster scenarios ' + name.to_lower(), python, args: [files('scenarios.py'), name], env: python_environment,
     depends: node_programs, suite: suite, timeout: 200)
@@ -24,5 +26,5 @@ test('cluster upgrade', python, args: files('upgrade.py'), depends: node_program
   env: python_environment + {'WALRUS_TEST_BUILD': meson.project_build_root()})
 test('cluster stored', python, args: files('stored.py'), env: python_environment, depends: node_programs, suite: 'cluster',
   timeout: 200)
-test('cluster faults', python, args: files('campaign.py'), env: python_environment, depends: node_programs, suite: 'long',
-  timeout: 400)
+test('cluster faults', python, args: files('campaign.py'), depends: node_programs, suite: 'long', timeout: 400,
+  env: python_environment + {'WALRUS_TEST_KAFKA': have_kafka ? '1' : '0'})
