@@ -1,6 +1,7 @@
 fs_sources = files(
   'data_dir.c',
   'extension.c',
+  have_kafka ? 'kafka.c' : 'kafka_missing.c',
   'metrics_http.c',
   'metrics_pages.c',
   'mount_watch.c',

@@ -10,12 +10,14 @@
 #include <sysexits.h>
 #include <unistd.h>
 
+#include "fs/kafka.h"
 #include "fs/reclaim.h"
 #include "fs/reload.h"
 #include "fs/serve_settings.h"
 #include "service/cluster/cluster.h"
 #include "service/base/clock.h"
 #include "service/base/say.h"
+#include "service/node/shard.h"
 #include "service/replica/segments.h"
 #include "service/report/prometheus.h"
 
@@ -39,9 +41,7 @@ static bool is_enabled(const struct fs_options *options)
 
 static int check_build(const struct fs_options *options)
 {
-#ifdef WALRUS_CLUSTER
-    (void)options;
-#else
+#ifndef WALRUS_CLUSTER
     bool is_node = options_extra(options, "node-id") != NULL;
     if (is_node || options_extra(options, "cluster-key") != NULL) {
         report("cannot use %s: walrus was built without clusters and TLS; build it with libraft 0.22.1, libuv and "
@@ -50,7 +50,7 @@ static int check_build(const struct fs_options *options)
         return EX_UNAVAILABLE;
     }
 #endif
-    return 0;
+    return kafka_check_build(options);
 }
 
 static int open_port(const char *what, const char *address, int *fd, bool *is_loopback)
@@ -95,6 +95,8 @@ static int prepare(struct server *server, struct sandbox_rules *rules)
     settings->text.key = network.key;
     settings->text.admits_plain = (is_loopback || settings->insecure) && !settings->requires_credential;
     settings->text.explains_refusal = settings->requires_credential;
+    if (status == 0)
+        status = kafka_prepare(settings, network.key);
     if (status != 0 || settings->cluster.node_id == 0)
         return status;
     rules->connects = true;
@@ -110,6 +112,7 @@ static void finish(struct server *server)
         close(network.settings.text.fd);
     if (network.settings.cluster.listen_fd >= 0)
         close(network.settings.cluster.listen_fd);
+    kafka_finish();
     gateway_free(network.settings.text.gateway);
     link_key_free(network.key);
 }
@@ -182,6 +185,7 @@ static void add_metrics(struct server *server, struct buffer *text)
 {
     struct shard_view view;
     (void)server;
+    kafka_add_metrics(text);
     if (network.shard == NULL)
         return;
     cluster_view(network.shard, &view);
@@ -291,6 +295,12 @@ static int start(struct server *server)
         report("%s", error.message);
         return EX_OSERR;
     }
+    int status = kafka_start(server, network.shard != NULL ? network.shard->cluster_id : 0, text->gateway);
+    if (status != 0) {
+        text_server_stop(network.text);
+        gateway_stop(text->gateway);
+        return status;
+    }
     network.has_configurer =
         network.shard != NULL && pthread_create(&network.configurer, NULL, configure_log, server) == 0;
     address_of(text->fd, false, address);
@@ -303,6 +313,7 @@ static void stop(struct server *server)
 {
     (void)server;
     network.stopping = true;
+    kafka_stop();
     text_server_stop(network.text);
     gateway_stop(network.settings.text.gateway);
     if (network.has_configurer)

@@ -30,6 +30,11 @@ const char *const serve_option_names[] = {"serve",
                                           "recover",
                                           "raft-log-bytes",
                                           "scrub-interval",
+                                          "kafka-port",
+                                          "kafka-host",
+                                          "kafka-advertise-host",
+                                          "kafka-cert",
+                                          "kafka-key",
                                           NULL};
 
 enum unit { UNIT_COUNT, UNIT_BYTES, UNIT_SECONDS, UNIT_MS }; /* of a bare number; times are stored in ms */
@@ -140,6 +145,29 @@ static enum walrus_code read_cluster(const struct fs_options *options, uint64_t 
     return read_seeds(options, cluster, error);
 }
 
+static enum walrus_code read_kafka(const struct fs_options *options, struct kafka_settings *kafka,
+                                   struct walrus_error *error)
+{
+    static const char *const flags[] = {"kafka-host", "kafka-advertise-host", "kafka-cert", "kafka-key"};
+    uint64_t port = 0;
+    if (options_extra(options, "kafka-port") == NULL) {
+        for (size_t i = 0; i < sizeof flags / sizeof flags[0]; i++) {
+            if (options_extra(options, flags[i]) != NULL)
+                return service_fail(error, WALRUS_E_INVALID, EINVAL, "--%s needs --kafka-port", flags[i]);
+        }
+        return WALRUS_OK;
+    }
+    kafka->host = text_or(options, "kafka-host", "127.0.0.1");
+    kafka->advertised_host = options_extra(options, "kafka-advertise-host");
+    kafka->certificate_path = options_extra(options, "kafka-cert");
+    kafka->key_path = options_extra(options, "kafka-key");
+    if ((kafka->certificate_path == NULL) != (kafka->key_path == NULL))
+        return service_fail(error, WALRUS_E_INVALID, EINVAL, "--kafka-cert and --kafka-key need each other");
+    enum walrus_code code = read_number(options, &(struct number){"kafka-port", UNIT_COUNT, 0, 65535, 0, &port}, error);
+    address_join(kafka->host, (unsigned)port, kafka->address);
+    return code;
+}
+
 enum walrus_code serve_settings_read(const struct fs_options *options, struct serve_settings *settings,
                                      struct walrus_error *error)
 {
@@ -172,6 +200,8 @@ enum walrus_code serve_settings_read(const struct fs_options *options, struct se
                             "--require-credential needs --cluster-key, without --insecure");
     for (size_t i = 0; code == WALRUS_OK && i < sizeof numbers / sizeof numbers[0]; i++)
         code = read_number(options, &numbers[i], error);
+    if (code == WALRUS_OK)
+        code = read_kafka(options, &settings->kafka, error);
     if (code != WALRUS_OK)
         return code;
     settings->text.connections_max = (unsigned)connections;

@@ -9,12 +9,21 @@
 /* Ends with NULL. */
 extern const char *const serve_option_names[];
 
+struct kafka_settings {
+    char address[ADDRESS_MAX]; /* to listen on; empty without --kafka-port */
+    const char *host;
+    const char *advertised_host; /* this and the two paths may be NULL */
+    const char *certificate_path;
+    const char *key_path;
+};
+
 struct serve_settings {
     char client_address[ADDRESS_MAX];
     char raft_address[ADDRESS_MAX]; /* to listen on */
     const char *key_path;           /* or NULL */
     bool insecure;
     bool requires_credential;
+    struct kafka_settings kafka;
     struct text_server_config text; /* the limits */
     struct cluster_config cluster;  /* node_id is 0 for a server without a cluster */
 };

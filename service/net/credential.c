@@ -135,6 +135,19 @@ enum walrus_code credential_load(const char *path, struct credential *credential
     return code;
 }
 
+bool credential_password(const struct link_key *cluster_key, const char *identity, struct credential *credential,
+                         char password[CREDENTIAL_PASSWORD_BYTES])
+{
+    _Static_assert(CREDENTIAL_PASSWORD_BYTES == SECRET_DIGITS + 1, "a password is the secret");
+    uint8_t secret[TLS_SECRET_BYTES];
+    if (!parse_identity(identity, credential) || !tls_derive_secret(cluster_key, identity, secret))
+        return false;
+    for (size_t i = 0; i < sizeof secret; i++)
+        (void)snprintf(password + 2 * i, 3, "%02x", secret[i]);
+    explicit_bzero(secret, sizeof secret);
+    return true;
+}
+
 bool credential_of_link(const struct link *link, struct credential *credential)
 {
     const char *identity = link->tls != NULL ? tls_peer_identity(link->tls) : NULL;

@@ -11,6 +11,7 @@
 
 #define CREDENTIAL_NAME_MAX 64
 #define CREDENTIAL_NO_ID UINT32_MAX
+#define CREDENTIAL_PASSWORD_BYTES 65 /* with the NUL */
 
 struct credential {
     char name[CREDENTIAL_NAME_MAX + 1];
@@ -37,6 +38,10 @@ enum walrus_code credential_issue(const struct credential *credential, const str
  */
 enum walrus_code credential_load(const char *path, struct credential *credential, struct link_key **key,
                                  struct walrus_error *error);
+
+/* For a login with a password: parses an identity, and gives its secret in hexadecimal. False if it is malformed. */
+bool credential_password(const struct link_key *cluster_key, const char *identity, struct credential *credential,
+                         char password[CREDENTIAL_PASSWORD_BYTES]);
 
 /* What the client of a server's TLS link has proved. The cluster key itself has all rights and an empty name. */
 bool credential_of_link(const struct link *link, struct credential *credential);

@@ -4,6 +4,8 @@
  * other has it. Another key, or a peer that does not speak TLS, gives EPROTO.
  *
  * A server that admits credentials also takes their identities, and derives the secret from each.
+ *
+ * Kafka clients know no pre-shared keys, so the key of the Kafka port is a certificate instead.
  */
 #include "service/net/tls.h"
 
@@ -12,6 +14,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #include <openssl/err.h>
 #include <openssl/hmac.h>
@@ -22,6 +25,7 @@
 
 struct link_key {
     SSL_CTX *context;
+    bool is_certificate;
     char identity[TLS_IDENTITY_MAX + 1];
     unsigned char secret[TLS_SECRET_BYTES];
 };
@@ -123,6 +127,62 @@ enum walrus_code tls_key_create_client(const char *identity, const uint8_t *secr
     return WALRUS_OK;
 }
 
+static int give_no_password(char *password, int size, int is_writing, void *context)
+{
+    (void)password, (void)size, (void)is_writing, (void)context;
+    return 0;
+}
+
+static enum walrus_code refuse_file(const char *what, const char *path, struct walrus_error *error)
+{
+    unsigned long first = ERR_peek_error();
+    int number = ERR_GET_LIB(first) == ERR_LIB_SYS ? ERR_GET_REASON(first) : 0;
+    bool is_mismatch = ERR_GET_LIB(first) == ERR_LIB_X509 || ERR_GET_REASON(first) == SSL_R_NO_CERTIFICATE_ASSIGNED;
+    ERR_clear_error();
+    if (number != 0)
+        return service_fail(error, number == ENOENT ? WALRUS_E_NOT_FOUND : WALRUS_E_PERMISSION, number,
+                            "cannot read the %s '%s': %s", what, path, strerror(number));
+    return service_fail(error, WALRUS_E_INVALID, EINVAL, "cannot use the %s '%s': %s", what, path,
+                        is_mismatch ? "it does not belong to the certificate"
+                                    : "it must be in PEM format, without a password, and strong enough for OpenSSL");
+}
+
+enum walrus_code tls_key_load_certificate(const char *chain_path, const char *key_path, struct link_key **key,
+                                          struct walrus_error *error)
+{
+    struct link_key *made = calloc(1, sizeof *made);
+    SSL_CTX *context = made != NULL ? SSL_CTX_new(TLS_server_method()) : NULL;
+    struct stat status;
+    enum walrus_code code = WALRUS_OK;
+    if (context == NULL) {
+        free(made);
+        return service_fail_memory(error, "set up TLS");
+    }
+    *made = (struct link_key){.context = context, .is_certificate = true};
+    SSL_CTX_set_app_data(context, made);
+    SSL_CTX_set_default_passwd_cb(context, give_no_password);
+    SSL_CTX_set_min_proto_version(context, TLS1_2_VERSION);
+    SSL_CTX_set_num_tickets(context, 0);
+    SSL_CTX_set_session_cache_mode(context, SSL_SESS_CACHE_OFF);
+    SSL_CTX_set_mode(context,
+                     SSL_MODE_ENABLE_PARTIAL_WRITE | SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER | SSL_MODE_RELEASE_BUFFERS);
+    SSL_CTX_set_options(context, SSL_OP_IGNORE_UNEXPECTED_EOF | SSL_OP_NO_RENEGOTIATION | SSL_OP_NO_TICKET);
+    ERR_clear_error();
+    if (SSL_CTX_use_certificate_chain_file(context, chain_path) != 1)
+        code = refuse_file("certificate", chain_path, error);
+    else if (SSL_CTX_use_PrivateKey_file(context, key_path, SSL_FILETYPE_PEM) != 1 ||
+             SSL_CTX_check_private_key(context) != 1)
+        code = refuse_file("private key", key_path, error);
+    else if (stat(key_path, &status) == 0 && (status.st_mode & S_IRWXO) != 0)
+        code = service_fail(error, WALRUS_E_PERMISSION, EPERM,
+                            "every user has access to the private key '%s'; run chmod 600 on it", key_path);
+    if (code == WALRUS_OK)
+        *key = made;
+    else
+        tls_key_free(made);
+    return code;
+}
+
 void tls_key_free(struct link_key *key)
 {
     SSL_CTX_free(key->context);
@@ -157,8 +217,12 @@ int tls_try(struct ssl_st *tls, enum tls_step step, void *buffer, size_t size, s
                  : step == TLS_READ    ? SSL_read_ex(tls, buffer, size, done)
                                        : SSL_write_ex(tls, buffer, size, done);
     /* A server could finish the handshake with a certificate instead. Only "reused" proves that it has the key. */
+    if (result == 1 && step == TLS_HANDSHAKE) {
+        const struct link_key *key = SSL_CTX_get_app_data(SSL_get_SSL_CTX(tls));
+        return key->is_certificate || SSL_session_reused(tls) == 1 ? 0 : EPROTO;
+    }
     if (result == 1)
-        return step != TLS_HANDSHAKE || SSL_session_reused(tls) == 1 ? 0 : EPROTO;
+        return 0;
     int reason = SSL_get_error(tls, result);
     *events = reason == SSL_ERROR_WANT_READ ? POLLIN : POLLOUT;
     if (reason == SSL_ERROR_WANT_READ || reason == SSL_ERROR_WANT_WRITE)

@@ -25,6 +25,10 @@ void tls_key_free(struct link_key *key);
 enum walrus_code tls_key_create_client(const char *identity, const uint8_t *secret, struct link_key **key,
                                        struct walrus_error *error);
 
+/* The key of a server that shows a certificate, and admits any client. Both files are in PEM format. */
+enum walrus_code tls_key_load_certificate(const char *chain_path, const char *key_path, struct link_key **key,
+                                          struct walrus_error *error);
+
 /* Computes the secret of a credential. False without memory. */
 bool tls_derive_secret(const struct link_key *key, const char *identity, uint8_t *secret);
 

@@ -76,6 +76,12 @@ int32_t kafka_get_array(struct kafka_reader *reader)
     return get_length(reader, false, KAFKA_ARRAY_MAX);
 }
 
+void kafka_skip_numbers(struct kafka_reader *reader)
+{
+    int32_t count = kafka_get_array(reader);
+    (void)wire_take(&reader->wire, count > 0 ? (uint64_t)count * sizeof(int32_t) : 0);
+}
+
 void kafka_get_tags(struct kafka_reader *reader)
 {
     for (uint64_t left = reader->is_compact ? wire_varint(&reader->wire) : 0; left > 0 && !reader->wire.failed;

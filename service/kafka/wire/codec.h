@@ -41,6 +41,9 @@ struct walrus_slice kafka_get_bytes(struct kafka_reader *reader);
 /* The number of elements, or -1 for a null array. Fails above KAFKA_ARRAY_MAX or the number of bytes left. */
 int32_t kafka_get_array(struct kafka_reader *reader);
 
+/* Skips an array of 32-bit numbers. */
+void kafka_skip_numbers(struct kafka_reader *reader);
+
 /* Skips the tagged fields at the end of a struct. Call it in every version. */
 void kafka_get_tags(struct kafka_reader *reader);
 

@@ -4,6 +4,7 @@
 #include <stdarg.h>
 #include <stdatomic.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <sys/eventfd.h>
 
 #include "service/base/clock.h"
@@ -11,6 +12,19 @@
 #include "service/gateway/access.h"
 
 #define REFUSALS_PER_SECOND 10
+
+bool kafka_broker_parse(uint64_t node, const char *address, struct kafka_broker *broker)
+{
+    const char *colon = strrchr(address, ':');
+    if (node > INT32_MAX || address_check(address, NULL) != WALRUS_OK)
+        return false;
+    int brackets = address[0] == '[';
+    broker->id = (int32_t)node;
+    broker->port = (int32_t)strtol(colon + 1, NULL, 10);
+    (void)snprintf(broker->host, sizeof broker->host, "%.*s", (int)(colon - address) - 2 * brackets,
+                   address + brackets);
+    return true;
+}
 
 enum kafka_wakeup kafka_wait(struct kafka_waiter *waiter, uint64_t deadline_ms)
 {
@@ -33,6 +47,27 @@ enum kafka_wakeup kafka_wait(struct kafka_waiter *waiter, uint64_t deadline_ms)
 void kafka_wake(struct kafka_waiter *waiter)
 {
     (void)eventfd_write(waiter->wake_fd, 1);
+}
+
+int32_t kafka_echo_array(struct kafka_request *request)
+{
+    int32_t count = kafka_get_array(&request->in);
+    kafka_put_array(&request->out, count > 0 ? count : 0);
+    return count > 0 ? count : 0;
+}
+
+struct walrus_slice kafka_echo_string(struct kafka_request *request)
+{
+    struct walrus_slice string = kafka_get_string(&request->in);
+    string.data = string.data != NULL ? string.data : "";
+    kafka_put_string(&request->out, string);
+    return string;
+}
+
+void kafka_echo_tags(struct kafka_request *request)
+{
+    kafka_get_tags(&request->in);
+    kafka_put_tags(&request->out);
 }
 
 bool kafka_end_request(struct kafka_request *request)

@@ -24,14 +24,14 @@ struct kafka_broker {
     char host[ADDRESS_MAX];
 };
 
+/* Takes "HOST:PORT". False if that is malformed, or if the node's id is too large for Kafka. */
+bool kafka_broker_parse(uint64_t node, const char *address, struct kafka_broker *broker);
+
 /* What all connections of a port share. */
 struct kafka_site {
     struct service *service;
     struct kafka_broker self;
     bool is_cluster;
-    /* Fills up to KAFKA_BROKERS_MAX live brokers in the order of their ids, and returns how many. Never waits. */
-    size_t (*list_brokers)(void *context, struct kafka_broker *brokers);
-    void *context;
 };
 
 /* Lets other threads end a handler's wait. A connection has one. */
@@ -63,6 +63,11 @@ enum kafka_wakeup kafka_wait(struct kafka_waiter *waiter, uint64_t deadline_ms);
 
 /* Any thread may call this, also with a lock held. The waiter is valid only until its handler returns. */
 void kafka_wake(struct kafka_waiter *waiter);
+
+/* Many replies have the shape of their request. These calls read a part and write it. A null becomes empty. */
+int32_t kafka_echo_array(struct kafka_request *request);
+struct walrus_slice kafka_echo_string(struct kafka_request *request);
+void kafka_echo_tags(struct kafka_request *request);
 
 /* Reads the last tagged fields. True if the request was well formed. */
 bool kafka_end_request(struct kafka_request *request);

@@ -9,13 +9,16 @@
 
 struct kafka_topic {
     enum kafka_error error; /* of the search; the rest, except a valid name, is set only without one */
-    uint64_t id;            /* of the file or directory */
+    uint8_t uuid[KAFKA_UUID_BYTES];
     uint32_t partition_count;
     bool is_directory;
     char name[WALRUS_NAME_MAX + 1];
 };
 
-/* Looks a topic up. In a cluster, "unknown" is the answer only after a barrier. Returns topic->error. */
+/* Sets what follows from the file or directory. A topic that is created again gets another uuid. */
+void kafka_topic_describe(const struct walrus_node *node, struct kafka_topic *topic);
+
+/* Looks a topic up. In a cluster, the answer is never stale. Returns topic->error. */
 enum kafka_error kafka_topic_find(const struct kafka_request *request, struct walrus_slice name,
                                   struct kafka_topic *topic);
 
@@ -29,5 +32,10 @@ enum kafka_error kafka_partition_open(const struct kafka_request *request, const
 
 /* The reverse: the file `name` is partition `*partition` of the topic that its first `*length` bytes name. */
 enum kafka_error kafka_partition_of(struct service *service, const char *name, size_t *length, int32_t *partition);
+
+typedef void kafka_topic_visitor(const struct kafka_topic *topic, void *context);
+
+/* Calls `visit` for each topic, in no order. `visit` must not wait for other nodes. */
+enum kafka_error kafka_topics_list(struct service *service, kafka_topic_visitor *visit, void *context);
 
 #endif

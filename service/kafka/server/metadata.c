@@ -1,0 +1,242 @@
+/*
+ * metadata.c - any node serves any partition, so a leader only spreads the load. It is the live broker with the highest
+ * hash for the partition. All nodes therefore name the same one, and a broker's death moves only its own partitions.
+ */
+#include "service/kafka/server/metadata.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "service/core/broker.h"
+#include "service/kafka/groups/brokers.h"
+#include "service/kafka/server/topic_admin.h"
+
+#define NO_OPERATIONS INT32_MIN /* the list of authorized operations is not given */
+#define PORTABLE_NAME_MAX 249
+#define PORTABLE_CHARACTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-"
+
+struct metadata {
+    struct kafka_request *request;
+    size_t topic_count;
+    size_t broker_count;
+    struct kafka_broker brokers[KAFKA_BROKERS_MAX + 1];
+};
+
+/* A node that is cut off would name itself as the only broker, and the client would forget the others. */
+static bool find_brokers(struct metadata *metadata)
+{
+    const struct kafka_site *site = metadata->request->site;
+    struct walrus_error error;
+    struct walrus_node root;
+    size_t own = 0;
+    if (site->is_cluster && service_lookup_current(site->service, "", &root, &error) != WALRUS_OK) {
+        kafka_log_refusal(metadata->request, "%s", error.message);
+        return false;
+    }
+    metadata->broker_count = site->is_cluster ? kafka_brokers_list(site->service, metadata->brokers) : 0;
+    while (own < metadata->broker_count && metadata->brokers[own].id != site->self.id)
+        own++;
+    metadata->brokers[own] = site->self;
+    metadata->broker_count += own == metadata->broker_count;
+    return true;
+}
+
+static void put_brokers(const struct metadata *metadata, bool has_racks)
+{
+    struct kafka_writer *out = &metadata->request->out;
+    kafka_put_array(out, (int32_t)metadata->broker_count);
+    for (size_t i = 0; i < metadata->broker_count; i++) {
+        kafka_put_i32(out, metadata->brokers[i].id);
+        kafka_put_text(out, metadata->brokers[i].host);
+        kafka_put_i32(out, metadata->brokers[i].port);
+        if (has_racks)
+            kafka_put_text(out, NULL);
+        kafka_put_tags(out);
+    }
+}
+
+/* Kafka's ids have 22 characters, and librdkafka fails on a very short reply. */
+static void put_cluster_id(const struct kafka_client *client, struct kafka_writer *out)
+{
+    char text[24];
+    (void)snprintf(text, sizeof text, "walrus%016" PRIx64, client->shared->config.cluster_id);
+    kafka_put_text(out, text);
+}
+
+static uint64_t mix(uint64_t value)
+{
+    value = (value ^ value >> 32) * UINT64_C(0x9e3779b97f4a7c15);
+    value = (value ^ value >> 29) * UINT64_C(0xbf58476d1ce4e5b9);
+    return value ^ value >> 32;
+}
+
+static int32_t choose_leader(const struct metadata *metadata, const struct kafka_topic *topic, uint32_t partition)
+{
+    uint64_t seed = mix(wire_load64(topic->uuid) ^ mix(wire_load64(topic->uuid + 8) + partition));
+    uint64_t highest = 0;
+    int32_t leader = 0;
+    for (size_t i = 0; i < metadata->broker_count; i++) {
+        uint64_t hash = mix(seed + (uint64_t)metadata->brokers[i].id);
+        leader = hash >= highest ? metadata->brokers[i].id : leader;
+        highest = hash >= highest ? hash : highest;
+    }
+    return leader;
+}
+
+static void put_topic(struct metadata *metadata, struct walrus_slice name, const struct kafka_topic *topic)
+{
+    struct kafka_writer *out = &metadata->request->out;
+    int16_t version = metadata->request->version;
+    uint32_t count = topic->error == KAFKA_E_NONE ? topic->partition_count : 0;
+    bool may_pass = topic->error == KAFKA_E_REQUEST_TIMED_OUT || topic->error == KAFKA_E_STORAGE_ERROR;
+    kafka_put_i16(out, may_pass ? KAFKA_E_LEADER_NOT_AVAILABLE : topic->error);
+    kafka_put_string(out, name);
+    if (version >= 10)
+        kafka_put_raw(out, topic->uuid, KAFKA_UUID_BYTES);
+    if (version >= 1)
+        kafka_put_bool(out, false); /* internal */
+    kafka_put_array(out, (int32_t)count);
+    for (uint32_t i = 0; i < count && !out->buffer->failed; i++) {
+        int32_t leader = choose_leader(metadata, topic, i);
+        kafka_put_i16(out, KAFKA_E_NONE);
+        kafka_put_i32(out, (int32_t)i);
+        kafka_put_i32(out, leader);
+        if (version >= 7)
+            kafka_put_i32(out, -1);            /* the leader's epoch */
+        for (int list = 0; list < 2; list++) { /* the replicas, and those in sync */
+            kafka_put_array(out, 1);
+            kafka_put_i32(out, leader);
+        }
+        if (version >= 5)
+            kafka_put_array(out, 0); /* offline replicas */
+        kafka_put_tags(out);
+    }
+    if (version >= 8)
+        kafka_put_i32(out, NO_OPERATIONS);
+    kafka_put_tags(out);
+    metadata->topic_count++;
+}
+
+static void put_listed(const struct kafka_topic *topic, void *context)
+{
+    put_topic(context, (struct walrus_slice){topic->name, strlen(topic->name)}, topic);
+}
+
+static void copy_if_same_uuid(const struct kafka_topic *topic, void *context)
+{
+    struct kafka_topic *wanted = context;
+    if (memcmp(topic->uuid, wanted->uuid, KAFKA_UUID_BYTES) == 0)
+        *wanted = *topic;
+}
+
+static bool may_list(const struct kafka_request *request)
+{
+    return kafka_may(request, READ_OPERATION(QUERY_LIST), &(struct mutation){0});
+}
+
+static void put_by_uuid(struct metadata *metadata, const uint8_t *uuid)
+{
+    struct kafka_request *request = metadata->request;
+    struct kafka_topic topic = {.error = KAFKA_E_UNKNOWN_TOPIC_ID};
+    memcpy(topic.uuid, uuid, KAFKA_UUID_BYTES);
+    if (may_list(request) && kafka_topics_list(request->site->service, copy_if_same_uuid, &topic) != KAFKA_E_NONE)
+        topic.error = KAFKA_E_REQUEST_TIMED_OUT;
+    bool has_name = topic.name[0] != '\0' || request->version < 12;
+    put_topic(metadata, (struct walrus_slice){has_name ? topic.name : NULL, strlen(topic.name)}, &topic);
+}
+
+static void put_by_name(struct metadata *metadata, struct walrus_slice name, bool creates)
+{
+    struct kafka_request *request = metadata->request;
+    struct kafka_topic topic;
+    struct walrus_error failure;
+    if (kafka_topic_find(request, name, &topic) == KAFKA_E_UNKNOWN_TOPIC_OR_PARTITION && creates &&
+        name.length <= PORTABLE_NAME_MAX && strspn(topic.name, PORTABLE_CHARACTERS) == name.length) {
+        struct walrus_topic_settings settings = kafka_default_settings();
+        enum kafka_error error = kafka_topic_create(request, topic.name, 1, &settings, &failure);
+        if (error == KAFKA_E_NONE || error == KAFKA_E_TOPIC_ALREADY_EXISTS) {
+            (void)kafka_topic_find(request, name, &topic);
+        } else if ((request->user->rights & RIGHT_WRITE) != 0) { /* a reader waits for the topic instead */
+            kafka_log_refusal(request, "%s", failure.message);
+            topic.error = error;
+        }
+    }
+    if (topic.error != KAFKA_E_INVALID_TOPIC &&
+        !kafka_may(request, READ_OPERATION(QUERY_LOOKUP), &(struct mutation){.name = topic.name}))
+        topic = (struct kafka_topic){.error = KAFKA_E_TOPIC_AUTHORIZATION_FAILED};
+    put_topic(metadata, name, &topic);
+}
+
+static struct walrus_slice get_topic(struct kafka_reader *in, int16_t version, const uint8_t **uuid)
+{
+    *uuid = version >= 10 ? kafka_get_uuid(in) : NULL;
+    struct walrus_slice name = kafka_get_string(in);
+    in->wire.failed |= name.data == NULL && *uuid == NULL;
+    kafka_get_tags(in);
+    return name;
+}
+
+static void put_topics(struct metadata *metadata, struct kafka_reader topics, int32_t count, bool creates)
+{
+    struct kafka_request *request = metadata->request;
+    const uint8_t *uuid = NULL;
+    size_t mark = kafka_begin_length(&request->out);
+    if ((count < 0 || (count == 0 && request->version == 0)) && may_list(request) &&
+        kafka_topics_list(request->site->service, put_listed, metadata) != KAFKA_E_NONE)
+        request->out.buffer->failed = true; /* a part of the list would say that the rest does not exist */
+    for (; count > 0 && !request->out.buffer->failed; count--) {
+        struct walrus_slice name = get_topic(&topics, request->version, &uuid);
+        if (name.length == 0 && uuid != NULL && wire_load64(uuid + 8) != 0)
+            put_by_uuid(metadata, uuid);
+        else
+            put_by_name(metadata, name.data != NULL ? name : (struct walrus_slice){"", 0}, creates);
+    }
+    kafka_end_length(&request->out, mark, metadata->topic_count);
+}
+
+void kafka_metadata(struct kafka_client *client, struct kafka_request *request)
+{
+    struct metadata metadata = {.request = request};
+    struct kafka_writer *out = &request->out;
+    const uint8_t *uuid = NULL;
+    int32_t count = kafka_get_array(&request->in);
+    const struct kafka_reader topics = request->in;
+    for (int32_t i = 0; i < count; i++)
+        (void)get_topic(&request->in, request->version, &uuid);
+    bool creates = request->version < 4 || kafka_get_bool(&request->in);
+    bool has_cluster_operations = request->version >= 8 && request->version <= 10;
+    (void)wire_take(&request->in.wire, (unsigned)has_cluster_operations + (request->version >= 8));
+    if (!kafka_end_request(request) || client->is_trial)
+        return;
+    out->buffer->failed |= !find_brokers(&metadata);
+    if (request->version >= 3)
+        kafka_put_i32(out, 0);
+    put_brokers(&metadata, request->version >= 1);
+    if (request->version >= 2)
+        put_cluster_id(client, out);
+    if (request->version >= 1)
+        kafka_put_i32(out, request->site->self.id); /* the controller */
+    if (!out->buffer->failed)
+        put_topics(&metadata, topics, count, creates);
+    if (has_cluster_operations)
+        kafka_put_i32(out, NO_OPERATIONS);
+    kafka_put_tags(out);
+}
+
+void kafka_describe_cluster(struct kafka_client *client, struct kafka_request *request)
+{
+    struct metadata metadata = {.request = request};
+    struct kafka_writer *out = &request->out;
+    (void)kafka_get_bool(&request->in);
+    if (!kafka_end_request(request) || client->is_trial)
+        return;
+    out->buffer->failed |= !find_brokers(&metadata);
+    kafka_put_i32(out, 0);
+    kafka_put_i16(out, KAFKA_E_NONE);
+    kafka_put_text(out, NULL);
+    put_cluster_id(client, out);
+    kafka_put_i32(out, request->site->self.id);
+    put_brokers(&metadata, true);
+    kafka_put_i32(out, NO_OPERATIONS);
+    kafka_put_tags(out);
+}

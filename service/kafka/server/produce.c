@@ -1,0 +1,209 @@
+/*
+ * produce.c - a connection starts the batches of all requests that have arrived before it completes the first, so they
+ * share a sync or a round of replication. The error code and the offset have a fixed size in the reply, and are filled
+ * in afterwards.
+ */
+#include "service/kafka/server/produce.h"
+
+#include <stdlib.h>
+
+#include <utlist.h>
+
+#include "service/base/clock.h"
+#include "service/core/broker.h"
+#include "service/kafka/server/slots.h"
+
+#define ACKS_ALL (-1)
+#define STARTED_MAX 4096
+#define NO_TRANSACTIONS "walrus does not support transactions; remove transactional.id"
+
+struct started_batch {
+    struct service_batch batch;
+    struct kafka_slot *slot;
+    size_t reply_at; /* where its error code is in client->out; 0 without a reply */
+    struct started_batch *prev, *next;
+};
+
+struct produce {
+    struct kafka_client *client;
+    struct kafka_request *request;
+    int16_t acks;
+    bool is_transactional;
+    const char *problem;
+    struct walrus_error error;
+};
+
+static enum kafka_error error_of(struct kafka_slot *slot, enum walrus_code code)
+{
+    if (code == WALRUS_E_DELETED)
+        kafka_slot_give_up(slot);
+    return code == SERVICE_E_FENCED         ? KAFKA_E_INVALID_PRODUCER_EPOCH
+           : code == SERVICE_E_OUT_OF_ORDER ? KAFKA_E_OUT_OF_ORDER_SEQUENCE_NUMBER
+                                            : kafka_error_of(code);
+}
+
+void kafka_produce_complete(struct kafka_client *client)
+{
+    for (struct started_batch *started = client->started, *next; started != NULL; started = next) {
+        struct walrus_error error;
+        enum walrus_code code = service_batch_complete(&started->batch, &error);
+        if (code != WALRUS_OK)
+            kafka_log_refusal(&(struct kafka_request){.key = KAFKA_PRODUCE, .host = client->host}, "%s", error.message);
+        enum kafka_error outcome = error_of(started->slot, code);
+        if (started->reply_at != 0 && !client->out.failed) {
+            uint8_t *place = client->out.bytes + started->reply_at;
+            kafka_store16(place, (uint16_t)outcome);
+            kafka_store64(place + 2, code == WALRUS_OK ? started->batch.receipt.sequence : UINT64_MAX);
+        }
+        client->must_end |= started->reply_at == 0 && code != WALRUS_OK;
+        next = started->next;
+        free(started);
+    }
+    client->started = NULL;
+    client->started_count = 0;
+}
+
+static enum kafka_error decode(struct produce *produce, struct walrus_slice records)
+{
+    struct kafka_client *client = produce->client;
+    produce->problem = "the server's buffers are full";
+    if (!kafka_client_await_room(client))
+        return KAFKA_E_REQUEST_TIMED_OUT;
+    while (sem_wait(&client->shared->decoders) != 0) {
+    }
+    enum kafka_error error = kafka_batch_decode(&client->batch, records);
+    (void)kafka_client_count(client);
+    sem_post(&client->shared->decoders);
+    if (client->batch.plain.length + client->batch.slices.length > KAFKA_SMALL_BYTES)
+        client->busy_ms = monotonic_ms();
+    produce->problem = error != KAFKA_E_NONE ? client->batch.problem : NULL;
+    return error;
+}
+
+static enum kafka_error start(struct produce *produce, struct kafka_slot *slot)
+{
+    struct kafka_client *client = produce->client;
+    const struct kafka_batch *batch = &client->batch;
+    struct started_batch *started = malloc(sizeof *started);
+    if (started == NULL)
+        return KAFKA_E_REQUEST_TIMED_OUT;
+    *started =
+        (struct started_batch){.batch = {.topic = slot->topic,
+                                         .entries = batch->values,
+                                         .metadata = batch->fields.length > 0 ? batch->metadata : NULL,
+                                         .count = batch->count,
+                                         .flags = produce->acks == ACKS_ALL ? WALRUS_DURABLE : 0,
+                                         .has_producer = batch->producer_id >= 0,
+                                         .producer = {(uint64_t)batch->producer_id, (uint32_t)batch->producer_epoch,
+                                                      (uint32_t)batch->first_number}},
+                               .slot = slot,
+                               .reply_at = produce->acks != 0 ? client->out.length : 0};
+    enum walrus_code code = service_batch_start(&started->batch, &produce->error);
+    if (code != WALRUS_OK) {
+        free(started);
+        produce->problem = produce->error.message;
+        return error_of(slot, code);
+    }
+    DL_APPEND(client->started, started);
+    client->started_count++;
+    return KAFKA_E_NONE;
+}
+
+static enum kafka_error append(struct produce *produce, struct kafka_wanted *wanted, int32_t partition,
+                               struct walrus_slice records)
+{
+    struct kafka_slot *slot = NULL;
+    if (produce->client->started_count >= STARTED_MAX)
+        kafka_produce_complete(produce->client);
+    if (produce->acks < ACKS_ALL || produce->acks > 1)
+        return KAFKA_E_INVALID_REQUIRED_ACKS;
+    if (produce->is_transactional) {
+        produce->problem = NO_TRANSACTIONS;
+        return KAFKA_E_TRANSACTIONAL_ID_AUTHORIZATION_FAILED;
+    }
+    enum kafka_error error = kafka_slot_get(produce->client, produce->request, wanted, partition, &slot);
+    if (error != KAFKA_E_NONE)
+        return error;
+    if (!kafka_may(produce->request, MUTATION_APPEND, &(struct mutation){.topic = slot->topic})) {
+        produce->problem = "the client may not write to this topic, or the log is read-only";
+        return KAFKA_E_TOPIC_AUTHORIZATION_FAILED;
+    }
+    error = decode(produce, records);
+    return error == KAFKA_E_NONE ? start(produce, slot) : error;
+}
+
+static void produce_partition(struct produce *produce, struct kafka_wanted *wanted)
+{
+    struct kafka_request *request = produce->request;
+    struct kafka_writer *out = &request->out;
+    int32_t partition = kafka_get_i32(&request->in);
+    struct walrus_slice records = kafka_get_bytes(&request->in);
+    kafka_get_tags(&request->in);
+    kafka_put_i32(out, partition);
+    produce->problem = NULL;
+    enum kafka_error error = produce->client->is_trial ? KAFKA_E_NONE : append(produce, wanted, partition, records);
+    if (produce->problem != NULL)
+        kafka_log_refusal(request, "topic '%.*s': %s", (int)wanted->name.length, (const char *)wanted->name.data,
+                          produce->problem);
+    produce->client->must_end |= error != KAFKA_E_NONE && produce->acks == 0;
+    kafka_put_i16(out, error);
+    kafka_put_i64(out, -1); /* the first offset */
+    if (request->version >= 2)
+        kafka_put_i64(out, -1); /* the time of the append */
+    if (request->version >= 5)
+        kafka_put_i64(out, -1); /* the start of the log */
+    if (request->version >= 8) {
+        kafka_put_array(out, 0);
+        kafka_put_text(out, produce->problem);
+    }
+    kafka_put_tags(out);
+}
+
+void kafka_produce(struct kafka_client *client, struct kafka_request *request)
+{
+    struct produce produce = {.client = client, .request = request};
+    struct kafka_wanted wanted = {.now_ms = monotonic_ms()};
+    produce.is_transactional = request->version >= 3 && kafka_get_string(&request->in).data != NULL;
+    produce.acks = kafka_get_i16(&request->in);
+    (void)kafka_get_i32(&request->in); /* the timeout: --write-timeout applies instead */
+    client->is_silent = produce.acks == 0;
+    for (int32_t topics = kafka_echo_array(request); topics > 0; topics--) {
+        wanted.name = kafka_echo_string(request);
+        wanted.is_looked_up = false;
+        for (int32_t partitions = kafka_echo_array(request); partitions > 0; partitions--)
+            produce_partition(&produce, &wanted);
+        kafka_echo_tags(request);
+    }
+    if (request->version >= 1)
+        kafka_put_i32(&request->out, 0);
+    kafka_echo_tags(request);
+}
+
+/* A producer that asks again gets a new id, not a higher epoch. Kafka does the same without a transaction. */
+void kafka_init_producer_id(struct kafka_client *client, struct kafka_request *request)
+{
+    enum kafka_error error = KAFKA_E_NONE;
+    uint64_t id = UINT64_MAX;
+    bool is_transactional = kafka_get_string(&request->in).data != NULL;
+    (void)kafka_get_i32(&request->in);
+    if (request->version >= 3) {
+        (void)kafka_get_i64(&request->in);
+        (void)kafka_get_i16(&request->in);
+    }
+    if (!kafka_end_request(request) || client->is_trial)
+        return;
+    if (is_transactional) {
+        kafka_log_refusal(request, NO_TRANSACTIONS);
+        error = KAFKA_E_TRANSACTIONAL_ID_AUTHORIZATION_FAILED;
+    } else if ((request->user->rights & RIGHT_WRITE) == 0) {
+        kafka_log_refusal(request, "the client may not write, or the log is read-only");
+        error = KAFKA_E_CLUSTER_AUTHORIZATION_FAILED;
+    } else if (service_producer_id(&id, NULL) != WALRUS_OK) {
+        error = KAFKA_E_COORDINATOR_LOAD_IN_PROGRESS;
+    }
+    kafka_put_i32(&request->out, 0);
+    kafka_put_i16(&request->out, error);
+    kafka_put_i64(&request->out, (int64_t)id);
+    kafka_put_i16(&request->out, error == KAFKA_E_NONE ? 0 : -1);
+    kafka_put_tags(&request->out);
+}

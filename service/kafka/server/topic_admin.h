@@ -1,0 +1,17 @@
+/* topic_admin.h - CreateTopics, DeleteTopics, CreatePartitions and DeleteRecords. */
+#ifndef WALRUS_KAFKA_TOPIC_ADMIN_H
+#define WALRUS_KAFKA_TOPIC_ADMIN_H
+
+#include "service/kafka/server/configs.h"
+#include "service/kafka/wire/topics.h"
+
+/* Checks the user's rights, and creates a file for one partition or a directory for several. */
+enum kafka_error kafka_topic_create(const struct kafka_request *request, const char *name, uint32_t partitions,
+                                    const struct walrus_topic_settings *settings, struct walrus_error *failure);
+
+kafka_handler kafka_create_topics;
+kafka_handler kafka_delete_topics;
+kafka_handler kafka_create_partitions;
+kafka_handler kafka_delete_records;
+
+#endif

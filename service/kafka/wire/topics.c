@@ -1,0 +1,139 @@
+#include "service/kafka/wire/topics.h"
+
+#include <stdio.h>
+
+#include "service/consumer/partitions.h"
+#include "service/core/broker.h"
+
+void kafka_topic_describe(const struct walrus_node *node, struct kafka_topic *topic)
+{
+    topic->is_directory = node->kind == WALRUS_NODE_NAMESPACE;
+    topic->partition_count = topic->is_directory ? node->partitions : 1;
+    topic->error = topic->partition_count > 0 ? KAFKA_E_NONE : KAFKA_E_INVALID_TOPIC;
+    kafka_store64(topic->uuid, node->created_ns);
+    kafka_store64(topic->uuid + 8, node->id);
+}
+
+enum kafka_error kafka_partition_of(struct service *service, const char *name, size_t *length, int32_t *partition)
+{
+    char directory[WALRUS_NAME_MAX + 1];
+    struct walrus_node node = {0};
+    size_t directory_length = 0;
+    uint32_t index = 0;
+    *length = strlen(name);
+    *partition = 0;
+    if (!partitions_parse_name(name, &directory_length, &index))
+        return KAFKA_E_NONE;
+    (void)snprintf(directory, sizeof directory, "%.*s", (int)directory_length, name);
+    enum walrus_code code = service_lookup(service, directory, &node, NULL);
+    if (code == WALRUS_OK && index < node.partitions) {
+        *length = directory_length;
+        *partition = (int32_t)index;
+    }
+    return kafka_error_of(code);
+}
+
+enum kafka_error kafka_topic_find(const struct kafka_request *request, struct walrus_slice name,
+                                  struct kafka_topic *topic)
+{
+    struct service *service = request->site->service;
+    struct walrus_node node;
+    size_t length = 0;
+    int32_t partition = 0;
+    *topic = (struct kafka_topic){.error = KAFKA_E_INVALID_TOPIC};
+    if (!kafka_copy_string(name, topic->name, sizeof topic->name) || !walrus_name_is_valid(topic->name))
+        return topic->error;
+    enum walrus_code code = service_lookup_current(service, topic->name, &node, NULL);
+    topic->error = kafka_error_of(code);
+    if (code == WALRUS_OK)
+        topic->error = kafka_partition_of(service, topic->name, &length, &partition);
+    /* A partition's file is no topic of its own. Otherwise its offsets would have two names. */
+    if (topic->error == KAFKA_E_NONE && length != name.length)
+        topic->error = KAFKA_E_INVALID_TOPIC;
+    if (topic->error == KAFKA_E_NONE)
+        kafka_topic_describe(&node, topic);
+    return topic->error;
+}
+
+static enum kafka_error check_partition(const struct kafka_topic *topic, int32_t partition)
+{
+    if (topic->error != KAFKA_E_NONE)
+        return topic->error;
+    return (uint32_t)partition < topic->partition_count ? KAFKA_E_NONE : KAFKA_E_UNKNOWN_TOPIC_OR_PARTITION;
+}
+
+static struct partitions partitions_of(struct service *service, const struct kafka_topic *topic)
+{
+    return (struct partitions){
+        .service = service, .name = topic->name, .count = topic->partition_count, .is_directory = topic->is_directory};
+}
+
+enum kafka_error kafka_partition_name(const struct kafka_topic *topic, int32_t partition,
+                                      char name[WALRUS_NAME_MAX + 1])
+{
+    const struct partitions partitions = partitions_of(NULL, topic);
+    enum kafka_error error = check_partition(topic, partition);
+    if (error == KAFKA_E_NONE)
+        (void)partitions_name(&partitions, (uint32_t)partition, name);
+    return error;
+}
+
+/* The search for the topic has had a barrier, so most opens need no further one. */
+enum kafka_error kafka_partition_open(const struct kafka_request *request, const struct kafka_topic *topic,
+                                      int32_t partition, struct service_topic **opened)
+{
+    const struct partitions partitions = partitions_of(request->site->service, topic);
+    struct walrus_error error;
+    enum kafka_error refusal = check_partition(topic, partition);
+    if (refusal != KAFKA_E_NONE)
+        return refusal;
+    bool may_wait = service_thread_may_wait(false);
+    enum walrus_code code = partitions_open(&partitions, (uint32_t)partition, 0, opened, &error);
+    (void)service_thread_may_wait(may_wait);
+    /* A producer finishes a creation that was interrupted. */
+    bool creates = topic->is_directory && request->key == KAFKA_PRODUCE &&
+                   kafka_may(request, MUTATION_TOPIC_CREATE, &(struct mutation){.name = topic->name});
+    if (code != WALRUS_OK)
+        code = partitions_open(&partitions, (uint32_t)partition, creates ? WALRUS_CREATE : 0, opened, &error);
+    return kafka_error_of(code);
+}
+
+struct listing {
+    kafka_topic_visitor *visit;
+    void *context;
+    char parent[WALRUS_NAME_MAX + 1];
+    struct buffer queue; /* the namespaces to list, each with a NUL */
+};
+
+static int list_node(const struct walrus_node *node, void *context)
+{
+    struct listing *listing = context;
+    struct kafka_topic topic;
+    int length = snprintf(topic.name, sizeof topic.name, "%s%s%s", listing->parent,
+                          listing->parent[0] != '\0' ? "/" : "", node->name);
+    if (length >= (int)sizeof topic.name)
+        return 0;
+    kafka_topic_describe(node, &topic);
+    if (topic.error == KAFKA_E_NONE)
+        listing->visit(&topic, listing->context);
+    else
+        buffer_append(&listing->queue, topic.name, (size_t)length + 1);
+    return 0;
+}
+
+enum kafka_error kafka_topics_list(struct service *service, kafka_topic_visitor *visit, void *context)
+{
+    struct listing listing = {.visit = visit, .context = context};
+    enum walrus_code code = WALRUS_OK;
+    buffer_append(&listing.queue, "", 1);
+    for (size_t at = 0; code == WALRUS_OK && at < listing.queue.length; at += strlen(listing.parent) + 1) {
+        (void)snprintf(listing.parent, sizeof listing.parent, "%s", listing.queue.chars + at);
+        code = service_list(service, listing.parent, list_node, &listing, NULL);
+        if (code == WALRUS_E_NOT_FOUND || code == WALRUS_E_NOT_NAMESPACE)
+            code = WALRUS_OK; /* it was removed meanwhile */
+    }
+    if (listing.queue.failed)
+        code = WALRUS_E_NO_MEMORY;
+    buffer_free(&listing.queue);
+    return kafka_error_of(code);
+}
