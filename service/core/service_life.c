@@ -71,6 +71,8 @@ void service_pause(struct service *service)
 
 void service_pause_retention(struct service *service, bool paused)
 {
+    if (service->backend->pause_retention != NULL)
+        service->backend->pause_retention(service, paused);
     points_use_log(service->points);
     if (service->log != NULL)
         walrus_log_pause_retention(service->log, paused);
@@ -84,7 +86,11 @@ void service_resume(struct service *service)
 
 void service_note_consumer(struct service_topic *topic, const char *group, const struct service_last_consumer *consumer)
 {
-    last_consumers_set(topic->service->last_consumers, topic->name, group != NULL ? group : "default", consumer);
+    struct service *service = topic->service;
+    if (service->backend->note_consumer != NULL)
+        service->backend->note_consumer(topic, group, consumer);
+    else
+        last_consumers_set(service->last_consumers, topic->name, group != NULL ? group : "default", consumer);
 }
 
 /* ---- listeners --------------------------------------------------------------------------------------------------- */
