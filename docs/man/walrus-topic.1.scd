@@ -13,6 +13,7 @@ See *walrus*(1) for global options, exit codes and environment variables.
 
 @command topic ls@
 @command topic create@
+@command topic grow@
 @command topic info@
 @command topic config@
 @command topic rm@
@@ -23,6 +24,8 @@ See *walrus*(1) for global options, exit codes and environment variables.
 
 ```
 $ walrus topic create audit/logins --sync each --retention age:90d
+$ walrus topic create clicks --partitions 6
+$ walrus topic grow clicks --partitions 12
 $ walrus topic ls -l
 $ walrus topic config audit/logins --retention all
 $ seq 100 | walrus produce numbers

@@ -2,6 +2,7 @@
  * op_directory.c - listing. A listing is a snapshot, taken when it is read from the start: its cost is linear, and what
  * is made or removed meanwhile neither repeats nor hides other names.
  */
+#include <ctype.h>
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -11,6 +12,7 @@
 #include "fs/state/open_files.h"
 #include "fs/ops/operations.h"
 #include "fs/transport/request.h"
+#include "fs/state/partition_names.h"
 #include "fs/views/view.h"
 #include "service/base/buffer.h"
 #include "service/core/handover.h"
@@ -239,6 +241,13 @@ static void reply_items(struct request *request, const struct open_directory *di
     fuse_reply_buf(request->req, reply, used);
 }
 
+/* Spares other directories the lookup that tells a partitioned topic. The first two items are . and .. */
+static bool starts_with_number(const struct open_directory *directory)
+{
+    const struct directory_item *item = item_at(directory, 2);
+    return item != NULL && isdigit((unsigned char)directory->names.chars[item->name_offset]);
+}
+
 static bool handle_readdir(struct request *request, bool may_wait)
 {
     struct open_file *file = open_file_of(request);
@@ -252,6 +261,9 @@ static bool handle_readdir(struct request *request, bool may_wait)
         status = node != NULL ? take_snapshot(request->fs, node, directory) : ESTALE;
         status = status == 0 ? count_snapshot(request->fs, file) : status;
         directory->is_lost = false;
+        if (status == 0 && node->view == VIEW_TOPICS && starts_with_number(directory)) {
+            partition_names_listed(request, node->name);
+        }
     } else if (directory->is_lost) {
         fs_note_error(request->fs, EIO, "a crash of the daemon lost a directory listing; list the directory again");
         status = EIO;

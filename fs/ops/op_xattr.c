@@ -1,6 +1,7 @@
 /*
  * op_xattr.c - extended attributes: a topic's figures (figures.h) as user.walrus.<key>, to be read only.
  *
+ * The directory of a partitioned topic has its count, which can be raised. It is not listed, so that copies leave it.
  * Nothing else is there, and nothing can be set, as with chattr +a on ext4. The kernel asks for attributes of its own
  * (security.capability, POSIX ACLs) all the time: those are answered at once, with one look at the name.
  */
@@ -13,7 +14,10 @@
 #include "fs/state/fs_state.h"
 #include "fs/ops/operations.h"
 #include "fs/transport/request.h"
+#include "fs/state/partition_names.h"
 #include "service/base/buffer.h"
+#include "service/consumer/partitions.h"
+#include "service/mounted/request_file.h"
 
 #define PREFIX "user.walrus."
 #define TRUNCATED PREFIX "truncated" /* listed last if the list is not complete */
@@ -38,6 +42,64 @@ static int open_topic_of(struct request *request, struct service_topic **topic)
     }
     /* The kernel has checked the mode of the topic that was looked up, not of one that has its name since. */
     return service_topic_id(*topic) == node->id ? 0 : ESTALE;
+}
+
+/* Finds the namespace that the request's node stands for. 0, ENODATA for anything else, or another errno. */
+static int find_directory(struct request *request, const char **name, struct walrus_node *found)
+{
+    const struct node *node = node_table_find(&request->fs->nodes, request->node_id);
+    struct walrus_error error;
+    if (node == NULL) {
+        return ESTALE;
+    }
+    if (node->view != VIEW_TOPICS || node->kind != WALRUS_NODE_NAMESPACE || node->name[0] == '\0') {
+        return ENODATA;
+    }
+    *name = node->name;
+    if (service_lookup(request->fs->log, node->name, found, &error) != WALRUS_OK) {
+        return error.code == WALRUS_E_NOT_FOUND ? ESTALE : fs_errno(request->fs, &error);
+    }
+    return found->id == node->id ? 0 : ESTALE;
+}
+
+static int describe_partitions(struct request *request, struct buffer *value)
+{
+    struct walrus_node directory = {0};
+    const char *name;
+    int status = strcmp(request->name, PARTITIONS_XATTR) == 0 ? find_directory(request, &name, &directory) : ENODATA;
+    buffer_printf(value, "%u", (unsigned)directory.partitions);
+    return status == 0 && directory.partitions == 0 ? ENODATA : status;
+}
+
+/* request->size has the count. */
+static bool handle_set_partitions(struct request *request, bool may_wait)
+{
+    struct walrus_node directory;
+    const char *name = NULL;
+    (void)may_wait;
+    int status = find_directory(request, &name, &directory);
+    if (status == ENODATA) {
+        status = refusal(request, NULL, EPERM, "cannot add partitions: only a directory of topics can have them");
+    } else if (status == 0) {
+        status = partition_names_set_count(request, name, &directory, (uint32_t)request->size);
+    }
+    fuse_reply_err(request->req, status);
+    return true;
+}
+
+static void set_partitions(struct request *request, const char *value, size_t size)
+{
+    size_t count = 0;
+    for (size_t i = 0; i < size && count <= PARTITIONS_MAX; i++) {
+        count = value[i] >= '0' && value[i] <= '9' ? count * 10 + (size_t)(value[i] - '0') : SIZE_MAX;
+    }
+    if (count == 0 || count > PARTITIONS_MAX) {
+        fuse_reply_err(request->req, refusal(request, NULL, EINVAL, "invalid number of partitions: expected 1 to %u",
+                                             PARTITIONS_MAX));
+        return;
+    }
+    request->size = count;
+    request_defer(request, handle_set_partitions);
 }
 
 /* Adds the names that the kernel takes, and counts the others. 0 or an errno. */
@@ -106,7 +168,7 @@ static bool handle_getxattr(struct request *request, bool may_wait)
     struct buffer value = {0};
     int status = open_topic_of(request, &topic);
     if (status == 0 && topic == NULL) {
-        status = ENODATA;
+        status = describe_partitions(request, &value);
     } else if (status == 0 && strcmp(request->name, TRUNCATED) == 0) {
         status = describe_truncation(request->fs->log, topic, &value);
     } else if (status == 0) {
@@ -174,9 +236,11 @@ static int refusal_of(fuse_req_t req, fuse_ino_t node_id, const char *name)
 
 void op_setxattr(fuse_req_t req, fuse_ino_t node_id, const char *name, const char *value, size_t size, int flags)
 {
-    (void)value;
-    (void)size;
     (void)flags;
+    if (strcmp(name, PARTITIONS_XATTR) == 0) {
+        set_partitions(operation_begin(req, node_id), value, size);
+        return;
+    }
     fuse_reply_err(req, refusal_of(req, node_id, name));
 }
 

@@ -32,6 +32,7 @@ static const struct {
     {CALLER_NEVER_HANGS | CALLER_REPLACES | CALLER_MOVES,
      {"tar", "gzip", "gunzip", "xz", "xzcat", "unxz", "lzma", "lzcat", "unlzma"}},
     {CALLER_READS_BACKWARDS, {"tac"}},
+    {CALLER_REMOVES_TREES, {"rm", "walrus"}},
 };
 
 static void note_unknown_names(struct fs *fs)

@@ -12,6 +12,7 @@ enum caller_kind {
     CALLER_REPLACES = 2,    /* deletes a file only to put another in its place */
     CALLER_MOVES = 4,       /* with CALLER_REPLACES: or to end a move; then it has read the file */
     CALLER_READS_BACKWARDS = 8, /* from where lseek(2) finds the end; only where that fails it reads to the end first */
+    CALLER_REMOVES_TREES = 16,  /* lists a directory only to remove all of it */
 };
 
 /* The flags of who makes the request. Where its name cannot be read, which is in another PID namespace, there are none.

@@ -1,5 +1,6 @@
 #include "fs/state/fs_state.h"
 
+#include <errno.h>
 #include <stdio.h>
 #include <sys/uio.h>
 #include <unistd.h>
@@ -72,7 +73,8 @@ int fs_errno(const struct fs *fs, const struct walrus_error *error)
     if (fs->options->debug) {
         report("%s: %s", walrus_code_name(error->code), error->message);
     }
-    if (is_worth_noting(error->code)) {
+    /* EPERM alone does not tell which rule has refused. */
+    if (is_worth_noting(error->code) || error->system_errno == EPERM) {
         fs_note_error(fs, error->system_errno, error->message);
     }
     return error->system_errno;

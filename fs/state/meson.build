@@ -15,6 +15,7 @@ fs_sources += files(
   'notify_sandbox.c',
   'open_file.c',
   'open_files.c',
+  'partition_names.c',
   'replay.c',
   'topic_uses.c',
   'waiting.c',

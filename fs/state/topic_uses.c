@@ -98,6 +98,7 @@ void topic_uses_save(const struct topic_uses *uses, struct handover *state)
         handover_put_number(state, "topic_id", use->key.topic_id);
         handover_put_number(state, "pid", (uint64_t)use->key.caller);
         handover_put_number(state, "made", use->key.kind == TOPIC_MADE);
+        handover_put_number(state, "unlinked", use->key.kind == TOPIC_UNLINKED);
         handover_put_number(state, "boot_ns", use->time_ns);
     }
 }
@@ -106,15 +107,16 @@ void topic_uses_restore(struct topic_uses *uses, const struct handover *state)
 {
     for (const struct handover_record *saved = handover_first(state, "topic_use"); saved != NULL;
          saved = handover_next(saved)) {
+        enum topic_use_kind kind = handover_number(saved, "made") != 0 ? TOPIC_MADE : TOPIC_READ;
         add_at(uses, handover_number(saved, "topic_id"), (pid_t)handover_number(saved, "pid"),
-               handover_number(saved, "made") != 0 ? TOPIC_MADE : TOPIC_READ, handover_number(saved, "boot_ns"));
+               handover_number(saved, "unlinked") != 0 ? TOPIC_UNLINKED : kind, handover_number(saved, "boot_ns"));
     }
 }
 
 void topic_uses_forget_topic(struct topic_uses *uses, uint64_t topic_id, pid_t caller)
 {
     pthread_mutex_lock(&uses->mutex);
-    for (uint32_t kind = TOPIC_MADE; kind <= TOPIC_READ; kind++) {
+    for (uint32_t kind = TOPIC_MADE; kind <= TOPIC_UNLINKED; kind++) {
         struct topic_use *use =
             find_locked(uses, &(struct use_key){.topic_id = topic_id, .caller = caller, .kind = kind});
         if (use != NULL) {

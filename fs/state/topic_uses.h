@@ -13,7 +13,8 @@
 #include <stdint.h>
 #include <sys/types.h>
 
-enum topic_use_kind { TOPIC_MADE = 1, TOPIC_READ };
+/* TOPIC_UNLINKED is for a partition, and TOPIC_READ also for its directory: see partition_names.h. */
+enum topic_use_kind { TOPIC_MADE = 1, TOPIC_READ, TOPIC_UNLINKED };
 
 struct handover;
 struct topic_use;

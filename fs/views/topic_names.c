@@ -16,6 +16,7 @@
 #include "fs/transport/request.h"
 #include "fs/views/attributes.h"
 #include "fs/views/kinds.h"
+#include "fs/state/partition_names.h"
 #include "fs/views/view.h"
 
 static int check_append_only(const struct request *request, const char *name)
@@ -149,11 +150,31 @@ static int make_topic(struct request *request, const struct node *parent, const 
     return status;
 }
 
+static void note_final_deletion(struct fs *fs, const char *topic)
+{
+    struct walrus_undo_info undo;
+    char text[ERROR_TEXT_BYTES];
+    if (service_undo_info(fs->log, &undo, NULL) == WALRUS_OK && undo.settings.time_ms > 0 && undo.settings.bytes > 0) {
+        (void)snprintf(text, sizeof text,
+                       "%.200s: deleted, and cannot be restored: the topic was larger than -o undo_bytes (%" PRIu64
+                       " bytes), or the disk was full",
+                       topic, undo.settings.bytes);
+        fs_note_error(fs, ENOSPC, text);
+    }
+}
+
 static int remove_namespace(struct request *request, const struct node *parent, const char *name)
 {
     char joined[WALRUS_NAME_MAX + 1];
     struct walrus_error error;
+    bool restorable = true;
     int status = name_join(parent, name, joined);
+    if (status == 0 && partition_names_rmdir(request, joined, &restorable, &status)) {
+        if (!restorable) {
+            note_final_deletion(request->fs, joined);
+        }
+        return status;
+    }
     if (status == 0 && service_namespace_remove(request->fs->log, joined, &error) != WALRUS_OK) {
         status = fs_errno(request->fs, &error);
     }
@@ -201,19 +222,6 @@ static int check_not_replaced(struct request *request, const char *topic, uint64
     return EPERM;
 }
 
-static void note_final_deletion(struct fs *fs, const char *topic)
-{
-    struct walrus_undo_info undo;
-    char text[ERROR_TEXT_BYTES];
-    if (service_undo_info(fs->log, &undo, NULL) == WALRUS_OK && undo.settings.time_ms > 0 && undo.settings.bytes > 0) {
-        (void)snprintf(text, sizeof text,
-                       "%.200s: deleted, and cannot be restored: the topic was larger than -o undo_bytes (%" PRIu64
-                       " bytes), or the disk was full",
-                       topic, undo.settings.bytes);
-        fs_note_error(fs, ENOSPC, text);
-    }
-}
-
 static int remove_topic(struct request *request, const struct node *parent, const char *name)
 {
     struct fs *fs = request->fs;
@@ -222,6 +230,9 @@ static int remove_topic(struct request *request, const struct node *parent, cons
     struct walrus_error error;
     bool restorable = false;
     int status = name_join(parent, name, joined);
+    if (status == 0 && partition_names_unlink(request, joined, &status)) {
+        return status;
+    }
     if (status == 0 && service_lookup(fs->log, joined, &node, NULL) == WALRUS_OK) {
         status = check_not_replaced(request, joined, node.id);
     }

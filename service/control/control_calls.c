@@ -331,6 +331,9 @@ enum walrus_code control_operate(struct control_session *session, struct operati
         return code;
     if ((request->results & (RESULT_TOPIC | RESULT_CURSOR)) != 0)
         return open_handle(session, request, error);
+    /* A released client knows no partitions, so it has not checked that the topic is none. */
+    if (request->is_released && request->number == MUTATION_TOPIC_DELETE)
+        return service_topic_delete(session->server->service, request->arguments.name, error);
     struct control_handle *cursor = control_handle_find(session, request->cursor_number);
     switch (request->number) {
     case MUTATION_CURSOR_CLOSE:

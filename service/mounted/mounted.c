@@ -162,6 +162,8 @@ static enum walrus_code change_name(struct mounted *mounted, const struct mutati
     if (mutation->has_consistency)
         return refuse("choose a group's consistency", mutation->result.error);
     (void)snprintf(path, sizeof path, "%s%s", is_group ? ".consume/@" : "", mutation->name);
+    if (kind == MUTATION_TOPIC_DELETE)
+        mounted_begin_removal(mounted, mutation->name);
     int result = kind == MUTATION_GROUP_CREATE
                      ? mkdirat(mounted->root_fd, path, 0777)
                      : unlinkat(mounted->root_fd, path, kind == MUTATION_TOPIC_DELETE ? 0 : AT_REMOVEDIR);
@@ -193,6 +195,10 @@ static enum walrus_code route(struct service *service, struct mutation *mutation
     case MUTATION_GROUP_CREATE:
     case MUTATION_GROUP_DELETE:
         return change_name(service->own, mutation);
+    case MUTATION_NAMESPACE_CREATE:
+    case MUTATION_PARTITIONS_GROW:
+    case MUTATION_SET_ATTRIBUTES:
+        return mounted_shape(service->own, mutation);
     case MUTATION_APPEND_TOPICS:
         return append_topics(service, mutation);
     case MUTATION_CURSOR_OPEN:
@@ -287,6 +293,8 @@ static enum walrus_code answer(struct service *service, struct query *query, str
 {
     if (query->kind == QUERY_TOPIC_OPEN)
         return open_topic(service, query->name, query->opened, error);
+    if (query->kind == QUERY_LOOKUP)
+        return mounted_lookup(service->own, query->name, query->row, error);
     if (query->kind == QUERY_LIST && query->name == NULL)
         return mounted_list_topics(service->own, query->visit, query->context, error);
     if (query->kind == QUERY_TOPIC_REPORTS || (query->kind == QUERY_CURSOR_REPORTS && query->topic == NULL))

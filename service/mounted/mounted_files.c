@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <sys/param.h>
 #include <sys/stat.h>
+#include <sys/xattr.h>
 #include <unistd.h>
 
 #include "service/mounted/request_file.h"
@@ -149,6 +150,89 @@ enum walrus_code mounted_create_parents(struct mounted *mounted, const char *nam
             return mounted_fail(mounted, errno, "create the namespace", parent, error);
     }
     return WALRUS_OK;
+}
+
+#define PROC_PATH_MAX (WALRUS_NAME_MAX + 40)
+
+/* The calls for extended attributes take no directory descriptor. */
+static const char *path_of(const struct mounted *mounted, const char *name, char path[PROC_PATH_MAX])
+{
+    (void)snprintf(path, PROC_PATH_MAX, "/proc/self/fd/%d/%s", mounted->root_fd, name);
+    return path;
+}
+
+enum walrus_code mounted_lookup(struct mounted *mounted, const char *name, struct walrus_node *node,
+                                struct walrus_error *error)
+{
+    char path[PROC_PATH_MAX];
+    char count[16] = "";
+    struct stat st;
+    if (mounted_check_name(name, error) != WALRUS_OK)
+        return WALRUS_E_INVALID;
+    if (fstatat(mounted->root_fd, name, &st, 0) != 0)
+        return mounted_fail(mounted, errno, "find", name, error);
+    if (S_ISDIR(st.st_mode) && getxattr(path_of(mounted, name, path), PARTITIONS_XATTR, count, sizeof count - 1) < 0 &&
+        errno != ENODATA && errno != EACCES)
+        return mounted_fail(mounted, errno, "count the partitions of", name, error);
+    *node = (struct walrus_node){.kind = S_ISDIR(st.st_mode) ? WALRUS_NODE_NAMESPACE : WALRUS_NODE_TOPIC,
+                                 .attributes = {.mode = st.st_mode & 07777, .uid = st.st_uid, .gid = st.st_gid},
+                                 .partitions = (uint32_t)strtoul(count, NULL, 10)};
+    return WALRUS_OK;
+}
+
+static int set_partitions(const struct mounted *mounted, const char *name, uint32_t partitions)
+{
+    char path[PROC_PATH_MAX];
+    char count[16];
+    int length = snprintf(count, sizeof count, "%u", (unsigned)partitions);
+    return setxattr(path_of(mounted, name, path), PARTITIONS_XATTR, count, (size_t)length, 0) == 0 ? 0 : errno;
+}
+
+/* The daemon creates the partitions with the directory's mode, so they stay private until they have their settings. */
+static int create_partitioned(const struct mounted *mounted, const char *name, mode_t mode, uint32_t partitions)
+{
+    if (mkdirat(mounted->root_fd, name, 0700) != 0)
+        return errno;
+    int status = set_partitions(mounted, name, partitions);
+    if (status != 0)
+        (void)unlinkat(mounted->root_fd, name, AT_REMOVEDIR);
+    return status != 0 || fchmodat(mounted->root_fd, name, mode, 0) == 0 ? status : errno;
+}
+
+enum walrus_code mounted_shape(struct mounted *mounted, const struct mutation *mutation)
+{
+    const char *name = mutation->name;
+    mode_t mode = mutation->has_settings ? mutation->settings.attributes.mode : 0755;
+    const char *action = "create";
+    int status;
+    if (mounted_check_name(name, mutation->result.error) != WALRUS_OK)
+        return WALRUS_E_INVALID;
+    if (mutation->kind == MUTATION_PARTITIONS_GROW) {
+        action = "add partitions to";
+        status = set_partitions(mounted, name, mutation->partitions);
+    } else if (mutation->kind == MUTATION_SET_ATTRIBUTES) {
+        action = "set the mode of";
+        status = (mutation->flags & WALRUS_SET_MODE) == 0 || fchmodat(mounted->root_fd, name, mode, 0) == 0 ? 0 : errno;
+    } else if (mutation->partitions > 0) {
+        status = create_partitioned(mounted, name, mode, mutation->partitions);
+    } else {
+        status = mkdirat(mounted->root_fd, name, mode) == 0 ? 0 : errno;
+    }
+    return status == 0 ? WALRUS_OK : mounted_fail(mounted, status, action, name, mutation->result.error);
+}
+
+void mounted_begin_removal(struct mounted *mounted, const char *name)
+{
+    const char *slash = strrchr(name, '/');
+    char directory[WALRUS_NAME_MAX + 1];
+    if (slash == NULL || slash[1] < '0' || slash[1] > '9')
+        return;
+    (void)snprintf(directory, sizeof directory, "%.*s", (int)(slash - name), name);
+    int fd = openat(mounted->root_fd, directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (fd >= 0) {
+        (void)getdents64(fd, directory, sizeof directory);
+        close(fd);
+    }
 }
 
 struct walk {

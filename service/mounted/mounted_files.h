@@ -28,6 +28,16 @@ enum walrus_code mounted_check_name(const char *name, struct walrus_error *error
 /* Creates the missing namespaces above a topic. */
 enum walrus_code mounted_create_parents(struct mounted *mounted, const char *name, struct walrus_error *error);
 
+/* Gives the kind, the attributes and the partition count. The id and the times are 0. */
+enum walrus_code mounted_lookup(struct mounted *mounted, const char *name, struct walrus_node *node,
+                                struct walrus_error *error);
+
+/* Applies MUTATION_NAMESPACE_CREATE, MUTATION_PARTITIONS_GROW, or the mode of a MUTATION_SET_ATTRIBUTES. */
+enum walrus_code mounted_shape(struct mounted *mounted, const struct mutation *mutation);
+
+/* Lists the directory of `name` if that may be a partition. The mount then accepts an unlink, as from rm -r. */
+void mounted_begin_removal(struct mounted *mounted, const char *name);
+
 /* Visits the topics in all directories that the user may list. */
 enum walrus_code mounted_list_topics(struct mounted *mounted, int (*visit)(const void *node, void *context),
                                      void *context, struct walrus_error *error);

@@ -13,7 +13,8 @@
 #include <sys/ioctl.h>
 
 #define REQUEST_FILE_INLINE_BYTES 4072U
-#define REQUEST_FILE_REPLICA 1U /* a flag: the daemon is a cluster node */
+#define PARTITIONS_XATTR "user.walrus.partitions" /* of a directory: its count, in decimal */
+#define REQUEST_FILE_REPLICA 1U                   /* a flag: the daemon is a cluster node */
 
 struct request_frame {
     uint64_t length; /* of the whole message; a request of 0 bytes asks only for the next three fields */

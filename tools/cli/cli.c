@@ -223,7 +223,8 @@ static const char *default_hint(enum walrus_code code)
     case WALRUS_E_NOT_FOUND:
         return "`walrus topic ls` lists the topics; -D DIR or WALRUS_DATA_DIR selects the log";
     case WALRUS_E_NOT_TOPIC:
-        return "that name is a namespace (a directory of topics); `walrus topic ls NAME` lists its topics";
+        return "that name is a namespace (a directory of topics); `walrus topic ls NAME` lists its topics or "
+               "partitions";
     case WALRUS_E_NO_SPACE:
         return "free disk space, for example with `walrus trim` or `walrus topic rm`, and try again; no acknowledged "
                "entry is lost";
@@ -246,9 +247,18 @@ static const char *default_hint(enum walrus_code code)
     }
 }
 
-static void say(const struct cli *cli, const char *format, va_list arguments)
+static const char *subject;
+
+void cli_set_subject(const char *name)
+{
+    subject = name;
+}
+
+static void say(const struct cli *cli, const char *about, const char *format, va_list arguments)
 {
     fprintf(stderr, cli->command != NULL ? "walrus %s: " : "walrus: ", cli->command != NULL ? cli->command->name : "");
+    if (about != NULL)
+        fprintf(stderr, "%s: ", about);
     vfprintf(stderr, format, arguments);
     fputc('\n', stderr);
 }
@@ -258,7 +268,7 @@ int cli_error(const struct cli *cli, int exit_code, const char *format, ...)
     va_list arguments;
 
     va_start(arguments, format);
-    say(cli, format, arguments);
+    say(cli, NULL, format, arguments);
     va_end(arguments);
     return exit_code;
 }
@@ -268,7 +278,7 @@ void cli_note(const struct cli *cli, const char *format, ...)
     va_list arguments;
 
     va_start(arguments, format);
-    say(cli, format, arguments);
+    say(cli, subject, format, arguments);
     va_end(arguments);
 }
 

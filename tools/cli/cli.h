@@ -79,6 +79,9 @@ int cli_error(const struct cli *cli, int exit_code, const char *format, ...) __a
 /* As cli_error, for something that is no failure. */
 void cli_note(const struct cli *cli, const char *format, ...) __attribute__((format(printf, 2, 3)));
 
+/* Notes begin with this name from now on: the partition that their sequences belong to. It is borrowed. NULL: none. */
+void cli_set_subject(const char *name);
+
 /* Prints `error` and what to do next (`hint`, or what fits the code when NULL); returns its exit code. */
 int cli_fail(const struct cli *cli, const struct walrus_error *error, const char *hint);
 
@@ -133,10 +136,6 @@ int cli_open_topic(const struct cli *cli, struct service *log, const char *name,
  * reason.
  */
 int cli_on_log(const struct cli *cli, bool create, int (*work)(struct service *log, void *args), void *args);
-
-/* The same for a topic that is there. */
-int cli_on_topic(const struct cli *cli, const char *name,
-                 int (*work)(struct service *log, struct service_topic *topic, void *args), void *args);
 
 /* walrus_count_parse(). */
 bool cli_parse_u64(const char *text, uint64_t *value);

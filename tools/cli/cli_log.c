@@ -359,18 +359,3 @@ int cli_on_log(const struct cli *cli, bool create, int (*work)(struct service *l
         status = work(log, args);
     return cli_close_log(cli, log, status);
 }
-
-int cli_on_topic(const struct cli *cli, const char *name,
-                 int (*work)(struct service *log, struct service_topic *topic, void *args), void *args)
-{
-    struct service *log = NULL;
-    struct service_topic *topic = NULL;
-    int status = cli_open_log(cli, false, &log);
-
-    if (status == CLI_OK)
-        status = cli_open_topic(cli, log, name, 0, NULL, &topic);
-    if (status == CLI_OK)
-        status = work(log, topic, args);
-    service_topic_close(topic);
-    return cli_close_log(cli, log, status);
-}

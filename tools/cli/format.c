@@ -23,7 +23,7 @@ bool format_check(const char *format, const char **bad)
             at++;
             if (*at == '{' && at[1] != '}' && strchr(at, '}') != NULL)
                 at = strchr(at, '}');
-            else if (*at == '\0' || strchr("tosSTRkKhP%", *at) == NULL)
+            else if (*at == '\0' || strchr("tposSTRkKhP%", *at) == NULL)
                 return false;
         } else if (*at == '\\') {
             at++;
@@ -106,6 +106,9 @@ static void print_token(struct out *out, const struct entry_printer *printer, co
     case 't':
         out_text(out, printer->topic);
         break;
+    case 'p':
+        out_printf(out, "%" PRIu32, printer->partition);
+        break;
     case 'o':
         out_printf(out, "%" PRIu64, entry->sequence);
         break;
@@ -166,12 +169,14 @@ static void print_format(struct out *out, const struct entry_printer *printer, c
     }
 }
 
-static bool print_json(struct out *out, const struct walrus_entry *entry)
+static bool print_json(struct out *out, const struct entry_printer *printer, const struct walrus_entry *entry)
 {
     json_t *object =
         json_pack("{s:o, s:o, s:o, s:o}", "sequence", json_u64(entry->sequence), "offset", json_u64(entry->offset),
                   "time_ns", json_u64(entry->time_ns), "length", json_u64(entry->length));
 
+    if (object != NULL && printer->is_partition)
+        json_object_set_new(object, "partition", json_u64(printer->partition));
     if (object != NULL && (!json_set_metadata(object, walrus_entry_metadata(entry)) ||
                            !json_set_payload(object, entry->data, entry->length))) {
         json_decref(object);
@@ -183,7 +188,7 @@ static bool print_json(struct out *out, const struct walrus_entry *entry)
 bool print_entry(struct out *out, const struct entry_printer *printer, const struct walrus_entry *entry)
 {
     if (printer->json)
-        return print_json(out, entry);
+        return print_json(out, printer, entry);
     if (printer->format != NULL) {
         print_format(out, printer, entry);
         return out->error == 0;

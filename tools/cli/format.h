@@ -8,12 +8,15 @@
 
 /* The tokens, for --help texts. */
 #define FORMAT_HELP                                                                                                    \
-    "%t topic, %o sequence, %s payload, %S payload length, %T time in ms, %R length as 4 big-endian bytes, %k key, "   \
+    "%t topic, %p partition, %o sequence, %s payload, %S payload length, %T time in ms, %R length as 4 big-endian "    \
+    "bytes, %k key, "                                                                                                  \
     "%K key length or -1, %h all headers, %{NAME} one header's value, %P producer's time in ms or -1, %%, and "        \
     "the escapes \\n \\t \\r \\0 \\\\ \\xHH"
 
 struct entry_printer {
-    const char *topic;
+    const char *topic; /* of a partition, its own name */
+    bool is_partition; /* the command has named a partitioned topic */
+    uint32_t partition;
     bool json;
     const char *format; /* NULL: payload and delimiter */
     enum walrus_framing framing;

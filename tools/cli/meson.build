@@ -12,4 +12,5 @@ tool_sources += files(
   'remote_log.c',
   'shared_options.c',
   'suggest.c',
+  'topic_set.c',
 )

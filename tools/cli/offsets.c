@@ -51,12 +51,18 @@ static enum walrus_code resolve(struct service_topic *topic, const struct walrus
     return WALRUS_OK;
 }
 
-int offset_range_resolve(const struct cli *cli, struct service_topic *topic, const struct offset_range *range,
+int offset_range_resolve(const struct cli *cli, const struct topic_part *part, const struct offset_range *range,
                          uint64_t *from, uint64_t *to)
 {
     struct walrus_topic_info info;
     struct walrus_error error = {0};
+    struct service_topic *topic = part->topic;
 
+    if (part->is_partition && (range->from.kind == OFFSET_SEQUENCE || range->to.kind == OFFSET_SEQUENCE))
+        return cli_error(cli, CLI_USAGE,
+                         "each partition of '%s' has its own sequences; name one, such as '%s', or give start, end or "
+                         "a time",
+                         part->name, service_topic_name(topic));
     if (service_topic_info(topic, &info, &error) != WALRUS_OK ||
         resolve(topic, &info, &range->from, range->group, info.first_sequence, from, &error) != WALRUS_OK)
         return cli_fail_group(cli, &error);

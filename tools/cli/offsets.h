@@ -8,7 +8,7 @@
 #include <stdint.h>
 
 #include "service/parse/offset_text.h"
-#include "tools/cli/cli.h"
+#include "tools/cli/topic_set.h"
 
 #define OFFSETS_HELP                                                                                                   \
     "start, end, stored (the group's cursor), a sequence number N, +N (from the start), -N (before the end), an age "  \
@@ -24,10 +24,10 @@ struct offset_range {
 
 /*
  * Turns the words into sequences of `topic`, from <= to. A sequence before the retained range, or `from` past the end,
- * is an error; counts (+N, -N), times and `to` are clipped to what is there. Returns an exit code, having printed the
- * reason.
+ * is an error; counts (+N, -N), times and `to` are clipped to what is there. Each partition has its own sequences, so a
+ * number is an error for a partitioned topic. Returns an exit code, having printed the reason.
  */
-int offset_range_resolve(const struct cli *cli, struct service_topic *topic, const struct offset_range *range,
+int offset_range_resolve(const struct cli *cli, const struct topic_part *part, const struct offset_range *range,
                          uint64_t *from, uint64_t *to);
 
 #endif

@@ -108,31 +108,30 @@ static int stream_plain_part(const struct cli *cli, struct service_topic *topic,
     return cli_error(cli, CLI_IO, "entry %" PRIu64 " could not be read to its end", done.sequence);
 }
 
-static int cat_topic(struct service *log, struct service_topic *topic, void *args)
+static int cat_topic(const struct topic_part *part, void *args)
 {
-    const struct cat *cat = args;
-    const struct printing *printing = &cat->printing;
+    struct cat *cat = args;
+    struct service_topic *topic = part->topic;
+    struct printing *printing = &cat->printing;
     struct walrus_topic_info info;
     struct walrus_error error = {0};
     int status = CLI_OK;
 
-    (void)log;
     if (service_topic_info(topic, &info, &error) != WALRUS_OK)
         return cli_fail(cat->cli, &error, NULL);
     struct replay replay = {.cli = cat->cli,
                             .topic = topic,
-                            .printer = {.topic = service_topic_name(topic),
-                                        .json = cat->cli->json,
-                                        .format = printing->format,
-                                        .framing = info.settings.framing},
+                            .printer = topic_part_printer(part, cat->cli, printing->format, info.settings.framing),
                             .skip_damage = printing->skip_damage};
     uint64_t to = info.next_sequence;
     if (!cat->has_range && printing->count == UINT64_MAX && printing->format == NULL && !cat->cli->json)
         status = stream_plain_part(cat->cli, topic, &info, &replay.position.sequence);
     else
-        status = offset_range_resolve(cat->cli, topic, &cat->range, &replay.position.sequence, &to);
+        status = offset_range_resolve(cat->cli, part, &cat->range, &replay.position.sequence, &to);
     if (status == CLI_OK)
         status = replay_print(&replay, to, printing->count);
+    if (printing->count != UINT64_MAX)
+        printing->count -= replay.printed;
     replay_free(&replay);
     return status;
 }
@@ -162,10 +161,11 @@ const struct command cmd_cat = {
     .arguments = "TOPIC",
     .arguments_min = 1,
     .arguments_max = 1,
-    .doc = "Prints every retained entry of TOPIC, followed by its delimiter. Consumes nothing.\vIf retention removes "
-           "entries before they are printed, cat reports how many are missing and continues. Entries over 1 MiB are "
-           "printed in pieces; cat fails if one is removed halfway.\n--json prints one object per entry: sequence, "
-           "offset, time_ns, length, and data (text) or base64.",
+    .doc = "Prints every retained entry of TOPIC, followed by its delimiter. Consumes nothing.\vA partitioned topic "
+           "is printed partition by partition. An offset applies to each partition, and -n to all together.\nIf "
+           "retention removes entries before they are printed, cat reports how many are missing and continues. "
+           "Entries over 1 MiB are printed in pieces; cat fails if one is removed halfway.\n--json prints one object "
+           "per entry: sequence, offset, time_ns, length, and data (text) or base64.",
     .options = cat_options,
     .run = run_cat,
 };

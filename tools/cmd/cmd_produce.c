@@ -17,6 +17,7 @@
 #include "service/parse/words.h"
 #include "tools/cmd/commands.h"
 #include "tools/cmd/produce_metadata.h"
+#include "tools/cmd/produce_route.h"
 #include "tools/cli/output.h"
 #include "tools/cli/pipe_input.h"
 #include "tools/cli/progress.h"
@@ -40,7 +41,9 @@ struct produce {
     enum produce_sync sync;
 
     struct service *log; /* NULL, as is the topic: let go of while nothing comes */
-    struct service_topic *topic;
+    struct topic_set set;
+    bool is_partitioned;
+    struct produce_route route;
     int patience_ms; /* before that */
     uint64_t opened_ns;
     bool was_served; /* by a daemon, which may be started anew */
@@ -57,8 +60,6 @@ struct produce {
 
     uint64_t entries;
     uint64_t bytes;
-    uint64_t first_sequence;
-    uint64_t next_sequence;
 
     struct progress progress;
     uint64_t read_bytes; /* of all files */
@@ -108,14 +109,6 @@ static int fail(struct produce *produce, const struct walrus_error *error)
     return status;
 }
 
-static void count(struct produce *produce, const struct walrus_receipt *receipt, size_t entries)
-{
-    if (produce->entries == 0)
-        produce->first_sequence = receipt->sequence;
-    produce->next_sequence = receipt->sequence + entries;
-    produce->entries += entries;
-}
-
 static bool reads_standard_input(const struct produce *produce)
 {
     bool reads = produce->cli->argument_count == 1;
@@ -139,6 +132,7 @@ static int open_topic(struct produce *produce)
     struct walrus_topic_settings settings = {.attributes = cli_new_attributes()};
     uint64_t begun_ns = monotonic_ns();
     uint64_t opening_ns;
+    struct walrus_error error = {0};
     int status = reads_standard_input(produce) || produce->standard_input.began
                      ? pipe_input_open_log(&produce->standard_input, cli, &produce->log)
                      : cli_open_log(cli, true, &produce->log);
@@ -147,9 +141,10 @@ static int open_topic(struct produce *produce)
                        : produce->nul      ? WALRUS_FRAMING_NUL
                                            : WALRUS_FRAMING_LINE;
     produce->standard_input.began = true;
-    if (status == CLI_OK)
-        status = cli_open_topic(cli, produce->log, produce->topic_name, WALRUS_CREATE | WALRUS_CREATE_PARENTS,
-                                &settings, &produce->topic);
+    if (status == CLI_OK && topic_set_open(&produce->set, produce->log, produce->topic_name,
+                                           WALRUS_CREATE | WALRUS_CREATE_PARENTS, &settings, &error) != WALRUS_OK)
+        status = cli_fail(cli, &error, NULL);
+    produce->is_partitioned = produce->set.found.is_directory;
     produce->was_served = produce->was_served || (status == CLI_OK && service_is_remote(produce->log));
     produce->opened_ns = monotonic_ns();
     if (produce->standard_input.asked_ns > begun_ns)
@@ -161,9 +156,8 @@ static int open_topic(struct produce *produce)
 
 static int close_topic(struct produce *produce, int status)
 {
-    service_topic_close(produce->topic);
+    topic_set_close(&produce->set);
     status = cli_close_log(produce->cli, produce->log, status);
-    produce->topic = NULL;
     produce->log = NULL;
     return status;
 }
@@ -177,32 +171,70 @@ static int outlive_daemon(struct produce *produce, const struct walrus_error *er
     return open_topic(produce);
 }
 
-/* Appends the collected slices. */
-static int append(struct produce *produce)
+/* Appends to one partition. A plain topic is partition 0. `metadata` may be NULL. */
+static int append_to(struct produce *produce, uint32_t partition, const struct walrus_slice *entries,
+                     const struct walrus_slice *metadata, size_t count)
 {
     unsigned flags = produce->sync == PRODUCE_SYNC_EACH ? WALRUS_DURABLE : 0;
-    size_t step = produce->one_by_one ? 1 : produce->slice_count;
+    size_t step = produce->one_by_one ? 1 : count;
     struct walrus_error error = {0};
-    const struct walrus_slice *metadata = produce_metadata_list(&produce->metadata, produce->slice_count);
     struct walrus_receipt receipt;
-    enum walrus_code code;
-    int status = produce->topic == NULL && produce->slice_count > 0 ? open_topic(produce) : CLI_OK;
+    int status = CLI_OK;
 
-    for (size_t i = 0; status == CLI_OK && i < produce->slice_count;) {
-        code = service_append_with_metadata(produce->topic, produce->slices + i, metadata != NULL ? metadata + i : NULL,
-                                            step, flags, &receipt, &error);
-        if (code != WALRUS_OK) {
+    for (size_t i = 0; status == CLI_OK && i < count;) {
+        if (topic_set_write(&produce->set, partition, &error) != WALRUS_OK ||
+            service_append_with_metadata(produce->set.topics[partition], entries + i,
+                                         metadata != NULL ? metadata + i : NULL, step, flags, &receipt,
+                                         &error) != WALRUS_OK) {
             status = outlive_daemon(produce, &error);
             continue;
         }
-        count(produce, &receipt, step);
+        produce_route_count(&produce->route, partition, receipt.sequence, step);
+        produce->entries += step;
         for (size_t end = i + step; i < end; i++)
-            produce->bytes += produce->slices[i].length;
-        const struct walrus_slice *last = &produce->slices[i - 1];
-        produce->done = (size_t)((const char *)last->data - produce->buffer) + last->length + 1;
+            produce->bytes += entries[i].length;
+        /* Partitions take a batch out of order, so input that is saved halfway through has all of it. */
+        if (!produce->is_partitioned)
+            produce->done = (size_t)((const char *)entries[i - 1].data - produce->buffer) + entries[i - 1].length + 1;
     }
-    produce->slice_count = 0;
     return status;
+}
+
+/* One append for each partition. They may be on different shards, so the batch is not atomic. */
+static int append_by_partition(struct produce *produce, const struct walrus_slice *metadata, size_t count)
+{
+    struct produce_route *route = &produce->route;
+    const struct walrus_slice *last = &produce->slices[count - 1];
+    struct walrus_error error = {0};
+    int status = CLI_OK;
+
+    if (topic_set_refresh(&produce->set, &error) != WALRUS_OK)
+        status = outlive_daemon(produce, &error);
+    if (status == CLI_OK)
+        produce_route_sort(route, &produce->set, produce->slices, metadata, count);
+    for (size_t first = 0, end = 1; status == CLI_OK && first < count; first = end++) {
+        while (end < count && route->partitions[end] == route->partitions[first])
+            end++;
+        status = append_to(produce, route->partitions[first], route->entries + first,
+                           metadata != NULL ? route->metadata + first : NULL, end - first);
+    }
+    if (status == CLI_OK)
+        produce->done = (size_t)((const char *)last->data - produce->buffer) + last->length + 1;
+    return status;
+}
+
+/* Appends the collected slices. */
+static int append(struct produce *produce)
+{
+    size_t count = produce->slice_count;
+    const struct walrus_slice *metadata = produce_metadata_list(&produce->metadata, count);
+    int status = produce->log == NULL && count > 0 ? open_topic(produce) : CLI_OK;
+
+    produce->slice_count = 0;
+    if (status != CLI_OK || count == 0)
+        return status;
+    return produce->is_partitioned ? append_by_partition(produce, metadata, count)
+                                   : append_to(produce, 0, produce->slices, metadata, count);
 }
 
 __attribute__((noinline)) static int add_with_metadata(struct produce *produce, struct walrus_slice entry)
@@ -286,10 +318,17 @@ static int make_durable(struct produce *produce)
     struct walrus_error error = {0};
     int status = CLI_OK;
 
-    if (produce->sync == PRODUCE_SYNC_POLICY || produce->topic == NULL)
+    if (produce->sync == PRODUCE_SYNC_POLICY)
         return CLI_OK;
-    while (status == CLI_OK && service_topic_sync(produce->topic, &error) != WALRUS_OK)
-        status = outlive_daemon(produce, &error);
+    /* Without input, a plain topic is synced all the same. */
+    for (uint32_t i = 0; status == CLI_OK && i < produce->set.found.count; i++) {
+        if (produce->is_partitioned && !produce->route.tallies[i].is_unsynced)
+            continue;
+        while (status == CLI_OK && (topic_set_write(&produce->set, i, &error) != WALRUS_OK ||
+                                    service_topic_sync(produce->set.topics[i], &error) != WALRUS_OK))
+            status = outlive_daemon(produce, &error);
+        produce->route.tallies[i].is_unsynced = status != CLI_OK;
+    }
     return status;
 }
 
@@ -317,14 +356,22 @@ static int wait_for_input(struct produce *produce)
     return status == CLI_OK && pipe_input_wait(&produce->standard_input) ? open_topic(produce) : status;
 }
 
+/* Partition 0 has the settings of a partitioned topic. */
+static enum walrus_code read_info(struct produce *produce, struct walrus_topic_info *info, struct walrus_error *error)
+{
+    enum walrus_code code = topic_set_write(&produce->set, 0, error);
+
+    return code == WALRUS_OK ? service_topic_info(produce->set.topics[0], info, error) : code;
+}
+
 /* Asks at the last moment, because the input may have lasted for days. */
 static int check_unfinished(struct produce *produce, const char *file, bool *drops)
 {
     struct walrus_error error = {0};
     struct walrus_topic_info info = {0};
-    int status = produce->topic == NULL ? open_topic(produce) : CLI_OK;
+    int status = produce->log == NULL ? open_topic(produce) : CLI_OK;
 
-    while (status == CLI_OK && service_topic_info(produce->topic, &info, &error) != WALRUS_OK)
+    while (status == CLI_OK && read_info(produce, &info, &error) != WALRUS_OK)
         status = outlive_daemon(produce, &error);
     *drops = status == CLI_OK && info.drops_unfinished;
     if (*drops) {
@@ -451,13 +498,13 @@ static uint64_t input_bytes(const struct produce *produce)
 static int produce_all(struct produce *produce)
 {
     struct walrus_error error = {0};
-    struct walrus_topic_info info;
+    struct walrus_topic_info info = {0};
     int status = CLI_OK;
 
-    if (service_topic_info(produce->topic, &info, &error) != WALRUS_OK)
+    if (!produce->is_partitioned && read_info(produce, &info, &error) != WALRUS_OK)
         return cli_fail(produce->cli, &error, NULL);
-    produce->first_sequence = info.next_sequence;
-    produce->next_sequence = info.next_sequence;
+    produce->route.tallies[0].first_sequence = info.next_sequence;
+    produce->route.tallies[0].next_sequence = info.next_sequence;
     progress_begin(&produce->progress, "produce", true, input_bytes(produce));
     if (produce->cli->argument_count == 1)
         status = produce_file(produce, "-");
@@ -470,9 +517,16 @@ static int produce_all(struct produce *produce)
 
 static void report(const struct produce *produce)
 {
-    out_json(&std_out, json_pack("{s:o, s:o, s:o, s:o, s:o}", "topic", json_name(produce->topic_name), "entries",
-                                 json_u64(produce->entries), "bytes", json_u64(produce->bytes), "first_sequence",
-                                 json_u64(produce->first_sequence), "next_sequence", json_u64(produce->next_sequence)));
+    const struct produce_tally *tally = &produce->route.tallies[0];
+    bool is_plain = !produce->is_partitioned;
+    json_t *object = json_pack("{s:o, s:o, s:o, s:o, s:o}", "topic", json_name(produce->topic_name), "entries",
+                               json_u64(produce->entries), "bytes", json_u64(produce->bytes), "first_sequence",
+                               is_plain ? json_u64(tally->first_sequence) : json_null(), "next_sequence",
+                               is_plain ? json_u64(tally->next_sequence) : json_null());
+
+    if (object != NULL && !is_plain)
+        json_object_set_new(object, "appended", produce_route_json(&produce->route));
+    out_json(&std_out, object);
 }
 
 static int run_produce(struct cli *cli, int argc, char **argv)
@@ -528,16 +582,18 @@ const struct command cmd_produce = {
     .arguments = "TOPIC [FILE...]",
     .arguments_min = 1,
     .arguments_max = COMMAND_ARGUMENTS_ANY,
-    .doc =
-        "Appends each line of the FILEs to TOPIC as an entry. Reads standard input if FILE is missing or is -. Creates "
-        "the topic and its namespaces if needed.\vLines are appended as they arrive, in batches of up to 2,000. A last "
-        "line without a newline is an entry too, unless a signal interrupted the input or the topic has "
-        "unfinished=drop.\n\nAn entry's key and headers may have 60 KiB together. Versions before 0.2.2 cannot open a "
-        "log that has any.\n\nIf the upstream command "
-        "holds the log's lock, as in `walrus consume a | walrus produce b` without a mount, input is buffered until it "
-        "exits. If produce is stopped during that wait, it saves the input in a file and prints the file's name. While "
-        "no input arrives, produce releases the log, so other commands can use it and a mount can start or "
-        "stop.\n--json prints one object at the end: topic, entries, bytes, first_sequence, next_sequence.",
+    .doc = "Appends each line of the FILEs to TOPIC as an entry. Reads standard input if FILE is missing or is -. "
+           "Creates the topic and its namespaces if needed.\vLines are appended as they arrive, in batches of up to "
+           "2,000. A last line without a newline is an entry too, unless a signal interrupted the input or the topic "
+           "has unfinished=drop.\n\nIn a partitioned topic, the hash of an entry's key selects its partition, as in "
+           "Kafka's Java client. Entries without a key take turns. To choose a partition, name it: TOPIC/3.\n\nAn "
+           "entry's key and headers may have 60 KiB together. Versions before 0.2.2 cannot open a log that has "
+           "any.\n\nIf the upstream command holds the log's lock, as in `walrus consume a | walrus produce b` without "
+           "a mount, input is buffered until it exits. If produce is stopped during that wait, it saves the input in "
+           "a file and prints the file's name. While no input arrives, produce releases the log, so other commands "
+           "can use it and a mount can start or stop.\n--json prints one object at the end: topic, entries, bytes, "
+           "first_sequence, next_sequence. For a partitioned topic the two sequences are null, and `appended` has "
+           "them for each partition.",
     .options = produce_options,
     .run = run_produce,
 };

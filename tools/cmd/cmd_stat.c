@@ -212,6 +212,7 @@ static void print_topic(const struct stat_command *stat, const struct snapshot_t
     const struct group_report *last = topic_report_last(&topic->report);
     char texts[3][NUMBER_TEXT_MAX];
     char lag[24] = "-";
+    char partitions[32] = "";
 
     if (last != NULL)
         snprintf(lag, sizeof(lag), "%" PRIu64, last->cursor.lag_entries);
@@ -225,9 +226,11 @@ static void print_topic(const struct stat_command *stat, const struct snapshot_t
         out_printf(&std_out, "%10" PRIu64 " %14" PRIu64 " %10" PRIu64 " ", info->next_sequence - info->first_sequence,
                    info->next_offset - info->first_offset, info->first_sequence);
     }
-    out_printf(&std_out, "%10" PRIu64 " %10" PRIu64 " %10s %-12s %s%s%s\n", info->next_sequence, info->durable_sequence,
-               lag, last != NULL ? last->name : "-", topic->name, info->damages > 0 ? " (damaged)" : "",
-               info->refuses_appends ? " (refuses appends: a sync failed)" : "");
+    if (topic->report.partitions > 0)
+        snprintf(partitions, sizeof(partitions), " (%" PRIu32 " partitions)", topic->report.partitions);
+    out_printf(&std_out, "%10" PRIu64 " %10" PRIu64 " %10s %-12s %s%s%s%s\n", info->next_sequence,
+               info->durable_sequence, lag, last != NULL ? last->name : "-", topic->name, partitions,
+               info->damages > 0 ? " (damaged)" : "", info->refuses_appends ? " (refuses appends: a sync failed)" : "");
 }
 
 static void print_head(const struct stat_command *stat)

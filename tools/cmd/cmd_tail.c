@@ -2,6 +2,7 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "service/base/clock.h"
@@ -14,24 +15,35 @@
 #define ALONE_POLL_MS 500
 #define ALONE_SHARE 4
 
+/* How far the topic, or one partition, has been printed. It outlives the handles. */
+struct tail_place {
+    bool begun; /* what is next is known: the topic's id, and the sequence */
+    uint64_t topic_id;
+    uint64_t seen_ns; /* the topic's appended_ns at the last look */
+    uint64_t sequence;
+};
+
 struct tail {
     struct cli *cli;
     const char *topic_name;
     struct printing printing;
+    bool from_start; /* -n +N: the count is the number of the first entry to print, from 1 */
     bool follow;
 
     struct look look;
-    struct service_topic *topic;
-    uint64_t topic_id;
-    uint64_t seen_ns;     /* the topic's appended_ns at the last look */
-    bool begun;           /* what is next is known: the topic's id, and the position */
-    struct replay replay; /* the sequence of its position outlives the handles */
+    struct topic_set set;
+    bool has_looked; /* a partition that appears later is printed from its start */
+    bool is_deleted;
+    struct replay replay;
+    struct tail_place places[PARTITIONS_MAX];
 };
 
 static error_t parse(int key, char *argument, struct argp_state *state)
 {
     struct tail *tail = state->input;
 
+    if (key == 'n')
+        tail->from_start = argument[strspn(argument, " \t")] == '+';
     if (key != 'f')
         return printing_parse(key, argument, state, &tail->printing);
     tail->follow = true;
@@ -46,45 +58,73 @@ static int fail(const struct tail *tail, const struct walrus_error *error)
     return cli_fail(tail->cli, error, NULL);
 }
 
-static int show(struct tail *tail, uint64_t sequence, const struct walrus_topic_info *info)
+static int show(struct tail *tail, const struct topic_part *part, uint64_t *sequence,
+                const struct walrus_topic_info *info)
 {
-    tail->replay.position = (struct walrus_position){.sequence = sequence};
-    tail->replay.topic = tail->topic;
+    tail->replay.position = (struct walrus_position){.sequence = *sequence};
+    tail->replay.topic = part->topic;
     tail->replay.follows = tail->follow ? tail->look.log : NULL;
-    tail->replay.printer = (struct entry_printer){.topic = tail->topic_name,
-                                                  .json = tail->cli->json,
-                                                  .format = tail->printing.format,
-                                                  .framing = info->settings.framing};
+    tail->replay.printer = topic_part_printer(part, tail->cli, tail->printing.format, info->settings.framing);
     int status = replay_print(&tail->replay, info->next_sequence, UINT64_MAX);
+    *sequence = tail->replay.position.sequence;
     out_flush(&std_out);
     return status;
 }
 
-/* One look at the open topic: what was appended since the last one. */
-static int look(struct tail *tail, bool reopened)
+static uint64_t first_to_print(const struct tail *tail, const struct walrus_topic_info *info)
 {
-    uint64_t sequence = tail->replay.position.sequence;
+    uint64_t entries = info->next_sequence - info->first_sequence;
+    uint64_t count = tail->printing.count;
+
+    if (tail->has_looked)
+        return info->first_sequence;
+    if (tail->from_start)
+        return info->first_sequence + MIN(count > 0 ? count - 1 : 0, entries);
+    return info->next_sequence - MIN(count, entries);
+}
+
+/* One look at the open topic or partition: what was appended since the last one. */
+static int look_at(struct tail *tail, const struct topic_part *part, bool reopened)
+{
+    struct tail_place *place = &tail->places[part->index];
     struct walrus_topic_info info;
     struct walrus_error error = {0};
 
-    if (service_topic_info(tail->topic, &info, &error) != WALRUS_OK)
+    if (service_topic_info(part->topic, &info, &error) != WALRUS_OK)
         return fail(tail, &error);
-    if (!tail->begun)
-        sequence = info.next_sequence - info.first_sequence > tail->printing.count
-                       ? info.next_sequence - tail->printing.count
-                       : info.first_sequence;
-    if (tail->begun && info.id != tail->topic_id) {
+    if (!place->begun) {
+        place->sequence = first_to_print(tail, &info);
+    } else if (info.id != place->topic_id) {
         cli_note(tail->cli, "topic '%s' was deleted and created again; continuing at its first entry",
                  tail->topic_name);
-        sequence = info.first_sequence;
+        place->sequence = info.first_sequence;
     } else if (reopened) {
-        sequence = replay_resume(tail->cli, tail->topic, sequence, tail->seen_ns);
+        place->sequence = replay_resume(tail->cli, part->topic, place->sequence, place->seen_ns);
     }
-    tail->begun = true;
-    tail->seen_ns = info.appended_ns;
-    tail->topic_id = info.id;
-    int status = show(tail, sequence, &info);
-    if (status == CLI_OK && tail->follow && info.deleted)
+    place->begun = true;
+    place->seen_ns = info.appended_ns;
+    place->topic_id = info.id;
+    int status = show(tail, part, &place->sequence, &info);
+    tail->is_deleted |= info.deleted;
+    return status;
+}
+
+static int look(struct tail *tail, bool reopened)
+{
+    struct walrus_error error = {0};
+    int status = CLI_OK;
+
+    if (topic_set_refresh(&tail->set, &error) != WALRUS_OK)
+        return fail(tail, &error);
+    for (uint32_t i = 0; status == CLI_OK && i < tail->set.found.count; i++) {
+        if (topic_set_read(&tail->set, i, &error) != WALRUS_OK)
+            return fail(tail, &error);
+        struct topic_part part = topic_set_part(&tail->set, i);
+        if (part.topic != NULL)
+            status = look_at(tail, &part, reopened);
+    }
+    tail->has_looked = true;
+    if (status == CLI_OK && tail->follow && tail->is_deleted)
         return cli_error(tail->cli, CLI_NO_INPUT, "topic '%s' was deleted", tail->topic_name);
     return status;
 }
@@ -94,8 +134,7 @@ static int let_go(struct tail *tail, int status)
 {
     struct walrus_error error = {0};
 
-    service_topic_close(tail->topic);
-    tail->topic = NULL;
+    topic_set_close(&tail->set);
     if (look_end(&tail->look, &error) != WALRUS_OK && status == CLI_OK)
         status = cli_fail(tail->cli, &error, NULL);
     return status;
@@ -111,7 +150,7 @@ static int open_again(struct tail *tail)
         return CLI_OK;
     if (look_begin(&tail->look, false, &error) != WALRUS_OK)
         return error.code == WALRUS_E_BUSY ? CLI_OK : cli_fail(tail->cli, &error, NULL);
-    return service_topic_open(tail->look.log, tail->topic_name, 0, NULL, &tail->topic, &error) == WALRUS_OK
+    return topic_set_open(&tail->set, tail->look.log, tail->topic_name, 0, NULL, &error) == WALRUS_OK
                ? CLI_OK
                : fail(tail, &error);
 }
@@ -123,7 +162,7 @@ static int follow(struct tail *tail)
 
     while (status == CLI_OK) {
         bool served = look_is_served(&tail->look);
-        int pause_ms = SERVED_POLL_MS;
+        int pause_ms = SERVED_POLL_MS + (int)tail->set.found.count - 1;
 
         if (!served) { /* who appends has the log for most of the time, also where it takes long to open */
             status = let_go(tail, CLI_OK);
@@ -135,7 +174,7 @@ static int follow(struct tail *tail)
         bool reopens = tail->look.log == NULL;
         if (reopens)
             status = open_again(tail);
-        if (status == CLI_OK && tail->topic != NULL)
+        if (status == CLI_OK && tail->set.found.count > 0)
             status = look(tail, reopens);
     }
     return status;
@@ -144,6 +183,7 @@ static int follow(struct tail *tail)
 static int run_tail(struct cli *cli, int argc, char **argv)
 {
     struct tail tail = {.cli = cli, .printing = {.count = 10}, .look = {.cli = cli}, .replay = {.cli = cli}};
+    struct walrus_error error = {0};
     int status;
 
     cli_parse(cli, argc, argv, &tail);
@@ -153,7 +193,9 @@ static int run_tail(struct cli *cli, int argc, char **argv)
     cli_catch_signals();
     status = cli_open_log(cli, false, &tail.look.log);
     if (status == CLI_OK)
-        status = cli_open_topic(cli, tail.look.log, tail.topic_name, 0, NULL, &tail.topic);
+        status = cli_check_topic_name(cli, tail.topic_name);
+    if (status == CLI_OK && topic_set_open(&tail.set, tail.look.log, tail.topic_name, 0, NULL, &error) != WALRUS_OK)
+        status = cli_fail(cli, &error, NULL);
     if (status == CLI_OK)
         status = look(&tail, false);
     if (status == CLI_OK && tail.follow)
@@ -163,7 +205,7 @@ static int run_tail(struct cli *cli, int argc, char **argv)
 }
 
 static const struct argp_option tail_options[] = {
-    COUNT_OPTION("print the last N entries (default: 10)"),
+    COUNT_OPTION("print the last N entries (default: 10), or with +N all from the Nth retained entry on"),
     {"follow", 'f', NULL, 0, "keep printing new entries until interrupted", 0},
     FORMAT_OPTION(CLI_KEY_FORMAT),
     SKIP_DAMAGE_OPTION,
@@ -177,9 +219,10 @@ const struct command cmd_tail = {
     .arguments = "TOPIC",
     .arguments_min = 1,
     .arguments_max = 1,
-    .doc = "Prints the last entries of TOPIC. Consumes nothing.\vWithout a mount, -f opens the log only briefly when "
-           "it has changed, so producers are not locked out. It keeps following when a mount starts or stops.\n--json "
-           "prints one object per entry: sequence, offset, time_ns, length, and data (text) or base64.",
+    .doc = "Prints the last entries of TOPIC, or of each of its partitions. Consumes nothing.\vWithout a mount, -f "
+           "opens the log only briefly when it has changed, so producers are not locked out. It keeps following when "
+           "a mount starts or stops.\n--json prints one object per entry: sequence, offset, time_ns, length, and data "
+           "(text) or base64.",
     .options = tail_options,
     .run = run_tail,
 };

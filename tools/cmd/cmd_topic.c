@@ -1,4 +1,4 @@
-/* walrus topic ls|create|info|rm (cmd_topic_config.c has `config`) */
+/* walrus topic ls|create|grow|info|rm (cmd_topic_config.c has `config`) */
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
@@ -14,7 +14,7 @@
 
 /* ---- ls ---------------------------------------------------------------------------------------------------------- */
 
-enum { KEY_DELETED = CLI_KEY_PRIVATE };
+enum { KEY_DELETED = CLI_KEY_PRIVATE, KEY_PARTITIONS };
 
 struct ls {
     struct cli *cli;
@@ -132,7 +132,8 @@ const struct command cmd_topic_ls = {
     .parse = parse_ls,
     .arguments = "[NAMESPACE]",
     .arguments_max = 1,
-    .doc = "Lists all topics, or those in NAMESPACE, sorted by name.\v--json prints one object per topic, like `topic "
+    .doc = "Lists all topics, or those in NAMESPACE, sorted by name. A partitioned topic is one line; give "
+           "it as NAMESPACE to list its partitions.\v--json prints one object per topic, like `topic "
            "info --json`. With --deleted, the fields are topic, id, entries, bytes, disk_bytes, deleted_ns and "
            "expires_ns.",
     .options = topic_ls_options,
@@ -144,14 +145,26 @@ const struct command cmd_topic_ls = {
 struct create {
     struct cli *cli;
     struct walrus_topic_settings settings;
+    uint32_t partitions; /* 0: a plain topic */
 };
 
 static error_t parse_create(int key, char *argument, struct argp_state *state)
 {
     struct create *create = state->input;
     char *end;
+    uint64_t count;
 
     switch (key) {
+    case KEY_PARTITIONS:
+        if (!cli_parse_u64(argument, &count) || count == 0 || count > PARTITIONS_MAX)
+            argp_error(state, "invalid value '%s' for --partitions: expected a number from 1 to %u", argument,
+                       PARTITIONS_MAX);
+        create->partitions = (uint32_t)count;
+        return 0;
+    case ARGP_KEY_END:
+        if (create->cli->command == &cmd_topic_grow && create->partitions == 0)
+            argp_error(state, "missing --partitions, the new number of partitions");
+        return 0;
     case CLI_KEY_FRAMING:
         shared_parse_framing(argument, state, &create->settings.framing);
         return 0;
@@ -173,17 +186,24 @@ static error_t parse_create(int key, char *argument, struct argp_state *state)
 
 static int create_topic(const struct create *create, struct service *log, const char *name)
 {
-    struct service_topic *topic;
+    struct service_topic *topic = NULL;
     struct topic_report report;
-    int status = cli_open_topic(create->cli, log, name, WALRUS_CREATE | WALRUS_EXCLUSIVE | WALRUS_CREATE_PARENTS,
-                                &create->settings, &topic);
+    struct walrus_error error = {0};
+    enum walrus_code code;
 
-    if (status != CLI_OK)
-        return status;
+    if (create->cli->command == &cmd_topic_grow)
+        code = partitions_grow(log, name, create->partitions, &error);
+    else if (create->partitions > 0)
+        code = partitions_create(log, name, create->partitions, &create->settings, &error);
+    else
+        code = service_topic_open(log, name, WALRUS_CREATE | WALRUS_EXCLUSIVE | WALRUS_CREATE_PARENTS,
+                                  &create->settings, &topic, &error);
     service_topic_close(topic);
+    if (code != WALRUS_OK)
+        return cli_fail(create->cli, &error, NULL);
     if (!create->cli->json)
         return CLI_OK;
-    status = topic_report_by_name(create->cli, log, name, &report);
+    int status = topic_report_by_name(create->cli, log, name, &report);
     if (status == CLI_OK)
         out_json(&std_out, topic_report_json(name, &report));
     topic_report_free(&report);
@@ -215,6 +235,7 @@ static int run_topic_create(struct cli *cli, int argc, char **argv)
 }
 
 static const struct argp_option topic_create_options[] = {
+    {"partitions", KEY_PARTITIONS, "N", 0, "split the topic into N partitions, at most 1024", 0},
     FRAMING_OPTION(" (default: line)"),
     SYNC_POLICY_OPTION(" (default: the log's setting)"),
     RETENTION_OPTION(" (default: the log's setting)"),
@@ -229,10 +250,41 @@ const struct command cmd_topic_create = {
     .arguments = "TOPIC...",
     .arguments_min = 1,
     .arguments_max = COMMAND_ARGUMENTS_ANY,
-    .doc = "Creates empty topics and their namespaces. Fails if a topic already exists.\v--json prints one object per "
+    .doc = "Creates empty topics and their namespaces. Fails if a topic already exists.\vA partitioned topic is a "
+           "directory of the topics 0 to N-1. Commands take its name for all of them. If its creation was interrupted, "
+           "repeat the command. See docs/partitions.md.\n--json prints one object per "
            "topic, like `topic info --json`.",
     .options = topic_create_options,
     .run = run_topic_create,
+};
+
+static int run_topic_grow(struct cli *cli, int argc, char **argv)
+{
+    struct create grow = {.cli = cli};
+
+    cli_parse(cli, argc, argv, &grow);
+    int status = cli_check_topic_name(cli, cli->arguments[0]);
+    return status == CLI_OK ? cli_on_log(cli, false, create_topics, &grow) : status;
+}
+
+static const struct argp_option topic_grow_options[] = {
+    {"partitions", KEY_PARTITIONS, "N", 0, "the new number of partitions", 0},
+    {0},
+};
+
+const struct command cmd_topic_grow = {
+    .name = "topic grow",
+    .summary = "add partitions to a topic",
+    .parse = parse_create,
+    .arguments = "TOPIC",
+    .arguments_min = 1,
+    .arguments_max = 1,
+    .doc = "Raises the number of partitions of TOPIC. The new ones get the settings of partition 0. A topic that was "
+           "created without --partitions cannot grow.\vEntries stay where they are, but most keys get another "
+           "partition from now on. Running producers and consumers notice within a second.\n--json prints one object, "
+           "like `topic info --json`.",
+    .options = topic_grow_options,
+    .run = run_topic_grow,
 };
 
 /* ---- info -------------------------------------------------------------------------------------------------------- */
@@ -256,6 +308,8 @@ static void print_info(const char *name, const struct topic_report *report)
     char text[TIME_TEXT_MAX];
 
     out_printf(&std_out, "topic             %s\n", name);
+    if (report->partitions > 0)
+        out_printf(&std_out, "partitions        %" PRIu32 " (sequences and offsets are sums)\n", report->partitions);
     figures_from_topic(&figures, info);
     for (const struct figure *figure = figures.items; figure < figures.items + figures.count; figure++) {
         const char *value = figure->words;
@@ -321,15 +375,16 @@ const struct command cmd_topic_info = {
 
 /* ---- rm ---------------------------------------------------------------------------------------------------------- */
 
-/* Behind `name/`, as a shell completes it, is no topic. */
+/* Behind `name/`, as a shell completes it, is no plain topic. */
 static enum walrus_code remove_name(struct service *log, const char *name, struct walrus_error *error)
 {
     size_t length = strlen(name);
     enum walrus_code code = WALRUS_E_NOT_TOPIC;
+    struct partitions found;
     char *name_space;
 
     if (length < 2 || name[length - 1] != '/')
-        code = service_topic_delete(log, name, error);
+        code = partitions_delete(log, name, error);
     if (code != WALRUS_E_NOT_TOPIC)
         return code;
     while (length > 1 && name[length - 1] == '/')
@@ -337,7 +392,10 @@ static enum walrus_code remove_name(struct service *log, const char *name, struc
     name_space = strndup(name, length);
     if (name_space == NULL)
         return topics_no_memory(error);
-    code = service_namespace_remove(log, name_space, error);
+    if (partitions_find(log, name_space, &found, error) == WALRUS_OK && found.is_directory)
+        code = partitions_delete(log, name_space, error);
+    else
+        code = service_namespace_remove(log, name_space, error);
     free(name_space);
     return code;
 }
@@ -370,8 +428,8 @@ const struct command cmd_topic_rm = {
     .arguments = "TOPIC...",
     .arguments_min = 1,
     .arguments_max = COMMAND_ARGUMENTS_ANY,
-    .doc = "Deletes topics with their entries and cursors, or empty namespaces. Unlike deleting a topic through a "
-           "mount, this cannot be undone. If one name fails, the others are still deleted.\v--json prints one object "
-           "per deleted name: topic, removed (true).",
+    .doc = "Deletes topics with their partitions, entries and cursors, or empty namespaces. Unlike deleting a topic "
+           "through a mount, this cannot be undone. If one name fails, the others are still deleted.\v--json prints "
+           "one object per deleted name: topic, removed (true).",
     .run = run_topic_rm,
 };

@@ -7,11 +7,14 @@
 #include "tools/cmd/commands.h"
 #include "tools/cli/output.h"
 #include "tools/cli/shared_options.h"
+#include "tools/report/topics.h"
 
 struct config {
     struct cli *cli;
     struct walrus_topic_settings settings;
     unsigned which;
+    bool has_shown;
+    struct walrus_topic_info shown; /* of the first partition */
 };
 
 /* name=value, as in .config of a mount. */
@@ -54,21 +57,40 @@ static error_t parse(int key, char *argument, struct argp_state *state)
     }
 }
 
-static int show(const struct config *config, struct service *log, struct service_topic *topic)
+static bool has_same_settings(const struct walrus_topic_info *a, const struct walrus_topic_info *b)
+{
+    char left[TIME_TEXT_MAX];
+    char right[TIME_TEXT_MAX];
+
+    return strcmp(walrus_sync_policy_text(&a->settings.sync, left),
+                  walrus_sync_policy_text(&b->settings.sync, right)) == 0 &&
+           a->settings.retention.mode == b->settings.retention.mode &&
+           a->settings.retention.limit == b->settings.retention.limit && a->settings.framing == b->settings.framing &&
+           a->drops_unfinished == b->drops_unfinished;
+}
+
+static int show(struct config *config, const struct topic_part *part)
 {
     struct walrus_topic_info info;
     struct walrus_error error = {0};
     char sync[TIME_TEXT_MAX];
     char retention[TIME_TEXT_MAX];
 
-    if (service_topic_info(topic, &info, &error) != WALRUS_OK)
+    if (service_topic_info(part->topic, &info, &error) != WALRUS_OK)
         return cli_fail(config->cli, &error, NULL);
-    topic_config_name_default(&info, topic_config_log_is_default(log));
+    topic_config_name_default(&info, topic_config_log_is_default(part->log));
+    if (config->has_shown) {
+        if (!has_same_settings(&config->shown, &info))
+            cli_note(config->cli, "this partition has other settings; a change to '%s' reaches all", part->name);
+        return CLI_OK;
+    }
+    config->has_shown = true;
+    config->shown = info;
     walrus_sync_policy_text(&info.settings.sync, sync);
     walrus_retention_text(&info.settings.retention, retention);
     if (config->cli->json) {
         out_json(&std_out, json_pack("{s:o, s:s, s:b, s:s, s:b, s:s, s:s}", "topic",
-                                     json_name(service_topic_name(topic)),
+                                     json_name(part->name),
                                      "sync", sync, "sync_inherited", (int)info.sync_inherited, "retention", retention,
                                      "retention_inherited", (int)info.retention_inherited, "framing",
                                      walrus_framing_text(info.settings.framing), "unfinished",
@@ -83,14 +105,33 @@ static int show(const struct config *config, struct service *log, struct service
     return CLI_OK;
 }
 
-static int configure(struct service *log, struct service_topic *topic, void *args)
+/* Refuses before any partition has changed what a later one would refuse. */
+static int check_framing(const struct config *config, const struct topic_part *part)
 {
+    struct topic_report report;
+    int status = topic_report_by_name(config->cli, part->log, part->name, &report);
+
+    if (status == CLI_OK && report.info.next_sequence > 0 && report.info.settings.framing != config->settings.framing)
+        status = cli_error(config->cli, CLI_USAGE, "cannot change the framing of '%s': it has had entries", part->name);
+    topic_report_free(&report);
+    return status;
+}
+
+static int configure(const struct topic_part *part, void *args)
+{
+    struct service_topic *topic = part->topic;
     struct config *config = args;
     struct walrus_error error = {0};
 
     if (config->which == 0)
-        return show(config, log, topic);
-    if (topic_config_resolve(log, &config->settings.retention, &error) != WALRUS_OK ||
+        return show(config, part);
+    if (part->is_partition && part->index == 0 && (config->which & WALRUS_SET_FRAMING) != 0) {
+        int status = check_framing(config, part);
+
+        if (status != CLI_OK)
+            return status;
+    }
+    if (topic_config_resolve(part->log, &config->settings.retention, &error) != WALRUS_OK ||
         service_topic_configure(topic, &config->settings, config->which, &error) != WALRUS_OK ||
         service_topic_sync(topic, &error) != WALRUS_OK)
         return cli_fail(config->cli, &error, NULL);
@@ -120,7 +161,8 @@ const struct command cmd_topic_config = {
     .arguments = "TOPIC [SETTING=VALUE...]",
     .arguments_min = 1,
     .arguments_max = 5,
-    .doc = "Prints the settings of TOPIC, or changes the given ones.\v`sync=each` is the same as "
+    .doc = "Prints the settings of TOPIC, or changes the given ones. A change reaches all its partitions."
+           "\v`sync=each` is the same as "
            "`--sync=each`.\n`unfinished=drop` drops a last line that has no newline, such as that of a killed writer. "
            "`unfinished=append`, the default, makes it an entry.\n"
            "--json prints one object if nothing is changed: topic, sync, sync_inherited, retention, "

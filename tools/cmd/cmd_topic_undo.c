@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "service/consumer/partitions.h"
 #include "tools/cmd/commands.h"
 #include "tools/report/topics.h"
 
@@ -82,10 +83,16 @@ static int restore(struct service *log, void *args)
     struct search search = {.id = undo->id};
     struct walrus_error error = {0};
     struct topic_report report;
+    uint32_t lost = 0;
     (void)snprintf(search.name, sizeof search.name, "%s", name != NULL ? name : "");
     if (service_deleted_list(log, search_deleted, &search, &error) != WALRUS_OK ||
-        service_topic_restore(log, name, undo->id, undo->new_name, &error) != WALRUS_OK) {
+        (undo->id != 0 || name == NULL ? service_topic_restore(log, name, undo->id, undo->new_name, &error)
+                                       : partitions_restore(log, name, undo->new_name, &lost, &error)) != WALRUS_OK) {
         return fail(cli, &error);
+    }
+    if (lost > 0) {
+        cli_note(cli, "undo no longer kept %" PRIu32 " of the partitions of '%s', so they are empty", lost,
+                 search.name);
     }
     if (search.namesakes > 1) {
         cli_note(cli, "%" PRIu64 " deleted topics had the name '%s'; `walrus topic ls --deleted -l` lists the others",
@@ -107,7 +114,9 @@ static int purge_one(const struct undo *undo, struct service *log, const char *n
 {
     struct walrus_error error = {0};
     uint64_t purged = 0;
-    if (service_topic_purge(log, name, undo->id, &purged, &error) != WALRUS_OK) {
+    enum walrus_code code = name != NULL && undo->id == 0 ? partitions_purge(log, name, &purged, &error)
+                                                          : service_topic_purge(log, name, undo->id, &purged, &error);
+    if (code != WALRUS_OK) {
         return fail(undo->cli, &error);
     }
     if (undo->cli->json) {
@@ -162,6 +171,7 @@ const struct command cmd_topic_restore = {
            "A deleted topic is kept for the time of the mount option undo (default: 24h), unless undo_bytes is "
            "exceeded or the space is needed. If several had the same name, the most recent one that had entries is "
            "restored. A topic deleted with `walrus topic rm` cannot be restored.\n"
+           "The list shows a partitioned topic as its partitions. The name without a number restores all of them.\n"
            "--json prints one object, like `topic info --json`.",
     .options = restore_options,
     .run = run,

@@ -24,16 +24,16 @@ static error_t parse(int key, char *argument, struct argp_state *state)
     return 0;
 }
 
-static int trim(struct service *log, struct service_topic *topic, void *args)
+static int trim(const struct topic_part *part, void *args)
 {
+    struct service_topic *topic = part->topic;
     const struct arguments *arguments = args;
     struct walrus_topic_info before = {0};
     struct walrus_error error = {0};
     uint64_t to;
     uint64_t end;
-    int status = offset_range_resolve(arguments->cli, topic, &arguments->to.at, &to, &end);
+    int status = offset_range_resolve(arguments->cli, part, &arguments->to.at, &to, &end);
 
-    (void)log;
     if (status != CLI_OK)
         return status;
     if (service_topic_info(topic, &before, &error) != WALRUS_OK ||
@@ -41,9 +41,12 @@ static int trim(struct service *log, struct service_topic *topic, void *args)
         return cli_fail(arguments->cli, &error, NULL);
     uint64_t entries = to > before.first_sequence ? to - before.first_sequence : 0;
     if (arguments->cli->json)
-        out_json(&std_out, json_pack("{s:o, s:o, s:o, s:o, s:b}", "topic", json_name(service_topic_name(topic)), "from",
-                                     json_u64(before.first_sequence), "to", json_u64(before.first_sequence + entries),
-                                     "entries", json_u64(entries), "trimmed", (int)!arguments->dry_run));
+        out_json(&std_out,
+                 topic_part_json(part, json_pack("{s:o, s:o, s:o, s:o, s:b}", "topic",
+                                                 json_name(service_topic_name(topic)), "from",
+                                                 json_u64(before.first_sequence), "to",
+                                                 json_u64(before.first_sequence + entries), "entries",
+                                                 json_u64(entries), "trimmed", (int)!arguments->dry_run)));
     else
         out_printf(&std_out, "%s: %s %" PRIu64 " entries; the first remaining sequence %s %" PRIu64 "\n",
                    service_topic_name(topic), arguments->dry_run ? "would remove" : "removed", entries,
@@ -96,7 +99,8 @@ const struct command cmd_trim = {
     .arguments_max = 2,
     .doc = "Removes all entries of TOPIC before OFFSET, even if retention would keep them or a group has not consumed "
            "them. This cannot be undone. A time in the future is refused.\vOFFSET is " OFFSETS_HELP
-           ".\n--json prints one object: topic, from, to, entries, trimmed.",
+           ".\nIn a partitioned topic, OFFSET applies to each partition and cannot be a sequence number.\n"
+           "--json prints one object, or one for each partition: topic, from, to, entries, trimmed.",
     .options = trim_options,
     .run = run_trim,
 };

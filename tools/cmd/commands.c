@@ -6,6 +6,7 @@
 const struct command *const commands[] = {
     &cmd_topic_ls,
     &cmd_topic_create,
+    &cmd_topic_grow,
     &cmd_topic_info,
     &cmd_topic_config,
     &cmd_topic_rm,

@@ -6,6 +6,7 @@
 
 extern const struct command cmd_topic_ls;
 extern const struct command cmd_topic_create;
+extern const struct command cmd_topic_grow;
 extern const struct command cmd_topic_info;
 extern const struct command cmd_topic_config;
 extern const struct command cmd_topic_rm;

@@ -220,6 +220,9 @@ static void offer_topics(const struct offer *offer, const struct topic_names *na
         last_length = length;
         if (++count < NAMES_MAX)
             offer_word(offer, name, length, name[length - 1] == '/' ? "namespace" : NULL);
+        /* The catalog's names do not tell a partitioned topic from a namespace, but partition 0 sorts first. */
+        if (count < NAMES_MAX && !spaces_only && strcmp(name + length, "0") == 0)
+            offer_word(offer, name, length - 1, NULL);
     }
     if (count >= NAMES_MAX)
         offer_word(offer, last, last_length, last[last_length - 1] == '/' ? "namespace" : NULL);

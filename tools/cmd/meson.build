@@ -18,5 +18,6 @@ tool_sources += files(
   'commands.c',
   'complete.c',
   'produce_metadata.c',
+  'produce_route.c',
 )
 tool_sources += files(curses.found() ? 'cmd_top.c' : 'cmd_top_missing.c')

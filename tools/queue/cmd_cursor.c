@@ -15,6 +15,8 @@ struct arguments {
     bool dry_run;
     bool damaged;
     struct place to;
+    bool removed;                /* `rm` found a cursor in some partition */
+    struct walrus_error missing; /* why it found none in another */
 };
 
 enum { KEY_DAMAGED = CLI_KEY_PRIVATE };
@@ -87,19 +89,22 @@ static int close_cursor(const struct arguments *arguments, struct service_cursor
 
 /* ---- get --------------------------------------------------------------------------------------------------------- */
 
-static int get(struct service *log, struct service_topic *topic, void *args)
+static int get(const struct topic_part *part, void *args)
 {
+    struct service_topic *topic = part->topic;
     struct arguments *arguments = args;
     struct service_cursor *cursor;
     uint64_t sequence;
     int status = read_cursor(arguments, topic, &cursor, &sequence);
 
-    (void)log;
     if (status != CLI_OK)
         return status;
     if (arguments->cli->json)
-        out_json(&std_out, json_pack("{s:o, s:o, s:o}", "topic", json_name(service_topic_name(topic)), "group",
-                                     json_name(arguments->group), "cursor", json_u64(sequence)));
+        out_json(&std_out,
+                 topic_part_json(part, json_pack("{s:o, s:o, s:o}", "topic", json_name(service_topic_name(topic)),
+                                                 "group", json_name(arguments->group), "cursor", json_u64(sequence))));
+    else if (part->is_partition)
+        out_printf(&std_out, "%s: %" PRIu64 "\n", service_topic_name(topic), sequence);
     else
         out_printf(&std_out, "%" PRIu64 "\n", sequence);
     return close_cursor(arguments, cursor, CLI_OK);
@@ -123,7 +128,8 @@ const struct command cmd_cursor_get = {
     .arguments = "TOPIC",
     .arguments_min = 1,
     .arguments_max = 1,
-    .doc = "Prints the sequence of the entry that the group gets next.\v"
+    .doc = "Prints the sequence of the entry that the group gets next. For a partitioned topic, it prints one "
+           "line for each partition.\v"
            "--json: one object: topic, group, cursor. `walrus group describe` shows more.",
     .options = cursor_get_options,
     .run = run_cursor_get,
@@ -165,8 +171,9 @@ static enum walrus_code set_clipped(struct service_topic *topic, struct service_
     }
 }
 
-static int set(struct service *log, struct service_topic *topic, void *args)
+static int set(const struct topic_part *part, void *args)
 {
+    struct service_topic *topic = part->topic;
     struct arguments *arguments = args;
     struct walrus_error error = {0};
     struct service_cursor *cursor;
@@ -175,9 +182,8 @@ static int set(struct service *log, struct service_topic *topic, void *args)
     uint64_t end;
     int status;
 
-    (void)log;
     arguments->to.at.group = arguments->group;
-    status = offset_range_resolve(arguments->cli, topic, &arguments->to.at, &to, &end);
+    status = offset_range_resolve(arguments->cli, part, &arguments->to.at, &to, &end);
     if (status == CLI_OK)
         status = read_cursor(arguments, topic, &cursor, &before);
     if (status != CLI_OK)
@@ -186,9 +192,10 @@ static int set(struct service *log, struct service_topic *topic, void *args)
     if (!arguments->dry_run && set_clipped(topic, cursor, arguments->to.at.from.kind, &to, &error) != WALRUS_OK)
         status = cli_fail(arguments->cli, &error, NULL);
     if (status == CLI_OK && arguments->cli->json)
-        out_json(&std_out, json_pack("{s:o, s:o, s:o, s:o, s:b}", "topic", json_name(service_topic_name(topic)),
-                                     "group", json_name(arguments->group), "from", json_u64(before), "to", json_u64(to),
-                                     "moved", (int)!arguments->dry_run));
+        out_json(&std_out, topic_part_json(part, json_pack("{s:o, s:o, s:o, s:o, s:b}", "topic",
+                                                           json_name(service_topic_name(topic)), "group",
+                                                           json_name(arguments->group), "from", json_u64(before), "to",
+                                                           json_u64(to), "moved", (int)!arguments->dry_run)));
     else if (status == CLI_OK && arguments->dry_run)
         out_printf(&std_out, "%s: %" PRIu64 " -> %" PRIu64 " (not moved)\n", service_topic_name(topic), before, to);
     else if (status == CLI_OK)
@@ -220,6 +227,7 @@ const struct command cmd_cursor_set = {
     .arguments_min = 1,
     .arguments_max = 2,
     .doc = "Moves a group's cursor durably, to consume entries again or to skip them. OFFSET: " OFFSETS_HELP ".\v"
+           "In a partitioned topic, OFFSET applies to each partition and cannot be a sequence number.\n"
            "+N and -N count from the ends of the topic. In MOUNT/.cursor/TOPIC they count from the cursor instead.\n"
            "--json: one object: topic, group, from, to, moved.",
     .options = cursor_set_options,
@@ -228,18 +236,24 @@ const struct command cmd_cursor_set = {
 
 /* ---- rm ---------------------------------------------------------------------------------------------------------- */
 
-static int rm(struct service *log, struct service_topic *topic, void *args)
+static int rm(const struct topic_part *part, void *args)
 {
+    struct service_topic *topic = part->topic;
     struct arguments *arguments = args;
     struct walrus_error error = {0};
+    enum walrus_code code = service_cursor_delete(topic, arguments->group, &error);
 
-    (void)log;
-    if (service_cursor_delete(topic, arguments->group, &error) != WALRUS_OK)
-        return cli_fail(arguments->cli, &error,
-                        error.code == WALRUS_E_NOT_FOUND ? "`walrus group describe` lists the cursors" : NULL);
+    if (code == WALRUS_E_NOT_FOUND) {
+        arguments->missing = error;
+        return CLI_OK;
+    }
+    if (code != WALRUS_OK)
+        return cli_fail(arguments->cli, &error, NULL);
+    arguments->removed = true;
     if (arguments->cli->json)
-        out_json(&std_out, json_pack("{s:o, s:o, s:b}", "topic", json_name(service_topic_name(topic)), "group",
-                                     json_name(arguments->group), "removed", 1));
+        out_json(&std_out,
+                 topic_part_json(part, json_pack("{s:o, s:o, s:b}", "topic", json_name(service_topic_name(topic)),
+                                                 "group", json_name(arguments->group), "removed", 1)));
     return CLI_OK;
 }
 
@@ -250,7 +264,10 @@ static int run_cursor_rm(struct cli *cli, int argc, char **argv)
     cli_parse(cli, argc, argv, &arguments);
     if (arguments.damaged)
         return cli_on_log(cli, false, forget_damaged, &arguments);
-    return cli_on_topic(cli, cli->arguments[0], rm, &arguments);
+    int status = cli_on_topic(cli, cli->arguments[0], rm, &arguments);
+    if (status == CLI_OK && !arguments.removed)
+        return cli_fail(cli, &arguments.missing, "`walrus group describe` lists the cursors");
+    return status;
 }
 
 static const struct argp_option cursor_rm_options[] = {

@@ -4,19 +4,23 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "service/core/service.h"
+#include "service/consumer/partitions.h"
 #include "service/parse/time_text.h"
 #include "service/parse/words.h"
 #include "tools/cli/output.h"
 #include "tools/cli/cli.h"
+#include "tools/report/topics.h"
 
 struct row {
     struct service_cursor_report report; /* its names point into `names` */
+    size_t whole_length;                 /* of the name of the partitioned topic; 0: the topic is no partition */
+    uint32_t partition;
     char names[];
 };
 
 struct describe {
     const struct cli *cli;
+    struct service *service;
     struct row **rows; /* sorted by group, then by topic */
     size_t count;
     size_t capacity;
@@ -45,6 +49,7 @@ static int add_row(const struct service_cursor_report *report, void *context)
         return 1;
     }
     row->report = *report;
+    row->whole_length = 0;
     row->report.topic = memcpy(row->names, report->topic, topic_size);
     row->report.cursor.group = memcpy(row->names + topic_size, report->cursor.group, group_size);
     describe->rows[describe->count++] = row;
@@ -58,6 +63,39 @@ static int compare_rows(const void *a, const void *b)
     int order = strcmp(left->cursor.group, right->cursor.group);
 
     return order != 0 ? order : strcmp(left->topic, right->topic);
+}
+
+static int compare_partitions(const void *a, const void *b)
+{
+    return (int)(*(struct row *const *)a)->partition - (int)(*(struct row *const *)b)->partition;
+}
+
+/* Marks the rows of partitions, which are neighbors after the sort, and orders them by number. */
+static void find_partitions(struct describe *describe)
+{
+    for (size_t first = 0, end = 1; first < describe->count; first = end++) {
+        const struct row *head = describe->rows[first];
+        char name[WALRUS_NAME_MAX + 1];
+        struct walrus_error ignored; /* the rows are right without the mark */
+        struct partitions found;
+        size_t length;
+        size_t other;
+        uint32_t index;
+
+        if (!partitions_parse_name(head->report.topic, &length, &describe->rows[first]->partition))
+            continue;
+        while (end < describe->count &&
+               strcmp(describe->rows[end]->report.cursor.group, head->report.cursor.group) == 0 &&
+               partitions_parse_name(describe->rows[end]->report.topic, &other, &index) && other == length &&
+               memcmp(describe->rows[end]->report.topic, head->report.topic, length) == 0)
+            describe->rows[end++]->partition = index;
+        snprintf(name, sizeof(name), "%.*s", (int)length, head->report.topic);
+        if (partitions_find(describe->service, name, &found, &ignored) != WALRUS_OK)
+            continue;
+        for (size_t i = first; i < end; i++)
+            describe->rows[i]->whole_length = length;
+        qsort(describe->rows + first, end - first, sizeof(struct row *), compare_partitions);
+    }
 }
 
 static size_t first_row_of(const struct describe *describe, const char *group)
@@ -84,26 +122,28 @@ static json_t *last_consumer_json(const struct service_last_consumer *last)
                      json_u64(last->time_ns), "first_sequence", json_u64(last->first_sequence));
 }
 
-static void print_json(const struct service_cursor_report *report)
+static void print_json(const struct row *row)
 {
+    const struct service_cursor_report *report = &row->report;
     const struct walrus_cursor_info *cursor = &report->cursor;
     const struct walrus_queue_info *queue = &report->queue;
     char consistency[TIME_TEXT_MAX];
 
-    out_json(&std_out,
-             json_pack("{s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:s, s:b, "
-                       "s:o, s:o, s:o, s:o, s:o, s:o, s:o}",
-                       "group", json_name(cursor->group), "topic", json_name(report->topic), "cursor",
-                       json_u64(cursor->sequence), "durable", json_u64(cursor->durable_sequence), "end",
-                       json_u64(report->next_sequence), "lag", json_u64(cursor->lag_entries), "lag_bytes",
-                       json_u64(cursor->lag_bytes), "taken", json_u64(cursor->taken_entries), "overtaken",
-                       json_u64(cursor->overtaken_entries), "checkpointed_ns", json_u64(cursor->checkpointed_ns),
-                       "consistency", walrus_consistency_text(&cursor->consistency, consistency), "damaged",
-                       (int)cursor->damaged, "in_flight", json_u64(queue->in_flight), "oldest_age_ns",
-                       json_u64(queue->oldest_age_ns), "redeliveries", json_u64(queue->redeliveries), "dead_letters",
-                       json_u64(queue->dead_letters), "last_consumer", last_consumer_json(&report->last_consumer),
-                       "lag_ns", json_u64(report->backlog.lag_ns), "delayed",
-                       json_u64(report->backlog.delayed_entries)));
+    json_t *object = json_pack(
+        "{s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:s, s:b, "
+        "s:o, s:o, s:o, s:o, s:o, s:o, s:o}",
+        "group", json_name(cursor->group), "topic", json_name(report->topic), "cursor", json_u64(cursor->sequence),
+        "durable", json_u64(cursor->durable_sequence), "end", json_u64(report->next_sequence), "lag",
+        json_u64(cursor->lag_entries), "lag_bytes", json_u64(cursor->lag_bytes), "taken",
+        json_u64(cursor->taken_entries), "overtaken", json_u64(cursor->overtaken_entries), "checkpointed_ns",
+        json_u64(cursor->checkpointed_ns), "consistency", walrus_consistency_text(&cursor->consistency, consistency),
+        "damaged", (int)cursor->damaged, "in_flight", json_u64(queue->in_flight), "oldest_age_ns",
+        json_u64(queue->oldest_age_ns), "redeliveries", json_u64(queue->redeliveries), "dead_letters",
+        json_u64(queue->dead_letters), "last_consumer", last_consumer_json(&report->last_consumer), "lag_ns",
+        json_u64(report->backlog.lag_ns), "delayed", json_u64(report->backlog.delayed_entries));
+    if (object != NULL && row->whole_length > 0)
+        json_object_set_new(object, "partition", json_u64(row->partition));
+    out_json(&std_out, object);
 }
 
 /* Scripts read the five columns of the table, so only a terminal gets more. */
@@ -139,6 +179,28 @@ static void print_text(const struct service_cursor_report *report)
                    time_text(last->time_ns, text), last->first_sequence);
 }
 
+/* After the last row of a partitioned topic. It also counts the partitions in which the group has no cursor yet. */
+static void print_total(const struct describe *describe, size_t i)
+{
+    const struct row *row = describe->rows[i];
+    const struct row *next = i + 1 < describe->count ? describe->rows[i + 1] : NULL;
+    char name[WALRUS_NAME_MAX + 1];
+    struct topic_report whole;
+    struct walrus_error ignored;
+
+    if (row->whole_length == 0 || (next != NULL && strcmp(next->report.cursor.group, row->report.cursor.group) == 0 &&
+                                   strncmp(next->report.topic, row->report.topic, row->whole_length + 1) == 0))
+        return;
+    snprintf(name, sizeof(name), "%.*s", (int)row->whole_length, row->report.topic);
+    bool is_read = topic_report_read(describe->service, name, &whole, &ignored) == WALRUS_OK;
+    for (size_t j = 0; is_read && j < whole.group_count; j++) {
+        if (strcmp(whole.groups[j].name, row->report.cursor.group) == 0)
+            out_printf(&std_out, "  all %" PRIu32 " partitions of %s: lag %" PRIu64 ", bytes %" PRIu64 "\n",
+                       whole.partitions, name, whole.groups[j].cursor.lag_entries, whole.groups[j].cursor.lag_bytes);
+    }
+    topic_report_free(&whole);
+}
+
 static void print_group(struct describe *describe, const char *group)
 {
     bool json = describe->cli->json;
@@ -150,8 +212,14 @@ static void print_group(struct describe *describe, const char *group)
                    shows_backlog() ? "    SECONDS    DELAYED" : "");
     describe->printed = true;
     for (size_t i = first_row_of(describe, group);
-         i < describe->count && strcmp(describe->rows[i]->report.cursor.group, group) == 0; i++)
-        (json ? print_json : print_text)(&describe->rows[i]->report);
+         i < describe->count && strcmp(describe->rows[i]->report.cursor.group, group) == 0; i++) {
+        if (json) {
+            print_json(describe->rows[i]);
+        } else {
+            print_text(&describe->rows[i]->report);
+            print_total(describe, i);
+        }
+    }
 }
 
 static int print_listed(const struct walrus_group_info *group, void *context)
@@ -198,6 +266,8 @@ static int describe_log(struct service *service, void *context)
         return cli_fail(cli, &error, NULL);
     if (describe->count > 0)
         qsort(describe->rows, describe->count, sizeof(struct row *), compare_rows);
+    describe->service = service;
+    find_partitions(describe);
     return print_groups(describe, service);
 }
 
@@ -226,7 +296,7 @@ const struct command cmd_group_describe = {
         "Without GROUP, it shows all groups.\v"
         "Indented lines add the entries in flight (held but not acknowledged), the age of the oldest one, the totals "
         "of redeliveries and dead letters, and the last program that consumed by opening the topic with "
-        "O_NONBLOCK.\n"
+        "O_NONBLOCK. A partitioned topic has a line for each partition, and an indented line with the total.\n"
         "--json: one object per cursor: group, topic, cursor, durable, end, lag, lag_bytes, taken, overtaken, "
         "checkpointed_ns, consistency, damaged, in_flight, oldest_age_ns, redeliveries, dead_letters, "
         "last_consumer, lag_ns, delayed.",

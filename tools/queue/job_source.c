@@ -5,20 +5,34 @@
 #include <string.h>
 
 #include "service/base/clock.h"
+#include "service/consumer/partitions.h"
 #include "tools/cli/output.h"
 
 #define RULES_MAX_AGE_NS 1000000000U /* a running worker follows `group config` within this time */
 #define DELAY_SLACK_MS 20U           /* the log has a clock of its own */
 
-void job_source_begin(struct job_source *source, struct service *service, struct service_topic *topic,
-                      struct consumer *consumer)
+void job_source_begin(struct job_source *source, struct service *service)
 {
     source->service = service;
-    source->topic = topic;
-    source->consumer = consumer;
     source->rules_ns = 0;
     source->old_daemon = false;
     source->is_repeat = false;
+}
+
+void job_source_use(struct job_source *source, struct service_topic *topic, struct consumer *consumer)
+{
+    source->topic = topic;
+    source->consumer = consumer;
+}
+
+bool job_source_is_own(const struct job_source *source, const char *dead_letter)
+{
+    size_t length;
+    uint32_t index;
+
+    return strcmp(dead_letter, source->name) == 0 ||
+           (partitions_parse_name(dead_letter, &length, &index) && length == strlen(source->name) &&
+            memcmp(dead_letter, source->name, length) == 0);
 }
 
 static enum walrus_code read_rules(struct job_source *source, struct walrus_error *error)
@@ -41,7 +55,7 @@ static enum walrus_code read_rules(struct job_source *source, struct walrus_erro
         return service_fail(error, WALRUS_E_INVALID, EINVAL,
                             "--max-deliveries needs --dead-letter, because group '%s' has no dead-letter topic",
                             source->group);
-    if (strcmp(rules->dead_letter, service_topic_name(source->topic)) == 0) {
+    if (job_source_is_own(source, rules->dead_letter)) {
         rules->max_deliveries = 0;
         rules->dead_letter[0] = '\0';
     }

@@ -14,13 +14,14 @@
 
 struct job_source {
     const struct cli *cli;
+    const char *name; /* of the topic as the command has it, which may stand for several partitions */
     const char *group;
     struct queue_options options; /* they override the group's settings */
     bool runs_jobs;               /* the caller enforces the job timeout itself */
     bool has_backoff;             /* --backoff overrides the group's */
     uint32_t backoff_ms;
 
-    /* Set by job_source_begin() and job_source_take(). */
+    /* Set by job_source_begin(), job_source_use() and job_source_take(). */
     struct service *service;
     struct service_topic *topic;
     struct consumer *consumer;
@@ -34,9 +35,14 @@ struct job_source {
     bool is_repeat; /* the last attempt to settle timed out, and may have been applied since */
 };
 
-/* The handles must outlive the source's use. */
-void job_source_begin(struct job_source *source, struct service *service, struct service_topic *topic,
-                      struct consumer *consumer);
+/* Call it for each connection to the log. */
+void job_source_begin(struct job_source *source, struct service *service);
+
+/* Selects the topic or partition while no entry is held. The handles must outlive the source's use. */
+void job_source_use(struct job_source *source, struct service_topic *topic, struct consumer *consumer);
+
+/* True if `dead_letter` is the topic that is consumed, or one of its partitions. */
+bool job_source_is_own(const struct job_source *source, const char *dead_letter);
 
 /* Takes the next entry, if there is one. Reports entries that it moves to the dead-letter topic on the way. */
 enum walrus_code job_source_take(struct job_source *source, struct walrus_entries *entries, struct walrus_error *error);

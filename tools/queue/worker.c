@@ -20,11 +20,15 @@ static void set_number(const char *name, uint64_t value)
     setenv(name, number, 1);
 }
 
-static void set_environment(const struct job_source *source, const char *topic, uint64_t sequence)
+static void set_environment(const struct job_source *source, const struct entry_printer *printer, uint64_t sequence)
 {
     uint32_t deliveries = job_source_deliveries(source, sequence);
 
-    setenv("WALRUS_ENTRY_TOPIC", topic, 1);
+    setenv("WALRUS_ENTRY_TOPIC", printer->topic, 1);
+    if (printer->is_partition)
+        set_number("WALRUS_ENTRY_PARTITION", printer->partition);
+    else
+        unsetenv("WALRUS_ENTRY_PARTITION");
     set_number("WALRUS_ENTRY_SEQUENCE", sequence);
     if (deliveries > 0)
         set_number("WALRUS_ENTRY_DELIVERY", deliveries);
@@ -102,7 +106,7 @@ enum consumer_outcome worker_run(struct worker *worker, const struct job_source 
     worker->limits.timeout_ns = (uint64_t)source->rules.job_timeout_ms * 1000000u;
     worker->limits.daemon_fd = service_connection_fd(source->service);
     worker->cut_off = false;
-    set_environment(source, printer->topic, entry->sequence);
+    set_environment(source, printer, entry->sequence);
     for (uint64_t attempt = 1;; attempt++) {
         if (cli_stop_signal() != 0) {
             snprintf(worker->why, sizeof(worker->why), "the worker was stopped");

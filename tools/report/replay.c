@@ -69,6 +69,7 @@ int replay_print(struct replay *replay, uint64_t to, uint64_t count)
             for (size_t i = 0; i < replay->entries.count; i++)
                 print_entry(&std_out, &replay->printer, &replay->entries.items[i]);
             count -= replay->entries.count;
+            replay->printed += replay->entries.count;
         }
         if (code != WALRUS_OK) {
             out_flush(&std_out);

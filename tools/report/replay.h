@@ -13,6 +13,7 @@ struct replay {
     struct walrus_position position;  /* of what is printed next; the sequence will do */
     const struct service *follows;    /* set: that its daemon ends is no failure */
 
+    uint64_t printed; /* entries so far */
     struct walrus_entries entries;
 };
 

@@ -4,9 +4,11 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include <walrus/walrus_inspect.h>
 
+#include "service/consumer/partitions.h"
 #include "service/parse/topic_config.h"
 
 #define REPORTS_AT_ONCE 500u /* topics that a daemon is asked for in one request */
@@ -78,11 +80,80 @@ static enum walrus_code finish_names(struct topic_names *names, enum walrus_code
     return code;
 }
 
+/* `count` gets 0 unless the name is a partitioned topic. */
+static enum walrus_code count_partitions(struct service *log, const char *name, uint32_t *count,
+                                         struct walrus_error *error)
+{
+    struct partitions found;
+    enum walrus_code code = partitions_find(log, name, &found, error);
+
+    *count = code == WALRUS_OK && found.is_directory ? found.count : 0;
+    return code == WALRUS_E_NOT_TOPIC || code == WALRUS_E_NOT_FOUND || code == WALRUS_E_PERMISSION ? WALRUS_OK : code;
+}
+
+/* Replaces the partitions of each topic by its name. They are neighbors in the sorted list. */
+static enum walrus_code fold_partitions(struct service *log, struct topic_names *names, struct walrus_error *error)
+{
+    char directory[WALRUS_NAME_MAX + 1] = "";
+    enum walrus_code code = WALRUS_OK;
+    uint32_t count = 0;
+    size_t kept = 0;
+
+    names->partitioned = calloc(names->count + 1, sizeof(*names->partitioned));
+    if (names->partitioned == NULL)
+        return topics_no_memory(error);
+    for (size_t i = 0; i < names->count; i++) {
+        char *name = names->names[i];
+        size_t length;
+        uint32_t index;
+
+        if (code == WALRUS_OK && partitions_parse_name(name, &length, &index) &&
+            (names->name_space == NULL || strlen(names->name_space) < length)) {
+            bool is_first = strlen(directory) != length || memcmp(directory, name, length) != 0;
+
+            if (is_first) {
+                snprintf(directory, sizeof(directory), "%.*s", (int)length, name);
+                code = count_partitions(log, directory, &count, error);
+            }
+            if (index < count && !is_first) {
+                free(name);
+                continue;
+            }
+            if (index < count) {
+                name[length] = '\0';
+                names->partitioned[names->partitioned_count++] = name;
+            }
+        }
+        names->names[kept++] = name;
+    }
+    names->count = kept;
+    qsort(names->partitioned, names->partitioned_count, sizeof(*names->partitioned), compare);
+    return names->partitioned_count > 0 ? finish_names(names, code, error) : code;
+}
+
+static int compare_numbers(const void *a, const void *b)
+{
+    return strverscmp(*(char *const *)a, *(char *const *)b);
+}
+
+static bool is_partitioned(const struct topic_names *names, size_t i)
+{
+    return names->partitioned_count > 0 &&
+           bsearch(&names->names[i], names->partitioned, names->partitioned_count, sizeof(char *), compare) != NULL;
+}
+
 enum walrus_code topic_names_list(struct service *log, const char *name_space, struct topic_names *names,
                                   struct walrus_error *error)
 {
     *names = (struct topic_names){.name_space = name_space};
-    return finish_names(names, service_list_topics(log, collect_node, names, error), error);
+    enum walrus_code code = finish_names(names, service_list_topics(log, collect_node, names, error), error);
+    uint32_t count = 0;
+
+    if (code == WALRUS_OK && name_space != NULL && names->count > 1)
+        code = count_partitions(log, name_space, &count, error);
+    if (count > 0)
+        qsort(names->names, names->count, sizeof(*names->names), compare_numbers);
+    return code == WALRUS_OK ? fold_partitions(log, names, error) : code;
 }
 
 enum walrus_code topic_names_read(const struct walrus_options *options, const char *beginning,
@@ -98,6 +169,7 @@ void topic_names_free(struct topic_names *names)
     for (size_t i = 0; i < names->count; i++)
         free(names->names[i]);
     free(names->names);
+    free(names->partitioned);
 }
 
 /* ---- with its groups --------------------------------------------------------------------------------------------- */
@@ -119,6 +191,7 @@ static int take_group(const struct service_cursor_report *cursor, void *context)
         report->group_capacity = capacity;
     }
     group = &report->groups[report->group_count++];
+    group->covered = (struct topic_extent){0};
     group->cursor = cursor->cursor;
     group->queue = cursor->queue;
     group->backlog = cursor->backlog;
@@ -136,6 +209,99 @@ static enum walrus_code finish_report(struct topic_report *report, struct walrus
     if (report->group_count > 0)
         qsort(report->groups, report->group_count, sizeof(*report->groups), by_name);
     return report->out_of_memory ? topics_no_memory(error) : WALRUS_OK;
+}
+
+/* ---- the sum of partitions --------------------------------------------------------------------------------------- */
+
+static void add_info(struct walrus_topic_info *sum, const struct walrus_topic_info *info)
+{
+    sum->refuses_appends |= info->refuses_appends;
+    sum->first_sequence += info->first_sequence;
+    sum->next_sequence += info->next_sequence;
+    sum->first_offset += info->first_offset;
+    sum->next_offset += info->next_offset;
+    sum->durable_sequence += info->durable_sequence;
+    sum->block_count += info->block_count;
+    sum->block_bytes += info->block_bytes;
+    sum->damages += info->damages;
+    sum->gone_entries += info->gone_entries;
+    sum->gone_bytes += info->gone_bytes;
+    /* The time of a partition without entries is that of its creation. */
+    if (info->next_sequence > 0 && (info->appended_ns > sum->appended_ns || sum->next_sequence == info->next_sequence))
+        sum->appended_ns = info->appended_ns;
+    if (info->last_error != WALRUS_OK && info->last_error_ns > sum->last_error_ns) {
+        sum->last_error = info->last_error;
+        sum->last_errno = info->last_errno;
+        sum->last_error_ns = info->last_error_ns;
+        memcpy(sum->last_error_message, info->last_error_message, sizeof(sum->last_error_message));
+    }
+}
+
+static void add_group(struct group_report *sum, const struct group_report *group)
+{
+    sum->cursor.sequence += group->cursor.sequence;
+    sum->cursor.durable_sequence += group->cursor.durable_sequence;
+    sum->cursor.lag_entries += group->cursor.lag_entries;
+    sum->cursor.lag_bytes += group->cursor.lag_bytes;
+    sum->cursor.taken_entries += group->cursor.taken_entries;
+    sum->cursor.overtaken_entries += group->cursor.overtaken_entries;
+    sum->cursor.checkpointed_ns = MAX(sum->cursor.checkpointed_ns, group->cursor.checkpointed_ns);
+    sum->cursor.handle_count += group->cursor.handle_count;
+    sum->cursor.damaged |= group->cursor.damaged;
+    sum->queue.in_flight += group->queue.in_flight;
+    sum->queue.oldest_age_ns = MAX(sum->queue.oldest_age_ns, group->queue.oldest_age_ns);
+    sum->queue.waiting_again += group->queue.waiting_again;
+    sum->queue.redeliveries += group->queue.redeliveries;
+    sum->queue.dead_letters += group->queue.dead_letters;
+    sum->queue.missed_entries += group->queue.missed_entries;
+    sum->backlog.lag_ns = MAX(sum->backlog.lag_ns, group->backlog.lag_ns);
+    sum->backlog.delayed_entries += group->backlog.delayed_entries;
+}
+
+static struct topic_extent extent_of(const struct walrus_topic_info *info)
+{
+    return (struct topic_extent){info->first_sequence, info->next_sequence - info->first_sequence,
+                                 info->next_offset - info->first_offset};
+}
+
+static void topic_sum_add(struct topic_report *sum, const struct topic_report *partition)
+{
+    const struct topic_extent extent = extent_of(&partition->info);
+
+    if (sum->info.id == 0)
+        sum->info = partition->info;
+    else
+        add_info(&sum->info, &partition->info);
+    for (size_t i = 0; i < partition->group_count; i++) {
+        const struct group_report *group = &partition->groups[i];
+        const struct service_cursor_report empty = {
+            .cursor = {.group = group->name, .consistency = group->cursor.consistency}};
+        size_t at = 0;
+
+        while (at < sum->group_count && strcmp(sum->groups[at].name, group->name) != 0)
+            at++;
+        if (at == sum->group_count && take_group(&empty, sum) != 0)
+            return;
+        add_group(&sum->groups[at], group);
+        sum->groups[at].covered.first_sequence += extent.first_sequence;
+        sum->groups[at].covered.entries += extent.entries;
+        sum->groups[at].covered.bytes += extent.bytes;
+    }
+}
+
+/* In a partition where a group has no cursor yet, it will start at the first retained entry. */
+static void topic_sum_end(struct topic_report *sum)
+{
+    const struct topic_extent all = extent_of(&sum->info);
+
+    for (size_t i = 0; i < sum->group_count; i++) {
+        struct group_report *group = &sum->groups[i];
+
+        group->cursor.sequence += all.first_sequence - group->covered.first_sequence;
+        group->cursor.durable_sequence += all.first_sequence - group->covered.first_sequence;
+        group->cursor.lag_entries += all.entries - group->covered.entries;
+        group->cursor.lag_bytes += all.bytes - group->covered.bytes;
+    }
 }
 
 /* ---- of many ----------------------------------------------------------------------------------------------------- */
@@ -163,8 +329,9 @@ static int take_cursor(const struct service_cursor_report *cursor, void *context
     return take_group(cursor, &portion->items[portion->count - 1].report);
 }
 
-enum walrus_code topic_reports_visit(struct service *log, const struct topic_names *names, topic_visitor *visit,
-                                     void *context, struct walrus_error *error)
+/* Skips the names that are not plain topics. `*stopped`: the visitor has ended the walk. */
+static enum walrus_code visit_plain(struct service *log, char *const *names, size_t name_count, topic_visitor *visit,
+                                    void *context, bool *stopped, struct walrus_error *error)
 {
     struct portion *portion = malloc(sizeof(*portion));
     const struct service_report_reader reader = {.topic = take_topic, .report = take_cursor, .context = portion};
@@ -172,11 +339,11 @@ enum walrus_code topic_reports_visit(struct service *log, const struct topic_nam
     bool log_is_default = topic_config_log_is_default(log);
     bool ended = false;
 
-    for (size_t i = 0; code == WALRUS_OK && !ended && i < names->count; i += REPORTS_AT_ONCE) {
-        size_t count = names->count - i < REPORTS_AT_ONCE ? names->count - i : REPORTS_AT_ONCE;
+    for (size_t i = 0; code == WALRUS_OK && !ended && i < name_count; i += REPORTS_AT_ONCE) {
+        size_t count = MIN(name_count - i, REPORTS_AT_ONCE);
 
         portion->count = 0;
-        code = service_topic_reports(log, names->names + i, count, &reader, error);
+        code = service_topic_reports(log, names + i, count, &reader, error);
         for (size_t j = 0; j < portion->count; j++) {
             struct topic_report *report = &portion->items[j].report;
 
@@ -189,6 +356,57 @@ enum walrus_code topic_reports_visit(struct service *log, const struct topic_nam
         }
     }
     free(portion);
+    *stopped = ended;
+    return code;
+}
+
+static int add_partition(const char *name, struct topic_report *report, void *context)
+{
+    (void)name;
+    topic_sum_add(context, report);
+    return 0;
+}
+
+static enum walrus_code read_partitioned(struct service *log, const char *name, struct topic_report *report,
+                                         struct walrus_error *error)
+{
+    struct topic_names names = {0};
+    struct partitions found;
+    char partition[WALRUS_NAME_MAX + 1];
+    bool stopped;
+    enum walrus_code code = partitions_find(log, name, &found, error);
+
+    for (uint32_t i = 0; code == WALRUS_OK && i < found.count; i++)
+        code = collect(partitions_name(&found, i, partition), &names) == 0 ? WALRUS_OK : topics_no_memory(error);
+    if (code == WALRUS_OK)
+        code = visit_plain(log, names.names, names.count, add_partition, report, &stopped, error);
+    topic_names_free(&names);
+    topic_sum_end(report);
+    report->partitions = found.is_directory ? found.count : 0;
+    return code == WALRUS_OK ? finish_report(report, error) : code;
+}
+
+enum walrus_code topic_reports_visit(struct service *log, const struct topic_names *names, topic_visitor *visit,
+                                     void *context, struct walrus_error *error)
+{
+    enum walrus_code code = WALRUS_OK;
+    bool ended = false;
+
+    for (size_t first = 0, end = 0; code == WALRUS_OK && !ended && first < names->count; first = ++end) {
+        struct topic_report whole = {0};
+
+        while (end < names->count && !is_partitioned(names, end))
+            end++;
+        if (end > first)
+            code = visit_plain(log, names->names + first, end - first, visit, context, &ended, error);
+        if (code != WALRUS_OK || ended || end == names->count)
+            break;
+        code = read_partitioned(log, names->names[end], &whole, error);
+        if (code == WALRUS_OK && whole.info.id != 0)
+            ended = visit(names->names[end], &whole, context) != 0;
+        code = code == WALRUS_E_NOT_FOUND || code == WALRUS_E_NOT_TOPIC ? WALRUS_OK : code;
+        topic_report_free(&whole);
+    }
     return code;
 }
 
@@ -216,7 +434,7 @@ enum walrus_code topic_report_read(struct service *log, const char *name, struct
     memset(report, 0, sizeof(*report));
     code = service_topic_open(log, name, 0, NULL, &topic, error);
     if (code != WALRUS_OK)
-        return code;
+        return code == WALRUS_E_NOT_TOPIC ? read_partitioned(log, name, report, error) : code;
     code = service_topic_info(topic, &report->info, error);
     topic_config_name_default(&report->info, topic_config_log_is_default(log));
     if (code == WALRUS_OK)
@@ -280,6 +498,8 @@ json_t *topic_report_json(const char *name, const struct topic_report *report)
     object = json_with_figures(json_pack("{s:o}", "topic", json_name(name)), &figures);
     rest = json_pack("{s:o, s:o, s:o}", "last_error", last_error, "lag",
                      last != NULL ? json_u64(last->cursor.lag_entries) : json_null(), "groups", groups);
+    if (report->partitions > 0)
+        json_object_set_new(rest, "partitions", json_u64(report->partitions));
     if (json_object_update_new(object, rest) == 0)
         return object;
     json_decref(object);

@@ -13,8 +13,11 @@ struct topic_names {
     size_t count;
     size_t capacity;
     bool out_of_memory;
+    char **partitioned; /* those of `names` that are partitioned topics, sorted too */
+    size_t partitioned_count;
 };
 
+/* A partitioned topic is one name. Its partitions are listed only if it is the `name_space`. */
 enum walrus_code topic_names_list(struct service *log, const char *name_space, struct topic_names *names,
                                   struct walrus_error *error);
 /* Those that begin so, from the catalogue alone: at once, and whoever has the log open. See walrus_inspect_names(). */
@@ -25,14 +28,23 @@ void topic_names_free(struct topic_names *names);
 bool topic_is_in(const char *name, const char *name_space);
 enum walrus_code topics_no_memory(struct walrus_error *error);
 
-/* What is to be told of a topic: its figures, and those of the groups that have a cursor on it. */
+/*
+ * What is to be told of a topic: its figures, and those of the groups that have a cursor on it.
+ * For a partitioned topic, counts, sequences and offsets are sums, and the id and settings are those of partition 0.
+ */
 struct topic_report {
     struct walrus_topic_info info;
+    uint32_t partitions; /* 0: a plain topic, or one partition */
     struct group_report {
         char name[WALRUS_NAME_COMPONENT_MAX + 1];
         struct walrus_cursor_info cursor; /* but for `group` */
         struct walrus_queue_info queue;
         struct walrus_backlog_info backlog;
+        struct topic_extent {
+            uint64_t first_sequence;
+            uint64_t entries;
+            uint64_t bytes;
+        } covered; /* while partitions are summed: of those in which the group has a cursor */
     } * groups;
     size_t group_count;
     size_t group_capacity;

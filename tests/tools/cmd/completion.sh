@@ -18,7 +18,7 @@ offers() {
 
 # ---- commands
 offers "tail,top,topic,trim," t
-offers "config,create,info,ls,purge,restore,rm," topic ""
+offers "config,create,grow,info,ls,purge,restore,rm," topic ""
 offers "ls," group l
 offers "backup,batch,bench," -D "$tmp/none" b
 offers "describe," help group d
@@ -40,6 +40,9 @@ offers "logs/,order book,orders," cat ""
 offers "logs/nginx,logs/sshd," cat logs/
 offers "logs/nginx,logs/sshd," topic rm orders logs/
 offers "logs/," topic ls ""
+"$WALRUS" -D "$tmp/split" topic create --partitions 2 clicks 2>/dev/null
+offers "clicks,clicks/," -D "$tmp/split" cat cl
+offers "clicks/0,clicks/1," -D "$tmp/split" cat clicks/
 offers "" cat orders ""
 offers "bill's,billing,default," consume -g ""
 offers "billing," consume --group billi
@@ -129,7 +132,7 @@ if command -v fish >/dev/null; then
         [ "$got" = "$1" ] || fail "fish: '$2' offers $got"
     }
     fish_offers "tail,top,topic,trim," "walrus t"
-    fish_offers "config,create,info,ls,purge,restore,rm," "walrus topic "
+    fish_offers "config,create,grow,info,ls,purge,restore,rm," "walrus topic "
     fish_offers "logs/,order book,orders," "walrus cat "
     fish_offers "logs/nginx,logs/sshd," "walrus cat logs/"
     fish_offers "billing," "walrus consume -g billi"

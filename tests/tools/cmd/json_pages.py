@@ -173,6 +173,15 @@ def run_all(runner):
     run("cursor rm", "t")
     run("cursor rm", "--damaged")
     run("trim", "t", "1")
+    run("topic create", "split", "--partitions", "2")
+    run("topic grow", "split", "--partitions", "3")
+    run("produce", "split", stdin=b"one\ntwo\n")
+    for command in ("consume", "cursor get"):
+        run(command, "split")
+    run("group describe", "default")
+    for command in ("cursor set", "trim"):
+        run(command, "split", "start")
+    run("cursor rm", "split")
     run("stat")
     run("backup", "copy")
     run("stat", "--watch=50ms", "-n", "2")
@@ -225,7 +234,7 @@ def compare(page, runner):
                 seen.setdefault(name, set()).update(thing)
     for name, fields in objects.items():
         missing = [key for key in fields if key not in seen.get(name, set())]
-        if name in ("error", "cursor", "header", "consumer", "node", "cluster topic", "mount side", "imported", "left out"):  # within others, whose types were compared; wants a mount
+        if name in ("error", "cursor", "header", "appended", "consumer", "node", "cluster topic", "mount side", "imported", "left out"):  # within others, whose types were compared; wants a mount
             continue
         if missing and name not in UNSEEN:
             found.append(f"no '{name}' was seen with {missing}")

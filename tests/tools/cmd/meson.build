@@ -28,7 +28,8 @@ test('tools json pages', python, args: [files('json_pages.py'), walrus_tool, fil
   depends: mounting_programs, suite: 'long', timeout: 120)
 
 if get_option('mount')
-  foreach name, suite : {'backup_destination': 'tools', 'metadata': 'tools', 'restore': 'tools', 'statistics': 'tools'} + (have_cluster ? {'cluster_up': 'long'} : {})
+  foreach name, suite : {'backup_destination': 'tools', 'metadata': 'tools', 'partitions': 'tools', 'restore': 'tools',
+    'statistics': 'tools'} + (have_cluster ? {'cluster_up': 'long'} : {})
     test('tools ' + name.replace('_', ' '), bash, args: files(name + '.sh'), env: manual_environment, depends: mounting_programs,
       suite: suite, timeout: 300)
   endforeach

@@ -14,6 +14,11 @@ expect 0 "$WALRUS" tail -n 100 --json t
 json '[e["data"] for e in o] == [str(i) for i in range(1, 31)]'
 expect 0 "$WALRUS" tail -n 0 t
 [ ! -s "$tmp/out" ] || fail "-n 0 printed something"
+for first in 0 1 29 31 99; do
+    expect 0 "$WALRUS" tail -n +$first t
+    seq 30 | tail -n +$first >"$tmp/wanted"
+    out_is "$tmp/wanted"
+done
 expect 66 "$WALRUS" tail nothing
 expect 64 "$WALRUS" tail -n some t
 expect 64 "$WALRUS" tail

@@ -1,0 +1,107 @@
+#include "fs/state/partition_names.h"
+
+#include <errno.h>
+#include <stdio.h>
+
+#include "fs/state/caller_kind.h"
+#include "fs/state/fs_state.h"
+#include "fs/state/refusal.h"
+#include "fs/transport/request.h"
+#include "service/consumer/partitions.h"
+#include "service/core/broker.h"
+
+void partition_names_listed(struct request *request, const char *directory)
+{
+    struct walrus_node node;
+    if (service_lookup(request->fs->log, directory, &node, NULL) == WALRUS_OK && node.partitions > 0 &&
+        (caller_kinds_of(request->req) & CALLER_REMOVES_TREES) != 0) {
+        topic_uses_add(&request->fs->uses, node.id, fuse_req_ctx(request->req)->pid, TOPIC_READ);
+    }
+}
+
+bool partition_names_unlink(struct request *request, const char *name, int *status)
+{
+    struct fs *fs = request->fs;
+    pid_t caller = fuse_req_ctx(request->req)->pid;
+    char directory[WALRUS_NAME_MAX + 1];
+    struct walrus_node node;
+    struct walrus_error error;
+    size_t length;
+    uint32_t index;
+    if (!partitions_parse_name(name, &length, &index)) {
+        return false;
+    }
+    (void)snprintf(directory, sizeof directory, "%.*s", (int)length, name);
+    if (service_lookup(fs->log, directory, &node, NULL) != WALRUS_OK || index >= node.partitions) {
+        return false;
+    }
+    if (!topic_uses_has(&fs->uses, node.id, caller, TOPIC_READ)) {
+        *status = refusal(request, request->name, EPERM,
+                          "cannot remove a single partition; remove the whole topic with rm -r or `walrus topic rm`, "
+                          "or free entries with `walrus trim`");
+    } else if (service_lookup(fs->log, name, &node, &error) != WALRUS_OK) {
+        *status = fs_errno(fs, &error);
+    } else {
+        topic_uses_add(&fs->uses, node.id, caller, TOPIC_UNLINKED);
+        *status = 0;
+    }
+    return true;
+}
+
+struct children {
+    struct request *request;
+    bool has_wanted; /* the caller has not unlinked one of them */
+};
+
+static int find_wanted(const struct walrus_node *node, void *context)
+{
+    struct children *children = context;
+    struct request *request = children->request;
+    children->has_wanted |=
+        !topic_uses_has(&request->fs->uses, node->id, fuse_req_ctx(request->req)->pid, TOPIC_UNLINKED);
+    return children->has_wanted;
+}
+
+bool partition_names_rmdir(struct request *request, const char *name, bool *restorable, int *status)
+{
+    struct fs *fs = request->fs;
+    struct children children = {.request = request};
+    struct walrus_node node;
+    struct walrus_error error;
+    if (service_lookup(fs->log, name, &node, NULL) != WALRUS_OK || node.partitions == 0) {
+        return false;
+    }
+    enum walrus_code code = service_list(fs->log, name, find_wanted, &children, &error);
+    if (code == WALRUS_OK && children.has_wanted) {
+        *status = refusal(request, request->name, ENOTEMPTY,
+                          "cannot remove a partitioned topic with rmdir; use rm -r or `walrus topic rm`");
+        return true;
+    }
+    if (code == WALRUS_OK) {
+        code = partitions_unlink(fs->log, name, restorable, &error);
+    }
+    *status = code == WALRUS_OK ? 0 : fs_errno(fs, &error);
+    return true;
+}
+
+int partition_names_set_count(struct request *request, const char *name, const struct walrus_node *directory,
+                              uint32_t count)
+{
+    struct fs *fs = request->fs;
+    uid_t uid = fuse_req_ctx(request->req)->uid;
+    struct walrus_error error;
+    enum walrus_code code = WALRUS_OK;
+    if (uid != 0 && uid != directory->attributes.uid) {
+        return refusal(request, NULL, EPERM, "cannot add partitions: only the directory's owner may");
+    }
+    if (directory->partitions == 0) {
+        code = service_partitions_grow(fs->log, name, count, &error);
+    }
+    if (code == WALRUS_OK) {
+        code = partitions_grow(fs->log, name, count, &error);
+    }
+    if (code == WALRUS_E_INVALID || code == WALRUS_E_NOT_EMPTY) {
+        return refusal(request, NULL, error.system_errno, "%s", error.message);
+    }
+    return code == WALRUS_OK ? 0 : fs_errno(fs, &error);
+}

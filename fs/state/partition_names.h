@@ -1,0 +1,32 @@
+/*
+ * partition_names.h - creating and removing a partitioned topic with ordinary tools.
+ *
+ * One partition cannot be removed, and rmdir must not take a directory with entries in it. `rm -r` needs both. So the
+ * mount accepts the unlinks of an rm that has listed the directory, but only remembers them. When that process has
+ * asked for every partition, its rmdir unlinks the whole topic. An rm that stops halfway has removed nothing.
+ *
+ * The calls may wait. Those that return an int return 0 or an errno.
+ */
+#ifndef WALRUSFS_PARTITION_NAMES_H
+#define WALRUSFS_PARTITION_NAMES_H
+
+#include <stdbool.h>
+
+#include <walrus/walrus.h>
+
+struct request;
+
+/* The caller has listed the directory of this name. */
+void partition_names_listed(struct request *request, const char *directory);
+
+/* False if `name` is no partition. Otherwise `status` is the answer to its unlink. */
+bool partition_names_unlink(struct request *request, const char *name, int *status);
+
+/* False if `name` is no partitioned topic. Otherwise `status` is the answer to its rmdir. */
+bool partition_names_rmdir(struct request *request, const char *name, bool *restorable, int *status);
+
+/* Raises the count of a directory, which may have none so far, and creates the missing partitions. */
+int partition_names_set_count(struct request *request, const char *name, const struct walrus_node *directory,
+                              uint32_t count);
+
+#endif

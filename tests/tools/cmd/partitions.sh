@@ -1,0 +1,186 @@
+#!/bin/bash
+# Partitioned topics: every command on each way to a log, followers of a growing topic, and the mount.
+# shellcheck source=tests/fs/lib.sh
+# shellcheck disable=SC2016,SC2317 # jobs expand their own commands; functions are called by name
+. "$(dirname "$0")/../../fs/lib.sh"
+: "${WALRUS:=walrus}"
+setup
+chmod 755 "$WORK"
+cd "$WORK" || exit 99
+unset WALRUS_RETENTION WALRUS_DATA_DIR
+cp "$(command -v "$WALRUS")" walrus
+
+walrus() { "${WAY[@]}" "$@"; }
+code_of() { "$@" >/dev/null 2>said; echo $?; }
+sorted() { sort -n | xargs; }
+has_lines() { [ "$(wc -l <"$2")" -ge "$1" ]; }
+explained() { grep -q -- "$1" mnt/.walrus/errors || fail "no reason '$1' in: $(cat mnt/.walrus/errors)"; }
+
+produce_and_read() {
+    local t=$1
+    expect "$t: create" "4 0" "$(walrus topic create --json --partitions 4 --retention all "$t" | jq -r '"\(.partitions) \(.entries)"')"
+    expect "$t: create again" 64 "$(code_of walrus topic create --partitions 4 "$t")"
+    # Kafka's Java client puts a and b into partition 0, d into 1, c into 2, and f into 3.
+    expect "$t: by key" "null 0:3 1:1 2:1 3:1" "$(printf '%s\n' a=1 f=2 b=3 c=4 d=5 a=6 | walrus produce --sync --json --key-separator = "$t" |
+        jq -r '"\(.first_sequence)", (.appended[] | "\(.partition):\(.entries)")' | xargs)"
+    expect "$t: cat" "0a1 0b3 0a6 1d5 2c4 3f2" "$(walrus cat -f '%p%k%s\n' "$t" | xargs)"
+    expect "$t: cat -n" "1 3 6 5" "$(walrus cat -n 4 "$t" | xargs)"
+    expect "$t: tail" "0:6 1:5 2:4 3:2" "$(walrus tail -n 1 --json "$t" | jq -r '"\(.partition):\(.data)"' | xargs)"
+    expect "$t: one partition" false "$(walrus cat --json "$t/3" | jq 'has("partition")')"
+    seq 7 14 | walrus produce "$t"
+    expect "$t: without a key" "5 3 3 3" "$(walrus topic ls --json "$t" | jq .entries | xargs)"
+    expect "$t: ls" "$t" "$(walrus topic ls | grep "^$t")"
+    expect "$t: stat" "4 14" "$(walrus stat --json | jq -r --arg t "$t" 'select(.topic == $t) | "\(.partitions) \(.entries)"')"
+}
+
+consume_and_move() {
+    local t=$1
+    walrus consume -n 1 "$t/0" >/dev/null
+    expect "$t: lag, with one cursor" 13 "$(walrus topic info --json "$t" | jq .lag)"
+    expect "$t: peek" "$(seq 2 14 | xargs)" "$(walrus peek "$t" | sorted)"
+    expect "$t: a share each" "0 1 2 3" "$(walrus consume -n 4 -f '%p\n' "$t" | sorted)"
+    expect "$t: jobs in turn" "0$t/0 1$t/1 2$t/2 3$t/3" \
+        "$(walrus consume -n 4 --exec 'echo $WALRUS_ENTRY_PARTITION$WALRUS_ENTRY_TOPIC' "$t" | sorted)"
+    printf 'ack\nack\n' | walrus consume --ack=manual "$t" >/dev/null
+    expect "$t: describe" "all 4 partitions of $t: lag 3" "$(walrus group describe default | grep -o "all .* $t: lag [0-9]*")"
+    expect "$t: describe, JSON" "0 1 2 3" \
+        "$(walrus group describe --json default | jq --arg t "$t/" 'select(.topic | startswith($t)) | .partition' | xargs)"
+    expect "$t: the rest" 3 "$(walrus consume "$t" | wc -l)"
+    expect "$t: nothing left" 1 "$(code_of walrus consume "$t")"
+    expect "$t: cursor get" "$t/0: 5 $t/1: 3 $t/2: 3 $t/3: 3" "$(walrus cursor get "$t" | xargs)"
+    expect "$t: a sequence" "64 64" "$(code_of walrus cursor set "$t" 1) $(code_of walrus trim "$t" 1)"
+    walrus cursor set "$t" start >/dev/null
+    expect "$t: all again" "$(seq 14 | xargs)" "$(walrus consume "$t" | sorted)"
+    expect "$t: its own dead letters" 64 "$(code_of walrus consume --exec false --dead-letter "$t/1" "$t")"
+    if [ "${WAY[0]}" != setpriv ]; then # only the log's owner may
+        walrus cursor rm "$t/1"
+        expect "$t: cursor rm" "0 66" "$(code_of walrus cursor rm "$t") $(code_of walrus cursor rm "$t")"
+    fi
+    expect "$t: trim" "4 2 2 2" "$(walrus trim --json "$t" -1 | jq .entries | xargs)"
+}
+
+change_and_remove() {
+    local t=$1
+    walrus topic config "$t" sync=each unfinished=drop
+    expect "$t: grow" 6 "$(walrus topic grow --json --partitions 6 "$t" | jq .partitions)"
+    expect "$t: settings" "sync=each retention=all framing=line unfinished=drop" "$(walrus topic config "$t/5" | xargs)"
+    expect "$t: framing" "64 line" "$(code_of walrus topic config "$t" framing=nul) $(walrus topic config --json "$t/5" | jq -r .framing)"
+    walrus topic config "$t/2" sync=none
+    expect "$t: other settings" "$t/2" "$(walrus topic config "$t" 2>&1 >/dev/null | grep -o "$t/[0-9]")"
+    expect "$t: shrink" 64 "$(code_of walrus topic grow --partitions 5 "$t")"
+    expect "$t: rm of one" 64 "$(code_of walrus topic rm "$t/3")"
+    walrus produce "$t/6" </dev/null 2>/dev/null && fail "$t: a stray name was created"
+    expect "$t: still whole" "6 4" "$(walrus topic ls "$t" | wc -l) $(walrus cat "$t" | wc -l)"
+    expect "$t: rm" "0 66" "$(code_of walrus topic rm "$t") $(code_of walrus topic info "$t")"
+}
+
+# The followers run from before the topic grows until it is deleted.
+follow_growth() {
+    local t=$1 tail consumer
+    walrus topic create --partitions 2 --retention all "$t"
+    seq 2 | walrus produce "$t"
+    "${WAY[@]}" tail -f "$t" >tailed 2>&1 &
+    tail=$!
+    "${WAY[@]}" consume --follow "$t" >consumed 2>&1 &
+    consumer=$!
+    eventually has_lines 2 tailed && eventually has_lines 2 consumed
+    walrus topic grow --partitions 3 "$t"
+    seq 3 14 | walrus produce "$t/2"
+    eventually has_lines 14 tailed && eventually has_lines 14 consumed
+    expect "$t: followed" "$(seq 14 | xargs), $(seq 14 | xargs)" "$(sorted <tailed), $(sorted <consumed)"
+    walrus topic rm "$t"
+    wait "$tail"
+    expect "$t: tail after the deletion" 66 $?
+    wait "$consumer"
+    expect "$t: consume after the deletion" 66 $?
+}
+
+everything() {
+    produce_and_read "$1"
+    consume_and_move "$1"
+    change_and_remove "$1"
+}
+
+WAY=(./walrus -D "$DATA")
+everything alone
+follow_growth alone
+walrus topic create plain
+expect "a plain topic cannot grow" 64 "$(code_of walrus topic grow --partitions 2 plain)"
+expect "counts" "64 64" "$(code_of walrus topic create --partitions 0 x) $(code_of walrus topic create --partitions 1025 x)"
+
+if [ "$(id -u)" -eq 0 ] && command -v setpriv >/dev/null; then
+    start -o undo=1h,allow_other
+    mkdir -m 777 mnt/shared
+    WAY=(setpriv --reuid 4242 --regid 4242 --clear-groups ./walrus -D mnt)
+    everything shared/other
+    walrus topic create --partitions 2 -m 640 shared/own
+    expect "owner and modes" "4242:750 4242:640" "$(stat -c %u:%a mnt/shared/own mnt/shared/own/1 | xargs)"
+    ./walrus topic create --partitions 2 -m 666 ./mnt/shared/roots
+    expect "another's topic" "77 77" "$(code_of walrus topic rm shared/roots) $(code_of walrus topic grow --partitions 3 shared/roots)"
+else
+    start -o undo=1h
+fi
+WAY=(./walrus -D "$DATA")
+everything served
+follow_growth served
+
+# ---- a running producer notices growth
+walrus topic create --partitions 1 growing
+reaches_new_partition() { echo x >&5 && [ -s mnt/growing/1 ]; }
+exec 5> >(walrus produce growing)
+echo x >&5
+eventually test -s mnt/growing/0
+walrus topic grow --partitions 2 growing
+eventually reaches_new_partition
+exec 5>&-
+wait $!
+
+# ---- a job that is given back for later is awaited in any partition
+walrus topic create --partitions 3 jobs
+seq 3 | walrus produce jobs
+walrus consume --exec 'false' --max-deliveries 2 --backoff 50ms --dead-letter failed jobs 2>said
+expect "dead letters" "1 2 3" "$(sorted <mnt/failed)"
+expect "notes name the partition" 3 "$(grep -c '^walrus consume: jobs/[0-2]: entry 0 was moved' said)"
+
+# ---- the mount
+set_count() { python3 -c 'import os, sys; os.setxattr(sys.argv[1], "user.walrus.partitions", sys.argv[2].encode())' "$@"; }
+mkdir mnt/orders
+set_count mnt/orders 4
+echo x >>mnt/orders/3
+seq 2 >>mnt/orders/1
+expect "cat" "1 2 x" "$(cat mnt/orders/* | xargs)"
+expect ".drain" x "$(cat mnt/.drain/orders/3)"
+refused "Invalid argument" set_count mnt/orders 3
+refused "Invalid argument" set_count mnt/orders 5x
+refused "Operation not permitted" set_count mnt/plain 2
+refused "Operation not permitted" touch mnt/orders/4
+refused "Operation not permitted" mkdir mnt/orders/sub
+explained "holds only the partitions 0 to 3"
+refused "Operation not permitted" rm mnt/orders/3
+refused "Operation not permitted" rm mnt/orders/*
+refused "Operation not permitted" find mnt/orders -name 2 -delete
+explained "cannot remove a single partition"
+refused "Directory not empty" rmdir mnt/orders
+refused "Directory not empty" rm -d mnt/orders
+explained "use rm -r"
+rm -ri mnt/orders 2>/dev/null < <(printf '%s\n' y y n y y y)
+expect "an rm that spares one partition" "0 1 2 3, 1 2 x" "$(cd mnt/orders && echo *), $(cat mnt/orders/* | xargs)"
+expect "rm -r" "0 gone" "$(code_of rm -r mnt/orders) $([ -e mnt/orders ] || echo gone)"
+expect "restore" "orders: restored with 3 entries" "$(walrus topic restore orders)"
+expect "after the restore" "4 1 2" "$(walrus topic info --json orders | jq .partitions) $(walrus consume orders | xargs)"
+rm -r mnt/orders
+expect "purge" "4 66" "$(walrus topic purge --json orders | jq .purged) $(code_of walrus topic restore orders)"
+stop
+
+# ---- over the network
+if [ -n "${WALRUS_TEST_CLUSTER-}" ]; then
+    WALRUS_TEST_REMOTE=1 start
+    WAY=(./walrus -D "walrus://127.0.0.1:$(sed -n 's/.*listening for clients on [^ ]*:\([0-9]*\).*/\1/p' server)" --credential credential)
+    everything remote
+    walrus topic create --partitions 2 far
+    seq 4 | walrus produce far
+    refused "Operation not permitted" rm mnt/far/0
+    rm -r mnt/far
+    expect "undo after a remote mount" "far: restored with 4 entries" "$(walrus topic restore far)"
+fi
+finish

@@ -1,0 +1,157 @@
+#include "tools/cli/topic_set.h"
+
+#include <sys/random.h>
+#include <sys/resource.h>
+#include <unistd.h>
+
+#include "service/base/clock.h"
+
+#define REFRESH_NS 1000000000U
+#define SPARE_FILES 256U
+#define UNFINISHED_WAIT_NS 3000000000U /* for another process to finish creating or restoring the topic */
+#define UNFINISHED_POLL_US 20000
+
+/* Through a mount, each partition and each cursor is an open file. */
+static void allow_files(const struct topic_set *set)
+{
+    rlim_t needed = (rlim_t)set->found.count * 2 + SPARE_FILES;
+    struct rlimit limit;
+
+    if (cli_goes_through_mount() && getrlimit(RLIMIT_NOFILE, &limit) == 0 && limit.rlim_cur < needed) {
+        limit.rlim_cur = needed < limit.rlim_max ? needed : limit.rlim_max;
+        (void)setrlimit(RLIMIT_NOFILE, &limit);
+    }
+}
+
+enum walrus_code topic_set_open(struct topic_set *set, struct service *log, const char *name, unsigned flags,
+                                const struct walrus_topic_settings *settings, struct walrus_error *error)
+{
+    struct partitions found = {.service = log, .name = name, .count = 1};
+    enum walrus_code code = service_topic_open(log, name, flags, settings, &set->topics[0], error);
+
+    if (code == WALRUS_E_NOT_TOPIC)
+        code = partitions_find(log, name, &found, error);
+    if (code != WALRUS_OK)
+        return code;
+    set->found = found;
+    set->found_ns = monotonic_ns();
+    if (found.is_directory)
+        allow_files(set);
+    return WALRUS_OK;
+}
+
+void topic_set_close(struct topic_set *set)
+{
+    for (uint32_t i = 0; i < set->found.count; i++) {
+        service_topic_close(set->topics[i]);
+        set->topics[i] = NULL;
+    }
+    set->found.count = 0;
+    cli_set_subject(NULL);
+}
+
+enum walrus_code topic_set_refresh(struct topic_set *set, struct walrus_error *error)
+{
+    struct partitions found;
+
+    if (!set->found.is_directory || monotonic_ns() - set->found_ns < REFRESH_NS)
+        return WALRUS_OK;
+    enum walrus_code code = partitions_find(set->found.service, set->found.name, &found, error);
+    set->found_ns = monotonic_ns();
+    if (code == WALRUS_OK && found.count > set->found.count) {
+        set->found.count = found.count;
+        allow_files(set);
+    }
+    /* The open partitions report a deletion. */
+    bool is_gone = code == WALRUS_E_NOT_FOUND || code == WALRUS_E_NOT_TOPIC;
+    return is_gone && set->topics[0] != NULL ? WALRUS_OK : code;
+}
+
+enum walrus_code topic_set_read(struct topic_set *set, uint32_t index, struct walrus_error *error)
+{
+    if (set->topics[index] != NULL)
+        return WALRUS_OK;
+    enum walrus_code code = partitions_open(&set->found, index, 0, &set->topics[index], error);
+    return code == WALRUS_E_NOT_FOUND && set->found.is_directory ? WALRUS_OK : code;
+}
+
+enum walrus_code topic_set_write(struct topic_set *set, uint32_t index, struct walrus_error *error)
+{
+    if (set->topics[index] != NULL)
+        return WALRUS_OK;
+    for (uint64_t until_ns = monotonic_ns() + UNFINISHED_WAIT_NS;; usleep(UNFINISHED_POLL_US)) {
+        enum walrus_code code = partitions_open(&set->found, index, WALRUS_CREATE, &set->topics[index], error);
+
+        if (code != WALRUS_E_DELETED || !service_is_remote(set->found.service) || monotonic_ns() >= until_ns)
+            return code;
+    }
+}
+
+uint32_t topic_set_any(const struct topic_set *set)
+{
+    uint32_t number = (uint32_t)getpid();
+
+    if (set->found.count > 1 && getrandom(&number, sizeof(number), GRND_NONBLOCK) < 0)
+        number ^= (uint32_t)monotonic_ns();
+    return number % set->found.count;
+}
+
+struct topic_part topic_set_part(const struct topic_set *set, uint32_t index)
+{
+    struct service_topic *topic = set->topics[index];
+
+    if (set->found.is_directory)
+        cli_set_subject(topic != NULL ? service_topic_name(topic) : NULL);
+    return (struct topic_part){.log = set->found.service,
+                               .topic = topic,
+                               .name = set->found.name,
+                               .is_partition = set->found.is_directory,
+                               .index = index};
+}
+
+struct entry_printer topic_part_printer(const struct topic_part *part, const struct cli *cli, const char *format,
+                                        enum walrus_framing framing)
+{
+    return (struct entry_printer){.topic = service_topic_name(part->topic),
+                                  .is_partition = part->is_partition,
+                                  .partition = part->index,
+                                  .json = cli->json,
+                                  .format = format,
+                                  .framing = framing};
+}
+
+json_t *topic_part_json(const struct topic_part *part, json_t *object)
+{
+    if (object != NULL && part->is_partition && json_object_set_new(object, "partition", json_u64(part->index)) != 0) {
+        json_decref(object);
+        return NULL;
+    }
+    return object;
+}
+
+int cli_on_topic(const struct cli *cli, const char *name, int (*work)(const struct topic_part *part, void *args),
+                 void *args)
+{
+    struct service *log = NULL;
+    struct topic_set set = {0};
+    struct walrus_error error = {0};
+    int status = cli_open_log(cli, false, &log);
+
+    if (status == CLI_OK)
+        status = cli_check_topic_name(cli, name);
+    if (status == CLI_OK && topic_set_open(&set, log, name, 0, NULL, &error) != WALRUS_OK)
+        status = cli_fail(cli, &error, NULL);
+    /* All first, so that a partition that is out of reach stops the command before it changes the others. */
+    for (uint32_t i = 0; status == CLI_OK && i < set.found.count; i++) {
+        if ((cli->only_reads ? topic_set_read : topic_set_write)(&set, i, &error) != WALRUS_OK)
+            status = cli_fail(cli, &error, NULL);
+    }
+    for (uint32_t i = 0; status == CLI_OK && std_out.error == 0 && i < set.found.count; i++) {
+        struct topic_part part = topic_set_part(&set, i);
+
+        if (part.topic != NULL)
+            status = work(&part, args);
+    }
+    topic_set_close(&set);
+    return cli_close_log(cli, log, status);
+}

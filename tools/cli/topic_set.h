@@ -1,0 +1,57 @@
+/* topic_set.h - the open partitions of the topic that a command names. A plain topic is a set of one. */
+#ifndef WALRUS_TOOLS_TOPIC_SET_H
+#define WALRUS_TOOLS_TOPIC_SET_H
+
+#include "service/consumer/partitions.h"
+#include "tools/cli/format.h"
+
+/* Zero-initialize it, and end it with topic_set_close(). */
+struct topic_set {
+    struct partitions found; /* its count is 0 while the set is closed */
+    uint64_t found_ns;
+    struct service_topic *topics[PARTITIONS_MAX];
+};
+
+/* `flags` and `settings` are those of service_topic_open(), so WALRUS_CREATE creates a plain topic. */
+enum walrus_code topic_set_open(struct topic_set *set, struct service *log, const char *name, unsigned flags,
+                                const struct walrus_topic_settings *settings, struct walrus_error *error);
+void topic_set_close(struct topic_set *set);
+
+/* Notices added partitions. Asks the log at most once a second. */
+enum walrus_code topic_set_refresh(struct topic_set *set, struct walrus_error *error);
+
+/* Opens set->topics[index] at its first use. It stays NULL if the partition is not created yet, which means empty. */
+enum walrus_code topic_set_read(struct topic_set *set, uint32_t index, struct walrus_error *error);
+
+/* The same, but a missing partition is created. */
+enum walrus_code topic_set_write(struct topic_set *set, uint32_t index, struct walrus_error *error);
+
+/* Where to start a round over the partitions, so that short runs of a command do not all use partition 0. */
+uint32_t topic_set_any(const struct topic_set *set);
+
+/* One open partition, or a plain topic. */
+struct topic_part {
+    struct service *log;
+    struct service_topic *topic;
+    const char *name; /* of the whole topic */
+    bool is_partition;
+    uint32_t index;
+};
+
+/* Also makes the partition the subject of cli_note(). */
+struct topic_part topic_set_part(const struct topic_set *set, uint32_t index);
+
+struct entry_printer topic_part_printer(const struct topic_part *part, const struct cli *cli, const char *format,
+                                        enum walrus_framing framing);
+
+/* Adds "partition" to the object of a partition, and returns the object. */
+json_t *topic_part_json(const struct topic_part *part, json_t *object);
+
+/*
+ * Opens the log, and runs work() for the topic or for each of its partitions until one fails. Returns an exit code,
+ * having printed the reason.
+ */
+int cli_on_topic(const struct cli *cli, const char *name, int (*work)(const struct topic_part *part, void *args),
+                 void *args);
+
+#endif

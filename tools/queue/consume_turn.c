@@ -1,0 +1,211 @@
+/*
+ * consume_turn.c - takes entries through the checkpointed cursor.
+ *
+ * strict: the engine moves the cursor (durably) before it hands entries out, so a kill between that and our write loses
+ * them: at most once. When a write fails, entries of which no byte was written are given back.
+ *
+ * at-least-once:N: a read checkpoints only what earlier reads handed out, and a batch is written whole before the next
+ * read. So a kill re-delivers at most N, and loses none. When a write fails, what was not written whole is given back.
+ *
+ * --peek reads by position and leaves the cursor alone.
+ *
+ * --ack=manual takes one entry at a time and acknowledges it or gives it back, through job_source.c. A kill gives it
+ * back.
+ *
+ * --follow --served outlasts a cluster without a majority. A call that times out there may still be applied later, and
+ * a late read would consume entries that nobody gets. So on a cluster the command takes each batch, and acknowledges it
+ * once it is written. After a take has timed out, it opens the cursor anew; the close gives back whatever a late take
+ * got. An acknowledgement that has timed out is repeated.
+ */
+#include "tools/queue/consume_turn.h"
+
+#include <errno.h>
+#include <inttypes.h>
+
+#include "service/base/clock.h"
+#include "service/core/mutation.h"
+
+#define READ_BYTES ((size_t)512 << 10)
+
+/* ---- outages of a cluster ---- */
+
+bool consume_has_timed_out(const struct consume *consume)
+{
+    return consume->has_timeout && monotonic_ns() - consume->last_ns >= consume->timeout_ns;
+}
+
+/* The cluster closes the cursors of a node that was out of reach. Opening the cursor again tells that from a deletion.
+ */
+bool consume_is_outage(struct consume *consume, const struct walrus_error *error)
+{
+    if (!consume->on_cluster || (error->code != WALRUS_E_TIMED_OUT && error->code != WALRUS_E_DELETED))
+        return false;
+    if (!consume->in_outage && error->code == WALRUS_E_TIMED_OUT)
+        cli_note(consume->cli, "%s; waiting for a majority", error->message);
+    consume->in_outage |= error->code == WALRUS_E_TIMED_OUT;
+    return true;
+}
+
+/* After a call that settles entries: whether to make it again. The work is done, so --timeout does not apply. */
+static bool repeats(struct consume *consume, enum walrus_code code, const struct walrus_error *error)
+{
+    return code == WALRUS_E_TIMED_OUT && consume_is_outage(consume, error) && out_idle(&std_out, CONSUME_ALONE_POLL_MS);
+}
+
+static enum walrus_code take_batch(struct consume *consume, struct walrus_read_limits limits,
+                                   struct walrus_error *error)
+{
+    if (consume->consistency.mode == WALRUS_AT_LEAST_ONCE && consume->consistency.interval_entries < limits.max_entries)
+        limits.max_entries = consume->consistency.interval_entries;
+    struct mutation take = {.kind = MUTATION_CURSOR_TAKE, .limits = limits, .result.entries = &consume->entries};
+    return consumer_submit(consume->lane->consumer, &take, error);
+}
+
+/* Acknowledges the first `count` entries of the batch. The close gives back the others. */
+static enum walrus_code acknowledge_batch(struct consume *consume, size_t count, struct walrus_error *error)
+{
+    const struct walrus_entry *items = consume->entries.items;
+    enum walrus_code code = WALRUS_OK;
+
+    for (size_t first = 0, end = 1; code == WALRUS_OK && first < count; first = end++) {
+        while (end < count && items[end].sequence == items[end - 1].sequence + 1)
+            end++;
+        struct mutation done = {.kind = MUTATION_ACKNOWLEDGE, .sequence = items[first].sequence, .count = end - first};
+        do
+            code = consumer_submit(consume->lane->consumer, &done, error);
+        while (repeats(consume, code, error));
+        /* An earlier attempt was applied, or the cursor was moved. */
+        code = code == WALRUS_E_RANGE ? WALRUS_OK : code;
+    }
+    return code;
+}
+
+/* ---- consuming ---- */
+
+enum walrus_code consume_read(struct consume *consume, struct walrus_error *error)
+{
+    struct walrus_read_limits limits = {.max_bytes = READ_BYTES, .max_entries = WALRUS_BATCH_ENTRIES_MAX};
+    /* Each partition gets its share of -n. */
+    uint64_t share = (consume->printing.count - 1) / consume->set.found.count + 1;
+
+    if (share < limits.max_entries)
+        limits.max_entries = (size_t)share;
+    if (consume->peek)
+        return consumer_peek(consume->lane->consumer, consume->lane->topic, &consume->lane->place, &limits,
+                             &consume->entries, error);
+    if (consume->takes)
+        return job_source_take(&consume->source, &consume->entries, error);
+    if (consume->acknowledges)
+        return take_batch(consume, limits, error);
+    return consumer_read(consume->lane->consumer, &limits, WALRUS_KEEP, &consume->entries, error);
+}
+
+enum walrus_code consume_skip_damage(struct consume *consume, struct walrus_error *error)
+{
+    struct walrus_error damage = *error;
+    uint64_t skipped = 0;
+    struct mutation skip = {.kind = MUTATION_CURSOR_SKIP, .result.number = &skipped};
+    enum walrus_code code;
+
+    if (consume->peek)
+        code = service_skip_damage(consume->lane->topic, &consume->lane->place.position, &skipped, error);
+    else
+        code = consumer_submit(consume->lane->consumer, &skip, error);
+    if (code == WALRUS_OK)
+        cli_note(consume->cli, "skipped %" PRIu64 " entries: %s", skipped, damage.message);
+    return code;
+}
+
+/* Entries from items[from] on. Other workers of the group keep what they have. */
+static enum walrus_code give_back(struct consume *consume, size_t from, struct walrus_error *error)
+{
+    const struct walrus_entries *entries = &consume->entries;
+    uint64_t first = entries->items[from].sequence, last = entries->items[entries->count - 1].sequence;
+    struct mutation back = {.kind = MUTATION_GIVE_BACK, .sequence = first, .count = last + 1 - first};
+    enum walrus_code code = consumer_submit(consume->lane->consumer, &back, error);
+
+    if (code != WALRUS_E_RANGE)
+        return code;
+    cli_note(consume->cli, "entry %" PRIu64 " was not given back: the cursor of group '%s' was moved", first,
+             consume->group);
+    return WALRUS_OK;
+}
+
+enum walrus_code consume_deliver(struct consume *consume, struct walrus_error *error)
+{
+    const struct walrus_entries *entries = &consume->entries;
+    uint64_t start = std_out.queued;
+    size_t complete = 0;
+    size_t begun = 0;
+
+    for (size_t i = 0; i < entries->count; i++) {
+        print_entry(&std_out, &consume->lane->printer, &entries->items[i]);
+        consume->ends[i] = std_out.queued;
+    }
+    out_flush(&std_out);
+    while (complete < entries->count && consume->ends[complete] <= std_out.written)
+        complete++;
+    while (begun < entries->count && (begun == 0 ? start : consume->ends[begun - 1]) < std_out.written)
+        begun++;
+    if (std_out.error == 0)
+        complete = begun = entries->count;
+    if (std_out.error == EINTR && begun > complete)
+        cli_note(consume->cli, "entry %" PRIu64 " was written only in part: the reader did not take the rest",
+                 entries->items[complete].sequence);
+    consume->taken += complete;
+    consume->lane->seen_ns = entries->items[entries->count - 1].time_ns;
+    consume->printing.count -= consume->printing.count == UINT64_MAX ? 0 : complete;
+    if (consume->acknowledges && !consume->peek)
+        return acknowledge_batch(consume, consume->consistency.mode == WALRUS_AT_LEAST_ONCE ? complete : begun, error);
+    if (consume->peek || complete == entries->count)
+        return WALRUS_OK;
+    if (consume->consistency.mode == WALRUS_AT_LEAST_ONCE)
+        return give_back(consume, complete, error);
+    return begun == entries->count ? WALRUS_OK : give_back(consume, begun, error);
+}
+
+/* Prints the entry and reads the answer. Without one, this entry is the last. */
+static enum consumer_outcome ask(struct consume *consume, const struct walrus_entry *entry, int *status)
+{
+    struct walrus_error error;
+    struct job_answer given = {0};
+    enum ack_answer answer;
+
+    print_entry(&std_out, &consume->lane->printer, entry);
+    if (!out_flush(&std_out))
+        return CONSUMER_RELEASE;
+    while ((answer = ack_input_read(consume->cli, &consume->input, &given)) == ANSWER_GIVEN &&
+           given.verb == JOB_EXTEND) {
+        if (job_source_extend(&consume->source, given.time_ms, &error) != WALRUS_OK)
+            cli_note(consume->cli, "entry %" PRIu64 " keeps its deadline: %s", entry->sequence, error.message);
+    }
+    if (answer == ANSWER_GIVEN) {
+        consume->source.has_delay = given.has_time;
+        consume->source.delay_ms = given.time_ms;
+        return given.verb == JOB_ACK ? CONSUMER_ACKNOWLEDGE : CONSUMER_REJECT;
+    }
+    if (answer == ANSWER_INVALID)
+        *status = CLI_DATA;
+    return cli_stop_signal() != 0 ? CONSUMER_RELEASE : CONSUMER_GIVE_BACK;
+}
+
+enum walrus_code consume_settle(struct consume *consume, int *status, struct walrus_error *error)
+{
+    const struct walrus_entry *entry = &consume->entries.items[0];
+    bool runs_jobs = consume->worker.command != NULL;
+    enum consumer_outcome outcome =
+        runs_jobs ? worker_run(&consume->worker, &consume->source, &consume->lane->printer, entry, status)
+                  : ask(consume, entry, status);
+
+    consume->taken++;
+    /* A job that was lost with its daemon does not count for -n. */
+    if (!consume->worker.cut_off && (outcome == CONSUMER_GIVE_BACK || outcome == CONSUMER_RELEASE))
+        consume->printing.count = 0;
+    else if (!consume->worker.cut_off && consume->printing.count != UINT64_MAX)
+        consume->printing.count--;
+    const char *why = runs_jobs ? consume->worker.why : "it has reached the limit of --max-deliveries";
+    enum walrus_code code = job_source_settle(&consume->source, entry, outcome, why, error);
+    while (repeats(consume, code, error))
+        code = job_source_settle(&consume->source, entry, outcome, why, error);
+    return code;
+}

@@ -1,0 +1,79 @@
+/* consume_turn.h - the state of consume, and one turn: a batch or a job from one partition. Not thread-safe. */
+#ifndef WALRUS_TOOLS_CONSUME_TURN_H
+#define WALRUS_TOOLS_CONSUME_TURN_H
+
+#include "tools/cli/shared_options.h"
+#include "tools/cli/topic_set.h"
+#include "tools/queue/ack_input.h"
+#include "tools/queue/worker.h"
+#include "tools/report/look.h"
+
+#define CONSUME_ALONE_POLL_MS 200 /* between two looks at a log that no daemon serves */
+
+/* One partition, or the plain topic. What follows `consumer` outlives the handles. */
+struct consume_lane {
+    struct service_topic *topic; /* borrowed from the set */
+    struct consumer *consumer;   /* NULL while the partition is not created */
+    struct entry_printer printer;
+    struct consumer_peek place; /* --peek: the next entry */
+    bool has_position;
+    uint64_t topic_id; /* of the topic that the position is in */
+    uint64_t seen_ns;  /* no entry before the position is newer */
+    uint64_t missed_checked_ns;
+    uint64_t empty_round; /* consume.round when the lane was last found empty */
+    uint64_t empty_ns;
+};
+
+struct consume {
+    struct cli *cli;
+    struct look look;
+    const char *group;
+    struct printing printing; /* its count is that of the entries still wanted */
+    bool follow;
+    bool served; /* --served: never has the log for itself */
+    bool peek;
+    bool has_ack;
+    bool takes;           /* rather than reads: each entry is acknowledged or given back by itself */
+    struct worker worker; /* --exec: its command, or NULL */
+    struct job_source source;
+    const char *dead_letter_path; /* --dead-letter, if that is a path */
+    bool has_worker_option;
+    bool has_timeout;
+    uint64_t timeout_ns;
+    bool has_consistency;
+    struct walrus_consistency consistency;
+
+    bool on_cluster;   /* with --follow --served, a cluster node serves the log */
+    bool acknowledges; /* takes each batch, and acknowledges it once it is written */
+    bool in_outage;    /* the user knows that it has no majority */
+    struct topic_set set;
+    struct consume_lane lanes[PARTITIONS_MAX];
+    struct consume_lane *lane; /* whose turn it is */
+    uint64_t round;            /* goes up with each batch and each wait */
+    struct walrus_entries entries;
+    struct ack_input input;
+    uint64_t due_ns; /* on a log without a daemon: when a delayed entry may be due, on the monotonic clock; 0: never */
+    uint64_t taken;
+    uint64_t last_ns;                        /* when the last entry came */
+    uint64_t ends[WALRUS_BATCH_ENTRIES_MAX]; /* std_out.queued after each entry of the batch at hand */
+};
+
+/* True once --timeout has passed without an entry. */
+bool consume_has_timed_out(const struct consume *consume);
+
+/* True if the error means that the cluster has no majority and the command outlasts that. Tells the user once. */
+bool consume_is_outage(struct consume *consume, const struct walrus_error *error);
+
+/* Fills consume->entries from the lane. They may be none. */
+enum walrus_code consume_read(struct consume *consume, struct walrus_error *error);
+
+/* After a read that failed with `error`, which is WALRUS_E_DAMAGED. */
+enum walrus_code consume_skip_damage(struct consume *consume, struct walrus_error *error);
+
+/* Writes the batch out. If that fails, gives back what has not left the process. */
+enum walrus_code consume_deliver(struct consume *consume, struct walrus_error *error);
+
+/* Hands the entry that was taken on, and settles it. *status is not CLI_OK if the command must exit. */
+enum walrus_code consume_settle(struct consume *consume, int *status, struct walrus_error *error);
+
+#endif
