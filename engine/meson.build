@@ -13,7 +13,7 @@ base = static_library('walrus-base', 'base/checksum.c', 'base/checksum_fold.c', 
   'base/stamp.c', 'base/value_text.c',
   include_directories: [engine_private, engine_public], gnu_symbol_visibility: 'hidden', dependencies: [isal, threads])
 format = static_library('walrus-format', 'format/acknowledged_record.c', 'format/block_header.c', 'format/catalog_record.c', 'format/cursor_slot.c',
-  'format/file_header.c', 'format/journal_frame.c', 'format/manifest.c', 'format/mark_record.c', 'format/metadata.c', 'format/name.c', 'format/queue_record.c', 'format/record_header.c', 'format/record_run.c',
+  'format/file_header.c', 'format/journal_frame.c', 'format/manifest.c', 'format/mark_record.c', 'format/metadata.c', 'format/name.c', 'format/note_record.c', 'format/queue_record.c', 'format/record_header.c', 'format/record_run.c',
   include_directories: [engine_private, engine_public], gnu_symbol_visibility: 'hidden', link_with: base)
 io = static_library('walrus-io', 'io/io.c', 'io/io_changes.c', 'io/io_fd.c', 'io/io_mirror.c', 'io/io_mmap.c', 'io/io_overlay.c', 'io/io_sigbus.c', 'io/io_uring.c', 'io/lock_file.c',
   'io/populator.c',
@@ -36,6 +36,7 @@ api_sources = files(
   'api/api_append.c',
   'api/api_backup.c',
   'api/api_backup_run.c',
+  'api/api_broker.c',
   'api/api_cursor.c',
   'api/api_groups.c',
   'api/api_error.c',
@@ -76,6 +77,7 @@ walrus_static = custom_target('libwalrus.a', input: ['localize.sh', walrus_whole
 public_headers = files(
   'include/walrus/walrus.h',
   'include/walrus/walrus_backup.h',
+  'include/walrus/walrus_broker.h',
   'include/walrus/walrus_consume.h',
   'include/walrus/walrus_error.h',
   'include/walrus/walrus_inspect.h',

@@ -2,7 +2,7 @@ walrus_topic(3)
 
 # NAME
 
-walrus\_topic\_settings\_init, walrus\_topic\_open, walrus\_topic\_close, walrus\_topic\_delete, walrus\_topic\_info, walrus\_topic\_name, walrus\_topic\_sync, walrus\_topic\_configure, walrus\_name\_is\_valid, walrus\_framing\_parse, walrus\_framing\_text, walrus\_lookup, walrus\_list, walrus\_list\_topics, walrus\_namespace\_create, walrus\_namespace\_remove, walrus\_set\_attributes, walrus\_change\_attributes - create, describe and delete topics and namespaces
+walrus\_topic\_settings\_init, walrus\_topic\_open, walrus\_topic\_close, walrus\_topic\_delete, walrus\_topic\_info, walrus\_topic\_name, walrus\_topic\_sync, walrus\_topic\_configure, walrus\_name\_is\_valid, walrus\_framing\_parse, walrus\_framing\_text, walrus\_lookup, walrus\_list, walrus\_list\_topics, walrus\_namespace\_create, walrus\_namespace\_remove, walrus\_partitions\_create, walrus\_partitions\_grow, walrus\_set\_attributes, walrus\_change\_attributes - create, describe and delete topics and namespaces
 
 # SYNOPSIS
 

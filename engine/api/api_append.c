@@ -2,6 +2,8 @@
 #include <walrus/walrus_metadata.h>
 
 #include <errno.h>
+#include <stdlib.h>
+#include <string.h>
 
 #include "api/api_check.h"
 #include "api/api_room.h"
@@ -11,6 +13,7 @@
 #include "store/write/batch.h"
 #include "store/log/log.h"
 #include "store/write/shared_batch.h"
+#include "store/topic/sync.h"
 #include "store/topic/topic_faults.h"
 
 #define FLAGS ((unsigned)WALRUS_DURABLE | (unsigned)WALRUS_NONBLOCK)
@@ -77,6 +80,25 @@ enum walrus_code walrus_append(struct walrus_topic *topic, const void *data, siz
     return topic_note_fault(topic, code, &own, error);
 }
 
+/* Sets *total to the bytes of the payloads and the metadata. */
+static enum walrus_code check_entries(const struct walrus_log *log, const struct walrus_slice *entries,
+                                      const struct walrus_slice *metadata, size_t entry_count, uint64_t *total,
+                                      struct walrus_error *error)
+{
+    uint64_t bytes = 0;
+    enum walrus_code code = check_count(log, entry_count, error);
+    if (code == WALRUS_OK)
+        code = check_list(entries, entry_count, error);
+    for (size_t i = 0; code == WALRUS_OK && i < entry_count; i++) {
+        code = check_entry(entries[i].data, entries[i].length, error);
+        bytes += entries[i].length;
+    }
+    for (size_t i = 0; metadata && code == WALRUS_OK && i < entry_count; i++)
+        code = check_metadata(metadata[i], entries[i].length, &bytes, error);
+    *total = bytes;
+    return code == WALRUS_OK ? check_bytes(bytes, error) : code;
+}
+
 static enum walrus_code append_entries(struct walrus_topic *topic, const struct walrus_slice *entries,
                                        const struct walrus_slice *metadata, size_t entry_count, unsigned flags,
                                        struct walrus_pending *pending, struct walrus_receipt *receipt, struct walrus_error *error)
@@ -86,17 +108,7 @@ static enum walrus_code append_entries(struct walrus_topic *topic, const struct 
     if (pending)
         flags |= APPEND_DEFERRED;
     if (code == WALRUS_OK)
-        code = check_count(topic->log, entry_count, error);
-    if (code == WALRUS_OK)
-        code = check_list(entries, entry_count, error);
-    for (size_t i = 0; code == WALRUS_OK && i < entry_count; i++) {
-        code = check_entry(entries[i].data, entries[i].length, error);
-        bytes += entries[i].length;
-    }
-    for (size_t i = 0; metadata && code == WALRUS_OK && i < entry_count; i++)
-        code = check_metadata(metadata[i], entries[i].length, &bytes, error);
-    if (code == WALRUS_OK)
-        code = check_bytes(bytes, error);
+        code = check_entries(topic->log, entries, metadata, entry_count, &bytes, error);
     if (code != WALRUS_OK)
         return code;
     struct walrus_error own;
@@ -110,7 +122,7 @@ static enum walrus_code append_entries(struct walrus_topic *topic, const struct 
     } else if (entry_count > 0) {
         PROBE4(batch_begin, topic->id, topic->name, entry_count, bytes);
         do
-            code = topic_append_batch(topic, entries, metadata, entry_count, flags, pending, receipt, &own);
+            code = topic_append_batch(topic, entries, metadata, entry_count, NULL, flags, pending, receipt, &own);
         while (api_retry(topic->log, &wanted, &code, &own));
         PROBE4(batch_end, topic->id, entry_count, bytes, code);
     }
@@ -150,6 +162,83 @@ enum walrus_code walrus_append_start(struct walrus_topic *topic, const struct wa
     if (!pending)
         return error_set(error, WALRUS_E_INVALID, 0, "the argument 'pending' is NULL");
     return walrus_append_with_metadata(topic, entries, NULL, entry_count, flags, pending, receipt, error);
+}
+
+static enum walrus_code check_numbered(const struct walrus_log *log, const struct walrus_numbered_batch *batch,
+                                       uint64_t *bytes, struct walrus_error *error)
+{
+    const struct walrus_producer *producer = &batch->producer;
+    if (batch->entry_count == 0)
+        return error_set(error, WALRUS_E_INVALID, 0, "a producer's batch needs at least one entry");
+    if (producer->id > INT64_MAX || producer->epoch > INT32_MAX || producer->first_number > PRODUCER_NUMBER_MASK)
+        return error_set(error, WALRUS_E_INVALID, 0, "a producer's id, epoch or number is negative or too large");
+    enum walrus_code code = check_entries(log, batch->entries, batch->metadata, batch->entry_count, bytes, error);
+    if (code != WALRUS_OK)
+        return code;
+    size_t first_bytes = METADATA_PRODUCER_BYTES + (batch->metadata ? batch->metadata[0].length : 0);
+    if (first_bytes > WALRUS_METADATA_BUFFER_BYTES)
+        return error_set(error, WALRUS_E_TOO_LARGE, EMSGSIZE, "the first entry's metadata leaves no room for a producer");
+    return check_entry("", batch->entries[0].length + first_bytes, error);
+}
+
+/* The metadata of all entries, with the producer's field in the first. End it with free(). NULL without memory. */
+static struct walrus_slice *metadata_with_producer(const struct walrus_numbered_batch *batch)
+{
+    struct walrus_slice first = batch->metadata ? batch->metadata[0] : NO_METADATA;
+    size_t list_bytes = batch->entry_count * sizeof(struct walrus_slice);
+    struct walrus_slice *list = malloc(list_bytes + METADATA_PRODUCER_BYTES + first.length);
+    if (!list)
+        return NULL;
+    uint8_t *bytes = (uint8_t *)list + list_bytes;
+    if (batch->metadata)
+        memcpy(list, batch->metadata, list_bytes);
+    else
+        memset(list, 0, list_bytes);
+    metadata_put_producer(&batch->producer, (uint32_t)batch->entry_count, bytes);
+    if (first.length > 0)
+        memcpy(bytes + METADATA_PRODUCER_BYTES, first.data, first.length);
+    list[0] = (struct walrus_slice){bytes, METADATA_PRODUCER_BYTES + first.length};
+    return list;
+}
+
+enum walrus_code walrus_append_once(struct walrus_topic *topic, struct walrus_numbered_batch *batch, unsigned flags,
+                                    struct walrus_pending *pending, struct walrus_receipt *receipt,
+                                    struct walrus_error *error)
+{
+    if (!batch)
+        return error_set(error, WALRUS_E_INVALID, 0, "the argument 'batch' is NULL");
+    struct room_wanted wanted = {.flags = flags};
+    enum walrus_code code = api_check_flags(flags, WALRUS_DURABLE, error);
+    if (code == WALRUS_OK)
+        code = check_numbered(topic->log, batch, &wanted.bytes, error);
+    if (code != WALRUS_OK)
+        return code;
+    struct walrus_slice *metadata = metadata_with_producer(batch);
+    if (!metadata)
+        return error_system(error, -ENOMEM, "append to '%s'", topic->name);
+    struct producer_turn turn = {.producer = batch->producer, .entry_count = (uint32_t)batch->entry_count};
+    struct walrus_pending got = {0}, *later = pending ? &got : NULL;
+    struct walrus_error own;
+    flags |= pending ? APPEND_DEFERRED : 0;
+    PROBE4(batch_begin, topic->id, topic->name, batch->entry_count, wanted.bytes);
+    do
+        code = batch->entry_count == 1
+                   ? topic_append_numbered(topic, batch->entries[0], metadata[0], &turn, flags, later, receipt, &own)
+                   : topic_append_batch(topic, batch->entries, metadata, batch->entry_count, &turn, flags, later,
+                                        receipt, &own);
+    while (api_retry(topic->log, &wanted, &code, &own));
+    /* The first batch may still wait for its sync, or may not have asked for one. */
+    if (turn.is_repeat)
+        code = turn.must_be_durable ? topic_sync_all(topic, &own) : WALRUS_OK;
+    PROBE4(batch_end, topic->id, batch->entry_count, wanted.bytes, code);
+    free(turn.spare);
+    free(metadata);
+    batch->is_repeat = turn.is_repeat;
+    if (code == WALRUS_OK && turn.is_repeat && receipt)
+        *receipt = turn.receipt;
+    if (code == WALRUS_OK && pending)
+        *pending = got;
+    return topic_note_fault(topic, code, &own, error);
 }
 
 enum walrus_code walrus_append_complete(struct walrus_topic *topic, const struct walrus_pending *pending,

@@ -27,4 +27,6 @@ static inline enum walrus_code api_check_queue(const struct walrus_queue_setting
     return WALRUS_OK;
 }
 
+enum walrus_code api_check_group_name(const char *group, struct walrus_error *error);
+
 #endif

@@ -10,7 +10,7 @@
 #include "store/consume/cursor_table.h"
 #include "store/state/log_state.h"
 
-static enum walrus_code check_name(const char *group, struct walrus_error *error)
+enum walrus_code api_check_group_name(const char *group, struct walrus_error *error)
 {
     if (!group)
         return error_set(error, WALRUS_E_INVALID, 0, "'group' must not be NULL");
@@ -31,7 +31,7 @@ static enum walrus_code check_name(const char *group, struct walrus_error *error
 static enum walrus_code check(const char *group, const struct walrus_consistency *consistency,
                               struct walrus_error *error)
 {
-    enum walrus_code code = check_name(group, error);
+    enum walrus_code code = api_check_group_name(group, error);
     return code == WALRUS_OK && consistency ? api_check_consistency(consistency, error) : code;
 }
 
@@ -41,7 +41,7 @@ enum walrus_code walrus_group_create(struct walrus_log *log, const char *group,
     enum walrus_code code = check(group, consistency, error);
     if (code == WALRUS_OK)
         code = log_check_writable(log, error);
-    return code == WALRUS_OK ? groups_create(log, group, consistency, error) : code;
+    return code == WALRUS_OK ? groups_create(log, group, consistency, false, error) : code;
 }
 
 enum walrus_code walrus_group_configure(struct walrus_log *log, const char *group,
@@ -56,7 +56,7 @@ enum walrus_code walrus_group_configure(struct walrus_log *log, const char *grou
 enum walrus_code walrus_group_set_queue(struct walrus_log *log, const char *group,
                                         const struct walrus_queue_settings *settings, struct walrus_error *error)
 {
-    enum walrus_code code = check_name(api_group_name(group), error);
+    enum walrus_code code = api_check_group_name(api_group_name(group), error);
     if (code == WALRUS_OK)
         code = api_check_queue(settings, error);
     if (code == WALRUS_OK)
@@ -80,7 +80,7 @@ enum walrus_code walrus_group_get_queue(struct walrus_log *log, const char *grou
 enum walrus_code walrus_group_set_backoff(struct walrus_log *log, const char *group, uint32_t backoff_ms,
                                           struct walrus_error *error)
 {
-    enum walrus_code code = check_name(api_group_name(group), error);
+    enum walrus_code code = api_check_group_name(api_group_name(group), error);
     if (code == WALRUS_OK)
         code = log_check_writable(log, error);
     return code == WALRUS_OK ? groups_set_backoff(log, api_group_name(group), backoff_ms, error) : code;
@@ -106,7 +106,7 @@ uint32_t walrus_backoff_delay_ms(uint32_t backoff_ms, uint32_t deliveries, uint6
 
 enum walrus_code walrus_group_delete(struct walrus_log *log, const char *group, struct walrus_error *error)
 {
-    enum walrus_code code = check_name(group, error);
+    enum walrus_code code = api_check_group_name(group, error);
     if (code == WALRUS_OK && strcmp(group, DEFAULT_GROUP_NAME) == 0)
         return error_set(error, WALRUS_E_INVALID, 0, "cannot delete the group '%s'; delete its cursors instead",
                          DEFAULT_GROUP_NAME);
@@ -118,7 +118,7 @@ enum walrus_code walrus_group_delete(struct walrus_log *log, const char *group, 
 enum walrus_code walrus_group_find(struct walrus_log *log, const char *group, struct walrus_group_info *info,
                                    struct walrus_error *error)
 {
-    enum walrus_code code = check_name(group, error);
+    enum walrus_code code = api_check_group_name(group, error);
     return code == WALRUS_OK ? groups_find(log, group, info, error) : code;
 }
 

@@ -10,6 +10,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/bytes.h"
 #include "base/checksum.h"
@@ -19,6 +20,7 @@
 #include "io/io_overlay.h"
 #include "store/files/rollback.h"
 #include "store/log/log.h"
+#include "store/write/producers.h"
 
 #define CAPTURE_ATTEMPTS 20
 #define CHECKSUM_PIECE_BYTES ((size_t)32 << 10)
@@ -143,7 +145,9 @@ static int add_small_files(struct capture *capture)
     for (const char *const *name = rollback_small_files; *name; name++) {
         struct manifest_file *file = &manifest->files[manifest->file_count];
         uint8_t *bytes = NULL;
-        int rc = rollback_read_file(capture->log->small_io, *name, &bytes, &file->size);
+        int rc = strcmp(*name, NOTES_NAME) == 0
+                     ? notes_copy(&capture->log->notes, &bytes, &file->size)
+                     : rollback_read_file(capture->log->small_io, *name, &bytes, &file->size);
         if (rc == -ENOENT)
             continue;
         if (rc < 0)
@@ -187,7 +191,7 @@ static enum walrus_code capture_once(struct walrus_log *log, struct walrus_point
 
 static enum walrus_code capture_point(struct walrus_log *log, struct walrus_point **point, struct walrus_error *error)
 {
-    enum walrus_code code = WALRUS_OK;
+    enum walrus_code code = log->is_replica ? producers_save(log, false, error) : WALRUS_OK;
     for (int attempt = 0; code == WALRUS_OK && attempt < CAPTURE_ATTEMPTS; attempt++) {
         struct walrus_point *made = calloc(1, sizeof(*made));
         uint64_t before = catalog_state(log);

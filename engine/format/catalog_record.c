@@ -41,6 +41,7 @@ enum {
     FIELD_BACKOFF_MS = 22,
     FIELD_DROPS_UNFINISHED = 23,
     FIELD_PARTITIONS = 24,
+    FIELD_TEMPORARY = 25,
 };
 
 static uint32_t checksum(const uint8_t *bytes, size_t size, uint64_t log_id)
@@ -106,6 +107,8 @@ size_t catalog_record_encode(const struct catalog_record *record, uint64_t log_i
         p = put_u32(p, FIELD_CONSISTENCY_INTERVAL, record->consistency_interval);
         if (record->has_stood)
             p = put(p, FIELD_HAS_STOOD, &record->has_stood, 1);
+        if (record->is_temporary)
+            p = put(p, FIELD_TEMPORARY, &record->is_temporary, 1);
         if (record->job_timeout_ms)
             p = put_u32(p, FIELD_JOB_TIMEOUT_MS, record->job_timeout_ms);
         if (record->max_deliveries)
@@ -214,6 +217,9 @@ static void take(struct catalog_record *record, uint16_t tag, const uint8_t *val
         break;
     case FIELD_HELD:
         record->held = size == 1 ? value[0] : record->held;
+        break;
+    case FIELD_TEMPORARY:
+        record->is_temporary = size == 1 ? value[0] : record->is_temporary;
         break;
     case FIELD_HAS_STOOD:
         record->has_stood = size == 1 ? value[0] : record->has_stood;

@@ -21,7 +21,7 @@ enum {
 static const char magics[][9] = {
     [FILE_CATALOG] = "walrusCT", [FILE_SEGMENT] = "walrusSG", [FILE_CURSORS] = "walrusCU",
     [FILE_MARK] = "walrusMK",    [FILE_JOURNAL] = "walrusJL", [FILE_ACKNOWLEDGED] = "walrusAK",
-    [FILE_QUEUE] = "walrusQU",
+    [FILE_QUEUE] = "walrusQU",   [FILE_NOTES] = "walrusNT",
 };
 
 void file_header_encode(const struct file_header *header, uint8_t bytes[FILE_HEADER_BYTES])

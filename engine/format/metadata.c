@@ -6,7 +6,7 @@
 
 #include "format/record_header.h"
 
-enum tag { TAG_KEY = 1, TAG_HEADER, TAG_NULL_HEADER, TAG_PRODUCER_TIME, TAG_NULL };
+enum tag { TAG_KEY = 1, TAG_HEADER, TAG_NULL_HEADER, TAG_PRODUCER_TIME, TAG_NULL, TAG_PRODUCER };
 
 enum {
     FIELD_HEAD_BYTES = 3, /* the tag, and the length of the body */
@@ -107,6 +107,50 @@ bool metadata_next(struct walrus_slice *rest, struct walrus_field *field)
             return true;
     }
     return false;
+}
+
+enum {
+    AT_PRODUCER_ID = FIELD_HEAD_BYTES,
+    AT_EPOCH = AT_PRODUCER_ID + 8,
+    AT_NUMBER = AT_EPOCH + 4,
+    AT_COUNT = AT_NUMBER + 4
+};
+
+void metadata_put_producer(const struct walrus_producer *producer, uint32_t entry_count, uint8_t *bytes)
+{
+    bytes[0] = TAG_PRODUCER;
+    store_le16(bytes + 1, METADATA_PRODUCER_BYTES - FIELD_HEAD_BYTES);
+    store_le64(bytes + AT_PRODUCER_ID, producer->id);
+    store_le32(bytes + AT_EPOCH, producer->epoch);
+    store_le32(bytes + AT_NUMBER, producer->first_number);
+    store_le32(bytes + AT_COUNT, entry_count);
+}
+
+static bool has_producer(struct walrus_slice metadata)
+{
+    const uint8_t *bytes = metadata.data;
+    return metadata.length >= METADATA_PRODUCER_BYTES && bytes[0] == TAG_PRODUCER &&
+           load_le16(bytes + 1) == METADATA_PRODUCER_BYTES - FIELD_HEAD_BYTES;
+}
+
+bool metadata_producer(struct walrus_slice metadata, struct walrus_producer *producer, uint32_t *entry_count)
+{
+    const uint8_t *bytes = metadata.data;
+    if (!has_producer(metadata))
+        return false;
+    *producer = (struct walrus_producer){load_le64(bytes + AT_PRODUCER_ID), load_le32(bytes + AT_EPOCH),
+                                         load_le32(bytes + AT_NUMBER)};
+    *entry_count = load_le32(bytes + AT_COUNT);
+    return true;
+}
+
+size_t metadata_hide_producer(uint8_t *payload)
+{
+    struct walrus_slice metadata = metadata_before(payload);
+    if (!has_producer(metadata))
+        return metadata.length;
+    store_le16(payload - METADATA_LENGTH_BYTES, (uint16_t)(metadata.length - METADATA_PRODUCER_BYTES));
+    return metadata.length - METADATA_PRODUCER_BYTES;
 }
 
 static bool is_dead_letter_header(const struct walrus_field *field)

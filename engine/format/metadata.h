@@ -8,6 +8,7 @@
 #ifndef WALRUS_FORMAT_METADATA_H
 #define WALRUS_FORMAT_METADATA_H
 
+#include <walrus/walrus_broker.h>
 #include <walrus/walrus_metadata.h>
 
 #include "base/bytes.h"
@@ -24,6 +25,20 @@ bool metadata_next(struct walrus_slice *rest, struct walrus_field *field);
 
 /* Returns why an append must refuse the metadata, or NULL. Sets *counted to the bytes that count for the limit. */
 const char *metadata_problem(struct walrus_slice metadata, size_t payload_bytes, size_t *counted);
+
+/*
+ * The field with a producer's numbers comes first in the first entry of its batch. Only the engine writes it, and reads
+ * leave it out, so that a copy of the entry does not count as that batch.
+ */
+#define METADATA_PRODUCER_BYTES 23U
+
+void metadata_put_producer(const struct walrus_producer *producer, uint32_t entry_count, uint8_t *bytes);
+
+/* False if the metadata does not start with that field. */
+bool metadata_producer(struct walrus_slice metadata, struct walrus_producer *producer, uint32_t *entry_count);
+
+/* Takes that field out of the metadata before `payload`, in the layout of a read. Returns the remaining length. */
+size_t metadata_hide_producer(uint8_t *payload);
 
 /* What the headers of a dead letter say. */
 struct dead_letter_origin {

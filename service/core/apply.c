@@ -3,7 +3,8 @@
  *
  * A mutation passes the gate, finds its topic or cursor handle, and makes one engine call under its stamp. After a
  * success the listeners are told. A refusal changes nothing. Entries that went to a dead-letter topic or were missed
- * are reported also after a failure. Replicas of different versions must agree, so the effect of a kind never changes.
+ * are reported also after a failure. A commit and an expiry also report the groups that they create or delete.
+ * Replicas of different versions must agree, so the effect of a kind never changes.
  */
 #include "service/core/local.h"
 
@@ -11,6 +12,7 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include <walrus/walrus_broker.h>
 #include <walrus/walrus_metadata.h>
 
 #include "service/core/apply_cursor.h"
@@ -77,11 +79,29 @@ static enum walrus_code open_cursor(struct service *service, struct mutation *mu
     return code;
 }
 
+static enum walrus_code append_once(const struct mutation *mutation, struct walrus_topic *topic)
+{
+    const struct service_producer *producer = &mutation->producer;
+    struct walrus_numbered_batch batch = {.producer = {producer->id, producer->epoch, producer->first_number},
+                                          .entries = mutation->slices,
+                                          .metadata = mutation->metadata,
+                                          .entry_count = mutation->count};
+    enum walrus_code code = walrus_append_once(topic, &batch, mutation->flags, mutation->pending,
+                                               mutation->result.receipts, mutation->result.error);
+    if (mutation->result.number != NULL)
+        *mutation->result.number = batch.is_repeat;
+    return code;
+}
+
 static enum walrus_code change_topic(struct service *service, struct mutation *mutation, struct walrus_topic *topic)
 {
     struct walrus_error *error = mutation->result.error;
     switch (mutation->kind) {
+    case MUTATION_FENCE:
+        return walrus_coordinator_fence(service->log, mutation->sequence, error);
     case MUTATION_APPEND:
+        if (mutation->has_producer)
+            return append_once(mutation, topic);
         if (mutation->count == 1 && mutation->slices != NULL && mutation->pending == NULL && !mutation->has_metadata)
             return walrus_append(topic, mutation->slices->data, mutation->slices->length, mutation->flags,
                                  mutation->result.receipts, error);
@@ -153,6 +173,42 @@ static enum walrus_code append_to_topics(struct service *service, const struct m
     return code;
 }
 
+static enum walrus_code find_commit(struct service *service, const struct service_batch_entry *entry,
+                                    struct walrus_commit *commit, struct walrus_error *error)
+{
+    const uint8_t *bytes = entry->data;
+    if (entry->length < COMMIT_OFFSET_BYTES)
+        return service_fail(error, WALRUS_E_INVALID, EINVAL, "cannot commit offsets: an entry has no offset");
+    commit->offset = (int64_t)wire_load64(bytes);
+    commit->text = (struct walrus_slice){bytes + COMMIT_OFFSET_BYTES, entry->length - COMMIT_OFFSET_BYTES};
+    return find_topic(service, entry->topic, &commit->topic, error);
+}
+
+static enum walrus_code commit_offsets(struct service *service, const struct mutation *mutation)
+{
+    struct walrus_error *error = mutation->result.error;
+    struct walrus_commit *commits = calloc(mutation->count + 1, sizeof *commits);
+    struct walrus_group_info group;
+    bool keeps_more = false;
+    if (commits == NULL)
+        return service_fail_memory(error, "commit offsets");
+    bool is_new = walrus_group_find(service->log, mutation->name, &group, NULL) != WALRUS_OK;
+    enum walrus_code code = WALRUS_OK;
+    for (size_t i = 0; code == WALRUS_OK && i < mutation->count; i++)
+        code = find_commit(service, &mutation->batch[i], &commits[i], error);
+    if (code == WALRUS_OK)
+        code = walrus_offsets_commit(service->log, mutation->name, mutation->sequence, commits, mutation->count,
+                                     &keeps_more, error);
+    for (size_t i = 0; i < mutation->count && commits[i].topic != NULL; i++)
+        release_topic(mutation->batch[i].topic, commits[i].topic);
+    free(commits);
+    if (mutation->result.number != NULL)
+        *mutation->result.number = keeps_more;
+    if (is_new && walrus_group_find(service->log, mutation->name, &group, NULL) == WALRUS_OK)
+        service_tell_applied(service, &(struct mutation){.kind = MUTATION_GROUP_CREATE, .name = mutation->name});
+    return code;
+}
+
 static enum walrus_code create_topic(struct service *service, const struct mutation *mutation)
 {
     struct walrus_error *error = mutation->result.error;
@@ -204,6 +260,37 @@ static enum walrus_code change_node(struct walrus_log *log, const struct mutatio
     return walrus_change_attributes(log, mutation->name, attributes_of(mutation), mutation->flags, error);
 }
 
+static void forget_deleted(struct service *service, const char *topic, const char *group)
+{
+    last_consumers_forget(service->last_consumers, topic, group);
+    /* A replica that restarts cannot open these handles again, so no replica keeps them. */
+    if (!service->backend->applies_inline)
+        holders_close_deleted(service->holders, topic, group);
+}
+
+struct expiry {
+    struct service *service;
+    uint64_t count;
+};
+
+static void tell_expired(const char *group, void *context)
+{
+    struct expiry *expiry = context;
+    expiry->count++;
+    forget_deleted(expiry->service, NULL, group);
+    service_tell_applied(expiry->service, &(struct mutation){.kind = MUTATION_GROUP_DELETE, .name = group});
+}
+
+static enum walrus_code expire_groups(struct service *service, const struct mutation *mutation)
+{
+    struct expiry expiry = {.service = service};
+    enum walrus_code code =
+        walrus_groups_expire(service->log, mutation->lease_ms, tell_expired, &expiry, mutation->result.error);
+    if (mutation->result.number != NULL)
+        *mutation->result.number = expiry.count;
+    return code;
+}
+
 static enum walrus_code execute(struct service *service, struct mutation *mutation, uint64_t *affected)
 {
     struct walrus_error *error = mutation->result.error;
@@ -222,6 +309,15 @@ static enum walrus_code execute(struct service *service, struct mutation *mutati
         return walrus_consumers_expire(log, error);
     case MUTATION_APPEND_TOPICS:
         return append_to_topics(service, mutation);
+    case MUTATION_OFFSETS_COMMIT:
+        return commit_offsets(service, mutation);
+    case MUTATION_GROUP_RESERVE:
+        return walrus_group_reserve(log, mutation->name, mutation->sequence, mutation->lease_ms, error);
+    case MUTATION_GROUPS_EXPIRE:
+        return expire_groups(service, mutation);
+    case MUTATION_BROKER_ANNOUNCE:
+        return walrus_broker_announce(log, mutation->id, mutation->name, mutation->lease_ms, mutation->result.number,
+                                      error);
     case MUTATION_SYNC:
         return walrus_sync(log, error);
     case MUTATION_LOG_CONFIGURE:
@@ -266,14 +362,6 @@ static enum walrus_code execute(struct service *service, struct mutation *mutati
     default:
         return service_fail(error, WALRUS_E_INVALID, EINVAL, "cannot %s: no kind given", mutation_name(mutation->kind));
     }
-}
-
-static void forget_deleted(struct service *service, const char *topic, const char *group)
-{
-    last_consumers_forget(service->last_consumers, topic, group);
-    /* A replica that restarts cannot open these handles again, so no replica keeps them. */
-    if (!service->backend->applies_inline)
-        holders_close_deleted(service->holders, topic, group);
 }
 
 static enum walrus_code execute_and_tidy(struct service *service, struct mutation *mutation, uint64_t *affected)

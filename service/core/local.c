@@ -8,6 +8,8 @@
 #include <string.h>
 #include <sys/statvfs.h>
 
+#include <walrus/walrus_broker.h>
+
 #include "service/core/holders.h"
 #include "service/core/last_consumers.h"
 
@@ -89,6 +91,12 @@ static int pass_cursor(const struct walrus_cursor_info *cursor, void *context)
     return query->visit(cursor, query->context);
 }
 
+static int pass_broker(uint64_t node, const char *address, uint64_t epoch, void *context)
+{
+    const struct query *query = context;
+    return query->visit(&(struct service_broker){node, address, epoch}, query->context);
+}
+
 static enum walrus_code get_space(struct service *service, struct service_space *space, struct walrus_error *error)
 {
     struct statvfs disk;
@@ -154,9 +162,25 @@ static enum walrus_code report_group(struct report_walk *walk, struct walrus_top
     return code == WALRUS_E_NOT_FOUND ? WALRUS_OK : code;
 }
 
+static enum walrus_code report_offset(struct report_walk *walk, struct walrus_topic *topic)
+{
+    struct walrus_offset found;
+    struct walrus_error own;
+    enum walrus_code code = walrus_offset_find(topic, walk->query->name, &found, &own);
+    if (code == WALRUS_OK) {
+        const struct service_offset row = {walrus_topic_name(topic), found.offset, found.text};
+        walk->ended = walk->query->visit(&row, walk->query->context) != 0;
+    } else if (code != WALRUS_E_NOT_FOUND && walk->error != NULL) {
+        *walk->error = own;
+    }
+    return code == WALRUS_E_NOT_FOUND ? WALRUS_OK : code;
+}
+
 static enum walrus_code report_cursors(struct report_walk *walk, struct walrus_topic *topic)
 {
     struct walrus_topic_info info;
+    if (walk->query->kind == QUERY_OFFSETS)
+        return report_offset(walk, topic);
     enum walrus_code code = walrus_topic_info(topic, &info, walk->error);
     if (code != WALRUS_OK)
         return code;
@@ -291,6 +315,9 @@ __attribute__((noinline)) static enum walrus_code ask_log(struct service *servic
         return walrus_group_get_queue(log, query->name, query->row, error);
     case QUERY_GROUP_BACKOFF:
         return get_backoff(log, query, error);
+    case QUERY_BROKERS:
+        return walrus_broker_list(log, pass_broker, query, error);
+    case QUERY_OFFSETS:
     case QUERY_CURSOR_REPORTS:
         return cursor_reports(service, query, error);
     case QUERY_TOPIC_REPORTS:

@@ -146,6 +146,7 @@ static const struct row_field group_fields[] = {
     NUMBER(consistency.interval_entries),
     FLAG(consistency_inherited),
     NUMBER(created_ns),
+    FLAG(is_temporary),
 };
 TABLE(group, 40);
 #undef STRUCT

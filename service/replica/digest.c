@@ -5,6 +5,7 @@
 
 #include <isa-l/crc64.h>
 
+#include <walrus/walrus_broker.h>
 #include <walrus/walrus_replica.h>
 #include <walrus/walrus_undo.h>
 
@@ -113,7 +114,7 @@ static int add_group(const struct walrus_group_info *group, void *context)
     if (walk->code == WALRUS_OK)
         walk->code = walrus_group_get_backoff(walk->log, group->name, &backoff_ms, walk->error);
     walk->sum += DIGEST_OF(digest_name(group->name), group->id, group->consistency.mode, queue.job_timeout_ms,
-                           queue.max_deliveries, backoff_ms);
+                           queue.max_deliveries, backoff_ms, group->is_temporary);
     return walk->code != WALRUS_OK;
 }
 
@@ -127,6 +128,9 @@ enum walrus_code digest_log(struct walrus_log *log, uint64_t *digest, struct wal
         code = walrus_group_list(log, add_group, &walk, error);
     if (code == WALRUS_OK && walk.code == WALRUS_OK)
         code = walrus_list(log, "", add_partitions, &(struct namespace_walk){&walk, ""}, error);
-    *digest = walk.sum;
+    uint64_t of_broker = 0;
+    if (code == WALRUS_OK && walk.code == WALRUS_OK)
+        code = walrus_broker_digest(log, &of_broker, error);
+    *digest = walk.sum + of_broker;
     return code != WALRUS_OK ? code : walk.code;
 }

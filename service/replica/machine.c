@@ -11,11 +11,15 @@
 #include "service/core/mutation_codec.h"
 #include "service/replica/digest.h"
 
-/* Kinds that cannot make retention keep more. Every other kind cancels the trims that were computed before it. */
+/*
+ * Kinds that cannot make retention keep more. Every other kind cancels the trims that were computed before it, and so
+ * does a commit that creates a cursor or moves one back.
+ */
 #define ROUTINE_KINDS                                                                                                  \
     (MUTATION_BIT(MUTATION_APPEND) | MUTATION_BIT(MUTATION_APPEND_TOPICS) | MUTATION_BIT(MUTATION_SYNC) |              \
      MUTATION_BIT(MUTATION_TOPIC_SYNC) | MUTATION_BIT(MUTATION_TOPIC_CREATE) | MUTATION_BIT(MUTATION_TOPIC_TRIM) |     \
-     MUTATION_BIT(MUTATION_EXPIRE))
+     MUTATION_BIT(MUTATION_EXPIRE) | MUTATION_BIT(MUTATION_OFFSETS_COMMIT) | MUTATION_BIT(MUTATION_GROUP_RESERVE) |    \
+     MUTATION_BIT(MUTATION_FENCE) | MUTATION_BIT(MUTATION_BROKER_ANNOUNCE))
 
 #define BULK_APPEND_BYTES ((size_t)16 << 10)
 #define WRITE_BACK_BYTES ((uint64_t)4 << 20)
@@ -77,6 +81,26 @@ static enum walrus_code note_appended(struct step *step, uint64_t topic_id, uint
     return sealed < 0 ? service_fail_memory(step->result.error, "seal a segment") : WALRUS_OK;
 }
 
+/* For the kinds that tell the machine a number which the submitter may not have asked for. */
+static enum walrus_code apply_with_number(struct machine *machine, struct mutation *mutation, uint64_t *number)
+{
+    uint64_t *wanted = mutation->result.number;
+    mutation->result.number = number;
+    enum walrus_code code = mutation_apply(machine->service, mutation);
+    mutation->result.number = wanted;
+    if (wanted != NULL)
+        *wanted = *number;
+    return code;
+}
+
+static enum walrus_code apply_commit(struct machine *machine, struct mutation *mutation)
+{
+    uint64_t keeps_more = 0;
+    enum walrus_code code = apply_with_number(machine, mutation, &keeps_more);
+    machine->policy_version += code == WALRUS_OK && keeps_more;
+    return code;
+}
+
 static enum walrus_code apply_append(struct step *step, struct mutation *mutation)
 {
     bool several = mutation->kind == MUTATION_APPEND_TOPICS;
@@ -90,8 +114,9 @@ static enum walrus_code apply_append(struct step *step, struct mutation *mutatio
     if (mutation->result.receipts == NULL)
         mutation->result.receipts = several ? own : &only;
     const struct walrus_receipt *receipts = mutation->result.receipts;
-    enum walrus_code code = mutation_apply(step->machine->service, mutation);
-    if (code == WALRUS_OK && !several)
+    uint64_t is_repeat = 0;
+    enum walrus_code code = apply_with_number(step->machine, mutation, &is_repeat);
+    if (code == WALRUS_OK && !several && !is_repeat)
         code = note_appended(step, mutation->topic->id, receipts->sequence, mutation->count);
     for (size_t i = 0; several && code == WALRUS_OK && i < mutation->count; i++)
         code = note_appended(step, mutation->batch[i].topic->id, receipts[i].sequence, 1);
@@ -111,13 +136,8 @@ static enum walrus_code apply_deletion(struct machine *machine, struct mutation 
 {
     struct walrus_node node = {0};
     uint64_t restorable = 0;
-    uint64_t *wanted = mutation->result.number;
     (void)walrus_lookup(machine->service->log, mutation->name, &node, NULL);
-    mutation->result.number = &restorable;
-    enum walrus_code code = mutation_apply(machine->service, mutation);
-    mutation->result.number = wanted;
-    if (wanted != NULL)
-        *wanted = restorable;
+    enum walrus_code code = apply_with_number(machine, mutation, &restorable);
     if (code == WALRUS_OK && !restorable)
         forget_segments(machine, node.id);
     return code;
@@ -196,6 +216,8 @@ static enum walrus_code apply_decoded(struct step *step, struct mutation *mutati
         return apply_deletion(step->machine, mutation);
     if (mutation->kind == MUTATION_TOPIC_PURGE)
         return apply_purge(step->machine, mutation);
+    if (mutation->kind == MUTATION_OFFSETS_COMMIT)
+        return apply_commit(step->machine, mutation);
     return apply_other(step, mutation);
 }
 

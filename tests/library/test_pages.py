@@ -23,6 +23,7 @@ INCLUDES = """
 #include <walrus/walrus.h>
 #include <walrus/walrus_backup.h>
 #include <walrus/walrus_inspect.h>
+#include <walrus/walrus_broker.h>
 #include <walrus/walrus_metadata.h>
 #include <walrus/walrus_replica.h>
 #include <walrus/walrus_undo.h>

@@ -22,6 +22,7 @@ struct walrus_group_info {
     uint64_t id;      /* never reused in the log; 0: "default" */
     struct walrus_consistency consistency;
     bool consistency_inherited; /* from the log */
+    bool is_temporary;          /* see walrus_offsets_commit(); this was padding before version 0.2.2 */
     uint64_t created_ns;
 };
 

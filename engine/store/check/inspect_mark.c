@@ -372,6 +372,23 @@ static enum walrus_code inspect_queue_file(struct inspection *inspection, struct
     return WALRUS_OK;
 }
 
+/* Likewise for the notes. */
+static enum walrus_code inspect_notes(struct inspection *inspection, struct walrus_error *error)
+{
+    uint64_t invalid = 0;
+    enum walrus_code code = notes_inspect(inspection->io, inspection->log->log_id, &invalid, error);
+    if (code != WALRUS_OK || invalid == 0)
+        return code;
+    struct walrus_item item = {.kind = WALRUS_ITEM_GAP,
+                               .verdict = inspection->mark_clean ? WALRUS_VERDICT_DAMAGED : WALRUS_VERDICT_TORN,
+                               .file = NOTES_NAME,
+                               .segment = WALRUS_NOWHERE};
+    inspection_note(&item, "invalid places: %" PRIu64 "; the next open removes them, and may forget producers and the "
+                           "texts of commits", invalid);
+    inspection_show(inspection, &item);
+    return WALRUS_OK;
+}
+
 enum walrus_code inspect_mark(struct inspection *inspection, struct walrus_error *error)
 {
     struct mark_walk walk = {.inspection = inspection, .log_id = inspection->log->log_id, .holds = true};
@@ -384,5 +401,7 @@ enum walrus_code inspect_mark(struct inspection *inspection, struct walrus_error
     free(bytes);
     if (code == WALRUS_OK)
         code = inspect_queue_file(inspection, error);
+    if (code == WALRUS_OK)
+        code = inspect_notes(inspection, error);
     return walk.failed < 0 ? error_system(error, walk.failed, "compare the segment files with %s", MARK_NAME) : code;
 }

@@ -174,6 +174,49 @@ enum walrus_code checkpoint_switch_locked(struct group_cursor *cursor, struct cu
     return error_prefix(error, code, "save the cursor of '%s' at %" PRIu64, cursor->topic->name, place.sequence);
 }
 
+static void take_back_locked(struct group_cursor *cursor, const struct checkpoint_write *write, bool was_written)
+{
+    if (was_written)
+        put_back_locked(cursor, write->existed || atomic_load(&cursor->lost), write->durable_before);
+    atomic_store(&cursor->durable_sequence, write->durable_before);
+    group_cursor_set_exists_locked(cursor, write->existed);
+}
+
+enum walrus_code checkpoint_begin_locked(struct group_cursor *cursor, struct cursor_place place,
+                                         struct checkpoint_write *write, struct walrus_error *error)
+{
+    *write = (struct checkpoint_write){.existed = atomic_load(&cursor->exists),
+                                       .durable_before = atomic_load(&cursor->durable_sequence)};
+    enum walrus_code code = group_cursor_check_locked(cursor, error);
+    if (code == WALRUS_OK)
+        code = claim_locked(cursor, place.sequence, error);
+    if (code == WALRUS_OK)
+        code = checkpoint_ready_data(cursor, place.sequence, error);
+    if (code == WALRUS_OK)
+        code = ready_slot(cursor, error);
+    bool writes = code == WALRUS_OK;
+    if (writes) {
+        cursor->checkpoint.ahead_record = next_record(cursor, place);
+        code = cursor_file_put(&log_of(cursor)->cursors, cursor->slot, &cursor->checkpoint.ahead_record, &write->ticket,
+                               error);
+    }
+    if (code == WALRUS_OK)
+        atomic_store(&cursor->checkpoint.ahead_state, AHEAD_UNDER_WAY);
+    else
+        take_back_locked(cursor, write, writes);
+    return error_prefix(error, code, "save the cursor of '%s' at %" PRIu64, cursor->topic->name, place.sequence);
+}
+
+void checkpoint_end_locked(struct group_cursor *cursor, const struct checkpoint_write *write, bool is_durable)
+{
+    if (is_durable)
+        took_effect_locked(cursor, &cursor->checkpoint.ahead_record);
+    else
+        take_back_locked(cursor, write, true);
+    atomic_store(&cursor->checkpoint.ahead_state, AHEAD_IDLE);
+    pthread_cond_broadcast(&cursor->checkpoint.ended);
+}
+
 enum walrus_code checkpoint_low_locked(struct group_cursor *cursor, struct walrus_error *error)
 {
     checkpoint_notice_locked(cursor);

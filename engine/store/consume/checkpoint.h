@@ -52,6 +52,21 @@ enum walrus_code checkpoint_locked(struct group_cursor *cursor, struct cursor_pl
 enum walrus_code checkpoint_switch_locked(struct group_cursor *cursor, struct cursor_place place,
                                           struct queue_stream *stream, struct walrus_error *error);
 
+/* A checkpoint in two steps, so that one sync can serve many cursors. */
+struct checkpoint_write {
+    uint64_t ticket; /* for cursor_file_wait() */
+    bool existed;
+    uint64_t durable_before;
+};
+
+/*
+ * Does what checkpoint_locked() does before its sync. After a success the lock may be given up: others wait as for the
+ * worker, until checkpoint_end_locked() says how the sync went.
+ */
+enum walrus_code checkpoint_begin_locked(struct group_cursor *cursor, struct cursor_place place,
+                                         struct checkpoint_write *write, struct walrus_error *error);
+void checkpoint_end_locked(struct group_cursor *cursor, const struct checkpoint_write *write, bool is_durable);
+
 /* Makes the topic's entries below `sequence` durable: nothing may record them as finished before that. */
 enum walrus_code checkpoint_ready_data(struct group_cursor *cursor, uint64_t sequence, struct walrus_error *error);
 

@@ -446,6 +446,18 @@ enum walrus_code cursor_count_missed(struct walrus_cursor *handle, uint64_t *mis
     return WALRUS_OK;
 }
 
+void cursor_take_position_locked(struct group_cursor *cursor, const struct walrus_position *to)
+{
+    while (cursor->keepers) /* whoever it was handed out to: to give it back would move the cursor once more */
+        kept_end_locked(cursor->keepers);
+    outstanding_clear(&cursor->claims.outstanding);
+    cursor_worker_note_lease(cursor, NO_LEASE);
+    cursor->claims.position = *to;
+    /* Until it was durable, retention did not know of it: it may be behind the first retained entry by now. */
+    cursor->settled_first = 0;
+    drop_ahead(cursor);
+}
+
 enum walrus_code cursor_set(struct walrus_cursor *handle, uint64_t sequence, struct walrus_error *error)
 {
     struct group_cursor *cursor = handle->shared;
@@ -463,16 +475,8 @@ enum walrus_code cursor_set(struct walrus_cursor *handle, uint64_t sequence, str
                          cursor->topic->name, to.sequence, atomic_load(&cursor->settled_first));
     else
         code = queue_state_reset_locked(cursor, (struct cursor_place){to.sequence, to.offset}, error);
-    if (code == WALRUS_OK) {
-        while (cursor->keepers) /* whoever it was handed out to: to give it back would move the cursor once more */
-            kept_end_locked(cursor->keepers);
-        outstanding_clear(&cursor->claims.outstanding);
-        cursor_worker_note_lease(cursor, NO_LEASE);
-        cursor->claims.position = to;
-        /* Until it was durable, retention did not know of it: it may be behind the first retained entry by now. */
-        cursor->settled_first = 0;
-        drop_ahead(cursor);
-    }
+    if (code == WALRUS_OK)
+        cursor_take_position_locked(cursor, &to);
     pthread_mutex_unlock(&cursor->lock);
     if (code == WALRUS_OK)
         topic_wake(cursor->topic);

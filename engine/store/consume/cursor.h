@@ -51,4 +51,7 @@ enum walrus_code cursor_fetch_locked(struct group_cursor *cursor, const struct w
 /* New entries were handed out. Needs the lock. */
 void cursor_advance_locked(struct group_cursor *cursor, const struct walrus_position *after);
 
+/* The last step of a set, once the cursor is durable at `to`. Needs the lock. */
+void cursor_take_position_locked(struct group_cursor *cursor, const struct walrus_position *to);
+
 #endif

@@ -8,6 +8,8 @@
 #include "base/error.h"
 #include "store/consume/checkpoint.h"
 #include "store/consume/cursor_worker.h"
+#include "store/consume/leases.h"
+#include "store/consume/offset_notes.h"
 #include "store/consume/queue_state.h"
 #include "store/consume/read_ahead.h"
 #include "store/state/log_state.h"
@@ -104,38 +106,68 @@ static void resume_delays(struct group_cursor *cursor)
     group_cursor_unlock(cursor);
 }
 
-enum walrus_code group_cursor_open(struct walrus_topic *topic, const char *name,
-                                   const struct walrus_consistency *consistency, struct walrus_cursor **cursor,
-                                   struct walrus_error *error)
+enum walrus_code group_cursor_enter(struct walrus_topic *topic, struct group *group, struct walrus_cursor **cursor,
+                                    struct walrus_error *error)
 {
-    struct group *group = group_table_find(log_groups(topic->log), name);
-    if (!group)
-        return group_not_found(name, error);
-    enum walrus_code code = WALRUS_OK;
     struct walrus_cursor *handle = calloc(1, sizeof(*handle));
     if (handle)
         handle->shared = enter(topic, group);
     if (!handle || !handle->shared) {
         free(handle);
-        group_release(group);
         return group_cursor_no_memory(topic, error);
     }
-    handle->has_own = consistency != NULL;
-    if (consistency)
-        handle->own = *consistency;
     /* A group that was deleted meanwhile may have looked at this topic before the cursor was in place. */
     if (atomic_load(&group->deleted)) {
-        group_cursor_close(handle);
-        code = group_not_found(name, error);
-    } else {
+        group_cursor_leave(handle);
+        return group_not_found(group->name, error);
+    }
+    *cursor = handle;
+    return WALRUS_OK;
+}
+
+enum walrus_code group_cursor_open(struct walrus_topic *topic, const char *name,
+                                   const struct walrus_consistency *consistency, struct walrus_cursor **cursor,
+                                   struct walrus_error *error)
+{
+    struct walrus_cursor *handle = NULL;
+    struct group *group = group_table_find(log_groups(topic->log), name);
+    if (!group)
+        return group_not_found(name, error);
+    atomic_fetch_add(&group->handle_count, 1);
+    enum walrus_code code = leases_check_free(topic->log, name, error);
+    if (code == WALRUS_OK && atomic_load(&group->is_committing))
+        code = error_set(error, WALRUS_E_BUSY, 0, "a Kafka client is committing offsets for group '%s'", name);
+    if (code == WALRUS_OK)
+        code = group_cursor_enter(topic, group, &handle, error);
+    if (handle) {
+        handle->has_own = consistency != NULL;
+        if (consistency)
+            handle->own = *consistency;
         resume_delays(handle->shared);
         *cursor = handle;
+    } else {
+        atomic_fetch_sub(&group->handle_count, 1);
     }
     group_release(group);
     return code;
 }
 
 void group_cursor_close(struct walrus_cursor *handle)
+{
+    struct walrus_log *log = handle->shared->topic->log;
+    struct group *group = handle->shared->group;
+    group_acquire(group);
+    pthread_mutex_lock(&handle->shared->lock);
+    offset_notes_drop_stale_locked(handle->shared);
+    pthread_mutex_unlock(&handle->shared->lock);
+    group_cursor_leave(handle);
+    if (log->read_only_errno == 0 && leases_note_use(log, group))
+        (void)notes_sync(&log->notes, NULL); /* the next sync tries again */
+    atomic_fetch_sub(&group->handle_count, 1);
+    group_release(group);
+}
+
+void group_cursor_leave(struct walrus_cursor *handle)
 {
     struct group_cursor *cursor = handle->shared;
     struct walrus_topic *topic = cursor->topic;
@@ -239,8 +271,10 @@ static enum walrus_code forget(struct walrus_topic *topic, void *group, struct w
 
 enum walrus_code cursors_delete_group(struct walrus_log *log, const char *name, struct walrus_error *error)
 {
-    struct group *group;
-    enum walrus_code code = groups_delete(log, name, &group, error);
+    struct group *group = NULL;
+    enum walrus_code code = leases_check_free(log, name, error);
+    if (code == WALRUS_OK)
+        code = groups_delete(log, name, &group, error);
     if (code != WALRUS_OK)
         return code;
     /* Cursors on topics that are themselves deleted, and kept by open handles only, go with those. */
@@ -277,6 +311,7 @@ static enum walrus_code delete_existing(struct walrus_topic *topic, struct group
         outstanding_clear(&cursor->claims.outstanding);
         cursor->claims.position = (struct walrus_position){0};
         queue_state_forget_locked(cursor);
+        offset_notes_drop_stale_locked(cursor);
         cursor->settled_first = 0;
         cursor->overtaken_entries = 0;
         cursor->checkpoint.durable_block = 0;

@@ -10,6 +10,11 @@ enum walrus_code group_cursor_open(struct walrus_topic *topic, const char *group
                                    struct walrus_error *error);
 void group_cursor_close(struct walrus_cursor *cursor);
 
+/* The same for a commit: the handle does not count as one of the group's consumers. */
+enum walrus_code group_cursor_enter(struct walrus_topic *topic, struct group *group, struct walrus_cursor **cursor,
+                                    struct walrus_error *error);
+void group_cursor_leave(struct walrus_cursor *cursor);
+
 /* For recovery: adds the cursor that a slot describes. `lost`: the slot is damaged. */
 enum walrus_code group_cursor_restore(struct walrus_topic *topic, struct group *group, uint64_t slot,
                                       const struct cursor_record *record, bool lost, struct walrus_error *error);

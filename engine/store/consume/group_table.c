@@ -67,6 +67,7 @@ static void record_of_group(const struct group *group, enum catalog_record_type 
         record->consistency_interval = own.interval_entries;
     }
     record->has_stood = group->has_stood;
+    record->is_temporary = group->is_temporary && type == CATALOG_GROUP_CREATED;
     if (type == CATALOG_GROUP_CREATED)
         memcpy(record->name, group->name, strlen(group->name) + 1);
     if (type == CATALOG_GROUP_CHANGED)
@@ -145,6 +146,7 @@ void group_release(struct group *group)
 {
     if (atomic_fetch_sub(&group->references, 1) != 1)
         return;
+    pthread_mutex_destroy(&group->commit_lock);
     free(group->queue);
     free(group);
 }
@@ -232,6 +234,7 @@ static struct group *add_locked(struct group_table *table, const char *name, uin
         free(group);
         return NULL;
     }
+    pthread_mutex_init(&group->commit_lock, NULL);
     table->count++;
     (void)count_use(table, group, true, 0);
     return group;
@@ -256,6 +259,8 @@ enum walrus_code group_table_init(struct group_table *table, struct walrus_error
     memset(table, 0, sizeof(*table));
     pthread_mutex_init(&table->lock, NULL);
     pthread_mutex_init(&table->use_lock, NULL);
+    pthread_mutex_init(&table->lease_lock, NULL);
+    pthread_mutex_init(&table->create_lock, NULL);
     pthread_mutex_init(&table->cursors_lock, NULL);
     queue_file_init(&table->queue);
     struct group *group = add_locked(table, DEFAULT_GROUP_NAME, DEFAULT_GROUP_ID);
@@ -275,6 +280,8 @@ void group_table_fini(struct group_table *table)
     queue_file_fini(&table->queue);
     pthread_mutex_destroy(&table->cursors_lock);
     pthread_mutex_destroy(&table->use_lock);
+    pthread_mutex_destroy(&table->lease_lock);
+    pthread_mutex_destroy(&table->create_lock);
     pthread_mutex_destroy(&table->lock);
 }
 
@@ -327,6 +334,7 @@ static enum walrus_code take_created(struct group_table *table, const struct cat
     if (!group)
         return no_memory(error);
     group->created_ns = record->time_ns;
+    group->is_temporary = record->is_temporary != 0;
     atomic_store(&group->consistency, consistency_of_record(record));
     set_has_stood_locked(table, group, record->has_stood);
     return WALRUS_OK;
@@ -403,7 +411,7 @@ static uint64_t new_id(struct walrus_log *log)
 }
 
 enum walrus_code groups_create(struct walrus_log *log, const char *name, const struct walrus_consistency *consistency,
-                               struct walrus_error *error)
+                               bool is_temporary, struct walrus_error *error)
 {
     struct group_table *table = log_groups(log);
     struct catalog_record record;
@@ -417,6 +425,8 @@ enum walrus_code groups_create(struct walrus_log *log, const char *name, const s
         code = no_memory(error);
     if (code == WALRUS_OK) {
         group->pending = true;
+        group->is_temporary = is_temporary;
+        set_has_stood_locked(table, group, is_temporary); /* it waits for no topic that it has not committed on */
         atomic_store(&group->consistency, pack(consistency));
         record_of_group(group, CATALOG_GROUP_CREATED, &record);
         code = catalog_append(&log->catalog, &record, &ticket, error);
@@ -582,7 +592,7 @@ static bool take_snapshot(struct group_table *table, struct snapshot *snapshot)
 
 static void describe(const struct walrus_log *log, const struct group *group, struct walrus_group_info *info)
 {
-    *info = (struct walrus_group_info){.id = group->id, .created_ns = group->created_ns};
+    *info = (struct walrus_group_info){.id = group->id, .is_temporary = group->is_temporary, .created_ns = group->created_ns};
     info->consistency_inherited = !group_own_consistency(group, &info->consistency);
     if (info->consistency_inherited)
         info->consistency = log->options.consistency;

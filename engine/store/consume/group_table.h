@@ -33,6 +33,10 @@ struct group {
     _Atomic uint64_t consistency; /* of its own: group_own_consistency(); changed under the table's lock */
     _Atomic uint32_t backoff_ms;  /* 0: none; changed under the table's lock */
     _Atomic bool deleted;
+    bool is_temporary;             /* constant: a commit made it */
+    _Atomic uint32_t handle_count; /* on all topics, with those that are being opened; a commit's do not count */
+    _Atomic bool is_committing;    /* changed under commit_lock */
+    pthread_mutex_t commit_lock;   /* held over a commit; before all other locks */
     uint64_t cursor_count; /* of topics on which it stands; guarded by use_lock of the table */
     bool counts;           /* likewise: it is not "default", and not dropped */
     bool has_stood;        /* likewise: on a topic, which is on record; changed under the table's lock, too */
@@ -69,6 +73,8 @@ struct group_table {
     pthread_mutex_t cursors_lock; /* no other lock is taken under it */
     struct cursor_link *cursors;  /* of all groups on all topics */
     struct queue_file queue;
+    pthread_mutex_t lease_lock;  /* over a change of the notes in leases.c; before the groups lock */
+    pthread_mutex_t create_lock; /* held while a commit creates its group; likewise */
 };
 
 /* Makes the group "default". */
@@ -112,7 +118,7 @@ void group_queue_settings(struct group_table *table, const struct group *group, 
 
 /* The calls of walrus_consume.h, arguments checked. */
 enum walrus_code groups_create(struct walrus_log *log, const char *name, const struct walrus_consistency *consistency,
-                               struct walrus_error *error);
+                               bool is_temporary, struct walrus_error *error);
 enum walrus_code groups_configure(struct walrus_log *log, const char *name,
                                   const struct walrus_consistency *consistency, struct walrus_error *error);
 enum walrus_code groups_set_queue(struct walrus_log *log, const char *name,

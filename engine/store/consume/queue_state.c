@@ -282,6 +282,12 @@ enum walrus_code queue_state_reset_locked(struct group_cursor *cursor, struct cu
     return code;
 }
 
+bool queue_state_is_blank_locked(const struct group_cursor *cursor)
+{
+    return !cursor->checkpoint.stream && !cursor->claims.outstanding.root && cursor->queue.unsaved == 0 &&
+           !has_totals(totals_of(cursor));
+}
+
 void queue_state_forget_locked(struct group_cursor *cursor)
 {
     struct cursor_queue *queue = &cursor->queue;

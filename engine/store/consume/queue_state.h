@@ -57,4 +57,7 @@ void queue_state_forget_locked(struct group_cursor *cursor);
 /* Returns the number of missed entries and resets it. Can be called at any time. */
 uint64_t queue_state_take_missed_locked(struct group_cursor *cursor);
 
+/* Whether the slot says all about the cursor: it has no claims, records or totals. */
+bool queue_state_is_blank_locked(const struct group_cursor *cursor);
+
 #endif

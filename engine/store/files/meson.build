@@ -3,6 +3,7 @@ store_sources += files(
   'cursor_file.c',
   'file_names.c',
   'journal.c',
+  'notes.c',
   'rollback.c',
   'sabotage.c',
   'segment_set.c',

@@ -22,6 +22,7 @@
 #include "store/log/recovery.h"
 #include "store/topic/sync.h"
 #include "store/topic/watch.h"
+#include "store/write/producers.h"
 
 /* ---- open ---- */
 
@@ -130,17 +131,20 @@ struct walrus_log *log_allocate(void)
         struct group_table groups;
         struct cursor_worker cursor_worker;
         struct read_ahead read_ahead;
+        struct producer_table producers;
     } *whole = calloc(1, sizeof(*whole));
     if (!whole)
         return NULL;
     whole->log.groups = &whole->groups;
     whole->log.cursor_worker = &whole->cursor_worker;
     whole->log.read_ahead = &whole->read_ahead;
+    whole->log.producers = &whole->producers;
     return &whole->log;
 }
 
 static void detach_topic(struct walrus_topic *topic)
 {
+    producers_detach(topic);
     group_cursors_destroy(topic);
     watch_list_destroy(atomic_load(&topic->watches));
 }
@@ -149,6 +153,7 @@ static void write_mark(struct walrus_log *log)
 {
     struct walrus_error ignored; /* the mark before this one stays; the next try comes with the next blocks */
     (void)clean_mark_write(log, false, &ignored);
+    (void)producers_save(log, false, &ignored);
 }
 
 static void free_log(struct walrus_log *log)
@@ -168,6 +173,8 @@ static void release_parts(struct walrus_log *log)
 {
     topic_table_fini(&log->names);
     group_table_fini(log_groups(log));
+    producers_fini(log->producers);
+    notes_fini(&log->notes);
     cursor_worker_fini(log_cursor_worker(log));
     read_ahead_fini(log_read_ahead(log));
     segment_set_fini(&log->segments);
@@ -237,6 +244,8 @@ static enum walrus_code open_on(struct io *io, const struct walrus_options *opti
         free_log(made);
         return code;
     }
+    notes_init(&made->notes, io, &made->syncs, is_replica);
+    producers_init(made->producers);
     cursor_worker_init(log_cursor_worker(made));
     read_ahead_init(log_read_ahead(made));
     journal_init(&made->journal, io, options->journal_bytes, &made->syncs);
@@ -320,6 +329,13 @@ static enum walrus_code persist_cursors(struct walrus_topic *topic, void *contex
     return cursors_persist(topic, error);
 }
 
+/* On a full disk the next open replays the producers. The file may have a torn end then, so no clean mark follows. */
+static enum walrus_code save_notes(struct walrus_log *log, struct walrus_error *error)
+{
+    enum walrus_code code = producers_save(log, true, error);
+    return code == WALRUS_OK ? notes_close(&log->notes, error) : code;
+}
+
 /* All that a close writes. */
 static enum walrus_code leave_clean(struct walrus_log *log, struct walrus_error *error)
 {
@@ -333,9 +349,12 @@ static enum walrus_code leave_clean(struct walrus_log *log, struct walrus_error 
     enum walrus_code cursors =
         topic_table_each(&log->names, persist_cursors, NULL, code == WALRUS_OK ? error : &second);
     code = code == WALRUS_OK ? cursors : code;
+    enum walrus_code noted = code == WALRUS_OK ? save_notes(log, &second) : WALRUS_OK;
+    if (noted != WALRUS_OK && noted != WALRUS_E_NO_SPACE)
+        code = error_pass(error, noted, &second);
     if (code == WALRUS_OK)
         code = journal_clear(&log->journal, error);
-    if (code == WALRUS_OK) {
+    if (code == WALRUS_OK && noted == WALRUS_OK) {
         segment_set_unreserve(&log->segments);
         clean_mark_close(log);
     }

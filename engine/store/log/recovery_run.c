@@ -17,6 +17,7 @@
 #include "store/retain/retention.h"
 #include "store/retain/unlinked.h"
 #include "store/topic/log_settings.h"
+#include "store/write/producers.h"
 
 /* The catalogue is rewritten when so many of its records say nothing any more. */
 #define REWRITE_DEAD_MIN 1024u
@@ -365,6 +366,24 @@ static enum walrus_code make_durable(struct recovery *recovery, struct walrus_er
     return code == WALRUS_OK ? segment_set_sync(&log->segments, error) : code;
 }
 
+static enum walrus_code load_notes(struct recovery *recovery, struct walrus_error *error)
+{
+    struct walrus_log *log = recovery->log;
+    uint64_t invalid = 0;
+    enum walrus_code code = notes_load(&log->notes, log->log_id, recovery->mark.clean, &invalid, error);
+    /* After a crash they may be writes that never finished. */
+    bool has_damage = invalid > 0 && recovery->mark.clean;
+    if (code == WALRUS_OK && has_damage)
+        recovery_note(recovery, &log->findings.damages,
+                      "%s: damaged records were dropped; producers and the texts of commits may be forgotten",
+                      NOTES_NAME);
+    if (code == WALRUS_OK)
+        code = producers_load(log, has_damage, error);
+    if (code == WALRUS_OK)
+        (void)notes_sync(&log->notes, NULL); /* a full disk can be opened, and the next sync tries again */
+    return code;
+}
+
 void recovery_fini(struct recovery *recovery)
 {
     recovery_free_nodes(recovery);
@@ -396,6 +415,8 @@ enum walrus_code recovery_run(struct walrus_log *log, struct walrus_error *error
     /* Only now: it trusts the dead-letter copies that it finds. */
     if (code == WALRUS_OK)
         code = recovery_load_queues(&recovery, error);
+    if (code == WALRUS_OK)
+        code = load_notes(&recovery, error);
     if (code == WALRUS_OK)
         restore_undo(&recovery);
     bool rewrite = code == WALRUS_OK && should_rewrite(&recovery);

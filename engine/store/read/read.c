@@ -141,6 +141,7 @@ struct reading {
     uint64_t sequence; /* of the next entry */
     uint64_t offset;
     size_t metadata_bytes;
+    bool shows_producers;
     bool full; /* the limits allow no more */
 };
 
@@ -182,7 +183,11 @@ static uint64_t left_in_block(const struct entry_place *at)
 static void take_metadata(struct reading *reading, uint8_t *record, size_t extension)
 {
     bool is_metadata = (record[RECORD_AT_FLAGS] & RECORD_HAS_METADATA) != 0;
-    reading->metadata_bytes += metadata_unpack(record + RECORD_HEADER_BYTES + extension, is_metadata ? extension : 0);
+    uint8_t *payload = record + RECORD_HEADER_BYTES + extension;
+    size_t length = metadata_unpack(payload, is_metadata ? extension : 0);
+    if (length >= METADATA_PRODUCER_BYTES && !reading->shows_producers)
+        length = metadata_hide_producer(payload);
+    reading->metadata_bytes += length;
     reading->full = reading->metadata_bytes > read_limits_metadata(reading->limits);
 }
 
@@ -399,11 +404,12 @@ static bool pass_gap(const struct walrus_topic *topic, struct topic_view *view, 
     return passed;
 }
 
-enum walrus_code topic_read_entries(struct walrus_topic *topic, struct walrus_position *position,
-                                    const struct walrus_read_limits *limits, struct walrus_entries *entries,
-                                    struct walrus_error *error)
+static enum walrus_code read_entries(struct walrus_topic *topic, struct walrus_position *position,
+                                     const struct walrus_read_limits *limits, bool shows_producers,
+                                     struct walrus_entries *entries, struct walrus_error *error)
 {
     struct reading reading = {.topic = topic,
+                              .shows_producers = shows_producers,
                               .limits = limits,
                               .entries = entries,
                               .sequence = position->sequence,
@@ -440,4 +446,18 @@ enum walrus_code topic_read_entries(struct walrus_topic *topic, struct walrus_po
     }
     read_leave(topic, &reading.at);
     return code;
+}
+
+enum walrus_code topic_read_entries(struct walrus_topic *topic, struct walrus_position *position,
+                                    const struct walrus_read_limits *limits, struct walrus_entries *entries,
+                                    struct walrus_error *error)
+{
+    return read_entries(topic, position, limits, false, entries, error);
+}
+
+enum walrus_code topic_read_with_producers(struct walrus_topic *topic, struct walrus_position *position,
+                                           const struct walrus_read_limits *limits, struct walrus_entries *entries,
+                                           struct walrus_error *error)
+{
+    return read_entries(topic, position, limits, true, entries, error);
 }

@@ -48,6 +48,11 @@ enum walrus_code read_damaged(struct walrus_topic *topic, const struct block *bl
 enum walrus_code read_failed(struct walrus_topic *topic, const struct block *block, uint64_t place, uint64_t sequence,
                              int rc, struct walrus_error *error);
 
+/* As the next, but the metadata keeps the field of a producer. */
+enum walrus_code topic_read_with_producers(struct walrus_topic *topic, struct walrus_position *position,
+                                           const struct walrus_read_limits *limits, struct walrus_entries *entries,
+                                           struct walrus_error *error);
+
 /* walrus_read_entries(), arguments checked. */
 enum walrus_code topic_read_entries(struct walrus_topic *topic, struct walrus_position *position,
                                     const struct walrus_read_limits *limits, struct walrus_entries *entries,

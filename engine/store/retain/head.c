@@ -10,6 +10,7 @@
 #include "store/files/sabotage.h"
 #include "store/read/seek.h"
 #include "store/topic/sync.h"
+#include "store/write/producers.h"
 
 static bool is_under_way(const struct head_move *move)
 {
@@ -161,6 +162,8 @@ void head_move_up(struct walrus_log *log, struct head_move *moves, size_t move_c
         moves[i].moves = moves[i].sequence >= moves[i].topic->first.sequence;
         if (moves[i].moves)
             make_durable(&moves[i]);
+        if (is_under_way(&moves[i]))
+            producers_before_trim(moves[i].topic, moves[i].sequence);
     }
     put_on_record(log, moves, move_count);
     if (SABOTAGED(blocks_before_head))

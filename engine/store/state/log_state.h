@@ -14,6 +14,7 @@
 #include "store/files/catalog.h"
 #include "store/files/cursor_file.h"
 #include "store/files/journal.h"
+#include "store/files/notes.h"
 #include "store/files/segment_set.h"
 #include "store/state/batch_order.h"
 #include "store/state/flusher.h"
@@ -112,6 +113,8 @@ struct walrus_log {
     struct segment_set segments;
     struct cursor_file cursors;
     struct topic_table names;
+    struct notes notes;
+    struct producer_table *producers;
     struct group_table *groups;
     struct cursor_worker *cursor_worker;
     struct read_ahead *read_ahead;

@@ -118,6 +118,13 @@ struct topic_dirty {
     size_t capacity;
 };
 
+/* A topic that has had a producer's batch since the log was last closed (write/producers.h). */
+struct topic_producers {
+    _Atomic bool is_listed;
+    _Atomic uint64_t replay_from;     /* as in its durable NOTE_REPLAY */
+    struct walrus_topic *prev, *next; /* lock of the producers */
+};
+
 struct walrus_topic {
     struct walrus_log *log;
     uint64_t id;
@@ -169,6 +176,7 @@ struct walrus_topic {
 
     struct topic_undo undo;
     struct janitor_note janitor;
+    struct topic_producers producers;
 };
 
 #endif

@@ -220,12 +220,22 @@ enum walrus_code append_allow_metadata(struct walrus_log *log, unsigned flags, s
     return catalog_require(&log->catalog, FORMAT_METADATA, error);
 }
 
+enum walrus_code append_admit(struct walrus_topic *topic, const struct append_turn *turn, struct producer_turn *producer,
+                              struct walrus_error *error)
+{
+    if (!producer)
+        return WALRUS_OK;
+    producer->must_be_durable = turn->wait_durable;
+    return producers_admit(topic, producer, error);
+}
+
 struct new_entry {
     struct walrus_slice payload;
     uint8_t *head; /* room for the record's header, and after it the extension */
     size_t extension_bytes;
     append_announce *announce; /* may be NULL */
     void *context;
+    struct producer_turn *producer; /* may be NULL */
 };
 
 /* Where an entry goes. A block that is made for it is written together with it, and in the topic only then. */
@@ -328,7 +338,7 @@ static enum walrus_code append_one(struct walrus_topic *topic, const struct new_
     struct append_place at;
     uint64_t need = record_bytes(extension + length);
     uint64_t time_ns = topic_tick(topic);
-    if (extension > 0)
+    if (extension > 0 && (code = append_admit(topic, &turn, entry->producer, error)) == WALRUS_OK)
         code = append_allow_metadata(topic->log, flags, error);
     if (code == WALRUS_OK && entry->announce)
         code = entry->announce(topic->writer.next_sequence, time_ns, entry->context, error);
@@ -378,6 +388,8 @@ static enum walrus_code append_one(struct walrus_topic *topic, const struct new_
     }
 
     struct walrus_receipt got = {.sequence = topic->writer.next_sequence, .offset = topic->writer.next_offset};
+    if (entry->producer)
+        producers_note(topic, entry->producer, got);
     topic->writer.tail_place = at.place + need;
     topic->writer.next_sequence = result.end.sequence;
     topic->writer.next_offset = result.end.offset;
@@ -414,6 +426,15 @@ enum walrus_code topic_append(struct walrus_topic *topic, struct walrus_slice pa
     struct new_entry entry = {.payload = payload, .head = head};
     return metadata.length > 0 ? append_with_metadata(topic, &entry, metadata, flags, pending, receipt, error)
                                : append_one(topic, &entry, flags, pending, receipt, error);
+}
+
+enum walrus_code topic_append_numbered(struct walrus_topic *topic, struct walrus_slice payload,
+                                       struct walrus_slice metadata, struct producer_turn *producer, unsigned flags,
+                                       struct walrus_pending *pending, struct walrus_receipt *receipt,
+                                       struct walrus_error *error)
+{
+    struct new_entry entry = {.payload = payload, .producer = producer};
+    return append_with_metadata(topic, &entry, metadata, flags, pending, receipt, error);
 }
 
 enum walrus_code topic_append_announced(struct walrus_topic *topic, struct walrus_slice payload,

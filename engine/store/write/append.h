@@ -15,6 +15,7 @@
 #include "format/metadata.h"
 #include "store/block/prewrite.h"
 #include "store/topic/topic.h"
+#include "store/write/producers.h"
 
 /* Where a topic stands while the caller holds append_lock. */
 struct append_turn {
@@ -73,6 +74,16 @@ enum walrus_code append_allow_metadata(struct walrus_log *log, unsigned flags, s
 enum walrus_code topic_append(struct walrus_topic *topic, struct walrus_slice payload, struct walrus_slice metadata,
                               unsigned flags, struct walrus_pending *pending, struct walrus_receipt *receipt,
                               struct walrus_error *error);
+
+/* Calls producers_admit() unless `producer` is NULL. Needs append_lock. */
+enum walrus_code append_admit(struct walrus_topic *topic, const struct append_turn *turn, struct producer_turn *producer,
+                              struct walrus_error *error);
+
+/* One entry, whose metadata starts with the producer's field. */
+enum walrus_code topic_append_numbered(struct walrus_topic *topic, struct walrus_slice payload,
+                                       struct walrus_slice metadata, struct producer_turn *producer, unsigned flags,
+                                       struct walrus_pending *pending, struct walrus_receipt *receipt,
+                                       struct walrus_error *error);
 
 /* Told the sequence and time that an entry is about to get, under append_lock. A failure cancels the append. */
 typedef enum walrus_code append_announce(uint64_t sequence, uint64_t time_ns, void *context,

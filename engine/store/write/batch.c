@@ -16,9 +16,9 @@ static void note_runs(const struct batch_plan *plan, const struct batch_part *pa
 }
 
 enum walrus_code topic_append_batch(struct walrus_topic *topic, const struct walrus_slice *entries,
-                                    const struct walrus_slice *metadata, size_t entry_count, unsigned flags,
-                                    struct walrus_pending *pending, struct walrus_receipt *receipt,
-                                    struct walrus_error *error)
+                                    const struct walrus_slice *metadata, size_t entry_count,
+                                    struct producer_turn *producer, unsigned flags, struct walrus_pending *pending,
+                                    struct walrus_receipt *receipt, struct walrus_error *error)
 {
     struct batch_part part = {.topic = topic, .entries = entries, .metadata = metadata, .entry_count = entry_count};
     struct batch_plan plan = {.log = topic->log, .parts = &part, .part_count = 1, .flags = flags};
@@ -28,7 +28,9 @@ enum walrus_code topic_append_batch(struct walrus_topic *topic, const struct wal
     if (code != WALRUS_OK)
         return code;
 
-    code = batch_lay_out(&plan, error);
+    code = append_admit(topic, &part.turn, producer, error);
+    if (code == WALRUS_OK)
+        code = batch_lay_out(&plan, error);
     if (code == WALRUS_OK)
         code = batch_reserve(&plan, 0, error);
     if (code != WALRUS_OK) {
@@ -46,6 +48,8 @@ enum walrus_code topic_append_batch(struct walrus_topic *topic, const struct wal
 
     struct append_result result = {.end = batch_end(&plan, &part)};
     batch_adopt(&plan, &part);
+    if (producer)
+        producers_note(topic, producer, (struct walrus_receipt){part.first_sequence, part.first_offset});
     note_runs(&plan, &part, &result);
     atomic_fetch_add(&topic->log->batches, 1);
     batch_free(&plan);

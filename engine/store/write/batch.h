@@ -12,12 +12,13 @@
 #ifndef WALRUS_STORE_BATCH_H
 #define WALRUS_STORE_BATCH_H
 
-#include "store/topic/topic.h"
+#include "store/write/producers.h"
 
-/* entry_count >= 2; limits were checked. `metadata` is NULL or has an element for each entry. */
+/* entry_count >= 2; limits were checked. `metadata` is NULL or has an element for each entry. `producer` may be
+ * NULL. */
 enum walrus_code topic_append_batch(struct walrus_topic *topic, const struct walrus_slice *entries,
-                                    const struct walrus_slice *metadata, size_t entry_count, unsigned flags,
-                                    struct walrus_pending *pending, struct walrus_receipt *receipt,
-                                    struct walrus_error *error);
+                                    const struct walrus_slice *metadata, size_t entry_count,
+                                    struct producer_turn *producer, unsigned flags, struct walrus_pending *pending,
+                                    struct walrus_receipt *receipt, struct walrus_error *error);
 
 #endif

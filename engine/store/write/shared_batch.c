@@ -381,7 +381,7 @@ static enum walrus_code append_one_topic(struct shared_batch *batch, size_t coun
     struct walrus_slice first = batch->metadata ? batch->metadata[0] : NO_METADATA;
     enum walrus_code code =
         single ? topic_append(topic, batch->slices[0], first, flags, NULL, &next, error)
-               : topic_append_batch(topic, batch->slices, batch->metadata, count, flags, NULL, &next, error);
+               : topic_append_batch(topic, batch->slices, batch->metadata, count, NULL, flags, NULL, &next, error);
     for (size_t i = 0; code == WALRUS_OK && receipts && i < count; i++) {
         receipts[i] = next; /* one topic: the order is the caller's */
         next.sequence++;

@@ -16,6 +16,7 @@ on_backends += {
   'kept': [files('test_kept.c'), ['unit', 'threads']],
 }
 on_memory += {
+  'offsets': files('test_offsets.c'),
   'queue_file': files('test_queue_file.c'),
   'replica_consumers': files('test_replica_consumers.c'),
 }

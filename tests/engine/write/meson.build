@@ -9,4 +9,5 @@ on_backends += {
 on_memory += {
   'flags': files('test_flags.c'),
   'metadata': files('test_metadata.c'),
+  'producers': files('test_producers.c'),
 }

@@ -60,4 +60,12 @@ void test_work_queue(void **state);
 void test_missed_entries(void **state);
 void test_reports(void **state);
 
+/* cases_broker.c */
+void test_partitions(void **state);
+void test_producers(void **state);
+void test_pipelined_batches(void **state);
+void test_commits(void **state);
+void test_reservations(void **state);
+void test_brokers(void **state);
+
 #endif

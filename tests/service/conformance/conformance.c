@@ -132,7 +132,12 @@ int conformance_run(const struct conformance_backend *backend)
         CASE(test_groups),     CASE(test_consuming),           CASE(test_taking),
         CASE(test_work_queue), CASE(test_missed_entries),      CASE(test_reports),
     };
+    const struct CMUnitTest of_brokers[] = {
+        CASE(test_partitions), CASE(test_producers),    CASE(test_pipelined_batches),
+        CASE(test_commits),    CASE(test_reservations), CASE(test_brokers),
+    };
     tested = backend;
     print_message("back end: %s\n", backend->name);
-    return cmocka_run_group_tests_name(backend->name, tests, NULL, NULL);
+    int failed = cmocka_run_group_tests_name(backend->name, tests, NULL, NULL);
+    return backend->is_released ? failed : failed + cmocka_run_group_tests_name(backend->name, of_brokers, NULL, NULL);
 }

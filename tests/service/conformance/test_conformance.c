@@ -69,7 +69,7 @@ int main(void)
     static const struct conformance_backend backends[] = {
         {"local", open_local, close_plainly, NULL},
         {"remote", open_remote, close_remote, served_service},
-        {"remote with released calls", open_remote_released, close_remote, served_service},
+        {"remote with released calls", open_remote_released, close_remote, served_service, true},
         {"queued", queued_backend_open, close_plainly, NULL},
         {"remote to queued", open_remote_queued, close_remote, served_service},
     };

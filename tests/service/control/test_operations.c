@@ -47,6 +47,8 @@ static enum submit_outcome submit(struct service *service, struct mutation *muta
     request_encode(&bytes, &request);
     if ((request.results & RESULT_RECEIPTS) != 0)
         buffer_append(&bytes, "xyz", 3);
+    if (mutation->kind == MUTATION_OFFSETS_COMMIT)
+        buffer_append(&bytes, mutation->batch->data, mutation->batch->length);
     inspect(mutation, &bytes);
     buffer_free(&bytes);
     seen_kinds |= MUTATION_BIT(mutation->kind);
@@ -77,6 +79,24 @@ static void change_cursors(struct service *service)
     (void)service_group_set_queue(service, "g", &queue, NULL);
     (void)service_submit_held(&cursor, &(struct mutation){.kind = MUTATION_TAKE_MISSED}, NULL);
     (void)service_submit_held(&cursor, &(struct mutation){.kind = MUTATION_CURSOR_CLOSE}, NULL);
+}
+
+static void change_broker_state(struct service *service)
+{
+    struct service_batch batch = {.topic = &topic,
+                                  .entries = (struct walrus_slice[]){{"x", 1}, {"yz", 2}},
+                                  .count = 2,
+                                  .has_producer = true,
+                                  .producer = {20, 21, 22}};
+    (void)service_batch_start(&batch, NULL);
+    (void)service_partitions_create(service, "p", NULL, 23, NULL);
+    (void)service_partitions_grow(service, "p", 24, NULL);
+    (void)service_offsets_commit(service, "g", 25, &(struct service_commit){&topic, 26, "text"}, 1, NULL);
+    (void)service_offsets_fence(&topic, 27, NULL);
+    (void)service_group_reserve(service, "r", 28, 29, NULL);
+    (void)service_groups_expire(service, 30, NULL, NULL);
+    (void)service_broker_announce(service, 31, "host:1", 32, NULL, NULL);
+    (void)service_submit(service, &(struct mutation){.kind = MUTATION_RETIRE, .name = "n", .ticket = 33}, NULL);
 }
 
 /* Submits every kind that a client may ask for, with no argument left at 0. */
@@ -115,6 +135,7 @@ static void change_everything(void)
     (void)service_cursors_forget_damaged(service, NULL, NULL);
     (void)service_submit(service, &(struct mutation){.kind = MUTATION_EXPIRE}, NULL);
     change_cursors(service);
+    change_broker_state(service);
     assert_int_equal(seen_kinds, ALL_KINDS & ~NOT_FOR_CLIENTS);
     OK(service_close(service, NULL));
 }
@@ -186,7 +207,7 @@ static void test_rights(void **state)
     const uint64_t writes = BIT(APPEND) | BIT(APPEND_TOPICS) | BIT(NAMESPACE_CREATE) | BIT(TOPIC_CREATE) |
                             BIT(CURSOR_READ) | BIT(CURSOR_TAKE) | BIT(ACKNOWLEDGE) | BIT(CURSOR_SET) |
                             BIT(CURSOR_SKIP) | BIT(TAKE_JOBS) | BIT(REJECT) | BIT(RELEASE) | BIT(DEAD_LETTER) |
-                            BIT(CLAIM) | BIT(TAKE_MISSED) | BIT(DELAY) | BIT(EXTEND);
+                            BIT(CLAIM) | BIT(TAKE_MISSED) | BIT(DELAY) | BIT(EXTEND) | BIT(OFFSETS_COMMIT) | BIT(FENCE);
     (void)state;
     assert_int_equal(kinds_allowed_by(RIGHT_READ), harmless);
     assert_int_equal(kinds_allowed_by(RIGHT_WRITE), harmless | writes);

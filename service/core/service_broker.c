@@ -1,4 +1,4 @@
-/* broker.c - the calls of broker.h. Appends in two steps are in service_change.c. */
+/* service_broker.c - the calls of broker.h. Appends in two steps are in service_change.c. */
 #include "service/core/broker.h"
 
 #include <errno.h>

@@ -1,0 +1,113 @@
+/* api_broker.c - committed offsets, reserved groups and brokers. api_append.c has walrus_append_once(). */
+#include <walrus/walrus_broker.h>
+
+#include <string.h>
+
+#include <walrus/walrus_metadata.h>
+
+#include "api/api_consume.h"
+#include "base/error.h"
+#include "format/metadata.h"
+#include "store/consume/leases.h"
+#include "store/consume/offsets.h"
+#include "store/state/log_state.h"
+#include "store/write/producers.h"
+
+bool walrus_item_producer(const struct walrus_item *item, struct walrus_producer *producer, uint32_t *entry_count)
+{
+    return item && item->payload && producer && entry_count &&
+           metadata_producer(metadata_before(item->payload), producer, entry_count);
+}
+
+static enum walrus_code check_commit(const struct walrus_log *log, const struct walrus_commit *commit,
+                                     struct walrus_error *error)
+{
+    const struct walrus_slice *text = &commit->text;
+    if (!commit->topic || commit->topic->log != log)
+        return error_set(error, WALRUS_E_INVALID, 0, "a commit has no topic, or one of another log");
+    if (text->length > WALRUS_COMMIT_TEXT_MAX)
+        return error_set(error, WALRUS_E_TOO_LARGE, 0, "the text of a commit may have at most %u bytes",
+                         WALRUS_COMMIT_TEXT_MAX);
+    if (text->length > 0 && (!text->data || memchr(text->data, '\0', text->length)))
+        return error_set(error, WALRUS_E_INVALID, 0, "the text of a commit is NULL or has a NUL byte");
+    if (atomic_load(&commit->topic->deleted))
+        return error_set(error, WALRUS_E_DELETED, 0, "cannot commit an offset: topic '%s' was deleted",
+                         commit->topic->name);
+    return WALRUS_OK;
+}
+
+enum walrus_code walrus_coordinator_fence(struct walrus_log *log, uint64_t epoch, struct walrus_error *error)
+{
+    if (epoch > INT64_MAX)
+        return error_set(error, WALRUS_E_INVALID, 0, "a coordinator's epoch must be below 2^63");
+    enum walrus_code code = log_check_writable(log, error);
+    return code == WALRUS_OK ? leases_fence(log, epoch, error) : code;
+}
+
+enum walrus_code walrus_offsets_commit(struct walrus_log *log, const char *group, uint64_t epoch,
+                                       const struct walrus_commit *commits, size_t count, bool *keeps_more,
+                                       struct walrus_error *error)
+{
+    if (!commits && count > 0)
+        return error_set(error, WALRUS_E_INVALID, 0, "'commits' must not be NULL");
+    enum walrus_code code = api_check_group_name(group, error);
+    for (size_t i = 0; code == WALRUS_OK && i < count; i++)
+        code = check_commit(log, &commits[i], error);
+    if (code == WALRUS_OK)
+        code = walrus_coordinator_fence(log, epoch, error);
+    return code == WALRUS_OK ? offsets_commit(log, group, commits, count, keeps_more, error) : code;
+}
+
+enum walrus_code walrus_offset_find(struct walrus_topic *topic, const char *group, struct walrus_offset *offset,
+                                    struct walrus_error *error)
+{
+    if (!group || !offset)
+        return error_set(error, WALRUS_E_INVALID, 0, "'group' and 'offset' must not be NULL");
+    return offsets_find(topic, group, offset, error);
+}
+
+enum walrus_code walrus_group_reserve(struct walrus_log *log, const char *group, uint64_t epoch, uint32_t lease_ms,
+                                      struct walrus_error *error)
+{
+    enum walrus_code code = api_check_group_name(group, error);
+    if (code == WALRUS_OK)
+        code = walrus_coordinator_fence(log, epoch, error);
+    return code == WALRUS_OK ? leases_reserve(log, group, lease_ms, error) : code;
+}
+
+enum walrus_code walrus_groups_expire(struct walrus_log *log, uint32_t idle_ms,
+                                      void (*deleted)(const char *group, void *context), void *context,
+                                      struct walrus_error *error)
+{
+    enum walrus_code code = log_check_writable(log, error);
+    return code == WALRUS_OK ? offsets_expire_groups(log, idle_ms, deleted, context, error) : code;
+}
+
+enum walrus_code walrus_broker_announce(struct walrus_log *log, uint64_t node, const char *address, uint32_t lease_ms,
+                                        uint64_t *epoch, struct walrus_error *error)
+{
+    if (node == 0 || !address || strlen(address) > WALRUS_BROKER_ADDRESS_MAX)
+        return error_set(error, WALRUS_E_INVALID, 0,
+                         "a broker needs a node other than 0, and an address of at most %u bytes",
+                         WALRUS_BROKER_ADDRESS_MAX);
+    enum walrus_code code = log_check_writable(log, error);
+    return code == WALRUS_OK ? leases_announce(log, node, address, lease_ms, epoch, error) : code;
+}
+
+enum walrus_code walrus_broker_list(struct walrus_log *log,
+                                    int (*visit)(uint64_t node, const char *address, uint64_t epoch, void *context),
+                                    void *context, struct walrus_error *error)
+{
+    if (!visit)
+        return error_set(error, WALRUS_E_INVALID, 0, "'visit' must not be NULL");
+    return leases_list_brokers(log, visit, context, error);
+}
+
+enum walrus_code walrus_broker_digest(struct walrus_log *log, uint64_t *digest, struct walrus_error *error)
+{
+    if (!digest)
+        return error_set(error, WALRUS_E_INVALID, 0, "'digest' must not be NULL");
+    enum walrus_code code = producers_save(log, false, error);
+    *digest = notes_digest(&log->notes);
+    return code;
+}

@@ -1,0 +1,129 @@
+/*
+ * walrus_broker.h - what a server for Kafka clients keeps in a log: producers, committed offsets, reserved groups, and
+ * the brokers of a cluster.
+ *
+ * All of it is part of a point, so backups and replicas have it. Times are those of the stamp (walrus_replica.h).
+ */
+#ifndef WALRUS_BROKER_H
+#define WALRUS_BROKER_H
+
+#include <walrus/walrus.h>
+#include <walrus/walrus_inspect.h>
+
+#ifdef __cplusplus
+extern "C" {
+#endif
+
+/* ---- producers --------------------------------------------------------------------------------------------------- */
+
+/* A log remembers so many pairs of a topic and a producer. Beyond that, and after a day, it forgets the oldest. */
+#define WALRUS_PRODUCERS_MAX 65536U
+
+struct walrus_producer {
+    uint64_t id;           /* below 2^63 */
+    uint32_t epoch;        /* below 2^31 */
+    uint32_t first_number; /* of the batch's first entry; each entry takes one, and 0 follows 2^31 - 1 */
+};
+
+struct walrus_numbered_batch {
+    struct walrus_producer producer;
+    const struct walrus_slice *entries;
+    const struct walrus_slice *metadata; /* NULL, or an element for each entry */
+    size_t entry_count;                  /* at least 1 */
+    bool is_repeat;                      /* a result: nothing was appended */
+};
+
+/*
+ * Appends as walrus_append_with_metadata() does, unless the batch is one of the producer's last five on this topic.
+ * Such a repeat succeeds with the first receipt, once that batch is as durable as `flags` and the policy ask. A crash
+ * keeps or loses a batch together with its numbers. WALRUS_NONBLOCK is not allowed.
+ *
+ * A new batch has the producer's next number, or a higher epoch and the number 0. An unknown producer may start
+ * anywhere. WALRUS_E_EXISTS for a lower epoch, and WALRUS_E_RANGE for any other number.
+ */
+enum walrus_code walrus_append_once(struct walrus_topic *topic, struct walrus_numbered_batch *batch, unsigned flags,
+                                    struct walrus_pending *pending, struct walrus_receipt *receipt,
+                                    struct walrus_error *error);
+
+/* Whether an item of walrus_inspect(), with its payload, is the first entry of such a batch. Reads never show this. */
+bool walrus_item_producer(const struct walrus_item *item, struct walrus_producer *producer, uint32_t *entry_count);
+
+/* ---- committed offsets ------------------------------------------------------------------------------------------- */
+
+#define WALRUS_COMMIT_TEXT_MAX 4096U
+
+struct walrus_commit {
+    struct walrus_topic *topic;
+    int64_t offset;           /* the group's next entry; the cursor gets the nearest retained sequence */
+    struct walrus_slice text; /* without NUL bytes */
+};
+
+/*
+ * Sets the group's cursors as walrus_cursor_set() does, with one sync; durable on return. A text, or an offset outside
+ * the topic, costs a second sync. A crash may keep some cursors of an unfinished call. If a topic is named twice, the
+ * last commit counts. `*keeps_more` (may be NULL) says whether a cursor was created or moved back.
+ *
+ * A missing group is created as a temporary one, which holds back only the topics on which it has a cursor.
+ * WALRUS_E_BUSY while the group has open handles, and opening one fails likewise during the call. WALRUS_E_DELETED if a
+ * topic is deleted. `epoch` is checked as by walrus_coordinator_fence().
+ */
+enum walrus_code walrus_offsets_commit(struct walrus_log *log, const char *group, uint64_t epoch,
+                                       const struct walrus_commit *commits, size_t count, bool *keeps_more,
+                                       struct walrus_error *error);
+
+struct walrus_offset {
+    int64_t offset;
+    char text[WALRUS_COMMIT_TEXT_MAX + 1];
+};
+
+/*
+ * Gets what was committed, if the cursor has not moved since. Otherwise it gets the group's first unfinished entry and
+ * an empty text. WALRUS_E_NOT_FOUND if there is no such group or cursor.
+ */
+enum walrus_code walrus_offset_find(struct walrus_topic *topic, const char *group, struct walrus_offset *offset,
+                                    struct walrus_error *error);
+
+/*
+ * Reserves a group, which need not exist, for `lease_ms` from now; 0 ends the reservation. Meanwhile
+ * walrus_cursor_open() and walrus_group_delete() fail for it with WALRUS_E_BUSY. So does a lease while the group has
+ * open handles. Only a replica keeps a reservation when it is opened again. `epoch` is checked as below.
+ */
+enum walrus_code walrus_group_reserve(struct walrus_log *log, const char *group, uint64_t epoch, uint32_t lease_ms,
+                                      struct walrus_error *error);
+
+/*
+ * Deletes the temporary groups that have had no commit, reservation or open handle for `idle_ms`, and calls `deleted`
+ * (may be NULL) for each. A use is noted at most once an hour. The call also frees the offsets of deleted groups and
+ * topics.
+ */
+enum walrus_code walrus_groups_expire(struct walrus_log *log, uint32_t idle_ms,
+                                      void (*deleted)(const char *group, void *context), void *context,
+                                      struct walrus_error *error);
+
+/* ---- brokers ----------------------------------------------------------------------------------------------------- */
+
+/* Remembers the highest `epoch` durably. WALRUS_E_EXISTS for a lower one, except 0, which always passes. */
+enum walrus_code walrus_coordinator_fence(struct walrus_log *log, uint64_t epoch, struct walrus_error *error);
+
+#define WALRUS_BROKER_ADDRESS_MAX 300U
+
+/*
+ * Says that `node` (not 0) serves at `address` for `lease_ms` from now; 0 withdraws it. If no coordinator has a running
+ * lease, the node becomes the coordinator. Its epoch is higher than all that the log has seen, and at least the time in
+ * milliseconds. `*epoch` (may be NULL) is the node's epoch if it is the coordinator, and otherwise 0.
+ */
+enum walrus_code walrus_broker_announce(struct walrus_log *log, uint64_t node, const char *address, uint32_t lease_ms,
+                                        uint64_t *epoch, struct walrus_error *error);
+
+/* Calls visit for each broker with a running lease. visit may call the library, and a non-zero return ends the walk. */
+enum walrus_code walrus_broker_list(struct walrus_log *log,
+                                    int (*visit)(uint64_t node, const char *address, uint64_t epoch, void *context),
+                                    void *context, struct walrus_error *error);
+
+/* A checksum of all state of this header, which is equal on replicas that have made the same changes. 0 without any. */
+enum walrus_code walrus_broker_digest(struct walrus_log *log, uint64_t *digest, struct walrus_error *error);
+
+#ifdef __cplusplus
+}
+#endif
+#endif

@@ -1,0 +1,35 @@
+/* leases.h - reserved groups, brokers and the coordinator's epoch, which are all kept in the notes. */
+#ifndef WALRUS_STORE_LEASES_H
+#define WALRUS_STORE_LEASES_H
+
+#include <walrus/walrus_broker.h>
+
+#include "store/consume/group_table.h"
+
+/* The calls of walrus_broker.h, arguments checked. */
+enum walrus_code leases_fence(struct walrus_log *log, uint64_t epoch, struct walrus_error *error);
+enum walrus_code leases_reserve(struct walrus_log *log, const char *group, uint32_t lease_ms,
+                                struct walrus_error *error);
+enum walrus_code leases_announce(struct walrus_log *log, uint64_t node, const char *address, uint32_t lease_ms,
+                                 uint64_t *epoch, struct walrus_error *error);
+enum walrus_code leases_list_brokers(struct walrus_log *log,
+                                     int (*visit)(uint64_t node, const char *address, uint64_t epoch, void *context),
+                                     void *context, struct walrus_error *error);
+
+/* WALRUS_E_BUSY if the group is reserved. It removes a lease that has ended, so that no step of the clock revives it.
+ */
+enum walrus_code leases_check_free(struct walrus_log *log, const char *group, struct walrus_error *error);
+
+/* WALRUS_E_BUSY if the group has open handles. */
+enum walrus_code leases_check_no_handles(const struct group *group, struct walrus_error *error);
+
+/* Notes that a temporary group is in use, at most once an hour, and returns whether it did. It does not sync. */
+bool leases_note_use(struct walrus_log *log, const struct group *group);
+
+/* Whether the group is temporary, and was not used for `idle_ms`. */
+bool leases_group_is_idle(struct walrus_log *log, const struct group *group, uint32_t idle_ms);
+
+/* Removes the reservations that have ended. False without memory. */
+bool leases_sweep(struct walrus_log *log);
+
+#endif

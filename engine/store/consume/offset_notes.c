@@ -1,0 +1,99 @@
+#include "store/consume/offset_notes.h"
+
+#include "base/bytes.h"
+#include "store/state/log_state.h"
+
+_Static_assert(WALRUS_COMMIT_TEXT_MAX == NOTE_TEXT_MAX, "a text fits a note, and a note's text fits the result");
+
+/* The numbers of a NOTE_OFFSET. */
+enum { AT_GENERATION, AT_SEQUENCE, AT_OFFSET, OFFSET_NUMBERS };
+
+static struct note_key key_of(const struct group_cursor *cursor, unsigned twin)
+{
+    return (struct note_key){NOTE_OFFSET + twin, cursor->group->id, cursor->topic->id};
+}
+
+uint64_t offset_notes_sequence_locked(struct group_cursor *cursor)
+{
+    if (!atomic_load(&cursor->exists))
+        return NO_SEQUENCE;
+    group_cursor_settle_locked(cursor);
+    return group_cursor_low_locked(cursor).sequence;
+}
+
+struct twins {
+    struct note notes[2]; /* without texts; the count of a missing one is 0 */
+};
+
+static bool get_twins(const struct group_cursor *cursor, struct twins *twins)
+{
+    *twins = (struct twins){0};
+    bool has_first = notes_get(&cursor->topic->log->notes, key_of(cursor, 0), &twins->notes[0], NULL);
+    return notes_get(&cursor->topic->log->notes, key_of(cursor, 1), &twins->notes[1], NULL) || has_first;
+}
+
+/* The twin that counts for a cursor at `sequence`, or -1. */
+static int valid_twin(const struct twins *twins, uint64_t sequence)
+{
+    const struct note *notes = twins->notes;
+    bool first = notes[0].count > 0 && notes[0].numbers[AT_SEQUENCE] == sequence;
+    bool second = notes[1].count > 0 && notes[1].numbers[AT_SEQUENCE] == sequence;
+    if (first && second)
+        return notes[1].numbers[AT_GENERATION] > notes[0].numbers[AT_GENERATION];
+    return first ? 0 : second ? 1 : -1;
+}
+
+void offset_notes_drop_stale_locked(struct group_cursor *cursor)
+{
+    struct twins twins;
+    if (!get_twins(cursor, &twins))
+        return;
+    int valid = valid_twin(&twins, offset_notes_sequence_locked(cursor));
+    for (int twin = 0; twin < 2; twin++) {
+        if (twin != valid)
+            (void)notes_remove(&cursor->topic->log->notes, key_of(cursor, (unsigned)twin));
+    }
+}
+
+bool offset_notes_read_locked(struct group_cursor *cursor, struct walrus_offset *offset)
+{
+    struct twins twins;
+    struct note note;
+    uint64_t sequence = offset_notes_sequence_locked(cursor);
+    if (sequence == NO_SEQUENCE)
+        return false;
+    int valid = get_twins(cursor, &twins) ? valid_twin(&twins, sequence) : -1;
+    offset->offset = (int64_t)sequence;
+    offset->text[0] = '\0';
+    if (valid >= 0 && notes_get(&cursor->topic->log->notes, key_of(cursor, (unsigned)valid), &note, offset->text))
+        offset->offset = (int64_t)note.numbers[AT_OFFSET];
+    return true;
+}
+
+/* Whether a note would give a cursor at `sequence` a text or another offset. */
+static bool is_special(const struct group_cursor *cursor, const struct twins *twins, uint64_t sequence)
+{
+    char text[NOTE_TEXT_MAX + 1];
+    struct note note;
+    int valid = valid_twin(twins, sequence);
+    return valid >= 0 && notes_get(&cursor->topic->log->notes, key_of(cursor, (unsigned)valid), &note, text) &&
+           (note.text.length > 0 || note.numbers[AT_OFFSET] != sequence);
+}
+
+enum walrus_code offset_notes_put_locked(struct group_cursor *cursor, const struct walrus_commit *commit,
+                                         uint64_t sequence, bool *has_changed, struct walrus_error *error)
+{
+    struct notes *notes = &cursor->topic->log->notes;
+    struct twins twins;
+    (void)get_twins(cursor, &twins);
+    /* A note for the same sequence is outdated by a newer one. Removing it could uncover its twin after a crash. */
+    if (commit->text.length == 0 && (uint64_t)commit->offset == sequence && !is_special(cursor, &twins, sequence))
+        return WALRUS_OK;
+    uint64_t generation = max_u64(twins.notes[0].numbers[AT_GENERATION], twins.notes[1].numbers[AT_GENERATION]) + 1;
+    const struct note note = {.key = key_of(cursor, valid_twin(&twins, offset_notes_sequence_locked(cursor)) == 0),
+                              .count = OFFSET_NUMBERS,
+                              .numbers = {generation, sequence, (uint64_t)commit->offset},
+                              .text = commit->text};
+    *has_changed = true;
+    return notes_put(notes, &note, error);
+}

@@ -1,0 +1,336 @@
+#include "store/consume/offsets.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/bytes.h"
+#include "base/error.h"
+#include "store/consume/checkpoint.h"
+#include "store/consume/cursor.h"
+#include "store/consume/cursor_table.h"
+#include "store/consume/leases.h"
+#include "store/consume/offset_notes.h"
+#include "store/consume/queue_state.h"
+#include "store/read/seek.h"
+#include "store/state/log_state.h"
+#include "store/topic/topic_table.h"
+
+enum walrus_code offsets_find(struct walrus_topic *topic, const char *name, struct walrus_offset *offset,
+                              struct walrus_error *error)
+{
+    struct group *group = group_table_find(log_groups(topic->log), name);
+    if (!group)
+        return group_not_found(name, error);
+    struct group_cursor *cursor = cursors_find(topic, group);
+    enum walrus_code code = WALRUS_E_NOT_FOUND;
+    group_release(group);
+    if (cursor) {
+        pthread_mutex_lock(&cursor->lock);
+        checkpoint_await_locked(cursor);
+        code = offset_notes_read_locked(cursor, offset) ? WALRUS_OK : code;
+        pthread_mutex_unlock(&cursor->lock);
+        group_cursor_release(cursor);
+    }
+    return code == WALRUS_OK ? code : error_set(error, code, 0, "group '%s' has no cursor on '%s'", name, topic->name);
+}
+
+/* ---- committing ---- */
+
+/* The commit for one topic. */
+struct move {
+    const struct walrus_commit *commit;
+    struct walrus_cursor *handle;
+    struct walrus_position to;
+    bool is_needed;
+    bool is_under_way;
+    struct checkpoint_write write;
+};
+
+struct committing {
+    struct walrus_log *log;
+    struct group *group;
+    struct move *moves;
+    size_t count;
+    bool keeps_more;
+    bool needs_notes; /* the result would be wrong without the changes of the notes */
+};
+
+/* By topic, and the last commit of a topic first. */
+static int by_topic(const void *left, const void *right)
+{
+    const struct walrus_commit *a = ((const struct move *)left)->commit;
+    const struct walrus_commit *b = ((const struct move *)right)->commit;
+    if (a->topic->id != b->topic->id)
+        return a->topic->id < b->topic->id ? -1 : 1;
+    return (a < b) - (a > b);
+}
+
+static void list_moves(struct committing *committing, const struct walrus_commit *commits, size_t count)
+{
+    struct move *moves = committing->moves;
+    for (size_t i = 0; i < count; i++)
+        moves[i].commit = &commits[i];
+    qsort(moves, count, sizeof(*moves), by_topic);
+    for (size_t i = 0; i < count; i++) {
+        if (committing->count == 0 || moves[i].commit->topic != moves[committing->count - 1].commit->topic)
+            moves[committing->count++].commit = moves[i].commit;
+    }
+}
+
+static enum walrus_code aim(struct move *move, struct walrus_error *error)
+{
+    struct walrus_topic *topic = move->commit->topic;
+    uint64_t wanted = move->commit->offset > 0 ? (uint64_t)move->commit->offset : 0;
+    enum walrus_code code;
+    do {
+        pthread_mutex_lock(&topic->lock);
+        uint64_t first = max_u64(topic->first.sequence, topic->first.planned);
+        uint64_t sequence = min_u64(max_u64(wanted, first), topic->visible.sequence);
+        pthread_mutex_unlock(&topic->lock);
+        code = topic_seek_sequence(topic, sequence, &move->to, error);
+        if (sequence >= atomic_load(&topic->first.sequence))
+            break;
+    } while (code == WALRUS_E_RANGE);
+    return code;
+}
+
+static enum walrus_code prepare(struct committing *committing, struct move *move, struct walrus_error *error)
+{
+    enum walrus_code code = group_cursor_enter(move->commit->topic, committing->group, &move->handle, error);
+    if (code == WALRUS_OK)
+        code = aim(move, error);
+    if (code != WALRUS_OK)
+        return code;
+    struct group_cursor *cursor = move->handle->shared;
+    pthread_mutex_lock(&cursor->lock);
+    checkpoint_await_locked(cursor);
+    uint64_t present = offset_notes_sequence_locked(cursor);
+    committing->keeps_more |= move->to.sequence < present;
+    move->is_needed = committing->log->is_replica || move->to.sequence != present ||
+                      present != atomic_load(&cursor->durable_sequence) || !queue_state_is_blank_locked(cursor);
+    code = offset_notes_put_locked(cursor, move->commit, move->to.sequence, &committing->needs_notes, error);
+    pthread_mutex_unlock(&cursor->lock);
+    return code;
+}
+
+/* Writes the slot without a sync. A cursor with the state of a work queue takes the longer way of a set. */
+static enum walrus_code try_move(struct move *move, struct walrus_error *error)
+{
+    struct group_cursor *cursor = move->handle->shared;
+    enum walrus_code code = WALRUS_OK;
+    pthread_mutex_lock(&cursor->lock);
+    checkpoint_await_locked(cursor);
+    bool is_plain = !cursor->topic->log->is_replica && queue_state_is_blank_locked(cursor);
+    if (is_plain) {
+        const struct cursor_place place = {move->to.sequence, move->to.offset};
+        code = checkpoint_begin_locked(cursor, place, &move->write, error);
+        move->is_under_way = code == WALRUS_OK;
+    }
+    pthread_mutex_unlock(&cursor->lock);
+    return is_plain ? code : cursor_set(move->handle, move->to.sequence, error);
+}
+
+/* If retention overtakes the target, the cursor goes to the first entry, and the note no longer counts. */
+static enum walrus_code begin_move(struct move *move, struct walrus_error *error)
+{
+    for (;;) {
+        uint64_t before = move->to.sequence;
+        enum walrus_code code = try_move(move, error);
+        if (code != WALRUS_E_RANGE || aim(move, NULL) != WALRUS_OK || move->to.sequence == before)
+            return code;
+    }
+}
+
+/* After a failure the next open may find the cursor at either place, so both notes stay. */
+static void end_move(struct move *move, bool is_durable, bool has_failed)
+{
+    struct group_cursor *cursor = move->handle->shared;
+    pthread_mutex_lock(&cursor->lock);
+    if (move->is_under_way)
+        checkpoint_end_locked(cursor, &move->write, is_durable);
+    if (move->is_under_way && is_durable)
+        cursor_take_position_locked(cursor, &move->to);
+    if (!has_failed)
+        offset_notes_drop_stale_locked(cursor);
+    pthread_mutex_unlock(&cursor->lock);
+    group_cursor_leave(move->handle);
+}
+
+static enum walrus_code move_all(struct committing *committing, struct walrus_error *error)
+{
+    struct walrus_log *log = committing->log;
+    struct move *moves = committing->moves;
+    enum walrus_code code = WALRUS_OK;
+    uint64_t ticket = 0;
+    for (size_t i = 0; code == WALRUS_OK && i < committing->count; i++)
+        code = prepare(committing, &moves[i], error);
+    if (code == WALRUS_OK) {
+        (void)leases_note_use(log, committing->group);
+        /* On a full disk a plain commit must succeed, because it may free entries. */
+        enum walrus_code synced = notes_sync(&log->notes, committing->needs_notes ? error : NULL);
+        code = committing->needs_notes ? synced : WALRUS_OK;
+    }
+    for (size_t i = 0; code == WALRUS_OK && i < committing->count; i++) {
+        code = moves[i].is_needed ? begin_move(&moves[i], error) : WALRUS_OK;
+        ticket = moves[i].is_under_way ? moves[i].write.ticket : ticket;
+    }
+    enum walrus_code waited = WALRUS_OK;
+    if (ticket != 0)
+        waited = cursor_file_wait(&log->cursors, ticket, code == WALRUS_OK ? error : NULL);
+    for (size_t i = 0; i < committing->count && moves[i].handle; i++)
+        end_move(&moves[i], waited == WALRUS_OK, code != WALRUS_OK || waited != WALRUS_OK);
+    return code != WALRUS_OK ? code : waited;
+}
+
+/* An open counts its handle and then looks at is_committing, so one of the two sees the other. */
+static enum walrus_code commit_alone(struct committing *committing, struct walrus_error *error)
+{
+    struct group *group = committing->group;
+    pthread_mutex_lock(&group->commit_lock);
+    atomic_store(&group->is_committing, true);
+    bool is_reserved = leases_check_free(committing->log, group->name, NULL) != WALRUS_OK;
+    enum walrus_code code = is_reserved ? WALRUS_OK : leases_check_no_handles(group, error);
+    if (code == WALRUS_OK)
+        code = move_all(committing, error);
+    atomic_store(&group->is_committing, false);
+    pthread_mutex_unlock(&group->commit_lock);
+    return code;
+}
+
+/* A group that another thread is creating exists, but cannot be found yet. */
+static enum walrus_code find_or_create(struct committing *committing, const char *name, struct walrus_error *error)
+{
+    struct group_table *groups = log_groups(committing->log);
+    struct walrus_error own;
+    committing->group = group_table_find(groups, name);
+    if (committing->group)
+        return WALRUS_OK;
+    pthread_mutex_lock(&groups->create_lock);
+    enum walrus_code code = groups_create(committing->log, name, NULL, true, &own);
+    pthread_mutex_unlock(&groups->create_lock);
+    if (code != WALRUS_OK && code != WALRUS_E_EXISTS)
+        return error_pass(error, code, &own);
+    committing->group = group_table_find(groups, name);
+    return committing->group ? WALRUS_OK
+                             : error_set(error, WALRUS_E_BUSY, 0, "the group is being created or deleted; try again");
+}
+
+enum walrus_code offsets_commit(struct walrus_log *log, const char *group, const struct walrus_commit *commits,
+                                size_t count, bool *keeps_more, struct walrus_error *error)
+{
+    struct committing committing = {.log = log, .moves = calloc(count + 1, sizeof(struct move))};
+    if (!committing.moves)
+        return error_system(error, -ENOMEM, "commit offsets");
+    list_moves(&committing, commits, count);
+    enum walrus_code code = find_or_create(&committing, group, error);
+    if (committing.group) {
+        code = commit_alone(&committing, error);
+        group_release(committing.group);
+    }
+    free(committing.moves);
+    if (keeps_more)
+        *keeps_more = committing.keeps_more;
+    return error_prefix(error, code, "commit the offsets of group '%s'", group);
+}
+
+/* ---- expiry ---- */
+
+struct expiring {
+    struct walrus_log *log;
+    uint32_t idle_ms;
+    void (*deleted)(const char *group, void *context);
+    void *context;
+    enum walrus_code code;
+    struct walrus_error *error;
+};
+
+static int expire_group(const struct walrus_group_info *info, void *context)
+{
+    struct expiring *expiring = context;
+    struct group *group = group_table_find_id(log_groups(expiring->log), info->id);
+    struct walrus_error own;
+    if (!group)
+        return 0;
+    enum walrus_code code = WALRUS_E_BUSY;
+    pthread_mutex_lock(&group->commit_lock);
+    if (leases_group_is_idle(expiring->log, group, expiring->idle_ms))
+        code = cursors_delete_group(expiring->log, info->name, &own);
+    pthread_mutex_unlock(&group->commit_lock);
+    group_release(group);
+    if (code == WALRUS_OK && expiring->deleted)
+        expiring->deleted(info->name, expiring->context);
+    if (code != WALRUS_E_BUSY && code != WALRUS_E_NOT_FOUND)
+        expiring->code = error_pass(expiring->error, code, &own);
+    return expiring->code != WALRUS_OK;
+}
+
+struct id_list {
+    uint64_t *ids;
+    size_t count;
+    size_t room;
+};
+
+static enum walrus_code collect_id(struct walrus_topic *topic, void *context, struct walrus_error *error)
+{
+    struct id_list *list = context;
+    if (list->count == list->room) {
+        uint64_t *grown = reallocarray(list->ids, 2 * list->room + 64, sizeof(*grown));
+        if (!grown)
+            return error_system(error, -ENOMEM, "free the offsets of deleted topics");
+        list->ids = grown;
+        list->room = 2 * list->room + 64;
+    }
+    list->ids[list->count++] = topic->id;
+    return WALRUS_OK;
+}
+
+static int by_value(const void *a, const void *b)
+{
+    return (*(const uint64_t *)a > *(const uint64_t *)b) - (*(const uint64_t *)a < *(const uint64_t *)b);
+}
+
+static bool is_orphan(struct walrus_log *log, const struct id_list *topics, const struct note_key *key)
+{
+    struct group *group = group_table_find_id(log_groups(log), key->first);
+    if (!group)
+        return true;
+    group_release(group);
+    return key->kind != NOTE_GROUP_USED &&
+           (topics->count == 0 || !bsearch(&key->second, topics->ids, topics->count, sizeof(*topics->ids), by_value));
+}
+
+/* The keys come first, so that the topic of each is in the list unless it is deleted. */
+static enum walrus_code remove_orphans(struct walrus_log *log, enum note_kind kind, struct walrus_error *error)
+{
+    struct id_list topics = {0};
+    size_t count = 0;
+    struct note_key *keys = notes_keys(&log->notes, kind, &count);
+    if (!keys)
+        return error_system(error, -ENOMEM, "free the offsets of deleted groups");
+    enum walrus_code code = count > 0 ? topic_table_each(&log->names, collect_id, &topics, error) : WALRUS_OK;
+    if (topics.count > 0)
+        qsort(topics.ids, topics.count, sizeof(*topics.ids), by_value);
+    for (size_t i = 0; code == WALRUS_OK && i < count; i++) {
+        if (is_orphan(log, &topics, &keys[i]))
+            (void)notes_remove(&log->notes, keys[i]);
+    }
+    free(topics.ids);
+    free(keys);
+    return code;
+}
+
+enum walrus_code offsets_expire_groups(struct walrus_log *log, uint32_t idle_ms,
+                                       void (*deleted)(const char *group, void *context), void *context,
+                                       struct walrus_error *error)
+{
+    static const enum note_kind kinds[] = {NOTE_OFFSET, NOTE_OFFSET_TWIN, NOTE_GROUP_USED};
+    struct expiring expiring = {log, idle_ms, deleted, context, WALRUS_OK, error};
+    enum walrus_code code = groups_list(log, expire_group, &expiring, error);
+    if (code == WALRUS_OK)
+        code = expiring.code;
+    for (size_t i = 0; code == WALRUS_OK && i < sizeof(kinds) / sizeof(kinds[0]); i++)
+        code = remove_orphans(log, kinds[i], error);
+    if (code == WALRUS_OK && !leases_sweep(log))
+        code = error_system(error, -ENOMEM, "end reservations");
+    return code == WALRUS_OK ? notes_sync(&log->notes, error) : code;
+}

@@ -1,0 +1,336 @@
+#include "store/files/notes.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#define HASH_NONFATAL_OOM 1
+#include <uthash.h>
+
+#include "base/bytes.h"
+#include "base/checksum.h"
+#include "base/clock.h"
+#include "base/error.h"
+#include "format/file_header.h"
+#include "store/files/rollback.h"
+
+#define CHANGE_BYTES_MAX ((size_t)1 << 20)
+#define COMPACT_MIN_BYTES 65536U
+#define COMPACT_FACTOR 3U
+
+struct stored_note {
+    struct note_key key;
+    UT_hash_handle hh;
+    uint8_t record[];
+};
+
+void notes_init(struct notes *notes, struct io *io, struct sync_figures *figures, bool is_replica)
+{
+    *notes = (struct notes){.io = io, .figures = figures, .is_replica = is_replica, .has_all_changes = !is_replica};
+    pthread_mutex_init(&notes->sync_lock, NULL);
+    pthread_mutex_init(&notes->lock, NULL);
+}
+
+static void close_file(struct notes *notes)
+{
+    if (notes->file)
+        notes->file->ops->close(notes->file);
+    notes->file = NULL;
+}
+
+void notes_fini(struct notes *notes)
+{
+    struct stored_note *stored = notes->table;
+    HASH_CLEAR(hh, notes->table);
+    while (stored) {
+        struct stored_note *next = stored->hh.next;
+        free(stored);
+        stored = next;
+    }
+    close_file(notes);
+    free(notes->changes);
+    pthread_mutex_destroy(&notes->lock);
+    pthread_mutex_destroy(&notes->sync_lock);
+}
+
+/* ---- the table ---- */
+
+static struct stored_note *find_locked(const struct notes *notes, const struct note_key *key)
+{
+    struct stored_note *stored = NULL;
+    /* NOLINTNEXTLINE(clang-analyzer-core.UndefinedBinaryOperatorResult): the hash reads the whole key by bytes */
+    HASH_FIND(hh, notes->table, key, sizeof(*key), stored);
+    return stored;
+}
+
+static void drop_locked(struct notes *notes, struct stored_note *stored)
+{
+    notes->table_bytes -= note_record_length(stored->record);
+    HASH_DEL(notes->table, stored);
+    free(stored);
+}
+
+/* Adds, replaces or removes. False without memory, and then nothing has changed. */
+static bool apply_locked(struct notes *notes, const struct note *note)
+{
+    struct stored_note *old = find_locked(notes, &note->key);
+    if (note->count > 0) {
+        struct stored_note *stored = calloc(1, sizeof(*stored) + note_record_bytes(note));
+        if (!stored)
+            return false;
+        stored->key = note->key;
+        note_record_encode(note, stored->record);
+        HASH_ADD(hh, notes->table, key, sizeof(stored->key), stored);
+        if (!stored->hh.tbl) {
+            free(stored);
+            return false;
+        }
+        notes->table_bytes += note_record_bytes(note);
+    }
+    if (old)
+        drop_locked(notes, old);
+    return true;
+}
+
+/* Leases end with the process, unless replicas share them. */
+static bool is_stored(const struct notes *notes, const struct note_key *key)
+{
+    return notes->is_replica || (key->kind != NOTE_RESERVATION && key->kind != NOTE_BROKER);
+}
+
+static void log_change_locked(struct notes *notes, const struct note *note)
+{
+    size_t needed = notes->change_bytes + note_record_bytes(note);
+    if (!is_stored(notes, &note->key))
+        return;
+    notes->has_changed = true;
+    if (notes->has_all_changes && needed > notes->change_room) {
+        uint8_t *grown = needed <= CHANGE_BYTES_MAX ? realloc(notes->changes, 2 * needed) : NULL;
+        notes->has_all_changes = grown != NULL;
+        notes->changes = grown ? grown : notes->changes;
+        notes->change_room = grown ? 2 * needed : notes->change_room;
+    }
+    if (!notes->has_all_changes)
+        return;
+    note_record_encode(note, notes->changes + notes->change_bytes);
+    notes->change_bytes = needed;
+}
+
+enum walrus_code notes_put(struct notes *notes, const struct note *note, struct walrus_error *error)
+{
+    pthread_mutex_lock(&notes->lock);
+    bool applied = apply_locked(notes, note);
+    if (applied)
+        log_change_locked(notes, note);
+    pthread_mutex_unlock(&notes->lock);
+    return applied ? WALRUS_OK : error_system(error, -ENOMEM, "change %s", NOTES_NAME);
+}
+
+bool notes_remove(struct notes *notes, struct note_key key)
+{
+    pthread_mutex_lock(&notes->lock);
+    struct stored_note *stored = find_locked(notes, &key);
+    bool found = stored != NULL;
+    if (found) {
+        drop_locked(notes, stored);
+        log_change_locked(notes, &(struct note){.key = key});
+    }
+    pthread_mutex_unlock(&notes->lock);
+    return found;
+}
+
+bool notes_get(struct notes *notes, struct note_key key, struct note *note, char *text)
+{
+    pthread_mutex_lock(&notes->lock);
+    const struct stored_note *stored = find_locked(notes, &key);
+    if (stored) {
+        note_record_read(stored->record, note);
+        if (text) {
+            memcpy(text, note->text.data, note->text.length);
+            text[note->text.length] = '\0';
+        }
+        note->text = (struct walrus_slice){text, text ? note->text.length : 0};
+    }
+    pthread_mutex_unlock(&notes->lock);
+    return stored != NULL;
+}
+
+struct note_key *notes_keys(struct notes *notes, enum note_kind kind, size_t *count)
+{
+    *count = 0;
+    pthread_mutex_lock(&notes->lock);
+    struct note_key *keys = reallocarray(NULL, HASH_COUNT(notes->table) + 1, sizeof(*keys));
+    for (const struct stored_note *stored = notes->table; keys && stored; stored = stored->hh.next) {
+        if (stored->key.kind == kind)
+            keys[(*count)++] = stored->key;
+    }
+    pthread_mutex_unlock(&notes->lock);
+    return keys;
+}
+
+uint64_t notes_digest(struct notes *notes)
+{
+    uint64_t sum = 0;
+    pthread_mutex_lock(&notes->lock);
+    for (const struct stored_note *stored = notes->table; stored; stored = stored->hh.next)
+        sum += crc32c(0, stored->record, note_record_length(stored->record));
+    pthread_mutex_unlock(&notes->lock);
+    return sum;
+}
+
+/* ---- writing ---- */
+
+static uint8_t *copy_locked(const struct notes *notes, size_t *size)
+{
+    uint8_t *bytes = malloc(FILE_HEADER_BYTES + notes->table_bytes);
+    if (!bytes)
+        return NULL;
+    file_header_encode(&(struct file_header){.kind = FILE_NOTES, .log_id = notes->log_id}, bytes);
+    *size = FILE_HEADER_BYTES;
+    for (const struct stored_note *stored = notes->table; stored; stored = stored->hh.next) {
+        size_t length = is_stored(notes, &stored->key) ? note_record_length(stored->record) : 0;
+        memcpy(bytes + *size, stored->record, length);
+        *size += length;
+    }
+    note_records_seal(bytes + FILE_HEADER_BYTES, *size - FILE_HEADER_BYTES, notes->log_id, FILE_HEADER_BYTES);
+    return bytes;
+}
+
+int notes_copy(struct notes *notes, uint8_t **bytes, uint64_t *size)
+{
+    size_t length = 0;
+    pthread_mutex_lock(&notes->lock);
+    bool is_empty = notes->table == NULL;
+    *bytes = is_empty ? NULL : copy_locked(notes, &length);
+    pthread_mutex_unlock(&notes->lock);
+    *size = length;
+    return is_empty ? -ENOENT : *bytes ? 0 : -ENOMEM;
+}
+
+static int replace_file(struct notes *notes, const uint8_t *bytes, size_t size)
+{
+    struct io_file *file = NULL;
+    close_file(notes);
+    int rc = rollback_replace_file(notes->io, NOTES_NAME, NOTES_NEW_NAME, (struct walrus_slice){bytes, size});
+    if (rc != 0)
+        (void)notes->io->ops->unlink(notes->io, NOTES_NEW_NAME);
+    else if (notes->io->ops->open(notes->io, NOTES_NAME, 0, &file) == 0)
+        notes->file = file;
+    notes->end = size;
+    return rc;
+}
+
+static int append_to_file(struct notes *notes, uint8_t *bytes, size_t size)
+{
+    note_records_seal(bytes, size, notes->log_id, notes->end);
+    int rc = io_full_write_bytes(notes->file, bytes, size, notes->end);
+    if (rc != 0)
+        return rc;
+    notes->end += size;
+    uint64_t begin_ns = clock_monotonic_ns();
+    rc = notes->file->ops->sync(notes->file);
+    sync_figures_note(notes->figures, clock_monotonic_ns() - begin_ns, rc);
+    return rc;
+}
+
+/* Needs sync_lock. */
+static int write_changes(struct notes *notes)
+{
+    pthread_mutex_lock(&notes->lock);
+    if (!notes->has_changed) {
+        pthread_mutex_unlock(&notes->lock);
+        return 0;
+    }
+    bool appends = notes->file && notes->has_all_changes &&
+                   notes->end < max_u64(COMPACT_MIN_BYTES, COMPACT_FACTOR * notes->table_bytes);
+    size_t size = notes->change_bytes;
+    uint8_t *bytes = appends ? notes->changes : copy_locked(notes, &size);
+    if (!appends)
+        free(notes->changes);
+    notes->changes = NULL;
+    notes->change_bytes = notes->change_room = 0;
+    notes->has_changed = false;
+    notes->has_all_changes = !notes->is_replica;
+    pthread_mutex_unlock(&notes->lock);
+
+    int rc = bytes ? atomic_load(&notes->figures->broken) : -ENOMEM;
+    if (rc == 0)
+        rc = appends ? append_to_file(notes, bytes, size) : replace_file(notes, bytes, size);
+    free(bytes);
+    if (rc != 0) {
+        close_file(notes);
+        pthread_mutex_lock(&notes->lock);
+        notes->has_changed = true;
+        pthread_mutex_unlock(&notes->lock);
+    }
+    return rc;
+}
+
+enum walrus_code notes_close(struct notes *notes, struct walrus_error *error)
+{
+    pthread_mutex_lock(&notes->sync_lock);
+    int rc = write_changes(notes);
+    pthread_mutex_unlock(&notes->sync_lock);
+    return rc == 0 ? WALRUS_OK : error_system(error, rc, "write %s", NOTES_NAME);
+}
+
+enum walrus_code notes_sync(struct notes *notes, struct walrus_error *error)
+{
+    return notes->is_replica ? WALRUS_OK : notes_close(notes, error);
+}
+
+/* ---- reading ---- */
+
+/* `into` may be NULL. Records do not depend on the header: their checksums include the log's id. */
+static enum walrus_code scan(const uint8_t *bytes, uint64_t size, uint64_t log_id, struct notes *into,
+                             uint64_t *invalid, struct walrus_error *error)
+{
+    struct file_header header = {0};
+    enum file_header_verdict verdict =
+        size >= FILE_HEADER_BYTES ? file_header_decode(bytes, FILE_NOTES, &header) : FILE_HEADER_INVALID;
+    if (verdict == FILE_HEADER_VERSION)
+        return error_set(error, WALRUS_E_VERSION, 0, "%s was written by a newer version; upgrade walrus", NOTES_NAME);
+    *invalid = verdict != FILE_HEADER_OK || header.log_id != log_id;
+    bool was_valid = true;
+    for (uint64_t at = FILE_HEADER_BYTES; at < size;) {
+        struct note note;
+        size_t length = note_record_decode(bytes + at, (size_t)(size - at), log_id, at, &note);
+        if (length > 0 && into && is_stored(into, &note.key) && !apply_locked(into, &note))
+            return error_system(error, -ENOMEM, "load %s", NOTES_NAME);
+        *invalid += length == 0 && was_valid;
+        was_valid = length > 0;
+        at += length > 0 ? length : NOTE_ALIGNMENT;
+    }
+    return WALRUS_OK;
+}
+
+static enum walrus_code read_file(struct io *io, uint64_t log_id, struct notes *into, bool *exists, uint64_t *invalid,
+                                  struct walrus_error *error)
+{
+    uint8_t *bytes = NULL;
+    uint64_t size = 0;
+    int rc = rollback_read_file(io, NOTES_NAME, &bytes, &size);
+    *invalid = 0;
+    *exists = rc == 0;
+    if (rc != 0)
+        return rc == -ENOENT ? WALRUS_OK : error_system(error, rc, "read %s", NOTES_NAME);
+    enum walrus_code code = scan(bytes, size, log_id, into, invalid, error);
+    free(bytes);
+    return code;
+}
+
+enum walrus_code notes_load(struct notes *notes, uint64_t log_id, bool is_clean, uint64_t *invalid,
+                            struct walrus_error *error)
+{
+    bool exists = false;
+    notes->log_id = log_id;
+    enum walrus_code code = read_file(notes->io, log_id, notes, &exists, invalid, error);
+    /* What a killed process wrote may not be durable yet. */
+    notes->has_changed = exists && (!is_clean || *invalid > 0);
+    return code;
+}
+
+enum walrus_code notes_inspect(struct io *io, uint64_t log_id, uint64_t *invalid, struct walrus_error *error)
+{
+    bool exists = false;
+    return read_file(io, log_id, NULL, &exists, invalid, error);
+}

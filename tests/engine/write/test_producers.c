@@ -1,0 +1,282 @@
+/* test_producers.c - walrus_append_once(): the rules, the bounds, and a power cut or a disk error at every operation.
+ */
+#include <walrus/walrus_broker.h>
+#include <walrus/walrus_metadata.h>
+#include <walrus/walrus_replica.h>
+
+#include "checking.h"
+#include "undoing.h"
+
+#define CUTS_PER_OPERATION 4
+#define DAY_NS (24 * HOUR_NS)
+
+static const struct walrus_slice lines[3] = {{"one", 3}, {"two", 3}, {"three", 5}};
+
+struct outcome {
+    enum walrus_code code;
+    bool is_repeat;
+    uint64_t sequence;
+};
+
+static struct outcome produce(struct walrus_topic *topic, struct walrus_producer producer, size_t count, unsigned flags)
+{
+    struct walrus_numbered_batch batch = {.producer = producer, .entries = lines, .entry_count = count};
+    struct walrus_receipt receipt = {0};
+    enum walrus_code code = walrus_append_once(topic, &batch, flags, NULL, &receipt, NULL);
+    return (struct outcome){code, batch.is_repeat, receipt.sequence};
+}
+
+static void expect(struct outcome outcome, bool is_repeat, uint64_t sequence)
+{
+    assert_int_equal(outcome.code, WALRUS_OK);
+    assert_int_equal(outcome.is_repeat, is_repeat);
+    assert_int_equal(outcome.sequence, sequence);
+}
+
+#define PRODUCE(topic, count, ...) produce(topic, (struct walrus_producer){__VA_ARGS__}, count, 0)
+
+static void the_last_five_batches_are_known(void **state)
+{
+    struct temp_log *temp = *state;
+    temp_log_open(temp);
+    struct walrus_topic *topic = line_topic(temp, "t");
+    struct walrus_topic *other = line_topic(temp, "u");
+    for (uint32_t i = 0; i < 6; i++)
+        expect(PRODUCE(topic, 2, 7, 3, 100 + 2 * i), false, UINT64_C(2) * i);
+    for (uint32_t i = 1; i < 6; i++)
+        expect(PRODUCE(topic, 2, 7, 3, 100 + 2 * i), true, UINT64_C(2) * i);
+    assert_int_equal(PRODUCE(topic, 2, 7, 3, 100).code, WALRUS_E_RANGE);
+    assert_int_equal(PRODUCE(topic, 1, 7, 3, 110).code, WALRUS_E_RANGE);
+    assert_int_equal(PRODUCE(topic, 1, 7, 3, 113).code, WALRUS_E_RANGE);
+    assert_int_equal(PRODUCE(topic, 1, 7, 2, 112).code, WALRUS_E_EXISTS);
+    assert_int_equal(PRODUCE(topic, 1, 7, 4, 112).code, WALRUS_E_RANGE);
+    expect(PRODUCE(topic, 1, 7, 4, 0), false, 12);
+    assert_int_equal(PRODUCE(topic, 2, 7, 4, 110).code, WALRUS_E_RANGE);
+    expect(PRODUCE(other, 3, 7, 0, INT32_MAX), false, 0);
+    expect(PRODUCE(other, 1, 7, 0, 2), false, 3);
+    assert_int_equal(PRODUCE(other, 0, 7, 0, 3).code, WALRUS_E_INVALID);
+    assert_int_equal(PRODUCE(other, 1, UINT64_MAX, 0, 0).code, WALRUS_E_INVALID);
+    assert_int_equal(info_of(topic).last_error, WALRUS_OK);
+    walrus_topic_close(other);
+    walrus_topic_close(topic);
+}
+
+static int find_producer(const struct walrus_item *item, void *context)
+{
+    struct walrus_producer producer;
+    uint32_t count = 0;
+    if (walrus_item_producer(item, &producer, &count))
+        *(uint64_t *)context += producer.id + count + walrus_item_metadata(item).length;
+    return 0;
+}
+
+static void only_an_inspection_shows_the_numbers(void **state)
+{
+    struct temp_log *temp = *state;
+    struct walrus_entries entries = {0};
+    struct walrus_position position = {0};
+    uint64_t sum = 0;
+    temp_log_open(temp);
+    struct walrus_topic *topic = line_topic(temp, "t");
+    expect(PRODUCE(topic, 2, 700, 0, 0), false, 0);
+    OK(walrus_read_entries(topic, &position, &(struct walrus_read_limits){.max_bytes = 99}, &entries, &failure));
+    assert_int_equal(walrus_entry_metadata(&entries.items[0]).length, 0);
+    walrus_entries_free(&entries);
+    walrus_topic_close(topic);
+    temp_log_close(temp);
+    struct io *io = memory_disk_open(temp->disk);
+    OK(inspect_on(io, 0, find_producer, &sum, NULL, &failure));
+    io->ops->destroy(io);
+    assert_int_equal(sum, 702);
+}
+
+static void a_repeat_waits_for_the_first_batch(void **state)
+{
+    struct temp_log *temp = *state;
+    temp_log_open(temp);
+    struct walrus_topic *topic = line_topic(temp, "t");
+    expect(PRODUCE(topic, 2, 7, 0, 0), false, 0);
+    assert_int_equal(info_of(topic).durable_sequence, 0);
+    expect(produce(topic, (struct walrus_producer){7, 0, 0}, 2, WALRUS_DURABLE), true, 0);
+    assert_int_equal(info_of(topic).durable_sequence, 2);
+    walrus_topic_close(topic);
+}
+
+static void idle_producers_are_forgotten(void **state)
+{
+    struct temp_log *temp = *state;
+    struct walrus_stamp stamp = {.time_ns = clock_realtime_ns()};
+    temp_log_open(temp);
+    struct walrus_topic *topic = line_topic(temp, "t");
+    (void)walrus_stamp_use(&stamp);
+    expect(PRODUCE(topic, 1, 1, 0, 0), false, 0);
+    stamp.time_ns += DAY_NS;
+    expect(PRODUCE(topic, 1, 2, 0, 0), false, 1);
+    expect(PRODUCE(topic, 1, 1, 0, 0), true, 0);
+    stamp.time_ns++;
+    expect(PRODUCE(topic, 1, 1, 0, 50), false, 2);
+    for (uint64_t id = 3; id <= WALRUS_PRODUCERS_MAX + 1; id++)
+        assert_int_equal(PRODUCE(topic, 1, id, 0, 0).code, WALRUS_OK);
+    walrus_topic_close(topic);
+    reopen(temp);
+    topic = line_topic(temp, "t");
+    expect(PRODUCE(topic, 1, 1, 0, 50), true, 2);
+    assert_false(PRODUCE(topic, 1, 2, 0, 0).is_repeat);
+    assert_false(PRODUCE(topic, 1, 1, 0, 50).is_repeat);
+    (void)walrus_stamp_use(NULL);
+    walrus_topic_close(topic);
+}
+
+static void damaged_notes_are_reported_and_not_believed(void **state)
+{
+    static struct checked checked;
+    struct temp_log *temp = *state;
+    temp_log_open(temp);
+    struct walrus_topic *topic = line_topic(temp, "t");
+    expect(PRODUCE(topic, 1, 7, 0, 0), false, 0);
+    OK(walrus_topic_trim(topic, 1, &failure));
+    expect(PRODUCE(topic, 1, 7, 0, 1), false, 1);
+    walrus_topic_close(topic);
+    temp_log_close(temp);
+    /* The producer's last record stands before the one that ends the replay. */
+    file_flip(temp, "notes", file_size(temp, "notes") - 40, 0);
+    check_log(temp, &checked);
+    assert_int_equal(checked.summary.damaged, 1);
+    temp_log_open(temp);
+    assert_non_null(strstr(log_info_of(temp).recovery_note, "notes"));
+    topic = line_topic(temp, "t");
+    expect(PRODUCE(topic, 1, 7, 0, 2), false, 2);
+    walrus_topic_close(topic);
+    temp_log_close(temp);
+    check_log(temp, &checked);
+    assert_int_equal(checked.summary.damaged, 0);
+}
+
+/* ---- crashes: two producers take turns, and batch n has 1 + n % 3 entries ---- */
+
+#define BATCHES 14U
+
+struct script {
+    struct temp_log *temp;
+    uint64_t durable_batches;
+    uint64_t cuts;
+};
+
+static size_t entries_of(uint64_t batch)
+{
+    return 1 + batch % 3;
+}
+
+/* Of the batches before `end`, counting every `step`th backwards. */
+static uint64_t entries_before(uint64_t end, uint64_t step)
+{
+    uint64_t sum = 0;
+    for (; end >= step; end -= step)
+        sum += entries_of(end - step);
+    return sum;
+}
+
+static struct outcome send_batch(struct walrus_topic *topic, uint64_t batch, unsigned flags)
+{
+    const struct walrus_producer producer = {batch % 2, 0, (uint32_t)entries_before(batch, 2)};
+    return produce(topic, producer, entries_of(batch), flags);
+}
+
+/* Whatever the log has kept, the producers' retries give each batch once, in its place. */
+static void cut_power(struct memory_disk *disk, enum memory_disk_kind kind, void *context)
+{
+    struct script *script = context;
+    (void)kind;
+    for (unsigned i = 0; i < CUTS_PER_OPERATION; i++) {
+        struct memory_disk *after = memory_disk_crash(disk, ++script->cuts);
+        struct walrus_log *log = NULL;
+        struct walrus_topic *topic = NULL;
+        struct walrus_log_info info;
+        uint64_t kept = 0;
+        OK(log_open_on(memory_disk_open(after), &script->temp->options, &log, &failure));
+        OK(walrus_log_info(log, &info, &failure));
+        assert_int_equal(info.recovered_damages, 0);
+        OK(walrus_topic_open(log, "t", WALRUS_CREATE, NULL, &topic, &failure));
+        while (entries_before(kept, 1) < info_of(topic).next_sequence)
+            kept++;
+        assert_true(kept >= script->durable_batches);
+        for (uint64_t batch = kept > 10 ? kept - 10 : 0; batch < kept + 2; batch++)
+            expect(send_batch(topic, batch, 0), batch < kept, entries_before(batch, 1));
+        walrus_topic_close(topic);
+        OK(walrus_close(log, &failure));
+        memory_disk_destroy(after);
+    }
+}
+
+/* Stops at the first failure. The trims remove batches that only the notes know afterwards. */
+static void run_steps(struct script *script, bool reopens)
+{
+    struct temp_log *temp = script->temp;
+    bool goes_on = true;
+    for (uint64_t batch = 0; goes_on && batch < BATCHES; batch++) {
+        struct walrus_topic *topic = NULL;
+        if (walrus_topic_open(temp->log, "t", WALRUS_CREATE, NULL, &topic, NULL) != WALRUS_OK)
+            return;
+        goes_on = send_batch(topic, batch, batch % 4 == 2 ? WALRUS_DURABLE : 0).code == WALRUS_OK;
+        if (goes_on && batch % 4 == 2)
+            script->durable_batches = batch + 1;
+        if (goes_on && reopens && batch % 5 == 4)
+            OK(walrus_topic_trim(topic, entries_before(batch + 1, 1), &failure));
+        if (goes_on && batch % 5 == 1)
+            temp->log->marker.write_mark(temp->log);
+        walrus_topic_close(topic);
+        if (reopens && batch == 7)
+            reopen(temp);
+    }
+}
+
+static struct script prepare(struct temp_log *temp)
+{
+    temp_log_erase(temp);
+    memory_disk_knobs(temp->disk)->threads = false;
+    temp_log_open(temp);
+    return (struct script){.temp = temp};
+}
+
+static void a_power_cut_keeps_batches_with_their_numbers(void **state)
+{
+    struct script script = prepare(*state);
+    struct memory_disk_knobs *knobs = memory_disk_knobs(script.temp->disk);
+    knobs->on_operation = cut_power;
+    knobs->on_operation_context = &script;
+    run_steps(&script, true);
+    temp_log_close(script.temp);
+    knobs->on_operation = NULL;
+    script.durable_batches = BATCHES;
+    cut_power(script.temp->disk, MEMORY_DISK_ANY, &script);
+}
+
+static void a_disk_error_keeps_batches_with_their_numbers(void **state)
+{
+    struct temp_log *temp = *state;
+    bool hit = true;
+    for (uint64_t nth = 1; hit; nth++) {
+        struct script script = prepare(temp);
+        memory_disk_fail(temp->disk, MEMORY_DISK_ANY_CHANGE, nth, nth % 2 == 0 ? EIO : ENOSPC, MEMORY_FAULT_ONCE);
+        run_steps(&script, false);
+        (void)walrus_close(temp->log, NULL);
+        temp->log = NULL;
+        hit = memory_disk_fault_hits(temp->disk, MEMORY_DISK_ANY) > 0;
+        memory_disk_clear_faults(temp->disk);
+        cut_power(temp->disk, MEMORY_DISK_ANY, &script);
+    }
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        LOG_TEST(the_last_five_batches_are_known),
+        LOG_TEST(only_an_inspection_shows_the_numbers),
+        LOG_TEST(a_repeat_waits_for_the_first_batch),
+        LOG_TEST(idle_producers_are_forgotten),
+        LOG_TEST(damaged_notes_are_reported_and_not_believed),
+        LOG_TEST(a_power_cut_keeps_batches_with_their_numbers),
+        LOG_TEST(a_disk_error_keeps_batches_with_their_numbers),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
