@@ -5,6 +5,7 @@
  * never a place nearby instead.
  */
 #include <errno.h>
+#include <fcntl.h>
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -17,6 +18,7 @@
 #include "fs/transport/request.h"
 #include "service/base/buffer.h"
 #include "service/base/clock.h"
+#include "service/core/handover.h"
 #include "service/parse/words.h"
 
 static enum walrus_code get_position(const struct open_file *file, uint64_t *sequence, struct walrus_error *error)
@@ -28,7 +30,13 @@ static int fill_cursor(struct request *request, const struct open_file *file, st
 {
     struct walrus_error error;
     uint64_t sequence;
-    if (get_position(file, &sequence, &error) != WALRUS_OK) {
+    const struct node *node = node_table_find(&request->fs->nodes, file->node_id);
+    if (file->consuming == NULL && node == NULL) {
+        return ESTALE;
+    }
+    enum walrus_code code = file->consuming != NULL ? get_position(file, &sequence, &error)
+                                                    : consumer_position(file->topic, node->group, &sequence, &error);
+    if (code != WALRUS_OK) {
         return fs_errno(request->fs, &error);
     }
     buffer_printf(text, "%" PRIu64 "\n", sequence);
@@ -38,13 +46,18 @@ static int fill_cursor(struct request *request, const struct open_file *file, st
 static int open_cursor(struct request *request, struct open_file *file, const struct node *node)
 {
     int status = consuming_open(request, file, node);
+    /* A group with Kafka members gives out no handles, but a reader can do without one. */
+    if (status == EBUSY && (request->file_info.flags & O_ACCMODE) == O_RDONLY) {
+        consuming_close(request->fs, file);
+        status = 0;
+    }
     return status == 0 ? text_file_open(file, fill_cursor) : status;
 }
 
 static int restore_cursor(struct fs *fs, struct open_file *file, const struct node *node,
                           const struct handover_record *record)
 {
-    int status = consuming_restore(fs, file, node, record);
+    int status = handover_number(record, "uses_cursor") != 0 ? consuming_restore(fs, file, node, record) : 0;
     return status == 0 ? text_file_restore(file, fill_cursor, record) : status;
 }
 

@@ -209,6 +209,13 @@ enum walrus_code consumer_peek(struct consumer *consumer, struct service_topic *
                                const struct walrus_read_limits *limits, struct walrus_entries *entries,
                                struct walrus_error *error);
 
+/*
+ * The sequence that a group (NULL: "default") gets next, as service_cursor_get() gives it. Needs no consumer, and also
+ * works while the group has Kafka members.
+ */
+enum walrus_code consumer_position(struct service_topic *topic, const char *group, uint64_t *sequence,
+                                   struct walrus_error *error);
+
 /* ---- restart ----------------------------------------------------------------------------------------------------- */
 
 /*

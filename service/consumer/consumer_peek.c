@@ -62,3 +62,28 @@ enum walrus_code consumer_peek(struct consumer *consumer, struct service_topic *
             return code;
     }
 }
+
+/* A group without a cursor starts at the first retained entry. */
+static enum walrus_code find_reported(struct service_topic *topic, const char *group, uint64_t *sequence,
+                                      struct walrus_error *error)
+{
+    struct service_cursor_report report = {0};
+    struct walrus_topic_info info = {0};
+    enum walrus_code code = service_cursor_find(topic, group, &report, error);
+    *sequence = report.cursor.sequence;
+    if (code == WALRUS_E_NOT_FOUND && (code = service_topic_info(topic, &info, error)) == WALRUS_OK)
+        *sequence = info.first_sequence;
+    return code;
+}
+
+enum walrus_code consumer_position(struct service_topic *topic, const char *group, uint64_t *sequence,
+                                   struct walrus_error *error)
+{
+    struct service_cursor *cursor = NULL;
+    enum walrus_code code = service_cursor_open(topic, group, NULL, &cursor, error);
+    if (code != WALRUS_OK)
+        return code == WALRUS_E_BUSY ? find_reported(topic, group, sequence, error) : code;
+    code = service_cursor_get(cursor, sequence, error);
+    enum walrus_code closed = service_cursor_close(cursor, code == WALRUS_OK ? error : NULL);
+    return code == WALRUS_OK ? closed : code;
+}

@@ -3,6 +3,7 @@
 #include <inttypes.h>
 
 #include "service/base/clock.h"
+#include "service/consumer/consumer.h"
 
 /* The first entry not older than time_ns. */
 static enum walrus_code find_time(struct service_topic *topic, uint64_t time_ns, uint64_t *sequence,
@@ -16,22 +17,6 @@ static enum walrus_code find_time(struct service_topic *topic, uint64_t time_ns,
     return code;
 }
 
-static enum walrus_code find_stored(struct service_topic *topic, const char *group, uint64_t *sequence,
-                                    struct walrus_error *error)
-{
-    struct service_cursor *cursor;
-    enum walrus_code code = service_cursor_open(topic, group, NULL, &cursor, error);
-
-    if (code != WALRUS_OK)
-        return code;
-    code = service_cursor_get(cursor, sequence, error);
-    if (code != WALRUS_OK) {
-        service_cursor_close(cursor, NULL);
-        return code;
-    }
-    return service_cursor_close(cursor, error);
-}
-
 static enum walrus_code resolve(struct service_topic *topic, const struct walrus_topic_info *info,
                                 const struct offset *offset, const char *group, uint64_t base, uint64_t *sequence,
                                 struct walrus_error *error)
@@ -43,7 +28,7 @@ static enum walrus_code resolve(struct service_topic *topic, const struct walrus
                                    .now_ns = realtime_ns()};
 
     if (offset->kind == OFFSET_STORED)
-        return find_stored(topic, group, sequence, error);
+        return consumer_position(topic, group, sequence, error);
     if (offset_resolve(offset, &origin, sequence) == OFFSET_SEEK_TIME)
         return find_time(topic, *sequence, sequence, error);
     if (offset->kind == OFFSET_SEQUENCE) /* not clipped: the caller refuses it */
