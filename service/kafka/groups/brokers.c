@@ -1,6 +1,5 @@
 #include "service/kafka/groups/brokers.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 
 #include "service/core/broker.h"
@@ -15,22 +14,17 @@ struct broker_list {
 enum walrus_code kafka_brokers_announce(const struct kafka_site *site, uint32_t lease_ms, uint64_t *epoch,
                                         struct walrus_error *error)
 {
-    char address[ADDRESS_MAX + 16];
-    (void)snprintf(address, sizeof address, "%s:%d", site->self.host, (int)site->self.port);
+    char address[ADDRESS_MAX];
+    address_join(site->self.host, (unsigned)site->self.port, address);
     return service_broker_announce(site->service, (uint64_t)site->self.id, address, lease_ms, epoch, error);
 }
 
 static int add_broker(const struct service_broker *broker, void *context)
 {
     struct broker_list *list = context;
-    const char *colon = strrchr(broker->address, ':');
-    if (colon == NULL || broker->node > INT32_MAX || (list->wants_coordinator && broker->epoch == 0) ||
-        list->count == list->capacity)
-        return 0;
-    struct kafka_broker *added = &list->brokers[list->count++];
-    added->id = (int32_t)broker->node;
-    added->port = (int32_t)strtol(colon + 1, NULL, 10);
-    (void)snprintf(added->host, sizeof added->host, "%.*s", (int)(colon - broker->address), broker->address);
+    if ((broker->epoch != 0 || !list->wants_coordinator) && list->count < list->capacity &&
+        kafka_broker_parse(broker->node, broker->address, &list->brokers[list->count]))
+        list->count++;
     return 0;
 }
 

@@ -102,10 +102,20 @@ static enum kafka_error for_commit(enum kafka_error error)
 static void open_partitions(const struct kafka_request *request, struct partition_list *list, unsigned operation)
 {
     struct kafka_topic topic = {0};
+    bool is_current = false;
     for (size_t i = 0; i < list->count; i++) {
         struct partition *partition = &list->items[i];
-        if (starts_topic(list, i))
+        if (starts_topic(list, i)) {
+            bool may_wait = service_thread_may_wait(false);
             (void)kafka_topic_find(request, partition->topic, &topic);
+            (void)service_thread_may_wait(may_wait);
+            is_current = false;
+        }
+        /* Only a miss in this node's copy is worth a barrier, because a commit may name hundreds of topics. */
+        if (!is_current && (topic.error != KAFKA_E_NONE || (uint32_t)partition->index >= topic.partition_count)) {
+            (void)kafka_topic_find(request, partition->topic, &topic);
+            is_current = true;
+        }
         if (partition->error == KAFKA_E_NONE)
             partition->error = for_commit(kafka_partition_open(request, &topic, partition->index, &partition->opened));
         if (partition->error == KAFKA_E_NONE &&
