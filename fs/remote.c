@@ -17,9 +17,9 @@
 #include "fs/transport/requester.h"
 #include "service/base/clock.h"
 #include "service/base/say.h"
-#include "service/client/client.h"
 #include "service/net/credential.h"
 #include "service/report/prometheus.h"
+#include "service/router/remote_router.h"
 
 /* How long calls still wait once the daemon stops, and how long its own chores wait for a node. */
 #define GRACE_MS 2000
@@ -132,7 +132,7 @@ static void add_value(struct buffer *text, const char *name, const char *help, u
 static void add_metrics(struct server *server, struct buffer *text)
 {
     struct client_status status;
-    client_status(server->service, &status);
+    remote_router_status(server->service, &status);
     add_value(text, "walrus_remote_requests_total", "Requests for which this remote mount has waited.",
               status.requests);
     add_value(text, "walrus_remote_connections_total", "Connections that this remote mount has made.",
@@ -142,7 +142,7 @@ static void add_metrics(struct server *server, struct buffer *text)
 static bool is_healthy(struct server *server, struct buffer *problem)
 {
     struct client_status status;
-    client_status(server->service, &status);
+    remote_router_status(server->service, &status);
     if (status.node[0] == '\0') {
         buffer_printf(problem, "this remote mount cannot reach any node");
     }

@@ -15,6 +15,12 @@
 struct link;
 struct link_key;
 
+/* Several clients may add to one of these. */
+struct client_counts {
+    _Atomic uint64_t requests;
+    _Atomic uint64_t connections;
+};
+
 struct client_config {
     const char *url;            /* walrus://HOST:PORT[,HOST:PORT...] */
     const struct link_key *key; /* of a credential; must outlive the service */
@@ -37,8 +43,9 @@ struct client_config {
     /* Hears that no call can succeed any more. May be NULL. */
     void (*ended)(void *context);
     void *context;
-    uint64_t shard;     /* for client_create() */
-    bool hears_changes; /* listeners hear of changes by anybody, a moment later; otherwise of none */
+    struct client_counts *counts; /* may be NULL */
+    uint64_t shard;               /* for client_create() */
+    bool hears_changes;           /* listeners hear of changes by anybody, a moment later; otherwise of none */
     /* A new session replaces one that has expired. Otherwise the service is cut off (service/control/remote.h). */
     bool renews_session;
 };
@@ -49,11 +56,12 @@ bool client_is_url(const char *text);
 enum walrus_code client_check_url(const char *url, struct walrus_error *error);
 
 /*
- * Connects to the first node that answers. WALRUS_E_PERMISSION if the nodes refuse the credential, and WALRUS_E_IO if
- * none answers. `error` must not be NULL here.
+ * A client for the first shard. It connects to the first node that answers, unless that says that the cluster is
+ * sharded; the client is then as from client_create(). WALRUS_E_PERMISSION if the nodes refuse the credential, and
+ * WALRUS_E_IO if none answers. `error` must not be NULL here. Programs use service/router/remote_router.h.
  */
-enum walrus_code service_open_client(const struct client_config *config, struct service **service,
-                                     struct walrus_error *error);
+enum walrus_code client_connect(const struct client_config *config, struct service **service,
+                                struct walrus_error *error);
 
 /*
  * A client for one shard of a sharded cluster. It connects at its first call, and asks only for the changes that it has
@@ -69,13 +77,16 @@ enum walrus_code client_create(const struct client_config *config, struct servic
  */
 void client_thread_answers(bool has_begun);
 
+/* Calls of this thread fail with EIO once their shard has had no connection for `ms`. 0 ends that. */
+void client_thread_hurries(uint64_t ms);
+
 struct client_status {
     char node[ADDRESS_MAX]; /* empty while no node is connected */
     uint64_t requests;      /* that callers have waited for */
     uint64_t connections;   /* made so far */
 };
 
-/* `service` must come from service_open_client(). */
+/* `service` must come from client_connect() or client_create(). */
 void client_status(struct service *service, struct client_status *status);
 
 #endif

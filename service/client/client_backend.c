@@ -265,8 +265,8 @@ static enum walrus_code create(const struct client_config *config, bool is_lazy,
     return code;
 }
 
-enum walrus_code service_open_client(const struct client_config *config, struct service **service,
-                                     struct walrus_error *error)
+enum walrus_code client_connect(const struct client_config *config, struct service **service,
+                                struct walrus_error *error)
 {
     struct client_config first = *config;
     first.shard = GATEWAY_FIRST_SHARD;

@@ -18,6 +18,12 @@
 #define UNAVAILABLE_MS 15000U /* longer than any election */
 
 static _Thread_local bool never_stalls;
+static _Thread_local uint64_t hurry_ms;
+
+void client_thread_hurries(uint64_t ms)
+{
+    hurry_ms = ms;
+}
 
 void calls_never_stall_this_thread(void)
 {
@@ -72,6 +78,8 @@ static void fail_locked(struct client *client, struct call *call, const struct w
 static bool is_unavailable_locked(const struct client *client)
 {
     uint64_t limit_ms = client->config.dial != NULL ? client->config.timeout_ms : UNAVAILABLE_MS;
+    if (hurry_ms != 0 && hurry_ms < limit_ms)
+        limit_ms = hurry_ms;
     return client->doubted_ms != 0 && monotonic_ms() >= client->doubted_ms + limit_ms;
 }
 
@@ -140,6 +148,8 @@ static int reason_to_stop_locked(struct client *client, uint64_t waited_ms)
     bool is_connected = client->status.node[0] != '\0';
     if (config->timeout_ms != 0 && waited_ms >= config->timeout_ms)
         return ETIMEDOUT;
+    if (hurry_ms != 0 && !is_connected && waited_ms >= hurry_ms)
+        return ETIMEDOUT;
     if (never_stalls)
         return is_connected && !client->is_closing ? 0 : EINTR;
     pthread_mutex_unlock(&client->mutex);
@@ -153,6 +163,8 @@ static enum walrus_code await_locked(struct client *client, struct call *call, s
     uint64_t began_ms = monotonic_ms();
     int reason = 0;
     client->status.requests++;
+    if (client->config.counts != NULL)
+        client->config.counts->requests++;
     while (!call->is_done && reason == 0 && !is_unavailable_locked(client)) {
         if (wait_until_ms(&call->done, &client->mutex, monotonic_ms() + LOOK_MS) != 0 && !call->is_done)
             reason = reason_to_stop_locked(client, monotonic_ms() - began_ms);

@@ -204,6 +204,8 @@ static enum contact contact_next(struct client *client, struct walrus_error *err
     }
     pthread_mutex_lock(&client->mutex);
     client->doubted_ms = 0;
+    if (config->counts != NULL)
+        config->counts->connections++;
     memcpy(client->status.node, address, sizeof address);
     if (client->status.connections++ > 0) {
         topics_watch_again_locked(client);

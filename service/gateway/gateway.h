@@ -41,6 +41,7 @@ struct gateway_config {
     void *context;
     int directory_fd;             /* of the log, for the journal of a server without a cluster */
     const atomic_bool *read_only; /* clients then have only the right to read */
+    bool lacks_key;               /* it serves only peers, so there is no credential to revoke */
     uint64_t claim_timeout_ms;
     uint64_t request_timeout_ms; /* for a request or reply that makes no progress */
 };

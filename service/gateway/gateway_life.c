@@ -123,6 +123,9 @@ static enum walrus_code on_revoke(const struct walrus_slice *argument, struct se
 {
     char name[CREDENTIAL_NAME_MAX + 1] = "";
     (void)reply;
+    if (((const struct gateway *)context)->config.lacks_key)
+        return service_fail(error, WALRUS_E_INVALID, EINVAL,
+                            "this server has no --cluster-key, so it admits no credential");
     if (argument->length > 0 && argument->length < sizeof name)
         memcpy(name, argument->data, argument->length);
     if (!credential_name_is_valid(name) || strlen(name) != argument->length)

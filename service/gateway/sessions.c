@@ -423,6 +423,15 @@ void sessions_list_addresses(struct client_sessions *table,
     pthread_mutex_unlock(&table->mutex);
 }
 
+void sessions_list_revoked(struct client_sessions *table, void (*visit)(const char *credential, void *context),
+                           void *context)
+{
+    pthread_mutex_lock(&table->mutex);
+    for (const struct session_note *note = table->revoked; note != NULL; note = note->hh.next)
+        visit(note->text, context);
+    pthread_mutex_unlock(&table->mutex);
+}
+
 void sessions_tick(struct client_sessions *table, uint64_t ms)
 {
     pthread_mutex_lock(&table->mutex);

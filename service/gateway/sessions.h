@@ -96,6 +96,10 @@ bool sessions_is_revoked(struct client_sessions *table, const char *credential);
 void sessions_list_addresses(struct client_sessions *table,
                              void (*visit)(uint64_t node, const char *address, void *context), void *context);
 
+/* Likewise. */
+void sessions_list_revoked(struct client_sessions *table, void (*visit)(const char *credential, void *context),
+                           void *context);
+
 /* Lets time pass for all clients. */
 void sessions_tick(struct client_sessions *table, uint64_t ms);
 

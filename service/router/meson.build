@@ -1,9 +1,16 @@
 service_sources += files(
+  'creation.c',
   'directory_calls.c',
   'dispatch.c',
+  'gather.c',
+  'listings.c',
+  'names.c',
+  'remote_router.c',
   'routed_cursors.c',
   'routed_topics.c',
   'routed_watches.c',
   'router_backend.c',
   'routes.c',
+  'settings.c',
+  'units.c',
 )

@@ -107,19 +107,31 @@ static enum walrus_code change_cursor(struct route *route, struct mutation own, 
     return code == WALRUS_OK ? service_submit_held(inner, &own, error) : code;
 }
 
+static enum walrus_code submit_on(struct routed_shard *shard, const struct mutation *mutation,
+                                  struct walrus_error *error)
+{
+    struct route *route;
+    enum walrus_code code = route_enter(shard, USE_CHANGE, &route, error);
+    if (code != WALRUS_OK)
+        return code;
+    code = mutation->kind == MUTATION_CURSOR_OPEN ? open_cursor(route, mutation, error)
+                                                  : change_cursor(route, *mutation, error);
+    route_leave(route, USE_CHANGE);
+    return code;
+}
+
 enum walrus_code routed_cursor_submit(const struct mutation *mutation, struct walrus_error *error)
 {
     struct routed_cursor *cursor = cursor_of(mutation->cursor);
-    struct route *route;
     if (mutation->kind == MUTATION_CURSOR_CLOSE) /* also after an open that timed out */
         return cursor != NULL ? close_cursor(cursor, error) : WALRUS_OK;
-    bool opens = mutation->kind == MUTATION_CURSOR_OPEN;
-    enum walrus_code code =
-        route_enter(routed(opens ? mutation->topic : cursor->topic)->shard, USE_CHANGE, &route, error);
-    if (code != WALRUS_OK)
-        return code;
-    code = opens ? open_cursor(route, mutation, error) : change_cursor(route, *mutation, error);
-    route_leave(route, USE_CHANGE);
+    if (mutation->kind != MUTATION_CURSOR_OPEN)
+        return submit_on(routed(cursor->topic)->shard, mutation, error);
+    struct routed_shard *shard = routed(mutation->topic)->shard;
+    enum walrus_code code = submit_on(shard, mutation, error);
+    if (code == WALRUS_E_NOT_FOUND && router_has_shards(shard->router) &&
+        settings_spread_group(shard->router, mutation->name, shard->id))
+        code = submit_on(shard, mutation, error);
     return code;
 }
 

@@ -209,10 +209,8 @@ static enum submit_outcome submit_deferred(struct route *route, const struct mut
 static enum walrus_code refuse_batch(const struct service_topic *one, const struct service_topic *other,
                                      struct walrus_error *error)
 {
-    return service_fail(error, WALRUS_E_INVALID, EXDEV,
-                        "a batch cannot span shards; keep its topics in one namespace, or use 'walrus topic create "
-                        "--with': '%.60s' is on shard %u and '%.60s' on shard %u",
-                        one->name, (unsigned)routed(one)->shard->id, other->name, (unsigned)routed(other)->shard->id);
+    return service_fail(error, WALRUS_E_INVALID, EXDEV, ACROSS_SHARDS_FORMAT, one->name,
+                        (unsigned)routed(one)->shard->id, other->name, (unsigned)routed(other)->shard->id);
 }
 
 static enum walrus_code submit_batch(struct route *route, struct mutation own, struct walrus_error *error)

@@ -8,13 +8,20 @@
 #ifndef WALRUS_ROUTER_ROUTER_H
 #define WALRUS_ROUTER_ROUTER_H
 
+#include <errno.h>
+
 #include "service/router/directory_calls.h"
+
+/* The errno of a WALRUS_E_IO from a report on all shards: its visitor got only the rows of those that answered. */
+#define ROUTER_INCOMPLETE EREMOTEIO
 
 struct router_config {
     /* Opens a client for a shard, which the router then owns. It must not wait, and must not call the router. */
     enum walrus_code (*connect)(void *context, uint64_t shard, struct service **client, struct walrus_error *error);
     /* Must be true by the time that the first shard refuses a creation without a ticket. Called often. */
     bool (*is_sharded)(void *context);
+    /* Called first by service_close(). It may detach and close the local services. May be NULL. */
+    enum walrus_code (*close)(void *context, struct walrus_error *error);
     /* Called last by service_close(), when the router uses no service any more. May be NULL. */
     void (*closed)(void *context);
     void *context;
@@ -47,7 +54,15 @@ void router_leave(struct service *router, uint64_t shard, struct service *servic
 /* Makes service_is_cut_off() true for a router with `is_remote`. */
 void router_cut_off(struct service *router);
 
-/* The next two accept any service. One that is no router has only FIRST_SHARD. */
+/* The calls below accept any service. One that is no router has only FIRST_SHARD. */
+
+/*
+ * Sees to it that those of the names that do not exist yet are created on the shard of the others, if that happens
+ * soon. WALRUS_E_INVALID with EXDEV if the names are on several shards already. Succeeds for a log without shards.
+ */
+enum walrus_code router_keep_together(struct service *service, char *const *names, size_t count,
+                                      struct walrus_error *error);
+
 uint64_t router_topic_shard(const struct service_topic *topic);
 bool router_is_sharded(struct service *service);
 

@@ -9,6 +9,7 @@
 #include "service/core/backup.h"
 #include "service/core/gate.h"
 
+#define TOGETHER_REQUEST "shards.together"
 #define ROUTER_HOLDER_SESSION 1 /* holder ids stay in the router */
 
 /* ---- operations ---- */
@@ -126,20 +127,62 @@ static enum walrus_code offer_backup(struct router *router, struct walrus_error 
     return code;
 }
 
+static enum walrus_code on_keep_together(const struct walrus_slice *argument, struct service_reply *reply,
+                                         void *context, struct walrus_error *error)
+{
+    struct wire_reader from = {.at = argument->data, .left = argument->length};
+    struct buffer names = {0};
+    (void)reply;
+    while (from.left > 0 && !from.failed) {
+        const char *name = row_get_text(&from);
+        buffer_append(&names, &name, sizeof name);
+    }
+    enum walrus_code code =
+        from.failed    ? service_fail(error, WALRUS_E_INVALID, EINVAL, "the list of names is malformed")
+        : names.failed ? service_fail_memory(error, "place topics")
+                       : dispatch_keep_together(context, (void *)names.bytes, names.length / sizeof(char *), error);
+    buffer_free(&names);
+    return code;
+}
+
+enum walrus_code router_keep_together(struct service *service, char *const *names, size_t count,
+                                      struct walrus_error *error)
+{
+    struct buffer argument = {0};
+    struct service_reply reply = {0};
+    struct walrus_error own;
+    enum walrus_code code = WALRUS_OK;
+    if (service->backend->reads->query == answer) {
+        code = dispatch_keep_together(service->own, names, count, &own);
+    } else if (service->backend->is_remote) {
+        for (size_t i = 0; i < count; i++)
+            row_put_text(&argument, names[i]);
+        code = argument.failed ? service_fail_memory(&own, "place topics")
+                               : service_request(service, TOGETHER_REQUEST,
+                                                 &(struct walrus_slice){argument.bytes, argument.length}, &reply, &own);
+        code = code == WALRUS_E_VERSION ? WALRUS_OK : code; /* that daemon has no router */
+    }
+    free(reply.data);
+    buffer_free(&argument);
+    if (code != WALRUS_OK && error != NULL)
+        *error = own;
+    return code;
+}
+
 /* ---- life ---- */
 
 static enum walrus_code close_router(struct service *service, struct walrus_error *error)
 {
     struct router *router = service->own;
     const struct router_config config = router->config;
-    (void)error;
+    enum walrus_code code = config.close != NULL ? config.close(config.context, error) : WALRUS_OK;
     routes_fini(router);
     if (router->face.fd >= 0)
         close(router->face.fd);
     free(router);
     if (config.closed != NULL)
         config.closed(config.context);
-    return WALRUS_OK;
+    return code;
 }
 
 static const struct service_reads router_reads = {answer, routed_topic_close, routed_watch_create,
@@ -147,6 +190,7 @@ static const struct service_reads router_reads = {answer, routed_topic_close, ro
 static const struct service_backend node_backend = {.reads = &router_reads,
                                                     .submit = submit,
                                                     .barrier = barrier,
+                                                    .note_consumer = routed_topic_note_consumer,
                                                     .close = close_router};
 static const struct service_backend remote_backend = {.reads = &router_reads,
                                                       .is_remote = true,
@@ -173,6 +217,9 @@ enum walrus_code router_open(const struct router_config *config, struct service 
         code = offer_backup(made, error);
     else if (made->face.fd < 0)
         code = service_fail(error, WALRUS_E_IO, errno, "cannot set up the client: %s", strerror(errno));
+    const struct service_offer together = {TOGETHER_REQUEST, true, on_keep_together, made};
+    if (code == WALRUS_OK)
+        code = service_offer(made->service, &together, error);
     if (code != WALRUS_OK) {
         (void)service_close(made->service, NULL);
         return code;

@@ -45,6 +45,14 @@ bool router_has_shards(struct router *router)
     return router->is_sharded;
 }
 
+bool shard_is_local(struct routed_shard *shard)
+{
+    pthread_mutex_lock(&shard->mutex);
+    bool is_local = shard->routes[shard->side].is_local;
+    pthread_mutex_unlock(&shard->mutex);
+    return is_local;
+}
+
 /* ---- using a route ---- */
 
 static void *keep(void *argument);
@@ -300,8 +308,6 @@ enum walrus_code router_attach(struct service *router, uint64_t shard, struct se
     code = begin_switch(found)
                ? service_fail(error, WALRUS_E_EXISTS, EEXIST, "shard %u is attached already", (unsigned)shard)
                : listen_to(found, local, UINT64_MAX, error);
-    if (code == WALRUS_OK && found->router->pauses_retention)
-        service_pause_retention(local, true);
     if (code == WALRUS_OK)
         switch_route(found, local);
     end_switch(found);
@@ -338,17 +344,6 @@ void router_leave(struct service *router, uint64_t shard, struct service *servic
     struct route *route = &found->routes[found->routes[1].service == service];
     pthread_mutex_unlock(&found->mutex);
     route_leave(route, USE_READ);
-}
-
-void routes_pause_retention(struct service *service, bool paused)
-{
-    struct router *router = service->own;
-    router->pauses_retention = paused;
-    for (struct routed_shard *shard = router->shards; shard <= &router->shards[SHARDS_MAX]; shard++) {
-        if (begin_switch(shard))
-            service_pause_retention(shard->routes[shard->side].service, paused);
-        end_switch(shard);
-    }
 }
 
 /* ---- the keeper ---- */

@@ -6,11 +6,11 @@
 #include <unistd.h>
 
 #include "service/base/clock.h"
-#include "service/client/client.h"
 #include "service/gateway/gateway.h"
 #include "service/gateway/protocol.h"
 #include "service/net/listener.h"
 #include "service/net/tls.h"
+#include "service/router/remote_router.h"
 #include "tests/service/conformance/conformance.h"
 
 #include "tests/service/conformance/cases.h"

@@ -1,5 +1,8 @@
-/* Runs the conformance tests against a router without shards, over a log that completes its changes later. */
-#include "service/router/router.h"
+/* Runs the conformance tests against a router: without shards, and with all names on the second shard. */
+#include <stdio.h>
+#include <string.h>
+
+#include "fake_cluster.h"
 #include "tests/service/conformance/conformance.h"
 #include "tests/service/conformance/queued_backend.h"
 
@@ -28,7 +31,21 @@ static void close_router(struct service *router)
     OK(service_close(first_shard, &error));
 }
 
+static struct service *open_sharded(const struct walrus_options *options)
+{
+    static char last_directory[300];
+    struct service *router = fake_open(options, strcmp(last_directory, options->data_dir) == 0);
+    (void)snprintf(last_directory, sizeof last_directory, "%s", options->data_dir);
+    fake_convert();
+    fake.next_shard = 2;
+    /* A dead-letter topic is created on the shard of its queue. */
+    OK(router_keep_together(router, (char *[]){"dead"}, 1, &error));
+    return router;
+}
+
 int main(void)
 {
-    return conformance_run(&(struct conformance_backend){"router", open_router, close_router, NULL}) != 0;
+    return conformance_run(&(struct conformance_backend){"router", open_router, close_router, NULL}) +
+               conformance_run(&(struct conformance_backend){"sharded", open_sharded, fake_close, NULL}) !=
+           0;
 }

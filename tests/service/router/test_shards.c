@@ -1,0 +1,625 @@
+/* The router over three shards and a directory: names, partitions, groups, unavailable shards, and moves. */
+#include <ftw.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "fake_cluster.h"
+#include "service/base/clock.h"
+#include "service/consumer/partitions.h"
+#include "service/core/backend.h"
+
+#include "tests/service/conformance/cases.h"
+
+#define EVENTUALLY(condition)                                                                                          \
+    for (uint64_t end_ms = monotonic_ms() + 30000; !(condition); sleep_ms(1))                                          \
+    assert_true(monotonic_ms() < end_ms)
+
+#define FAILS_WITH(code, number, call)                                                                                 \
+    do {                                                                                                               \
+        enum walrus_code got = call;                                                                                   \
+        assert_int_equal(error.system_errno, number);                                                                  \
+        FAILS(code, got);                                                                                              \
+    } while (0)
+
+static char directory[64];
+static struct walrus_node node;
+
+static int set_up_unsharded(void **state)
+{
+    struct walrus_options options;
+    (void)state;
+    (void)snprintf(directory, sizeof directory, "/tmp/walrus-router-XXXXXX");
+    assert_non_null(mkdtemp(directory));
+    OK(walrus_options_init(&options, &error));
+    options.data_dir = directory;
+    options.sync.mode = WALRUS_SYNC_NONE;
+    service = fake_open(&options, false);
+    return 0;
+}
+
+static int set_up(void **state)
+{
+    (void)set_up_unsharded(state);
+    fake_convert();
+    OK(service_undo_configure(service, &(struct walrus_undo_settings){3600000, 1 << 30}, &error));
+    return 0;
+}
+
+static int remove_file(const char *path, const struct stat *status, int kind, struct FTW *place)
+{
+    (void)status, (void)kind, (void)place;
+    return remove(path);
+}
+
+static int tear_down(void **state)
+{
+    (void)state;
+    fake_close(service);
+    return nftw(directory, remove_file, 16, FTW_DEPTH | FTW_PHYS);
+}
+
+/* ---- helpers ---- */
+
+static void create_on(uint64_t shard, const char *name, const char *letters)
+{
+    fake.next_shard = shard;
+    struct service_topic *made = open_topic(name, WALRUS_CREATE | WALRUS_CREATE_PARENTS);
+    fake.next_shard = 0;
+    assert_int_equal(router_topic_shard(made), shard);
+    append_letters(made, letters);
+    service_topic_close(made);
+}
+
+static void expect_topic(const char *name, uint64_t shard, const char *stream)
+{
+    struct service_topic *opened = open_topic(name, 0);
+    assert_int_equal(router_topic_shard(opened), shard);
+    expect_stream(opened, stream);
+    service_topic_close(opened);
+}
+
+static bool shard_has(uint64_t shard, const char *name)
+{
+    return walrus_lookup(fake.shards[shard].service->log, name, &node, NULL) == WALRUS_OK;
+}
+
+static struct {
+    char items[32][64];
+    size_t count;
+} seen;
+
+static int see(const char *name)
+{
+    (void)snprintf(seen.items[seen.count++], sizeof seen.items[0], "%s", name);
+    return 0;
+}
+
+static int see_node(const struct walrus_node *found, void *context)
+{
+    (void)context;
+    return see(found->name);
+}
+
+static int see_group(const struct walrus_group_info *group, void *context)
+{
+    (void)context;
+    return see(group->name);
+}
+
+static int see_deleted(const struct walrus_deleted_topic *deleted, void *context)
+{
+    (void)context;
+    return see(deleted->name);
+}
+
+static void see_topic(const char *name, const struct walrus_topic_info *info, void *context)
+{
+    (void)info, (void)context;
+    (void)see(name);
+}
+
+static int see_report(const struct service_cursor_report *report, void *context)
+{
+    (void)context;
+    return see(report->cursor.group);
+}
+
+static void expect_in_order(const char *wanted)
+{
+    char text[512] = "";
+    for (size_t i = 0, used = 0; i < seen.count; i++)
+        used += (size_t)snprintf(text + used, sizeof text - used, "%s%s", i > 0 ? " " : "", seen.items[i]);
+    seen.count = 0;
+    assert_string_equal(text, wanted);
+}
+
+static int compare_texts(const void *left, const void *right)
+{
+    return strcmp(left, right);
+}
+
+static void expect_seen(const char *wanted)
+{
+    qsort(seen.items, seen.count, sizeof seen.items[0], compare_texts);
+    expect_in_order(wanted);
+}
+
+static void expect_listing(const char *name, const char *wanted)
+{
+    OK(service_list(service, name, see_node, NULL, &error));
+    expect_seen(wanted);
+}
+
+/* The home is on shard 1, and the partitions are on 2, 3 and 1. */
+static void create_orders(void)
+{
+    OK(partitions_create(service, "orders", 3, NULL, &error));
+}
+
+/* ---- names ---- */
+
+static void test_names_spread(void **state)
+{
+    struct walrus_log_info info;
+    (void)state;
+    create_on(1, "a", "x");
+    create_on(2, "b", "y");
+    create_on(3, "n/deep/c", "z");
+    create_on(3, "n/d", "");
+    expect_listing("", "a b n");
+    expect_listing("n", "d deep");
+    OK(service_list_topics(service, see_node, NULL, &error));
+    expect_seen("a b n/d n/deep/c");
+    OK(service_log_info(service, &info, &error));
+    assert_int_equal(info.topic_count, 4);
+
+    fake.stale_shard = 1;
+    expect_topic("b", 2, "y\n");
+    FAILS(WALRUS_E_NOT_FOUND, service_lookup(service, "none", &node, &error));
+    FAILS(WALRUS_E_NOT_FOUND, service_topic_open(service, "none/t", WALRUS_CREATE, NULL, &topic, &error));
+    FAILS(WALRUS_E_INVALID, service_topic_open(service, "a//b", WALRUS_CREATE, NULL, &topic, &error));
+    FAILS(WALRUS_E_EXISTS, service_namespace_create(service, "b", NULL, &error));
+
+    /* The router remembers where it last found the name. */
+    OK(service_topic_delete(service, "b", &error));
+    fake_retire("b");
+    create_on(3, "b", "w");
+    expect_topic("b", 3, "w\n");
+}
+
+static void test_reports_keep_the_order_of_names(void **state)
+{
+    struct service_cursor *cursor;
+    char *names[] = {"c", "none", "a", "b"};
+    (void)state;
+    create_on(1, "a", "x");
+    create_on(2, "b", "x");
+    create_on(3, "c", "x");
+    topic = open_topic("a", 0);
+    OK(service_cursor_open(topic, NULL, NULL, &cursor, &error));
+    OK(service_cursor_set(cursor, 1, &error));
+    const struct service_report_reader reader = {.topic = see_topic, .report = see_report};
+    OK(service_topic_reports(service, names, 4, &reader, &error));
+    expect_in_order("c a default b");
+    OK(service_topic_reports(service, names + 3, 1, &reader, &error));
+    OK(service_topic_reports(service, names + 1, 1, &reader, &error));
+    expect_in_order("b");
+    OK(service_cursor_close(cursor, &error));
+    service_topic_close(topic);
+}
+
+static void retire_new(void)
+{
+    fake_retire("new");
+    fake.next_shard = 3;
+}
+
+static void test_an_outdated_ticket_is_replaced(void **state)
+{
+    (void)state;
+    fake.next_shard = 2;
+    fake.shards[2].hook = retire_new;
+    fake.shards[2].hooked_kind = MUTATION_TOPIC_CREATE;
+    service_topic_close(open_topic("new", WALRUS_CREATE));
+    assert_false(shard_has(2, "new"));
+    assert_true(shard_has(3, "new"));
+}
+
+static void *create_late(void *code)
+{
+    *(_Atomic enum walrus_code *)code = service_namespace_create(service, "late", NULL, NULL);
+    return NULL;
+}
+
+static void begin_conversion(void)
+{
+    fake.is_converting = true;
+    fake_convert();
+}
+
+static void test_conversion(void **state)
+{
+    _Atomic enum walrus_code code = WALRUS_E_BUSY;
+    pthread_t thread;
+    (void)state;
+    topic = open_topic("old", WALRUS_CREATE);
+    fake.next_shard = 2;
+    fake.shards[1].hook = begin_conversion;
+    fake.shards[1].hooked_kind = MUTATION_NAMESPACE_CREATE;
+    assert_int_equal(pthread_create(&thread, NULL, create_late, (void *)&code), 0);
+    EVENTUALLY(fake.is_sharded);
+    append_letters(topic, "a");
+    expect_topic("old", 1, "a\n");
+    expect_listing("", "old");
+    assert_int_equal(code, WALRUS_E_BUSY);
+    fake.is_converting = false;
+    pthread_join(thread, NULL);
+    assert_int_equal(code, WALRUS_OK);
+    assert_true(shard_has(2, "late"));
+    expect_listing("", "late old");
+    FAILS_WITH(WALRUS_E_VERSION, EOPNOTSUPP,
+               service_request(service, "backup.begin", NULL, &(struct service_reply){0}, &error));
+    service_topic_close(topic);
+}
+
+static void test_batches(void **state)
+{
+    (void)state;
+    create_on(1, "a", "");
+    create_on(2, "b", "");
+    OK(router_keep_together(service, (char *[]){"new", "b", "n/new"}, 3, &error));
+    FAILS_WITH(WALRUS_E_INVALID, EXDEV, router_keep_together(service, (char *[]){"a", "other", "b"}, 3, &error));
+    struct service_batch_entry batch[] = {{open_topic("b", 0), "1", 1},
+                                          {open_topic("new", WALRUS_CREATE), "2", 1},
+                                          {open_topic("n/new", WALRUS_CREATE | WALRUS_CREATE_PARENTS), "3", 1},
+                                          {open_topic("a", 0), "4", 1}};
+    FAILS_WITH(WALRUS_E_INVALID, EXDEV, service_append_batch_topics(service, batch, 4, 0, NULL, &error));
+    OK(service_append_batch_topics(service, batch, 3, 0, NULL, &error));
+    expect_topic("b", 2, "1\n");
+    expect_topic("n/new", 2, "3\n");
+    expect_topic("a", 1, "");
+    for (size_t i = 0; i < 4; i++)
+        service_topic_close(batch[i].topic);
+}
+
+static void test_undo_stays_on_the_shard(void **state)
+{
+    uint64_t purged = 0;
+    (void)state;
+    create_on(3, "a", "x");
+    create_on(2, "b", "y");
+    create_on(1, "n/t", "");
+    OK(service_lookup(service, "b", &node, &error));
+    uint64_t id = node.id;
+    OK(service_topic_unlink(service, "a", NULL, &error));
+    OK(service_topic_unlink(service, "b", NULL, &error));
+    OK(service_deleted_list(service, see_deleted, NULL, &error));
+    expect_in_order("a b");
+    FAILS_WITH(WALRUS_E_INVALID, EXDEV, service_topic_restore(service, "a", 0, "n/a", &error));
+    FAILS(WALRUS_E_EXISTS, service_topic_restore(service, "a", 0, "n/t", &error));
+    FAILS(WALRUS_E_NOT_FOUND, service_topic_restore(service, NULL, (uint64_t)77 << SHARD_ID_BITS, NULL, &error));
+    OK(service_topic_restore(service, "a", 0, "renamed", &error));
+    OK(service_topic_restore(service, NULL, id, NULL, &error));
+    expect_topic("renamed", 3, "x\n");
+    expect_topic("b", 2, "y\n");
+    OK(service_topic_unlink(service, "renamed", NULL, &error));
+    OK(service_topic_unlink(service, "b", NULL, &error));
+    OK(service_topic_unlink(service, "n/t", NULL, &error));
+    OK(service_topic_purge(service, "renamed", 0, &purged, &error));
+    assert_int_equal(purged, 1);
+    OK(service_topic_purge(service, NULL, 0, &purged, &error));
+    assert_int_equal(purged, 2);
+}
+
+/* ---- partitions ---- */
+
+static void test_partitions_spread(void **state)
+{
+    uint32_t lost = 0;
+    (void)state;
+    create_orders();
+    topic = open_topic("orders/1", 0);
+    append_letters(topic, "x");
+    service_topic_close(topic);
+    expect_topic("orders/0", 2, "");
+    expect_listing("", "orders");
+    expect_listing("orders", "0 1 2");
+    FAILS_WITH(WALRUS_E_INVALID, EPERM, service_topic_open(service, "orders/3", WALRUS_CREATE, NULL, &topic, &error));
+    FAILS(WALRUS_E_NOT_EMPTY, service_namespace_remove(service, "orders", &error));
+
+    fake.stale_shard = 2;
+    OK(service_lookup(service, "orders", &node, &error));
+    assert_true(node.id >> SHARD_ID_BITS == 0);
+    OK(service_change_attributes(service, "orders", node.id, &(struct walrus_attributes){0711}, WALRUS_SET_MODE,
+                                 &error));
+    OK(partitions_grow(service, "orders", 4, &error));
+    assert_true(shard_has(3, "orders") && node.partitions == 4 && node.attributes.mode == 0711);
+
+    OK(partitions_unlink(service, "orders", NULL, &error));
+    for (uint64_t shard = 1; shard <= FAKE_SHARDS; shard++)
+        assert_false(shard_has(shard, "orders"));
+    OK(partitions_restore(service, "orders", "again", &lost, &error));
+    expect_listing("", "again");
+    expect_listing("again", "0 1 2 3");
+    expect_topic("again/1", 3, "x\n");
+
+    /* The assignments of the partitions are still there. */
+    create_on(1, "orders/1", "p");
+    expect_topic("orders/1", 1, "p\n");
+    OK(service_topic_delete(service, "orders/1", &error));
+}
+
+static void create_partition(void)
+{
+    service_topic_close(open_topic("orders/0", WALRUS_CREATE));
+}
+
+static void remove_orders(void)
+{
+    OK(service_submit(fake.shards[1].service, &(struct mutation){.kind = MUTATION_NAMESPACE_REMOVE, .name = "orders"},
+                      &error));
+}
+
+static void test_a_partition_keeps_its_topic(void **state)
+{
+    (void)state;
+    OK(service_partitions_create(service, "orders", NULL, 2, &error));
+    fake.shards[1].hook = create_partition;
+    fake.shards[1].hooked_kind = MUTATION_NAMESPACE_REMOVE;
+    FAILS(WALRUS_E_NOT_EMPTY, service_namespace_remove(service, "orders", &error));
+    expect_listing("orders", "0");
+
+    fake.shards[3].hook = remove_orders;
+    fake.shards[3].hooked_kind = MUTATION_TOPIC_CREATE;
+    create_on(3, "orders/1", "");
+    expect_listing("orders", "0 1");
+}
+
+/* ---- groups ---- */
+
+static void test_groups_reach_every_shard(void **state)
+{
+    struct walrus_group_info group;
+    struct service_cursor *cursor;
+    uint32_t backoff_ms = 0;
+    (void)state;
+    OK(service_group_create(service, "g", NULL, &error));
+    OK(service_group_set_backoff(service, "g", 7, &error));
+    for (size_t shard = 0; shard <= FAKE_SHARDS; shard++) {
+        OK(service_group_get_backoff(fake.shards[shard].service, "g", &backoff_ms, &error));
+        assert_int_equal(backoff_ms, 7);
+    }
+
+    create_on(2, "a", "x");
+    create_on(3, "b", "x");
+    struct service_commit commits[] = {{open_topic("a", 0), 1}};
+    OK(service_offsets_commit(service, "kafka", 0, commits, 1, &error));
+    OK(service_group_list(service, see_group, NULL, &error));
+    expect_seen("default g kafka");
+    FAILS(WALRUS_E_EXISTS, service_group_create(service, "kafka", NULL, &error));
+    topic = open_topic("b", 0);
+    OK(service_cursor_open(topic, "kafka", NULL, &cursor, &error));
+    FAILS(WALRUS_E_BUSY, service_group_reserve(service, "kafka", 0, 60000, &error));
+    OK(service_cursor_close(cursor, &error));
+    FAILS(WALRUS_E_NOT_FOUND, service_cursor_open(topic, "none", NULL, &cursor, &error));
+    OK(service_group_delete(service, "kafka", &error));
+    FAILS(WALRUS_E_NOT_FOUND, service_group_find(service, "kafka", &group, &error));
+
+    fake.shards[3].is_down = true;
+    FAILS(WALRUS_E_IO, service_group_delete(service, "g", &error));
+    OK(service_group_find(fake.shards[2].service, "g", &group, &error));
+    OK(service_group_create(service, "h", NULL, &error));
+    fake.shards[3].is_down = false;
+    OK(service_group_delete(service, "g", &error));
+    FAILS(WALRUS_E_NOT_FOUND, service_group_delete(service, "g", &error));
+    service_topic_close(commits[0].topic);
+    service_topic_close(topic);
+}
+
+/* ---- an unavailable shard ---- */
+
+static void expect_only_first_shard_to_fail(void)
+{
+    struct walrus_log_info info;
+    expect_listing("", "a b orders");
+    expect_listing("orders", "0 1 2");
+    FAILS_WITH(WALRUS_E_IO, EIO, service_lookup(service, "a", &node, &error));
+    FAILS_WITH(WALRUS_E_IO, EIO, service_topic_open(service, "orders/2", WALRUS_CREATE, NULL, &topic, &error));
+    FAILS(WALRUS_E_NOT_FOUND, service_lookup(service, "none", &node, &error));
+    OK(service_lookup(service, "", &node, &error));
+    OK(service_lookup(service, "orders", &node, &error));
+    expect_topic("b", 2, "y\n");
+    expect_topic("orders/0", 2, "");
+    FAILS_WITH(WALRUS_E_IO, ROUTER_INCOMPLETE, service_list_topics(service, see_node, NULL, &error));
+    expect_seen("b orders/0 orders/1");
+    FAILS_WITH(WALRUS_E_IO, ROUTER_INCOMPLETE, service_deleted_list(service, see_deleted, NULL, &error));
+    OK(service_log_info(service, &info, &error));
+    assert_int_equal(info.topic_count, 3);
+}
+
+static void test_an_unavailable_shard(void **state)
+{
+    (void)state;
+    create_orders();
+    create_on(1, "a", "x");
+    create_on(2, "b", "y");
+    fake.shards[1].is_down = true;
+    expect_only_first_shard_to_fail();
+    router_detach(service, 1);
+    expect_only_first_shard_to_fail();
+    fake.shards[1].is_down = false;
+    OK(router_attach(service, 1, fake.shards[1].service, &error));
+    expect_topic("a", 1, "x\n");
+}
+
+/* ---- moves ---- */
+
+static void count_wake(void *count)
+{
+    ++*(atomic_uint *)count;
+}
+
+static void move_shard(bool is_here)
+{
+    if (is_here)
+        OK(router_attach(service, 2, fake.shards[2].service, &error));
+    else
+        router_detach(service, 2);
+}
+
+static void test_handles_survive_moves(void **state)
+{
+    const struct walrus_read_limits one = {0};
+    struct walrus_entries entries = {0};
+    struct walrus_position position = {0};
+    struct service_cursor *cursor;
+    struct service_watch *watch;
+    struct walrus_topic_info info;
+    atomic_uint wakes = 0;
+    (void)state;
+    create_on(2, "t", "abcd");
+    create_on(2, "replaced", "");
+    topic = open_topic("t", 0);
+    struct service_topic *replaced = open_topic("replaced", 0);
+    OK(service_topic_delete(service, "replaced", &error));
+    create_on(2, "replaced", "new");
+    OK(service_watch_create(topic, count_wake, &wakes, &watch, &error));
+    OK(service_cursor_open(topic, NULL, NULL, &cursor, &error));
+    for (unsigned round = 0; round < 4; round++) {
+        const char letter[] = {(char)('a' + round), '\0'};
+        OK(service_cursor_take(cursor, &one, 0, 0, &entries, &error));
+        expect_entries(&entries, letter);
+        move_shard(round % 2 != 0);
+        OK(service_cursor_acknowledge(cursor, round, 1, &error));
+        OK(service_read_entries(topic, &position, &one, &entries, &error));
+        expect_entries(&entries, letter);
+        FAILS(WALRUS_E_DELETED, service_topic_info(replaced, &info, &error));
+        unsigned before = wakes;
+        append_letters(topic, "z");
+        EVENTUALLY(wakes > before);
+    }
+    walrus_entries_free(&entries);
+    service_watch_destroy(watch);
+    OK(service_cursor_close(cursor, &error));
+    service_topic_close(replaced);
+    service_topic_close(topic);
+}
+
+static void *detach(void *has_ended)
+{
+    router_detach(service, 2);
+    *(atomic_bool *)has_ended = true;
+    return NULL;
+}
+
+static void test_a_move_waits_for_pending_appends(void **state)
+{
+    const struct walrus_slice first = {"1", 1};
+    struct walrus_pending pending;
+    atomic_bool has_ended = false;
+    pthread_t mover;
+    (void)state;
+    create_on(2, "t", "");
+    topic = open_topic("t", 0);
+    fake.shards[2].parks = true;
+    OK(service_append_start(topic, &first, 1, 0, &pending, NULL, &error));
+    assert_true(pending.waits);
+    assert_int_equal(pthread_create(&mover, NULL, detach, &has_ended), 0);
+    sleep_ms(100);
+    expect_stream(topic, ""); /* reads go on */
+    assert_false(has_ended);
+    fake_complete(&fake.shards[2]);
+    append_letters(topic, "2");
+    OK(service_append_complete(topic, &pending, &error));
+    pthread_join(mover, NULL);
+    expect_stream(topic, "1\n2\n");
+    service_topic_close(topic);
+}
+
+static void *move_repeatedly(void *is_done)
+{
+    for (bool is_here = false; !*(atomic_bool *)is_done; is_here = !is_here) {
+        if (is_here)
+            (void)router_attach(service, 2, fake.shards[2].service, NULL);
+        else
+            router_detach(service, 2);
+        sleep_ms(2);
+    }
+    return NULL;
+}
+
+static void test_work_goes_on_during_moves(void **state)
+{
+    const struct walrus_read_limits one = {0};
+    struct walrus_entries entries = {0};
+    struct service_cursor *cursor;
+    struct service_watch *watch;
+    atomic_bool is_done = false;
+    atomic_uint wakes = 0;
+    pthread_t mover;
+    (void)state;
+    create_on(2, "t", "");
+    topic = open_topic("t", 0);
+    OK(service_cursor_open(topic, NULL, NULL, &cursor, &error));
+    assert_int_equal(pthread_create(&mover, NULL, move_repeatedly, &is_done), 0);
+    for (uint64_t i = 0; i < 1000; i++) {
+        struct service_topic *again = open_topic("t", 0);
+        OK(service_watch_create(again, count_wake, &wakes, &watch, &error));
+        OK(service_append(again, &i, sizeof i, 0, NULL, &error));
+        service_topic_close(again);
+        OK(service_cursor_take(cursor, &one, 0, 0, &entries, &error));
+        assert_true(entries.count == 1 && entries.items[0].sequence == i);
+        assert_memory_equal(entries.items[0].data, &i, sizeof i);
+        OK(service_cursor_acknowledge(cursor, i, 1, &error));
+        assert_int_equal(info_of(topic).next_sequence, i + 1);
+        service_watch_destroy(watch);
+    }
+    is_done = true;
+    pthread_join(mover, NULL);
+    walrus_entries_free(&entries);
+    OK(service_cursor_close(cursor, &error));
+    service_topic_close(topic);
+}
+
+static void test_clients(void **state)
+{
+    struct service *directory_client;
+    (void)state;
+    router_detach(service, 2);
+    router_detach(service, DIRECTORY_SHARD);
+    assert_int_equal(fake.shards[2].connections, 0);
+    create_on(2, "t", "x");
+    OK(service_group_create(service, "g", NULL, &error));
+    EVENTUALLY(fake.shards[2].connections == 0);
+    expect_topic("t", 2, "x\n");
+
+    OK(router_enter(service, DIRECTORY_SHARD, &directory_client, &error));
+    FAILS(WALRUS_E_PERMISSION, service_list(directory_client, "", see_node, NULL, &error));
+    FAILS(WALRUS_E_PERMISSION, service_namespace_create(directory_client, "n", NULL, &error));
+    FAILS(WALRUS_E_PERMISSION,
+          service_request(directory_client, "directory.other", NULL, &(struct service_reply){0}, &error));
+    router_leave(service, DIRECTORY_SHARD, directory_client);
+}
+
+#define SHARDED(test) cmocka_unit_test_setup_teardown(test, set_up, tear_down)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        SHARDED(test_names_spread),
+        SHARDED(test_reports_keep_the_order_of_names),
+        SHARDED(test_an_outdated_ticket_is_replaced),
+        cmocka_unit_test_setup_teardown(test_conversion, set_up_unsharded, tear_down),
+        SHARDED(test_batches),
+        SHARDED(test_undo_stays_on_the_shard),
+        SHARDED(test_partitions_spread),
+        SHARDED(test_a_partition_keeps_its_topic),
+        SHARDED(test_groups_reach_every_shard),
+        SHARDED(test_an_unavailable_shard),
+        SHARDED(test_handles_survive_moves),
+        SHARDED(test_a_move_waits_for_pending_appends),
+        SHARDED(test_work_goes_on_during_moves),
+        SHARDED(test_clients),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL) != 0;
+}
