@@ -48,6 +48,24 @@ struct client_config {
     bool hears_changes;           /* listeners hear of changes by anybody, a moment later; otherwise of none */
     /* A new session replaces one that has expired. Otherwise the service is cut off (service/control/remote.h). */
     bool renews_session;
+    /*
+     * May be NULL; must outlive the service. Before the client opens its session, it ends the one that this names for
+     * its shard: the jobs go back, and no change of that session is applied afterwards. Then it stores its own.
+     */
+    struct client_identity *identity;
+};
+
+/*
+ * Names the sessions of a process, so that another one can end them after it has died. All zero: none. Only the client
+ * looks inside, and a kill at any instruction leaves it valid. Other versions read it, too.
+ */
+struct client_identity {
+    _Atomic uint64_t sessions[129]; /* by shard */
+    _Atomic uint32_t current;       /* of the two lists */
+    struct client_node_list {
+        uint32_t length;
+        uint8_t bytes[1400];
+    } nodes[2]; /* that the first shard's client has learned of, since those of the URL may be down by then */
 };
 
 bool client_is_url(const char *text);

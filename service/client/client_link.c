@@ -55,7 +55,37 @@ static void choose_session_locked(struct client *client)
     while (getrandom(&session, sizeof session, 0) != sizeof session || session == 0) {
     }
     client->session = session;
-    client->has_session = false;
+    client->has_session = client->has_predecessor = false;
+    if (client->config.identity != NULL)
+        client->config.identity->sessions[client->config.shard] = session;
+}
+
+_Static_assert(sizeof(((struct client_identity *)NULL)->sessions) / sizeof(uint64_t) > GATEWAY_SHARD_MAX, "all shards");
+
+/* No other thread runs yet. */
+static void begin_identity(struct client *client)
+{
+    const struct client_identity *identity = client->config.identity;
+    client->session = identity != NULL ? identity->sessions[client->config.shard] : 0;
+    client->has_session = client->has_predecessor = client->session != 0;
+    if (!client->has_predecessor)
+        choose_session_locked(client);
+    if (identity != NULL && client->config.shard == GATEWAY_FIRST_SHARD) {
+        const struct client_node_list *known = &identity->nodes[identity->current != 0];
+        client_nodes_learn(&client->nodes, &(struct wire_reader){.at = known->bytes, .left = known->length});
+    }
+}
+
+static void learn_nodes(struct client *client, const uint8_t *list, size_t length)
+{
+    struct client_identity *identity = client->config.identity;
+    client_nodes_learn(&client->nodes, &(struct wire_reader){.at = list, .left = length});
+    if (identity != NULL && client->config.shard == GATEWAY_FIRST_SHARD && length > 0) {
+        struct client_node_list *spare = &identity->nodes[!identity->current];
+        spare->length = (uint32_t)MIN(length, sizeof spare->bytes);
+        memcpy(spare->bytes, list, spare->length);
+        identity->current = !identity->current;
+    }
 }
 
 static void end_for_good(struct client *client, const struct walrus_error *error)
@@ -119,7 +149,7 @@ static void set_doubt(struct client *client, bool is_doubted)
 static uint64_t wishes_of(const struct client *client)
 {
     uint64_t heard = client->is_lazy ? client->service->heard_kinds : UINT64_MAX;
-    heard = client->config.hears_changes ? heard : 0;
+    heard = client->config.hears_changes && !client->has_predecessor ? heard : 0;
     return (heard != 0 ? GATEWAY_HEAR_CHANGES : 0) |
            ((heard & MUTATION_BIT(MUTATION_APPEND)) != 0 ? GATEWAY_HEAR_APPENDS : 0) |
            (client->is_sharded || client->status.connections > 0 ? 0 : GATEWAY_UNLESS_SHARDED);
@@ -175,17 +205,15 @@ static enum contact judge_hello(struct client *client, const char *address, stru
     }
     client->ping_ms = MAX(MIN(ping_ms, PING_MS_MAX), PING_MS_MIN);
     client->has_session = true;
-    client_nodes_learn(&client->nodes, &reply);
+    learn_nodes(client, reply.at, reply.left);
     return CONTACT_MADE;
 }
 
-static enum contact contact_next(struct client *client, struct walrus_error *error)
+static enum contact greet(struct client *client, const char *address, struct walrus_error *error)
 {
     struct gateway_header header = {0};
     struct buffer body = {0};
-    char address[ADDRESS_MAX];
     const struct client_config *config = &client->config;
-    (void)snprintf(address, sizeof address, "%s", config->dial != NULL ? "a peer" : client_nodes_next(&client->nodes));
     enum walrus_code code =
         config->dial != NULL ? config->dial(config->context, config->shard, client->dial_count++, &client->link, error)
                              : link_connect(&client->link, address, config->key, (uint32_t)client->patience_ms, error);
@@ -200,8 +228,53 @@ static enum contact contact_next(struct client *client, struct walrus_error *err
         link_close(&client->link);
         if (client->is_sharded)
             set_doubt(client, true);
-        return contact;
     }
+    return contact;
+}
+
+/* Returns 0 or an errno. The connection has asked for no pushes, so the next message is the answer. */
+static int say_bye(struct client *client)
+{
+    const uint64_t deadline_ms = monotonic_ms() + client->patience_ms;
+    uint8_t head[GATEWAY_HEADER_BYTES];
+    gateway_header_store(head, (struct gateway_header){0, GATEWAY_BYE, 0, 2});
+    int status = link_write(&client->link, head, sizeof head, deadline_ms);
+    if (status == 0)
+        status = link_read(&client->link, head, sizeof head, deadline_ms);
+    struct gateway_header header = gateway_header_load(head);
+    return status == 0 && (header.number != 2 || header.kind != WALRUS_OK) ? EAGAIN : status;
+}
+
+/* Resumes the session of a dead client, which shuts its connections out, and ends it. CONTACT_MADE: it is gone. */
+static enum contact end_predecessor(struct client *client, const char *address, struct walrus_error *error)
+{
+    enum contact contact = greet(client, address, error);
+    /* The session of another credential is out of reach, and the claim timeout ends it. */
+    bool is_foreign = contact == CONTACT_REFUSED && error->code == WALRUS_E_INVALID && error->system_errno == EACCES;
+    if (contact != CONTACT_MADE && contact != CONTACT_EXPIRED && !is_foreign)
+        return contact;
+    int status = contact == CONTACT_MADE ? say_bye(client) : 0;
+    link_close(&client->link);
+    if (status != 0) {
+        (void)service_fail(error, WALRUS_E_IO, status, "cannot end the previous session: %s", strerror(status));
+        return CONTACT_NOT_READY;
+    }
+    pthread_mutex_lock(&client->mutex);
+    choose_session_locked(client);
+    pthread_mutex_unlock(&client->mutex);
+    return CONTACT_MADE;
+}
+
+static enum contact contact_next(struct client *client, struct walrus_error *error)
+{
+    char address[ADDRESS_MAX];
+    const struct client_config *config = &client->config;
+    (void)snprintf(address, sizeof address, "%s", config->dial != NULL ? "a peer" : client_nodes_next(&client->nodes));
+    enum contact contact = client->has_predecessor ? end_predecessor(client, address, error) : CONTACT_MADE;
+    if (contact == CONTACT_MADE)
+        contact = greet(client, address, error);
+    if (contact != CONTACT_MADE)
+        return contact;
     pthread_mutex_lock(&client->mutex);
     client->doubted_ms = 0;
     if (config->counts != NULL)
@@ -255,7 +328,7 @@ enum walrus_code client_link_open(struct client *client, struct walrus_error *er
     const uint64_t began_ms = monotonic_ms();
     enum contact contact;
     client->patience_ms = PATIENCE_MS;
-    choose_session_locked(client);                            /* no other thread runs yet */
+    begin_identity(client);
     client->nodes.redirect_count = (unsigned)client->session; /* spreads the clients over a shard's nodes */
     if (client->is_lazy)
         return WALRUS_OK;
@@ -438,7 +511,7 @@ static bool receive_some(struct client *client, struct traffic *traffic)
 static void learn_nodes_locked(struct client *client, struct call *call)
 {
     if (call->code == WALRUS_OK)
-        client_nodes_learn(&client->nodes, &(struct wire_reader){.at = call->reply.bytes, .left = call->reply.length});
+        learn_nodes(client, call->reply.bytes, call->reply.length);
 }
 
 /* Pings, and says goodbye once the calls that nobody waits for are answered. */

@@ -78,6 +78,7 @@ struct client {
     struct client_nodes nodes;
     struct link link;
     bool has_session;
+    bool has_predecessor; /* `session` is a dead client's, and must end first */
     bool is_sharded;
     bool is_lazy;
     uint64_t dial_count;
