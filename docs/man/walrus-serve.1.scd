@@ -11,15 +11,35 @@ walrus-serve - serve a log over TCP, alone or as a cluster node
 
 See *walrus*(1) for global options, exit codes and environment variables.
 
-A build without libraft, libuv or OpenSSL refuses *--node-id* and *--cluster-key* with exit code 69.
+A build without libraft, libuv or OpenSSL refuses *--node-id* and *--cluster-key* with exit code 69. A build without zlib,
+lz4, zstd, snappy or OpenSSL refuses *--kafka-port* likewise.
 
 @command serve@
+# KAFKA CLIENTS
+
+With *--kafka-port*, Kafka clients produce to and consume from the same topics. Consumer groups, idempotent producers
+and the administration of topics work. Transactions and compaction are refused.
+
+Beyond loopback, the port needs *--kafka-cert*, *--kafka-key* and *--cluster-key*, or *--insecure*. Clients then log in
+with SCRAM-SHA-256, SCRAM-SHA-512 or PLAIN. The user name is the identity of a credential, and the password is its
+secret; see *walrus-credential*(1). *--require-credential* demands a login on loopback too.
+
+*--max-connections*, *--idle-timeout* and *--request-timeout* apply to each of the two ports.
+
 # EXAMPLES
 
 Serve one log on port 8080, and mount it too:
 
 ```
 walrus serve -D data --mount mnt
+```
+
+Produce with a Kafka client, and read the file:
+
+```
+walrus serve -D data --mount mnt --kafka-port 9092 &
+echo hello | kcat -b localhost:9092 -P -t greetings
+cat mnt/greetings
 ```
 
 Found a cluster on the host 10.0.0.1, then add a node on 10.0.0.2. Both need the same key file.
@@ -34,4 +54,4 @@ walrus serve --node-id 2 --raft-host 10.0.0.2 \
 
 # SEE ALSO
 
-*walrus*(1), *walrus-cluster*(1), *walrus-cli*(1), *walrusfs*(8)
+*walrus*(1), *walrus-cluster*(1), *walrus-credential*(1), *walrus-cli*(1), *walrusfs*(8)

@@ -24,6 +24,12 @@ fuzzers = {
 if have_cluster
   fuzzers += {'peer': [files('fuzz_peer.c'), []]}
 endif
+if have_kafka
+  fuzzers += {
+    'kafka': [files('fuzz_kafka.c', '../fault/corrupt_sample.c', '../fault/sample_standing.c'), []],
+    'records': [files('fuzz_records.c'), []],
+  }
+endif
 fuzz_driver = get_option('fuzz') ? [] : files('replay.c')
 foreach name, parts : fuzzers
   fuzzer = executable('fuzz_' + name, parts[0], fuzz_driver, c_args: parts[1], include_directories: test_includes,

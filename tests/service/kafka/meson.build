@@ -1,0 +1,15 @@
+# Debian installs its Kafka clients for its own Python.
+debian_python = find_program('/usr/bin/python3', 'python3')
+kafka_environment = {'WALRUS': walrus_tool.full_path(), 'SANITIZED': get_option('b_sanitize') != 'none' ? 'yes' : ''} + node_variables
+kafka_tests = {
+  'data': [files('test_protocol.py'), 'Data'],
+  'administration and options': [files('test_protocol.py'), 'Administration', 'Options'],
+  'bad input': [files('test_protocol.py'), 'BadInput'],
+  'clients': [files('test_clients.py'), 'Clients'],
+  'logins': [files('test_clients.py'), 'Logins'],
+  'on a cluster': [files('test_clients.py'), 'Cluster'],
+}
+foreach name, arguments : kafka_tests
+  test('kafka ' + name, debian_python, args: ['-B', arguments], env: kafka_environment,
+    depends: [walrusfs, walrus_tool] + node_libraries, suite: 'tools', timeout: 300)
+endforeach

@@ -1,0 +1,327 @@
+"""Debian's Kafka clients with their default settings, logins, and a cluster."""
+import os
+import shutil
+import ssl
+import subprocess
+import sys
+import unittest
+
+from kafka_rig import PATIENCE, WALRUS, Case, entries, kcat, listed_brokers, until
+from kafka_wire import batch, fetch_request
+
+try:
+    import confluent_kafka
+    import confluent_kafka.admin
+    import kafka
+except ImportError as missing:
+    print(f"skipped: {missing}; install python3-confluent-kafka and python3-kafka")
+    sys.exit(77)
+if not shutil.which("kcat"):
+    print("skipped: install kcat")
+    sys.exit(77)
+
+DENIED = 29
+
+
+def lines(count):
+    return "".join(f"line {number}\n" for number in range(count))
+
+
+def read_all(consumer, count):
+    found = []
+    until(lambda: found.extend(consumer.consume(count - len(found), 0.05)) or len(found) == count, "all records arrive")
+    return found
+
+
+class Clients(Case):
+    def test_kcat_and_the_mount(self):
+        mount = os.path.join(self.work, "mnt")
+        os.mkdir(mount)
+        if not os.access("/dev/fuse", os.W_OK):
+            self.skipTest("cannot mount")
+        server = self.broker("--mount", mount).start()
+        until(lambda: os.path.ismount(mount), "the log is mounted")
+        kcat(server, "-P", "-t", "t", "-X", "enable.idempotence=true", given=lines(30000))
+        with open(f"{mount}/t", "a+") as file:
+            file.write("from the shell\n")
+            file.seek(0)
+            self.assertEqual(file.read(), lines(30000) + "from the shell\n")
+        kcat(server, "-P", "-t", "t", "-K:", "-Z", "-H", "trace=a1", given="ann:paid\nbob:\n")
+        self.assertEqual(kcat(server, "-C", "-t", "t", "-o", "-3", "-c", "3", "-Z", "-f", "%o|%k|%s|%h\n").stdout,
+                         "30000|NULL|from the shell|\n30001|ann|paid|trace=a1\n30002|bob|NULL|trace=a1\n")
+        kcat(server, "-X", "auto.offset.reset=earliest", "-c", "3", "-G", "billing", "t")
+        with open(f"{mount}/.drain/@billing/t") as file:
+            self.assertEqual(file.readline(), "line 3\n")
+
+    def test_compressions(self):
+        server = self.broker().start()
+        for codec in "gzip", "snappy", "lz4", "zstd":
+            done = kcat(server, "-P", "-t", codec, "-X", f"compression.codec={codec}", "-d", "msg", given=lines(20000))
+            self.assertIn(f", {codec})", done.stderr)
+            self.assertEqual(
+                kcat(server, "-C", "-t", codec, "-X", "check.crcs=true", "-c", "20000").stdout, lines(20000))
+
+    def test_confluent_kafka(self):
+        server = self.broker().start()
+        settings = {"bootstrap.servers": server.address}
+        admin = confluent_kafka.admin.AdminClient(settings)
+        admin.create_topics([confluent_kafka.admin.NewTopic("p", 2, 3, config={"retention.ms":
+                                                                               "3600000"})])["p"].result()
+        admin.create_partitions([confluent_kafka.admin.NewPartitions("p", 3)])["p"].result()
+        resource = confluent_kafka.admin.ConfigResource("topic", "p")
+        self.assertEqual(admin.describe_configs([resource])[resource].result()["retention.ms"].value, "3600000")
+        with self.assertRaisesRegex(confluent_kafka.KafkaException, "does not support compaction"):
+            admin.create_topics([confluent_kafka.admin.NewTopic("c", 1, 1, config={"cleanup.policy":
+                                                                                   "compact"})])["c"].result()
+        producer, failures = confluent_kafka.Producer(settings), []
+        sent = {(number % 3, b"k%d" % number, b"v" if number else None, 5000 + number) for number in range(30)}
+        for partition, key, value, time_ms in sent:
+            producer.produce("p", value, key, partition, timestamp=time_ms, headers=[("a", key), ("a", None)])
+        self.assertEqual(producer.flush(PATIENCE), 0)
+        producer.produce("p", b"v", bytes(70000), on_delivery=lambda error, _: failures.append(error.code()))
+        self.assertEqual((producer.flush(PATIENCE), failures), (0, [confluent_kafka.KafkaError.MSG_SIZE_TOO_LARGE]))
+        consumer = confluent_kafka.Consumer({**settings, "group.id": "g", "auto.offset.reset": "earliest"})
+        consumer.subscribe(["p"])
+        found = read_all(consumer, len(sent))
+        consumer.close()
+        self.assertEqual({(row.partition(), row.key(), row.value(), row.timestamp()[1]) for row in found}, sent)
+        self.assertTrue(all(row.headers() == [("a", row.key()), ("a", None)] for row in found))
+        with self.assertRaisesRegex(confluent_kafka.KafkaException, "TRANSACTIONAL_ID_AUTHORIZATION_FAILED"):
+            confluent_kafka.Producer({**settings, "transactional.id": "x", "log_level": 0}).init_transactions(PATIENCE)
+        admin.delete_topics(["p"])["p"].result()
+        self.assertEqual(admin.list_topics(timeout=PATIENCE).topics, {})
+
+    def test_kafka_python(self):
+        server = self.broker().start()
+        admin = kafka.KafkaAdminClient(bootstrap_servers=server.address)
+        admin.create_topics([kafka.admin.NewTopic("p", 5, 1)])
+        admin.close()
+        producer = kafka.KafkaProducer(bootstrap_servers=server.address, compression_type="gzip")
+        sent = producer.send("p", b"paid", b"customer-7", [("trace", b"a1")]).get(PATIENCE)
+        producer.close()
+        server.walrus("produce", "--entry-key", "customer-7", "p", given="shipped\n")
+        consumer = kafka.KafkaConsumer("p", bootstrap_servers=server.address, auto_offset_reset="earliest",
+                                       consumer_timeout_ms=PATIENCE * 1000)
+        self.assertEqual([(row.partition, row.offset, row.value, row.headers)
+                          for row in (next(consumer), next(consumer))],
+                         [(sent.partition, 0, b"paid", [("trace", b"a1")]), (sent.partition, 1, b"shipped", [])])
+        consumer.close()
+
+    @unittest.skipUnless(shutil.which("rsyslogd", path="/usr/sbin"), "needs rsyslog-kafka")
+    def test_rsyslog(self):
+        server = self.broker().start()
+        with open(f"{self.work}/app.log", "w") as log, open(f"{self.work}/rsyslog.conf", "w") as config:
+            log.write(lines(100))
+            config.write(f'''global(workDirectory="{self.work}")
+                module(load="imfile") module(load="omkafka")
+                template(name="plain" type="string" string="%msg%")
+                input(type="imfile" File="{self.work}/app.log" Tag="app" ruleset="ship")
+                ruleset(name="ship") {{
+                    action(type="omkafka" broker="{server.address}" topic="logs" template="plain") }}
+                action(type="omfile" file="{self.work}/own.log")''')
+        shipper = subprocess.Popen(["/usr/sbin/rsyslogd", "-n", "-f", config.name, "-i", f"{self.work}/pid"])
+        self.addCleanup(shipper.wait)
+        self.addCleanup(shipper.kill)
+        until(lambda: server.walrus("cat", "logs").stdout == lines(100), "the lines are shipped")
+
+
+class Logins(Case):
+    def setUp(self):
+        super().setUp()
+        self.certificate, self.private = f"{self.work}/cert.pem", f"{self.work}/private.pem"
+        subprocess.run([
+            "openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes", "-subj",
+            "/CN=127.0.0.1", "-addext", "subjectAltName=IP:127.0.0.1", "-keyout", self.private, "-out", self.certificate
+        ], check=True, capture_output=True)
+        self.tls_flags = ["--kafka-cert", self.certificate, "--kafka-key", self.private]
+        self.tls = ssl.create_default_context(cafile=self.certificate)
+
+    def guarded(self, *flags):
+        return self.broker("--cluster-key", self.key, "--require-credential", *flags).start()
+
+    def user(self, *credential):
+        return [line.split("=")[1] for line in self.credential(*credential).split()]
+
+    def attempt(self, server, identity, secret, version=2, other=""):
+        connection = self.connect(server, self.tls)
+        self.assertEqual(connection.call("SaslHandshake", 1, mechanism="PLAIN").error, 0)
+        return connection, connection.call("SaslAuthenticate", version, token=f"{other}\0{identity}\0{secret}")
+
+    def login(self, server, *credential):
+        connection, reply = self.attempt(server, *self.user(*credential))
+        self.assertEqual(reply.error, 0)
+        return connection
+
+    def test_each_mechanism(self):
+        server = self.guarded(*self.tls_flags)
+        identity, secret = self.user("app", "read,write")
+        for number, mechanism in enumerate(["SCRAM-SHA-256", "SCRAM-SHA-512", "PLAIN"]):
+            flags = ["-X", "security.protocol=SASL_SSL", "-X", f"ssl.ca.location={self.certificate}", "-X",
+                     f"sasl.mechanism={mechanism}", "-X", f"sasl.username={identity}"]
+            kcat(server, *flags, "-X", f"sasl.password={secret}", "-P", "-t", "t", given=mechanism)
+            self.assertIn(
+                "wrong user name or password",
+                kcat(server, *flags, "-X", f"sasl.password={secret[::-1]}", "-P", "-t", "t", given="x",
+                     check=False).stderr)
+            producer = kafka.KafkaProducer(bootstrap_servers=server.address, security_protocol="SASL_SSL",
+                                           api_version=(2, 4), ssl_cafile=self.certificate, sasl_mechanism=mechanism,
+                                           sasl_plain_username=identity, sasl_plain_password=secret)
+            self.assertEqual(producer.send("t", b"bare tokens").get(PATIENCE).offset, 2 * number + 1)
+            producer.close()
+
+    def test_refused_logins(self):
+        server = self.guarded(*self.tls_flags)
+        identity, secret = self.user("app", "read")
+        for version, wrong in enumerate([(identity.replace("read", "admin"), secret), (identity, secret[:-1]),
+                                         (identity, secret + "0"), (identity, ""), ("walrus", secret), ("", "")]):
+            connection, reply = self.attempt(server, *wrong, version % 3)
+            self.assertEqual((reply.error, connection.has_ended()), (58, True), wrong)
+        self.assertEqual(self.attempt(server, identity, secret, other="root")[1].error, 58)
+        self.assertEqual(self.connect(server, self.tls).call("SaslAuthenticate", 2, token="x").error, 34)
+        for has_begun in False, True:
+            connection = self.connect(server, self.tls)
+            if has_begun:
+                connection.call("SaslHandshake", 1, mechanism="SCRAM-SHA-256")
+                connection.call("SaslAuthenticate", 2, token=f"n,,n={identity},r=abc")
+            self.assertRaises(ConnectionError, connection.describe, "t", creates=1)
+        self.assertRaises(ConnectionError, self.connect(server).call, "ApiVersions", 0)
+        self.assertEqual(server.walrus("topic", "ls").stdout.count("\n"), 0)
+
+    def test_plain_needs_tls(self):
+        server = self.guarded()
+        reply = self.connect(server).call("SaslHandshake", 1, mechanism="PLAIN")
+        self.assertEqual((reply.error, reply.mechanisms), (33, ["SCRAM-SHA-256", "SCRAM-SHA-512"]))
+
+    def test_rights(self):
+        def outcomes(connection):
+            resource = {"type": 2, "name": "p", "configs": [{"name": "retention.ms", "value": "-1"}]}
+            return [
+                error == 0 for error in (
+                    connection.fetch("p", 0).error, connection.offset("p", -1).error,
+                    connection.produce("p", batch(b"a")).error, connection.create("new").error,
+                    connection.call("AlterConfigs", 2, resources=[resource]).resources[0].error,
+                    connection.call("DeleteRecords", 2, topics=[{"name": "p", "parts": [{}]}]).topics[0].parts[0].error,
+                    connection.call("CreatePartitions", 3, topics=[{"name": "p", "count": 3}]).topics[0].error,
+                    connection.call("DeleteTopics", 5, topics=["p"]).topics[0].error)
+            ]
+        server = self.guarded(*self.tls_flags)
+        writer = self.login(server, "writer", "write")
+        writer.create("p", 2)
+        self.assertEqual(writer.call("Metadata", 12, topics=None).topics, [])
+        self.assertEqual(outcomes(self.login(server, "guest", "read,write,admin", "--uid=4711")),
+                         [True] * 2 + [False] * 6)
+        self.assertEqual(outcomes(self.login(server, "reader", "read")), [True] * 2 + [False] * 6)
+        self.assertEqual(outcomes(writer), [False] * 2 + [True] * 2 + [False] * 4)
+        self.assertEqual(outcomes(self.login(server, "admin", "admin")), [False] * 4 + [True] * 4)
+
+    def test_a_uid_is_held_to_the_modes(self):
+        mount = os.path.join(self.work, "mnt")
+        os.mkdir(mount)
+        if not os.access("/dev/fuse", os.W_OK):
+            self.skipTest("cannot mount")
+        server = self.guarded(*self.tls_flags, "--mount", mount)
+        until(lambda: os.path.ismount(mount), "the log is mounted")
+        os.mkdir(f"{mount}/open")
+        os.chmod(f"{mount}/open", 0o1777)
+        ann, bob = self.login(server, "ann", "read,write,admin",
+                              "--uid=4711"), self.login(server, "bob", "read,write,admin", "--uid=4712")
+        self.assertEqual([ann.create("open/p", 2).error, ann.create("open/deep/t").error], [0, 0])
+        self.assertEqual([os.stat(f"{mount}/open/{name}").st_uid for name in ("p", "p/1", "deep", "deep/t")],
+                         [4711] * 4)
+        self.assertEqual([user.produce("open/p", batch(b"a")).error for user in (ann, bob)], [0, DENIED])
+        self.assertEqual([user.call("DeleteTopics", 5, topics=["open/p"]).topics[0].error for user in (bob, ann)],
+                         [DENIED, 0])
+        server.walrus("produce", "t", given="a\n")
+        self.assertEqual(bob.fetch("t", 0).error, 0)
+        os.chmod(f"{mount}/t", 0o600)
+        self.assertEqual(bob.fetch("t", 0).error, DENIED)
+
+    def test_revoking(self):
+        server = self.guarded(*self.tls_flags)
+        server.walrus("produce", "t", given="a\n")
+        idle, waiting, other = [self.login(server, name, "read") for name in ("app", "app", "other")]
+        waiting.send("Fetch", 12, **fetch_request("t", 1, wait=30000, min=1))
+        other.fetch("t", 0)
+        self.assertEqual(server.walrus("credential", "revoke", "app").returncode, 0)
+        server.walrus("produce", "t", given="secret\n")
+        self.assertTrue(waiting.has_ended() and idle.has_ended())
+        self.assertIn("was revoked", self.attempt(server, *self.user("app", "read"))[1].message)
+        self.assertEqual(other.values("t"), [b"a", b"secret"])
+
+    def test_beyond_loopback(self):
+        """In a network namespace of its own, so that no other machine can reach the port."""
+        def serve(*flags, then=""):
+            script = f'''ip link set lo up; "$@" 2>{self.work}/log & until grep -q "for clients" {self.work}/log; do
+                kill -0 $! || {{ wait $!; exit; }}; sleep 0.02; done; {then} kill $!; wait $!'''
+            open(f"{self.work}/log", "w").close()
+            done = subprocess.run([
+                "unshare", "-n", "sh", "-c", script, "sh", WALRUS, "serve", "-D", f"{self.work}/data",
+                "--kafka-port=9092", "--kafka-host=0.0.0.0", "--kafka-advertise-host=127.0.0.1", *flags
+            ], capture_output=True, timeout=PATIENCE)
+            with open(f"{self.work}/log") as log:
+                return done.returncode, log.read()
+        if subprocess.run(["unshare", "-n", "ip", "link", "set", "lo", "up"], capture_output=True).returncode != 0:
+            self.skipTest("cannot create a network namespace")
+        for flags in [], self.tls_flags, ["--cluster-key", self.key]:
+            code, said = serve(*flags)
+            self.assertEqual((code, "other machines can reach the Kafka port" in said), (64, True), said)
+        self.assertEqual(serve("--insecure", then="kcat -b 127.0.0.1 -L -m 50 || { kill $!; exit 1; };")[0], 0)
+        code, said = serve(*self.tls_flags, "--cluster-key", self.key,
+                           then=f"kcat -b 127.0.0.1 -L -m 2 -X security.protocol=SSL "
+                           f"-X ssl.ca.location={self.certificate};")
+        self.assertEqual((code, "must log in with SASL first" in said), (0, True), said)
+        os.chmod(self.private, 0o644)
+        self.assertEqual(serve(*self.tls_flags)[0], 77)
+        self.assertEqual(serve("--kafka-cert", self.certificate, "--kafka-key", self.key)[0], 64)
+
+
+class Cluster(Case):
+    def test_any_node_serves_and_a_cut_off_node_does_not(self):
+        nodes = self.brokers("--write-timeout=2s")
+        connections = [self.connect(node) for node in nodes]
+        self.assertEqual(connections[0].create("p", 24).error, 0)
+        described = [connection.call("Metadata", 12, topics=None) for connection in connections]
+        self.assertTrue(
+            all((one.cluster, one.topics) == (described[0].cluster, described[0].topics) for one in described))
+        leaders = [part.leader for part in described[0].topics[0].parts]
+        self.assertGreater(len(set(leaders)), 1)
+        for number in range(30):
+            writer, reader = connections[number % 3], connections[(number + 1) % 3]
+            self.assertEqual(writer.produce("p", batch(b"a", producer=(7, 0, number))).offset, number)
+            self.assertEqual(
+                reader.fetch("p", number + 1).error if number % 2 else reader.offset("p", -1).offset - number - 1, 0)
+            self.assertEqual(reader.produce("p", batch(b"a", producer=(7, 0, number))).offset, number)
+        nodes[2].kill()
+        until(lambda: listed_brokers(nodes[0]) == [1, 2], "the dead node is no broker")
+        kafka = self.connect(nodes[0])
+        moved = [part.leader for part in until(lambda: kafka.describe("p").parts, "the topic has leaders")]
+        self.assertTrue(all(new == old or old == 3 != new for old, new in zip(leaders, moved)), moved)
+        self.assertEqual(kafka.fetch("p", 30).error, 0)
+        nodes[1].kill()
+        reply = kafka.produce("p", batch(b"b"))
+        self.assertEqual((reply.error, reply.offset), (7, -1))
+        self.assertEqual([kafka.fetch("p", 99).error,
+                          kafka.fetch("missing", 0).error,
+                          kafka.offset("p", -1).error], [6, 6, 6])
+        until(lambda: kafka.fetch("p", 30, wait=20, min=1).error == 6, "a waiting consumer is sent away")
+        self.assertIsNone(listed_brokers(nodes[0]))
+
+    def test_a_producer_goes_on_through_the_death_of_its_leader(self):
+        nodes = self.brokers()
+        connection = self.connect(nodes[0])
+        connection.create("t")
+        leader = nodes.pop(connection.describe("t").parts[0].leader - 1)
+        producer, offsets = confluent_kafka.Producer(
+            {"bootstrap.servers": leader.address, "enable.idempotence": True, "log_level": 0, "batch.num.messages":
+             20}), []
+        for number in range(5000):
+            producer.produce("t", b"%d" % number, on_delivery=lambda error, row: offsets.append(error or row.offset()))
+        while not offsets:
+            producer.poll(0.001)
+        leader.kill()
+        self.assertEqual((producer.flush(PATIENCE), offsets), (0, list(range(5000))))
+        self.assertEqual([entry["data"] for entry in entries(nodes[0], "t")], [str(number) for number in range(5000)])
+
+
+if __name__ == "__main__":
+    unittest.main()

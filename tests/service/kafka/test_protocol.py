@@ -1,0 +1,423 @@
+"""Each call in each version, and bad input, with a client that sends exactly what the test says."""
+import json
+import os
+import random
+import resource
+import select
+import socket
+import struct
+import subprocess
+import time
+import unittest
+
+from kafka_rig import WALRUS, Case, entries, until
+from kafka_wire import (SCHEMAS, Reader, batch, fetch_request, framed, gzip_batch, parse, produce_request, record,
+                        records_of, request, seal, varint)
+
+OUT_OF_RANGE, CORRUPT, UNKNOWN_TOPIC, TOO_LARGE, INVALID_TOPIC, INVALID_RECORD = 1, 2, 3, 10, 17, 87
+SEED = int(os.environ.get("WALRUS_TEST_SEED", random.getrandbits(32)))
+
+
+def snappy_literal(data):
+    return varint(len(data)) + bytes([len(data) - 1 << 2]) + data
+
+
+class Served(Case):
+    flags = ()
+
+    def setUp(self):
+        super().setUp()
+        self.server = self.broker(*self.flags).start()
+        self.kafka = self.connect(self.server)
+        self.assertEqual(self.kafka.create("t").error, 0)
+
+    def versions(self, api):
+        found = next(row for row in self.kafka.call("ApiVersions", 0).apis if row.key == SCHEMAS[api][0])
+        return range(found.first, found.last + 1)
+
+    def configs(self, name, version=4, keys=None):
+        found = self.kafka.call("DescribeConfigs", version, resources=[{"type": 2, "name": name, "keys": keys}])
+        return {config.name: config.value for config in found.resources[0].configs}
+
+
+class Data(Served):
+    def test_api_versions(self):
+        replies = [self.kafka.call("ApiVersions", version, name="a", release="1") for version in range(4)]
+        self.assertTrue(all(reply.error == 0 and reply.apis == replies[0].apis for reply in replies))
+        self.kafka.socket.sendall(framed(request("ApiVersions", 9)))
+        refusal = Reader(self.kafka.frame()[4:]).struct(parse(SCHEMAS["ApiVersions"][3], 0))
+        self.assertEqual((refusal.error, refusal.apis), (35, replies[0].apis))
+
+    def test_metadata(self):
+        self.kafka.create("shop/orders", 3)
+        self.server.walrus("produce", "shop/plain/0", given="x\n")
+        for version in self.versions("Metadata"):
+            reply = self.kafka.call("Metadata", version, topics=None if version else [])
+            self.assertEqual([(row.id, row.host, row.port) for row in reply.brokers],
+                             [(1, "127.0.0.1", self.server.kafka_port)])
+            self.assertEqual(
+                {topic.name: [(part.index, part.leader) for part in topic.parts]
+                 for topic in reply.topics},
+                {"t": [(0, 1)], "shop/plain/0": [(0, 1)], "shop/orders": [(0, 1), (1, 1), (2, 1)]})
+            self.assertEqual(len(reply.get("cluster", "x" * 22)), 22)
+        self.assertEqual(self.kafka.call("DescribeCluster", 0).cluster, reply.cluster)
+        self.assertEqual(self.kafka.call("Metadata", 1, topics=[]).topics, [])
+        by_id = self.kafka.call("Metadata", 12, topics=[{"id": self.kafka.describe("t").id}, {"id": b"x" * 16}]).topics
+        self.assertEqual([(topic.name, topic.error) for topic in by_id], [("t", 0), (None, 100)])
+
+    def test_creation_on_demand(self):
+        self.kafka.create("parts", 2)
+        self.assertEqual(self.kafka.describe("new").error, UNKNOWN_TOPIC)
+        for name, error in [("new.1_a-b", 0), ("a b", UNKNOWN_TOPIC), ("a/b", UNKNOWN_TOPIC), (".x", INVALID_TOPIC),
+                            ("", INVALID_TOPIC), ("a\0b", INVALID_TOPIC), ("x" * 2000, INVALID_TOPIC),
+                            ("parts/1", INVALID_TOPIC)]:
+            self.assertEqual(self.kafka.describe(name, creates=1).error, error, name)
+        self.assertEqual(self.configs("new.1_a-b")["retention.ms"], "604800000")
+
+    def test_records_come_back_unchanged(self):
+        rows = [(b"a\nb", b"k", [(b"h", b"1"), (b"h", None), (b"", b"")], 5), (None, b"", [], -900), (b"", None, [], 0),
+                (os.urandom(300), os.urandom(200), [], 1 << 40)]
+        sent = []
+        for version in self.versions("Produce"):
+            reply = self.kafka.produce("t", seal(b"".join(record(*row) for row in rows), len(rows)), version=version)
+            self.assertEqual((reply.error, reply.offset), (0, len(sent)))
+            sent += [(len(sent) + i, 1000 + later, key, value, headers)
+                     for i, (value, key, headers, later) in enumerate(rows)]
+        for version in self.versions("Fetch"):
+            part = self.kafka.fetch("t", version, version=version, uuid=self.kafka.describe("t").id)
+            self.assertEqual((part.error, part.end, part.stable), (0, len(sent), len(sent)))
+            self.assertEqual(records_of(part.records), sent[version:])
+        self.assertEqual([entries(self.server, "t")[0][name] for name in ("data", "key")], ["a\nb", "k"])
+
+    def test_offsets(self):
+        self.assertEqual([self.kafka.offset("t", when).offset for when in (-1, -2, -3, 0)], [0, 0, -1, -1])
+        self.server.walrus("produce", "t", given="a\nb\n")
+        last_ms = records_of(self.kafka.fetch("t", 1).records)[0][1]
+        until(lambda: time.time() * 1000 > last_ms + 2, "the clock moves")
+        self.kafka.produce("t", batch(b"c", b"d", time_ms=-1))
+        third = records_of(self.kafka.fetch("t", 2).records)[0]
+        self.assertGreater(third[1], last_ms)
+        for version in self.versions("ListOffsets"):
+            found = [self.kafka.offset("t", when, version=version) for when in (-2, -1, 0, last_ms + 1, 1 << 62)]
+            self.assertEqual([part.offset if version else (part.offsets or [-1])[0] for part in found],
+                             [0, 4, 0, 2, -1])
+        self.assertEqual((found[3].time, self.kafka.offset("t", -3).offset), (third[1], 3))
+        self.assertEqual([self.kafka.offset(*where).error for where in (("u", -1), ("t", -1, 1), ("t", -1, -1))],
+                         [UNKNOWN_TOPIC] * 3)
+        self.assertEqual([self.kafka.fetch("t", offset).error for offset in (-1, 4, 5)],
+                         [OUT_OF_RANGE, 0, OUT_OF_RANGE])
+
+    def test_fetch_limits(self):
+        self.kafka.create("p", 2)
+        for index in 0, 1:
+            self.kafka.produce("p", batch(b"x" * 5000, *[b"y" * 100] * 100), index)
+
+        def counts(total, each, offset):
+            parts = [{"index": index, "offset": offset, "max": each} for index in (0, 1)]
+            reply = self.kafka.call("Fetch", 12, max=total, topics=[{"name": "p", "parts": parts}], rack="")
+            return [len(records_of(part.records)) for part in reply.topics[0].parts]
+        self.assertEqual(counts(0, 0, 0), [1, 0])
+        self.assertEqual(counts(6000, 10, 0), [1, 0])
+        self.assertEqual(counts(20000, 10, 0), [1, 1])
+        self.assertEqual(counts(20000, 61 + 10 * 109, 1), [10, 10])
+        self.assertEqual(counts(2 * 61 + 15 * 109, 61 + 10 * 109, 1), [10, 5])
+
+    def test_a_fetch_waits(self):
+        self.assertEqual(self.kafka.fetch("t", 0, wait=50, min=1).records, b"")
+        other = self.connect(self.server)
+        self.kafka.socket.settimeout(20)
+        self.kafka.send("Fetch", 12, **fetch_request("t", 0, wait=30000, min=500))
+        other.produce("t", batch(b"small"))
+        self.assertEqual(select.select([self.kafka.socket], [], [], 0.1)[0], [])
+        self.server.walrus("produce", "t", given="x" * 500 + "\n")
+        self.assertEqual(len(records_of(self.kafka.receive().topics[0].parts[0].records)), 2)
+        self.kafka.send("Fetch", 12, **fetch_request("t", 2, wait=30000, min=1))
+        other.call("DeleteTopics", 5, topics=["t"])
+        self.assertEqual(self.kafka.receive().topics[0].parts[0].error, UNKNOWN_TOPIC)
+
+    def test_a_topic_that_is_created_again(self):
+        old = self.kafka.describe("t").id
+        self.kafka.produce("t", batch(b"old"))
+        self.assertEqual(self.kafka.fetch("t", 0, version=13, uuid=old).end, 1)
+        self.kafka.call("DeleteTopics", 5, topics=["t"])
+        self.kafka.create("t")
+        self.assertEqual([self.kafka.produce("t", batch(b"new")).error for _ in range(2)], [UNKNOWN_TOPIC, 0])
+        self.assertEqual([self.kafka.fetch("t", 0, version=13, uuid=old).error for _ in range(2)], [UNKNOWN_TOPIC, 100])
+        self.assertEqual(self.kafka.values("t"), [b"new"])
+
+    def test_pipelined_requests_keep_their_order(self):
+        stream, expected = b"", []
+        for number in range(300):
+            value = b"%d" % number + b"." * (20000 if number % 50 == 7 else 0)
+            stream += self.kafka.pack("Produce", 3 + number % 7,
+                                      **produce_request("t", batch(value), acks=number % 3 - 1))
+            expected += [number] if number % 3 != 1 else []
+            if number % 100 == 99:
+                stream += self.kafka.pack("ListOffsets", 7, topics=[{"name": "t", "parts": [{"time": -1}]}])
+                expected.append(number + 1)
+        self.kafka.socket.sendall(stream[:-3])
+        offsets = [self.kafka.receive().topics[0].parts[0].offset for _ in expected[:-1]]
+        self.kafka.socket.sendall(stream[-3:])
+        self.assertEqual(offsets + [self.kafka.receive().topics[0].parts[0].offset], expected)
+        self.assertEqual([int(value.rstrip(b".")) for value in self.kafka.values("t")], list(range(300)))
+
+    def test_acks(self):
+        def durable():
+            return json.loads(self.server.walrus("topic", "info", "--json", "t").stdout)["durable_sequence"]
+        self.assertEqual(self.server.walrus("topic", "config", "t", "sync=none").returncode, 0)
+        self.kafka.produce("t", batch(b"a"), acks=1)
+        self.assertEqual(durable(), 0)
+        self.kafka.produce("t", batch(b"b"), acks=-1)
+        self.assertEqual(durable(), 2)
+        self.assertEqual(self.kafka.produce("t", batch(b"c"), acks=2).error, 21)
+        self.kafka.send("Produce", 9, **produce_request("missing", batch(b"d"), acks=0))
+        self.assertTrue(self.kafka.has_ended())
+
+    def test_idempotence(self):
+        ids = [self.kafka.call("InitProducerId", version) for version in self.versions("InitProducerId")]
+        self.assertEqual(len({reply.id for reply in ids if reply.error == 0 and reply.id >= 0}), len(ids))
+
+        def send(epoch, number, *values):
+            reply = self.kafka.produce("t", batch(*values, producer=(ids[0].id, epoch, number)))
+            return reply.error, reply.offset
+        self.assertEqual([send(0, 0, b"a", b"b"), send(0, 2, b"c"), send(0, 0, b"a", b"b"), send(0, 4, b"e")],
+                         [(0, 0), (0, 2), (0, 0), (45, -1)])
+        self.server.kill()
+        self.kafka = self.connect(self.server.start())
+        self.assertEqual([send(0, 2, b"c"), send(1, 0, b"d"), send(0, 3, b"x")], [(0, 2), (0, 3), (47, -1)])
+        self.assertEqual(self.kafka.values("t"), [b"a", b"b", b"c", b"d"])
+
+    def test_transactions_are_refused(self):
+        self.assertEqual(self.kafka.call("InitProducerId", 4, transaction="x").error, 53)
+        for reply in self.kafka.produce("t", batch(b"a"),
+                                        transaction="x"), self.kafka.produce("t", batch(b"a", attributes=16)):
+            self.assertEqual((reply.error, "does not support transactions" in reply.message), (53, True))
+        self.assertEqual(self.kafka.values("t"), [])
+
+    def test_both_forms_of_snappy(self):
+        body = record(b"a") + record(b"b")
+        stream = b"\x82SNAPPY\0" + struct.pack(">ii", 1, 1) + framed(snappy_literal(body[:5])) + framed(
+            snappy_literal(body[5:]))
+        for packed in snappy_literal(body), stream:
+            self.assertEqual(self.kafka.produce("t", seal(packed, 2, attributes=2)).error, 0)
+        self.assertEqual(self.kafka.values("t"), [b"a", b"b"] * 2)
+
+    def test_a_stop_ends_a_waiting_fetch(self):
+        self.kafka.produce("t", batch(b"a"))
+        self.kafka.send("Fetch", 12, **fetch_request("t", 1, wait=30000, min=1))
+        self.connect(self.server).socket.sendall(b"\0\0\1\0half a request")
+        self.server.process.terminate()
+        self.assertEqual(self.server.process.wait(20), 0)
+
+
+class Administration(Served):
+    def test_create_grow_and_delete(self):
+        for version in self.versions("CreateTopics"):
+            self.assertEqual([self.kafka.create(f"c{version}", 2, version).error for _ in range(2)], [0, 36])
+        for version in self.versions("CreatePartitions"):
+            for validates, count in (1, 2), (0, 5):
+                topic = {"name": f"c{version}", "count": 5, "assigned": [{"nodes": [1]}] * 3}
+                self.assertEqual(
+                    self.kafka.call("CreatePartitions", version, topics=[topic], validates=validates).topics[0].error,
+                    0)
+                self.assertEqual(len(self.kafka.describe(f"c{version}").parts), count)
+        self.assertEqual(self.kafka.produce("c0", batch(b"last"), 4).error, 0)
+        self.assertEqual(self.server.walrus("cat", "c0/4").stdout, "last\n")
+        wrong = [{"name": name, "count": count} for name, count in (("c0", 5), ("c0", 1025), ("t", 2), ("u", 2))]
+        self.assertEqual([row.error for row in self.kafka.call("CreatePartitions", 3, topics=wrong).topics],
+                         [37, 37, 37, 3])
+        for version in self.versions("DeleteTopics"):
+            reply = self.kafka.call("DeleteTopics", version, topics=[f"c{version}", f"c{version}", "c7/0"])
+            self.assertEqual([row.error for row in reply.topics], [0, UNKNOWN_TOPIC, INVALID_TOPIC])
+        self.assertEqual(sorted(topic.name for topic in self.kafka.call("Metadata", 12, topics=None).topics),
+                         ["c6", "c7", "t"])
+
+    def test_refused_creations(self):
+        self.assertEqual(self.kafka.create("u", validates=1).error, 0)
+        for reply, error, words in [
+                (self.kafka.create("u", cleanup_policy="compact,delete"), 40, "does not support compaction"),
+                (self.kafka.create("u", retention_ms="soon"), 40, "must be a number"),
+                (self.kafka.create("u", retention_ms=1, retention_bytes=1), 40, "one retention limit"),
+                (self.kafka.create("u", no_such=1), 40, "'no.such'"), (self.kafka.create("u", 0), 37, "1 to 1024"),
+                (self.kafka.create("u", 1 << 30), 37, "1 to 1024"), (self.kafka.create("@u"), INVALID_TOPIC, "name"),
+                (self.kafka.create("t/u"), INVALID_TOPIC, ""), (self.kafka.create("t", 2), 36, "exists")]:
+            self.assertEqual((reply.error, words in reply.message), (error, True), reply)
+        self.assertEqual(self.kafka.describe("u").error, UNKNOWN_TOPIC)
+
+    def test_configs(self):
+        def alter(api, version, validates=0, **changes):
+            configs = [{"name": name.replace("_", "."), "value": value, "operation": value is None}
+                       for name, value in changes.items()]
+            reply = self.kafka.call(api, version, resources=[{"type": 2, "name": "p", "configs": configs}],
+                                    validates=validates)
+            found = self.configs("p")
+            return reply.resources[0].error, found["retention.ms"], found["retention.bytes"], found["flush.ms"]
+
+        self.kafka.create("p", 2, retention_ms=-1, retention_bytes=4096, flush_ms=70, segment_ms=1,
+                          cleanup_policy="delete")
+        for version in self.versions("DescribeConfigs"):
+            self.assertEqual(self.configs("p", version, ["retention.bytes", "other"]), {"retention.bytes": "4096"})
+        self.assertEqual(alter("IncrementalAlterConfigs", 0, retention_ms="-1"), (0, "-1", "4096", "70"))
+        self.assertEqual(alter("IncrementalAlterConfigs", 1, retention_ms="60000"), (0, "60000", "-1", "70"))
+        self.assertIn("retention=age:1m", self.server.walrus("topic", "config", "p/1").stdout)
+        self.assertEqual(alter("IncrementalAlterConfigs", 1, 1, retention_ms="5"), (0, "60000", "-1", "70"))
+        self.assertEqual(alter("IncrementalAlterConfigs", 1, cleanup_policy="compact", flush_ms="1"),
+                         (40, "60000", "-1", "70"))
+        self.assertEqual(alter("IncrementalAlterConfigs", 1, retention_ms=None), (0, "604800000", "-1", "70"))
+        self.assertEqual(alter("AlterConfigs", 0, retention_ms="-1", flush_messages="1"), (0, "-1", "-1", "0"))
+        self.assertEqual(alter("AlterConfigs", 2), (0, "604800000", "-1", "200"))
+
+    def test_delete_records(self):
+        def delete(offset, version=2):
+            part = self.kafka.call("DeleteRecords", version, topics=[{"name": "t", "parts":
+                                                                      [{"offset": offset}]}]).topics[0].parts[0]
+            return part.error, part.start
+        self.kafka.produce("t", batch(*[b"%d" % number for number in range(5)]))
+        self.assertEqual([delete(version + 1, version) for version in self.versions("DeleteRecords")], [(0, 1), (0, 2),
+                                                                                                        (0, 3)])
+        self.assertEqual([delete(1), delete(6), delete(-2)], [(0, 3), (OUT_OF_RANGE, -1), (OUT_OF_RANGE, -1)])
+        self.assertEqual((self.kafka.values("t"), self.kafka.fetch("t", 2).error), ([b"3", b"4"], OUT_OF_RANGE))
+        self.assertEqual(delete(-1), (0, 5))
+
+
+class BadInput(Served):
+    flags = ("--request-timeout=2s",)
+
+    def test_bad_batches_store_nothing(self):
+        good, one = batch(b"a", b"b"), record(b"a")
+        for records, error in [(None, INVALID_RECORD), (good[:-1], INVALID_RECORD), (good + good, INVALID_RECORD),
+                               (good[:-1] + b"\1", CORRUPT), (batch(b"a", magic=1), 43), (batch(b"a",
+                                                                                                attributes=7), 76),
+                               (batch(b"a", time_ms=-5), 32), (batch(b"a", time_ms=1 << 60), 32),
+                               (batch(b"a", producer=(1, 0, -1)), INVALID_RECORD), (seal(b"", 0), INVALID_RECORD),
+                               (seal(one * 3, 2), INVALID_RECORD), (seal(one + record(b"b" * 9), 3), INVALID_RECORD),
+                               (seal(one, (1 << 31) - 1), INVALID_RECORD),
+                               (seal(one + record(b"b", headers=[(None, b"")]), 2), INVALID_RECORD),
+                               (seal(one + record(b"b", key=bytes(61427)), 2), TOO_LARGE),
+                               (seal(gzip_batch(one, 1)[61:-1], 1, attributes=1), INVALID_RECORD),
+                               *[(seal(one, 1, attributes=kind), INVALID_RECORD) for kind in (1, 2, 3, 4)],
+                               (seal(varint(1 << 31) + b"\0a", 1, attributes=2), TOO_LARGE),
+                               (gzip_batch(record(bytes(64 << 20)), 1), TOO_LARGE),
+                               (gzip_batch(one * ((1 << 20) + 1), (1 << 20) + 1), TOO_LARGE)]:
+            reply = self.kafka.produce("t", records)
+            self.assertEqual((reply.error, reply.offset, bool(reply.message)), (error, -1, True), (records
+                                                                                                   or b"")[:100])
+        self.assertEqual(self.kafka.produce("t", seal(record(b"b", key=bytes(61426)), 1)).offset, 0)
+        self.assertEqual(self.kafka.produce("t", gzip_batch(one * 100000, 100000)).offset, 1)
+
+    def test_a_malformed_request_changes_nothing_and_ends_only_its_connection(self):
+        produce = request("Produce", 8, acks=1, topics=[{"name": "t", "parts": [{"records": batch(b"a")}] * 2}])
+        create = request("CreateTopics", 4, topics=[{"name": "u", "count": 1, "replicas": 1}])
+        for data in [
+                framed(produce[:-1]),
+                framed(create[:-1]),
+                framed(b""),
+                framed(b"\0\3\0"), b"\x7f\xff\xff\xff", b"\xff" * 4, b"GET / HTTP/1.0\r\n\r\n",
+                framed(request("Metadata", 13)),
+                framed(request("Fetch", 3)),
+                framed(b"\0\x19" + produce[2:]),
+                framed(b"\xff\xff" + produce[2:]),
+                framed(request("Metadata", 1)[:-4] + b"\x7f\xff\xff\xff"),
+                framed(produce)[:20]
+        ]:
+            other = self.connect(self.server)
+            other.socket.sendall(data)
+            self.assertTrue(other.has_ended(), data)
+        self.assertEqual((self.kafka.values("t"), self.kafka.describe("u").error), ([], UNKNOWN_TOPIC))
+        self.assertIn("refused Produce of the Kafka client at 127.0.0.1: it is malformed", self.server.said())
+
+    def test_a_reply_is_bounded(self):
+        self.kafka.create("p", 100)
+        other = self.connect(self.server)
+        other.send("Metadata", 1, topics=[{"name": "p"}] * 20000)
+        self.assertTrue(other.has_ended())
+        self.assertEqual(len(self.kafka.describe("p").parts), 100)
+
+    def test_changed_bytes(self):
+        print("seed", SEED)
+        chance = random.Random(SEED)
+        samples = [
+            request("Produce", 9, **produce_request("t", batch(b"a"))),
+            request("Fetch", 13, **fetch_request("t", 0)),
+            request("Metadata", 12, topics=[{"name": "t"}]),
+            request("DescribeConfigs", 4, resources=[{"type": 2, "name": "t"}])
+        ]
+        for _ in range(300):
+            data = bytearray(chance.choice(samples))
+            data[chance.randrange(4, len(data))] = chance.choice([0, 1, 127, 128, 255])
+            with socket.create_connection(("127.0.0.1", self.server.kafka_port), timeout=60) as other:
+                other.sendall(framed(data))
+                other.shutdown(socket.SHUT_WR)
+                while other.recv(65536):
+                    pass
+        self.assertEqual(self.kafka.describe("t").error, 0)
+
+    def test_large_requests_share_a_budget(self):
+        """Three clients announce 60 MiB each. Two fit. The third waits, and small requests go on."""
+        hogs = [self.connect(self.server) for _ in range(3)]
+        for hog in hogs:
+            hog.socket.sendall(struct.pack(">i", 60 << 20))
+        self.assertEqual(self.kafka.produce("t", batch(b"a")).error, 0)
+        self.assertTrue(all(hog.has_ended() for hog in hogs))
+        self.assertEqual(self.kafka.produce("t", gzip_batch(record(bytes(60 << 20)), 1)).error, 0)
+        self.assertGreater(len(self.kafka.fetch("t", 1).records), 60 << 20)
+
+
+class Options(Case):
+    def test_refused_flags(self):
+        for flags, code, words in [(["--kafka-host=::1"], 64, "--kafka-host needs --kafka-port"),
+                                   (["--kafka-port=70000"], 64, "out of range"),
+                                   (["--kafka-port=0", "--kafka-cert=x"], 64, "need each other"),
+                                   (["--kafka-port=0", "--kafka-cert=x",
+                                     "--kafka-key=y"], 66, "cannot read the certificate 'x'"),
+                                   (["--kafka-port=0", "--kafka-advertise-host=a b"], 64, "cannot connect to 'a b'")]:
+            done = subprocess.run([WALRUS, "serve", "-D", self.work + "/data", "--port=0", *flags], capture_output=True,
+                                  text=True, timeout=60)
+            self.assertEqual((done.returncode, words in done.stderr), (code, True), done.stderr)
+
+    def test_the_advertised_address(self):
+        for number, (given, host, port) in enumerate([("a.example", "a.example", None), ("b.example:7", "b.example", 7),
+                                                      ("::1", "::1", None)]):
+            server = self.broker("--kafka-advertise-host", given, name=f"data{number}").start()
+            broker = self.connect(server).call("Metadata", 0).brokers[0]
+            self.assertEqual((broker.host, broker.port), (host, port or server.kafka_port))
+
+    def test_limits_of_connections(self):
+        server = self.broker("--max-connections=2", "--idle-timeout=1s").start()
+        first, second, third = [self.connect(server) for _ in range(3)]
+        self.assertTrue(third.has_ended())
+        until(lambda: "too many connections" in server.said(), "the server says why")
+        self.assertTrue(first.has_ended() and second.has_ended())
+
+    def test_a_read_only_log(self):
+        server = self.broker().start()
+        server.walrus("produce", "t", given="a\n")
+        server.stop()
+        server.flags += ["-o", "ro"]
+        kafka = self.connect(server.start())
+        self.assertEqual([
+            kafka.produce("t", batch(b"b")).error,
+            kafka.create("u").error,
+            kafka.describe("u", creates=1).error,
+            kafka.call("DeleteTopics", 5, topics=["t"]).topics[0].error
+        ], [29, 29, UNKNOWN_TOPIC, 29])
+        self.assertEqual(kafka.values("t"), [b"a"])
+
+    @unittest.skipIf(
+        os.environ.get("SANITIZED") or resource.getrlimit(resource.RLIMIT_NOFILE)[1] < 8192,
+        "cannot measure memory here")
+    def test_idle_connections_keep_no_large_buffers(self):
+        def resident():
+            with open(f"/proc/{server.process.pid}/status") as status:
+                return int(status.read().split("RssAnon:")[1].split()[0]) << 10
+        server = self.broker().start()
+        server.walrus("produce", "t", given=("x" * 999 + "\n") * 1000)
+        before = resident()
+        for _ in range(300):
+            self.assertGreater(len(self.connect(server).fetch("t", 0).records), 1000)
+            self.assertLess(resident() - before, 200 << 20)
+        until(lambda: resident() - before < 300 * (150 << 10), "the buffers are freed")
+
+
+if __name__ == "__main__":
+    unittest.main()
