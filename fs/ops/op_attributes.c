@@ -18,6 +18,7 @@
 #include "fs/transport/request.h"
 #include "fs/views/file_append.h"
 #include "fs/views/view.h"
+#include "service/router/router.h"
 
 #define TOPIC_BYTES_MIN 4096 /* disk space of a topic with one small entry */
 
@@ -260,6 +261,9 @@ static bool handle_statfs(struct request *request, bool may_wait)
         fuse_reply_err(request->req, fs_errno(fs, &error));
         return true;
     }
+    if (router_is_sharded(fs->log)) {
+        figures.f_blocks = info.block_bytes / figures.f_frsize + figures.f_bfree;
+    }
     figures.f_ffree = figures.f_bavail * figures.f_frsize / TOPIC_BYTES_MIN;
     figures.f_favail = figures.f_ffree;
     figures.f_files = info.topic_count + info.namespace_count + figures.f_ffree;
@@ -276,5 +280,5 @@ void op_statfs(fuse_req_t req, fuse_ino_t node_id)
         fuse_reply_statfs(req, &(struct statvfs){0});
         return;
     }
-    request_run(request, handle_statfs);
+    operation_run(request, handle_statfs);
 }

@@ -16,7 +16,7 @@ static void run_or(struct request *request, bool (*handler)(struct request *requ
                    const char *refused)
 {
     if (handler != NULL) {
-        request_run(request, handler);
+        operation_run(request, handler);
     } else {
         fuse_reply_err(request->req, refused != NULL ? refusal(request, NULL, EPERM, "%s", refused) : 0);
     }
@@ -70,7 +70,7 @@ void op_write(fuse_req_t req, fuse_ino_t node_id, const char *data, size_t size,
     request->requester.cannot_repeat = open_file_of(request)->kind != &file_kind_append;
     request->size = size;
     request->offset = offset;
-    if (request->fs->options->is_remote) {
+    if (service_lookups_wait(request->fs->log)) {
         atomic_store(&open_file_of(request)->last_writer, file_info->lock_owner);
     }
     use_appenders_if_it_appends(request);
@@ -93,7 +93,7 @@ void op_flush(fuse_req_t req, fuse_ino_t node_id, struct fuse_file_info *file_in
         }
     }
     /* Only the last writer's close has an effect. A child that starts a program must not wait for a stuck write. */
-    if (fs->options->is_remote && atomic_load(&open_file_of(request)->last_writer) != file_info->lock_owner) {
+    if (operation_is_far(request) && atomic_load(&open_file_of(request)->last_writer) != file_info->lock_owner) {
         fuse_reply_err(req, 0);
         return;
     }
@@ -127,7 +127,7 @@ void op_ioctl(fuse_req_t req, fuse_ino_t node_id, unsigned command, void *addres
     } else if (request != NULL) {
         request->data = input;
         request->requester.cannot_repeat = true;
-        request_run(request, file_requests_ioctl);
+        operation_run(request, file_requests_ioctl);
     }
 }
 
@@ -149,10 +149,10 @@ void op_release(fuse_req_t req, fuse_ino_t node_id, struct fuse_file_info *file_
         return;
     }
     /* Now, because another worker could answer the caller's next request for the lock first. */
-    if (request->fs->options->is_remote) {
+    if (operation_is_far(request)) {
         file_lock_close(&request->fs->locks, request->file->handle);
     }
-    request_run(request, handle_release);
+    operation_run(request, handle_release);
 }
 
 /*

@@ -19,6 +19,7 @@
 #include "fs/transport/request.h"
 #include "fs/views/kinds.h"
 #include "fs/views/view.h"
+#include "service/router/router.h"
 
 static int choose_kind(const struct request *request, const struct node *node, const struct walrus_topic_info *info,
                        const struct file_kind **kind)
@@ -112,8 +113,9 @@ static int open_node(struct request *request, const struct node *node, bool may_
     struct service_topic *topic = NULL;
     struct walrus_topic_info info;
     const struct file_kind *kind = NULL;
-    /* The kernel has just looked the name up, so a remote mount need not ask a node again. */
-    bool could_wait = service_thread_may_wait(may_wait && !request->fs->options->is_remote);
+    /* The kernel has just looked the name up, so a client need not ask a node again. */
+    bool is_far = request->fs->options->is_remote || router_is_far(request->fs->log, node->id);
+    bool could_wait = service_thread_may_wait(may_wait && !is_far);
     int status = has_topic ? open_topic(request->fs, node, &topic, &info) : 0;
     (void)service_thread_may_wait(could_wait);
     if (status == 0) {

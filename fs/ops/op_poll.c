@@ -61,7 +61,7 @@ void op_poll(fuse_req_t req, fuse_ino_t node_id, struct fuse_file_info *file_inf
     struct request *request = operation_begin_on_file(req, node_id, file_info);
     if (request != NULL && open_file_of(request)->kind->ready != NULL && (file_info->poll_events & READABLE) != 0) {
         request->poll_handle = handle;
-        request_run(request, handle_poll);
+        operation_run(request, handle_poll);
         return;
     }
     if (handle != NULL) {

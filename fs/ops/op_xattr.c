@@ -190,7 +190,7 @@ void op_getxattr(fuse_req_t req, fuse_ino_t node_id, const char *name, size_t si
     request->name = name;
     request->size = size;
     request->workers = &request->fs->readers;
-    request_run(request, handle_getxattr);
+    operation_run(request, handle_getxattr);
 }
 
 static bool handle_listxattr(struct request *request, bool may_wait)
@@ -220,7 +220,7 @@ void op_listxattr(fuse_req_t req, fuse_ino_t node_id, size_t size)
     struct request *request = operation_begin(req, node_id);
     request->size = size;
     request->workers = &request->fs->readers;
-    request_run(request, handle_listxattr);
+    operation_run(request, handle_listxattr);
 }
 
 /* There are no access control lists, and figures are not set: tools that copy permissions, or give back what they

@@ -5,6 +5,7 @@
 
 #include "fs/state/fs_state.h"
 #include "fs/transport/request.h"
+#include "service/router/router.h"
 
 static void op_init(void *userdata, struct fuse_conn_info *connection)
 {
@@ -84,6 +85,21 @@ struct request *operation_begin_on_file(fuse_req_t req, fuse_ino_t node_id, cons
         return NULL;
     }
     return request;
+}
+
+bool operation_is_far(const struct request *request)
+{
+    return request->fs->options->is_remote ||
+           router_is_far(request->fs->log, request->file != NULL ? open_file_of(request)->topic_id : 0);
+}
+
+void operation_run(struct request *request, bool (*handler)(struct request *request, bool may_wait))
+{
+    if (operation_is_far(request)) {
+        request_defer(request, handler);
+    } else {
+        request_run(request, handler);
+    }
 }
 
 void operation_look(struct request *request, bool (*handler)(struct request *request, bool may_wait))

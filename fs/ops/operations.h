@@ -18,6 +18,12 @@ struct request *operation_begin(fuse_req_t req, fuse_ino_t node_id);
 /* The same with its open file, unless `file_info` is NULL. Answers EBADF and returns NULL for an unknown handle. */
 struct request *operation_begin_on_file(fuse_req_t req, fuse_ino_t node_id, const struct fuse_file_info *file_info);
 
+/* True if the request may need a shard that this node lacks, or the log is remote. */
+bool operation_is_far(const struct request *request);
+
+/* request_run(), except that a far request goes straight to a worker. */
+void operation_run(struct request *request, bool (*handler)(struct request *request, bool may_wait));
+
 /* request_run() for a handler that must see every acknowledged change. In a cluster it runs on a worker. */
 void operation_look(struct request *request, bool (*handler)(struct request *request, bool may_wait));
 

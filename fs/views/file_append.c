@@ -23,6 +23,7 @@
 #include "service/base/clock.h"
 #include "service/base/say.h"
 #include "service/core/handover.h"
+#include "service/router/router.h"
 
 /* The file's mutex guards it. */
 struct appending {
@@ -327,7 +328,9 @@ static bool handle_write(struct request *request, bool may_wait)
     open_file_unlock(file);
     if (status == 0 && request->pending.waits) {
         request->complete = complete_write;
-        durable_writes_add(&request->fs->durable_writes, file->topic_id, request);
+        /* A shard completes its appends in order. One without a majority must not hold up those of another. */
+        uint64_t queue = router_is_sharded(request->fs->log) ? router_topic_shard(file->topic) : file->topic_id;
+        durable_writes_add(&request->fs->durable_writes, queue, request);
     } else {
         reply_write(request, status);
     }

@@ -22,6 +22,7 @@
 #include "fs/transport/request.h"
 #include "fs/views/kinds.h"
 #include "service/core/handover.h"
+#include "service/router/router.h"
 
 /* Replies that nobody reads: the oldest go first. */
 #define REPLY_BYTES_MAX ((size_t)64 << 10)
@@ -232,7 +233,13 @@ static void close_targets(struct service_topic **topics, size_t count)
 static int open_targets(struct fs *fs, struct batch_session *session, struct service_topic **topics)
 {
     const struct batch_parser *parser = &session->parser;
+    bool lacks_some = false;
     for (int create = 0; create < 2; create++) {
+        struct walrus_error error;
+        if (lacks_some && router_keep_together(fs->log, parser->topics, parser->topic_count, &error) != WALRUS_OK) {
+            add_refusal(fs, session, error.system_errno, error.message);
+            return error.system_errno;
+        }
         for (size_t i = 0; i < parser->topic_count; i++) {
             if (topics[i] != NULL) {
                 continue;
@@ -244,6 +251,7 @@ static int open_targets(struct fs *fs, struct batch_session *session, struct ser
                 add_refusal(fs, session, status, reason);
                 return status;
             }
+            lacks_some = lacks_some || topics[i] == NULL;
         }
     }
     return 0;

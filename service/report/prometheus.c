@@ -1,5 +1,6 @@
 #include "service/report/prometheus.h"
 
+#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -184,13 +185,19 @@ static int compare_names(const void *left, const void *right)
     return strcmp(*(char *const *)left, *(char *const *)right);
 }
 
+/* The page goes on without the topics of an unavailable shard. */
+static enum walrus_code accept_incomplete(const struct page *page, enum walrus_code code)
+{
+    return code == WALRUS_E_IO && page->error->system_errno == EREMOTEIO ? WALRUS_OK : code;
+}
+
 static enum walrus_code collect(struct page *page)
 {
     const struct service_report_reader reader = {.topic = add_topic, .report = add_cursor, .context = page};
     struct walrus_node root;
     enum walrus_code code;
     if (page->options->shows == NULL) {
-        code = service_list_topics(page->service, keep_topic, page, page->error);
+        code = accept_incomplete(page, service_list_topics(page->service, keep_topic, page, page->error));
     } else if ((code = service_lookup(page->service, "", &root, page->error)) == WALRUS_OK) {
         root.name = "";
         (void)keep_if_shown(&root, page);
@@ -203,7 +210,7 @@ static enum walrus_code collect(struct page *page)
     }
     for (size_t done = 0; code == WALRUS_OK && done < count; done += TOPICS_PER_REQUEST) {
         size_t step = count - done < TOPICS_PER_REQUEST ? count - done : TOPICS_PER_REQUEST;
-        code = service_topic_reports(page->service, names + done, step, &reader, page->error);
+        code = accept_incomplete(page, service_topic_reports(page->service, names + done, step, &reader, page->error));
     }
     for (size_t i = 0; i < count; i++) {
         free(names[i]);

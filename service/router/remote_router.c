@@ -58,6 +58,17 @@ static enum walrus_code connect_shard(void *context, uint64_t shard, struct serv
     return WALRUS_OK;
 }
 
+/* A client ends the session of a dead process when it connects. The jobs of that session must not wait for a call. */
+static void end_predecessors(struct router *router, const struct client_identity *identity)
+{
+    struct gathering shards = {router, &(struct query){QUERY_LOOKUP, .name = ""}, .is_hasty = true};
+    struct walrus_error ignored;
+    for (size_t shard = FIRST_SHARD; shard <= SHARDS_MAX; shard++)
+        shards.wanted[shard] = identity->sessions[shard] != 0;
+    (void)gather(&shards, &ignored);
+    gather_free(&shards);
+}
+
 /* Has the router take the first client, or checks that the directory admits the credential. */
 static enum walrus_code greet(struct remote_router *remote, struct walrus_error *error)
 {
@@ -71,6 +82,8 @@ static enum walrus_code greet(struct remote_router *remote, struct walrus_error 
         return code;
     route_leave(route, USE_READ);
     code = remote->is_sharded ? units_count_shards(router, false, &count, error) : WALRUS_OK;
+    if (code == WALRUS_OK && remote->is_sharded && remote->own.identity != NULL)
+        end_predecessors(router, remote->own.identity);
     return code == WALRUS_E_WOULD_BLOCK ? WALRUS_OK : code;
 }
 

@@ -66,4 +66,7 @@ enum walrus_code router_keep_together(struct service *service, char *const *name
 uint64_t router_topic_shard(const struct service_topic *topic);
 bool router_is_sharded(struct service *service);
 
+/* True if the cluster is sharded, unless this process has the topic with this id. 0 stands for any topic. */
+bool router_is_far(struct service *service, uint64_t topic_id);
+
 #endif

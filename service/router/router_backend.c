@@ -245,3 +245,11 @@ bool router_is_sharded(struct service *service)
 {
     return service->backend->reads == &router_reads && router_has_shards(service->own);
 }
+
+bool router_is_far(struct service *service, uint64_t topic_id)
+{
+    struct router *router = service->own;
+    uint64_t shard = (topic_id >> SHARD_ID_BITS) + FIRST_SHARD;
+    return router_is_sharded(service) &&
+           (topic_id == 0 || shard > SHARDS_MAX || !shard_is_local(&router->shards[shard]));
+}
