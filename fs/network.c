@@ -11,21 +11,21 @@
 #include <unistd.h>
 
 #include "fs/kafka.h"
+#include "fs/process/workers.h"
 #include "fs/reclaim.h"
 #include "fs/reload.h"
 #include "fs/serve_settings.h"
-#include "service/cluster/cluster.h"
 #include "service/base/clock.h"
 #include "service/base/say.h"
-#include "service/node/shard.h"
 #include "service/replica/segments.h"
 #include "service/report/prometheus.h"
+#include "service/shards/cluster_node.h"
 
 /* A daemon serves one log, so it has one of these. */
 static struct network {
     struct serve_settings settings;
     struct link_key *key;
-    struct shard *shard; /* NULL without a cluster */
+    struct cluster_node *node; /* NULL without a cluster */
     struct text_server *text;
     pthread_t configurer;
     bool has_configurer;
@@ -101,6 +101,8 @@ static int prepare(struct server *server, struct sandbox_rules *rules)
         return status;
     rules->connects = true;
     rules->moves_files = true;
+    /* All replicas share libuv's pool, and a sync occupies one of its threads. */
+    (void)setenv("UV_THREADPOOL_SIZE", "16", 0);
     settings->cluster.key = network.key;
     return open_port("Raft", settings->raft_address, &settings->cluster.listen_fd, &is_loopback);
 }
@@ -113,7 +115,9 @@ static void finish(struct server *server)
     if (network.settings.cluster.listen_fd >= 0)
         close(network.settings.cluster.listen_fd);
     kafka_finish();
-    gateway_free(network.settings.text.gateway);
+    if (network.node == NULL)
+        gateway_free(network.settings.text.gateway);
+    cluster_node_free(network.node);
     link_key_free(network.key);
 }
 
@@ -132,6 +136,13 @@ static bool is_cancelled(void *context)
     return sigpending(&pending) == 0 && (sigismember(&pending, SIGTERM) == 1 || sigismember(&pending, SIGINT) == 1);
 }
 
+/* A shard without a majority must not use up the mount's workers. */
+static void on_waiting(void *context)
+{
+    (void)context;
+    (void)workers_relieve();
+}
+
 /* A port that listens on all addresses is shown with the host by which peers know the node. */
 static void describe_client_port(struct cluster_config *cluster)
 {
@@ -143,6 +154,14 @@ static void describe_client_port(struct cluster_config *cluster)
                    port != NULL ? port : "");
 }
 
+static struct gateway_config gateway_limits(struct server *server)
+{
+    return (struct gateway_config){.directory_fd = -1,
+                                   .read_only = &server->options->read_only,
+                                   .claim_timeout_ms = network.settings.cluster.claim_timeout_ms,
+                                   .request_timeout_ms = network.settings.text.request_timeout_ms};
+}
+
 static enum walrus_code open_service(struct server *server, struct service **service, struct walrus_error *error)
 {
     struct cluster_config *cluster = &network.settings.cluster;
@@ -151,9 +170,11 @@ static enum walrus_code open_service(struct server *server, struct service **ser
     describe_client_port(cluster);
     cluster->failed = on_failed;
     cluster->is_cancelled = is_cancelled;
+    cluster->waits = on_waiting;
     cluster->context = server;
     reclaim_tune_malloc_for_cluster();
-    return cluster_open(cluster, service, &network.shard, error);
+    const struct gateway_config gateway = gateway_limits(server);
+    return cluster_node_open(cluster, &gateway, service, &network.node, error);
 }
 
 /* Retention and undo are stored in the replicated log, so the options take effect once there is a majority. */
@@ -163,7 +184,7 @@ static void *configure_log(void *argument)
     const struct walrus_retention *retention = &network.settings.cluster.log.retention;
     struct shard_view view;
     for (; !network.stopping; sleep_ms(20)) {
-        cluster_view(network.shard, &view);
+        cluster_node_view(network.node, &view);
         if (view.leader == 0 || view.stale)
             continue;
         if (retention->mode != WALRUS_RETAIN_INHERIT &&
@@ -186,9 +207,9 @@ static void add_metrics(struct server *server, struct buffer *text)
     struct shard_view view;
     (void)server;
     kafka_add_metrics(text);
-    if (network.shard == NULL)
+    if (network.node == NULL)
         return;
-    cluster_view(network.shard, &view);
+    cluster_node_view(network.node, &view);
     uint64_t slowest = view.applied_index;
     for (unsigned i = 0; view.role == ROLE_LEADER && i < view.member_count; i++)
         slowest = view.members[i].match_index < slowest ? view.members[i].match_index : slowest;
@@ -221,8 +242,8 @@ static bool is_healthy(struct server *server, struct buffer *problem)
 {
     struct shard_view view = {.leader = 1};
     (void)server;
-    if (network.shard != NULL)
-        cluster_view(network.shard, &view);
+    if (network.node != NULL)
+        cluster_node_view(network.node, &view);
     if (view.health == HEALTH_FULL)
         buffer_printf(problem, "this node's disk is full");
     else if (view.health != HEALTH_OK)
@@ -241,8 +262,8 @@ static void report_state(void *context, uint64_t topic_id, uint64_t next_sequenc
     uint64_t size = network.settings.cluster.segment_entries;
     const struct segments alone = {.size = size != 0 ? size : SEGMENT_ENTRIES_DEFAULT, .founder = 1};
     (void)context;
-    if (network.shard != NULL)
-        cluster_describe_topic(network.shard, topic_id, next_sequence, json);
+    if (network.node != NULL)
+        cluster_node_describe_topic(network.node, topic_id, next_sequence, json);
     else
         segments_describe(&alone, topic_id, next_sequence, 1, json);
 }
@@ -253,8 +274,8 @@ static void report_metrics(void *context, struct buffer *json)
     struct shard_view view = {
         .id = 1, .role = ROLE_LEADER, .leader = 1, .member_count = 1, .members = {{.id = 1, .is_voter = true}}};
     (void)context;
-    if (network.shard != NULL)
-        cluster_view(network.shard, &view);
+    if (network.node != NULL)
+        cluster_node_view(network.node, &view);
     else
         address_of(network.settings.text.fd, false, view.members[0].address);
     view_describe(&view, json);
@@ -270,16 +291,16 @@ static enum walrus_code refuse_revocation(const struct walrus_slice *argument, s
 
 static enum walrus_code start_gateway(struct server *server, struct walrus_error *error)
 {
+    struct gateway_config config = gateway_limits(server);
+    if (network.node != NULL) {
+        network.settings.text.gateway = network.key != NULL ? cluster_node_gateway(network.node) : NULL;
+        return WALRUS_OK;
+    }
     if (network.key == NULL)
         return service_offer(server->service,
                              &(struct service_offer){GATEWAY_REVOKE_REQUEST, .handle = refuse_revocation}, error);
-    struct gateway_config config = {.service = server->service,
-                                    .directory_fd = server->directory_fd,
-                                    .read_only = &server->options->read_only,
-                                    .claim_timeout_ms = network.settings.cluster.claim_timeout_ms,
-                                    .request_timeout_ms = network.settings.text.request_timeout_ms};
-    if (network.shard != NULL)
-        config.cluster = cluster_for_gateway(network.shard);
+    config.service = server->service;
+    config.directory_fd = server->directory_fd;
     return gateway_start(&config, &network.settings.text.gateway, error);
 }
 
@@ -295,14 +316,14 @@ static int start(struct server *server)
         report("%s", error.message);
         return EX_OSERR;
     }
-    int status = kafka_start(server, network.shard != NULL ? network.shard->cluster_id : 0, text->gateway);
+    int status = kafka_start(server, network.node != NULL ? cluster_node_cluster_id(network.node) : 0, text->gateway);
     if (status != 0) {
         text_server_stop(network.text);
         gateway_stop(text->gateway);
         return status;
     }
     network.has_configurer =
-        network.shard != NULL && pthread_create(&network.configurer, NULL, configure_log, server) == 0;
+        network.node != NULL && pthread_create(&network.configurer, NULL, configure_log, server) == 0;
     address_of(text->fd, false, address);
     say(SAY_INFO, "listening for clients on %s%s", address,
         text->key != NULL && !text->admits_plain ? " with TLS" : "");

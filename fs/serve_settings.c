@@ -8,6 +8,7 @@
 #include "service/base/say.h"
 
 #define HOUR_MS UINT64_C(3600000)
+#define ZONE_CHARACTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-"
 
 const char *const serve_option_names[] = {"serve",
                                           "client-host",
@@ -30,6 +31,8 @@ const char *const serve_option_names[] = {"serve",
                                           "recover",
                                           "raft-log-bytes",
                                           "scrub-interval",
+                                          "zone",
+                                          "move-rate",
                                           "kafka-port",
                                           "kafka-host",
                                           "kafka-advertise-host",
@@ -107,7 +110,8 @@ static enum walrus_code read_seeds(const struct fs_options *options, struct clus
 static void warn_of_cluster_flags(const struct fs_options *options)
 {
     static const char *const flags[] = {"raft-host",     "raft-port",     "raft-advertise-host", "election-timeout",
-                                        "write-timeout", "claim-timeout", "raft-log-bytes",      "scrub-interval"};
+                                        "write-timeout", "claim-timeout", "raft-log-bytes",      "scrub-interval",
+                                        "zone",          "move-rate"};
     for (size_t i = 0; i < sizeof flags / sizeof flags[0]; i++) {
         if (options_extra(options, flags[i]) != NULL)
             say(SAY_WARN, "ignoring --%s: without --node-id, this server is not part of a cluster", flags[i]);
@@ -136,6 +140,11 @@ static enum walrus_code read_cluster(const struct fs_options *options, uint64_t 
             advertised[0] != '\0' ? advertised : "an empty host");
     if (cluster->node_id == 0)
         warn_of_cluster_flags(options);
+    const char *zone = text_or(options, "zone", "");
+    if (strlen(zone) >= sizeof cluster->zone || zone[strspn(zone, ZONE_CHARACTERS)] != '\0')
+        return service_fail(error, WALRUS_E_INVALID, EINVAL,
+                            "--zone: a name has up to %zu letters, digits, '.', '_' and '-'", sizeof cluster->zone - 1);
+    memcpy(cluster->zone, zone, strlen(zone) + 1);
     const char *recover = options_extra(options, "recover");
     if (recover != NULL &&
         (cluster->node_id == 0 || strlen(recover) != 16 || strspn(recover, "0123456789abcdefABCDEF") != 16))
@@ -187,6 +196,7 @@ enum walrus_code serve_settings_read(const struct fs_options *options, struct se
         {"claim-timeout", UNIT_SECONDS, 100, 24 * HOUR_MS, 30000, &cluster->claim_timeout_ms},
         {"raft-log-bytes", UNIT_BYTES, 4096, (uint64_t)16 << 30, (uint64_t)24 << 20, &cluster->raft_log_bytes},
         {"scrub-interval", UNIT_SECONDS, 100, 8760 * HOUR_MS, 24 * HOUR_MS, &cluster->scrub_interval_ms},
+        {"move-rate", UNIT_BYTES, 0, (uint64_t)1 << 40, (uint64_t)64 << 20, &cluster->move_bytes_per_s},
         {"WALRUS_MAX_SEGMENT_ENTRIES", UNIT_COUNT, 1, INT64_MAX, 0, &cluster->segment_entries},
         {"WALRUS_MONITOR_CHECK_MS", UNIT_MS, 1, 24 * HOUR_MS, 10000, &cluster->retention_interval_ms},
     };

@@ -18,6 +18,7 @@ static _Atomic enum { TO_STDERR, TO_JOURNAL, TO_SYSLOG } destination;
 static enum say_level most = SAY_INFO;
 static _Thread_local char *copy;
 static _Thread_local size_t copy_size;
+static _Thread_local int thread_shard = SAY_NO_SHARD;
 
 /* $JOURNAL_STREAM names the file that leads to the journal. Standard error may have been redirected since. */
 void say_to_stderr(void)
@@ -58,12 +59,19 @@ static void write_line(int priority, const char *prefix, const char *text)
         (void)fprintf(stderr, "%s%s\n", prefix, text);
 }
 
+int say_of_shard(int shard)
+{
+    int before = thread_shard;
+    thread_shard = shard;
+    return before;
+}
+
 void say(enum say_level level, const char *format, ...)
 {
     static const char *const names[] = {"ERROR", "WARN", "INFO", "DEBUG"};
     static const int priorities[] = {LOG_ERR, LOG_WARNING, LOG_INFO, LOG_DEBUG};
     char text[800];
-    char prefix[48];
+    char prefix[64];
     struct tm parts;
     va_list arguments;
     if (level > most)
@@ -78,6 +86,9 @@ void say(enum say_level level, const char *format, ...)
     const struct timespec now = timespec_of(realtime_ns());
     size_t length = strftime(prefix, sizeof prefix, "%Y-%m-%dT%H:%M:%S", gmtime_r(&now.tv_sec, &parts));
     (void)snprintf(prefix + length, sizeof prefix - length, ".%03ldZ %s ", now.tv_nsec / 1000000, names[level]);
+    length = strlen(prefix);
+    if (thread_shard != SAY_NO_SHARD)
+        (void)snprintf(prefix + length, sizeof prefix - length, "shard %d: ", thread_shard);
     write_line(priorities[level], prefix, text);
 }
 

@@ -21,6 +21,10 @@ void say_configure(const char *filter);
 /* An event of the network server or the cluster. The line starts with the time and the level. */
 __attribute__((format(printf, 2, 3))) void say(enum say_level level, const char *format, ...);
 
+/* Names a shard in this thread's later events; SAY_NO_SHARD at first. Returns the previous one. */
+#define SAY_NO_SHARD (-1)
+int say_of_shard(int shard);
+
 /* A failure that the operator must see at any level. The line starts with "walrusfs: ". */
 __attribute__((format(printf, 1, 2))) void report(const char *format, ...);
 

@@ -17,6 +17,7 @@ struct change {
     enum peer_operation operation;
     uint64_t id;
     const char *address;
+    uint64_t keeps; /* of a removal: so many other voters must be alive */
 };
 
 static enum walrus_code check_join(const struct shard_view *view, const struct change *change,
@@ -38,9 +39,10 @@ static enum walrus_code check_join(const struct shard_view *view, const struct c
 }
 
 /* The voters that remain must include a live majority, or the change could never be committed. */
-static enum walrus_code check_others(const struct shard *shard, const struct shard_view *view, uint64_t id,
-                                     const char *action, struct walrus_error *error)
+static enum walrus_code check_others(const struct shard *shard, const struct shard_view *view,
+                                     const struct change *change, const char *action, struct walrus_error *error)
 {
+    uint64_t id = change->id;
     unsigned voters = 0;
     unsigned live = 0;
     for (unsigned i = 0; i < view->member_count; i++) {
@@ -48,6 +50,9 @@ static enum walrus_code check_others(const struct shard *shard, const struct sha
         voters += member->id != id && member->is_voter;
         live += member->id != id && member->is_voter && member->silent_ms < 2 * shard->config.election_timeout_ms;
     }
+    if (live < change->keeps)
+        return service_fail(error, WALRUS_E_WOULD_BLOCK, EAGAIN,
+                            "cannot %s node %" PRIu64 " yet: the shard would lose a copy", action, id);
     if (2 * live > voters)
         return WALRUS_OK;
     return service_fail(error, WALRUS_E_INVALID, EINVAL,
@@ -70,7 +75,7 @@ static enum walrus_code check_move(const struct shard *shard, const struct shard
     if (code == WALRUS_OK && view->member_count == 1)
         return service_fail(error, WALRUS_E_INVALID, EINVAL,
                             "the only node of a cluster needs no command to move; start it with its new address");
-    return code == WALRUS_OK ? check_others(shard, view, change->id, "move", error) : code;
+    return code == WALRUS_OK ? check_others(shard, view, change, "move", error) : code;
 }
 
 static enum walrus_code check_transfer(struct shard *shard, const struct member *member, uint64_t id,
@@ -99,7 +104,7 @@ static enum walrus_code check_change(struct shard *shard, const struct shard_vie
     if (change->operation == CALL_MOVE)
         return check_move(shard, view, change, error);
     if (change->operation == CALL_REMOVE)
-        return member != NULL ? check_others(shard, view, change->id, "remove", error) : WALRUS_OK;
+        return member != NULL ? check_others(shard, view, change, "remove", error) : WALRUS_OK;
     return check_transfer(shard, member, change->id, error);
 }
 
@@ -148,6 +153,7 @@ static void wish(struct shard *shard, const struct change *change)
         shard->wishes.transfer_id = ANY_VOTER; /* the next leader removes or moves this node */
     } else {
         shard->wishes.remove_id = change->id;
+        shard->wishes.remove_keeps = change->keeps;
     }
     pthread_mutex_unlock(&shard->mutex);
     shard_wake_loop(shard);
@@ -158,7 +164,8 @@ enum walrus_code admin_change(struct shard *shard, const struct greeting *caller
 {
     const struct change change = {.operation = (enum peer_operation)call->operation,
                                   .id = call->operation == CALL_JOIN ? caller->from_id : call->arguments[0],
-                                  .address = call->operation == CALL_JOIN ? caller->address : call->address};
+                                  .address = call->operation == CALL_JOIN ? caller->address : call->address,
+                                  .keeps = call->operation == CALL_REMOVE ? call->arguments[1] : 0};
     bool has_called_back = call->operation != CALL_JOIN;
     uint64_t deadline_ms = monotonic_ms() + shard->config.write_timeout_ms;
     struct shard_view view;

@@ -1,4 +1,4 @@
-/* cluster.c - starts and stops the parts of a node. */
+/* cluster.c - starts and stops the parts of one replica. */
 #include "service/cluster/cluster.h"
 
 #include <errno.h>
@@ -17,18 +17,17 @@
 #include "service/cluster/scrub.h"
 #include "service/node/space.h"
 #include "service/node/forwarder.h"
-#include "service/cluster/peer_server.h"
+#include "service/cluster/peer_port.h"
 #include "service/cluster/raft_loop.h"
 #include "service/node/upkeep.h"
 #include "service/router/directory_calls.h"
 #include "service/base/clock.h"
 #include "service/base/say.h"
 
-
 struct node {
     struct shard shard; /* first, so that the node can stand for it */
     struct raft_loop *loop;
-    struct listener *peers;
+    struct peer_port *port;
     struct monitor *monitor;
     pthread_t threads[3];
     unsigned thread_count;
@@ -74,7 +73,7 @@ static void stop(void *context)
         pthread_join(node->threads[--node->thread_count], NULL);
     monitor_stop(node->monitor);
     raft_loop_join(node->loop);
-    listener_stop(node->peers);
+    peer_port_remove(node->port, shard);
     raft_loop_free(node->loop);
     applier_stop(shard->applier);
     while (shard_next_chunk(shard, &chunk)) {
@@ -96,7 +95,8 @@ static enum walrus_code create_service(struct node *node, struct walrus_error *e
                                    .resend_ms = 2 * config->election_timeout_ms,
                                    .wake = shard_wake_sender,
                                    .context = shard};
-    enum walrus_code code = node_files_open(&shard->files, config->log.data_dir, shard->id, error);
+    const char *node_dir = config->order.is_placed ? config->order.node_dir : config->log.data_dir;
+    enum walrus_code code = node_files_open(&shard->files, node_dir, shard->id, config->log.data_dir, error);
     if (code == WALRUS_OK)
         code = enroll_identify(shard, &outbox.origin, error);
     if (code == WALRUS_OK)
@@ -129,7 +129,7 @@ static enum walrus_code start_member(struct node *node, struct walrus_error *err
     struct shard *shard = &node->shard;
     enum walrus_code code = raft_loop_create(shard, &node->loop, error);
     if (code == WALRUS_OK)
-        code = peer_server_start(raft_loop_transport(node->loop), &node->peers, error);
+        peer_port_add(node->port, raft_loop_transport(node->loop));
     if (code == WALRUS_OK)
         code = enroll_settle(shard, error);
     if (code == WALRUS_OK)
@@ -192,14 +192,15 @@ static enum walrus_code start(struct node *node, struct walrus_error *error)
     return code;
 }
 
-enum walrus_code cluster_open(const struct cluster_config *config, struct service **service, struct shard **shard,
+enum walrus_code cluster_open(const struct cluster_config *config, struct peer_port *port, struct shard **shard,
                               struct walrus_error *error)
 {
     struct node *node = calloc(1, sizeof *node);
     if (node == NULL)
         return service_fail_memory(error, "start the node");
     struct shard *own = &node->shard;
-    own->id = FIRST_SHARD;
+    node->port = port;
+    own->id = config->order.is_placed ? config->order.shard_id : FIRST_SHARD;
     own->config = *config;
     own->wake_fd = -1;
     pthread_mutex_init(&own->mutex, NULL);
@@ -213,21 +214,17 @@ enum walrus_code cluster_open(const struct cluster_config *config, struct servic
         return code;
     }
     machine_init(&own->machine, own->service, own->outbox);
+    own->machine.first_id = own->id > FIRST_SHARD ? (own->id - 1) << SHARD_ID_BITS : 0;
     code = start(node, error);
     if (code != WALRUS_OK) {
         (void)service_close(own->service, NULL);
         return code;
     }
-    say(SAY_INFO, "node %" PRIu64 " of cluster %016" PRIx64 " is running; peers reach it at %s", config->node_id,
-        own->cluster_id, config->address);
-    *service = own->service;
+    if (own->id == DIRECTORY_SHARD || !config->order.is_placed)
+        say(SAY_INFO, "node %" PRIu64 " of cluster %016" PRIx64 " is running; peers reach it at %s", config->node_id,
+            own->cluster_id, config->address);
     *shard = own;
     return WALRUS_OK;
-}
-
-void cluster_view(struct shard *shard, struct shard_view *view)
-{
-    shard_view(shard, view);
 }
 
 void cluster_describe_topic(struct shard *shard, uint64_t topic_id, uint64_t next_sequence, struct buffer *json)

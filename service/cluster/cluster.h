@@ -1,23 +1,20 @@
 /*
  * cluster.h - the replicated back end of the service. docs/internals/cluster.md explains the design.
  *
- * A shard is one Raft group, with one walrus log on each of its nodes. A cluster has one shard.
+ * A shard is one Raft group, with one walrus log on each of its nodes. This folder and the one below it run one replica
+ * of one shard, and call its Raft group a cluster. service/shards runs the replicas of a node.
  */
 #ifndef WALRUS_CLUSTER_CLUSTER_H
 #define WALRUS_CLUSTER_CLUSTER_H
 
-#include "service/node/cluster_config.h"
-#include "service/core/service.h"
 #include "service/gateway/gateway.h"
-#include "service/replica/view.h"
+#include "service/node/shard.h"
 
-struct shard;
+struct peer_port;
 
-/* Founds, joins or resumes a cluster. `*shard` is valid until service_close(). */
-enum walrus_code cluster_open(const struct cluster_config *config, struct service **service, struct shard **shard,
+/* Founds, joins or resumes a Raft group. `*shard` is valid until service_close() of its service. */
+enum walrus_code cluster_open(const struct cluster_config *config, struct peer_port *port, struct shard **shard,
                               struct walrus_error *error);
-
-void cluster_view(struct shard *shard, struct shard_view *view);
 
 struct gateway_cluster cluster_for_gateway(struct shard *shard);
 

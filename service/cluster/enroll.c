@@ -81,6 +81,7 @@ static enum walrus_code found(struct shard *shard, struct walrus_error *error)
     const struct replica_rules rules = {config->log.consistency, config->log.batch_entries_max};
     struct image *image = NULL;
     uint64_t segment_entries = config->segment_entries != 0 ? config->segment_entries : SEGMENT_ENTRIES_DEFAULT;
+    shard->machine.fence.floor = config->order.is_placed && shard->id != 0;
     enum walrus_code code = machine_found(&shard->machine, &rules, segment_entries, error);
     if (code == WALRUS_OK)
         code = check_undamaged(shard, error);
@@ -103,6 +104,7 @@ enum walrus_code enroll_refound(struct shard *shard, struct walrus_error *error)
     say(SAY_WARN, "recovering: this node leaves cluster %016" PRIx64 " and founds a new one with its data",
         shard->cluster_id);
     pthread_mutex_lock(&shard->mutex);
+    shard->identity.former_id = shard->cluster_id;
     stand_alone_locked(shard);
     pthread_mutex_unlock(&shard->mutex);
     return shard_store_identity(shard, error);
@@ -129,11 +131,15 @@ static enum walrus_code begin(struct shard *shard, struct walrus_error *error)
 {
     struct discovery cluster;
     struct walrus_error own;
+    const struct replica_order *order = &shard->config.order;
+    if (order->founds && !shard->has_lost_identity)
+        return found(shard, error);
     if (shard->has_single_log && shard->config.must_join)
         return refuse_log(shard, error);
-    enum walrus_code code =
-        discover_cluster(shard, !shard->config.must_join && !shard->has_lost_identity, &cluster, &own);
-    if (shard->has_lost_identity && (code != WALRUS_OK || !is_listed_here(shard, &cluster.roster)))
+    bool may_found = !shard->config.must_join && !shard->has_lost_identity && !order->is_placed;
+    enum walrus_code code = discover_cluster(shard, may_found, &cluster, &own);
+    if (shard->has_lost_identity && !order->is_placed &&
+        (code != WALRUS_OK ? own.system_errno != EXDEV : !is_listed_here(shard, &cluster.roster)))
         return service_fail(error, WALRUS_E_DAMAGED, EBADMSG,
                             "the cluster node's 'identity' in '%s' is damaged or missing, and no running cluster lists "
                             "this node; start it with --join and a member's address",

@@ -137,6 +137,14 @@ static const struct raft_server *find_server(const struct raft_node *node, uint6
     return NULL;
 }
 
+static unsigned count_other_voters(const struct raft_node *node, uint64_t id)
+{
+    unsigned count = 0;
+    for (unsigned i = 0; i < node->raft.configuration.n; i++)
+        count += node->raft.configuration.servers[i].id != id && node->raft.configuration.servers[i].role == RAFT_VOTER;
+    return count;
+}
+
 /* A new member first receives the log as a standby, and votes once it keeps up. Returns libraft's status, or -1. */
 static int promote_one(struct raft_node *node)
 {
@@ -191,7 +199,8 @@ static void change_members(struct raft_node *node)
     leadership->change.data = node;
     const struct raft_server *added = find_server(node, wishes.add_id);
     int status;
-    if (wishes.remove_id != node->raft.id && find_server(node, wishes.remove_id) != NULL)
+    if (wishes.remove_id != node->raft.id && find_server(node, wishes.remove_id) != NULL &&
+        count_other_voters(node, wishes.remove_id) >= wishes.remove_keeps)
         status = raft_remove(&node->raft, &leadership->change, wishes.remove_id, on_changed);
     else if (added != NULL && added->id != node->raft.id && strcmp(added->address, wishes.add_address) != 0 &&
              wishes.moves)

@@ -6,6 +6,7 @@ if have_cluster
     'enroll.c',
     'leader.c',
     'overview.c',
+    'peer_port.c',
     'peer_server.c',
     'raft_check.c',
     'raft_files.c',
@@ -17,8 +18,6 @@ if have_cluster
     'votes.c',
   )
   service_dependencies += [raft, uv]
-else
-  service_sources += files('cluster_missing.c')
 endif
 
 # A program that runs nodes adds raft_crc to its dependencies. It is empty unless this libraft computes the same sums.

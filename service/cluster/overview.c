@@ -42,6 +42,16 @@ static void list_members(struct shard *shard, struct roster *roster)
 
 /* ---- the status ---- */
 
+json_t *overview_member(const struct roster_member *member, json_t *status)
+{
+    json_t *described = json_pack("{s:I, s:s, s:b, s:s}", "id", (json_int_t)member->id, "address", member->address,
+                                  "voter", member->is_voter, "role", "unreachable");
+    if (!json_is_true(json_object_get(json_object_get(status, "peer"), "starting")))
+        (void)json_object_update(described, status);
+    (void)json_object_del(described, "peer");
+    return described;
+}
+
 static json_t *ask_member(struct shard *shard, const struct roster_member *member)
 {
     struct peer peer;
@@ -53,11 +63,7 @@ static json_t *ask_member(struct shard *shard, const struct roster_member *membe
             (void)status_ask(&peer, &node, NULL);
         peer_close(&peer);
     }
-    json_t *described = json_pack("{s:I, s:s, s:b, s:s}", "id", (json_int_t)member->id, "address", member->address,
-                                  "voter", member->is_voter, "role", "unreachable");
-    if (!json_is_true(json_object_get(json_object_get(node, "peer"), "starting")))
-        (void)json_object_update(described, node);
-    (void)json_object_del(described, "peer");
+    json_t *described = overview_member(member, node);
     json_decref(node);
     return described;
 }
@@ -67,17 +73,13 @@ static json_int_t number_of(const json_t *node, const char *name)
     return json_integer_value(json_object_get(node, name));
 }
 
-static json_t *describe_members(struct shard *shard)
+void overview_add_lags(json_t *nodes)
 {
-    struct roster roster;
-    json_t *nodes = json_array();
     json_int_t committed = 0;
-    list_members(shard, &roster);
-    for (unsigned i = 0; i < roster.count; i++) {
-        json_t *node = ask_member(shard, &roster.members[i]);
+    for (size_t i = 0; i < json_array_size(nodes); i++) {
+        json_t *node = json_array_get(nodes, i);
         committed = number_of(node, "change_index") > committed ? number_of(node, "change_index") : committed;
         (void)json_object_del(node, "change_index");
-        (void)json_array_append_new(nodes, node);
     }
     for (size_t i = 0; i < json_array_size(nodes); i++) {
         json_t *node = json_array_get(nodes, i);
@@ -85,11 +87,21 @@ static json_t *describe_members(struct shard *shard)
         if (json_object_get(node, "applied_index") != NULL)
             (void)json_object_set_new(node, "lag", json_integer(lag > 0 ? lag : 0));
     }
+}
+
+static json_t *describe_members(struct shard *shard)
+{
+    struct roster roster;
+    json_t *nodes = json_array();
+    list_members(shard, &roster);
+    for (unsigned i = 0; i < roster.count; i++)
+        (void)json_array_append_new(nodes, ask_member(shard, &roster.members[i]));
+    overview_add_lags(nodes);
     return nodes;
 }
 
 /* The best Raft log has every acknowledged entry that any survivor has. A node of level 1 does not report its log. */
-static json_t *best_survivor(const json_t *nodes)
+json_t *overview_best_survivor(const json_t *nodes)
 {
     const json_t *best = NULL;
     for (size_t i = 0; i < json_array_size(nodes); i++) {
@@ -128,32 +140,43 @@ static int describe_topic(const struct walrus_node *node, void *context)
     return 0;
 }
 
+static uint64_t segment_entries_of(struct shard *shard)
+{
+    pthread_mutex_lock(&shard->machine.mutex);
+    uint64_t size = shard->machine.segments.size;
+    pthread_mutex_unlock(&shard->machine.mutex);
+    return size;
+}
+
+json_t *overview_of(struct shard *shard, json_t *nodes, json_t *topics)
+{
+    struct shard_view view;
+    char cluster_id[17];
+    shard_view(shard, &view);
+    (void)snprintf(cluster_id, sizeof cluster_id, "%016" PRIx64, shard->cluster_id);
+    json_t *status =
+        json_pack("{s:s, s:I, s:o, s:I, s:I, s:I, s:o, s:o}", "cluster", cluster_id, "node", (json_int_t)view.id,
+                  "leader", view.leader != 0 ? json_integer((json_int_t)view.leader) : json_null(), "term",
+                  (json_int_t)view.term, "level", (json_int_t)view.level, "segment_entries",
+                  (json_int_t)segment_entries_of(shard), "nodes", nodes, "topics", topics);
+    if (status != NULL && view.leader == 0)
+        (void)json_object_set_new(status, "recover_node", overview_best_survivor(nodes));
+    return status;
+}
+
 static enum walrus_code on_status(const struct walrus_slice *argument, struct service_reply *reply, void *context,
                                   struct walrus_error *error)
 {
     struct shard *shard = context;
-    struct topic_walk walk = {.service = shard->service, .topics = json_array()};
-    struct shard_view view;
-    char cluster_id[17];
-    pthread_mutex_lock(&shard->machine.mutex);
-    walk.segment_entries = shard->machine.segments.size;
-    pthread_mutex_unlock(&shard->machine.mutex);
+    struct topic_walk walk = {shard->service, segment_entries_of(shard), json_array()};
     /* The status must come at once, above all when there is no majority. */
     bool may_wait = service_thread_may_wait(false);
     if (!is_word(argument, CLUSTER_NODES_ONLY) && walk.segment_entries > 0)
         (void)service_list_topics(shard->service, describe_topic, &walk, NULL);
     (void)service_thread_may_wait(may_wait);
-    shard_view(shard, &view);
-    (void)snprintf(cluster_id, sizeof cluster_id, "%016" PRIx64, shard->cluster_id);
-    json_t *nodes = describe_members(shard);
-    json_t *status =
-        json_pack("{s:s, s:I, s:o, s:I, s:I, s:I, s:o, s:o}", "cluster", cluster_id, "node", (json_int_t)view.id,
-                  "leader", view.leader != 0 ? json_integer((json_int_t)view.leader) : json_null(), "term",
-                  (json_int_t)view.term, "level", (json_int_t)view.level, "segment_entries",
-                  (json_int_t)walk.segment_entries, "nodes", nodes, "topics", walk.topics);
-    if (status != NULL && view.leader == 0)
-        (void)json_object_set_new(status, "recover_node", best_survivor(nodes));
-    return reply_with(status, reply, error);
+    if (is_word(argument, CLUSTER_TOPICS_ONLY))
+        return reply_with(walk.topics, reply, error);
+    return reply_with(overview_of(shard, describe_members(shard), walk.topics), reply, error);
 }
 
 /* ---- the verification ---- */

@@ -2,9 +2,19 @@
 #ifndef WALRUS_CLUSTER_OVERVIEW_H
 #define WALRUS_CLUSTER_OVERVIEW_H
 
+#include <jansson.h>
+
 #include "service/node/shard.h"
 
 /* Offers them on the shard's service. */
 enum walrus_code overview_offer(struct shard *shard, struct walrus_error *error);
+
+/* The parts of the status. A member is unreachable without `status`, which is that of status_describe(). */
+json_t *overview_member(const struct roster_member *member, json_t *status);
+void overview_add_lags(json_t *nodes);
+json_t *overview_best_survivor(const json_t *nodes);
+
+/* Takes both arrays over. */
+json_t *overview_of(struct shard *shard, json_t *nodes, json_t *topics);
 
 #endif

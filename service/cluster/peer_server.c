@@ -12,13 +12,13 @@
 #include "service/report/json_value.h"
 #include "service/base/clock.h"
 
-#define CONNECTIONS_MAX 256
 #define CALL_IDLE_MS 120000
 #define IMAGE_WAIT_MS 20000
 
 struct caller {
     struct shard *shard;
-    struct link link;
+    const struct peer_guests *guests;
+    struct link *link;
     struct greeting greeting;
     struct buffer request;
     struct buffer reply;
@@ -30,7 +30,7 @@ static bool send_reply(struct caller *caller, enum walrus_code code, const struc
 {
     if (code != WALRUS_OK)
         peer_reply_failure(error, &caller->reply);
-    return !caller->reply.failed && link_write_frame(&caller->link, caller->reply.bytes, caller->reply.length,
+    return !caller->reply.failed && link_write_frame(caller->link, caller->reply.bytes, caller->reply.length,
                                                      monotonic_ms() + CALL_IDLE_MS) == 0;
 }
 
@@ -51,7 +51,7 @@ static enum walrus_code check_member(struct shard *shard, const struct greeting 
     if (is_elsewhere && view.leader != 0 && greeting->purpose != PURPOSE_CALLS)
         return service_fail(error, WALRUS_E_EXISTS, EEXIST, "duplicate node id: node %" PRIu64 " is at %s, not at %s",
                             member->id, member->address, greeting->address);
-    if (member == NULL && greeting->purpose == PURPOSE_FORWARD)
+    if (member == NULL && (greeting->purpose == PURPOSE_FORWARD || greeting->purpose == PURPOSE_CLIENT))
         return service_fail(error, WALRUS_E_NOT_FOUND, ENOENT, "node %" PRIu64 " is not a member of the cluster",
                             greeting->from_id);
     return WALRUS_OK;
@@ -67,12 +67,9 @@ static enum walrus_code note_caller(struct shard *shard, const struct greeting *
     return service_fail(error, WALRUS_E_WOULD_BLOCK, EAGAIN, "%s has no data yet", shard->config.address);
 }
 
-static enum walrus_code check_greeting(struct shard *shard, const struct greeting *greeting, struct walrus_error *error)
+enum walrus_code peer_server_check(struct shard *shard, const struct greeting *greeting, struct walrus_error *error)
 {
     bool is_new = greeting->cluster_id == 0 && greeting->purpose == PURPOSE_CALLS;
-    if (greeting->shard_id != shard->id)
-        return service_fail(error, WALRUS_E_NOT_FOUND, ENOENT, "%s has no shard %" PRIu64, shard->config.address,
-                            greeting->shard_id);
     if (!is_new && shard->cluster_id == 0)
         return note_caller(shard, greeting, error);
     if (!is_new && greeting->cluster_id != shard->cluster_id)
@@ -89,40 +86,12 @@ static enum walrus_code check_greeting(struct shard *shard, const struct greetin
     return check_member(shard, greeting, error);
 }
 
-static bool greet(struct caller *caller, int fd)
-{
-    struct shard *shard = caller->shard;
-    struct walrus_error error;
-    char host[ADDRESS_MAX];
-    uint64_t deadline_ms = monotonic_ms() + PEER_TIMEOUT_MS;
-    address_of(fd, true, host);
-    host[strrchr(host, ':') != NULL ? (size_t)(strrchr(host, ':') - host) : strlen(host)] = '\0';
-    int status = link_begin(&caller->link, fd, shard->config.key, true, deadline_ms);
-    if (status == EKEYREJECTED) {
-        static const uint8_t alert[] = {0x15, 0x03, 0x03, 0x00, 0x02, 0x02, 0x28}; /* TLS: handshake failure */
-        shard_complain(shard, "refused a peer at %s: it has a different cluster key or none", host);
-        (void)send(fd, alert, sizeof alert, MSG_NOSIGNAL);
-    }
-    if (status == 0)
-        status = link_read_frame(&caller->link, &caller->request, PEER_MESSAGE_MAX, deadline_ms);
-    if (status != 0 && status != EMSGSIZE)
-        return false;
-    enum walrus_code code = greeting_decode(&caller->request, &caller->greeting, &error);
-    if (code == WALRUS_OK)
-        code = check_greeting(shard, &caller->greeting, &error);
-    if (code != WALRUS_OK && code != WALRUS_E_WOULD_BLOCK)
-        shard_complain(shard, "refused a peer at %s: %s", host, error.message);
-    peer_reply_begin(&caller->reply);
-    wire_put_number(&caller->reply, shard->cluster_id);
-    return send_reply(caller, code, &error) && code == WALRUS_OK;
-}
-
 /* ---- forwarded chunks ---- */
 
 static void receive_chunks(struct caller *caller)
 {
     struct chunk chunk;
-    while (link_read_frame(&caller->link, &caller->request, CHUNK_BYTES_MAX, LINK_NEVER) == 0 &&
+    while (link_read_frame(caller->link, &caller->request, CHUNK_BYTES_MAX, LINK_NEVER) == 0 &&
            chunk_decode(caller->request.bytes, caller->request.length, &chunk) &&
            chunk.origin.node == caller->greeting.from_id)
         shard_receive_chunk(caller->shard, &caller->request);
@@ -222,6 +191,8 @@ static enum walrus_code execute(struct caller *caller, const struct peer_call *c
     case CALL_MOVE:
         return admin_change(caller->shard, &caller->greeting, call, &caller->reply, error);
     default:
+        if (call->operation == CALL_NODE && caller->guests->answer != NULL && caller->greeting.cluster_id != 0)
+            return caller->guests->answer(caller->guests->context, call->arguments, &caller->reply, error);
         return service_fail(error, WALRUS_E_VERSION, ENOSYS, "%s does not know call %" PRIu64,
                             caller->shard->config.address, call->operation);
     }
@@ -231,7 +202,7 @@ static void serve_calls(struct caller *caller)
 {
     bool open = true;
     while (open &&
-           link_read_frame(&caller->link, &caller->request, PEER_MESSAGE_MAX, monotonic_ms() + CALL_IDLE_MS) == 0) {
+           link_read_frame(caller->link, &caller->request, PEER_MESSAGE_MAX, monotonic_ms() + CALL_IDLE_MS) == 0) {
         struct walrus_error error;
         struct peer_call call;
         peer_reply_begin(&caller->reply);
@@ -242,34 +213,21 @@ static void serve_calls(struct caller *caller)
     }
 }
 
-static void serve(int fd, void *context)
+bool peer_server_serve(struct raft_transport *transport, const struct peer_guests *guests, struct link *link,
+                       const struct greeting *greeting)
 {
-    struct raft_transport *transport = context;
-    struct caller caller = {.shard = transport->shard};
-    bool handed_over = false;
-    uint64_t purpose = greet(&caller, fd) ? caller.greeting.purpose : 0;
-    if (purpose == PURPOSE_RAFT)
-        handed_over = raft_transport_serve(transport, &caller.link, &caller.greeting);
-    else if (purpose == PURPOSE_FORWARD)
+    struct caller caller = {.shard = transport->shard, .guests = guests, .link = link, .greeting = *greeting};
+    if (greeting->purpose == PURPOSE_RAFT)
+        return raft_transport_serve(transport, link, greeting);
+    if (greeting->purpose == PURPOSE_FORWARD)
         receive_chunks(&caller);
-    else if (purpose == PURPOSE_CALLS)
+    else if (greeting->purpose == PURPOSE_CALLS)
         serve_calls(&caller);
+    else if (guests->serve_client != NULL)
+        guests->serve_client(guests->context, link);
     walrus_point_source_close(&caller.source);
     image_release(caller.image);
     buffer_free(&caller.request);
     buffer_free(&caller.reply);
-    link_end(&caller.link);
-    if (!handed_over)
-        (void)shutdown(fd, SHUT_RDWR);
-}
-
-enum walrus_code peer_server_start(struct raft_transport *transport, struct listener **listener,
-                                   struct walrus_error *error)
-{
-    const struct listener_config config = {.fd = transport->shard->config.listen_fd,
-                                           .name = "walrus-peer",
-                                           .connections_max = CONNECTIONS_MAX,
-                                           .serve = serve,
-                                           .context = transport};
-    return listener_start(&config, listener, error);
+    return false;
 }

@@ -1,12 +1,23 @@
-/* peer_server.h - serves the connections of other nodes. */
+/* peer_server.h - serves the connection of a peer to one of this node's replicas. */
 #ifndef WALRUS_CLUSTER_PEER_SERVER_H
 #define WALRUS_CLUSTER_PEER_SERVER_H
 
 #include "service/cluster/raft_transport.h"
-#include "service/net/listener.h"
 
-/* End it with listener_stop(), before the transport is freed. */
-enum walrus_code peer_server_start(struct raft_transport *transport, struct listener **listener,
-                                   struct walrus_error *error);
+/* What peers may ask of the node as a whole. Each may be NULL. */
+struct peer_guests {
+    void (*serve_client)(void *context, struct link *link); /* PURPOSE_CLIENT */
+    enum walrus_code (*answer)(void *context, const uint64_t arguments[4], struct buffer *reply,
+                               struct walrus_error *error); /* CALL_NODE */
+    bool (*is_sharded)(void *context);
+    void *context;
+};
+
+/* Decides whether the replica admits a peer. */
+enum walrus_code peer_server_check(struct shard *shard, const struct greeting *greeting, struct walrus_error *error);
+
+/* After the greeting. Returns true if libraft reads the socket from now on, or false when the connection has ended. */
+bool peer_server_serve(struct raft_transport *transport, const struct peer_guests *guests, struct link *link,
+                       const struct greeting *greeting);
 
 #endif

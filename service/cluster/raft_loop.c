@@ -33,7 +33,8 @@ static void count_silences(struct raft_loop *loop, uint64_t now_ms)
     const struct raft_configuration *members = &node->raft.configuration;
     struct peer_silence silences[MEMBERS_MAX] = {0};
     /* If this node was suspended, the others were not silent. */
-    uint64_t passed = now_ms - loop->turn_ms < 2 * (uint64_t)TICK_MS ? now_ms - loop->turn_ms : 2 * (uint64_t)TICK_MS;
+    uint64_t most_ms = 2 * shard_pace_ms(node->shard, TICK_MS);
+    uint64_t passed = now_ms - loop->turn_ms < most_ms ? now_ms - loop->turn_ms : most_ms;
     loop->turn_ms = now_ms;
     for (unsigned i = 0; i < members->n && i < MEMBERS_MAX; i++) {
         uint64_t id = members->servers[i].id;
@@ -158,7 +159,8 @@ static void turn(struct raft_loop *loop)
     raft_hooks_work(node, now_ms);
     uint64_t next_ms = leader_work(node, now_ms);
     publish(node);
-    (void)uv_timer_start(&loop->timer, on_timer, next_ms < TICK_MS ? next_ms + 1 : TICK_MS, 0);
+    uint64_t tick_ms = shard_pace_ms(node->shard, TICK_MS);
+    (void)uv_timer_start(&loop->timer, on_timer, next_ms < tick_ms ? next_ms + 1 : tick_ms, 0);
 }
 
 static void on_timer(uv_timer_t *timer)

@@ -4,9 +4,12 @@
 #include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/statvfs.h>
+#include <unistd.h>
 
 #include <walrus/walrus_broker.h>
 
@@ -383,6 +386,14 @@ enum walrus_code service_open_local(const struct walrus_options *options, struct
                                     struct walrus_error *error)
 {
     struct walrus_log *log;
+    char marker[PATH_MAX];
+    if (options != NULL && options->data_dir != NULL &&
+        snprintf(marker, sizeof marker, "%s/" SHARDED_MARKER, options->data_dir) < PATH_MAX &&
+        access(marker, F_OK) == 0)
+        return service_fail(
+            error, WALRUS_E_INVALID, EINVAL,
+            "'%s' belongs to a node of a cluster with shards, and holds only some of its topics; start the node",
+            options->data_dir);
     enum walrus_code code = walrus_open(options, &log, error);
     if (code != WALRUS_OK)
         return code;

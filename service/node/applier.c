@@ -33,9 +33,12 @@ static void apply(struct applier *applier, const struct task *task)
     struct shard *shard = applier->shard;
     struct machine *machine = &shard->machine;
     struct walrus_error error;
+    uint64_t now_ms = monotonic_ms();
     applier->healer.applying_index = task->index;
-    enum walrus_code code = machine_apply(machine, task->index, task->bytes, task->size, monotonic_ms(), &error);
+    enum walrus_code code = machine_apply(machine, task->index, task->bytes, task->size, now_ms, &error);
     heal_after_apply(&applier->healer, code, &error);
+    shard->applied_ms = now_ms;
+    shard_set_quiet(shard, false);
     /* A seal that is replayed after a restart, or that an earlier leader made, is no reason to rotate. */
     bool rotates = machine->sealed_by == shard->config.node_id && task->index > shard->start_index && shard->leads;
     if (rotates || shard->reader_count > 0) {
@@ -52,8 +55,8 @@ static void apply(struct applier *applier, const struct task *task)
 static struct task *next_task(struct applier *applier)
 {
     pthread_mutex_lock(&applier->mutex);
-    if (applier->tasks == NULL)
-        wait_ms(&applier->queued, &applier->mutex, CARE_INTERVAL_MS);
+    if (applier->tasks == NULL && !applier->shard->stopping)
+        wait_ms(&applier->queued, &applier->mutex, shard_pace_ms(applier->shard, CARE_INTERVAL_MS));
     struct task *task = applier->tasks;
     if (task != NULL)
         DL_DELETE(applier->tasks, task);
@@ -128,7 +131,9 @@ void applier_stop(struct applier *applier)
 {
     if (applier == NULL)
         return;
+    pthread_mutex_lock(&applier->mutex);
     pthread_cond_signal(&applier->queued);
+    pthread_mutex_unlock(&applier->mutex);
     if (applier->is_running)
         pthread_join(applier->thread, NULL);
     heal_end(&applier->healer);

@@ -1,6 +1,7 @@
 #include "service/node/current.h"
 
 #include <errno.h>
+#include <inttypes.h>
 #include <stdlib.h>
 
 #include "service/base/clock.h"
@@ -257,6 +258,9 @@ bool current_await(void *context)
 enum walrus_code current_check_stale(void *context, struct walrus_error *error)
 {
     struct shard *shard = context;
+    if (shard_has_siblings(shard))
+        return service_fail(error, WALRUS_E_TIMED_OUT, EIO,
+                            "shard %" PRIu64 " has no majority; see 'walrus cluster status'", shard->id);
     pthread_mutex_lock(&shard->mutex);
     const struct report *leader = shard_report_locked(shard, shard->view.leader);
     bool others_go_on = leader->answers && leader->is_leader && leader->room_bytes > 0;

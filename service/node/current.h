@@ -22,7 +22,10 @@ bool current_await(void *shard);
 /* Appends this node's answer to CALL_POSITION. */
 void current_answer(struct shard *shard, struct buffer *reply);
 
-/* Refuses a read of an old copy if the cause is this node's own, and the other nodes could answer it. */
+/*
+ * Refuses a read of an old copy if the cause is this node's own, and the other nodes could answer it. One of several
+ * shards always refuses.
+ */
 enum walrus_code current_check_stale(void *context, struct walrus_error *error);
 
 #endif

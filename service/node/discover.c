@@ -30,6 +30,10 @@ static bool ask(struct shard *shard, const char *address, struct poll *poll, str
     (void)snprintf(found->address, sizeof found->address, "%s", address);
     if (code == WALRUS_OK && found->cluster_id != 0)
         return true;
+    if (code != WALRUS_OK && own.system_errno == EXDEV && !shard->config.order.is_placed)
+        code = WALRUS_E_EXISTS; /* the node must join the directory instead */
+    else if (code != WALRUS_OK && shard->config.order.group_id != 0)
+        code = WALRUS_E_IO; /* another node may have the group */
     if (code == WALRUS_OK && report.id == own_id) {
         poll->lists_self = true;
         return false;
@@ -85,7 +89,7 @@ enum walrus_code discover_cluster(struct shard *shard, bool may_found, struct di
             (void)service_fail(&poll.error, WALRUS_E_IO, EAGAIN, "no peer belongs to a cluster");
         if (gives_up || shard_is_cancelled(shard))
             return service_fail(error, poll.error.code, poll.error.system_errno, "%s", poll.error.message);
-        if (poll.code != WALRUS_OK)
+        if (poll.code != WALRUS_OK && (config->order.group_id == 0 || waited_ms >= MAJORITY_AFTER_MS))
             shard_complain(shard, "%s; waiting for %s", poll.error.message,
                            waits_for_all ? "the listed peers, which may belong to a cluster already" : "it");
         sleep_ms(poll.others > 0 ? JOIN_RETRY_MS : JOIN_RETRY_MS / 4);

@@ -19,6 +19,7 @@ struct discovery {
     char address[ADDRESS_MAX]; /* of the member that answered */
 };
 
+/* Fails with the errno EXDEV if the cluster has shards, and the node does not know that yet. */
 enum walrus_code discover_cluster(struct shard *shard, bool may_found, struct discovery *found,
                                   struct walrus_error *error);
 

@@ -15,6 +15,8 @@ struct fetch {
     const struct fetch_order *order;
     struct peer peer;
     uint64_t reported_ms;
+    uint64_t bytes_per_s; /* 0: no limit */
+    uint64_t free_at_ns;  /* when the limit allows the next read */
 };
 
 static enum walrus_code ask(struct fetch *fetch, const struct peer_call *call, void *result, size_t size,
@@ -32,7 +34,13 @@ static enum walrus_code ask(struct fetch *fetch, const struct peer_call *call, v
 static enum walrus_code read_range(void *context, uint64_t segment, uint64_t offset, void *buffer, size_t size,
                                    struct walrus_error *error)
 {
-    return ask(context, &(struct peer_call){CALL_READ, {segment, offset, size}}, buffer, size, error);
+    struct fetch *fetch = context;
+    uint64_t now_ns = monotonic_ns();
+    for (; now_ns < fetch->free_at_ns && shard_wait(fetch->shard, (fetch->free_at_ns - now_ns) / 1000000 + 1);)
+        now_ns = monotonic_ns();
+    if (fetch->bytes_per_s != 0)
+        fetch->free_at_ns = now_ns + size * 1000000000 / fetch->bytes_per_s;
+    return ask(fetch, &(struct peer_call){CALL_READ, {segment, offset, size}}, buffer, size, error);
 }
 
 static enum walrus_code on_progress(void *context, const struct walrus_copy_progress *progress,
@@ -92,6 +100,10 @@ enum walrus_code fetch_image(struct shard *shard, const struct fetch_order *orde
     struct image *theirs = NULL;
     void *manifest = NULL;
     size_t size = 0;
+    pthread_mutex_lock(&shard->mutex);
+    if (shard->config.order.is_placed && !shard->identity.joined)
+        fetch.bytes_per_s = shard->config.move_bytes_per_s;
+    pthread_mutex_unlock(&shard->mutex);
     enum walrus_code code = order->address != NULL ? get_image(&fetch, &theirs, error) : WALRUS_OK;
     const struct image *state = order->state != NULL ? order->state : theirs;
     if (code == WALRUS_OK && state != NULL) {

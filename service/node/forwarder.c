@@ -67,7 +67,7 @@ void *forwarder_run(void *argument)
         forward(shard, routes, &chunk);
         pthread_mutex_lock(&shard->mutex);
         if (!shard->forward_due && !shard->stopping)
-            wait_ms(&shard->to_forward, &shard->mutex, LOOK_INTERVAL_MS);
+            wait_ms(&shard->to_forward, &shard->mutex, shard_pace_ms(shard, LOOK_INTERVAL_MS));
         shard->forward_due = false;
         pthread_mutex_unlock(&shard->mutex);
     }

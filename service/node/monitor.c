@@ -15,6 +15,7 @@
 #define TICK_MS 50
 #define JOINING_INTERVAL_MS 20
 #define STORE_RETRY_MS 1000
+#define QUIET_AFTER_MS 500
 
 /* Asks the peer whose id is in shard->reports[slot]. */
 struct prober {
@@ -36,8 +37,7 @@ struct monitor {
 
 /* ---- one peer ---- */
 
-/* Only a leader's committed roster shows that this node has no place any more. */
-static void check_membership(struct shard *shard, const struct report *report, const struct roster *roster)
+void monitor_check_membership(struct shard *shard, const struct report *report, const struct roster *roster)
 {
     const struct roster_member *self = roster_find(roster, shard->config.node_id);
     struct walrus_error error;
@@ -124,9 +124,15 @@ static void probe(struct prober *prober, uint64_t id, const char *address)
     if (is_news)
         shard_wake_loop(shard);
     if (report.answers)
-        check_membership(shard, &report, &roster);
+        monitor_check_membership(shard, &report, &roster);
     if (report.answers && report.is_leader && report.level == LEVEL_FIRST && shard->in_doubt)
         unseat_old_leader(prober, &report);
+}
+
+/* The directory's reports tell a node which others are alive, so they stay fresh. */
+static uint64_t pause_ms(const struct shard *shard, uint64_t interval_ms)
+{
+    return shard->id == 0 && shard->is_quiet ? 3 * interval_ms : shard_pace_ms(shard, interval_ms);
 }
 
 static void *run_prober(void *argument)
@@ -148,10 +154,11 @@ static void *run_prober(void *argument)
         /* A new member votes as soon as the leader has heard that it is ready. */
         const struct roster_member *member = roster_find(&shard->identity.roster, id);
         bool is_joining = member != NULL && !member->is_voter && report->answers;
-        uint64_t end_ms = monotonic_ms() + (is_joining ? JOINING_INTERVAL_MS
-                                                       : shard->config.election_timeout_ms / HEARTBEATS_PER_ELECTION);
+        uint64_t interval_ms =
+            is_joining ? JOINING_INTERVAL_MS : shard->config.election_timeout_ms / HEARTBEATS_PER_ELECTION;
+        uint64_t asked_ms = monotonic_ms();
         while (!shard->stopping && (report->id == 0 || report->is_asked) &&
-               wait_until_ms(&shard->changed, &shard->mutex, end_ms) == 0) {
+               wait_until_ms(&shard->changed, &shard->mutex, asked_ms + pause_ms(shard, interval_ms)) == 0) {
         }
     }
     pthread_mutex_unlock(&shard->mutex);
@@ -260,6 +267,22 @@ static void compare_digests(struct shard *shard)
         health_report_divergence(shard, outvoted_index);
 }
 
+static void check_quiet(struct shard *shard)
+{
+    const struct roster *roster = &shard->identity.roster;
+    bool is_quiet = shard_has_siblings(shard) && shard->is_loaded && !shard->needs_care && !shard->in_doubt &&
+                    monotonic_ms() >= shard->applied_ms + QUIET_AFTER_MS;
+    pthread_mutex_lock(&shard->mutex);
+    is_quiet &= shard->view.leader != 0;
+    for (unsigned i = 0; i < roster->count; i++) {
+        const struct roster_member *member = &roster->members[i];
+        is_quiet &= member->is_voter &&
+                    (member->id == shard->config.node_id || shard_report_locked(shard, member->id)->answers);
+    }
+    pthread_mutex_unlock(&shard->mutex);
+    shard_set_quiet(shard, is_quiet);
+}
+
 /* A member stays one whatever its seeds say, but the operator should know. */
 static void check_seeds(struct shard *shard)
 {
@@ -285,7 +308,8 @@ static void *run(void *argument)
     struct shard *shard = monitor->shard;
     struct walrus_error error;
     pthread_t seed_check;
-    bool checks_seeds = shard_start_thread(&seed_check, "walrus-seeds", run_seed_check, shard, NULL) == WALRUS_OK;
+    bool checks_seeds = shard->config.order.group_id == 0 &&
+                        shard_start_thread(&seed_check, "walrus-seeds", run_seed_check, shard, NULL) == WALRUS_OK;
     do {
         if (node_files_are_gone(&shard->files)) {
             (void)service_fail(
@@ -300,7 +324,8 @@ static void *run(void *argument)
         clocks_check(shard);
         compare_digests(shard);
         update_identity(monitor);
-    } while (shard_wait(shard, TICK_MS));
+        check_quiet(shard);
+    } while (shard_wait(shard, shard_pace_ms(shard, TICK_MS)));
     if (checks_seeds)
         pthread_join(seed_check, NULL);
     return NULL;

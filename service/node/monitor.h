@@ -16,4 +16,7 @@ enum walrus_code monitor_start(struct shard *shard, struct monitor **monitor, st
 /* After shard_begin_stop(). NULL is allowed. */
 void monitor_stop(struct monitor *monitor);
 
+/* Takes another node's status. Only a leader's committed roster shows that this node has no place any more. */
+void monitor_check_membership(struct shard *shard, const struct report *report, const struct roster *roster);
+
 #endif

@@ -30,7 +30,7 @@ static bool make_folder(int parent_fd, const char *name)
     return mkdirat(parent_fd, name, 0700) == 0 ? fsync(parent_fd) == 0 : errno == EEXIST;
 }
 
-enum walrus_code node_files_open(struct node_files *files, const char *data_dir, uint64_t shard_id,
+enum walrus_code node_files_open(struct node_files *files, const char *data_dir, uint64_t shard_id, const char *log_dir,
                                  struct walrus_error *error)
 {
     char name[32];
@@ -47,7 +47,11 @@ enum walrus_code node_files_open(struct node_files *files, const char *data_dir,
         return node_files_failed("create", files->raft_path, error);
     if (flock(files->shard_fd, LOCK_EX | LOCK_NB) != 0)
         return service_fail(error, WALRUS_E_BUSY, EBUSY, "another node is running in '%s'", data_dir);
-    return WALRUS_OK;
+    if (strcmp(log_dir, data_dir) == 0)
+        return WALRUS_OK;
+    close(files->data_fd);
+    files->data_fd = make_folder(files->shard_fd, "log") ? open(log_dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC) : -1;
+    return files->data_fd >= 0 ? WALRUS_OK : node_files_failed("create", log_dir, error);
 }
 
 void node_files_close(struct node_files *files)
@@ -154,6 +158,7 @@ static enum walrus_code read_identity(const struct node_files *files, const char
         identity->in_doubt = wire_number(&from) != 0;
         identity->keeps_nothing = wire_number(&from) != 0;
         roster_load(&identity->roster, &from);
+        identity->former_id = wire_number(&from);
     }
     buffer_free(&bytes);
     return code;
@@ -191,6 +196,7 @@ enum walrus_code node_files_write_identity(const struct node_files *files, const
     wire_put_number(&bytes, identity->in_doubt);
     wire_put_number(&bytes, identity->keeps_nothing);
     roster_save(&identity->roster, &bytes);
+    wire_put_number(&bytes, identity->former_id);
     enum walrus_code code = write_file(files, "identity.copy", &bytes, error);
     if (code == WALRUS_OK)
         code = write_file(files, "identity", &bytes, error);

@@ -23,16 +23,17 @@ struct identity {
     bool in_doubt;      /* the node may have lost Raft entries or a vote */
     bool keeps_nothing; /* its entries may be valid but wrong, so it must copy all of them */
     struct roster roster;
+    uint64_t former_id; /* of the cluster that the node left by a recovery, or 0 */
 };
 
 struct node_files {
-    int data_fd;
+    int data_fd;  /* the directory of the shard's log */
     int shard_fd; /* locked */
     char raft_path[PATH_MAX];
 };
 
 /* Creates the folders if they are missing. WALRUS_E_BUSY if another process has them. Close them in any case. */
-enum walrus_code node_files_open(struct node_files *files, const char *data_dir, uint64_t shard_id,
+enum walrus_code node_files_open(struct node_files *files, const char *data_dir, uint64_t shard_id, const char *log_dir,
                                  struct walrus_error *error);
 void node_files_close(struct node_files *files);
 

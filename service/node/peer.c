@@ -42,7 +42,7 @@ static enum walrus_code greet(struct shard *shard, const char *address, uint64_t
 {
     struct greeting greeting = {.shard_id = shard->id,
                                 .purpose = purpose,
-                                .cluster_id = shard->cluster_id,
+                                .cluster_id = shard->cluster_id != 0 ? shard->cluster_id : shard->config.order.group_id,
                                 .from_id = shard->config.node_id,
                                 .to_id = id};
     const unsigned patience_ms = 2 * PEER_TIMEOUT_MS;

@@ -41,7 +41,7 @@ enum walrus_code greeting_decode(const struct buffer *bytes, struct greeting *gr
     greeting->from_id = wire_number(&from);
     greeting->to_id = wire_number(&from);
     wire_text(&from, greeting->address, sizeof greeting->address);
-    if (from.failed || greeting->purpose < PURPOSE_RAFT || greeting->purpose > PURPOSE_CALLS ||
+    if (from.failed || greeting->purpose < PURPOSE_RAFT || greeting->purpose > PURPOSE_CLIENT ||
         greeting->from_id == 0 || greeting->from_id > INT64_MAX || address_check(greeting->address, NULL) != WALRUS_OK)
         return malformed("greeting", error);
     return WALRUS_OK;
@@ -50,7 +50,7 @@ enum walrus_code greeting_decode(const struct buffer *bytes, struct greeting *gr
 void peer_call_encode(const struct peer_call *call, struct buffer *to)
 {
     wire_put_number(to, call->operation);
-    for (unsigned i = 0; i < 3; i++)
+    for (unsigned i = 0; i < (call->operation == CALL_NODE ? 4 : 3); i++)
         wire_put_number(to, call->arguments[i]);
     if (call->operation == CALL_MOVE)
         wire_put_block(to, call->address, strlen(call->address));
@@ -60,7 +60,7 @@ enum walrus_code peer_call_decode(const struct buffer *bytes, struct peer_call *
 {
     struct wire_reader from = {.at = bytes->bytes, .left = bytes->length};
     call->operation = wire_number(&from);
-    for (unsigned i = 0; i < 3; i++)
+    for (unsigned i = 0; i < (call->operation == CALL_NODE ? 4 : 3); i++)
         call->arguments[i] = wire_number(&from);
     call->address[0] = '\0';
     if (call->operation == CALL_MOVE)

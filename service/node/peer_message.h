@@ -9,7 +9,7 @@
 #define PEER_READ_MAX ((size_t)1 << 20)
 
 /* What follows the greeting. The numbers of this enum and the next are sent. */
-enum peer_purpose { PURPOSE_RAFT = 1, PURPOSE_FORWARD, PURPOSE_CALLS };
+enum peer_purpose { PURPOSE_RAFT = 1, PURPOSE_FORWARD, PURPOSE_CALLS, PURPOSE_CLIENT };
 
 enum peer_operation {
     CALL_STATUS = 1, /* replies with JSON */
@@ -18,12 +18,13 @@ enum peer_operation {
     CALL_CHECKSUM,   /* likewise; replies with a number */
     CALL_CONFIRM,    /* fails if the image is not held any more */
     CALL_JOIN,       /* adds the caller; this and the next two need the leader */
-    CALL_REMOVE,     /* node id */
+    CALL_REMOVE,     /* node id, and how many voters must remain */
     CALL_TRANSFER,   /* node id. A node of level 1 knows the calls up to here */
     CALL_MOVE,       /* node id and address; needs the leader */
     CALL_POSITION,   /* replies with five numbers; see current.c */
     CALL_SUSPECT,    /* segment file; says that the caller got damaged entries from it */
-    CALL_SCRUB       /* begins a scrub; replies with the count of scrubs at its end */
+    CALL_SCRUB,      /* begins a scrub; replies with the count of scrubs at its end */
+    CALL_NODE        /* four numbers for the node as a whole: see service/shards/node_calls.h */
 };
 
 struct greeting {
@@ -37,7 +38,7 @@ struct greeting {
 
 struct peer_call {
     uint64_t operation;
-    uint64_t arguments[3];
+    uint64_t arguments[4];     /* the last one only of CALL_NODE */
     char address[ADDRESS_MAX]; /* only of CALL_MOVE */
 };
 

@@ -15,6 +15,8 @@
 
 #define INBOX_MAX 128
 #define COMPLAINT_INTERVAL_MS 30000
+#define QUIET_FACTOR 20
+#define QUIET_MS_MAX 2000
 
 void shard_wake_loop(struct shard *shard)
 {
@@ -88,6 +90,27 @@ bool shard_wait(struct shard *shard, uint64_t ms)
     return !shard->stopping;
 }
 
+uint64_t shard_pace_ms(const struct shard *shard, uint64_t ms)
+{
+    if (!shard->is_quiet || ms >= QUIET_MS_MAX)
+        return ms;
+    return ms * QUIET_FACTOR < QUIET_MS_MAX ? ms * QUIET_FACTOR : QUIET_MS_MAX;
+}
+
+void shard_set_quiet(struct shard *shard, bool is_quiet)
+{
+    if (shard->is_quiet == is_quiet || !atomic_exchange(&shard->is_quiet, is_quiet))
+        return;
+    pthread_mutex_lock(&shard->mutex);
+    pthread_cond_broadcast(&shard->changed);
+    pthread_mutex_unlock(&shard->mutex);
+}
+
+bool shard_has_siblings(const struct shard *shard)
+{
+    return shard->config.order.is_placed || shard->machine.fence.floor != 0;
+}
+
 void shard_begin_stop(struct shard *shard)
 {
     pthread_mutex_lock(&shard->mutex);
@@ -125,7 +148,8 @@ void shard_peer_addresses(struct shard *shard, bool answering, struct addresses 
             memcpy(addresses->items[addresses->count++], member->address, ADDRESS_MAX);
     }
     /* A peer of level 1 sends no roster. */
-    for (unsigned i = 0; (roster->count == 0 || !shard->identity.joined) && i < shard->config.seed_count; i++)
+    bool uses_seeds = roster->count == 0 || !shard->identity.joined;
+    for (unsigned i = 0; uses_seeds && i < shard->config.seed_count; i++)
         (void)snprintf(addresses->items[addresses->count++], ADDRESS_MAX, "%s", shard->config.seeds[i]);
     pthread_mutex_unlock(&shard->mutex);
 }
@@ -232,7 +256,10 @@ static void end_run(struct shard *shard, const struct walrus_error *error, bool 
 {
     if (atomic_exchange(&shard->failed, true))
         return;
-    say(is_failure ? SAY_ERROR : SAY_WARN, "this node must stop: %s", error->message);
+    if (shard->id == 0 || !shard_has_siblings(shard))
+        say(is_failure ? SAY_ERROR : SAY_WARN, "this node must stop: %s", error->message);
+    else if (is_failure)
+        say(SAY_ERROR, "this node's replica must stop: %s", error->message);
     pthread_mutex_lock(&shard->mutex);
     shard->failure = *error;
     pthread_mutex_unlock(&shard->mutex);
@@ -278,10 +305,32 @@ void shard_complain(struct shard *shard, const char *format, ...)
         say(SAY_WARN, "%s", text);
 }
 
+struct thread_start {
+    void *(*run)(void *);
+    void *argument;
+    int shard;
+};
+
+static void *begin_thread(void *argument)
+{
+    const struct thread_start start = *(struct thread_start *)argument;
+    free(argument);
+    (void)say_of_shard(start.shard);
+    return start.run(start.argument);
+}
+
 enum walrus_code shard_start_thread(pthread_t *thread, const char *name, void *(*run)(void *), void *argument,
                                     struct walrus_error *error)
 {
-    int status = pthread_create(thread, NULL, run, argument);
+    struct thread_start *start = malloc(sizeof *start);
+    int shard = say_of_shard(SAY_NO_SHARD);
+    (void)say_of_shard(shard);
+    if (start == NULL)
+        return service_fail_memory(error, "start a thread");
+    *start = (struct thread_start){run, argument, shard};
+    int status = pthread_create(thread, NULL, begin_thread, start);
+    if (status != 0)
+        free(start);
     if (status != 0)
         return service_fail(error, WALRUS_E_NO_MEMORY, status, "cannot start a thread: %s", strerror(status));
     (void)pthread_setname_np(*thread, name);

@@ -28,8 +28,9 @@ struct wishes {
     bool moves; /* that node is a member, and gets the address */
     char add_address[ADDRESS_MAX];
     uint64_t remove_id;
-    uint64_t transfer_id; /* or ANY_VOTER */
-    bool rotate;          /* a topic segment was sealed */
+    uint64_t remove_keeps; /* so many other voters must remain */
+    uint64_t transfer_id;  /* or ANY_VOTER */
+    bool rotate;           /* a topic segment was sealed */
 };
 
 /* The segment files whose entries a repair must verify. */
@@ -122,7 +123,9 @@ struct shard {
     _Atomic uint64_t last_change_index; /* no entry after it, in the Raft log, is for the state machine */
     _Atomic uint64_t leading_term;
     _Atomic uint64_t members_index;
-    atomic_uint reader_count; /* that wait for `applied` */
+    atomic_uint reader_count;    /* that wait for `applied` */
+    _Atomic uint64_t applied_ms; /* when the last entry was */
+    atomic_bool is_quiet;        /* see shard_pace_ms() */
     atomic_bool wake_pending;
     atomic_bool leads;
     atomic_bool stopping;
@@ -169,6 +172,16 @@ uint64_t shard_leader(struct shard *shard, uint64_t *term, char address[ADDRESS_
 /* Waits for a change of the view, or for `ms`. False once the shard is stopping. */
 bool shard_wait(struct shard *shard, uint64_t ms);
 
+/*
+ * How long a thread that looks for work every `ms` should wait. A node has many replicas, so those that are sound and
+ * idle look less often. The end of such a time wakes shard_wait().
+ */
+uint64_t shard_pace_ms(const struct shard *shard, uint64_t ms);
+void shard_set_quiet(struct shard *shard, bool is_quiet);
+
+/* Whether the shard is one of several, or their directory. */
+bool shard_has_siblings(const struct shard *shard);
+
 /* Sets `stopping` and wakes all who wait. */
 void shard_begin_stop(struct shard *shard);
 
@@ -208,7 +221,7 @@ void shard_leave(struct shard *shard);
 /* Warns, unless the same text was printed in the last half minute. */
 __attribute__((format(printf, 2, 3))) void shard_complain(struct shard *shard, const char *format, ...);
 
-/* pthread_create() with an error for users. */
+/* pthread_create() with an error for users. The thread's events name the same shard as the caller's. */
 enum walrus_code shard_start_thread(pthread_t *thread, const char *name, void *(*run)(void *), void *argument,
                                     struct walrus_error *error);
 

@@ -15,6 +15,7 @@
 #define BALLAST_PAUSE_MS 2000
 #define SMALL_DISK_BYTES (1024 * MIB)
 #define RAFT_LOG_SHARE 32
+#define PLACED_RAFT_LOG_SHARE 512 /* a node has up to about 16 replicas */
 /* With this much room no append needs a closer look. It is more than a node writes between two reports. */
 #define PLENTY_BYTES (512 * MIB)
 
@@ -38,12 +39,17 @@ void space_init(struct shard *shard)
     uint64_t *log_bytes = &shard->config.raft_log_bytes;
     (void)fstatvfs(shard->files.data_fd, &disk);
     uint64_t total = disk.f_blocks > 0 ? (uint64_t)disk.f_blocks * disk.f_frsize : UINT64_MAX;
-    *log_bytes = *log_bytes < total / RAFT_LOG_SHARE ? *log_bytes : total / RAFT_LOG_SHARE;
+    bool is_placed = shard->config.order.is_placed;
+    uint64_t share = total / (is_placed ? PLACED_RAFT_LOG_SHARE : RAFT_LOG_SHARE);
+    *log_bytes /= is_placed ? 2 : 1;
+    *log_bytes = *log_bytes < share ? *log_bytes : share;
     /* With 1, 32 or 64 MiB, libraft's count of reserved space makes every write fail. */
-    space->segment_bytes = total < SMALL_DISK_BYTES ? 4 * MIB : 16 * MIB;
+    space->segment_bytes = total < SMALL_DISK_BYTES || is_placed ? 4 * MIB : 16 * MIB;
     space->reserve_bytes = 2 * *log_bytes + 2 * space->segment_bytes;
     space->ballast_bytes = *log_bytes + 2 * space->segment_bytes;
     space->ballast_bytes = space->ballast_bytes < BALLAST_MAX ? space->ballast_bytes : BALLAST_MAX;
+    if (is_placed && shard->id != 0) /* the directory's ballast serves all shards */
+        space->ballast_bytes = 0;
     space->has_ballast = faccessat(shard->files.shard_fd, BALLAST_NAME, F_OK, 0) == 0;
     if (measure_free(shard) < 3 * space->segment_bytes)
         (void)space_release_ballast(shard);
@@ -73,6 +79,13 @@ static void create_ballast(struct shard *shard)
     close(fd);
 }
 
+/* The Raft logs of the node's other replicas may grow too. Their open segments have their space already. */
+static uint64_t reserve_of_siblings(const struct shard *shard)
+{
+    const _Atomic unsigned *count = shard->config.order.replica_count;
+    return count != NULL ? less(*count, 1) * (2 * shard->config.raft_log_bytes + 4 * MIB) : 0;
+}
+
 /* The least room of this node and of the best majority. A voter that has not reported its room has enough. */
 static uint64_t measure_room(struct shard *shard)
 {
@@ -82,7 +95,8 @@ static uint64_t measure_room(struct shard *shard)
     unsigned count = 0;
     uint64_t free_bytes = measure_free(shard);
     pthread_mutex_lock(&shard->mutex);
-    uint64_t kept = space->reserve_bytes + (space->has_ballast ? 0 : space->ballast_bytes) +
+    uint64_t kept = space->reserve_bytes + reserve_of_siblings(shard) +
+                    (space->has_ballast ? 0 : space->ballast_bytes) +
                     (shard->image != NULL ? 2 * shard->image->bytes.length : 0);
     uint64_t own = less(free_bytes, kept);
     for (unsigned i = 0; i < roster->count; i++) {
@@ -136,8 +150,9 @@ void space_check(struct shard *shard)
     check_starving(shard);
     if (space->has_ballast && space->free_bytes < space->segment_bytes + MIB)
         (void)space_release_ballast(shard);
-    else if (!space->has_ballast && space->own_room_bytes > 0 && !shard->is_full && shard->is_loaded &&
-             shard->fetch_total_bytes == 0 && monotonic_ms() >= space->released_ms + BALLAST_PAUSE_MS)
+    else if (!space->has_ballast && space->ballast_bytes > 0 && space->own_room_bytes > 0 && !shard->is_full &&
+             shard->is_loaded && shard->fetch_total_bytes == 0 &&
+             monotonic_ms() >= space->released_ms + BALLAST_PAUSE_MS)
         create_ballast(shard);
 }
 

@@ -49,15 +49,17 @@ static void apply_retention(struct shard *shard)
         (void)replica_command(service, COMMAND_BARRIER, NULL, 0, NULL);
 }
 
-static void end_leases(struct shard *shard)
+/* Returns true if a lease ends soon. */
+static bool end_leases(struct shard *shard)
 {
     struct service *service = shard->service;
     uint64_t now_ns = clocks_next_stamp(shard);
     points_use_log(service->points);
-    bool due = service->log != NULL && walrus_consumers_next_deadline(service->log) <= now_ns;
+    uint64_t due_ns = service->log != NULL ? walrus_consumers_next_deadline(service->log) : UINT64_MAX;
     points_leave_log(service->points);
-    if (due)
+    if (due_ns <= now_ns)
         (void)service_submit(service, &(struct mutation){.kind = MUTATION_EXPIRE}, NULL);
+    return due_ns <= now_ns + shard_pace_ms(shard, LOOK_INTERVAL_MS) * 1000000;
 }
 
 /* Ends one session whose node is silent or has been removed. */
@@ -120,14 +122,16 @@ void *upkeep_run(void *argument)
     struct shard *shard = argument;
     uint64_t retention_ms = monotonic_ms();
     uint64_t digest_ms = retention_ms;
+    bool hurries = false;
     await_majority(shard);
-    while (shard_wait(shard, LOOK_INTERVAL_MS)) {
+    while (shard_wait(shard, hurries ? LOOK_INTERVAL_MS : shard_pace_ms(shard, LOOK_INTERVAL_MS))) {
+        hurries = false;
         if (outbox_is_stalled(shard->outbox))
             await_majority(shard);
         /* A leader that is behind would decide by an old state. */
         if (!shard->leads || !shard->is_loaded || shard->is_blocked)
             continue;
-        end_leases(shard);
+        hurries = end_leases(shard);
         end_session(shard);
         if (monotonic_ms() >= digest_ms + DIGEST_INTERVAL_MS) {
             request_digest(shard);

@@ -83,7 +83,7 @@ enum walrus_code directory_list(struct service *directory, const char *topic, bo
     return end(code, &reply, &from, error);
 }
 
-enum walrus_code directory_shards(struct service *directory, bool is_current, struct shard_set *set,
+enum walrus_code directory_shards(struct service *directory, bool is_current, unsigned *count,
                                   struct walrus_error *error)
 {
     struct buffer argument = {0};
@@ -91,9 +91,6 @@ enum walrus_code directory_shards(struct service *directory, bool is_current, st
     struct wire_reader from;
     wire_put_number(&argument, is_current);
     enum walrus_code code = ask(directory, DIRECTORY_SHARDS_REQUEST, &argument, &reply, &from, error);
-    *set = (struct shard_set){.count = (unsigned)row_get_bounded(&from, SHARDS_MAX)};
-    struct walrus_slice info = wire_block(&from);
-    if (!from.failed)
-        buffer_append(&set->first_info, info.data, info.length);
+    *count = (unsigned)row_get_bounded(&from, SHARDS_MAX);
     return end(code, &reply, &from, error);
 }

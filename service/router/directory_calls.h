@@ -60,13 +60,8 @@ typedef int assignment_visitor(const char *unit, const struct assignment *assign
 enum walrus_code directory_list(struct service *directory, const char *topic, bool is_current,
                                 assignment_visitor *visit, void *context, struct walrus_error *error);
 
-struct shard_set {
-    unsigned count;           /* the shards 1 to `count` may hold names; the count only grows */
-    struct buffer first_info; /* the row of the first shard's walrus_log_info at the conversion; the caller frees it */
-};
-
-/* `is_current` is as above. */
-enum walrus_code directory_shards(struct service *directory, bool is_current, struct shard_set *set,
+/* The shards 1 to `*count` may hold names. The count only grows. `is_current` is as above. */
+enum walrus_code directory_shards(struct service *directory, bool is_current, unsigned *count,
                                   struct walrus_error *error);
 
 #endif

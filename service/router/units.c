@@ -89,13 +89,11 @@ enum walrus_code units_assign(struct router *router, const struct assignment_wis
 
 enum walrus_code units_count_shards(struct router *router, bool is_current, unsigned *count, struct walrus_error *error)
 {
-    struct shard_set set = {0};
     struct visit visit = {0};
+    *count = 0;
     enum walrus_code code = begin_visit(router, is_current, &visit, error);
     if (code == WALRUS_OK)
-        code = end_visit(&visit, directory_shards(visit.route->service, is_current, &set, error));
-    buffer_free(&set.first_info);
-    *count = set.count;
+        code = end_visit(&visit, directory_shards(visit.route->service, is_current, count, error));
     return code;
 }
 

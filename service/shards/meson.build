@@ -1,1 +1,23 @@
-service_sources += files()
+if have_cluster
+  service_sources += files(
+    'balancer.c',
+    'census.c',
+    'cluster_node.c',
+    'conversion.c',
+    'directory.c',
+    'duties.c',
+    'janitor_names.c',
+    'janitor_settings.c',
+    'steward.c',
+    'layout.c',
+    'manager.c',
+    'node_calls.c',
+    'node_requests.c',
+    'node_state.c',
+    'placement.c',
+    'replica_files.c',
+    'shards_status.c',
+  )
+else
+  service_sources += files('cluster_node_missing.c')
+endif

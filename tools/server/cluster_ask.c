@@ -1,5 +1,6 @@
 #include "tools/server/cluster_ask.h"
 
+#include <errno.h>
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -26,6 +27,16 @@ static enum walrus_code open_node(const struct walrus_options *options, struct s
     return code;
 }
 
+bool cluster_node_runs(const struct cli *cli)
+{
+    struct walrus_options options;
+    struct walrus_error error;
+    struct service *node = NULL;
+    bool runs = cli_options_or_url(cli, &options) == CLI_OK && open_node(&options, &node, &error) == WALRUS_OK;
+    (void)service_close(node, NULL);
+    return runs;
+}
+
 int cluster_ask(const struct cli *cli, const char *request, const char *argument, json_t **answer)
 {
     const struct walrus_slice text = {argument, strlen(argument)};
@@ -45,10 +56,11 @@ int cluster_ask(const struct cli *cli, const char *request, const char *argument
     if (code == WALRUS_OK)
         code = service_request(node, request, &text, &reply, &error);
     (void)service_close(node, NULL);
-    if (code == WALRUS_OK && answer != NULL && (*answer = json_loadb(reply.data, reply.length, 0, NULL)) == NULL)
+    if (code == WALRUS_OK && answer != NULL && reply.length > 0 &&
+        (*answer = json_loadb(reply.data, reply.length, 0, NULL)) == NULL)
         status = cli_error(cli, CLI_DATA, "the node's reply is not valid JSON");
     free(reply.data);
-    if (code == WALRUS_E_VERSION)
+    if (code == WALRUS_E_VERSION && error.system_errno != EOPNOTSUPP)
         return cli_error(cli, CLI_UNAVAILABLE,
                          "the daemon in '%s' is not a cluster node, or is too old for this command; see 'walrus serve "
                          "--help'",

@@ -7,8 +7,12 @@
 #include "service/node/cluster_config.h"
 #include "tools/cli/cli.h"
 
-/* Returns an exit code. `answer` may be NULL; else the caller releases it after CLI_OK. */
+/* Returns an exit code. `answer` may be NULL; else the caller releases it after CLI_OK. An empty reply leaves it alone.
+ */
 int cluster_ask(const struct cli *cli, const char *request, const char *argument, json_t **answer);
+
+/* Whether the node answers at all. Reports nothing. */
+bool cluster_node_runs(const struct cli *cli);
 
 static inline long long number_of(const json_t *object, const char *name)
 {

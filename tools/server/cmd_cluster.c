@@ -7,6 +7,7 @@
 #include "tools/server/cluster_ask.h"
 #include "tools/server/commands.h"
 #include "tools/server/key_files.h"
+#include "tools/server/shard_wait.h"
 
 /* ---- status ---- */
 
@@ -113,7 +114,12 @@ static int change(struct cli *cli, int argc, char **argv, const char *request, c
     bool has_address = cli->argument_count > 1;
     (void)snprintf(argument, sizeof argument, "%s%s%s", cli->arguments[0], has_address ? " " : "",
                    has_address ? cli->arguments[1] : "");
-    int status = cluster_ask(cli, request, argument, NULL);
+    json_t *answer = NULL;
+    int status = cluster_ask(cli, request, argument, &answer);
+    struct shard_wait removal = {GOAL_REMOVED};
+    if (json_is_true(json_object_get(answer, "draining")) && cli_parse_u64(cli->arguments[0], &removal.node))
+        status = shard_wait(cli, &removal);
+    json_decref(answer);
     if (status == CLI_OK && !cli->json)
         out_printf(&std_out, "node %s %s\n", cli->arguments[0], outcome);
     return status;
@@ -131,7 +137,9 @@ const struct command cmd_cluster_remove = {
     .arguments_min = 1,
     .arguments_max = 1,
     .doc = "Removes the node ID, running or not, from the cluster of the node in the data directory. The entries that "
-           "its consumers hold are given back, and a running node exits. To add the node again, start it with an empty "
+           "its consumers hold are given back, and a running node exits. In a cluster with shards, a running node is "
+           "drained "
+           "first. To add the node again, start it with an empty "
            "directory and --join.",
     .run = run_remove,
 };

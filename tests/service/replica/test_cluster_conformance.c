@@ -6,11 +6,12 @@
 
 #include "../conformance/cases.h"
 #include "../conformance/conformance.h"
-#include "service/cluster/cluster.h"
+#include "service/shards/cluster_node.h"
 #include "service/net/listener.h"
 #include "service/base/say.h"
 
 static struct cluster_config configs[2];
+static struct cluster_node *nodes[2];
 static struct service *founder;
 static char founder_directory[300];
 
@@ -40,11 +41,12 @@ static struct service *open_node(struct cluster_config *config, const struct wal
                                  const char *directory)
 {
     struct service *opened = NULL;
-    struct shard *shard;
+    static const atomic_bool read_only;
+    const struct gateway_config gateway = {.read_only = &read_only};
     (void)mkdir(directory, 0700);
     config->log = *options;
     config->log.data_dir = directory;
-    OK(cluster_open(config, &opened, &shard, &error));
+    OK(cluster_node_open(config, &gateway, &opened, &nodes[config - configs], &error));
     return opened;
 }
 
@@ -72,6 +74,8 @@ static void close_both(struct service *follower)
     OK(listener_start(&absent, &listener, &error));
     OK(service_close(founder, &error));
     listener_stop(listener);
+    cluster_node_free(nodes[0]);
+    cluster_node_free(nodes[1]);
 }
 
 int main(void)

@@ -1,0 +1,140 @@
+#include "tools/server/shard_wait.h"
+
+#include <string.h>
+
+#include "service/base/clock.h"
+#include "tools/cli/progress.h"
+
+#define LOOK_INTERVAL_MS 200
+#define STALL_MS 15000
+
+static const json_t *find_node(const json_t *holder, uint64_t id)
+{
+    const json_t *nodes = json_object_get(holder, "nodes");
+    for (size_t i = 0; i < json_array_size(nodes); i++) {
+        if ((uint64_t)number_of(json_array_get(nodes, i), "id") == id)
+            return json_array_get(nodes, i);
+    }
+    return NULL;
+}
+
+static bool is_unsettled(const json_t *shard)
+{
+    const json_t *copies = json_object_get(shard, "nodes");
+    bool is_open = number_of(shard, "leader") == 0 || strcmp(text_of(shard, "health"), "starting") == 0;
+    for (size_t i = 0; i < json_array_size(copies); i++) {
+        const json_t *copy = json_array_get(copies, i);
+        is_open |= !json_is_true(json_object_get(copy, "wanted")) || !json_is_true(json_object_get(copy, "voter"));
+    }
+    return is_open;
+}
+
+size_t count_unsettled_shards(const json_t *status)
+{
+    const json_t *shards = json_object_get(status, "shards");
+    size_t count = 0;
+    for (size_t i = 0; i < json_array_size(shards); i++)
+        count += is_unsettled(json_array_get(shards, i));
+    return count;
+}
+
+/* Where a shard has no leader, its members are not known for sure. */
+static bool holds_back(const struct shard_wait *wait, const json_t *shard)
+{
+    if (wait->goal == GOAL_STARTED)
+        return strcmp(text_of(shard, "health"), "starting") == 0;
+    if (wait->goal == GOAL_BALANCED)
+        return is_unsettled(shard);
+    return find_node(shard, wait->node) != NULL || number_of(shard, "leader") == 0;
+}
+
+struct look {
+    bool is_done;
+    size_t shards;
+    size_t open_shards;
+    uint64_t bytes; /* copied so far, of the copies under way */
+    const json_t *first_open;
+};
+
+static struct look look_at(const struct shard_wait *wait, const json_t *status)
+{
+    const json_t *shards = json_object_get(status, "shards");
+    struct look look = {.shards = json_array_size(shards)};
+    for (size_t i = 0; i < look.shards; i++) {
+        const json_t *shard = json_array_get(shards, i);
+        const json_t *copies = json_object_get(shard, "nodes");
+        for (size_t k = 0; k < json_array_size(copies); k++)
+            look.bytes += (uint64_t)number_of(json_array_get(copies, k), "catch_up_bytes");
+        if (holds_back(wait, shard) && look.open_shards++ == 0)
+            look.first_open = shard;
+    }
+    if (wait->goal == GOAL_BALANCED)
+        look.is_done = json_is_true(json_object_get(status, "balanced"));
+    else if (wait->goal == GOAL_REMOVED)
+        look.is_done = find_node(status, wait->node) == NULL;
+    else
+        look.is_done = look.shards > 0 && look.open_shards == 0 && !json_is_true(json_object_get(status, "converting"));
+    return look;
+}
+
+static void explain(const struct cli *cli, const struct look *look)
+{
+    const json_t *copies = json_object_get(look->first_open, "nodes");
+    long long id = number_of(look->first_open, "id");
+    for (size_t i = 0; i < json_array_size(copies); i++) {
+        if (strcmp(text_of(json_array_get(copies, i), "role"), "unreachable") == 0) {
+            cli_note(cli, "shard %lld is waiting for node %lld; start that node or remove it", id,
+                     number_of(json_array_get(copies, i), "id"));
+            return;
+        }
+    }
+    cli_note(cli, "nothing has moved for a while; a move needs a node with room, see 'walrus cluster status'");
+}
+
+/* The node that is asked may be the one that leaves. */
+static int ask(const struct cli *cli, const struct shard_wait *wait, bool may_be_gone, json_t **status)
+{
+    *status = NULL;
+    if (may_be_gone && wait->goal == GOAL_REMOVED && !cluster_node_runs(cli))
+        return CLI_OK;
+    return cluster_ask(cli, CLUSTER_STATUS_REQUEST, CLUSTER_NODES_ONLY, status);
+}
+
+int shard_wait(const struct cli *cli, const struct shard_wait *wait)
+{
+    struct progress progress;
+    struct look before = {0};
+    uint64_t began_ms = monotonic_ms();
+    uint64_t explain_ms = began_ms + STALL_MS;
+    bool is_self = false;
+    json_t *status = NULL;
+    int code;
+    progress_begin(&progress, "shards", false, 0);
+    while ((code = ask(cli, wait, is_self && before.open_shards == 0, &status)) == CLI_OK && status != NULL) {
+        const struct look look = look_at(wait, status);
+        if (look.is_done)
+            break;
+        is_self = (uint64_t)number_of(status, "node") == wait->node;
+        if (look.open_shards != before.open_shards || look.bytes != before.bytes)
+            explain_ms = monotonic_ms() + STALL_MS;
+        bool is_late = wait->timeout_ms != 0 && monotonic_ms() >= began_ms + wait->timeout_ms;
+        if (monotonic_ms() >= explain_ms) {
+            progress_hide(&progress);
+            explain(cli, &look);
+            explain_ms = UINT64_MAX;
+        }
+        if (is_late) {
+            progress_hide(&progress);
+            code = cli_error(cli, CLI_TIMEOUT, "the time is up; the cluster goes on by itself");
+            break;
+        }
+        progress.total = look.shards;
+        progress_update(&progress, look.shards - look.open_shards);
+        before = look;
+        json_decref(status);
+        sleep_ms(LOOK_INTERVAL_MS);
+    }
+    progress_end(&progress);
+    json_decref(status);
+    return code;
+}
