@@ -3,21 +3,12 @@
 
 #include <string.h>
 
-#include <walrus/walrus_metadata.h>
-
 #include "api/api_consume.h"
 #include "base/error.h"
-#include "format/metadata.h"
 #include "store/consume/leases.h"
 #include "store/consume/offsets.h"
 #include "store/state/log_state.h"
 #include "store/write/producers.h"
-
-bool walrus_item_producer(const struct walrus_item *item, struct walrus_producer *producer, uint32_t *entry_count)
-{
-    return item && item->payload && producer && entry_count &&
-           metadata_producer(metadata_before(item->payload), producer, entry_count);
-}
 
 static enum walrus_code check_commit(const struct walrus_log *log, const struct walrus_commit *commit,
                                      struct walrus_error *error)

@@ -76,11 +76,5 @@ struct walrus_slice walrus_entry_metadata(const struct walrus_entry *entry)
 
 struct walrus_slice walrus_item_metadata(const struct walrus_item *item)
 {
-    struct walrus_slice metadata = item && item->payload ? metadata_before(item->payload) : NO_METADATA;
-    struct walrus_producer producer;
-    uint32_t entry_count = 0;
-    if (!metadata_producer(metadata, &producer, &entry_count))
-        return metadata;
-    return (struct walrus_slice){(const uint8_t *)metadata.data + METADATA_PRODUCER_BYTES,
-                                 metadata.length - METADATA_PRODUCER_BYTES};
+    return item && item->payload ? metadata_before(item->payload) : NO_METADATA;
 }

@@ -3,6 +3,7 @@
 #include "base/bytes.h"
 #include "base/checksum.h"
 #include "base/checksum_wide.h"
+#include "format/metadata.h"
 #include "format/record_header.h"
 
 /* So that each build of a loop has its own checksum inside it. */
@@ -15,26 +16,47 @@ static uint32_t copy_portably(uint32_t crc, void *to, const void *data, size_t s
     return crc32c_copy(crc, to, data, size);
 }
 
-/* All is in locals: to the compiler, each byte that is stored might change what a pointer leads to. */
+/* As metadata_store(), and returns the checksum. It does not read back what it has written, which would stall. */
+static inline uint32_t store_extension(struct walrus_slice metadata, uint8_t *extension)
+{
+    const uint8_t *bytes = metadata.data;
+    size_t first = (metadata.length - 1) % 8 + 1; /* bytes of the first word; zeros precede them */
+    uint64_t word = 0;
+    for (size_t i = 0; i < first; i++)
+        word = word >> 8 | (uint64_t)bytes[i] << 56;
+    store_le64(extension, word);
+    uint32_t crc = crc32c_4(crc32c_4(0, (uint32_t)word), (uint32_t)(word >> 32));
+    return crc32c_copy(crc, extension + 8, bytes + first, metadata.length - first);
+}
+
+/*
+ * `metadata` is a constant NULL where there is none. All is in locals: to the compiler, each byte that is stored might
+ * change what a pointer leads to.
+ */
 static inline size_t encode(struct record_run *run, struct record_run_batch *batch, const struct walrus_slice *entries,
-                            size_t count, uint8_t *to, uint64_t room, checked_copy *copy)
+                            const struct walrus_slice *metadata, size_t count, uint8_t *to, uint64_t room,
+                            checked_copy *copy)
 {
     struct record_run next = *run;
     struct record_run_batch all = *batch;
     uint8_t *at = to;
     for (const struct walrus_slice *end = entries + count; entries < end; entries++) {
         const struct walrus_slice entry = *entries;
-        uint64_t total = record_bytes(entry.length);
+        const struct walrus_slice own = metadata ? *metadata++ : NO_METADATA;
+        size_t extension = metadata_extension_bytes(own);
+        uint64_t total = record_bytes(extension + entry.length);
         if (entry.length > all.length_max || total > room)
             break;
         store_le64(at + total - RECORD_ALIGNMENT, 0); /* the padding, before what may lie over it */
+        uint32_t crc = extension > 0 ? store_extension(own, at + RECORD_HEADER_BYTES) : 0;
         struct record_header header = {
-            .payload_crc = copy(0, at + RECORD_HEADER_BYTES, entry.data, entry.length),
+            .payload_crc = copy(crc, at + RECORD_HEADER_BYTES + extension, entry.data, entry.length),
             .payload_bytes = (uint32_t)entry.length,
             .index = (uint32_t)next.index,
             .stream_offset = (uint32_t)next.stream_offset,
             .kind = RECORD_ENTRY,
-            .flags = all.flags,
+            .flags = all.flags | (extension > 0 ? RECORD_HAS_METADATA : 0),
+            .extension_words = (uint16_t)(extension / 8),
             .durable_lag = record_lag_encode(all.first_sequence + next.index, all.durable_sequence),
             .time_ns = all.time_ns,
         };
@@ -89,7 +111,9 @@ static inline size_t decode(struct record_run *run, const uint8_t *from, size_t 
 BY_64 FLAT static size_t encode_by_64(struct record_run *run, struct record_run_batch *batch,
                                       const struct walrus_slice *entries, size_t count, uint8_t *to, uint64_t room)
 {
-    return encode(run, batch, entries, count, to, room, crc32c_copy_by_64);
+    if (batch->metadata)
+        return encode(run, batch, entries, batch->metadata, count, to, room, crc32c_copy_by_64);
+    return encode(run, batch, entries, NULL, count, to, room, crc32c_copy_by_64);
 }
 
 BY_64 FLAT static size_t decode_by_64(struct record_run *run, const uint8_t *from, size_t size, uint64_t count,
@@ -106,7 +130,9 @@ FLAT size_t record_run_encode(struct record_run *run, struct record_run_batch *b
     if (!run->portable && works_by_64())
         return encode_by_64(run, batch, entries, count, to, room);
 #endif
-    return encode(run, batch, entries, count, to, room, copy_portably);
+    if (batch->metadata)
+        return encode(run, batch, entries, batch->metadata, count, to, room, copy_portably);
+    return encode(run, batch, entries, NULL, count, to, room, copy_portably);
 }
 
 FLAT static size_t decode_plain(struct record_run *run, const uint8_t *from, size_t size, uint64_t count,

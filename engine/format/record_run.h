@@ -31,10 +31,11 @@ struct record_run_batch {
     uint64_t durable_sequence; /* of the topic: for durable_lag */
     size_t length_max;         /* of a payload */
     uint32_t headers_crc;      /* as in struct batch_commit: goes on over the records that are made */
+    const struct walrus_slice *metadata; /* NULL, or an element for each of the entries */
 };
 
 /*
- * Makes the records of entries without metadata at `to`, up to the first that is longer than batch->length_max or would end behind
+ * Makes the records of entries at `to`, up to the first that is longer than batch->length_max or would end behind
  * `room` bytes. Returns the bytes that they take; none behind those is touched.
  */
 size_t record_run_encode(struct record_run *run, struct record_run_batch *batch, const struct walrus_slice *entries,

@@ -31,6 +31,7 @@ struct step {
     uint64_t index;
     struct mutation *waiter; /* the submitter, if it waits on this node */
     struct mutation_result result;
+    bool has_cancelled_trims; /* in an earlier attempt at a commit, which then failed on this node */
 };
 
 void machine_init(struct machine *machine, struct service *service, struct outbox *outbox)
@@ -93,11 +94,12 @@ static enum walrus_code apply_with_number(struct machine *machine, struct mutati
     return code;
 }
 
-static enum walrus_code apply_commit(struct machine *machine, struct mutation *mutation)
+static enum walrus_code apply_commit(struct step *step, struct mutation *mutation)
 {
     uint64_t keeps_more = 0;
-    enum walrus_code code = apply_with_number(machine, mutation, &keeps_more);
-    machine->policy_version += code == WALRUS_OK && keeps_more;
+    enum walrus_code code = apply_with_number(step->machine, mutation, &keeps_more);
+    step->machine->policy_version += keeps_more && !step->has_cancelled_trims;
+    step->has_cancelled_trims |= keeps_more != 0;
     return code;
 }
 
@@ -217,7 +219,7 @@ static enum walrus_code apply_decoded(struct step *step, struct mutation *mutati
     if (mutation->kind == MUTATION_TOPIC_PURGE)
         return apply_purge(step->machine, mutation);
     if (mutation->kind == MUTATION_OFFSETS_COMMIT)
-        return apply_commit(step->machine, mutation);
+        return apply_commit(step, mutation);
     return apply_other(step, mutation);
 }
 

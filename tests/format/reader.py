@@ -20,7 +20,11 @@ RECORD_HEADER, PAYLOAD_MAX, RESERVE = 32, 1 << 30, 32
 KINDS = ENTRY, COMMIT_MARK, DURABLE_MARK, SHARED_MARK = 1, 2, 3, 4
 IN_BATCH, IN_SHARED_BATCH, HAS_METADATA, LAG_UNKNOWN = 1, 2, 4, 255
 EXTENSION_MAX = 65528
-SHARED_BATCHES, JOURNAL, UNLINKED, METADATA = 1, 2, 4, 8  # incompatible features
+SHARED_BATCHES, JOURNAL, UNLINKED, METADATA, PARTITIONS = 1, 2, 4, 8, 16  # incompatible features
+KNOWN_FEATURES = SHARED_BATCHES | JOURNAL | UNLINKED | METADATA | PARTITIONS
+NAMESPACE_CREATED, NAMESPACE_REMOVED, NODE_CHANGED, FIELD_PARTITIONS, FIELD_TEMPORARY = 3, 4, 5, 24, 25
+NOTE_TYPES = {1: "producer", 2: "replay", 3: "offset", 4: "offset twin", 5: "group used", 6: "reservation", 7: "fence",
+              8: "broker"}
 FRAME_HEADER, FRAME_MAX, RANGE_HEADER, BLOT = 32, 1 << 17, 16, b"\xff" * 32
 TOPIC_CREATED, TOPIC_DELETED, TOPIC_TRIMMED, GROUP_CREATED, GROUP_DELETED, GROUP_CHANGED = 1, 2, 16, 9, 10, 11
 ENTRIES_GONE, GONE_FIELDS = 17, (12, 13, 14, 15)
@@ -92,7 +96,7 @@ class File:
         self.stated = self.log_id, found_id
         if file_id is not None and found_id != file_id:
             return
-        if version != 1 or size != FILE_HEADER or incompatible & ~(SHARED_BATCHES | JOURNAL | UNLINKED | METADATA):
+        if version != 1 or size != FILE_HEADER or incompatible & ~KNOWN_FEATURES:
             raise Refused(f"{name}: version {version}, incompatible features {incompatible:#x}")
         self.features = incompatible
         self.valid = True
@@ -146,6 +150,8 @@ class Record:
                 found["producer_time_ns"] = int.from_bytes(body, "little")
             elif tag == 5:
                 found["null"] = True
+            elif tag == 6:
+                found["producer"] = struct.unpack("<QIII", body)
         return found
 
     def behind(self):
@@ -642,6 +648,7 @@ class Log:
         self.groups = {DEFAULT_GROUP: {"kind": "group", "group": "default", "id": 0, "consistency": "as the log"}}
         self.retention = RETENTIONS[0]
         self.undo, self.unlinked = None, set()
+        self.namespaces, self.notes = {}, {}
         self.made = set()  # files on record: ids of segments, "cursors" and "journal"
         if os.path.exists(os.path.join(directory, ".rollback")):
             raise Refused("a rollback is unfinished; open the log first")
@@ -667,6 +674,8 @@ class Log:
         closed = mark is not None and mark.holds and mark.clean
         if "journal" in self.made and not closed and not os.path.exists(os.path.join(directory, "journal")):
             self.find("damaged", "journal", 0)
+        if os.path.exists(os.path.join(directory, "notes")):
+            self.read_notes(File(directory, "notes", b"walrusNT"), closed)
         for topic in self.topics.values():
             topic.walk()
         self.settle_batches()
@@ -757,6 +766,11 @@ class Log:
         elif kind == TOPIC_RESTORED and node in self.topics:
             self.unlinked.discard(node)
             self.topics[node].name = fields[FIELD_NAME].decode(errors="surrogateescape")
+        elif kind == NAMESPACE_CREATED:
+            name = fields.get(FIELD_NAME, b"").decode(errors="surrogateescape")
+            self.namespaces[node] = {"kind": "partitions", "name": name}
+        elif kind == NAMESPACE_REMOVED:
+            self.namespaces.pop(node, None)
         elif kind == SEGMENT_MADE:
             self.made.add(node)
         elif kind == SEGMENT_REMOVED:
@@ -774,6 +788,8 @@ class Log:
                 for id in same:
                     del self.groups[id]
                 self.groups[node] = {"kind": "group", "group": name, "id": node}
+                if fields.get(FIELD_TEMPORARY) == b"\1":
+                    self.groups[node]["temporary"] = True
         elif kind == GROUP_DELETED:
             self.groups.pop(node, None)
         elif kind == LOG_CHANGED:
@@ -783,6 +799,8 @@ class Log:
             kind_of = fields.get(FIELD_RETENTION, b"\0")[0]
             unit = next(unit for unit, ms in AGES_MS.items() if ms == 1 or limit and limit % ms == 0)
             self.retention = RETENTIONS[kind_of].format(f"{limit // AGES_MS[unit]}{unit}" if kind_of == 4 else limit)
+        if kind in (NAMESPACE_CREATED, NODE_CHANGED) and node in self.namespaces:
+            self.namespaces[node]["count"] = int.from_bytes(fields.get(FIELD_PARTITIONS, b""), "little")
         if kind in (GROUP_CREATED, GROUP_CHANGED) and node in self.groups:
             mode = CONSISTENCIES[fields.get(FIELD_CONSISTENCY, b"\0")[0]]
             interval = struct.unpack("<I", fields.get(FIELD_INTERVAL, bytes(4)))[0]
@@ -916,6 +934,24 @@ class Log:
             if written > len(valid):  # what a crash may leave
                 self.find("torn", file.name, place, topic, sequence)
 
+    def read_notes(self, file, closed):
+        """By broker-state.md."""
+        sound, at = file.valid and file.log_id == self.log_id, FILE_HEADER
+        while at < len(file.data):
+            stated, kind, count, size, *key = struct.unpack("<IBBHQQ", file.data[at:at + 24].ljust(24, b"\0"))
+            text = at + 24 + 8 * count
+            end = up8(text + size)
+            if (not kind or count > 18 or size > 4096 or end > len(file.data)
+                    or stated != crc(u64(self.log_id), u64(at), file.data[at + 4:end])):
+                sound, at = False, at + 8
+                continue
+            self.notes[(kind, *key)] = {"kind": "note", "type": NOTE_TYPES.get(kind, kind), "key": key,
+                                        "numbers": struct.unpack_from(f"<{count}Q", file.data, at + 24),
+                                        "text": file.data[text:text + size].decode(errors="surrogateescape")}
+            at = end
+        if not sound:
+            self.find("damaged" if closed else "torn", "notes", 0)
+
     def report(self, with_data):
         for topic in self.topics.values():
             if topic.id in self.unlinked:
@@ -933,6 +969,8 @@ class Log:
                 yield line
         yield {"kind": "log", "retention": self.retention, "undo": self.undo}
         yield from self.groups.values()
+        yield from (namespace for namespace in self.namespaces.values() if namespace["count"])
+        yield from (note for note in self.notes.values() if note["numbers"])
         yield from self.cursors
         yield from self.findings
         entries = [entry for topic in self.topics.values() for entry in topic.entries]

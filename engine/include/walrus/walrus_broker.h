@@ -8,7 +8,6 @@
 #define WALRUS_BROKER_H
 
 #include <walrus/walrus.h>
-#include <walrus/walrus_inspect.h>
 
 #ifdef __cplusplus
 extern "C" {
@@ -44,9 +43,6 @@ struct walrus_numbered_batch {
 enum walrus_code walrus_append_once(struct walrus_topic *topic, struct walrus_numbered_batch *batch, unsigned flags,
                                     struct walrus_pending *pending, struct walrus_receipt *receipt,
                                     struct walrus_error *error);
-
-/* Whether an item of walrus_inspect(), with its payload, is the first entry of such a batch. Reads never show this. */
-bool walrus_item_producer(const struct walrus_item *item, struct walrus_producer *producer, uint32_t *entry_count);
 
 /* ---- committed offsets ------------------------------------------------------------------------------------------- */
 

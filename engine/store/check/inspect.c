@@ -163,6 +163,12 @@ static int load_payload(struct inspection *inspection, struct block_scan *scan, 
     if (rc < 0)
         return rc;
     (void)metadata_unpack(payload, (header->flags & RECORD_HAS_METADATA) ? extension : 0);
+    struct walrus_producer producer;
+    uint32_t entry_count = 0;
+    if (item->note[0] == '\0' && metadata_producer(metadata_before(payload), &producer, &entry_count))
+        inspection_note(item, "producer %" PRIu64 ", epoch %" PRIu32 ", number %" PRIu32 ", batch of %" PRIu32,
+                        producer.id, producer.epoch, producer.first_number, entry_count);
+    (void)metadata_hide_producer(payload);
     item->payload = payload;
     return 0;
 }

@@ -91,7 +91,8 @@ static void show_record(struct inspection *inspection, const struct catalog_reco
         struct group *group = group_table_find_id(log_groups(inspection->log), record->node_id);
         bool has_dead_letter = record->type == CATALOG_GROUP_CHANGED && record->name[0];
         const char *name = record->name[0] && !has_dead_letter ? record->name : group ? group->name : "?";
-        inspection_note(&item, "%s: %.*s, number %" PRIu64 "%s%s", kind, 120, name, record->node_id,
+        inspection_note(&item, "%s: %.*s, number %" PRIu64 "%s%s%s", kind, 120, name, record->node_id,
+                        record->is_temporary ? ", temporary" : "",
                         has_dead_letter ? ", dead-letter topic " : "", has_dead_letter ? record->name : "");
         if (group)
             group_release(group);
@@ -101,6 +102,8 @@ static void show_record(struct inspection *inspection, const struct catalog_reco
         item.topic_id = record->node_id;
         item.topic_name = record->name[0] ? record->name : NULL;
         inspection_note(&item, "%s", kind ? kind : "record of an unknown type");
+        if (kind && record->partitions > 0)
+            inspection_note(&item, "%s: %" PRIu32 " partitions", kind, record->partitions);
     }
     if (misplaced)
         inspection_note(&item, "a record in the wrong place: its number is out of order");

@@ -70,6 +70,11 @@ bool offset_notes_read_locked(struct group_cursor *cursor, struct walrus_offset 
     return true;
 }
 
+static bool is_plain(const struct walrus_commit *commit, uint64_t sequence)
+{
+    return commit->text.length == 0 && (uint64_t)commit->offset == sequence;
+}
+
 /* Whether a note would give a cursor at `sequence` a text or another offset. */
 static bool is_special(const struct group_cursor *cursor, const struct twins *twins, uint64_t sequence)
 {
@@ -80,14 +85,30 @@ static bool is_special(const struct group_cursor *cursor, const struct twins *tw
            (note.text.length > 0 || note.numbers[AT_OFFSET] != sequence);
 }
 
+/* A replica needs no twin. It may repeat a commit that has failed, and must then end up like the others. */
+static enum walrus_code put_on_replica(const struct group_cursor *cursor, const struct walrus_commit *commit,
+                                       uint64_t sequence, struct walrus_error *error)
+{
+    struct notes *notes = &cursor->topic->log->notes;
+    const struct note note = {.key = key_of(cursor, 0),
+                              .count = OFFSET_NUMBERS,
+                              .numbers = {0, sequence, (uint64_t)commit->offset},
+                              .text = commit->text};
+    (void)notes_remove(notes, key_of(cursor, 0));
+    (void)notes_remove(notes, key_of(cursor, 1));
+    return is_plain(commit, sequence) ? WALRUS_OK : notes_put(notes, &note, error);
+}
+
 enum walrus_code offset_notes_put_locked(struct group_cursor *cursor, const struct walrus_commit *commit,
                                          uint64_t sequence, bool *has_changed, struct walrus_error *error)
 {
     struct notes *notes = &cursor->topic->log->notes;
     struct twins twins;
+    if (cursor->topic->log->is_replica)
+        return put_on_replica(cursor, commit, sequence, error);
     (void)get_twins(cursor, &twins);
     /* A note for the same sequence is outdated by a newer one. Removing it could uncover its twin after a crash. */
-    if (commit->text.length == 0 && (uint64_t)commit->offset == sequence && !is_special(cursor, &twins, sequence))
+    if (is_plain(commit, sequence) && !is_special(cursor, &twins, sequence))
         return WALRUS_OK;
     uint64_t generation = max_u64(twins.notes[0].numbers[AT_GENERATION], twins.notes[1].numbers[AT_GENERATION]) + 1;
     const struct note note = {.key = key_of(cursor, valid_twin(&twins, offset_notes_sequence_locked(cursor)) == 0),

@@ -260,7 +260,8 @@ static size_t add_small_entries(struct batch_plan *plan, struct batch_part *part
                                      .first_sequence = block->first_sequence,
                                      .durable_sequence = part->topic->durable_sequence,
                                      .length_max = COPY_MAX,
-                                     .headers_crc = part->headers_crc};
+                                     .headers_crc = part->headers_crc,
+                                     .metadata = part->metadata ? part->metadata + from : NULL};
     size_t added = record_run_encode(&records, &batch, part->entries + from, to - from, start,
                                      block->bytes - BLOCK_RESERVE_BYTES - run->end_place);
     size_t count = (size_t)(block->first_sequence + records.index - part->sequence);
@@ -280,8 +281,7 @@ static enum walrus_code lay_out_part(struct batch_plan *plan, struct batch_part 
     const size_t last = part->entry_count - 1;
     part->first_run = plan->run_count;
     for (size_t i = 0; code == WALRUS_OK && i <= last; i++) {
-        if (!part->metadata)
-            i = add_small_entries(plan, part, i, last);
+        i = add_small_entries(plan, part, i, last);
         /* The mark stands in the block of the last entry: a block without entries may be superseded and freed later. */
         uint64_t reserve = i == last ? record_bytes(mark_bytes(plan)) : 0;
         code = add_record(plan, part, RECORD_ENTRY, part->entries[i], part->metadata ? part->metadata[i] : NO_METADATA,

@@ -339,6 +339,29 @@ static void the_notes_stay_small(void **state)
     walrus_topic_close(topic);
 }
 
+static void damaged_notes_never_move_a_cursor(void **state)
+{
+    struct temp_log *temp = *state;
+    struct image image;
+    temp_log_open(temp);
+    struct walrus_topic *topic = filled_topic(temp, "t", ENTRIES);
+    OK(commit(topic, "g", 2, "text"));
+    walrus_topic_close(topic);
+    temp_log_close(temp);
+    image_take(temp, &image);
+    for (uint64_t at = 0, size = file_size(temp, "notes"); at < size; at++) {
+        file_flip(temp, "notes", at, (unsigned)(at % 8));
+        temp_log_open(temp);
+        assert_int_equal(log_info_of(temp).recovered_damages, 1);
+        topic = line_topic(temp, "t");
+        expect_offset(topic, 2, at < FILE_HEADER_BYTES ? "text" : "");
+        walrus_topic_close(topic);
+        temp_log_close(temp);
+        image_put(temp, &image);
+    }
+    image_free(&image);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -350,6 +373,7 @@ int main(void)
         LOG_TEST(a_power_cut_leaves_the_commit_before_or_after),
         LOG_TEST(a_disk_error_leaves_the_commit_before_or_after),
         LOG_TEST(the_notes_stay_small),
+        LOG_TEST(damaged_notes_never_move_a_cursor),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -13,6 +13,8 @@
 
 #include <cmocka.h>
 
+#include <walrus/walrus_broker.h>
+
 #include "service/core/holders.h"
 #include "service/core/local.h"
 #include "service/core/mutation_codec.h"
@@ -81,6 +83,23 @@ static int save_holder(const struct mutation *open, struct walrus_cursor *cursor
     return fwrite(bytes, (size_t)bytes[0] + 1, 1, file) != 1;
 }
 
+/* As a node does. What closing the handles changes must not count. */
+static void close_at_point(struct replica *replica)
+{
+    struct walrus_point *point = NULL;
+    OK(walrus_point_create(replica->service->log, &point, NULL));
+    struct walrus_slice manifest = walrus_point_manifest(point);
+    void *copy = malloc(manifest.length);
+    if (copy == NULL)
+        abort();
+    manifest.data = memcpy(copy, manifest.data, manifest.length);
+    walrus_point_preserve(replica->service->log);
+    walrus_point_release(point);
+    OK(service_close(replica->service, NULL));
+    OK(walrus_point_restore(replica->directory, manifest, NULL));
+    free(copy);
+}
+
 void replica_restart(struct replica *replica)
 {
     char *holders;
@@ -92,7 +111,7 @@ void replica_restart(struct replica *replica)
     assert_int_equal(holders_list(replica->service->holders, save_holder, file), 0);
     assert_int_equal(fclose(file), 0);
     OK(walrus_consumers_export(replica->service->log, &consumers, &consumer_bytes, NULL));
-    OK(service_close(replica->service, NULL));
+    close_at_point(replica);
     open_log(replica);
     for (size_t at = 0; at < holder_bytes; at += (size_t)(uint8_t)holders[at] + 1) {
         enum walrus_code code;
@@ -188,6 +207,8 @@ static int print_node(const struct walrus_node *node, void *context)
     (void)snprintf(name, sizeof name, "%s%s%s", inner.name_space, *inner.name_space != '\0' ? "/" : "", node->name);
     (void)fprintf(inner.out, "name %s id %" PRIu64 " mode %o owner %u:%u created %" PRIu64 "\n", name, node->id,
                   node->attributes.mode, node->attributes.uid, node->attributes.gid, node->created_ns);
+    if (node->partitions > 0)
+        (void)fprintf(inner.out, "partitions %s %u\n", name, node->partitions);
     inner.name_space = name;
     if (node->kind == WALRUS_NODE_TOPIC)
         print_topic(&inner, name);
@@ -263,6 +284,9 @@ char *replica_describe(struct replica *replica)
     OK(service_group_list(replica->service, print_group, &description, NULL));
     OK(service_cursor_reports(replica->service, NULL, print_cursor, description.out, NULL));
     OK(service_deleted_list(replica->service, print_deleted, description.out, NULL));
+    uint64_t digest = 0;
+    OK(walrus_broker_digest(replica->service->log, &digest, NULL));
+    (void)fprintf(description.out, "broker state %" PRIx64 "\n", digest);
     assert_int_equal(fclose(description.out), 0);
     return sort_lines(text, length);
 }

@@ -145,6 +145,9 @@ static void choose_for_topic(struct mutation *mutation)
     mutation->topic = &sender.topics[0];
     if (mutation->kind == MUTATION_APPEND) {
         choose_entries(mutation);
+        mutation->has_producer = below(3) == 0;
+        if (mutation->has_producer)
+            mutation->producer = (struct service_producer){below(40), (uint32_t)below(2), (uint32_t)below(3)};
     } else if (mutation->kind == MUTATION_TOPIC_TRIM) {
         mutation->sequence = below(next_sequence + 2);
     } else if (mutation->kind == MUTATION_TOPIC_CONFIGURE) {
@@ -180,6 +183,25 @@ static void choose_for_log(struct mutation *mutation)
     } else if (mutation->kind == MUTATION_END_SESSION) {
         mutation->holder.session = 1 + below(3);
     }
+}
+
+static void choose_for_broker(struct mutation *mutation)
+{
+    static uint8_t payloads[2][COMMIT_OFFSET_BYTES + 1];
+    mutation->name = mutation->kind == MUTATION_PARTITIONS_GROW ? "p" : below(2) == 0 ? PICK(groups) : "k";
+    mutation->partitions = mutation->kind == MUTATION_PARTITIONS_GROW ? (uint32_t)below(9) + 1 : 0;
+    mutation->id = below(3);
+    mutation->lease_ms = (uint32_t)below(3) * 1000;
+    mutation->sequence = below(2) * (sender.time_ns / 1000000 - below(9000));
+    mutation->batch = sender.batch;
+    mutation->count = mutation->kind == MUTATION_OFFSETS_COMMIT ? below(3) : 0;
+    for (size_t i = 0; i < mutation->count; i++) {
+        wire_store64(payloads[i], below(choose_topic(&sender.topics[i]) + 3));
+        payloads[i][COMMIT_OFFSET_BYTES] = 'x';
+        sender.batch[i] = (struct service_batch_entry){&sender.topics[i], payloads[i], COMMIT_OFFSET_BYTES + below(2)};
+    }
+    if (mutation->kind == MUTATION_NAMESPACE_CREATE)
+        *mutation = (struct mutation){.kind = MUTATION_NAMESPACE_CREATE, .name = "p", .partitions = 2};
 }
 
 static const struct {
@@ -227,6 +249,12 @@ static const struct {
     {MUTATION_DELAY, 12, choose_for_cursor},
     {MUTATION_EXTEND, 6, choose_for_cursor},
     {MUTATION_GROUP_SET_BACKOFF, 3, choose_for_group},
+    {MUTATION_NAMESPACE_CREATE, 1, choose_for_broker},
+    {MUTATION_PARTITIONS_GROW, 1, choose_for_broker},
+    {MUTATION_OFFSETS_COMMIT, 15, choose_for_broker},
+    {MUTATION_GROUP_RESERVE, 4, choose_for_broker},
+    {MUTATION_GROUPS_EXPIRE, 2, choose_for_broker},
+    {MUTATION_BROKER_ANNOUNCE, 5, choose_for_broker},
 };
 
 static void choose(struct mutation *mutation)
@@ -344,7 +372,7 @@ static void test_replicas_agree(void **state)
     /* Replicas that refuse everything would agree too. */
     for (size_t kind = 0; kind < MUTATION_KIND_END; kind++)
         kinds += successes[kind] > 0;
-    assert_true(kinds >= 30 && successes[MUTATION_ACKNOWLEDGE] > 0);
+    assert_true(kinds >= 30 && successes[MUTATION_ACKNOWLEDGE] > 0 && successes[MUTATION_OFFSETS_COMMIT] > 0);
 }
 
 static void test_replicas_differ_without_the_time(void **state)

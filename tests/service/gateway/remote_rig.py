@@ -21,7 +21,7 @@ RETRY = 1
 PATIENCE = 60
 FIELDS = {"topic": 0, "cursor": 1, "name": 2, "other": 3, "id": 4, "flags": 5, "start": 6, "count": 7, "ms": 8,
           "position": 9, "limits": 10, "consistency": 11, "settings": 12, "defaults": 13, "queue": 14, "undo": 15,
-          "delay": 16, "entries": 28, "batch": 29}
+          "delay": 16, "partitions": 17, "entries": 28, "batch": 29}
 
 
 def enumeration(path, prefix, first=0):

@@ -11,6 +11,7 @@ CREATE_EXCLUSIVE = 3
 ONE = row(0, 1)
 SETTINGS = row(0o600, 0, 0, 0, 0, 0, 0, 0)
 NO_CLIENT_MAY = {"END_SESSION", "RELOADED"}
+ONLY_ON_SHARDS = {"RETIRE"}
 
 
 def every_change(client):
@@ -24,6 +25,7 @@ def every_change(client):
     yield "UNDO_CONFIGURE", dict(undo=row(3600000, 1 << 30))
     yield "NAMESPACE_CREATE", dict(name="n")
     yield "SET_ATTRIBUTES", dict(name="n", id=0, flags=1, settings=SETTINGS)
+    yield "PARTITIONS_GROW", dict(name="n", partitions=2)
     yield "NAMESPACE_REMOVE", dict(name="n")
     yield "TOPIC_CREATE", dict(name="v", flags=CREATE_EXCLUSIVE)
     yield "TOPIC_UNLINK", dict(name="v")
@@ -59,6 +61,11 @@ def every_change(client):
     yield "CURSOR_DELETE", dict(topic=topic, name="g")
     yield "FORGET_DAMAGED", {}
     yield "GROUP_DELETE", dict(name="g")
+    yield "FENCE", dict(topic=topic, start=1)
+    yield "OFFSETS_COMMIT", dict(name="k", start=2, batch=[(topic, numbers(1) + b"text")])
+    yield "GROUP_RESERVE", dict(name="k", start=3, ms=0)
+    yield "GROUPS_EXPIRE", dict(ms=0)
+    yield "BROKER_ANNOUNCE", dict(name="host:1", id=1, ms=3600000)
 
 
 def results(kind, reply):
@@ -76,7 +83,7 @@ def apply_every_change(client):
         assert reply.code == "OK", (kind, reply)
         done.append((kind, request, results(kind, reply)))
         client.next_slot += 1
-    assert {kind for kind, _, _ in done} == set(CHANGES) - NO_CLIENT_MAY
+    assert {kind for kind, _, _ in done} == set(CHANGES) - NO_CLIENT_MAY - ONLY_ON_SHARDS
     return done
 
 

@@ -105,9 +105,12 @@ static void append(unsigned node, bool is_large)
     const struct walrus_slice slice = {payload, length};
     const struct service_batch_entry batch[] = {{&topics[0], payload, length}, {&topics[1], payload, length}};
     fill_payload(payload, operation_count, length);
+    struct mutation single = {.kind = MUTATION_APPEND, .topic = topics, .slices = &slice, .count = 1};
+    /* The producers must survive restarts and copied images too. */
+    single.has_producer = operation_count % 2 == 0;
+    single.producer.id = single.has_producer ? operation_count : 0;
     if (is_large || below(3) != 0)
-        submit(node, (struct mutation){.kind = MUTATION_APPEND, .topic = topics, .slices = &slice, .count = 1})
-            ->length = length;
+        submit(node, single)->length = length;
     else
         submit(node, (struct mutation){.kind = MUTATION_APPEND_TOPICS, .batch = batch, .count = 2})->length = length;
 }
