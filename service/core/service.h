@@ -308,6 +308,11 @@ enum walrus_code service_cursor_missed(struct service_cursor *cursor, uint64_t *
 
 /* ---- reports on many topics -------------------------------------------------------------------------------------- */
 
+/*
+ * While a shard is unavailable, these calls, service_list_topics() and service_deleted_list() give their visitor the
+ * rows of the other shards, and then fail with WALRUS_E_IO and the errno EREMOTEIO.
+ */
+
 #define SERVICE_PROGRAM_MAX 64 /* bytes of a program's name, with its NUL */
 
 /* The last process that consumed by reading a topic file with O_NONBLOCK. All zero: none since the log was opened. */

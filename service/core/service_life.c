@@ -71,8 +71,6 @@ void service_pause(struct service *service)
 
 void service_pause_retention(struct service *service, bool paused)
 {
-    if (service->backend->pause_retention != NULL)
-        service->backend->pause_retention(service, paused);
     points_use_log(service->points);
     if (service->log != NULL)
         walrus_log_pause_retention(service->log, paused);
