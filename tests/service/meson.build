@@ -10,6 +10,9 @@ if get_option('mount') and get_option('tools')
   if have_cluster
     subdir('gateway')
     subdir('client')
+    if have_kafka
+      subdir('kafka')
+    endif
   endif
 endif
 if have_kafka
