@@ -96,8 +96,14 @@ int mounted_open(struct mounted *mounted)
     if (fs->session == NULL) {
         return EX_USAGE;
     }
-    struct request_host host = {
-        fs->session, fs, &fs->changers, on_activity, on_failure, mounted, server->options->is_remote};
+    struct request_host host = {fs->session,
+                                fs,
+                                &fs->changers,
+                                on_activity,
+                                on_failure,
+                                mounted,
+                                server->options->is_remote,
+                                service_lookups_wait(server->service)};
     transport_init(&fs->transport, &host, server->options);
     server_set_transport(server, &fs->transport);
     int status = fs_init(fs);

@@ -35,6 +35,7 @@ struct request_host {
     void (*on_failure)(void *context);  /* the session cannot go on: call transport_interrupt() */
     void *context;
     bool always_waits; /* the log is on another machine, so no handler is tried on the receiving thread */
+    bool lookups_wait; /* for other machines, so one name must not hold up the others */
 };
 
 /* Where a request came from: the loop or a ring. */

@@ -158,7 +158,7 @@ static ssize_t answer_init(struct transport *transport, int fd, const struct iov
     if (transport->resumed) {
         return (ssize_t)out->len; /* the kernel has the first daemon's answer */
     }
-    if (transport->host.always_waits) {
+    if (transport->host.lookups_wait) {
         allow_parallel_lookups(parts, part_count);
     }
     if (transport->prepared && transport->offered && out->error == 0 && part_count == 2 &&
