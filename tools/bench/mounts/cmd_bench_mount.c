@@ -41,6 +41,7 @@ struct mount_bench {
     const char *parent;
     const char *transport;
     bool alone; /* only the sides of walrus */
+    bool compares_revive;
     char walrus[PATH_BYTES];
     char walrusfs[PATH_BYTES];
     char null[PATH_BYTES];
@@ -96,7 +97,8 @@ static void exec_server(const struct mount_bench *bench, const struct mount_side
     pin(bench);
     if (side->server == SERVER_WALRUS) {
         char options[128];
-        snprintf(options, sizeof(options), "%s,transport=%s", side->options, bench->transport);
+        snprintf(options, sizeof(options), "%s,transport=%s%s", side->options, bench->transport,
+                 side->revives ? ",revive" : "");
         execl(bench->walrusfs, "walrusfs", data, bench->target, "-f", "-o", options, (char *)NULL);
     } else if (side->server == SERVER_BARE) {
         execl(bench->bare, "walrusfs-bare", bench->target, bench->input, (char *)NULL);
@@ -366,11 +368,27 @@ static void drop_peers(void)
     }
 }
 
+/* Each row gets its first side twice. */
+static void compare_revive(void)
+{
+    for (size_t i = 0; i < row_count; i++) {
+        struct mount_side *sides = all_rows[i].sides;
+        sides[0].label = NULL;
+        sides[1] = sides[0];
+        sides[0].name = "walrus with -o revive";
+        sides[0].revives = true;
+        sides[1].name = "the same without it";
+        all_rows[i].side_count = 2;
+    }
+}
+
 static int run_rows(struct mount_bench *bench)
 {
     int status = make_input(bench);
     if (bench->alone)
         drop_peers();
+    if (bench->compares_revive)
+        compare_revive();
     progress_begin(&bench->progress, "mount", false, count_sides(bench));
     for (size_t i = 0; i < row_count && status == CLI_OK; i++) {
         struct mount_row *row = &all_rows[i];
@@ -447,7 +465,8 @@ static error_t parse(int key, char *argument, struct argp_state *state)
         return 0;
     case KEY_PEER:
         bench->alone = strcmp(argument, "none") == 0;
-        if (!bench->alone && strcmp(argument, "all") != 0)
+        bench->compares_revive = strcmp(argument, "revive") == 0;
+        if (!bench->alone && !bench->compares_revive && strcmp(argument, "all") != 0)
             bench_reject(state, key, argument);
         return 0;
     case KEY_WALRUSFS:
@@ -509,7 +528,10 @@ static const struct argp_option bench_mount_options[] = {
     BENCH_CSV_OPTION("write the results as CSV: group,name,unit,value,low,high"),
     BENCH_PLOT_OPTION,
     {"transport", KEY_TRANSPORT, "auto|uring|plain", 0, "the FUSE transport (default auto)", 0},
-    {"peer", KEY_PEER, "all|none", 0, "none: measure only walrus, for example to compare two daemons (default all)", 0},
+    {"peer", KEY_PEER, "all|none|revive", 0,
+     "none: measure only walrus, for example to compare two daemons; revive: compare walrus with and without -o revive "
+     "(default all)",
+     0},
     {"walrusfs", KEY_WALRUSFS, "FILE", 0, "the daemon to measure (default: the one that belongs to this walrus)", 0},
     {0},
 };

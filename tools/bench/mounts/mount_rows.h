@@ -14,6 +14,7 @@ struct mount_side {
     bool one_file;
     const char *script; /* instead of the row's */
     const char *label;  /* in the picture, for a side of walrus whose name does not give its settings */
+    bool revives;       /* -o revive */
     double rates[BENCH_RUNS_MAX];
 };
 
