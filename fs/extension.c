@@ -23,6 +23,15 @@ const struct extension *extension_next(const struct fs_options *options, const s
     return NULL;
 }
 
+const struct extension *extension_against_successor(const struct fs_options *options)
+{
+    const struct extension *extension = extension_next(options, NULL);
+    while (extension != NULL && extension->allows_successor) {
+        extension = extension_next(options, extension);
+    }
+    return extension;
+}
+
 int extension_check_build(const struct fs_options *options)
 {
     int code = 0;

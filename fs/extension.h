@@ -16,4 +16,7 @@ void extension_add_metrics(struct buffer *text, void *context);
 /* True if any extension has an option of this name. */
 bool extension_has_option(const char *name);
 
+/* The first enabled extension that allows no successor, or NULL. */
+const struct extension *extension_against_successor(const struct fs_options *options);
+
 #endif

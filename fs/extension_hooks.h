@@ -4,7 +4,7 @@
  *
  * The daemon calls the hooks of enabled extensions in the order below, all on the main thread. Every hook except
  * is_enabled may be NULL. A hook that returns int returns 0, or reports the failure (report.h) and returns a sysexits
- * code. An extension ends the daemon with server_stop(). A daemon with an enabled extension refuses `walrus restart`.
+ * code. An extension ends the daemon with server_stop().
  */
 #ifndef WALRUSFS_EXTENSION_HOOKS_H
 #define WALRUSFS_EXTENSION_HOOKS_H
@@ -16,6 +16,9 @@
 
 struct extension {
     const char *name; /* for messages, such as "a TCP port" */
+
+    /* A successor can take over. Otherwise the daemon refuses `walrus restart` and -o revive. */
+    bool allows_successor;
 
     /* Names that -o and the configuration file accept, ending with NULL. Read them with options_extra(). */
     const char *const *options;

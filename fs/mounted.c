@@ -170,7 +170,9 @@ int mounted_connect(struct mounted *mounted, const struct handover *state)
     if (status == 0 && state != NULL) {
         status = mounted_is_revival(state) ? fs_revival_restore(fs) : fs_restore(fs, state);
     }
-    return judge(mounted, status);
+    code = judge(mounted, status);
+    bool lacks_node = fs->options->is_remote && (status == ETIMEDOUT || status == EIO || status == ECONNRESET);
+    return lacks_node && mounted_is_revival(state) ? EX_TEMPFAIL : code;
 }
 
 static void tell_revival(struct fs *fs)

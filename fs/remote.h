@@ -6,4 +6,24 @@
 
 extern const struct extension remote_extension;
 
+struct handover;
+
+bool remote_is_connected(struct server *server);
+
+struct remote_takeover {
+    const struct handover *state; /* from the keeper or from restart_save() */
+    bool may_fail;                /* the predecessor still runs, and goes on if no node answers */
+    bool is_revival;
+    int predecessor_fd;           /* the wait ends if it closes; or -1 */
+    void (*waits)(void *context); /* before the first message that no node answers */
+    void *context;
+};
+
+/*
+ * Opens the service for a mount that exists already. Unless it may fail, it waits for a node until the credential is
+ * refused, the mount is gone, or a signal asks the daemon to end.
+ */
+enum walrus_code remote_take_over(struct server *server, const struct remote_takeover *takeover,
+                                  struct walrus_error *error);
+
 #endif

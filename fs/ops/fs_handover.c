@@ -109,6 +109,9 @@ void fs_save_file(struct open_file *file, bool is_lost, struct handover *state)
     handover_put_number(state, "base_offset", file->base_offset);
     handover_put_number(state, "read_end", atomic_load(&file->read_end));
     handover_put_number(state, "reader", (uint64_t)atomic_load(&file->reader));
+    if (atomic_load(&file->last_writer) != 0) {
+        handover_put_number(state, "remote_writer", atomic_load(&file->last_writer));
+    }
     handover_put_number(state, "uses_cursor", file->consuming != NULL);
     handover_put_number(state, "consumer_is_noted", file->consumer_is_noted);
     if (!handover_is_brief(state)) { /* else see replay_keep() */
@@ -203,11 +206,13 @@ static int restore_file(struct fs *fs, const struct handover_record *record)
         return status;
     }
     status = restore_contents(fs, file, record);
-    if (status == ESTALE || status == ENOENT) {
+    /* A server checks the modes again, and they may have changed since the open. */
+    if (status == ESTALE || status == ENOENT || (status == EACCES && fs->options->is_remote)) {
         open_files_close(fs, file);
-        status = open_files_add(fs, &file_kind_stale, uid, handle, &file);
+        status = open_files_add(fs, status == EACCES ? &file_kind_lost : &file_kind_stale, uid, handle, &file);
     }
     if (status == 0) {
+        atomic_store(&file->last_writer, handover_number(record, "remote_writer"));
         file->kept.marks.opened = handover_number(record, "opened");
     }
     if (status == 0 && handover_number(record, "node_id") != 0) {

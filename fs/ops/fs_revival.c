@@ -26,6 +26,7 @@
 #include "fs/views/file_batch.h"
 #include "fs/views/file_requests.h"
 #include "fs/views/kinds.h"
+#include "service/base/buffer.h"
 #include "service/core/handover.h"
 
 #define FILE_BYTES_MAX (2 * HANDOVER_BRIEF_BYTES)
@@ -176,6 +177,26 @@ static void add_files(struct handover *state)
     }
 }
 
+bool fs_revival_list_owners(struct buffer *owners)
+{
+    static const char *const fields[][2] = {{"file", "remote_writer"}, {"lock", "owner"}};
+    struct handover *state = handover_create();
+    if (state != NULL) {
+        add_files(state);
+        add_blocks(state, LEDGER_LOCKS);
+    }
+    bool is_read = state != NULL && handover_seal(state) == 0;
+    for (size_t i = 0; i < sizeof fields / sizeof fields[0] && is_read; i++) {
+        for (const struct handover_record *record = handover_first(state, fields[i][0]); record != NULL;
+             record = handover_next(record)) {
+            uint64_t owner = handover_number(record, fields[i][1]);
+            buffer_append(owners, &owner, sizeof owner);
+        }
+    }
+    handover_free(state);
+    return is_read && !owners->failed;
+}
+
 /* Applies what the marks say. */
 static void finish_files(struct fs *fs, const struct handover *state)
 {
@@ -233,10 +254,11 @@ static int judge_write(struct pending *request, struct open_file *file, const st
     const struct fuse_write_in *in = (const struct fuse_write_in *)(&request->header + 1);
     const char *data = (const char *)pending_bytes(request) + sizeof request->header + sizeof *in;
     bool is_included = marks->write == request->header.unique;
-    if (is_included && marks->write_status != EINPROGRESS) {
+    atomic_store(&file->last_writer, in->lock_owner);
+    if (is_included && marks->write_status != EINPROGRESS && (marks->write_status != 0 || !request->is_abandoned)) {
         return marks->write_status;
     }
-    bool may_have_begun = is_included || marks->is_busy;
+    bool may_have_begun = is_included || marks->is_busy || request->is_abandoned;
     if (file->kind == &file_kind_append && (may_have_begun || request->starts >= STARTS_MAX)) {
         file_append_lose_write(file, data, in->size, in->offset, is_included);
         return EIO;
@@ -291,8 +313,9 @@ static int judge(struct fs *fs, struct pending *request)
     case FUSE_RELEASE:
     case FUSE_RELEASEDIR:
         /* A read that was waiting counts no start either, but it may have been woken since. */
-        return request->starts == 0 && request->header.opcode != FUSE_READ ? PENDING_REPEAT
-                                                                           : judge_on_file(fs, request);
+        return request->starts == 0 && request->header.opcode != FUSE_READ && !request->is_abandoned
+                   ? PENDING_REPEAT
+                   : judge_on_file(fs, request);
     case FUSE_LOOKUP: /* a repeat may count one lookup too many, which only keeps the node */
     case FUSE_GETATTR:
     case FUSE_STATFS:
@@ -318,7 +341,8 @@ static void give_verdict(struct fs *fs, struct pending *request)
 {
     int verdict = judge(fs, request);
     bool releases = request->header.opcode == FUSE_RELEASE || request->header.opcode == FUSE_RELEASEDIR;
-    if (verdict == PENDING_REPEAT && (pending_bytes(request) == NULL || (request->starts >= STARTS_MAX && !releases))) {
+    if (verdict == PENDING_REPEAT &&
+        (pending_bytes(request) == NULL || request->is_abandoned || (request->starts >= STARTS_MAX && !releases))) {
         verdict = EIO;
     }
     if (request->verdict == PENDING_REPEAT) {
@@ -326,10 +350,12 @@ static void give_verdict(struct fs *fs, struct pending *request)
     }
 }
 
-static void settle_broken_write(struct fs *fs)
+static void settle_broken_write(struct fs *fs, const struct pending *request)
 {
-    const struct pending *request = pending_broken_write();
-    struct open_file *file = request != NULL ? file_table_find(&fs->files, handle_in(&request->header)) : NULL;
+    struct open_file *file = file_table_find(&fs->files, handle_in(&request->header));
+    if (file != NULL) {
+        atomic_store(&file->last_writer, ((const struct fuse_write_in *)(&request->header + 1))->lock_owner);
+    }
     if (file != NULL && file->kind == &file_kind_append) {
         file_append_lose_unknown_write(file);
     } else if (file != NULL && file->kind == &file_kind_batch) {
@@ -355,7 +381,9 @@ int fs_revival_restore(struct fs *fs)
     status = status == 0 ? restore_replays(fs, state) : status;
     if (status == 0) {
         finish_files(fs, state);
-        settle_broken_write(fs);
+        for (const struct pending *broken = NULL; (broken = pending_broken_write(broken)) != NULL;) {
+            settle_broken_write(fs, broken);
+        }
     }
     for (size_t i = 0; i < count && status == 0; i++) {
         give_verdict(fs, requests[i]);

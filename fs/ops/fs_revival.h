@@ -5,6 +5,9 @@
 #ifndef WALRUSFS_FS_REVIVAL_H
 #define WALRUSFS_FS_REVIVAL_H
 
+#include <stdbool.h>
+
+struct buffer;
 struct fs;
 
 /* Replaces fs_restore() after a crash, and decides on the requests that still wait. Returns 0 or an errno. */
@@ -15,5 +18,11 @@ void fs_revival_record(struct fs *fs);
 
 /* After a crash and fs_revival_record(): answers or repeats the requests that wait. Returns as transport_replay(). */
 int fs_revival_replay(struct fs *fs);
+
+/*
+ * Before the state of a remote mount is restored: appends, as uint64_t, each lock owner whose close may have an effect,
+ * because it holds a lock or was the last to write a file. False without memory.
+ */
+bool fs_revival_list_owners(struct buffer *owners);
 
 #endif

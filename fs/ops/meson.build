@@ -1,5 +1,6 @@
 fs_sources += files(
   'fs_handover.c',
+  'fs_interim.c',
   'fs_life.c',
   'fs_revival.c',
   'op_attributes.c',

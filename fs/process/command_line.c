@@ -473,7 +473,20 @@ static bool add_setting(struct fuse_args *arguments, const char *name, const cha
     return *value == '\0' && fuse_opt_add_arg(arguments, text) == 0;
 }
 
-bool options_successor_arguments(const struct fs_options *options, struct fuse_args *arguments)
+/* A symbolic link stays in the path, since it may be how the credential is replaced. */
+static bool add_absolute_credential(const struct fs_options *options, const char *directory,
+                                    struct fuse_args *arguments)
+{
+    const char *given = options_extra(options, "credential");
+    char path[2 * PATH_MAX];
+    if (given == NULL || given[0] == '/') {
+        return true;
+    }
+    snprintf(path, sizeof path, "%s/%s", directory, given);
+    return add_setting(arguments, "credential", path);
+}
+
+bool options_successor_arguments(const struct fs_options *options, const char *directory, struct fuse_args *arguments)
 {
     char **given = options->source.arguments;
     bool added = fuse_opt_add_arg(arguments, given[0]) == 0 && fuse_opt_add_arg(arguments, "--successor") == 0;
@@ -489,8 +502,8 @@ bool options_successor_arguments(const struct fs_options *options, struct fuse_a
     return added && (options->config_text == NULL || add_setting(arguments, "config", options->config_text)) &&
            add_setting(arguments, "key", options->log.instance_key != NULL ? options->log.instance_key : "") &&
            add_setting(arguments, "allow_root", option_has_fuse_flag(options, "allow_root") ? "yes" : "no") &&
-           fuse_opt_add_arg(arguments, "--") == 0 && fuse_opt_add_arg(arguments, options->data_dir) == 0 &&
-           fuse_opt_add_arg(arguments, options->mountpoint) == 0;
+           add_absolute_credential(options, directory, arguments) && fuse_opt_add_arg(arguments, "--") == 0 &&
+           fuse_opt_add_arg(arguments, options->data_dir) == 0 && fuse_opt_add_arg(arguments, options->mountpoint) == 0;
 }
 
 int options_add_mount_options(struct fs_options *options)

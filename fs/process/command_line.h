@@ -22,9 +22,9 @@ enum options_result options_parse_again(struct fs_options *options, const struct
 /* Adds what every mount of ours has (default_permissions, fsname, subtype). Call with data_dir absolute. 0 or -1. */
 int options_add_mount_options(struct fs_options *options);
 
-/* The arguments for a successor: the same ones, with absolute paths and with what must not change. False without
- * memory. */
-bool options_successor_arguments(const struct fs_options *options, struct fuse_args *arguments);
+/* The arguments for a successor: the same ones, with absolute paths and with what must not change.
+ * `directory` is the one in which the daemon was started. False without memory. */
+bool options_successor_arguments(const struct fs_options *options, const char *directory, struct fuse_args *arguments);
 
 void options_print_help(void);
 

@@ -20,13 +20,13 @@
 #include "fs/process/notify.h"
 
 static char program[2 * PATH_MAX];
+static char directory[PATH_MAX]; /* in which the first daemon was started; empty if it is unknown */
 
 /* Not /proc/self/exe: an upgrade may point a symbolic link in the path at the new version. */
 void spawn_init(void)
 {
-    char directory[PATH_MAX];
     const char *path = (const char *)getauxval(AT_EXECFN); /* NOLINT(performance-no-int-to-ptr): the call's type */
-    if (path != NULL && path[0] != '/' && getcwd(directory, sizeof directory) != NULL) {
+    if (getcwd(directory, sizeof directory) != NULL && path != NULL && path[0] != '/') {
         snprintf(program, sizeof program, "%s/%s", directory, path);
     } else if (path != NULL) {
         snprintf(program, sizeof program, "%s", path);
@@ -67,7 +67,7 @@ static void become_successor(const struct fs_options *options, const struct spaw
     (void)signal(SIGTERM, SIG_DFL);
     if (write(fds->channel, &pid, sizeof pid) == sizeof pid && arrange_descriptors(fds)) {
         messages = STDERR_FILENO;
-        if (options_successor_arguments(options, &arguments)) {
+        if (options_successor_arguments(options, directory, &arguments)) {
             notify_export();
             execv(program, arguments.argv);
         }

@@ -156,6 +156,9 @@ static void close_if_open(int fd)
 /* A successor opens the log by its path, and would serve or create another log if the directory had been moved. */
 static bool log_is_in_place(const struct keeper *keeper, int messages_fd)
 {
+    if (keeper->options->is_remote) {
+        return true;
+    }
     const char *path = handover_text(handover_first(keeper->mount, "keeper"), "path");
     int directory_fd = held_fd(keeper, "keeper", "directory");
     struct stat held;
@@ -210,17 +213,19 @@ static bool start_daemon(struct keeper *keeper)
         (void)!pread(messages_fd, said, sizeof said - 1, 0);
         said[strcspn(said, "\n")] = '\0';
         const char *reason = said + (strncmp(said, prefix, strlen(prefix)) == 0 ? strlen(prefix) : 0);
-        report("%s: the new daemon failed: %s", keeper->options->mountpoint,
-               reason[0] != '\0' ? reason : "it exited without a message");
+        if (!keeper->is_stopping) {
+            report("%s: the new daemon failed: %s", keeper->options->mountpoint,
+                   reason[0] != '\0' ? reason : "it exited without a message");
+        }
     }
     close_if_open(messages_fd);
     return serves;
 }
 
 /* Waits before the next start. False if the mount was removed or aborted meanwhile. */
-static bool back_off(struct keeper *keeper)
+static bool back_off(struct keeper *keeper, bool is_retry)
 {
-    uint64_t delay_ms = keeper->crashes < 2 ? 0 : FIRST_DELAY_MS;
+    uint64_t delay_ms = keeper->crashes < 2 && !is_retry ? 0 : FIRST_DELAY_MS;
     for (uint64_t i = 2; i < keeper->crashes && delay_ms < DELAY_MS_MAX; i++) {
         delay_ms *= 2;
     }
@@ -263,15 +268,23 @@ static bool may_go_on(const struct keeper *keeper)
     return !is_full && keeper->crashes <= options->revive_limit;
 }
 
+/* The last successor lost its node while it restored the open files. That is no crash. */
+static bool has_lost_node(const struct keeper *keeper)
+{
+    return WIFEXITED(keeper->wait_status) && WEXITSTATUS(keeper->wait_status) == EX_TEMPFAIL;
+}
+
 /* Returns -1 once a new daemon serves, else the code to exit with. */
 static int revive(struct keeper *keeper)
 {
     do {
-        keeper->crashes++;
+        bool is_retry = keeper->options->is_remote && has_lost_node(keeper);
+        keeper->crashes += !is_retry;
+        keeper->wait_status = 0;
         if (!keeper->is_stopping && !may_go_on(keeper)) {
             return EX_SOFTWARE;
         }
-        bool is_mounted = back_off(keeper);
+        bool is_mounted = back_off(keeper, is_retry);
         if (!is_mounted || keeper->is_stopping) {
             end_mount(keeper, is_mounted);
             return 0;
@@ -305,7 +318,8 @@ static int keep(struct keeper *keeper)
         daemon_leave_terminal();
     }
     (void)!chdir("/");
-    (void)sandbox_enter(&sandbox, options->sandbox, &(struct sandbox_rules){.data_dir = options->data_dir});
+    (void)sandbox_enter(&sandbox, options->sandbox,
+                        &(struct sandbox_rules){.data_dir = options->is_remote ? NULL : options->data_dir});
     for (;;) {
         uint64_t started_ms = monotonic_ms();
         int exit_code = watch(keeper);

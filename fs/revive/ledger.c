@@ -16,10 +16,12 @@
 #include "service/base/say.h"
 #include "service/core/handover.h"
 
-#define LEDGER_LAYOUT UINT64_C(0x57414c5245560001)
+#define LEDGER_LAYOUT UINT64_C(0x57414c5245560002)
 #define FIRST_BLOCK 4096U
 #define SHIFT_MIN 8U
 #define SHIFT_MAX 27U
+
+_Static_assert(sizeof(struct ledger_header) <= FIRST_BLOCK, "the header fits");
 
 atomic_bool ledger_records;
 

@@ -60,7 +60,8 @@ struct ledger_header {
     _Atomic uint32_t receiving; /* 1 + the buffer that the device is being read into; or 0 */
     _Atomic uint32_t is_full;   /* a change could not be stored, so the mount cannot be revived */
     _Atomic uint32_t read_only;
-    uint32_t keeper; /* its process id */
+    uint32_t keeper;                        /* its process id */
+    _Alignas(8) unsigned char client[3968]; /* of a remote mount: its struct client_identity */
 };
 
 /* The same memory file has room for the buffers of pending.h from here on. */

@@ -9,6 +9,7 @@
 #include "fs/revive/pending.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
@@ -128,7 +129,7 @@ static bool add_locked(const struct fuse_in_header *header, uint32_t buffer, uin
     atomic_store_explicit(&request->verdict, PENDING_REPEAT, memory_order_relaxed);
     request->buffer = buffer;
     request->starts = starts + (before != NULL ? request_in(before)->starts : 0);
-    request->has_changed = false;
+    request->has_changed = request->is_abandoned = false;
     request->is_doubtful = before != NULL && request_in(before)->is_doubtful;
     request->subject = subject;
     size_t wanted = header->opcode == FUSE_WRITE ? sizeof *header + sizeof(struct fuse_write_in) : sizeof request->head;
@@ -229,6 +230,11 @@ void pending_note_change(uint64_t unique)
 
 /* ---- a successor ---- */
 
+static bool uses_buffer(const struct pending *request)
+{
+    return request->header.opcode == FUSE_WRITE || (request->header.len > sizeof request->head && request->starts == 0);
+}
+
 static int inherit_buffer(uint32_t number)
 {
     if (number >= BUFFERS_MAX) {
@@ -265,7 +271,7 @@ int pending_attach(void)
     for (size_t i = 0; i < count && status == 0; i++) {
         const struct pending *request = request_in(blocks[i]);
         link_locked(blocks[i]);
-        status = request->header.opcode == FUSE_WRITE ? inherit_buffer(request->buffer) : 0;
+        status = uses_buffer(request) ? inherit_buffer(request->buffer) : 0;
     }
     return status == 0 ? inherit_unstarted() : status;
 }
@@ -295,7 +301,7 @@ struct pending **pending_list(int device_fd, size_t *count)
     for (size_t i = 0; i < BUCKETS && requests != NULL; i++) {
         for (struct ledger_block *block = table.buckets[i]; block != NULL;) {
             struct ledger_block *next = block->next;
-            if (still_waits(device_fd, block->key)) {
+            if (request_in(block)->is_abandoned || still_waits(device_fd, block->key)) {
                 requests[(*count)++] = request_in(block);
             } else {
                 /* The block stays a request until the old generation goes, because ledger_found() lists it. */
@@ -312,20 +318,22 @@ struct pending **pending_list(int device_fd, size_t *count)
     return requests;
 }
 
-const struct pending *pending_broken_write(void)
+const struct pending *pending_broken_write(const struct pending *previous)
 {
+    bool has_passed = previous == NULL;
     for (struct ledger_block *block = table.answered; block != NULL; block = block->next) {
         const struct pending *request = request_in(block);
-        if (request->header.opcode == FUSE_WRITE && request->starts == 0) {
+        if (has_passed && request->header.opcode == FUSE_WRITE && request->starts == 0) {
             return request;
         }
+        has_passed = has_passed || request == previous;
     }
     return NULL;
 }
 
 const void *pending_bytes(const struct pending *request)
 {
-    if (request->header.opcode == FUSE_WRITE) {
+    if (uses_buffer(request)) {
         return table.inherited[request->buffer];
     }
     return request->header.len <= sizeof request->head ? request->head : NULL;
@@ -341,6 +349,65 @@ void pending_send_verdict(int device_fd, const struct pending *request)
                                   .unique = request->header.unique};
     struct iovec parts[] = {{&out, sizeof out}, {&count, sizeof count}};
     (void)pending_answer(device_fd, parts, has_count ? 2 : 1);
+}
+
+/* The flag is shared with every daemon, and their reads must wait. transport_resume() clears it after a kill. */
+static ssize_t read_without_waiting(int device_fd, void *buffer)
+{
+    int flags = fcntl(device_fd, F_GETFL);
+    (void)fcntl(device_fd, F_SETFL, flags | O_NONBLOCK);
+    ssize_t size = read(device_fd, buffer, PENDING_BUFFER_BYTES);
+    int status = errno;
+    (void)fcntl(device_fd, F_SETFL, flags);
+    errno = status;
+    return size;
+}
+
+int pending_receive_unstarted(int device_fd, struct pending **request, uint64_t *interrupted)
+{
+    uint32_t number = 0;
+    struct fuse_in_header *header = pending_buffer_get(&number);
+    if (header == NULL) {
+        return ENOMEM;
+    }
+    pending_expect(header, number);
+    int status = read_without_waiting(device_fd, header) < 0 ? errno : 0;
+    if (status == 0 && gets_answer(header)) {
+        ledger_lock();
+        status = add_locked(header, number, 0, 0) ? 0 : ENOMEM;
+        ledger_unlock();
+        *request = pending_find(header->unique);
+    } else if (status == 0 && header->opcode == FUSE_INTERRUPT) {
+        *interrupted = ((const struct fuse_interrupt_in *)(header + 1))->unique;
+    }
+    ledger_header()->receiving = 0;
+    if (*request != NULL && uses_buffer(*request)) {
+        table.inherited[number] = header;
+    } else {
+        pending_buffer_free(header, number);
+    }
+    return status;
+}
+
+void pending_abandon(int device_fd, struct pending *request, int status)
+{
+    const struct fuse_out_header out = {.len = sizeof out, .error = -status, .unique = request->header.unique};
+    request->is_abandoned = true;
+    atomic_signal_fence(memory_order_seq_cst);
+    (void)!write(device_fd, &out, sizeof out);
+}
+
+void pending_forget(const struct pending *request)
+{
+    uint32_t number = request->buffer;
+    bool has_buffer = uses_buffer(request);
+    ledger_lock();
+    ledger_free_locked(unlink_locked(request->header.unique));
+    ledger_unlock();
+    if (has_buffer) {
+        pending_buffer_free(table.inherited[number], number);
+        table.inherited[number] = NULL;
+    }
 }
 
 void pending_end_recovery(void)

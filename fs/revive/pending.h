@@ -25,10 +25,11 @@
 /* Part of the ledger's layout. */
 struct pending {
     _Atomic int32_t verdict; /* stays once a successor has decided on an answer */
-    uint32_t buffer;         /* has all bytes of a WRITE */
+    uint32_t buffer;         /* has all bytes of a WRITE, and of a long request that has not started */
     uint32_t starts;         /* by how many daemons, since it last waited for an entry or a lock */
     uint8_t has_changed;     /* pending_note_change() */
     uint8_t is_doubtful;     /* it may have had its effect, so any failure of its repeat becomes EIO */
+    uint8_t is_abandoned;    /* pending_abandon() */
     uint64_t subject;        /* from the `received` hook */
     union {                  /* a handler may build its reply over the buffer */
         struct fuse_in_header header;
@@ -68,7 +69,21 @@ void pending_note_parked(uint64_t unique);
 /* Call before a FLUSH, FSYNC or READ appends. A successor then does not repeat the request. */
 void pending_note_change(uint64_t unique);
 
-/* ---- for a successor, on the main thread ---- */
+/* ---- for a successor that cannot restore the state yet (fs/ops/fs_interim.h) ---- */
+
+/*
+ * Reads from the device without waiting. Gives a request that now waits in the ledger, or the number of one that was
+ * interrupted, or neither. 0 or an errno.
+ */
+int pending_receive_unstarted(int device_fd, struct pending **request, uint64_t *interrupted);
+
+/* Answers with `status` now. The request still counts as waiting, so that the revival applies a failure to its file. */
+void pending_abandon(int device_fd, struct pending *request, int status);
+
+/* Only for a request of pending_receive_unstarted(). */
+void pending_forget(const struct pending *request);
+
+/* ---- for a successor, on one thread at a time ---- */
 
 /* Forgets the requests that were answered, and lists the others in the kernel's order. The caller frees. Or NULL. */
 struct pending **pending_list(int device_fd, size_t *count);
@@ -77,10 +92,10 @@ struct pending **pending_list(int device_fd, size_t *count);
 struct pending *pending_find(uint64_t unique);
 
 /*
- * After pending_list(): the WRITE whose bytes the kernel was copying when the daemon died, or NULL. The kernel has
+ * After pending_list(): each WRITE whose bytes the kernel was copying when a daemon died, and then NULL. The kernel has
  * failed it with EIO, and only its head is known.
  */
-const struct pending *pending_broken_write(void);
+const struct pending *pending_broken_write(const struct pending *previous);
 
 /* The whole request, until pending_end_recovery(). NULL if it was too long to keep. */
 const void *pending_bytes(const struct pending *request);

@@ -65,6 +65,10 @@ struct fs {
     /* Adds further lines in the text format of Prometheus. NULL: none. Set before fs_start(); any thread calls it. */
     void (*add_metrics)(struct buffer *text, void *context);
     void *add_metrics_context;
+    /* Answers a named request for the daemon itself. The reply is a text. May be NULL. */
+    enum walrus_code (*ask_daemon)(const char *name, const struct walrus_slice *argument, struct service_reply *reply,
+                                   void *context, struct walrus_error *error);
+    void *ask_daemon_context;
 };
 
 /* The table that libfuse calls. */

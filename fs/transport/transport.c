@@ -1,6 +1,7 @@
 #include "fs/transport/transport.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
@@ -279,6 +280,7 @@ int transport_resume(struct transport *transport, const struct handover *state)
     if (device_fd < 0) {
         return EBADF;
     }
+    (void)fcntl(device_fd, F_SETFL, fcntl(device_fd, F_GETFL) & ~O_NONBLOCK);
     give_reason(transport, reason != NULL ? reason : "", 0);
     transport->resumed = true;
     transport->replayed = saved;

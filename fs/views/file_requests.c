@@ -10,6 +10,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <sys/param.h>
 #include <unistd.h>
@@ -310,6 +311,41 @@ bool file_requests_ioctl(struct request *request, bool may_wait)
     } else {
         fuse_reply_err(request->req, status);
     }
+    return true;
+}
+
+static enum walrus_code ask_daemon(const struct request *request, const struct request_frame *frame,
+                                   struct service_reply *reply, struct walrus_error *error)
+{
+    const struct fs *fs = request->fs;
+    uid_t uid = fuse_req_ctx(request->req)->uid;
+    const uint8_t *end = frame->length <= sizeof frame->bytes ? memchr(frame->bytes, '\0', frame->length) : NULL;
+    if (uid != 0 && uid != geteuid()) {
+        return service_fail(error, WALRUS_E_PERMISSION, EPERM, "only root and the user of the daemon may do that");
+    }
+    if (end == NULL || fs->ask_daemon == NULL) {
+        return service_fail(error, WALRUS_E_INVALID, EINVAL, "malformed request");
+    }
+    const struct walrus_slice argument = {end + 1, frame->length - (size_t)(end + 1 - frame->bytes)};
+    return fs->ask_daemon((const char *)frame->bytes, &argument, reply, fs->ask_daemon_context, error);
+}
+
+bool file_requests_ask_daemon(struct request *request, bool may_wait)
+{
+    struct request_frame frame;
+    struct service_reply reply = {0};
+    struct walrus_error error;
+    if (!may_wait) {
+        return false;
+    }
+    memcpy(&frame, request->data, sizeof frame);
+    frame.code = ask_daemon(request, &frame, &reply, &error);
+    frame.daemon = (uint32_t)getpid();
+    const char *text = frame.code != WALRUS_OK ? error.message : reply.data != NULL ? reply.data : "";
+    (void)snprintf((char *)frame.bytes, sizeof frame.bytes, "%s", text);
+    frame.length = strlen((const char *)frame.bytes);
+    free(reply.data);
+    fuse_reply_ioctl(request->req, 0, &frame, offsetof(struct request_frame, bytes) + frame.length + 1);
     return true;
 }
 

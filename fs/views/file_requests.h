@@ -10,4 +10,7 @@ extern const struct file_kind file_kind_requests;
 /* The handler of REQUEST_FILE_IOCTL on such a file. request->data must be a whole struct request_frame. */
 bool file_requests_ioctl(struct request *request, bool may_wait);
 
+/* Likewise for REQUEST_FILE_DAEMON_IOCTL. */
+bool file_requests_ask_daemon(struct request *request, bool may_wait);
+
 #endif

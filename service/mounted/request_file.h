@@ -26,4 +26,11 @@ struct request_frame {
 
 #define REQUEST_FILE_IOCTL _IOWR('w', 0xa1, struct request_frame)
 
+/*
+ * A named request for the mount's own daemon, such as "restart", since a remote mount has no control socket. Only root
+ * and the daemon's user may send one. The message is the name, a NUL and the argument. The reply is a text, which after
+ * a failure is the error's message. Both fit into the frame.
+ */
+#define REQUEST_FILE_DAEMON_IOCTL _IOWR('w', 0xa2, struct request_frame)
+
 #endif
