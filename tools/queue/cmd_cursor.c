@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "service/consumer/consumer.h"
 #include "tools/cli/cli.h"
 #include "tools/cli/output.h"
 #include "tools/cli/shared_options.h"
@@ -93,12 +94,11 @@ static int get(const struct topic_part *part, void *args)
 {
     struct service_topic *topic = part->topic;
     struct arguments *arguments = args;
-    struct service_cursor *cursor;
-    uint64_t sequence;
-    int status = read_cursor(arguments, topic, &cursor, &sequence);
+    struct walrus_error error = {0};
+    uint64_t sequence = 0;
 
-    if (status != CLI_OK)
-        return status;
+    if (consumer_position(topic, arguments->group, &sequence, &error) != WALRUS_OK)
+        return cli_fail_group(arguments->cli, &error);
     if (arguments->cli->json)
         out_json(&std_out,
                  topic_part_json(part, json_pack("{s:o, s:o, s:o}", "topic", json_name(service_topic_name(topic)),
@@ -107,7 +107,7 @@ static int get(const struct topic_part *part, void *args)
         out_printf(&std_out, "%s: %" PRIu64 "\n", service_topic_name(topic), sequence);
     else
         out_printf(&std_out, "%" PRIu64 "\n", sequence);
-    return close_cursor(arguments, cursor, CLI_OK);
+    return CLI_OK;
 }
 
 static int run_cursor_get(struct cli *cli, int argc, char **argv)
