@@ -1,0 +1,200 @@
+#!/usr/bin/env python3
+"""The calls on groups against one server, request by request."""
+import contextlib
+import errno
+import os
+import random
+
+import group_rig as rig
+from group_rig import ServerCase, run_tests, wait_until
+from group_wire import LAST_VERSIONS
+
+
+class Calls(ServerCase):
+    def open_consumer(self, group, topic):
+        return os.open(self.server.mount / ".consume" / f"@{group}" / topic, os.O_RDWR | os.O_NONBLOCK)
+
+    def mount_may_consume(self, group, topic):
+        try:
+            os.close(self.open_consumer(group, topic))
+        except OSError as error:
+            self.assertEqual(error.errno, errno.EBUSY)
+            return False
+        return True
+
+    def test_every_version(self):
+        self.topic("versions")
+        for version in range(9):
+            with self.subTest(version=version):
+                wire, group = self.wire(version), f"v{version}"
+                found = wire.find()
+                self.assertEqual(f"{found['host']}:{found['port']}", self.address)
+                caller = wire.form(group)
+                self.assertEqual(wire.ask("Heartbeat", **caller)["error"], 0)
+                described = wire.group(group)
+                self.assertEqual((described["state"], described["type"], described["protocol"]),
+                                 ("Stable", "consumer", "range"))
+                self.assertEqual([[each[key] for key in ("member", "client", "host", "metadata", "assignment")]
+                                  for each in described["members"]],
+                                 [[caller["member"], "test", "127.0.0.1", b"topics", b"all"]])
+                self.assertEqual(wire.groups().count(group), 1)
+                offset = ("versions", 0, version + 1, f"text {version}")
+                self.assertEqual(wire.commit(offset, **caller), [0 if version > 0 else rig.UNKNOWN_MEMBER])
+                self.assertEqual(wire.delete(group), rig.NOT_EMPTY)
+                self.assertEqual(wire.leave(**caller), 0)
+                self.assertEqual(wire.leave(**caller), rig.UNKNOWN_MEMBER)
+                self.assertEqual(wire.commit(offset, group=group), [0])
+                self.assertEqual(wire.offsets(group, ("versions", 0), ("missing", 0)), [offset, ("missing", 0, -1, "")])
+                self.assertEqual(self.server.walrus("cursor", "get", "--group", group, "versions"), f"{version + 1}\n")
+                self.assertEqual(wire.group(group)["state"], "Empty")
+                self.assertEqual(wire.delete(group), 0)
+                self.assertEqual(wire.delete(group), rig.GROUP_NOT_FOUND)
+                self.assertEqual(wire.group(group)["state"], "Dead")
+                self.assertNotIn(group, wire.groups())
+
+    def test_a_rebalance(self):
+        self.topic("rebalance")
+        first, second = self.wire(), self.wire()
+        old = first.form("two")
+        second.start_join("two", instance="fixed")
+        wait_until(lambda: first.ask("Heartbeat", **old)["error"] == rig.REBALANCING, "the group rebalances")
+        self.assertIn("two", first.groups("PreparingRebalance"))
+        self.assertNotIn("two", first.groups("Stable", "Empty"))
+        self.assertEqual(first.commit(("rebalance", 0, 3, ""), **old), [0])
+        led, joined = first.join("two", member=old["member"]), second.receive()
+        self.assertEqual([(each["member"], each["instance"]) for each in led["members"]],
+                         [(old["member"], None), (joined["member"], "fixed")])
+        self.assertEqual(first.commit(("rebalance", 0, 1, ""), **old), [rig.ILLEGAL_GENERATION])
+        static = dict(group="two", generation=joined["generation"], member=joined["member"], instance="fixed")
+        second.start("SyncGroup", **static)
+        first.ask("SyncGroup", **old | dict(generation=led["generation"]),
+                  assignments=[dict(member=joined["member"], assignment=b"yours")])
+        self.assertEqual(second.receive()["assignment"], b"yours")
+        self.assertEqual(self.wire().join("two", instance="fixed")["generation"], joined["generation"])
+        self.assertEqual(second.commit(("rebalance", 0, 1, ""), **static), [rig.FENCED_INSTANCE])
+        self.assertEqual(self.cursor("two", "rebalance"), 3)
+
+    def test_a_join_whose_client_has_gone_leaves_no_member(self):
+        first, second = self.wire(), self.wire()
+        first.form("gone")
+        second.start_join("gone")
+        wait_until(lambda: len(first.group("gone")["members"]) == 2, "the second member waits")
+        second.close()
+        wait_until(lambda: len(first.group("gone")["members"]) == 1, "the second member is removed")
+
+    def test_offsets_and_cursors(self):
+        self.topic("parts", partitions=3)
+        self.topic("parts.b")
+        self.server.walrus("topic", "create", "shop/7")
+        wire = self.wire()
+        offsets = [("parts", 0, 4, "é"), ("parts", 2, 1000, "beyond the end"), ("parts.b", 0, 2, "x" * 4096),
+                   ("shop/7", 0, 0, "")]
+        refused = [("parts", 3, 1, ""), ("parts", -1, 1, ""), ("none", 0, 1, ""), ("parts", 1, 1, "x" * 4097),
+                   ("parts", 1, 1, "a\0b")]
+        self.assertEqual(wire.commit(*offsets, *refused, group="exact"),
+                         [0] * 4 + [rig.UNKNOWN_TOPIC] * 3 + [rig.TEXT_TOO_LARGE] * 2)
+        self.assertEqual(wire.offsets("exact"), offsets)
+        self.assertEqual(wire.offsets("exact", ("parts", 1), ("parts.b", 1)),
+                         [("parts", 1, -1, ""), ("parts.b", 1, -1, "")])
+        self.assertEqual((self.cursor("exact", "parts/0"), self.cursor("exact", "parts/2")), (4, 10))
+        self.assertEqual(self.server.walrus("consume", "--group", "exact", "-n", 1, "parts/0"), "parts/0-4\n")
+        self.assertEqual(wire.offsets("exact", ("parts", 0)), [("parts", 0, 5, "")])
+        reply = wire.ask("OffsetDelete", group="exact",
+                         topics=[dict(name="parts", partitions=[dict(index=0), dict(index=1)])])
+        self.assertEqual([reply["error"], *(each["error"] for each in reply["topics"][0]["partitions"])], [0, 0, 0])
+        self.assertEqual(wire.offsets("exact"), offsets[1:])
+
+    def test_only_a_commit_creates_the_group(self):
+        wire = self.wire()
+        caller = wire.form("unused")
+        self.assertEqual(wire.offsets("unused"), [])
+        self.assertEqual(wire.commit(("none", 0, 1, ""), **caller), [rig.UNKNOWN_TOPIC])
+        self.assertNotIn("unused", self.server.walrus("group", "ls"))
+
+    def test_members_and_the_mount_take_turns(self):
+        self.topic("turns")
+        wire, offset = self.wire(), ("turns", 0, 2, "")
+        self.server.walrus("group", "create", "shared")
+        held = self.open_consumer("shared", "turns")
+        self.assertEqual(wire.join("shared")["error"], rig.NOT_AVAILABLE)
+        self.assertEqual(wire.commit(offset, group="shared"), [rig.UNKNOWN_MEMBER])
+        self.assertEqual(wire.delete("shared"), rig.NOT_EMPTY)
+        self.assertIn("group 'shared'", self.server.messages())
+        os.close(held)
+        wait_until(lambda: wire.commit(offset, group="shared") == [0], "the mount has let go")
+        caller = wire.form("shared")
+        self.assertFalse(self.mount_may_consume("shared", "turns"))
+        self.topic("untouched")
+        self.assertEqual((self.cursor("shared", "turns"), self.cursor("shared", "untouched")), (2, 0))
+        self.assertEqual(self.server.walrus("cursor", "get", "--group", "shared", "turns"), "2\n")
+        with self.assertRaises(OSError) as caught:
+            (self.server.mount / ".cursor/@shared/turns").write_text("0\n")
+        self.assertEqual(caught.exception.errno, errno.EBUSY)
+        wire.leave(**caller)
+        self.assertTrue(self.mount_may_consume("shared", "turns"))
+        wait_until(lambda: wire.join("shared", session=100)["error"] == 0, "the mount has let go")
+        self.assertTrue(wait_until(lambda: self.mount_may_consume("shared", "turns"), "the silent member is removed"))
+
+    def test_a_stop_ends_waits_and_reservations(self):
+        self.topic("stop")
+        first, second = self.wire(), self.wire()
+        caller, offset = first.form("stopped"), ("stop", 0, 77, "kept")
+        self.assertEqual(first.commit(offset, **caller), [0])
+        second.start_join("stopped")
+        wait_until(lambda: len(first.group("stopped")["members"]) == 2, "the second member waits")
+        self.server.stop()
+        self.server.start()
+        self.assertTrue(self.mount_may_consume("stopped", "stop"))
+        self.assertEqual(self.wire().ask("Heartbeat", **caller)["error"], rig.UNKNOWN_MEMBER)
+        self.assertEqual(self.wire().offsets("stopped"), [offset])
+
+    def test_refusals(self):
+        wire = self.wire()
+        for name in "", "a/b", ".hidden", "@at", "nul\0", "line\n", "x" * 256:
+            self.assertEqual(wire.join(name)["error"], rig.INVALID_GROUP)
+            self.assertEqual(wire.commit(("t", 0, 1, ""), group=name), [rig.INVALID_GROUP])
+            self.assertEqual(self.wire(1).offsets(name, ("t", 0)), rig.INVALID_GROUP)
+        self.assertEqual(wire.delete("default"), rig.INVALID_GROUP)
+        many = [dict(name=f"p{number}") for number in range(40)]
+        self.assertEqual(wire.join("g", protocols=many)["error"], rig.INVALID_REQUEST)
+        self.assertEqual(wire.find(2)["error"], rig.INVALID_REQUEST)
+        for version in 1, 4:
+            refusal = self.wire(version).find(1)
+            self.assertEqual(refusal["error"], rig.NO_TRANSACTIONS)
+            self.assertIn("does not support transactions", refusal["message"])
+
+
+class Malformed(ServerCase):
+    """A changed byte can create a group of any name, so this test has a server of its own."""
+
+    def test_a_malformed_request_ends_only_its_connection(self):
+        seed = int(os.environ.get("WALRUS_TEST_SEED") or random.getrandbits(32))
+        print(f"seed {seed}")
+        chance = random.Random(seed)
+        self.topic("malformed")
+        bystander = self.wire()
+        caller = bystander.form("bystander", session=600_000)
+        topics = [dict(name="malformed", indexes=[0], partitions=[dict(index=0, offset=1, text="text")])]
+        values = dict(group="target", generation=-1, key="k", keys=["k"], states=["Empty"], type=0, topics=topics,
+                      members=[dict(member="m")], assignments=[dict(member="m", assignment=b"a")], groups=["target"])
+        special = {"JoinGroup": dict(member="m", session=100, type="t", protocols=[dict(name="p", metadata=b"m")]),
+                   "SyncGroup": dict(type="t"),
+                   "OffsetFetch": dict(groups=[dict(group="target", topics=topics)])}
+        for call, last in LAST_VERSIONS.items():
+            for version in range(last + 1):
+                for attempt in range(6):
+                    with contextlib.closing(self.wire(version)) as wire:
+                        request = wire.build(call, **values | special.get(call, {}))
+                        if len(request) == 14:  # only a header
+                            continue
+                        at = chance.randrange(14, len(request))
+                        if attempt < 3:
+                            self.assertTrue(wire.is_ended_by(request[:at]), f"{call} {version} was cut at {at}")
+                        else:
+                            request[at] = chance.choice((0, 1, 0x7f, 0x80, 0xff))
+                            wire.is_ended_by(request)
+        self.assertEqual(bystander.ask("Heartbeat", **caller)["error"], 0)
+
+
+if __name__ == "__main__":
+    run_tests()

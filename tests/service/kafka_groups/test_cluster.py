@@ -1,0 +1,89 @@
+#!/usr/bin/env python3
+"""One node of a cluster coordinates the groups, and another takes over when it falls silent."""
+import contextlib
+import errno
+import os
+import signal
+import unittest
+
+import group_rig as rig
+from group_rig import Cluster, run_tests, wait_until
+from group_wire import Wire
+
+
+class Coordinator(unittest.TestCase):
+    def setUp(self):
+        self.cluster = self.enterContext(Cluster("--election-timeout", "300ms", "--write-timeout", "2s"))
+        for node in self.cluster.prepare_peers(1, 2, 3):
+            node.kafka_port = self.cluster.reserve_port()
+            node.flags += ["--kafka-port", node.kafka_port]
+        self.nodes = self.cluster.found()
+        self.nodes[0].walrus("topic", "create", "t", "--retention", "all")
+        self.nodes[0].walrus("produce", "t", input="entry\n" * 20)
+
+    def wire(self, node):
+        return self.enterContext(contextlib.closing(Wire(node.kafka_port)))
+
+    def coordinator(self, nodes):
+        """Waits until the nodes agree on one of themselves."""
+        wires = [self.wire(node) for node in nodes]
+
+        def agreed():
+            found = {(each["node"], each["port"]) for each in (wire.find() for wire in wires)}
+            return next((node for node in nodes if found == {(node.id, node.kafka_port)}), None)
+        return wait_until(agreed, "the nodes agree on a coordinator")
+
+    def others(self, node):
+        return [other for other in self.nodes if other is not node]
+
+    def commit(self, wire, offset, **caller):
+        """A loaded machine may time a commit out."""
+        wait_until(lambda: wire.commit(("t", 0, offset, "text"), **caller) == [0], "the commit succeeds")
+
+    def test_a_failover(self):
+        old = self.coordinator(self.nodes)
+        wire = self.wire(old)
+        caller = wire.form("g", session=600_000)
+        self.commit(wire, 5, **caller)
+        for other in self.others(old):
+            self.assertEqual(self.wire(other).join("g")["error"], rig.NOT_COORDINATOR)
+            self.assertEqual(self.wire(other).offsets("g"), rig.NOT_COORDINATOR)
+            self.assertEqual(self.wire(other).groups(), [])
+            with self.assertRaises(OSError) as caught:
+                os.open(other.mount / ".consume/@g/t", os.O_RDWR | os.O_NONBLOCK)
+            self.assertEqual(caught.exception.errno, errno.EBUSY)
+            other.lead()  # a new Raft leader is no reason to rebalance
+            self.assertEqual(wire.ask("Heartbeat", **caller)["error"], 0)
+
+        old.process.send_signal(signal.SIGSTOP)
+        os.waitid(os.P_PID, old.process.pid, os.WSTOPPED)
+        wire.start("OffsetCommit", **caller, topics=[dict(name="t", partitions=[dict(index=0, offset=6)])])
+        new = self.coordinator(self.others(old))
+        second = self.wire(new)
+        self.assertEqual(wait_until(lambda: isinstance(rows := second.offsets("g"), list) and rows, "the offsets come"),
+                         [("t", 0, 5, "text")])
+        self.assertEqual(second.ask("Heartbeat", **caller)["error"], rig.UNKNOWN_MEMBER)
+        self.commit(second, 9, **second.form("g"))
+        old.process.send_signal(signal.SIGCONT)
+        self.assertEqual(wire.receive()["topics"][0]["partitions"][0]["error"], rig.NOT_COORDINATOR)
+        self.assertIs(self.coordinator(self.nodes), new)
+        self.assertEqual(second.offsets("g"), [("t", 0, 9, "text")])
+
+        waiting = self.wire(new)
+        waiting.start_join("g")
+        new.stop()
+        last = self.coordinator(self.others(new))
+        self.assertEqual(self.wire(last).offsets("g"), [("t", 0, 9, "text")])
+        self.assertEqual(self.wire(last).group("g")["members"], [])
+
+        # Without a majority, the coordinator's copy may be out of date.
+        next(node for node in self.others(new) if node is not last).kill()
+        alone = self.wire(last)
+        wait_until(lambda: alone.offsets("g") in (rig.NOT_AVAILABLE, rig.NOT_COORDINATOR), "the node gives no offsets")
+        self.assertIn(alone.commit(("t", 0, 1, ""), group="g")[0],
+                      (rig.TIMED_OUT, rig.NOT_AVAILABLE, rig.NOT_COORDINATOR))
+        last.stop()
+
+
+if __name__ == "__main__":
+    run_tests()

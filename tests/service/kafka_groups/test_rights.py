@@ -1,0 +1,72 @@
+#!/usr/bin/env python3
+"""The calls on groups respect a login's rights and uid."""
+import os
+import ssl
+
+import group_rig as rig
+from group_rig import WALRUS, ServerCase, run, run_tests
+from group_wire import Wire
+
+
+class Rights(ServerCase):
+    @classmethod
+    def flags(cls):
+        certificate, key = cls.cluster.root / "certificate", cls.cluster.root / "private"
+        run("openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes", "-subj",
+            "/CN=127.0.0.1", "-addext", "subjectAltName=IP:127.0.0.1", "-keyout", key, "-out", certificate)
+        cls.tls = ssl.create_default_context(cafile=certificate)
+        return ["--cluster-key", cls.cluster.key(), "--require-credential", "--kafka-cert", certificate, "--kafka-key",
+                key]
+
+    def login(self, rights, *options):
+        credential = run(WALRUS, "credential", "create", "user", "--cluster-key", self.cluster.key(), "--rights",
+                         rights, *options)
+        identity, secret = (line.split("=")[1] for line in credential.split())
+        wire = Wire(self.server.kafka_port, tls=self.tls)
+        self.addCleanup(wire.close)
+        wire.call("SaslHandshake", 1, mechanism="PLAIN")
+        self.assertEqual(wire.call("SaslAuthenticate", 2, token=f"\0{identity}\0{secret}").error, 0)
+        return wire
+
+    def forget(self, wire, group, topic):
+        reply = wire.ask("OffsetDelete", group=group, topics=[dict(name=topic, partitions=[dict(index=0)])])
+        return reply.error or reply.topics[0].partitions[0].error
+
+    def test_rights(self):
+        self.topic("t")
+        reader, writer, admin, offset = self.login("read"), self.login("write"), self.login("admin"), ("t", 0, 1, "")
+        caller = writer.form("g")
+        self.assertEqual(writer.commit(offset, **caller), [0])
+        for wire in reader, admin:
+            self.assertEqual([wire.join("g").error, wire.ask("SyncGroup", **caller).error, wire.leave(**caller),
+                              wire.ask("Heartbeat", **caller).error, *wire.commit(offset, **caller)],
+                             [rig.GROUP_DENIED] * 5)
+        self.assertEqual((reader.offsets("g"), reader.group("g").state), ([offset], "Stable"))
+        self.assertIn("g", reader.groups())
+        self.assertEqual((writer.offsets("g"), writer.group("g").error, writer.groups()),
+                         (rig.GROUP_DENIED, rig.GROUP_DENIED, []))
+        writer.leave(**caller)
+        self.assertEqual([self.forget(wire, "g", "t") for wire in (reader, writer, admin)],
+                         [rig.GROUP_DENIED] * 2 + [0])
+        self.assertEqual([wire.delete("g") for wire in (reader, writer, admin)], [rig.GROUP_DENIED] * 2 + [0])
+
+    def test_uids(self):
+        modes = {"hidden": 0o600, "open": 0o666, "readable": 0o644}
+        for name, mode in modes.items():
+            self.topic(name)
+            os.chmod(self.server.mount / name, mode)
+        offsets = [(name, 0, 1, "") for name in modes]
+        ann, bob, root = (self.login("read,write,admin", f"--uid={uid}") for uid in (4711, 4712, 0))
+        self.assertEqual(ann.commit(*offsets, group="u"), [rig.TOPIC_DENIED, 0, rig.TOPIC_DENIED])
+        self.assertEqual(root.commit(*offsets, group="u"), [0, 0, 0])
+        self.assertEqual((ann.offsets("u"), ann.offsets("u", ("hidden", 0))), (offsets[1:], rig.TOPIC_DENIED))
+        self.assertEqual((self.forget(ann, "u", "open"), ann.delete("u")), (rig.TOPIC_DENIED, rig.GROUP_DENIED))
+        caller = ann.form("u")
+        self.assertEqual([bob.join("u").error, bob.leave(**caller), bob.group("u").error,
+                          *bob.commit(offsets[1], **caller)], [rig.GROUP_DENIED] * 4)
+        self.assertEqual(root.leave(**caller), 0)
+        bob.form("u")
+
+
+if __name__ == "__main__":
+    run_tests()
