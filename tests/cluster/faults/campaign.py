@@ -20,6 +20,7 @@ import sys
 import time
 
 from damage import HARMS, KINDS, await_healed, await_sound, copy_directory, damage_anywhere, expect_running
+from kafka_load import KAFKA_FAULTS, KafkaLoad, has_kafka, serve_kafka
 from load import APPEND, TOPICS, Load, opened
 from nodes import Cluster, can_unshare, expect, faketime_library, run, wait_until
 from remote_mount import RemoteMount
@@ -279,7 +280,7 @@ def disks_fill_together(cluster):
 
 FAULTS = [kill, suspend, restart_all, stop_cleanly, power_cut, partition, one_way_partition, crash_during_install,
           transfer, *map(damage_of, KINDS), old_copy, emptied_directory, clock_ahead, clock_behind, full_disk,
-          disks_fill_together]
+          disks_fill_together, *(KAFKA_FAULTS if has_kafka() else ())]
 
 
 # ---- running ----
@@ -302,20 +303,25 @@ def run_plan(plan):
                  WALRUS_MONITOR_CHECK_MS="300") as cluster:
         for node in cluster.prepare_peers(1, 2, 3):
             node.set_clock(0)
+            if has_kafka():
+                serve_kafka(node)
         cluster.found()
         cluster.nodes[0].walrus("topic", "create", "probe", "bulk")
         load = Load(cluster)
         load.add(mount_remotely(cluster), never_fails=True)
+        kafka = KafkaLoad(cluster, cluster.switch) if has_kafka() else None
         for number, fault in enumerate(plan, 1):
             print(f"{number}: {fault.__name__}", flush=True)
             cluster.mark(f"{number}: {fault.__name__}")
             fault(cluster)
             settle(cluster)
             await_sound(*cluster.nodes)
-        summary = judge(cluster, load.finish(), SEGMENT_ENTRIES)
+        events = load.finish()
+        kafka_summary = kafka.judge() if kafka else "no Kafka clients"
+        summary = judge(cluster, events, SEGMENT_ENTRIES)
         copies = sum(node.messages().count("too far behind") for node in cluster.nodes)
     print(dict(collections.Counter(fault.__name__ for fault in plan)))
-    print(f"{len(plan)} faults, {copies} catch-ups from a peer, {summary}: no finding")
+    print(f"{len(plan)} faults, {copies} catch-ups from a peer, {summary}, {kafka_summary}: no finding")
 
 
 def run_rounds(arguments):

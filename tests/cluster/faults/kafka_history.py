@@ -8,7 +8,8 @@ from nodes import expect
 
 TOPIC, PARTITIONS, GROUP = "stream", 3, "readers"
 
-# A name is the producer's, a dash and a rising number. Producers retry without end, so any error is a finding.
+# A name is the producer's, a dash and a rising number. Producers retry without end, so any error is a finding. The
+# offset is None if the batch timed out, and only the success of the next one showed that it was stored.
 Produced = collections.namedtuple("Produced", "name partition offset error")
 # The consumer got its partitions at `since`, and asked for the committed offsets afterwards.
 Fetched = collections.namedtuple("Fetched", "name partition offset since")
@@ -26,7 +27,8 @@ def check_produced(where, produced, names):
     expect(not repeated, f"{where}: duplicates {repeated[:5]}")
     for each in produced:
         expect(each.name in names, f"{where}: lost the acknowledged {each.name}")
-        expect(names[each.offset:each.offset + 1] == [each.name], f"{where}: {each.name} is not at {each.offset}")
+        expect(each.offset is None or names[each.offset:each.offset + 1] == [each.name],
+               f"{where}: {each.name} is not at {each.offset}")
     expect(len(produced) == len(names), f"{where}: entries that nobody wrote")
     last = {}
     for name in names:
