@@ -9,6 +9,7 @@
 #include "service/base/clock.h"
 
 #define RETRY_MS 5
+#define WAITERS_PER_MS 4 /* many waiters try less often */
 
 bool kafka_client_count(struct kafka_client *client)
 {
@@ -41,7 +42,8 @@ void kafka_client_shrink(struct kafka_client *client)
 
 static bool pause_until(struct kafka_client *client, uint64_t end_ms)
 {
-    sleep_ms(RETRY_MS);
+    sleep_ms(RETRY_MS + ++client->shared->waiting / WAITERS_PER_MS);
+    client->shared->waiting--;
     return monotonic_ms() < end_ms && !client->shared->is_stopping;
 }
 

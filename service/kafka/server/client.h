@@ -6,6 +6,7 @@
 
 #include "service/host/budget.h"
 #include "service/kafka/groups/groups.h"
+#include "service/kafka/server/gaps.h"
 #include "service/kafka/server/port_config.h"
 #include "service/kafka/wire/records.h"
 
@@ -16,7 +17,8 @@ struct kafka_shared {
     struct kafka_port_config config;
     struct kafka_groups *groups;
     struct budget budget;
-    sem_t decoders; /* a batch is counted only once it is decoded, so only a few are decoded at a time */
+    sem_t decoders;      /* a batch is counted only once it is decoded, so only a few are decoded at a time */
+    atomic_uint waiting; /* connections that wait for the budget; the others then keep no buffers */
     atomic_bool is_stopping;
 };
 
@@ -53,6 +55,7 @@ struct kafka_client {
     size_t probes;
     struct started_batch *started;
     size_t started_count;
+    struct kafka_gaps gaps;
 
     struct budget_share share;
     size_t counted_bytes;

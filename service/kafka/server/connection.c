@@ -52,7 +52,8 @@ static void tidy(struct kafka_client *client)
 {
     uint64_t now_ms = monotonic_ms();
     kafka_slots_sweep(client, now_ms);
-    if (!kafka_client_count(client) || (client->counted_bytes > 0 && now_ms >= client->busy_ms + IDLE_MS)) {
+    bool is_spare = now_ms >= client->busy_ms + IDLE_MS || client->shared->waiting > 0;
+    if (!kafka_client_count(client) || (client->counted_bytes > 0 && is_spare)) {
         move_input_to_front(client);
         kafka_shrink_buffer(&client->in);
         kafka_client_shrink(client);
@@ -90,8 +91,10 @@ static int read_input(struct kafka_client *client, size_t size, uint64_t end_ms)
         return 0;
     move_input_to_front(client);
     if (in->capacity < size + READ_AHEAD_BYTES / 2) {
+        uint64_t asked_ms = monotonic_ms();
         if (end_ms == 0 || !kafka_client_reserve_input(client, size + READ_AHEAD_BYTES))
             return ENOBUFS;
+        end_ms += end_ms != LINK_NEVER ? monotonic_ms() - asked_ms : 0; /* that wait is not the client's fault */
     }
     /* What is read beyond the frame must be moved later, so it is kept small. */
     for (size_t got = 0; status == 0 && in->length < size; in->length += got) {

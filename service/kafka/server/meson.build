@@ -4,6 +4,7 @@ service_sources += files(
   'connection.c',
   'dispatch.c',
   'fetch.c',
+  'gaps.c',
   'login.c',
   'metadata.c',
   'port.c',

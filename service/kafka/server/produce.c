@@ -49,7 +49,7 @@ void kafka_produce_complete(struct kafka_client *client)
         enum walrus_code code = service_batch_complete(&started->batch, &error);
         if (code != WALRUS_OK)
             kafka_log_refusal(&(struct kafka_request){.key = KAFKA_PRODUCE, .host = client->host}, "%s", error.message);
-        enum kafka_error outcome = error_of(started->slot, code);
+        enum kafka_error outcome = kafka_gaps_excuse(&client->gaps, error_of(started->slot, code));
         if (started->reply_at != 0 && !client->out.failed) {
             uint8_t *place = client->out.bytes + started->reply_at;
             kafka_store16(place, (uint16_t)outcome);
@@ -132,6 +132,18 @@ static enum kafka_error append(struct produce *produce, struct kafka_wanted *wan
     return error == KAFKA_E_NONE ? start(produce, slot) : error;
 }
 
+static enum kafka_error append_in_order(struct produce *produce, struct kafka_wanted *wanted, int32_t partition,
+                                        struct walrus_slice records)
+{
+    struct kafka_client *client = produce->client;
+    const struct kafka_stream_place place = kafka_gaps_place(wanted->name, partition, records);
+    if (kafka_gaps_is_early(&client->gaps, place))
+        return KAFKA_E_NOT_ENOUGH_REPLICAS;
+    enum kafka_error error = append(produce, wanted, partition, records);
+    client->must_end |= !kafka_gaps_note(&client->gaps, place, error);
+    return error;
+}
+
 static void produce_partition(struct produce *produce, struct kafka_wanted *wanted)
 {
     struct kafka_request *request = produce->request;
@@ -141,12 +153,13 @@ static void produce_partition(struct produce *produce, struct kafka_wanted *want
     kafka_get_tags(&request->in);
     kafka_put_i32(out, partition);
     produce->problem = NULL;
-    enum kafka_error error = produce->client->is_trial ? KAFKA_E_NONE : append(produce, wanted, partition, records);
+    enum kafka_error error =
+        produce->client->is_trial ? KAFKA_E_NONE : append_in_order(produce, wanted, partition, records);
     if (produce->problem != NULL)
         kafka_log_refusal(request, "topic '%.*s': %s", (int)wanted->name.length, (const char *)wanted->name.data,
                           produce->problem);
     produce->client->must_end |= error != KAFKA_E_NONE && produce->acks == 0;
-    kafka_put_i16(out, error);
+    kafka_put_i16(out, kafka_gaps_excuse(&produce->client->gaps, error));
     kafka_put_i64(out, -1); /* the first offset */
     if (request->version >= 2)
         kafka_put_i64(out, -1); /* the time of the append */

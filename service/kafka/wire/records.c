@@ -22,6 +22,8 @@ enum {
     AT_LAST_OFFSET = 23,
     AT_FIRST_TIME = 27,
     AT_LAST_TIME = 35,
+    AT_PRODUCER = 43,
+    AT_FIRST_NUMBER = 53,
     AT_COUNT = 57,
     HEAD_BYTES = 61
 };
@@ -195,6 +197,16 @@ enum kafka_error kafka_batch_decode(struct kafka_batch *batch, struct walrus_sli
     return error == KAFKA_E_MESSAGE_TOO_LARGE   ? refuse_size(batch)
            : error == KAFKA_E_REQUEST_TIMED_OUT ? refuse_memory(batch)
                                                 : refuse(batch, error, "the record batch cannot be decompressed");
+}
+
+bool kafka_batch_peek_producer(struct walrus_slice bytes, uint64_t *id, uint32_t *first_number)
+{
+    const uint8_t *head = bytes.data;
+    if (bytes.length < HEAD_BYTES)
+        return false;
+    *id = __builtin_bswap64(wire_load64(head + AT_PRODUCER));
+    *first_number = kafka_load32(head + AT_FIRST_NUMBER);
+    return *id <= INT64_MAX;
 }
 
 size_t kafka_batch_bytes(const struct kafka_batch *batch)

@@ -23,6 +23,9 @@ struct kafka_batch {
 /* `bytes` must hold exactly one batch. Allocates nothing for a record, and copies no value. */
 enum kafka_error kafka_batch_decode(struct kafka_batch *batch, struct walrus_slice bytes);
 
+/* Reads only the head, and checks nothing. False unless the batch is from an idempotent producer. */
+bool kafka_batch_peek_producer(struct walrus_slice bytes, uint64_t *id, uint32_t *first_number);
+
 /* The memory that the batch holds. */
 size_t kafka_batch_bytes(const struct kafka_batch *batch);
 void kafka_batch_free(struct kafka_batch *batch);

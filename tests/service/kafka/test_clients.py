@@ -307,7 +307,7 @@ class Cluster(Case):
         self.assertIsNone(listed_brokers(nodes[0]))
 
     def test_a_producer_goes_on_through_the_death_of_its_leader(self):
-        nodes = self.brokers()
+        nodes = self.brokers("--write-timeout=2s")
         connection = self.connect(nodes[0])
         connection.create("t")
         leader = nodes.pop(connection.describe("t").parts[0].leader - 1)

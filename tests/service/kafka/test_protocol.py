@@ -15,6 +15,7 @@ from kafka_wire import (SCHEMAS, Reader, batch, fetch_request, framed, gzip_batc
                         records_of, request, seal, varint)
 
 OUT_OF_RANGE, CORRUPT, UNKNOWN_TOPIC, TOO_LARGE, INVALID_TOPIC, INVALID_RECORD = 1, 2, 3, 10, 17, 87
+RETRY = 19
 SEED = int(os.environ.get("WALRUS_TEST_SEED", random.getrandbits(32)))
 
 
@@ -186,6 +187,30 @@ class Data(Served):
         self.kafka = self.connect(self.server.start())
         self.assertEqual([send(0, 2, b"c"), send(1, 0, b"d"), send(0, 3, b"x")], [(0, 2), (0, 3), (47, -1)])
         self.assertEqual(self.kafka.values("t"), [b"a", b"b", b"c", b"d"])
+
+    def test_batches_after_a_failed_one_are_retried(self):
+        def send(name, producer, number):
+            return self.kafka.produce(name, batch(b"%d" % number, producer=(producer, 0, number))).error
+        self.assertEqual([send("t", 1, 0), send("t", 1, 2), send("late", 1, 0)], [0, 45, UNKNOWN_TOPIC])
+        self.kafka.create("late")
+        self.assertEqual([send("late", 1, 1), send("t", 1, 1), send("t", 1, 3)], [RETRY, 0, RETRY])
+        self.assertEqual([send("late", 2, 7), send("late", 1, 0), send("late", 1, 1)], [0, 0, 0])
+        self.assertEqual(self.kafka.values("late"), [b"7", b"0", b"1"])
+
+    def test_a_damaged_entry_stops_a_fetch(self):
+        for value in b"first", b"the second one", b"third":
+            self.kafka.produce("t", batch(value))
+        self.server.stop()
+        with open(f"{self.server.directory}/segment-0000000000000001", "r+b") as segment:
+            segment.seek(segment.read().index(b"second"))
+            segment.write(b"broken")
+        self.kafka = self.connect(self.server.start())
+        self.assertEqual((self.kafka.values("t"), self.kafka.fetch("t", 1).error), ([b"first"], CORRUPT))
+        self.server.stop()
+        self.server.walrus("check", "--repair")
+        self.kafka = self.connect(self.server.start())
+        self.assertEqual([[row[0] for row in records_of(self.kafka.fetch("t", offset).records)] for offset in (0, 1)],
+                         [[0, 2], [2]])
 
     def test_transactions_are_refused(self):
         self.assertEqual(self.kafka.call("InitProducerId", 4, transaction="x").error, 53)

@@ -1,0 +1,42 @@
+/*
+ * gaps.h - an idempotent producer sends several batches at a time. If one fails for a passing reason, those after it
+ * must get an error that is retried too.
+ */
+#ifndef WALRUS_KAFKA_GAPS_H
+#define WALRUS_KAFKA_GAPS_H
+
+#include "service/kafka/wire/records.h"
+
+#define KAFKA_GAPS_MAX 32
+
+/* Of one connection. Starts zeroed. */
+struct kafka_gaps {
+    uint64_t excuse_end_ms;
+    uint64_t first_end_ms;
+    size_t first_count;
+    uint64_t firsts[KAFKA_GAPS_MAX]; /* the streams whose first batch has failed */
+};
+
+struct kafka_stream_place {
+    uint64_t stream; /* a hash of the producer and the partition; 0 without idempotence */
+    uint32_t number;
+};
+
+struct kafka_stream_place kafka_gaps_place(struct walrus_slice topic, int32_t partition, struct walrus_slice records);
+
+/*
+ * True if the stream's first batch has just failed and this is a later one. The log would accept it, because an unknown
+ * producer may start at any number, and would then refuse the first one for good.
+ */
+bool kafka_gaps_is_early(struct kafka_gaps *gaps, struct kafka_stream_place place);
+
+/* Notes how the start of a batch went. False if there is no room for that: the connection must then end. */
+bool kafka_gaps_note(struct kafka_gaps *gaps, struct kafka_stream_place place, enum kafka_error error);
+
+/*
+ * Gives the code to send for a batch. Soon after a passing failure, "out of order" becomes a code that is retried,
+ * because librdkafka 2.0 takes it for lost data and stops for good.
+ */
+enum kafka_error kafka_gaps_excuse(struct kafka_gaps *gaps, enum kafka_error error);
+
+#endif
