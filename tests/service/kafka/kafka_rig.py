@@ -21,16 +21,16 @@ class Case(remote_rig.Case):
         self.addCleanup(lambda: server.process and server.stop())
         return server
 
-    def brokers(self, *flags):
-        """A cluster of three, once each node lists all of them."""
+    def brokers(self, *flags, count=3):
+        """A cluster, once each node lists all nodes as brokers."""
         nodes = []
-        for number in 1, 2, 3:
+        for number in range(1, count + 1):
             node = self.broker(f"--node-id={number}", "--election-timeout=400ms", *flags, name=f"node{number}")
             node.flags += [f"--raft-port={node.raft_port}"
                            ] + [f"--join=127.0.0.1:{first.raft_port}" for first in nodes[:1]]
             nodes.append(node.start())
-        until(lambda: sum(bool(node.get("voter")) for node in nodes[0].status().get("nodes", [])) == 3, "all vote")
-        until(lambda: all(listed_brokers(node) == [1, 2, 3] for node in nodes), "all are brokers")
+        until(lambda: sum(bool(node.get("voter")) for node in nodes[0].status().get("nodes", [])) >= 3, "three vote")
+        until(lambda: all(listed_brokers(node) == list(range(1, count + 1)) for node in nodes), "all are brokers")
         return nodes
 
     def connect(self, server, tls=None):

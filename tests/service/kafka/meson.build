@@ -8,6 +8,7 @@ kafka_tests = {
   'clients': [files('test_clients.py'), 'Clients'],
   'logins': [files('test_clients.py'), 'Logins'],
   'on a cluster': [files('test_clients.py'), 'Cluster'],
+  'on shards': [files('test_clients.py'), 'Shards'],
 }
 foreach name, arguments : kafka_tests
   test('kafka ' + name, debian_python, args: ['-B', arguments], env: kafka_environment,

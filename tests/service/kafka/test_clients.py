@@ -7,7 +7,7 @@ import sys
 import unittest
 
 from kafka_rig import PATIENCE, WALRUS, Case, entries, kcat, listed_brokers, until
-from kafka_wire import batch, fetch_request
+from kafka_wire import batch, fetch_request, produce_request, records_of
 
 try:
     import confluent_kafka
@@ -321,6 +321,39 @@ class Cluster(Case):
         leader.kill()
         self.assertEqual((producer.flush(PATIENCE), offsets), (0, list(range(5000))))
         self.assertEqual([entry["data"] for entry in entries(nodes[0], "t")], [str(number) for number in range(5000)])
+
+
+class Shards(Case):
+    def test_any_node_serves_every_shard(self):
+        """Each shard lacks one of the four nodes, so some partitions are on other nodes than the connection."""
+        nodes = self.brokers("--write-timeout=2s", count=4)
+        for command in ["shards", "4"], ["balance", "--wait"]:
+            self.assertEqual(nodes[0].walrus("cluster", *command).returncode, 0)
+        connections = [self.connect(node) for node in nodes]
+        self.assertEqual([connections[0].create("p", 8).error, connections[1].describe("t", creates=1).error], [0, 0])
+        listed = connections[2].call("Metadata", 12, topics=None).topics
+        self.assertEqual({topic.name: len(topic.parts) for topic in listed}, {"p": 8, "t": 1})
+        uuid = connections[3].describe("p").id
+        for index in range(8):
+            for turn, writer in enumerate(connections):
+                reader, first = connections[(turn + 1) % 4], 3 * turn
+                reader.send("Fetch", 13, **fetch_request("p", first, index, uuid=uuid, wait=30000, min=1))
+                numbers = [first, first + 1, first, first + 2]
+                for number in numbers:
+                    writer.send("Produce", 9, **produce_request("p", batch(b"a", producer=(7, 0, number)), index))
+                self.assertEqual([writer.receive().topics[0].parts[0].offset for _ in numbers], numbers)
+                self.assertEqual(
+                    records_of(reader.receive().topics[0].parts[0].records)[0], (first, 1000, None, b"a", []))
+                self.assertEqual(reader.offset("p", -1, index).offset, first + 3)
+        nodes[0].kill()
+        for index in range(8):
+            until(lambda: connections[1].produce("p", batch(b"b", producer=(7, 0, 12)), index).offset == 12,
+                  "it is stored")
+            self.assertIn(connections[2].fetch("p", 13, index).error, (0, 6))
+        self.assertEqual(connections[3].call("DeleteTopics", 5, topics=["p"]).topics[0].error, 0)
+        self.assertEqual(connections[1].describe("p").error, 3)
+        for node in nodes:
+            node.kill()
 
 
 if __name__ == "__main__":
