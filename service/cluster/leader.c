@@ -12,6 +12,7 @@
 /* Busy topics must not cause a storm of elections. */
 #define ROTATION_INTERVAL_MS 300
 #define PROMOTION_LAG_ENTRIES 64
+#define CATCH_UP_ELECTIONS 10 /* timeouts for which a rotation waits for a member */
 
 uint64_t leader_silence_ms(const struct raft_node *node, uint64_t id)
 {
@@ -230,6 +231,19 @@ static uint64_t next_voter(struct raft_node *node)
     return best;
 }
 
+/* A member that copies a snapshot can use it only in the term of the offer, so a quick rotation would starve it. */
+static bool awaits_member(struct raft_node *node, uint64_t now_ms)
+{
+    if (now_ms >= node->leadership.since_ms + CATCH_UP_ELECTIONS * (uint64_t)node->raft.election_timeout)
+        return false;
+    for (unsigned i = 0; i < node->raft.configuration.n; i++) {
+        uint64_t id = node->raft.configuration.servers[i].id;
+        if (id != node->raft.id && match_index(node, id) == 0 && report_of(node, id).answers)
+            return true;
+    }
+    return false;
+}
+
 static void choose_successor(struct raft_node *node, uint64_t now_ms)
 {
     struct leadership *leadership = &node->leadership;
@@ -237,9 +251,11 @@ static void choose_successor(struct raft_node *node, uint64_t now_ms)
     if (leadership->changing || !leadership->settled)
         return;
     bool should_go = leadership->forgetful != 0 || health_is_unfit(shard);
+    bool may_rotate = !awaits_member(node, now_ms);
     pthread_mutex_lock(&shard->mutex);
     uint64_t wanted = shard->wishes.transfer_id;
-    if (wanted == 0 && (shard->wishes.rotate || should_go) && now_ms >= leadership->since_ms + ROTATION_INTERVAL_MS)
+    if (wanted == 0 && ((shard->wishes.rotate && may_rotate) || should_go) &&
+        now_ms >= leadership->since_ms + ROTATION_INTERVAL_MS)
         wanted = ANY_VOTER;
     if (wanted != 0) {
         shard->wishes.transfer_id = 0;

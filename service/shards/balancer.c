@@ -23,7 +23,7 @@ static void tell_moves(const struct layout *before, const struct layout *after)
     for (unsigned id = 1; id <= after->shard_count; id++) {
         const struct layout_shard *place = &after->shards[id];
         for (unsigned i = 0; place->takes_names && i < place->wanted_count; i++) {
-            if (!layout_wants(&before->shards[id], place->wanted[i]))
+            if (before->shards[id].wanted_count > 0 && !layout_wants(&before->shards[id], place->wanted[i]))
                 say(SAY_INFO, "placing a copy of shard %u on node %" PRIu64, id, place->wanted[i]);
         }
     }

@@ -20,9 +20,9 @@
 #define OPEN_FOLDERS_MAX 8
 
 /* See "Files" in docs/internals/format.md. Anything else in the data directory is not the shard's. */
-static const char *const log_files[] = {"catalog*",     "cursors",     "queue.state*", "notes*",
-                                        "acknowledged", "segment-*",   "journal*",     "mark*",
-                                        ".rollback*",   ".incoming-*", ".point",       ".history*"};
+static const char *const log_files[] = {
+    "catalog", "cursors", "queue.state", "notes",       "acknowledged", "segment-????????????????",
+    "journal", "mark",    ".rollback",   ".incoming-*", ".point",       ".history"};
 
 static bool has_file(const char *dir, const char *name)
 {
@@ -64,7 +64,9 @@ void replica_files_examine(const char *dir, uint64_t id, struct replica_files *f
 static bool is_log_file(const char *name)
 {
     for (size_t i = 0; i < sizeof log_files / sizeof log_files[0]; i++) {
-        if (fnmatch(log_files[i], name, 0) == 0)
+        char rewrite[NAME_BYTES];
+        (void)snprintf(rewrite, sizeof rewrite, "%s.new", log_files[i]);
+        if (fnmatch(log_files[i], name, 0) == 0 || strcmp(rewrite, name) == 0)
             return true;
     }
     return false;

@@ -5,6 +5,9 @@ subdir('core')
 subdir('consumer')
 subdir('router')
 subdir('replica')
+if have_cluster
+  subdir('shards')
+endif
 if get_option('mount') and get_option('tools')
   subdir('tcp')
   if have_cluster
