@@ -384,6 +384,7 @@ enum walrus_code walrus_namespace_create(struct walrus_log *log, const char *nam
 /* Durable on return. WALRUS_E_NOT_EMPTY while anything is in it. */
 enum walrus_code walrus_namespace_remove(struct walrus_log *log, const char *name, struct walrus_error *error);
 
+/* The most partitions that one namespace can have. */
 #define WALRUS_PARTITIONS_MAX 10000U
 
 /*

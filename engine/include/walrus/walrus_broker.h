@@ -46,6 +46,7 @@ enum walrus_code walrus_append_once(struct walrus_topic *topic, struct walrus_nu
 
 /* ---- committed offsets ------------------------------------------------------------------------------------------- */
 
+/* The limit of a commit's text, in bytes. */
 #define WALRUS_COMMIT_TEXT_MAX 4096U
 
 struct walrus_commit {
@@ -67,6 +68,7 @@ enum walrus_code walrus_offsets_commit(struct walrus_log *log, const char *group
                                        const struct walrus_commit *commits, size_t count, bool *keeps_more,
                                        struct walrus_error *error);
 
+/* A committed offset, and its text with a final NUL. */
 struct walrus_offset {
     int64_t offset;
     char text[WALRUS_COMMIT_TEXT_MAX + 1];
@@ -101,6 +103,7 @@ enum walrus_code walrus_groups_expire(struct walrus_log *log, uint32_t idle_ms,
 /* Remembers the highest `epoch` durably. WALRUS_E_EXISTS for a lower one, except 0, which always passes. */
 enum walrus_code walrus_coordinator_fence(struct walrus_log *log, uint64_t epoch, struct walrus_error *error);
 
+/* The limit of a broker's address, in bytes. */
 #define WALRUS_BROKER_ADDRESS_MAX 300U
 
 /*
