@@ -387,8 +387,9 @@ enum walrus_code service_open_local(const struct walrus_options *options, struct
 {
     struct walrus_log *log;
     char marker[PATH_MAX];
-    if (options != NULL && options->data_dir != NULL &&
-        snprintf(marker, sizeof marker, "%s/" SHARDED_MARKER, options->data_dir) < PATH_MAX &&
+    if (options == NULL || options->data_dir == NULL)
+        return service_fail(error, WALRUS_E_INVALID, EINVAL, "cannot open a log: no directory given");
+    if (snprintf(marker, sizeof marker, "%s/" SHARDED_MARKER, options->data_dir) < PATH_MAX &&
         access(marker, F_OK) == 0)
         return service_fail(
             error, WALRUS_E_INVALID, EINVAL,

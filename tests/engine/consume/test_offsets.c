@@ -52,6 +52,7 @@ static void one_sync_commits_many_topics(void **state)
         expect_offset(commits[i].topic, i == 0 ? 3 : 2, "");
         walrus_topic_close(commits[i].topic);
     }
+    temp_log_close(temp);
 }
 
 static struct walrus_cursor *cursor_of_group(struct walrus_topic *topic)
@@ -103,6 +104,7 @@ static void a_text_lasts_until_the_cursor_moves(void **state)
     FAILS(WALRUS_E_INVALID, commit(topic, "a/b", 1, ""));
     walrus_entries_free(&entries);
     walrus_topic_close(topic);
+    temp_log_close(temp);
 }
 
 static void count_group(const char *group, void *count)
@@ -145,6 +147,7 @@ static void idle_groups_expire(void **state)
     OK(walrus_broker_digest(temp->log, &digest, &failure));
     assert_int_equal(digest, 0);
     (void)walrus_stamp_use(NULL);
+    temp_log_close(temp);
 }
 
 static void leases_end_by_the_stamp(void **state)
@@ -171,6 +174,7 @@ static void leases_end_by_the_stamp(void **state)
     assert_int_equal(first, 0);
     (void)walrus_stamp_use(NULL);
     walrus_topic_close(topic);
+    temp_log_close(temp);
 }
 
 /* ---- threads ---- */
@@ -214,6 +218,7 @@ static void commits_and_handles_take_turns(void **state)
     for (int i = 0; i < 2; i++)
         assert_int_equal(pthread_join(rivals[i].thread, NULL), 0);
     walrus_topic_close(topic);
+    temp_log_close(temp);
 }
 
 /* ---- crashes ---- */
@@ -337,6 +342,7 @@ static void the_notes_stay_small(void **state)
     assert_in_range(file_size(temp, "notes"), WALRUS_COMMIT_TEXT_MAX, 80000);
     expect_offset(topic, 99 % ENTRIES, text + 1);
     walrus_topic_close(topic);
+    temp_log_close(temp);
 }
 
 static void damaged_notes_never_move_a_cursor(void **state)

@@ -1,5 +1,7 @@
 /* test_producers.c - walrus_append_once(): the rules, the bounds, and a power cut or a disk error at every operation.
  */
+#include <pthread.h>
+
 #include <walrus/walrus_broker.h>
 #include <walrus/walrus_metadata.h>
 #include <walrus/walrus_replica.h>
@@ -59,6 +61,7 @@ static void the_last_five_batches_are_known(void **state)
     assert_int_equal(info_of(topic).last_error, WALRUS_OK);
     walrus_topic_close(other);
     walrus_topic_close(topic);
+    temp_log_close(temp);
 }
 
 static int find_producer(const struct walrus_item *item, void *context)
@@ -98,6 +101,7 @@ static void a_repeat_waits_for_the_first_batch(void **state)
     expect(produce(topic, (struct walrus_producer){7, 0, 0}, 2, WALRUS_DURABLE), true, 0);
     assert_int_equal(info_of(topic).durable_sequence, 2);
     walrus_topic_close(topic);
+    temp_log_close(temp);
 }
 
 static void idle_producers_are_forgotten(void **state)
@@ -123,6 +127,7 @@ static void idle_producers_are_forgotten(void **state)
     assert_false(PRODUCE(topic, 1, 1, 0, 50).is_repeat);
     (void)walrus_stamp_use(NULL);
     walrus_topic_close(topic);
+    temp_log_close(temp);
 }
 
 static void damaged_notes_are_reported_and_not_believed(void **state)
@@ -148,6 +153,43 @@ static void damaged_notes_are_reported_and_not_believed(void **state)
     temp_log_close(temp);
     check_log(temp, &checked);
     assert_int_equal(checked.summary.damaged, 0);
+}
+
+/* ---- threads ---- */
+
+#define THREAD_BATCHES 1500U
+
+/* All threads are the same producer, and send the same batches. One that falls too far behind is refused. */
+static void *produce_all(void *topic)
+{
+    for (uint32_t i = 0; i < THREAD_BATCHES; i++) {
+        struct outcome outcome =
+            produce(topic, (struct walrus_producer){9, 0, 2 * i}, 2, i % 8 == 0 ? WALRUS_DURABLE : 0);
+        REQUIRE(outcome.code == WALRUS_E_RANGE || (outcome.code == WALRUS_OK && outcome.sequence == UINT64_C(2) * i));
+    }
+    return NULL;
+}
+
+static void retries_race_with_marks_and_trims(void **state)
+{
+    struct temp_log *temp = *state;
+    pthread_t threads[3];
+    memory_disk_knobs(temp->disk)->threads = true;
+    temp->options.block_bytes_max = 4096;
+    temp->options.segment_bytes = 65536;
+    temp->options.mark_bytes = 262144;
+    temp->options.retention = (struct walrus_retention){WALRUS_RETAIN_BYTES, 100};
+    temp_log_open(temp);
+    struct walrus_topic *topic = line_topic(temp, "t");
+    for (size_t i = 0; i < 3; i++)
+        assert_int_equal(pthread_create(&threads[i], NULL, produce_all, topic), 0);
+    for (int i = 0; i < 50; i++)
+        OK(walrus_topic_trim(topic, info_of(topic).next_sequence, &failure));
+    for (size_t i = 0; i < 3; i++)
+        assert_int_equal(pthread_join(threads[i], NULL), 0);
+    assert_int_equal(info_of(topic).next_sequence, 2 * THREAD_BATCHES);
+    walrus_topic_close(topic);
+    temp_log_close(temp);
 }
 
 /* ---- crashes: two producers take turns, and batch n has 1 + n % 3 entries ---- */
@@ -273,6 +315,7 @@ int main(void)
         LOG_TEST(a_repeat_waits_for_the_first_batch),
         LOG_TEST(idle_producers_are_forgotten),
         LOG_TEST(damaged_notes_are_reported_and_not_believed),
+        LOG_TEST(retries_race_with_marks_and_trims),
         LOG_TEST(a_power_cut_keeps_batches_with_their_numbers),
         LOG_TEST(a_disk_error_keeps_batches_with_their_numbers),
     };
