@@ -8,27 +8,36 @@
 
 #include <errno.h>
 #include <inttypes.h>
+#include <poll.h>
 #include <signal.h>
 #include <string.h>
 #include <sysexits.h>
+#include <unistd.h>
 
+#include "fs/ops/fs_interim.h"
 #include "fs/process/workers.h"
 #include "fs/reclaim.h"
+#include "fs/revive/ledger.h"
 #include "fs/transport/requester.h"
 #include "service/base/clock.h"
 #include "service/base/say.h"
+#include "service/core/handover.h"
 #include "service/net/credential.h"
 #include "service/report/prometheus.h"
 #include "service/router/remote_router.h"
 
 /* How long calls still wait once the daemon stops, and how long its own chores wait for a node. */
 #define GRACE_MS 2000
+#define RETRY_MS 100
+
+_Static_assert(sizeof(struct client_identity) <= sizeof ledger_header()->client, "the ledger has room");
 
 /* A daemon serves one log, so it has one of these. */
 static struct remote {
     struct link_key *key;
     uint64_t timeout_ms;
-    _Atomic uint64_t stopped_ms; /* when a waiting thread first saw that the daemon stops */
+    _Atomic uint64_t stopped_ms;     /* when a waiting thread first saw that the daemon stops */
+    struct client_identity identity; /* without a ledger */
 } remote;
 
 static bool is_enabled(const struct fs_options *options)
@@ -110,6 +119,11 @@ static void tell(void *context, const char *text)
     report_note("%s", text);
 }
 
+static struct client_identity *identity(void)
+{
+    return ledger_header() != NULL ? (struct client_identity *)ledger_header()->client : &remote.identity;
+}
+
 static enum walrus_code open_service(struct server *server, struct service **service, struct walrus_error *error)
 {
     const struct client_config config = {.url = server->options->data_dir,
@@ -119,8 +133,51 @@ static enum walrus_code open_service(struct server *server, struct service **ser
                                          .tell = tell,
                                          .context = server,
                                          .hears_changes = true,
-                                         .renews_session = true};
+                                         .renews_session = true,
+                                         .identity = identity()};
     return service_open_client(&config, service, error);
+}
+
+/* ---- continuing a mount ---- */
+
+/* The signals are blocked, and nothing waits for them until the log is open. True also if the mount is gone. */
+static bool must_end(int device_fd, int predecessor_fd)
+{
+    struct pollfd ends[] = {{.fd = device_fd}, {.fd = predecessor_fd, .events = POLLRDHUP}};
+    sigset_t pending;
+    return poll(ends, 2, RETRY_MS) > 0 ||
+           (sigpending(&pending) == 0 && (sigismember(&pending, SIGTERM) == 1 || sigismember(&pending, SIGINT) == 1));
+}
+
+enum walrus_code remote_take_over(struct server *server, const struct remote_takeover *takeover,
+                                  struct walrus_error *error)
+{
+    int device_fd = handover_fd(handover_first(takeover->state, "transport"), "device");
+    struct interim *interim = takeover->is_revival ? interim_start(device_fd, remote.timeout_ms) : NULL;
+    enum walrus_code code;
+    for (bool has_told = false; (code = open_service(server, &server->service, error)) != WALRUS_OK; has_told = true) {
+        if (takeover->may_fail || code == WALRUS_E_PERMISSION || must_end(device_fd, takeover->predecessor_fd)) {
+            break;
+        }
+        if (!has_told) {
+            takeover->waits(takeover->context);
+            report("%s: waiting for a node before the mount goes on: %s", server->options->mountpoint, error->message);
+        }
+    }
+    interim_stop(interim);
+    if (device_fd >= 0) {
+        close(device_fd);
+    }
+    return code;
+}
+
+/* ---- reports ---- */
+
+bool remote_is_connected(struct server *server)
+{
+    struct client_status status;
+    remote_router_status(server->service, &status);
+    return status.node[0] != '\0';
 }
 
 static void add_value(struct buffer *text, const char *name, const char *help, uint64_t value)
@@ -141,12 +198,11 @@ static void add_metrics(struct server *server, struct buffer *text)
 
 static bool is_healthy(struct server *server, struct buffer *problem)
 {
-    struct client_status status;
-    remote_router_status(server->service, &status);
-    if (status.node[0] == '\0') {
+    bool is_connected = remote_is_connected(server);
+    if (!is_connected) {
         buffer_printf(problem, "this remote mount cannot reach any node");
     }
-    return status.node[0] != '\0';
+    return is_connected;
 }
 
 static void finish(struct server *server)
@@ -157,6 +213,7 @@ static void finish(struct server *server)
 
 const struct extension remote_extension = {
     .name = "a remote log",
+    .allows_successor = true,
     .options = (const char *const[]){"credential", "remote_timeout", NULL},
     .is_enabled = is_enabled,
     .check_build = check_options,

@@ -117,7 +117,8 @@ void op_ioctl(fuse_req_t req, fuse_ino_t node_id, unsigned command, void *addres
 {
     (void)address;
     (void)flags;
-    if (command != REQUEST_FILE_IOCTL || input_size != sizeof(struct request_frame) || output_size != input_size) {
+    if ((command != REQUEST_FILE_IOCTL && command != REQUEST_FILE_DAEMON_IOCTL) ||
+        input_size != sizeof(struct request_frame) || output_size != input_size) {
         fuse_reply_err(req, ENOTTY);
         return;
     }
@@ -127,7 +128,7 @@ void op_ioctl(fuse_req_t req, fuse_ino_t node_id, unsigned command, void *addres
     } else if (request != NULL) {
         request->data = input;
         request->requester.cannot_repeat = true;
-        operation_run(request, file_requests_ioctl);
+        operation_run(request, command == REQUEST_FILE_IOCTL ? file_requests_ioctl : file_requests_ask_daemon);
     }
 }
 
