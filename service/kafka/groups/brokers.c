@@ -50,6 +50,12 @@ size_t kafka_brokers_list(struct service *service, struct kafka_broker *brokers)
     return list.count;
 }
 
+size_t kafka_brokers_count(struct service *service)
+{
+    struct kafka_broker brokers[KAFKA_BROKERS_MAX];
+    return kafka_brokers_list(service, brokers);
+}
+
 bool kafka_brokers_coordinator(struct service *service, struct kafka_broker *coordinator)
 {
     struct broker_list list = {.brokers = coordinator, .capacity = 1, .wants_coordinator = true};

@@ -11,6 +11,8 @@ enum walrus_code kafka_brokers_announce(const struct kafka_site *site, uint32_t 
 /* Fills up to KAFKA_BROKERS_MAX live brokers in the order of their ids, and returns how many. */
 size_t kafka_brokers_list(struct service *service, struct kafka_broker *brokers);
 
+size_t kafka_brokers_count(struct service *service);
+
 /* False if no live broker is the coordinator. */
 bool kafka_brokers_coordinator(struct service *service, struct kafka_broker *coordinator);
 

@@ -5,6 +5,7 @@
 #include "service/core/broker.h"
 #include "service/kafka/groups/calls.h"
 #include "service/kafka/wire/topics.h"
+#include "service/router/router.h"
 
 struct partition {
     struct walrus_slice topic;
@@ -184,28 +185,48 @@ static enum kafka_error error_of_commit(struct visit *visit, enum walrus_code co
     return code == WALRUS_E_BUSY ? KAFKA_E_UNKNOWN_MEMBER_ID : for_commit(kafka_error_of(code));
 }
 
-static enum kafka_error store(struct visit *visit, struct partition_list *list, size_t text_bytes)
+static bool is_on_shard(const struct partition *partition, uint64_t shard)
+{
+    return partition->error == KAFKA_E_NONE && router_topic_shard(partition->opened) == shard;
+}
+
+/* `commits` and `texts` have room for the whole list. */
+static void store_on_shard(struct visit *visit, struct partition_list *list, uint64_t shard,
+                           struct service_commit *commits, char *texts)
 {
     struct walrus_error failure;
-    struct service_commit *commits = calloc(1, list->count * sizeof *commits + text_bytes + 1);
     size_t count = 0;
-    if (commits == NULL)
-        return KAFKA_E_COORDINATOR_NOT_AVAILABLE;
-    char *texts = (char *)(commits + list->count);
     for (size_t i = 0; i < list->count; i++) {
         const struct partition *partition = &list->items[i];
-        if (partition->error != KAFKA_E_NONE)
+        if (!is_on_shard(partition, shard))
             continue;
         commits[count++] = (struct service_commit){partition->opened, partition->offset,
                                                    .text = slice_copy_to(&texts, partition->text).data};
-        texts++;
+        *texts++ = '\0';
     }
-    if (count > 0 && service_offsets_commit(visit->groups->site->service, visit->entry->name, visit->epoch, commits,
-                                            count, &failure) != WALRUS_OK)
+    if (service_offsets_commit(visit->groups->site->service, visit->entry->name, visit->epoch, commits, count,
+                               &failure) != WALRUS_OK)
         kafka_log_refusal(visit->request, "group '%s': %s", visit->entry->name, failure.message);
     for (size_t i = 0, next = 0; i < list->count; i++) {
-        if (list->items[i].error == KAFKA_E_NONE)
+        if (is_on_shard(&list->items[i], shard))
             list->items[i].error = error_of_commit(visit, commits[next++].code);
+    }
+}
+
+/* A mutation cannot span shards, so each shard gets one. */
+static enum kafka_error store(struct visit *visit, struct partition_list *list, size_t text_bytes)
+{
+    bool is_done[SHARDS_MAX + 1] = {0};
+    struct service_commit *commits = malloc(list->count * sizeof *commits + text_bytes + 1);
+    if (commits == NULL)
+        return KAFKA_E_COORDINATOR_NOT_AVAILABLE;
+    for (size_t i = 0; i < list->count; i++) {
+        if (list->items[i].error != KAFKA_E_NONE)
+            continue;
+        uint64_t shard = router_topic_shard(list->items[i].opened);
+        if (!is_done[shard])
+            store_on_shard(visit, list, shard, commits, (char *)(commits + list->count));
+        is_done[shard] = true;
     }
     free(commits);
     return KAFKA_E_NONE;

@@ -1,14 +1,13 @@
 /*
- * calls_fetch.c - OffsetFetch. A consumer that is wrongly told "no offset" skips or repeats entries. So the answer
- * comes from one current listing of the group's cursors, is matched by name without a lookup, and any failure is an
- * error.
+ * calls_fetch.c - OffsetFetch. A consumer that is wrongly told "no offset" skips or repeats entries. So every read here
+ * is current, and any failure is an error that clients retry.
  */
-#include <stdio.h>
 #include <stdlib.h>
 
 #include "service/core/broker.h"
 #include "service/kafka/groups/calls.h"
 #include "service/kafka/wire/topics.h"
+#include "service/router/router.h"
 
 struct row {
     int64_t offset;
@@ -21,7 +20,7 @@ struct row {
 
 struct listing {
     struct buffer memory;
-    struct row **rows; /* by file */
+    struct row **rows;
     size_t count;
 };
 
@@ -47,36 +46,6 @@ static int add_row(const struct service_offset *offset, void *context)
     return 0;
 }
 
-static int compare_files(const void *left, const void *right)
-{
-    return strcmp((*(struct row *const *)left)->file, (*(struct row *const *)right)->file);
-}
-
-static int compare_with_file(const void *file, const void *row)
-{
-    return strcmp(file, (*(struct row *const *)row)->file);
-}
-
-static enum kafka_error list_offsets(struct kafka_groups *groups, const struct kafka_request *request,
-                                     struct walrus_slice name, struct listing *listing)
-{
-    struct visit visit;
-    struct walrus_error failure;
-    enum kafka_error error = visit_begin(&visit, groups, request, name, RIGHT_READ);
-    if (error != KAFKA_E_NONE)
-        return error;
-    pthread_rwlock_wrlock(&visit.entry->turn);
-    enum walrus_code code = visit_fence(&visit, &failure);
-    if (code == WALRUS_OK)
-        code = service_offsets_list(groups->site->service, visit.entry->name, NULL, add_row, listing, &failure);
-    pthread_rwlock_unlock(&visit.entry->turn);
-    error = listing->memory.failed ? KAFKA_E_COORDINATOR_NOT_AVAILABLE : visit_error(&visit, code, &failure);
-    visit_end(&visit);
-    if (listing->count > 0)
-        qsort(listing->rows, listing->count, sizeof(struct row *), compare_files);
-    return error;
-}
-
 static void free_listing(struct listing *listing)
 {
     for (size_t i = 0; i < listing->count; i++)
@@ -84,9 +53,9 @@ static void free_listing(struct listing *listing)
     buffer_free(&listing->memory);
 }
 
-static bool may_see(const struct kafka_request *request, const struct row *row)
+static bool may_see(const struct kafka_request *request, const char *file)
 {
-    return kafka_may(request, READ_OPERATION(QUERY_LIST), &(struct mutation){.name = row->file});
+    return kafka_may(request, READ_OPERATION(QUERY_LIST), &(struct mutation){.name = file});
 }
 
 static void put_partition(struct kafka_request *request, int32_t index, const struct row *row, enum kafka_error error)
@@ -103,45 +72,80 @@ static void put_partition(struct kafka_request *request, int32_t index, const st
 
 /* ---- the partitions that the request names ----------------------------------------------------------------------- */
 
-static const struct row *find_file(const struct listing *listing, const char *file)
+struct reading {
+    struct visit *visit;
+    enum kafka_error error; /* of the group; once it is set, nothing more is read */
+    bool is_fenced[SHARDS_MAX + 1];
+};
+
+/*
+ * After the fence, the shard takes no commit of a former coordinator. The fence also follows every commit of this node
+ * that has timed out. So no commit that the caller's answer lacks can arrive later.
+ */
+static enum walrus_code fence(struct reading *reading, struct service_topic *topic, struct walrus_error *error)
 {
-    struct row **found = listing->count > 0
-                             ? bsearch(file, listing->rows, listing->count, sizeof(struct row *), compare_with_file)
-                             : NULL;
-    return found != NULL ? *found : NULL;
+    bool *is_fenced = &reading->is_fenced[router_topic_shard(topic)];
+    if (*is_fenced || reading->visit->epoch == 0)
+        return WALRUS_OK;
+    *is_fenced = true;
+    return service_offsets_fence(topic, reading->visit->epoch, error);
 }
 
-/* A name is a file or a directory, so at most one of the two forms has a cursor. */
-static const struct row *find_partition(const struct listing *listing, const char *topic, int32_t index)
+/* Finds no row for a partition that does not exist. Returns the partition's own error. */
+static enum kafka_error read_partition(struct reading *reading, const struct kafka_topic *topic, int32_t index,
+                                       struct listing *found)
 {
-    char file[WALRUS_NAME_MAX + 16];
-    const struct row *row = index == 0 ? find_file(listing, topic) : NULL;
-    (void)snprintf(file, sizeof file, "%s/%d", topic, (int)index);
-    return row != NULL ? row : find_file(listing, file);
+    const struct kafka_request *request = reading->visit->request;
+    struct service *service = request->site->service;
+    char file[WALRUS_NAME_MAX + 1];
+    struct walrus_error failure;
+    struct walrus_node node;
+    struct service_topic *opened = NULL;
+    enum kafka_error error = kafka_partition_name(topic, index, file);
+    if (error == KAFKA_E_UNKNOWN_TOPIC_OR_PARTITION || error == KAFKA_E_INVALID_TOPIC)
+        return KAFKA_E_NONE;
+    if (error == KAFKA_E_NONE && !may_see(request, file))
+        return KAFKA_E_TOPIC_AUTHORIZATION_FAILED;
+    if (error == KAFKA_E_NONE)
+        error = kafka_partition_open(request, topic, index, &opened);
+    if (error == KAFKA_E_UNKNOWN_TOPIC_OR_PARTITION &&
+        service_lookup_current(service, file, &node, NULL) == WALRUS_E_NOT_FOUND)
+        return KAFKA_E_NONE;
+    if (error != KAFKA_E_NONE)
+        return reading->error = KAFKA_E_COORDINATOR_NOT_AVAILABLE;
+    enum walrus_code code = fence(reading, opened, &failure);
+    if (code == WALRUS_OK)
+        code = service_offsets_list(service, reading->visit->entry->name, opened, add_row, found, &failure);
+    service_topic_close(opened);
+    reading->error =
+        found->memory.failed ? KAFKA_E_COORDINATOR_NOT_AVAILABLE : visit_error(reading->visit, code, &failure);
+    return reading->error;
 }
 
-static void put_named(struct kafka_request *request, struct kafka_reader *in, int32_t topics,
-                      const struct listing *listing, enum kafka_error error)
+static enum kafka_error put_named(struct visit *visit, struct kafka_request *request, struct kafka_reader *in,
+                                  int32_t topics, enum kafka_error error)
 {
-    char topic[WALRUS_NAME_MAX + 1];
+    struct reading reading = {.visit = visit, .error = error};
+    struct kafka_topic topic = {0};
     kafka_put_array(&request->out, topics);
-    for (; topics > 0; topics--) {
+    for (; topics > 0 && !request->out.buffer->failed; topics--) {
         struct walrus_slice name = not_null(kafka_get_string(in));
-        bool is_usable = error == KAFKA_E_NONE && kafka_copy_string(name, topic, sizeof topic);
         int32_t count = get_count(in);
+        if (reading.error == KAFKA_E_NONE)
+            (void)kafka_topic_find(request, name, &topic);
         kafka_put_string(&request->out, name);
         kafka_put_array(&request->out, count);
         for (; count > 0; count--) {
+            struct listing found = {0};
             int32_t index = kafka_get_i32(in);
-            const struct row *row = is_usable ? find_partition(listing, topic, index) : NULL;
-            if (row != NULL && !may_see(request, row))
-                put_partition(request, index, NULL, KAFKA_E_TOPIC_AUTHORIZATION_FAILED);
-            else
-                put_partition(request, index, row, error);
+            error = reading.error != KAFKA_E_NONE ? reading.error : read_partition(&reading, &topic, index, &found);
+            put_partition(request, index, error == KAFKA_E_NONE && found.count > 0 ? found.rows[0] : NULL, error);
+            free_listing(&found);
         }
         kafka_get_tags(in);
         kafka_put_tags(&request->out);
     }
+    return reading.error;
 }
 
 /* ---- all partitions ---------------------------------------------------------------------------------------------- */
@@ -161,7 +165,7 @@ static int compare_partitions(const void *left, const void *right)
     return order != 0 ? order : (a->partition > b->partition) - (a->partition < b->partition);
 }
 
-static enum kafka_error put_all(struct kafka_request *request, struct listing *listing, enum kafka_error error)
+static enum kafka_error put_rows(struct kafka_request *request, struct listing *listing, enum kafka_error error)
 {
     struct row **rows = listing->rows;
     size_t count = 0;
@@ -171,7 +175,7 @@ static enum kafka_error put_all(struct kafka_request *request, struct listing *l
             kafka_partition_of(request->site->service, rows[i]->file, &rows[i]->topic_length, &rows[i]->partition);
         if (found != KAFKA_E_NONE && found != KAFKA_E_UNKNOWN_TOPIC_OR_PARTITION)
             error = KAFKA_E_COORDINATOR_NOT_AVAILABLE;
-        rows[i]->is_listed = found == KAFKA_E_NONE && may_see(request, rows[i]);
+        rows[i]->is_listed = found == KAFKA_E_NONE && may_see(request, rows[i]->file);
         count += rows[i]->is_listed;
     }
     if (error != KAFKA_E_NONE)
@@ -192,27 +196,45 @@ static enum kafka_error put_all(struct kafka_request *request, struct listing *l
     return error;
 }
 
+/* For tools that look at a group. A consumer names its partitions, so this needs no fence. */
+static enum kafka_error put_all(struct visit *visit, struct kafka_request *request, enum kafka_error error)
+{
+    struct listing listing = {0};
+    struct walrus_error failure;
+    if (error == KAFKA_E_NONE) {
+        enum walrus_code code =
+            service_offsets_list(request->site->service, visit->entry->name, NULL, add_row, &listing, &failure);
+        error = listing.memory.failed ? KAFKA_E_COORDINATOR_NOT_AVAILABLE : visit_error(visit, code, &failure);
+    }
+    error = put_rows(request, &listing, error);
+    free_listing(&listing);
+    return error;
+}
+
 /* ---- the request ------------------------------------------------------------------------------------------------- */
 
 static void answer_group(struct kafka_groups *groups, struct kafka_request *request, struct kafka_reader *in)
 {
-    struct listing listing = {0};
+    struct visit visit;
     struct walrus_slice name = not_null(kafka_get_string(in));
     int32_t topics = kafka_get_array(in);
-    enum kafka_error error = list_offsets(groups, request, name, &listing);
+    enum kafka_error error = visit_begin(&visit, groups, request, name, RIGHT_READ);
+    bool has_visit = error == KAFKA_E_NONE;
+    if (has_visit) { /* waits for the commits that the group has accepted */
+        pthread_rwlock_wrlock(&visit.entry->turn);
+        pthread_rwlock_unlock(&visit.entry->turn);
+    }
     if (request->version >= 8)
         kafka_put_string(&request->out, name);
-    if (topics >= 0)
-        put_named(request, in, topics, &listing, error);
-    else
-        error = put_all(request, &listing, error);
+    error = topics >= 0 ? put_named(&visit, request, in, topics, error) : put_all(&visit, request, error);
+    if (has_visit)
+        visit_end(&visit);
     if (request->version >= 2)
         put_error(request, error);
     if (request->version >= 8) {
         kafka_get_tags(in);
         kafka_put_tags(&request->out);
     }
-    free_listing(&listing);
 }
 
 static void skip_group(struct kafka_request *request)

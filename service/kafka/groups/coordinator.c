@@ -192,7 +192,6 @@ static enum walrus_code set_lease(struct visit *visit, uint32_t lease_ms, struct
     if (code == SERVICE_E_FENCED)
         resign_locked(groups, visit->epoch);
     if (visit->epoch == groups->epoch && code == WALRUS_OK) {
-        groups->fenced_epoch = visit->epoch;
         visit->entry->is_reserved = lease_ms > 0;
         visit->entry->renew_ms = start_ms + RESERVE_EVERY_MS;
     } else if (lease_ms == 0) {
@@ -225,15 +224,6 @@ void visit_release(struct visit *visit)
     pthread_mutex_unlock(&visit->groups->mutex);
     if (is_due)
         (void)set_lease(visit, 0, NULL);
-}
-
-/* A reservation reaches every shard with the epoch, so ending one that does not exist is a fence. */
-enum walrus_code visit_fence(struct visit *visit, struct walrus_error *error)
-{
-    pthread_mutex_lock(&visit->groups->mutex);
-    bool is_fenced = visit->groups->fenced_epoch >= visit->epoch;
-    pthread_mutex_unlock(&visit->groups->mutex);
-    return is_fenced ? WALRUS_OK : set_lease(visit, 0, error);
 }
 
 /* ---- threads ----------------------------------------------------------------------------------------------------- */
@@ -355,7 +345,8 @@ static void *run_announcer(void *context)
                                         code == WALRUS_OK ? GROUP_NEVER : monotonic_ms() + ANNOUNCE_AGAIN_MS));
     }
     pthread_mutex_unlock(&groups->mutex);
-    if (code == WALRUS_OK) /* so that clients need not wait for the end of the lease */
+    /* Clients then need not wait for the end of the lease. The last broker would only wait for a majority. */
+    if (code == WALRUS_OK && kafka_brokers_count(groups->site->service) > 1)
         (void)kafka_brokers_announce(groups->site, 0, &epoch, NULL);
     return NULL;
 }

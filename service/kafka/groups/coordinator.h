@@ -19,7 +19,7 @@ struct group_entry {
     char name[WALRUS_NAME_COMPONENT_MAX + 1];
     /*
      * Commits share the turn from their check until they are stored. Whatever reads the offsets or changes the
-     * reservation holds it alone, so a partition's next owner sees every commit of its former owner.
+     * reservation takes it alone, so a partition's next owner sees every commit of its former owner.
      */
     pthread_rwlock_t turn;
     /* The mutex guards the rest. */
@@ -44,7 +44,6 @@ struct kafka_groups {
     struct group_entry *entries;
     uint64_t epoch;        /* 0 on a single server, and on a node that is not the coordinator */
     uint64_t lease_end_ms; /* this node coordinates until then */
-    uint64_t fenced_epoch; /* every shard has seen this epoch */
     uint64_t timer_due_ms; /* the earliest due_ms of a group */
     bool must_resign;      /* the epoch is of no more use */
     bool has_keeper_work;  /* a group has become empty */
@@ -81,14 +80,11 @@ void visit_end(struct visit *visit);
 enum kafka_error visit_lock(struct visit *visit);
 void visit_unlock(struct visit *visit);
 
-/* The three calls below need the turn, held alone. This one keeps the mount's consumers out. BUSY: they came first. */
+/* The two calls below need the turn, held alone. This one keeps the mount's consumers out. BUSY: they came first. */
 enum walrus_code visit_reserve(struct visit *visit, struct walrus_error *error);
 
 /* Ends the reservation if the group has no members. */
 void visit_release(struct visit *visit);
-
-/* Makes sure that no shard still takes the commits of a former coordinator. */
-enum walrus_code visit_fence(struct visit *visit, struct walrus_error *error);
 
 /* The group's error for the result of a call of the service. It gives up the epoch if the log has refused that. */
 enum kafka_error visit_error(struct visit *visit, enum walrus_code code, const struct walrus_error *error);

@@ -60,8 +60,8 @@ class Coordinator(unittest.TestCase):
         wire.start("OffsetCommit", **caller, topics=[dict(name="t", partitions=[dict(index=0, offset=6)])])
         new = self.coordinator(self.others(old))
         second = self.wire(new)
-        self.assertEqual(wait_until(lambda: isinstance(rows := second.offsets("g"), list) and rows, "the offsets come"),
-                         [("t", 0, 5, "text")])
+        rows = wait_until(lambda: isinstance(rows := second.offsets("g", ("t", 0)), list) and rows, "the offsets come")
+        self.assertEqual(rows, [("t", 0, 5, "text")])
         self.assertEqual(second.ask("Heartbeat", **caller)["error"], rig.UNKNOWN_MEMBER)
         self.commit(second, 9, **second.form("g"))
         old.process.send_signal(signal.SIGCONT)
@@ -79,10 +79,32 @@ class Coordinator(unittest.TestCase):
         # Without a majority, the coordinator's copy may be out of date.
         next(node for node in self.others(new) if node is not last).kill()
         alone = self.wire(last)
-        wait_until(lambda: alone.offsets("g") in (rig.NOT_AVAILABLE, rig.NOT_COORDINATOR), "the node gives no offsets")
+        wait_until(lambda: alone.offsets("g", ("t", 0)) in (rig.NOT_AVAILABLE, rig.NOT_COORDINATOR),
+                   "the node gives no offsets")
         self.assertIn(alone.commit(("t", 0, 1, ""), group="g")[0],
                       (rig.TIMED_OUT, rig.NOT_AVAILABLE, rig.NOT_COORDINATOR))
         last.stop()
+
+    def test_offsets_on_several_shards(self):
+        first = self.nodes[0]
+        first.walrus("cluster", "shards", 3)
+        first.walrus("topic", "create", "p", "--partitions", 6, "--retention", "all")
+        offsets = [("p", index, 100 + index, f"text {index}") for index in range(6)] + [("t", 0, 7, "")]
+        named = [offset[:2] for offset in offsets]
+
+        def ask(question, expected, nodes=self.nodes):
+            """The conversion to shards may outlast a coordinator's lease."""
+            wait_until(lambda: question(self.wire(self.coordinator(nodes))) == expected, f"the answer is {expected}")
+
+        ask(lambda wire: wire.commit(*offsets, group="g"), [0] * 7)
+        ask(lambda wire: wire.offsets("g"), offsets)
+        ask(lambda wire: wire.groups().count("g"), 1)
+        old = self.coordinator(self.nodes)
+        old.stop()
+        rest = self.others(old)
+        ask(lambda wire: wire.offsets("g", *named, ("p", 6)), [*offsets, ("p", 6, -1, "")], rest)
+        ask(lambda wire: wire.delete("g"), 0, rest)
+        ask(lambda wire: wire.offsets("g"), [], rest)
 
 
 if __name__ == "__main__":
