@@ -41,6 +41,8 @@ static int start_workers(struct fs *fs)
     if (status == 0) {
         status = workers_start(&fs->appenders, APPENDERS_MAX);
         if (status == 0) {
+            /* A shard without a majority must not use up the workers of the others. */
+            fs->changers.is_elastic = fs->readers.is_elastic = fs->appenders.is_elastic = service_lookups_wait(fs->log);
             return 0;
         }
         workers_stop(&fs->readers);

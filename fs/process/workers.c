@@ -2,7 +2,10 @@
 
 #include <errno.h>
 
+#include "service/base/clock.h"
+
 #define RELIEF_THREADS_MAX 4096
+#define WATCH_MS 100
 
 static _Thread_local struct workers *own_pool;
 
@@ -34,6 +37,7 @@ static void run_first_locked(struct workers *workers)
         workers->last = NULL;
     }
     workers->queued_count--;
+    workers->begun_count++;
     pthread_mutex_unlock(&workers->mutex);
     work->run(work);
     pthread_mutex_lock(&workers->mutex);
@@ -53,18 +57,48 @@ static void *relief_main(void *argument)
     return NULL;
 }
 
+static bool add_relief_locked(struct workers *workers, void *(*run)(void *argument))
+{
+    pthread_t thread;
+    if (workers->relief_count >= RELIEF_THREADS_MAX || pthread_create(&thread, NULL, run, workers) != 0) {
+        return false;
+    }
+    pthread_detach(thread);
+    workers->relief_count++;
+    return true;
+}
+
+static void *watch_main(void *argument)
+{
+    struct workers *workers = argument;
+    run_anywhere(workers);
+    pthread_mutex_lock(&workers->mutex);
+    while (workers->first != NULL) {
+        unsigned queued = workers->queued_count;
+        unsigned begun_before = workers->begun_count;
+        pthread_mutex_unlock(&workers->mutex);
+        sleep_ms(WATCH_MS);
+        pthread_mutex_lock(&workers->mutex);
+        for (unsigned served = workers->begun_count - begun_before; served < queued; served++) {
+            (void)add_relief_locked(workers, relief_main);
+        }
+    }
+    workers->is_watched = false;
+    workers->relief_count--;
+    pthread_cond_broadcast(&workers->relieved);
+    pthread_mutex_unlock(&workers->mutex);
+    return NULL;
+}
+
 bool workers_relieve(void)
 {
     struct workers *workers = own_pool;
-    pthread_t thread;
     if (workers == NULL) {
         return false;
     }
     pthread_mutex_lock(&workers->mutex);
-    if (workers->queued_count > workers->idle_count && workers->relief_count < RELIEF_THREADS_MAX &&
-        pthread_create(&thread, NULL, relief_main, workers) == 0) {
-        pthread_detach(thread);
-        workers->relief_count++;
+    if (workers->queued_count > workers->idle_count) {
+        (void)add_relief_locked(workers, relief_main);
     }
     pthread_mutex_unlock(&workers->mutex);
     return true;
@@ -138,6 +172,10 @@ void workers_submit(struct workers *workers, struct work *work)
     if (workers->queued_count > workers->idle_count && workers->thread_count < workers->thread_limit) {
         /* Without a further thread the work waits for one of those that are there. */
         (void)add_thread_locked(workers);
+    }
+    if (workers->is_elastic && !workers->is_watched && workers->queued_count > workers->idle_count &&
+        workers->thread_count == workers->thread_limit) {
+        workers->is_watched = add_relief_locked(workers, watch_main);
     }
     pthread_cond_signal(&workers->wanted);
     pthread_mutex_unlock(&workers->mutex);

@@ -27,7 +27,10 @@ struct workers {
     unsigned thread_limit; /* constant, as the next */
     cpu_set_t cpus;        /* where whoever started them may run */
     bool stopping;
-    unsigned relief_count; /* threads of workers_relieve() */
+    bool is_elastic;       /* work that has been queued for 100 ms gets a thread above the limit; set it at the start */
+    bool is_watched;       /* a thread is looking for such work */
+    unsigned begun_count;  /* of works, ever; it wraps */
+    unsigned relief_count; /* threads above the limit, and the one that watches */
     pthread_cond_t relieved;
     pthread_t threads[WORKERS_THREADS_MAX];
     /* during workers_shrink() */

@@ -108,8 +108,24 @@ static void test_work_while_they_go(void **state)
     workers_stop(&workers);
 }
 
+static void test_an_elastic_pool_passes_stuck_work(void **state)
+{
+    (void)state;
+    struct workers workers;
+    struct meeting meetings[3 * THREADS];
+    pthread_barrier_t barrier;
+    pthread_barrier_init(&barrier, NULL, 3 * THREADS + 1);
+    assert_int_equal(workers_start(&workers, THREADS), 0);
+    workers.is_elastic = true;
+    submit_meetings(&workers, meetings, 3 * THREADS, &barrier);
+    pthread_barrier_wait(&barrier);
+    workers_stop(&workers);
+    assert_int_equal(workers.thread_count, THREADS);
+}
+
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_idle_ones_go), cmocka_unit_test(test_work_while_they_go)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(test_idle_ones_go), cmocka_unit_test(test_work_while_they_go),
+                                       cmocka_unit_test(test_an_elastic_pool_passes_stuck_work)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
