@@ -116,6 +116,8 @@ static void publish(struct raft_node *node)
     view->applied_leader = node->applied_leader;
     view->snapshot_index = node->snapshot_index;
     if (new_leader || new_members) {
+        shard->is_quiet = false;
+        shard->applied_ms = monotonic_ms();
         shard->forward_due = true;
         pthread_cond_broadcast(&shard->changed);
         pthread_cond_signal(&shard->to_forward);
@@ -154,6 +156,9 @@ static void turn(struct raft_loop *loop)
         count_silences(loop, now_ms);
         outbox_expire(node->shard->outbox, now_ms);
     }
+    /* libraft keeps the pace of its ticks, so a quiet leader sends a heartbeat at every other one. */
+    unsigned heartbeat_ms = node->raft.election_timeout / HEARTBEATS_PER_ELECTION;
+    raft_set_heartbeat_timeout(&node->raft, heartbeat_ms + (node->shard->is_quiet ? heartbeat_ms / 2 : 0));
     raft_transport_deliver(&node->transport);
     votes_work(node, now_ms);
     raft_hooks_work(node, now_ms);

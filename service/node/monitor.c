@@ -16,6 +16,7 @@
 #define JOINING_INTERVAL_MS 20
 #define STORE_RETRY_MS 1000
 #define QUIET_AFTER_MS 500
+#define QUIET_PROBE_FACTOR 40
 
 /* Asks the peer whose id is in shard->reports[slot]. */
 struct prober {
@@ -132,7 +133,7 @@ static void probe(struct prober *prober, uint64_t id, const char *address)
 /* The directory's reports tell a node which others are alive, so they stay fresh. */
 static uint64_t pause_ms(const struct shard *shard, uint64_t interval_ms)
 {
-    return shard->id == 0 && shard->is_quiet ? 3 * interval_ms : shard_pace_ms(shard, interval_ms);
+    return interval_ms * (!shard->is_quiet ? 1 : shard->id == 0 ? 3 : QUIET_PROBE_FACTOR);
 }
 
 static void *run_prober(void *argument)
@@ -154,8 +155,8 @@ static void *run_prober(void *argument)
         /* A new member votes as soon as the leader has heard that it is ready. */
         const struct roster_member *member = roster_find(&shard->identity.roster, id);
         bool is_joining = member != NULL && !member->is_voter && report->answers;
-        uint64_t interval_ms =
-            is_joining ? JOINING_INTERVAL_MS : shard->config.election_timeout_ms / HEARTBEATS_PER_ELECTION;
+        uint64_t interval_ms = is_joining ? (shard_has_siblings(shard) ? 4 : 1) * JOINING_INTERVAL_MS
+                                          : shard->config.election_timeout_ms / HEARTBEATS_PER_ELECTION;
         uint64_t asked_ms = monotonic_ms();
         while (!shard->stopping && (report->id == 0 || report->is_asked) &&
                wait_until_ms(&shard->changed, &shard->mutex, asked_ms + pause_ms(shard, interval_ms)) == 0) {
@@ -274,6 +275,8 @@ static void check_quiet(struct shard *shard)
                     monotonic_ms() >= shard->applied_ms + QUIET_AFTER_MS;
     pthread_mutex_lock(&shard->mutex);
     is_quiet &= shard->view.leader != 0;
+    for (unsigned i = 0; i < shard->view.member_count; i++)
+        is_quiet &= shard->view.members[i].silent_ms < shard->config.election_timeout_ms;
     for (unsigned i = 0; i < roster->count; i++) {
         const struct roster_member *member = &roster->members[i];
         is_quiet &= member->is_voter &&

@@ -15,7 +15,7 @@
 
 #define INBOX_MAX 128
 #define COMPLAINT_INTERVAL_MS 30000
-#define QUIET_FACTOR 20
+#define QUIET_FACTOR 50
 #define QUIET_MS_MAX 2000
 
 void shard_wake_loop(struct shard *shard)
@@ -308,6 +308,7 @@ void shard_complain(struct shard *shard, const char *format, ...)
 struct thread_start {
     void *(*run)(void *);
     void *argument;
+    const char *name;
     int shard;
 };
 
@@ -316,6 +317,7 @@ static void *begin_thread(void *argument)
     const struct thread_start start = *(struct thread_start *)argument;
     free(argument);
     (void)say_of_shard(start.shard);
+    (void)pthread_setname_np(pthread_self(), start.name); /* the sandbox lets a thread name only itself */
     return start.run(start.argument);
 }
 
@@ -327,12 +329,11 @@ enum walrus_code shard_start_thread(pthread_t *thread, const char *name, void *(
     (void)say_of_shard(shard);
     if (start == NULL)
         return service_fail_memory(error, "start a thread");
-    *start = (struct thread_start){run, argument, shard};
+    *start = (struct thread_start){run, argument, name, shard};
     int status = pthread_create(thread, NULL, begin_thread, start);
     if (status != 0)
         free(start);
     if (status != 0)
         return service_fail(error, WALRUS_E_NO_MEMORY, status, "cannot start a thread: %s", strerror(status));
-    (void)pthread_setname_np(*thread, name);
     return WALRUS_OK;
 }

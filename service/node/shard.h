@@ -124,7 +124,7 @@ struct shard {
     _Atomic uint64_t leading_term;
     _Atomic uint64_t members_index;
     atomic_uint reader_count;    /* that wait for `applied` */
-    _Atomic uint64_t applied_ms; /* when the last entry was */
+    _Atomic uint64_t applied_ms; /* when the last entry was, or the leader or the members changed */
     atomic_bool is_quiet;        /* see shard_pace_ms() */
     atomic_bool wake_pending;
     atomic_bool leads;

@@ -59,7 +59,7 @@ static bool end_leases(struct shard *shard)
     points_leave_log(service->points);
     if (due_ns <= now_ns)
         (void)service_submit(service, &(struct mutation){.kind = MUTATION_EXPIRE}, NULL);
-    return due_ns <= now_ns + shard_pace_ms(shard, LOOK_INTERVAL_MS) * 1000000;
+    return due_ns <= now_ns + 2 * shard_pace_ms(shard, LOOK_INTERVAL_MS) * 1000000;
 }
 
 /* Ends one session whose node is silent or has been removed. */

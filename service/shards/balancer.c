@@ -9,8 +9,9 @@
 #include "service/shards/census.h"
 
 #define LOOK_INTERVAL_MS 250
-#define MOVING_INTERVAL_MS 200
+#define MOVING_INTERVAL_MS 400
 #define SETTLED_INTERVAL_MS 5000
+#define SILENT_ELECTIONS 10 /* timeouts after which a node counts as down */
 
 struct round {
     const struct layout *seen; /* before the census */
@@ -63,8 +64,26 @@ static bool remove_emptied(struct cluster_node *node, const struct layout *layou
     return is_moving;
 }
 
+/* Since when the same nodes have been silent. */
+struct silence {
+    uint64_t id_sum;
+    uint64_t since_ms;
+};
+
+/* A node that is slow or restarting must not lose the copies that it is receiving. */
+static bool is_too_early(const struct cluster_node *node, const struct facts *facts, struct silence *silence)
+{
+    uint64_t id_sum = 0;
+    for (unsigned i = 0; i < facts->node_count; i++)
+        id_sum += facts->nodes[i].answers ? 0 : facts->nodes[i].id;
+    if (id_sum > silence->id_sum)
+        silence->since_ms = monotonic_ms();
+    silence->id_sum = id_sum;
+    return id_sum != 0 && monotonic_ms() < silence->since_ms + SILENT_ELECTIONS * node->config.election_timeout_ms;
+}
+
 /* Returns true if the next round should come soon. */
-static bool balance(struct cluster_node *node)
+static bool balance(struct cluster_node *node, struct silence *silence)
 {
     struct service *directory = node->directory->service;
     struct layout *layout = malloc(sizeof *layout);
@@ -74,7 +93,7 @@ static bool balance(struct cluster_node *node)
     if (layout != NULL && layout_read(directory, true, layout, NULL) == WALRUS_OK &&
         layout->directory_id == node->directory->cluster_id)
         census = census_take(node, layout);
-    if (census != NULL) {
+    if (census != NULL && !is_too_early(node, &census->facts, silence)) {
         round.facts = &census->facts;
         if (layout_update(directory, edit, &round, NULL) == WALRUS_OK && !round.has_changed)
             hurries = remove_emptied(node, layout, &census->facts) || layout->node_count < census->roster.count;
@@ -90,6 +109,7 @@ void *balancer_run(void *argument)
     uint64_t seen_news = 0;
     uint64_t seen_state = 0;
     uint64_t due_ms = 0;
+    struct silence silence = {0};
     while (node_wait(node, &seen_news, node->is_marked ? LOOK_INTERVAL_MS : SETTLED_INTERVAL_MS)) {
         struct shard *directory = node_directory(node);
         if (directory == NULL || !directory->leads || outbox_is_stalled(directory->outbox))
@@ -97,7 +117,7 @@ void *balancer_run(void *argument)
         uint64_t state = seen_news + directory->members_index + directory->term;
         if (state != seen_state || monotonic_ms() >= due_ms) {
             seen_state = state;
-            due_ms = balance(node) ? MOVING_INTERVAL_MS : SETTLED_INTERVAL_MS;
+            due_ms = balance(node, &silence) ? MOVING_INTERVAL_MS : SETTLED_INTERVAL_MS;
             due_ms += monotonic_ms();
         }
     }

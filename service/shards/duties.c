@@ -10,6 +10,7 @@
 #include "service/shards/janitor.h"
 
 #define SETTINGS_PAUSE_MS 500
+#define ELECTIONS_PER_SEARCH 3
 #define RETENTION_INTERVALS_PER_CHECK 3
 
 /* ---- members ---- */
@@ -173,10 +174,11 @@ bool duties_perform(struct cluster_node *node, struct shard *shard, const struct
     struct walrus_error error;
     enum walrus_code code = WALRUS_OK;
     shard_view(shard, &view);
-    if ((view.leader == 0 || view.stale) && monotonic_ms() >= duties->search_at_ms) {
+    bool is_due = duties->search_at_ms != 0 && monotonic_ms() >= duties->search_at_ms;
+    if (is_due && (view.leader == 0 || view.stale))
         search_leader(node, shard, place);
-        duties->search_at_ms = monotonic_ms() + node->config.election_timeout_ms;
-    }
+    if (is_due || duties->search_at_ms == 0 || (view.leader != 0 && !view.stale))
+        duties->search_at_ms = monotonic_ms() + ELECTIONS_PER_SEARCH * node->config.election_timeout_ms;
     bool leads = view.role == ROLE_LEADER && !view.stale && view.health == HEALTH_OK;
     if (leads)
         tend_members(node, shard, &view, place);

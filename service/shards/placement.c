@@ -6,6 +6,7 @@
 /* A shard weighs this much more than its bytes, for its threads and its Raft log, and for what it will get. */
 #define SHARD_BASE_BYTES (256 * MIB)
 #define SIZE_STEP_BYTES (16 * MIB)
+#define STARTING_MAX 4 /* shards at a time, so that their elections do not slow each other down */
 
 struct plan {
     struct layout *layout;
@@ -221,10 +222,20 @@ static void replace_unfit(struct plan *plan, unsigned id)
     }
 }
 
+static unsigned count_starting(const struct layout *layout)
+{
+    unsigned count = 0;
+    for (unsigned id = 1; id <= layout->shard_count; id++)
+        count += layout->shards[id].wanted_count > 0 && !layout->shards[id].takes_names;
+    return count;
+}
+
 static void fill(struct plan *plan, unsigned id)
 {
     struct layout_shard *shard = &plan->layout->shards[id];
     bool is_new = shard->group_id == 0 && shard->wanted_count == 0;
+    if (is_new && count_starting(plan->layout) >= STARTING_MAX)
+        return;
     while (shard->wanted_count < plan->layout->copies) {
         uint64_t next = choose_node(plan, id, 0);
         if (next == 0 || must_wait(plan, id, next))
@@ -320,7 +331,7 @@ bool placement_step(struct layout *layout, const struct facts *facts)
         fill(&plan, id);
         shrink(&plan, shard);
     }
-    while (layout->is_ready && improve(&plan)) {
+    while (layout->is_ready && count_starting(layout) == 0 && improve(&plan)) {
     }
     return plan.has_changed;
 }

@@ -10,7 +10,7 @@
 #include "service/shards/duties.h"
 #include "service/shards/replica_files.h"
 
-#define BUSY_TICK_MS 50
+#define BUSY_TICK_MS 100
 #define IDLE_TICK_MS 1000
 #define PAUSE_MIN_MS 200
 #define PAUSE_MAX_MS 30000
