@@ -15,6 +15,7 @@
 #include "service/base/say.h"
 #include "service/gateway/journal.h"
 
+#define IDLE_TICK_MS_MAX 1000U
 #define TICK_MS_MAX 200U
 
 enum walrus_code served_shard_command(struct served_shard *shard, const struct session_command *command,
@@ -100,11 +101,13 @@ static void end_silent(struct served_shard *shard)
             command.verb == SESSION_END ? "its session has expired" : "giving back the entries that it holds");
 }
 
-static bool await_tick(struct served_shard *shard, uint64_t ms)
+/* A node may have many shards, so those without clients tick slowly. */
+static bool await_tick(struct served_shard *shard, uint64_t most_ms, uint64_t *ms)
 {
     pthread_mutex_lock(&shard->mutex);
+    *ms = MIN(most_ms, shard->clients == NULL && shard->standing >= NODE_FOLLOWING ? IDLE_TICK_MS_MAX : TICK_MS_MAX);
     if (!shard->stopping)
-        wait_ms(&shard->stopped, &shard->mutex, ms);
+        wait_ms(&shard->stopped, &shard->mutex, *ms);
     pthread_mutex_unlock(&shard->mutex);
     return !shard->stopping;
 }
@@ -114,7 +117,7 @@ static void *keep_up(void *argument)
     struct served_shard *shard = argument;
     const struct gateway_cluster *cluster = &shard->cluster;
     uint64_t report_interval_ms = shard->gateway->config.claim_timeout_ms / 4;
-    uint64_t tick_ms = MIN(report_interval_ms / 2, TICK_MS_MAX);
+    uint64_t tick_ms = 0;
     uint64_t reported_ms = 0;
     (void)pthread_setname_np(pthread_self(), "walrus-sessions");
     do {
@@ -130,7 +133,7 @@ static void *keep_up(void *argument)
         }
         if (shard->standing == NODE_LEADING)
             end_silent(shard);
-    } while (await_tick(shard, tick_ms));
+    } while (await_tick(shard, report_interval_ms / 2, &tick_ms));
     return NULL;
 }
 

@@ -235,6 +235,17 @@ static enum walrus_code make_layout(struct layout *layout, void *context, struct
     return WALRUS_OK;
 }
 
+/* WALRUS_E_BUSY once shards may exist. */
+static enum walrus_code change_wish(struct layout *layout, void *context, struct walrus_error *error)
+{
+    const struct wish *wish = context;
+    if (layout->is_ready)
+        return service_fail(error, WALRUS_E_BUSY, EBUSY, "the cluster has shards already");
+    layout->shard_count = wish->shard_count;
+    layout->copies = wish->copies;
+    return WALRUS_OK;
+}
+
 static enum walrus_code check_members(struct cluster_node *node, struct shard *first, struct walrus_error *error)
 {
     struct neighbors neighbors;
@@ -257,6 +268,13 @@ static enum walrus_code begin_locked(struct cluster_node *node, struct wish *wis
     enum walrus_code code = replica_command(wish->first->service, COMMAND_BARRIER, NULL, 0, error);
     if (code == WALRUS_OK && wish->first->machine.fence.floor == 0)
         code = check_members(node, wish->first, error);
+    /* A conversion that is under way goes on, unless its directory has no majority. */
+    if (code == WALRUS_OK && node->directory != NULL &&
+        node->directory->cluster_id == wish->first->machine.fence.directory_id) {
+        enum walrus_code changed = layout_update(node->directory->service, change_wish, wish, error);
+        if (changed == WALRUS_OK || changed == WALRUS_E_BUSY)
+            return changed == WALRUS_OK ? changed : WALRUS_E_EXISTS;
+    }
     /* No fence can close for an earlier directory after this. */
     if (code == WALRUS_OK)
         code = send_fence(wish->first, FENCE_CHOOSE, 0, error);

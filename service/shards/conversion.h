@@ -7,7 +7,7 @@
  * 4. The first shard's leader copies its names and settings, and declares the layout ready (duties.c).
  *
  * Every step after the first follows from replicated state, so the conversion goes on after any crash. Until step 3 the
- * directory is unused, and a new request replaces it.
+ * directory is unused, and a new request may replace it.
  */
 #ifndef WALRUS_SHARDS_CONVERSION_H
 #define WALRUS_SHARDS_CONVERSION_H

@@ -116,6 +116,7 @@ static enum walrus_code set_shards(struct layout *layout, void *context, struct 
     return code;
 }
 
+/* WALRUS_E_EXISTS if the node is marked, or has become so. */
 static enum walrus_code convert(struct request *request)
 {
     struct cluster_node *node = request->node;
@@ -126,15 +127,15 @@ static enum walrus_code convert(struct request *request)
         request->numbers[1] != 0 ? check_copies(copies, neighbors.roster.count, request->error) : WALRUS_OK;
     if (code == WALRUS_OK)
         code = conversion_begin(node, (unsigned)request->numbers[0], (unsigned)copies, request->error);
-    if (code != WALRUS_OK && code != WALRUS_E_EXISTS)
+    if (code != WALRUS_E_EXISTS)
         return code;
     for (uint64_t end_ms = monotonic_ms() + node->config.write_timeout_ms;
          !node->is_marked && !node->stopping && monotonic_ms() < end_ms;)
         sleep_ms(AWAIT_STEP_MS);
     if (node->is_marked)
-        return WALRUS_OK;
+        return WALRUS_E_EXISTS;
     return service_fail(request->error, WALRUS_E_TIMED_OUT, ETIMEDOUT,
-                        "the conversion has begun, and goes on once all nodes answer; see 'walrus cluster status'");
+                        "the cluster has shards, but this node has not joined their directory yet; use another node");
 }
 
 static enum walrus_code answer_shards(struct request *request)
@@ -144,10 +145,9 @@ static enum walrus_code answer_shards(struct request *request)
         return service_fail(request->error, WALRUS_E_INVALID, EINVAL, "a cluster has 1 to %d shards", SHARDS_MAX);
     if (code == WALRUS_OK && request->numbers[1] > COPIES_MAX)
         return service_fail(request->error, WALRUS_E_INVALID, EINVAL, "a shard has at most %d copies", COPIES_MAX);
-    if (code == WALRUS_OK && !request->node->is_marked)
-        code = convert(request);
-    return code == WALRUS_OK ? layout_update(request->node->directory->service, set_shards, request, request->error)
-                             : code;
+    if (code != WALRUS_OK || (!request->node->is_marked && (code = convert(request)) != WALRUS_E_EXISTS))
+        return code;
+    return layout_update(request->node->directory->service, set_shards, request, request->error);
 }
 
 /* ---- nodes ---- */

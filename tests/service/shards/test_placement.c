@@ -58,7 +58,7 @@ static void complete_moves(void)
     unsigned received[64] = {0};
     for (unsigned id = 1; id <= layout.shard_count; id++) {
         struct layout_shard *place = &layout.shards[id];
-        if (place->group_id != 0 && facts.shards[id].leader == 0)
+        if (place->wanted_count == 0 || (place->group_id != 0 && facts.shards[id].leader == 0))
             continue;
         for (unsigned i = 0; place->takes_names && i < place->wanted_count; i++) {
             if (!has_copy(id, place->wanted[i])) {
