@@ -97,7 +97,8 @@ class Mounts(unittest.TestCase):
             outcomes = list(self.pool.map(lambda name: errno_of((mount / name).read_text), names.values()))
             self.assertNotIn(errno.ENOENT, outcomes)
             paths = [mount / name for name in names.values()]
-            wait_until(lambda: sorted(errno_of(path.read_text) for path in paths) == [0, 0, errno.EIO], "only one shard fails")
+            wait_until(lambda: sorted(errno_of(path.read_text) for path in paths) == [0, 0, errno.EIO],
+                       "only one shard fails")
         self.assertEqual(sorted(os.listdir(self.first.mount)), listed)
         self.assertIn('topic="', (self.first.mount / ".walrus" / "metrics").read_text())
         self.nodes[2].start()
