@@ -1,4 +1,4 @@
-/* note_record.h - one record of the file "notes". See docs/internals/broker-state.md. */
+/* note_record.h - one record of the file ".notes". See docs/internals/broker-state.md. */
 #ifndef WALRUS_FORMAT_NOTE_RECORD_H
 #define WALRUS_FORMAT_NOTE_RECORD_H
 

@@ -4,7 +4,7 @@
 
 #include "service/gateway/sessions.h"
 
-#define JOURNAL_NAME "sessions" /* in the directory of the log */
+#define JOURNAL_NAME ".sessions" /* in the directory of the log */
 
 struct journal;
 

@@ -674,8 +674,8 @@ class Log:
         closed = mark is not None and mark.holds and mark.clean
         if "journal" in self.made and not closed and not os.path.exists(os.path.join(directory, "journal")):
             self.find("damaged", "journal", 0)
-        if os.path.exists(os.path.join(directory, "notes")):
-            self.read_notes(File(directory, "notes", b"walrusNT"), closed)
+        if os.path.exists(os.path.join(directory, ".notes")):
+            self.read_notes(File(directory, ".notes", b"walrusNT"), closed)
         for topic in self.topics.values():
             topic.walk()
         self.settle_batches()
@@ -950,7 +950,7 @@ class Log:
                                         "text": file.data[text:text + size].decode(errors="surrogateescape")}
             at = end
         if not sound:
-            self.find("damaged" if closed else "torn", "notes", 0)
+            self.find("damaged" if closed else "torn", ".notes", 0)
 
     def report(self, with_data):
         for topic in self.topics.values():

@@ -31,9 +31,9 @@ walrus -D whole backup saved >/dev/null
 expect_state backup saved
 
 cp -r whole damaged
-flip damaged/notes 70
+flip damaged/.notes 70
 compare "damaged notes" damaged t
-found damaged notes 0
+found damaged .notes 0
 walrus -D damaged check --repair >/dev/null
 walrus -D damaged stat >/dev/null
 same "the notes are sound again" <(echo 0) <(walrus -D damaged check >/dev/null; echo $?)

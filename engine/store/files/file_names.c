@@ -11,8 +11,7 @@
 static const char *const fixed[] = {
     CATALOG_NAME,         CATALOG_NEW_NAME,  MARK_NAME,    MARK_NEW_NAME,  CURSOR_FILE_NAME, JOURNAL_NAME,
     JOURNAL_DAMAGED_NAME, ACKNOWLEDGED_NAME, IO_LOCK_NAME, "control.sock", /* of whoever serves the log to others */
-    "sessions",           "sessions.new",                                  /* likewise */
-    "queue.state",        "queue.state.new", "notes", "notes.new",
+    "queue.state",        "queue.state.new",
 };
 
 /* What stands before a number, and behind it. */

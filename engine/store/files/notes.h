@@ -1,5 +1,5 @@
 /*
- * notes.h - a small table of values by key, in memory and in the file "notes". See docs/internals/broker-state.md.
+ * notes.h - a small table of values by key, in memory and in the file ".notes". See docs/internals/broker-state.md.
  *
  * A change is made in memory and does no I/O. notes_sync() appends the changes to the file, or replaces the file when
  * most of it is obsolete. A crash may keep any subset of the changes that were not synced. The file is created by the
@@ -17,8 +17,8 @@
 #include "io/io.h"
 #include "store/files/sync_figures.h"
 
-#define NOTES_NAME "notes"
-#define NOTES_NEW_NAME "notes.new"
+#define NOTES_NAME ".notes"
+#define NOTES_NEW_NAME ".notes.new"
 
 struct notes {
     struct io *io;

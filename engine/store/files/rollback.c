@@ -8,11 +8,11 @@
 #include "base/error.h"
 #include "store/files/segment_set.h"
 
-const char *const rollback_small_files[] = {"catalog", "cursors", "queue.state", HISTORY_NAME, "notes", NULL};
+const char *const rollback_small_files[] = {"catalog", "cursors", "queue.state", HISTORY_NAME, ".notes", NULL};
 
 /* Files that describe another state of the log. The open needs none of them. */
-static const char *const stale_files[] = {"mark",      "mark.new",     "catalog.new", "queue.state.new",
-                                          "notes.new", "acknowledged", NULL};
+static const char *const stale_files[] = {"mark",       "mark.new",     "catalog.new", "queue.state.new",
+                                          ".notes.new", "acknowledged", NULL};
 
 void rollback_incoming_name(uint64_t point_id, uint64_t segment, char name[INCOMING_NAME_BYTES])
 {

@@ -47,7 +47,7 @@ static void one_sync_commits_many_topics(void **state)
         assert_int_equal(memory_disk_operations(temp->disk, MEMORY_DISK_SYNC), syncs + 1);
         assert_false(keeps_more);
     }
-    assert_false(file_exists(temp, "notes"));
+    assert_false(file_exists(temp, ".notes"));
     for (int i = 0; i < TOPICS; i++) {
         expect_offset(commits[i].topic, i == 0 ? 3 : 2, "");
         walrus_topic_close(commits[i].topic);
@@ -339,7 +339,7 @@ static void the_notes_stay_small(void **state)
     FAILS(WALRUS_E_TOO_LARGE, commit(topic, "g", 0, text));
     for (int i = 0; i < 100; i++)
         OK(commit(topic, "g", i % ENTRIES, text + 1));
-    assert_in_range(file_size(temp, "notes"), WALRUS_COMMIT_TEXT_MAX, 80000);
+    assert_in_range(file_size(temp, ".notes"), WALRUS_COMMIT_TEXT_MAX, 80000);
     expect_offset(topic, 99 % ENTRIES, text + 1);
     walrus_topic_close(topic);
     temp_log_close(temp);
@@ -355,8 +355,8 @@ static void damaged_notes_never_move_a_cursor(void **state)
     walrus_topic_close(topic);
     temp_log_close(temp);
     image_take(temp, &image);
-    for (uint64_t at = 0, size = file_size(temp, "notes"); at < size; at++) {
-        file_flip(temp, "notes", at, (unsigned)(at % 8));
+    for (uint64_t at = 0, size = file_size(temp, ".notes"); at < size; at++) {
+        file_flip(temp, ".notes", at, (unsigned)(at % 8));
         temp_log_open(temp);
         assert_int_equal(log_info_of(temp).recovered_damages, 1);
         topic = line_topic(temp, "t");

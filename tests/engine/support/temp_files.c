@@ -216,7 +216,7 @@ struct name_list {
 static void note_name(const char *name, void *context)
 {
     struct name_list *list = context;
-    if (name[0] == '.' || strcmp(name, "lock") == 0)
+    if ((name[0] == '.' && strcmp(name, ".notes") != 0) || strcmp(name, "lock") == 0)
         return;
     assert_true(list->count < 64);
     snprintf(list->names[list->count++], 64, "%.63s", name);

@@ -142,11 +142,11 @@ static void damaged_notes_are_reported_and_not_believed(void **state)
     walrus_topic_close(topic);
     temp_log_close(temp);
     /* The producer's last record stands before the one that ends the replay. */
-    file_flip(temp, "notes", file_size(temp, "notes") - 40, 0);
+    file_flip(temp, ".notes", file_size(temp, ".notes") - 40, 0);
     check_log(temp, &checked);
     assert_int_equal(checked.summary.damaged, 1);
     temp_log_open(temp);
-    assert_non_null(strstr(log_info_of(temp).recovery_note, "notes"));
+    assert_non_null(strstr(log_info_of(temp).recovery_note, ".notes"));
     topic = line_topic(temp, "t");
     expect(PRODUCE(topic, 1, 7, 0, 2), false, 2);
     walrus_topic_close(topic);

@@ -95,7 +95,7 @@ def contents(server):
 
 def cut_last_record(server):
     """Leaves the journal as a crash would between applying a change and noting its result."""
-    path = os.path.join(server.directory, "sessions")
+    path = os.path.join(server.directory, ".sessions")
     with open(path, "rb") as file:
         data = file.read()
     start = 0
@@ -226,7 +226,7 @@ class Single(Case):
         server.kill()
         cut_last_record(server)
         # The journal announces an append that this log lacks, and somebody else appends the same bytes.
-        os.replace(os.path.join(server.directory, "sessions"), os.path.join(self.work, "before", "sessions"))
+        os.replace(os.path.join(server.directory, ".sessions"), os.path.join(self.work, "before", ".sessions"))
         server.directory = os.path.join(self.work, "before")
         self.assertEqual(server.walrus("produce", "t", given="same\n").returncode, 0)
         self.assertEqual(client.connect(server.start()).call(OPERATE, request).number(1), 1)
