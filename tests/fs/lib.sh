@@ -117,18 +117,22 @@ start() {
     fi
 }
 
-# WALRUS_TEST_REMOTE=1: `walrus serve` holds the log, and the mount is a remote one. Both get the options.
+# WALRUS_TEST_REMOTE=1: `walrus serve` holds the log, and the mount is a remote one. Both get the options, except -d.
 start_server() {
-    local i port
+    local i port option options=()
+    for option; do
+        [ "$option" = -d ] || options+=("$option")
+    done
     if [ ! -e "$WORK/key" ]; then
         "$WALRUS" cluster key "$WORK/key" >/dev/null
         (umask 077 && "$WALRUS" credential create test --cluster-key "$WORK/key" --rights read,write,admin >"$WORK/credential")
     fi
     : >"$WORK/server"
-    RUST_LOG=info "$WALRUS" serve -D "$DATA" --port 0 --cluster-key "$WORK/key" "$@" 2> >(tee -a "$WORK/server" | grep --line-buffered -v "^walrusfs: serving" >>"$WORK/stderr") &
+    RUST_LOG=info "$WALRUS" serve -D "$DATA" --port 0 --cluster-key "$WORK/key" "${options[@]}" 2> >(tee -a "$WORK/server" | grep --line-buffered -v "^walrusfs: serving" >>"$WORK/stderr") &
     SERVER=$!
     for ((i = 0; i < 1200; i++)); do
         grep -q "^walrusfs: serving" "$WORK/server" && break
+        kill -0 "$SERVER" 2>/dev/null || break
         sleep 0.05
     done
     port=$(sed -n 's/.*listening for clients on [^ ]*:\([0-9]*\).*/\1/p' "$WORK/server")
