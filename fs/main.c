@@ -66,7 +66,7 @@ static int prepare_mountpoint(struct fs_options *options)
 
 static int check_revive(struct fs_options *options)
 {
-    const struct extension *extension = extension_next(options, NULL);
+    const struct extension *extension = extension_against_successor(options);
     struct rlimit file_size;
     char why[160] = "";
     if (!options->revive || options->is_successor) {

@@ -33,6 +33,7 @@
 #include "fs/process/notify.h"
 #include "fs/process/spawn.h"
 #include "fs/process/stand_in.h"
+#include "fs/remote.h"
 #include "fs/revive/ledger.h"
 #include "fs/revive/pending.h"
 #include "service/base/say.h"
@@ -150,7 +151,7 @@ static void fail_attempt(struct restart *restart, int status, struct walrus_erro
 
 static enum walrus_code check_possible(const struct restart *restart, struct walrus_error *error)
 {
-    const struct extension *extension = extension_next(restart->server->options, NULL);
+    const struct extension *extension = extension_against_successor(restart->server->options);
     struct rlimit file_size;
     if (restart->mounted == NULL || extension != NULL) {
         return service_fail(error, WALRUS_E_INVALID, ENOTSUP,
@@ -161,6 +162,9 @@ static enum walrus_code check_possible(const struct restart *restart, struct wal
         return service_fail(error, WALRUS_E_INVALID, ENOTSUP,
                             "the mount uses FUSE-over-io_uring, which cannot be handed to another process; mount with "
                             "-o transport=plain to allow restarts");
+    }
+    if (restart->server->options->is_remote && !remote_is_connected(restart->server)) {
+        return service_fail(error, WALRUS_E_IO, ENOTCONN, "the mount cannot reach any node; try again when it can");
     }
     if (getrlimit(RLIMIT_FSIZE, &file_size) == 0 && file_size.rlim_cur != RLIM_INFINITY) {
         return service_fail(error, WALRUS_E_INVALID, ENOTSUP,
@@ -278,8 +282,25 @@ static enum walrus_code handle_device(const struct walrus_slice *argument, struc
     return WALRUS_OK;
 }
 
+static enum walrus_code handle_through_mount(const char *name, const struct walrus_slice *argument,
+                                             struct service_reply *reply, void *context, struct walrus_error *error)
+{
+    if (strcmp(name, "restart") == 0) {
+        return handle_restart(argument, reply, context, error);
+    }
+    if (strcmp(name, "restart.status") == 0) {
+        return handle_status(argument, reply, context, error);
+    }
+    return service_fail(error, WALRUS_E_VERSION, ENOSYS, "the daemon does not know this request");
+}
+
 void restart_offer(struct restart *restart)
 {
+    if (restart->mounted != NULL && restart->server->options->is_remote) {
+        restart->mounted->fs.ask_daemon = handle_through_mount;
+        restart->mounted->fs.ask_daemon_context = restart;
+        return;
+    }
     const struct service_offer offers[] = {
         {.name = "restart", .handle = handle_restart, .context = restart},
         {.name = "restart.status", .handle = handle_status, .context = restart},
@@ -366,7 +387,9 @@ struct handover *restart_save(struct restart *restart)
     handover_put_fd(state, "stand_in", restart->stand_in_fds[1]);
     save_ledger(state);
     save_locks(state);
-    control_server_hand_over(&server->control, state);
+    if (!server->options->is_remote) {
+        control_server_hand_over(&server->control, state);
+    }
     mounted_save(restart->mounted, state);
     int status = handover_seal(state);
     if (status != 0) {
@@ -496,6 +519,21 @@ void restart_drop_locks(struct restart *restart)
     }
 }
 
+void restart_take_messages(struct restart *restart)
+{
+    if (restart->predecessor_fd < 0 || restart->has_messages) {
+        return;
+    }
+    restart->has_messages = true;
+    dup2(SPAWN_FD_STDERR, STDERR_FILENO);
+    close(SPAWN_FD_STDERR);
+    if (restart->server->options->foreground) {
+        say_to_stderr();
+    } else {
+        say_to_syslog();
+    }
+}
+
 bool restart_commit(struct restart *restart, const struct handover *state)
 {
     if (restart->predecessor_fd < 0) {
@@ -506,15 +544,9 @@ bool restart_commit(struct restart *restart, const struct handover *state)
     }
     restart->stand_in_fds[1] = mounted_is_revival(state) ? fcntl(restart->predecessor_fd, F_DUPFD_CLOEXEC, 0)
                                                          : handover_fd(handover_first(state, "daemon"), "stand_in");
+    restart_take_messages(restart);
     close_fd(&restart->predecessor_fd);
     restart->mounted->owns_mount = true;
     stand_in_tell_daemon(restart->stand_in_fds[1], getpid());
-    dup2(SPAWN_FD_STDERR, STDERR_FILENO);
-    close(SPAWN_FD_STDERR);
-    if (restart->server->options->foreground) {
-        say_to_stderr();
-    } else {
-        say_to_syslog();
-    }
     return true;
 }

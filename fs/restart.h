@@ -10,6 +10,8 @@
  *
  * After a crash with -o revive, the keeper (fs/revive/keeper.h) takes the daemon's part in these steps.
  *
+ * A remote mount has no control socket, so its requests come through the mount (service/mounted/request_file.h).
+ *
  * The client learns the outcome from the request "restart.status": "pending", "serving PID" or "failed: REASON".
  */
 #ifndef WALRUSFS_RESTART_H
@@ -35,6 +37,7 @@ struct restart {
     int stand_in_fds[2];     /* the pipe of stand_in.h; -1 for an end that this process lacks */
     int locks[RESTART_LOCKS_MAX];
     size_t lock_count;
+    bool has_messages; /* restart_take_messages() */
 
     /* Set by the thread that moved the stage to STARTING; the main thread's from DUE on. */
     struct handover *state;
@@ -85,6 +88,9 @@ bool restart_open_ledger(struct restart *restart, const struct handover *state);
 /* Call these before and after the log is opened. */
 void restart_adopt(struct restart *restart, const struct handover *state);
 void restart_drop_locks(struct restart *restart);
+
+/* A successor's messages go to its predecessor until this call, or restart_commit(), and then to the mount's log. */
+void restart_take_messages(struct restart *restart);
 
 /* The state is restored. True if this process may serve now. */
 bool restart_commit(struct restart *restart, const struct handover *state);

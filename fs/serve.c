@@ -16,6 +16,7 @@
 #include "fs/process/notify.h"
 #include "fs/process/spawn.h"
 #include "fs/reload.h"
+#include "fs/remote.h"
 #include "fs/restart.h"
 #include "fs/revive/ledger.h"
 #include "fs/server.h"
@@ -233,10 +234,26 @@ static int serve_extensions(struct daemon *daemon, const struct extension *exten
 
 /* ---- the log ---- */
 
-static enum walrus_code open_service(struct server *server, struct walrus_error *error)
+static void on_waiting(void *restart)
 {
+    restart_take_messages(restart);
+}
+
+static enum walrus_code open_service(struct daemon *daemon, struct walrus_error *error)
+{
+    struct server *server = &daemon->server;
     enum walrus_code code = WALRUS_OK;
     server->service = NULL;
+    if (server->options->is_remote && daemon->restoring != NULL) {
+        bool is_revival = mounted_is_revival(daemon->restoring);
+        const struct remote_takeover takeover = {.state = daemon->restoring,
+                                                 .may_fail = daemon->restart.predecessor_fd >= 0 && !is_revival,
+                                                 .is_revival = is_revival,
+                                                 .predecessor_fd = daemon->restart.predecessor_fd,
+                                                 .waits = on_waiting,
+                                                 .context = &daemon->restart};
+        return remote_take_over(server, &takeover, error);
+    }
     for (const struct extension *extension = extension_next(server->options, NULL);
          extension != NULL && code == WALRUS_OK && server->service == NULL;
          extension = extension_next(server->options, extension)) {
@@ -251,8 +268,9 @@ static enum walrus_code open_service(struct server *server, struct walrus_error 
     return code;
 }
 
-static int open_log(struct server *server)
+static int open_log(struct daemon *daemon)
 {
+    struct server *server = &daemon->server;
     struct fs_options *options = server->options;
     struct walrus_error error;
     struct walrus_log_info info;
@@ -260,7 +278,7 @@ static int open_log(struct server *server)
     bool adds_log = data_dir_key_adds_log(&options->log);
     /* A read-only mount changes no file, but it may become writable later. */
     options->log.access = options->read_only ? WALRUS_READ_UNTIL_CHANGED : WALRUS_READ_WRITE;
-    if (open_service(server, &error) != WALRUS_OK) {
+    if (open_service(daemon, &error) != WALRUS_OK) {
         bool readable = !options->read_only && (error.code == WALRUS_E_READ_ONLY || error.code == WALRUS_E_NO_SPACE);
         report("%s%s", error.message, readable ? "; use -o ro to read the log" : "");
         return options->is_remote && error.code == WALRUS_E_IO ? EX_UNAVAILABLE : server_exit_code(&error);
@@ -292,7 +310,7 @@ static int serve_log(struct daemon *daemon)
     if (daemon->restoring != NULL) {
         restart_adopt(&daemon->restart, daemon->restoring);
     }
-    int code = open_log(server);
+    int code = open_log(daemon);
     restart_drop_locks(&daemon->restart);
     if (code != 0) {
         return code;

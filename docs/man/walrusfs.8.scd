@@ -62,7 +62,7 @@ A _SIZE_ is like 64K or 1.5GiB, and a _TIME_ like 500ms or 7d. Put a value that 
 	Keep the bare mount point unwritable while nothing is mounted, until a mount without this option.
 
 *-o revive*
-	Start a new daemon after a crash. Open files, locks and waiting readers go on. A call that was in progress completes or fails with EIO. Uses /dev/fuse, and is refused with *transport*=uring, a TCP port, a cluster, a remote log or a file size limit. With *revive=auto*, the daemon logs the reason and runs without it in these cases.
+	Start a new daemon after a crash. Open files, locks and waiting readers go on. A call that was in progress completes or fails with EIO. Uses /dev/fuse, and is refused with *transport*=uring, a TCP port, a cluster node or a file size limit. With *revive=auto*, the daemon logs the reason and runs without it in these cases.
 
 *-o revive_limit*=_N_
 	Exit with 70 and leave the mount dead after more than _N_ crashes in a row. Default: 10.

@@ -1,22 +1,27 @@
 /* walrus restart - asks the daemon of a mount to hand over to the installed program. fs/restart.h has the steps. */
 #include <dirent.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <signal.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/ioctl.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "service/client/client.h"
 #include "service/control/remote.h"
 #include "service/host/mount_table.h"
+#include "service/mounted/request_file.h"
 #include "tools/cmd/commands.h"
 
 #define NS_PER_SECOND 1000000000ULL
 #define TIMEOUT_SECONDS_DEFAULT 30
 #define TIMEOUT_SECONDS_MAX 86400
 #define CLOSING_SECONDS 300 /* the old daemon first makes everything durable */
+#define FAREWELL_SECONDS 20 /* a remote mount only ends its sessions */
 #define POLL_US 5000
 
 enum { OPTION_TIMEOUT = 0x400 };
@@ -47,6 +52,31 @@ static enum walrus_code ask(const char *directory, const char *name, const char 
     snprintf(text, size, "%s", code == WALRUS_OK && reply.data != NULL ? (const char *)reply.data : "");
     free(reply.data);
     return code;
+}
+
+/* As ask(), for a remote mount, which has no control socket. WALRUS_E_IO means that asking again may help. */
+static enum walrus_code ask_mount(const char *path, const char *name, const char *argument, char *text, size_t size,
+                                  struct walrus_error *error)
+{
+    char file[2 * PATH_MAX];
+    struct request_frame frame = {0};
+    frame.length = (uint64_t)snprintf((char *)frame.bytes, sizeof frame.bytes, "%s%c%s", name, '\0', argument);
+    snprintf(file, sizeof file, "%s/.walrus/requests", path);
+    int fd = open(file, O_RDONLY | O_CLOEXEC);
+    int status = fd < 0 || ioctl(fd, REQUEST_FILE_DAEMON_IOCTL, &frame) != 0 ? errno : 0;
+    if (fd >= 0) {
+        close(fd);
+    }
+    /* ENOTTY: a crash has lost the open file. */
+    if (status != 0) {
+        return service_fail(error, status == EIO || status == ENOTTY ? WALRUS_E_IO : WALRUS_E_INVALID, status, "%s",
+                            status == EACCES ? "only the user who mounted it may do that" : strerror(status));
+    }
+    if (frame.code != WALRUS_OK) {
+        return service_fail(error, (enum walrus_code)frame.code, EIO, "%.400s", (const char *)frame.bytes);
+    }
+    snprintf(text, size, "%.400s", (const char *)frame.bytes);
+    return WALRUS_OK;
 }
 
 /* The mount names its data directory, which may hold several logs. Each daemon knows its mount's device. */
@@ -97,12 +127,15 @@ static int restart_mount(const struct restart *restart, const struct mount_entry
     char timeout[32];
     char outcome[512] = "pending";
     struct walrus_error error;
-    int status = find_log(restart->cli, mount, directory, sizeof directory);
+    bool is_remote = client_is_url(mount->source);
+    __typeof__(ask) *send_request = is_remote ? ask_mount : ask;
+    snprintf(directory, sizeof directory, "%s", mount->path);
+    int status = is_remote ? CLI_OK : find_log(restart->cli, mount, directory, sizeof directory);
     if (status != CLI_OK) {
         return status;
     }
     snprintf(timeout, sizeof timeout, "%lluns", (unsigned long long)restart->timeout_ns);
-    enum walrus_code code = ask(directory, "restart", timeout, outcome, sizeof outcome, &error);
+    enum walrus_code code = send_request(directory, "restart", timeout, outcome, sizeof outcome, &error);
     if (code != WALRUS_OK) {
         return cli_error(restart->cli, code == WALRUS_E_BUSY ? cli_exit_code(code) : CLI_UNAVAILABLE,
                          "cannot restart %s: %s", mount->path, error.message);
@@ -111,7 +144,7 @@ static int restart_mount(const struct restart *restart, const struct mount_entry
     bool again;
     do {
         usleep(POLL_US);
-        code = ask(directory, "restart.status", "", outcome, sizeof outcome, &error);
+        code = send_request(directory, "restart.status", "", outcome, sizeof outcome, &error);
         again = code == WALRUS_OK ? strcmp(outcome, "pending") == 0 : code == WALRUS_E_IO;
     } while (again);
     if (code != WALRUS_OK) {
@@ -136,7 +169,8 @@ static int restart_with_deadline(const struct restart *restart, const struct mou
     pid_t child = fork();
     if (child == 0) {
         (void)signal(SIGALRM, SIG_DFL);
-        alarm((unsigned)(2 * restart->timeout_ns / NS_PER_SECOND) + CLOSING_SECONDS);
+        alarm((unsigned)(2 * restart->timeout_ns / NS_PER_SECOND) +
+              (client_is_url(mount->source) ? FAREWELL_SECONDS : CLOSING_SECONDS));
         status = restart_mount(restart, mount);
         (void)fflush(NULL);
         _exit(status);

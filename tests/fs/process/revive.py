@@ -14,6 +14,8 @@ from rig import WALRUSFS, is_running, wait_for
 
 
 class Revive(rig.MountTest):
+    consumer = ["head", "-n1", "mnt/.consume/t"]
+
     def start(self, options="", **more):
         self.messages = self.work / "messages"
         with open(self.messages, "wb") as messages:
@@ -45,13 +47,15 @@ class Revive(rig.MountTest):
         self.assertEqual(errno.errorcode[caught.exception.errno], errno.errorcode[number])
 
     def blocked(self, *command):
-        child = self.spawn(*command, stdout=subprocess.PIPE)
+        return self.await_block(self.spawn(*command, stdout=subprocess.PIPE))
+
+    def await_block(self, child):
         seen = []
 
         def waits():
             seen.append(pathlib.Path(f"/proc/{child.pid}/syscall").read_text())
             return "request_wait" in pathlib.Path(f"/proc/{child.pid}/wchan").read_text() and seen[-9:] == seen[-1:] * 9
-        wait_for(waits, f"{command} to block")
+        wait_for(waits, f"{child.args} to block")
         return child
 
     def is_mounted(self):
@@ -171,7 +175,7 @@ class Revive(rig.MountTest):
         poller.register(self.open(".follow/t", os.O_RDONLY), select.EPOLLIN | select.EPOLLET)
         self.assertEqual(poller.poll(0), [])
         watcher = self.spawn("tail", "-f", "mnt/t", stdout=subprocess.PIPE)
-        readers = [self.blocked("head", "-n1", f"mnt/{view}/t") for view in (".follow", ".consume")]
+        readers = [self.blocked("head", "-n1", "mnt/.follow/t"), self.blocked(*self.consumer)]
         doomed, locker = self.blocked("cat", "mnt/.follow/t"), self.blocked("flock", "mnt/t", "true")
         for _ in range(4):
             self.crash()
@@ -234,6 +238,10 @@ class Revive(rig.MountTest):
                                   capture_output=True, check=False)
             self.assertEqual(done.returncode, code, done.stderr)
             self.assertIn(reason, done.stderr)
+        done = subprocess.run(["prlimit", "--fsize=1000000000", *self.mount_command("-o", "revive")], cwd=self.work,
+                              text=True, capture_output=True, check=False)
+        self.assertEqual(done.returncode, 64, done.stderr)
+        self.assertIn("under a file size limit", done.stderr)
 
     def test_auto_goes_on_where_it_cannot_revive(self):
         with subprocess.Popen([WALRUSFS, "-f", "-o", "config=none,revive=auto", "other", "--no-mount"], cwd=self.work,
@@ -245,4 +253,5 @@ class Revive(rig.MountTest):
                 daemon.terminate()
 
 
-rig.main()
+if __name__ == "__main__":
+    rig.main()

@@ -250,4 +250,5 @@ class Campaign(rig.MountTest):
         self.assertEqual(keeper.wait(), 0)
 
 
-rig.main()
+if __name__ == "__main__":
+    rig.main()
