@@ -258,15 +258,15 @@ bool current_await(void *context)
 enum walrus_code current_check_stale(void *context, struct walrus_error *error)
 {
     struct shard *shard = context;
-    if (shard_has_siblings(shard))
-        return service_fail(error, WALRUS_E_TIMED_OUT, EIO,
-                            "shard %" PRIu64 " has no majority; see 'walrus cluster status'", shard->id);
     pthread_mutex_lock(&shard->mutex);
     const struct report *leader = shard_report_locked(shard, shard->view.leader);
     bool others_go_on = leader->answers && leader->is_leader && leader->room_bytes > 0;
     pthread_mutex_unlock(&shard->mutex);
-    if (!others_go_on || !(shard->is_full || shard->space.is_starved || shard->is_blocked))
-        return WALRUS_OK;
-    return service_fail(error, WALRUS_E_TIMED_OUT, ETIMEDOUT,
-                        "this node has fallen behind, because its disk is full or it is healing; use another node");
+    if (others_go_on && (shard->is_full || shard->space.is_starved || shard->is_blocked))
+        return service_fail(error, WALRUS_E_TIMED_OUT, ETIMEDOUT,
+                            "this node has fallen behind, because its disk is full or it is healing; use another node");
+    if (shard_has_siblings(shard))
+        return service_fail(error, WALRUS_E_TIMED_OUT, EIO,
+                            "shard %" PRIu64 " has no majority; see 'walrus cluster status'", shard->id);
+    return WALRUS_OK;
 }

@@ -9,7 +9,10 @@
 #include "service/core/rows.h"
 #include "service/node/peer.h"
 
-/* The other nodes that may have a shard: those that answer before the rest, and among them the wanted ones first. */
+/*
+ * The nodes that may have a shard: those that answer before the rest, and among them the wanted ones first. This node
+ * can be one, because its gateway gets a replica before its router does.
+ */
 static void list_holders(struct cluster_node *node, uint64_t shard, bool only_answering, struct roster *holders)
 {
     struct neighbors neighbors;
@@ -23,7 +26,7 @@ static void list_holders(struct cluster_node *node, uint64_t shard, bool only_an
             unsigned i = (step + turn) % neighbors.roster.count;
             const struct roster_member *member = &neighbors.roster.members[i];
             if ((neighbors.answers[i] ? 0U : 2U) + (layout_wants(&place, member->id) ? 0U : 1U) == rank &&
-                member->id != node->config.node_id)
+                (member->id != node->config.node_id || layout_wants(&place, member->id)))
                 holders->members[holders->count++] = *member;
         }
     }
