@@ -1,11 +1,14 @@
 /* api_cursor.c - consuming. A handle holds a reference to its topic. */
 #include <walrus/walrus.h>
 
+#include <inttypes.h>
+#include <stdio.h>
 #include <string.h>
 
 #include "api/api_check.h"
 #include "api/api_consume.h"
 #include "api/api_room.h"
+#include "base/checksum.h"
 #include "base/error.h"
 #include "base/probes.h"
 #include "store/consume/acknowledge.h"
@@ -15,6 +18,7 @@
 #include "store/consume/cursor_table.h"
 #include "store/consume/cursor_worker.h"
 #include "store/consume/dead_letter.h"
+#include "store/consume/letter_readers.h"
 #include "store/state/log_state.h"
 #include "store/read/read.h"
 #include "store/topic/topic_faults.h"
@@ -196,8 +200,49 @@ static enum walrus_code resolve_settings(const struct walrus_cursor *cursor,
     return log_check_writable(topic->log, error);
 }
 
-static enum walrus_code open_dead_letter(struct walrus_topic *source, const char *name, struct walrus_topic **target,
-                                         struct walrus_error *error)
+/* Whether this log has the topic, or may create it without asking the logs that share its names. */
+static bool is_at_home(struct walrus_log *log, const char *name)
+{
+    char top[WALRUS_NAME_COMPONENT_MAX + 1];
+    struct walrus_node node;
+    enum walrus_code code = walrus_lookup(log, name, &node, NULL);
+    if (code != WALRUS_E_NOT_FOUND)
+        return code == WALRUS_OK && node.kind == WALRUS_NODE_TOPIC;
+    (void)snprintf(top, sizeof(top), "%.*s", (int)strcspn(name, "/"), name);
+    return walrus_lookup(log, top, &node, NULL) == WALRUS_OK && node.partitions == 0;
+}
+
+/* Leaves `target` empty if the letter may go straight to `name`. */
+static enum walrus_code open_transit(struct walrus_topic *source, const char *name, struct letter_target *target,
+                                     struct walrus_error *error)
+{
+    static const struct walrus_topic_settings settings = {
+        .attributes.mode = 0600, .framing = WALRUS_FRAMING_WRITE, .retention.mode = WALRUS_RETAIN_ALL};
+    char transit[sizeof(WALRUS_TRANSIT_NAMESPACE) + 32];
+    struct walrus_log *log = source->log;
+    struct walrus_topic_info info = {0};
+    struct walrus_topic *earlier = NULL;
+    if (strcspn(name, "/") == strlen(WALRUS_TRANSIT_NAMESPACE) &&
+        strncmp(name, WALRUS_TRANSIT_NAMESPACE, strlen(WALRUS_TRANSIT_NAMESPACE)) == 0)
+        return error_set(error, WALRUS_E_INVALID, 0, "the name is reserved");
+    /* Each letter names its own target, so targets with the same checksum only share a line. */
+    (void)snprintf(transit, sizeof(transit), WALRUS_TRANSIT_NAMESPACE "/%" PRIu64 "-%08" PRIx32, source->id,
+                   crc32c(0, name, strlen(name)));
+    if (walrus_topic_open(log, transit, 0, NULL, &earlier, NULL) == WALRUS_OK)
+        (void)walrus_topic_info(earlier, &info, NULL);
+    walrus_topic_close(earlier);
+    if (info.first_sequence == info.next_sequence && is_at_home(log, name))
+        return WALRUS_OK;
+    target->forward_to = name;
+    enum walrus_code code =
+        walrus_namespace_create(log, WALRUS_TRANSIT_NAMESPACE, &(struct walrus_attributes){.mode = 0700}, error);
+    return code == WALRUS_OK || code == WALRUS_E_EXISTS
+               ? walrus_topic_open(log, transit, WALRUS_CREATE, &settings, &target->topic, error)
+               : code;
+}
+
+static enum walrus_code open_at_home(struct walrus_topic *source, const char *name, struct walrus_topic **target,
+                                     struct walrus_error *error)
 {
     bool keep_private = !source->log->is_replica || atomic_load(&source->log->replica_keeps_dead_letters_private);
     struct walrus_topic_info info;
@@ -211,18 +256,28 @@ static enum walrus_code open_dead_letter(struct walrus_topic *source, const char
     }
     if (code == WALRUS_OK && keep_private)
         code = dead_letter_check_readers(source, *target, error);
+    return code;
+}
+
+static enum walrus_code open_dead_letter(struct walrus_topic *source, const char *name, struct letter_target *target,
+                                         struct walrus_error *error)
+{
+    enum walrus_code code =
+        atomic_load(&source->log->replica_forwards_dead_letters) ? open_transit(source, name, target, error) : WALRUS_OK;
+    if (code == WALRUS_OK && !target->topic)
+        code = open_at_home(source, name, &target->topic, error);
     return error_prefix(error, code, "open the dead-letter topic '%s'", name);
 }
 
 static enum walrus_code move_exhausted(struct walrus_cursor *cursor, const struct exhausted_jobs *jobs,
                                        const char *dead_letter, uint64_t *moved, struct walrus_error *error)
 {
-    struct walrus_topic *target = NULL;
+    struct letter_target target = {0};
     enum walrus_code code = open_dead_letter(cursor->shared->topic, dead_letter, &target, error);
     struct room_wanted wanted = {.bytes = DEAD_LETTER_ROOM_BYTES};
-    for (bool tries = code == WALRUS_OK; tries; tries = api_retry(target->log, &wanted, &code, error))
-        code = dead_letter_move_exhausted(cursor, jobs, target, moved, error);
-    walrus_topic_close(target);
+    for (bool tries = code == WALRUS_OK; tries; tries = api_retry(target.topic->log, &wanted, &code, error))
+        code = dead_letter_move_exhausted(cursor, jobs, &target, moved, error);
+    walrus_topic_close(target.topic);
     return code;
 }
 
@@ -330,7 +385,8 @@ enum walrus_code walrus_cursor_release(struct walrus_cursor *cursor, uint64_t se
 enum walrus_code walrus_cursor_dead_letter(struct walrus_cursor *cursor, uint64_t sequence, const char *dead_letter,
                                            struct walrus_error *error)
 {
-    struct walrus_topic *topic = cursor->shared->topic, *target = NULL;
+    struct walrus_topic *topic = cursor->shared->topic;
+    struct letter_target target = {0};
     struct walrus_error own;
     uint32_t deliveries;
     enum walrus_code code = error_prefix(error, api_check_name(dead_letter, error), "dead-letter topic");
@@ -347,8 +403,8 @@ enum walrus_code walrus_cursor_dead_letter(struct walrus_cursor *cursor, uint64_
     code = open_dead_letter(topic, dead_letter, &target, &own);
     struct room_wanted wanted = {.bytes = DEAD_LETTER_ROOM_BYTES};
     for (bool tries = code == WALRUS_OK; tries; tries = api_retry(topic->log, &wanted, &code, &own))
-        code = dead_letter_move_held(cursor, sequence, target, &own);
-    walrus_topic_close(target);
+        code = dead_letter_move_held(cursor, sequence, &target, &own);
+    walrus_topic_close(target.topic);
     return topic_note_fault(topic, code, &own, error);
 }
 

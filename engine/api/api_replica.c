@@ -7,8 +7,10 @@
 #include "api/api_check.h"
 #include "base/bytes.h"
 #include "base/stamp.h"
+#include "format/metadata.h"
 #include "format/record_header.h"
 #include "store/consume/consumer_snapshot.h"
+#include "store/consume/letter_readers.h"
 #include "store/retain/retention.h"
 #include "store/retain/undo.h"
 #include "store/topic/topic_table.h"
@@ -113,6 +115,25 @@ enum walrus_code walrus_replica_step_back(struct walrus_log *log, uint64_t step_
 void walrus_replica_label_dead_letters(struct walrus_log *log)
 {
     atomic_store(&log->replica_labels_dead_letters, true);
+}
+
+void walrus_replica_forward_dead_letters(struct walrus_log *log)
+{
+    atomic_store(&log->replica_forwards_dead_letters, true);
+}
+
+bool walrus_letter_read(const struct walrus_entry *entry, struct walrus_letter *letter)
+{
+    return dead_letter_unwrap(metadata_before(entry->data), letter);
+}
+
+enum walrus_code walrus_letter_admit(const struct walrus_letter *letter, const struct walrus_attributes *path,
+                                     size_t depth, bool is_new, struct walrus_attributes *target,
+                                     struct walrus_error *error)
+{
+    if (depth > WALRUS_NAME_MAX / 2)
+        return error_set(error, WALRUS_E_INVALID, 0, "no topic has %zu namespaces above it", depth);
+    return dead_letter_admit(letter, path, depth, is_new, target, error);
 }
 
 void walrus_write_back(struct walrus_log *log)

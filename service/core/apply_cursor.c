@@ -112,14 +112,16 @@ enum walrus_code apply_to_cursor(struct service *service, const struct mutation 
     return code;
 }
 
+/* Letters that went into transit have left the topic as it was. */
 static void locate_dead_letters(struct service *service, const struct service_topic *topic, uint64_t count,
-                                struct dead_letters *letters)
+                                uint64_t time_ns, struct dead_letters *letters)
 {
     struct walrus_topic *engine = NULL;
     struct walrus_topic_info info;
     if (walrus_topic_open(service->log, topic->name, 0, NULL, &engine, NULL) != WALRUS_OK)
         return;
-    if (walrus_topic_info(engine, &info, NULL) == WALRUS_OK)
+    if (walrus_topic_info(engine, &info, NULL) == WALRUS_OK && info.next_sequence >= count &&
+        info.appended_ns >= time_ns)
         *letters = (struct dead_letters){topic->id, info.next_sequence - count, count};
     walrus_topic_close(engine);
 }
@@ -135,7 +137,7 @@ static void tell_dead_letters(struct service *service, const struct mutation *mu
     if (name != NULL && walrus_lookup(service->log, name, &node, NULL) == WALRUS_OK) {
         struct service_topic topic = {.id = node.id, .name = name};
         if (mutation->result.dead_letters != NULL)
-            locate_dead_letters(service, &topic, count, mutation->result.dead_letters);
+            locate_dead_letters(service, &topic, count, mutation->stamp.time_ns, mutation->result.dead_letters);
         service_tell_applied(service, &(struct mutation){.kind = MUTATION_APPEND, .topic = &topic});
     }
 }

@@ -76,6 +76,45 @@ static int pass_node(const struct walrus_node *node, void *context)
     return query->visit(node, query->context);
 }
 
+/* A shard's backup is a plain log, and shows the names in transit. */
+static bool hides_transit(const struct service *service)
+{
+    return !service->backend->applies_inline;
+}
+
+static int pass_unless_transit(const struct walrus_node *node, void *context)
+{
+    return name_is_transit(node->name) ? 0 : pass_node(node, context);
+}
+
+static enum walrus_code list_names(struct service *service, struct query *query, struct walrus_error *error)
+{
+    bool hides = hides_transit(service) && (query->name == NULL || query->name[0] == '\0');
+    int (*visit)(const struct walrus_node *node, void *context) = hides ? pass_unless_transit : pass_node;
+    return query->name != NULL ? walrus_list(service->log, query->name, visit, query, error)
+                               : walrus_list_topics(service->log, visit, query, error);
+}
+
+static int count_node(const struct walrus_node *node, void *count)
+{
+    (void)node;
+    ++*(uint64_t *)count;
+    return 0;
+}
+
+static enum walrus_code get_log_info(struct service *service, struct walrus_log_info *info, struct walrus_error *error)
+{
+    uint64_t hidden = 0;
+    bool hides = hides_transit(service) &&
+                 walrus_list(service->log, WALRUS_TRANSIT_NAMESPACE, count_node, &hidden, NULL) == WALRUS_OK;
+    enum walrus_code code = walrus_log_info(service->log, info, error);
+    if (code == WALRUS_OK && hides) {
+        info->namespace_count--;
+        info->topic_count -= hidden < info->topic_count ? hidden : info->topic_count;
+    }
+    return code;
+}
+
 static int pass_deleted(const struct walrus_deleted_topic *topic, void *context)
 {
     const struct query *query = context;
@@ -119,6 +158,8 @@ static enum walrus_code open_if_topic(struct service *service, const char *name,
 {
     struct walrus_error own;
     *topic = NULL;
+    if (name != NULL && hides_transit(service) && name_is_transit(name))
+        return WALRUS_OK;
     enum walrus_code code = walrus_topic_open(service->log, name, 0, NULL, topic, &own);
     if (code == WALRUS_OK || code == WALRUS_E_NOT_FOUND || code == WALRUS_E_NOT_TOPIC || code == WALRUS_E_NOT_NAMESPACE)
         return WALRUS_OK;
@@ -294,7 +335,7 @@ __attribute__((noinline)) static enum walrus_code ask_log(struct service *servic
     struct walrus_log *log = service->log;
     switch (query->kind) {
     case QUERY_LOG_INFO:
-        return walrus_log_info(log, query->row, error);
+        return get_log_info(service, query->row, error);
     case QUERY_SPACE:
         return get_space(service, query->row, error);
     case QUERY_RELEASE_MEMORY:
@@ -304,8 +345,7 @@ __attribute__((noinline)) static enum walrus_code ask_log(struct service *servic
     case QUERY_LOOKUP_CURRENT:
         return walrus_lookup(log, query->name, query->row, error);
     case QUERY_LIST:
-        return query->name != NULL ? walrus_list(log, query->name, pass_node, query, error)
-                                   : walrus_list_topics(log, pass_node, query, error);
+        return list_names(service, query, error);
     case QUERY_DELETED:
         return walrus_deleted_list(log, pass_deleted, query, error);
     case QUERY_TOPIC_OPEN:

@@ -2,6 +2,8 @@
 #ifndef WALRUS_SERVICE_LOCAL_H
 #define WALRUS_SERVICE_LOCAL_H
 
+#include <string.h>
+
 #include "service/core/backend.h"
 
 /* A data directory with this file holds only some shards of its cluster. */
@@ -27,5 +29,12 @@ enum walrus_code local_wrap_topic(struct service *service, struct walrus_topic *
 
 /* Names a directory on the log's file system, for service_space_info(). Call it once, before the service is used. */
 void local_set_directory(struct service *service, const char *directory);
+
+/* The names under which a shard keeps dead letters for other shards. Its listings leave them out. */
+static inline bool name_is_transit(const char *name)
+{
+    const size_t length = sizeof WALRUS_TRANSIT_NAMESPACE - 1;
+    return strncmp(name, WALRUS_TRANSIT_NAMESPACE, length) == 0 && (name[length] == '\0' || name[length] == '/');
+}
 
 #endif

@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 #include "service/base/wire.h"
+#include "service/core/local.h"
 
 #define SETTINGS_KINDS                                                                                                 \
     (MUTATION_BIT(MUTATION_GROUP_CREATE) | MUTATION_BIT(MUTATION_GROUP_CONFIGURE) |                                    \
@@ -70,6 +71,20 @@ static enum walrus_code refuse(const struct mutation *mutation)
                         "the directory of the shards has changed meanwhile; try again");
 }
 
+/* A letter may have arrived since the topic was seen empty. */
+static enum walrus_code check_transit_is_empty(struct walrus_log *log, const struct mutation *mutation)
+{
+    struct walrus_topic *topic = NULL;
+    struct walrus_topic_info info = {0};
+    enum walrus_code code = walrus_topic_open(log, mutation->name, 0, NULL, &topic, mutation->result.error);
+    if (code == WALRUS_OK)
+        code = walrus_topic_info(topic, &info, mutation->result.error);
+    walrus_topic_close(topic);
+    return info.first_sequence == info.next_sequence ? code
+                                                     : service_fail(mutation->result.error, WALRUS_E_BUSY, EBUSY,
+                                                                    "dead letters are waiting in '%s'", mutation->name);
+}
+
 enum walrus_code fence_check(const struct fence *fence, struct walrus_log *log, const struct mutation *mutation)
 {
     char unit[WALRUS_NAME_MAX + 1];
@@ -77,6 +92,9 @@ enum walrus_code fence_check(const struct fence *fence, struct walrus_log *log, 
     const char *name = creates                                    ? mutation->name
                        : mutation->kind == MUTATION_TOPIC_RESTORE ? mutation->other_name
                                                                   : NULL;
+    if (fence->floor != 0 && (mutation->kind == MUTATION_TOPIC_DELETE || mutation->kind == MUTATION_TOPIC_UNLINK) &&
+        name_is_transit(mutation->name))
+        return check_transit_is_empty(log, mutation);
     if (mutation->ticket >= fence->floor)
         return WALRUS_OK;
     if ((MUTATION_BIT(mutation->kind) & SETTINGS_KINDS) != 0 ||

@@ -29,7 +29,7 @@ enum fence_verb {
 
 enum walrus_code fence_command(struct fence *fence, const uint8_t *body, size_t size, struct walrus_error *error);
 
-/* Refuses a mutation whose ticket is missing or outdated. */
+/* Refuses a mutation whose ticket is missing or outdated, and the deletion of dead letters in transit. */
 enum walrus_code fence_check(const struct fence *fence, struct walrus_log *log, const struct mutation *mutation);
 
 /* Applies MUTATION_RETIRE. WALRUS_E_BUSY while the shard holds the unit. */

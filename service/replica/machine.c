@@ -392,6 +392,15 @@ void machine_apply_level(struct machine *machine)
         return;
     walrus_replica_keep_dead_letters_private(machine->service->log);
     walrus_replica_label_dead_letters(machine->service->log);
+    if (machine->fence.floor != 0)
+        walrus_replica_forward_dead_letters(machine->service->log);
+}
+
+static enum walrus_code command_fence(struct step *step, const uint8_t *body, size_t size)
+{
+    enum walrus_code code = fence_command(&step->machine->fence, body, size, step->result.error);
+    machine_apply_level(step->machine);
+    return code;
 }
 
 static enum walrus_code raise_level(struct step *step, uint64_t level)
@@ -449,7 +458,7 @@ static enum walrus_code execute(struct step *step, uint32_t type, const uint8_t 
     case COMMAND_DIGEST:
         return note_digest(step);
     case COMMAND_FENCE:
-        return fence_command(&step->machine->fence, body, size, step->result.error);
+        return command_fence(step, body, size);
     case COMMAND_CLIENTS:
         return command_clients(step, body, size);
     default:

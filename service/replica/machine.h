@@ -74,7 +74,7 @@ enum walrus_code machine_apply(struct machine *machine, uint64_t index, const ui
 /* Appends a block for each open cursor handle of a session (0: of all), with the mutation that opens it again. */
 void machine_save_handles(struct machine *machine, uint64_t session, struct buffer *opens);
 
-/* Turns on what the level asks of the log. Call it when either has changed. */
+/* Turns on what the level and the fence ask of the log. Call it when one of the three has changed. */
 void machine_apply_level(struct machine *machine);
 
 /* Appends a session without chunks. NULL without memory. Needs the mutex. */

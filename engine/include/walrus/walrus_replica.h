@@ -46,6 +46,37 @@ enum walrus_code walrus_open_replica(const struct walrus_options *options, struc
  */
 void walrus_replica_label_dead_letters(struct walrus_log *log);
 
+/* The namespace in which dead letters wait for another log. */
+#define WALRUS_TRANSIT_NAMESPACE "walrus-transit-5d1c7e40"
+
+/*
+ * Tells a replica that other logs share its names, so that it must not create a top-level one by itself. A dead letter
+ * then goes to its target only if this log has that topic or its plain top-level namespace, and no earlier letter is
+ * waiting. Otherwise it goes to a topic in WALRUS_TRANSIT_NAMESPACE, one for each source and target. The caller
+ * forwards and trims those. All replicas must call this at the same change, and again after each open.
+ */
+void walrus_replica_forward_dead_letters(struct walrus_log *log);
+
+/* A dead letter in transit. The slices point into the entry. */
+struct walrus_letter {
+    char target[WALRUS_NAME_MAX + 1];
+    enum walrus_framing framing;  /* for a new target */
+    struct walrus_slice metadata; /* to append with the payload */
+    struct walrus_slice readers;  /* who could read the source at the move; for walrus_letter_admit() */
+};
+
+/* Decodes an entry of a topic in WALRUS_TRANSIT_NAMESPACE. False if it is no letter. */
+bool walrus_letter_read(const struct walrus_entry *entry, struct walrus_letter *letter);
+
+/*
+ * Applies the rule that a dead letter has no more readers than its source. `path` has the attributes of the `depth`
+ * existing namespaces above the target, without the root. With `is_new`, the call sets `*target` to the attributes of a
+ * new topic. Otherwise it checks `*target`: WALRUS_E_INVALID (EACCES) if that topic admits more users.
+ */
+enum walrus_code walrus_letter_admit(const struct walrus_letter *letter, const struct walrus_attributes *path,
+                                     size_t depth, bool is_new, struct walrus_attributes *target,
+                                     struct walrus_error *error);
+
 /*
  * Starts to write appended entries to the disk, so that the next walrus_sync() has less to do. Makes nothing durable.
  * That sync reports any error.

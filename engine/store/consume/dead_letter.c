@@ -10,6 +10,7 @@
 #include "base/error.h"
 #include "store/consume/acknowledge.h"
 #include "store/consume/checkpoint.h"
+#include "store/consume/letter_readers.h"
 #include "store/consume/queue_state.h"
 #include "store/files/sabotage.h"
 #include "store/state/log_state.h"
@@ -18,135 +19,6 @@
 #include "store/write/append.h"
 
 static const struct walrus_read_limits one_entry = {.max_entries = 1};
-
-/* ---- who may read the copy ---- */
-
-enum { MAY_READ = 4, MAY_SEARCH = 1 };
-
-/* A topic or a namespace, as an obstacle to readers. Root and the owner always pass: an owner can change the mode. */
-struct gate {
-    uint32_t uid, gid;
-    bool group, others; /* whether they pass */
-};
-
-/* The namespaces above a topic, outermost first. Left out are the root, which all topics share, and open ones. */
-struct path {
-    struct gate gates[WALRUS_NAME_MAX / 2 + 1];
-    size_t count;
-};
-
-static struct gate gate_of(const struct walrus_attributes *attributes, uint32_t right)
-{
-    return (struct gate){attributes->uid, attributes->gid, (attributes->mode >> 3 & right) != 0,
-                         (attributes->mode & right) != 0};
-}
-
-static bool is_open(const struct gate *gate)
-{
-    return gate->group && gate->others;
-}
-
-/* Whether everybody who passes `gate` also passes `model`, whatever groups they are in. */
-static bool is_as_strict(const struct gate *gate, const struct gate *model)
-{
-    if (is_open(model))
-        return true;
-    if (gate->uid != 0 && gate->uid != model->uid)
-        return false;
-    if (gate->gid != model->gid)
-        return !gate->group && !gate->others;
-    return gate->group <= model->group && gate->others <= model->others;
-}
-
-static bool enforces(const struct path *path, const struct gate *model)
-{
-    for (size_t i = 0; i < path->count; i++) {
-        if (is_as_strict(&path->gates[i], model))
-            return true;
-    }
-    return is_open(model);
-}
-
-/* Returns false if one of the namespaces does not exist. */
-static bool find_path(struct walrus_log *log, const char *topic, struct path *path)
-{
-    char name[WALRUS_NAME_MAX + 1];
-    path->count = 0;
-    for (const char *slash = strchr(topic, '/'); slash; slash = strchr(slash + 1, '/')) {
-        struct walrus_node node;
-        memcpy(name, topic, (size_t)(slash - topic));
-        name[slash - topic] = '\0';
-        if (names_lookup(log, name, &node, NULL) != WALRUS_OK)
-            return false;
-        path->gates[path->count] = gate_of(&node.attributes, MAY_SEARCH);
-        path->count += !is_open(&path->gates[path->count]);
-    }
-    return true;
-}
-
-/* Takes away rights until the topic is as strict as `model`. The topic stays as strict as it was. */
-static void narrow(struct walrus_attributes *topic, const struct gate *model)
-{
-    struct gate gate = gate_of(topic, MAY_READ);
-    if (is_as_strict(&gate, model))
-        return;
-    if (topic->uid != model->uid)
-        topic->uid = is_open(&gate) ? model->uid : 0;
-    if (topic->gid != model->gid && is_open(&gate)) {
-        topic->gid = model->gid;
-        topic->mode &= ~070U | topic->mode << 3; /* the new group was among the others */
-    }
-    if (topic->gid != model->gid || !model->group)
-        topic->mode &= ~070U;
-    if (topic->gid != model->gid || !model->others)
-        topic->mode &= ~07U;
-}
-
-static struct walrus_attributes attributes_of(struct walrus_topic *topic)
-{
-    pthread_mutex_lock(&topic->log->names.lock);
-    struct walrus_attributes attributes = topic->attributes;
-    pthread_mutex_unlock(&topic->log->names.lock);
-    return attributes;
-}
-
-static void find_source_path(struct walrus_topic *source, uint32_t owner, struct path *path)
-{
-    /* The namespaces of a deleted topic may be gone, and nobody knows whom they admitted. */
-    if (!find_path(source->log, source->name, path))
-        path->gates[path->count++] = (struct gate){.uid = owner};
-}
-
-void dead_letter_restrict(struct walrus_topic *source, const char *name, struct walrus_attributes *attributes)
-{
-    struct path from, to;
-    find_source_path(source, attributes->uid, &from);
-    (void)find_path(source->log, name, &to);
-    for (size_t i = from.count; i-- > 0;) {
-        if (!enforces(&to, &from.gates[i]))
-            narrow(attributes, &from.gates[i]);
-    }
-}
-
-enum walrus_code dead_letter_check_readers(struct walrus_topic *source, struct walrus_topic *target,
-                                           struct walrus_error *error)
-{
-    const struct walrus_attributes wanted = attributes_of(source), found = attributes_of(target);
-    struct path from, to;
-    find_source_path(source, wanted.uid, &from);
-    from.gates[from.count++] = gate_of(&wanted, MAY_READ);
-    (void)find_path(target->log, target->name, &to);
-    to.gates[to.count++] = gate_of(&found, MAY_READ);
-    for (size_t i = 0; i < from.count; i++) {
-        /* Not WALRUS_E_PERMISSION, which means that the log's own files cannot be written. */
-        if (!enforces(&to, &from.gates[i]))
-            return error_set(error, WALRUS_E_INVALID, EACCES,
-                             "it admits users who may not read '%s' (it has mode %04o and owner %u:%u); restrict it "
-                             "with chmod and chown, or choose another dead-letter topic",
-                             source->name, found.mode, found.uid, found.gid);
-    }
-    return WALRUS_OK;
-}
 
 /* ---- moving ---- */
 
@@ -169,18 +41,23 @@ static enum walrus_code announce(uint64_t sequence, uint64_t time_ns, void *cont
     return code;
 }
 
-static enum walrus_code append_copy(struct move *move, struct walrus_topic *target, const struct walrus_entry *entry,
-                                    struct walrus_error *error)
+static enum walrus_code append_copy(struct move *move, struct walrus_topic *source, const struct letter_target *to,
+                                    const struct walrus_entry *entry, struct walrus_error *error)
 {
+    struct walrus_topic *target = to->topic;
     move->record = (struct queue_move){
         .sequence = entry->sequence, .target_id = target->id, .payload_crc = crc32c(0, entry->data, entry->length)};
     struct walrus_slice metadata = metadata_before(entry->data);
     uint8_t *labeled = NULL;
-    if (!target->log->is_replica || atomic_load(&target->log->replica_labels_dead_letters)) {
+    if (to->forward_to || !target->log->is_replica || atomic_load(&target->log->replica_labels_dead_letters)) {
         labeled = malloc(WALRUS_METADATA_BUFFER_BYTES);
         if (!labeled)
             return error_system(error, -ENOMEM, "add the headers");
         metadata = (struct walrus_slice){labeled, metadata_of_dead_letter(metadata, &move->origin, labeled)};
+    }
+    if (to->forward_to && !dead_letter_wrap(source, to->forward_to, labeled, &metadata.length)) {
+        free(labeled);
+        return error_set(error, WALRUS_E_TOO_LARGE, 0, "its metadata is too large");
     }
     enum walrus_code code = topic_append_announced(target, (struct walrus_slice){entry->data, entry->length}, metadata,
                                                    announce, move, error);
@@ -204,7 +81,7 @@ static void advance_slot_locked(struct walrus_cursor *handle)
 }
 
 /* Gives up the lock for the append. On failure the entry passes to `fallback`. */
-static enum walrus_code move_locked(struct walrus_cursor *handle, uint64_t sequence, struct walrus_topic *target,
+static enum walrus_code move_locked(struct walrus_cursor *handle, uint64_t sequence, const struct letter_target *target,
                                     const char *reason, const struct claim_terms *fallback, struct walrus_error *error)
 {
     struct group_cursor *cursor = handle->shared;
@@ -230,7 +107,7 @@ static enum walrus_code move_locked(struct walrus_cursor *handle, uint64_t seque
         outstanding_pass(set, sequence, sequence + 1, &moving);
         cursor->checkpoint.moves++;
         group_cursor_unlock(cursor);
-        code = append_copy(&move, target, &entries.items[0], error);
+        code = append_copy(&move, cursor->topic, target, &entries.items[0], error);
         pthread_mutex_lock(&cursor->lock);
         cursor->checkpoint.moves--;
         pthread_cond_broadcast(&cursor->checkpoint.ended);
@@ -247,7 +124,7 @@ static enum walrus_code move_locked(struct walrus_cursor *handle, uint64_t seque
         advance_slot_locked(handle);
     walrus_entries_free(&entries);
     return error_prefix(error, code, "move entry %" PRIu64 " of '%s' to the dead-letter topic '%s'", sequence,
-                        cursor->topic->name, target->name);
+                        cursor->topic->name, target->forward_to ? target->forward_to : target->topic->name);
 }
 
 /* Waits, perhaps without the lock, until a move can start. */
@@ -287,7 +164,8 @@ bool dead_letter_is_due(struct walrus_cursor *handle, const struct exhausted_job
 }
 
 enum walrus_code dead_letter_move_exhausted(struct walrus_cursor *handle, const struct exhausted_jobs *jobs,
-                                            struct walrus_topic *target, uint64_t *moved, struct walrus_error *error)
+                                            const struct letter_target *target, uint64_t *moved,
+                                            struct walrus_error *error)
 {
     struct group_cursor *cursor = handle->shared;
     struct exhausted_jobs rest = *jobs;
@@ -303,8 +181,8 @@ enum walrus_code dead_letter_move_exhausted(struct walrus_cursor *handle, const 
     return code;
 }
 
-enum walrus_code dead_letter_move_held(struct walrus_cursor *handle, uint64_t sequence, struct walrus_topic *target,
-                                       struct walrus_error *error)
+enum walrus_code dead_letter_move_held(struct walrus_cursor *handle, uint64_t sequence,
+                                       const struct letter_target *target, struct walrus_error *error)
 {
     struct group_cursor *cursor = handle->shared;
     pthread_mutex_lock(&cursor->lock);

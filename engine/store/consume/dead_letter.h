@@ -10,15 +10,10 @@
 
 #include "store/consume/group_cursor.h"
 
-/* Narrows the source's attributes, so that a new topic `name` with them passes dead_letter_check_readers(). */
-void dead_letter_restrict(struct walrus_topic *source, const char *name, struct walrus_attributes *attributes);
-
-/*
- * WALRUS_E_INVALID (EACCES) if some user might read `target` but not `source`, by the attributes of both topics and
- * their namespaces. The check does not know who is in which group, so it assumes the worst.
- */
-enum walrus_code dead_letter_check_readers(struct walrus_topic *source, struct walrus_topic *target,
-                                           struct walrus_error *error);
+struct letter_target {
+    struct walrus_topic *topic;
+    const char *forward_to; /* the name of the real target if `topic` is one for transit, else NULL */
+};
 
 /* The entries in first .. end - 1 that wait to be handed out and were delivered at least max_deliveries times. */
 struct exhausted_jobs {
@@ -30,11 +25,12 @@ bool dead_letter_is_due(struct walrus_cursor *handle, const struct exhausted_job
 
 /* Moves all of them, up to the first failure, and adds their number to *moved. */
 enum walrus_code dead_letter_move_exhausted(struct walrus_cursor *handle, const struct exhausted_jobs *jobs,
-                                            struct walrus_topic *target, uint64_t *moved, struct walrus_error *error);
+                                            const struct letter_target *target, uint64_t *moved,
+                                            struct walrus_error *error);
 
 /* Moves an entry that the handle holds. */
-enum walrus_code dead_letter_move_held(struct walrus_cursor *handle, uint64_t sequence, struct walrus_topic *target,
-                                       struct walrus_error *error);
+enum walrus_code dead_letter_move_held(struct walrus_cursor *handle, uint64_t sequence,
+                                       const struct letter_target *target, struct walrus_error *error);
 
 /* For recovery: whether the copy that a move announced is in the log. */
 enum walrus_code dead_letter_find_copy(struct walrus_log *log, const struct queue_move *move, bool *found,

@@ -14,6 +14,7 @@ store_sources += files(
   'group_table.c',
   'kept.c',
   'leases.c',
+  'letter_readers.c',
   'offset_notes.c',
   'offsets.c',
   'outstanding.c',

@@ -104,6 +104,7 @@ struct walrus_log {
     /* The check changes what a move does, so all replicas must turn it on at the same point. */
     atomic_bool replica_keeps_dead_letters_private;
     atomic_bool replica_labels_dead_letters; /* likewise for the headers that a move adds */
+    atomic_bool replica_forwards_dead_letters;
     uint64_t log_id;
     _Atomic uint64_t salts; /* of the blocks that are made: random at the open, then moved on for each */
     struct catalog catalog;

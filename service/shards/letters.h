@@ -1,0 +1,37 @@
+/*
+ * letters.h - forwards dead letters from a shard's transit topics to their targets, each once and in order.
+ *
+ * A transit topic is an idempotent producer, and a letter's sequence is its number. So any node that takes the work
+ * over repeats the same batches. Each batch is one letter, and the topic is trimmed before more are sent than the
+ * target remembers. A target forgets a producer after a day, so a letter that is old and in doubt is looked for there
+ * first.
+ */
+#ifndef WALRUS_SHARDS_LETTERS_H
+#define WALRUS_SHARDS_LETTERS_H
+
+#include "service/core/service.h"
+
+/* What one thread knows of one transit topic. Starts zeroed. */
+struct letter_line {
+    uint64_t sure_sequence; /* nobody else has sent this letter or a later one, as far as is known; 0: in doubt */
+    uint64_t generation;    /* of the producer; it grows when the target has lost letters in a recovery */
+    char target[WALRUS_NAME_MAX + 1]; /* of the last attempt, for messages */
+};
+
+/* Forwards the next few letters of `transit` through `router`, and trims them. A failure loses none. */
+enum walrus_code letters_forward(struct service_topic *transit, struct service *router, struct letter_line *line,
+                                 struct walrus_error *error);
+
+/* Visits the transit topics in this node's copy of a shard, without waiting. `visit` may call the service. */
+typedef void transit_visitor(struct service_topic *transit, const struct walrus_topic_info *info, void *context);
+void letters_walk(struct service *replica, transit_visitor *visit, void *context);
+
+struct letter_backlog {
+    uint64_t count;
+    uint64_t oldest_ns; /* when the oldest was moved; 0 if there is none */
+};
+
+/* The letters that wait in this node's copy of a shard. It does not wait for other nodes. */
+struct letter_backlog letters_backlog(struct service *replica);
+
+#endif

@@ -1,0 +1,208 @@
+"""Dead letters reach a topic on another shard once and in order, whichever node is killed on their way."""
+import os
+import stat
+import time
+import unittest
+
+from nodes import PATIENCE_SECONDS, Cluster, faketime_library, numbered, run_tests, wait_until
+from sharded import await_sound, convert, holders, insist, name_on_each_shard, node_of, shard_in
+
+FLAGS = ["--election-timeout", "500ms", "--write-timeout", "60s"]
+TRANSIT = "walrus-transit-5d1c7e40"
+DAY_SECONDS = 24 * 3600
+
+
+def reject(node, group, topic, count):
+    with open(node.mount / ".work" / f"@{group}" / topic, "r+b", buffering=0) as queue:
+        for _ in range(count):
+            queue.readline()
+            queue.write(b"nack\n")
+
+
+def size_of(path):
+    try:
+        return path.stat().st_size
+    except OSError:
+        return -1
+
+
+class Letters(unittest.TestCase):
+    copies = 3
+
+    @classmethod
+    def start(cls, cluster):
+        cls.cluster = cluster
+        cls.nodes = cluster.found(3)
+        convert(cluster, 3, "--copies", cls.copies)
+
+    def prepare(self, stem, target=None):
+        """A source on shard 2, and a group whose dead-letter topic is on shard 3."""
+        names = name_on_each_shard(self.nodes[0], stem)
+        self.group, self.source, self.target = stem, names[2], target or names[3]
+        self.nodes[0].walrus("group", "create", stem, "--max-deliveries", 1, "--dead-letter", self.target)
+
+    def fail_jobs(self, count, *options, prefix="job"):
+        jobs = numbered(prefix, count)
+        self.nodes[0].walrus("produce", *options, self.source, input=jobs)
+        reject(self.nodes[0], self.group, self.source, count)
+        return jobs
+
+    def await_letters(self, jobs):
+        """A last letter shows that no repeat is still to come."""
+        insist(self.nodes[0], "topic", "ls")  # it reaches every shard again
+        jobs += self.fail_jobs(1, prefix="last")
+        for node in self.nodes:
+            wait_until(lambda: size_of(node.mount / self.target) >= len(jobs), "the letters have arrived")
+            self.assertEqual(insist(node, "cat", self.target), jobs)
+
+    def await_complaint(self, text):
+        wait_until(lambda: any(f"cannot forward dead letters to '{self.target}'" in line and text in line
+                               for node in self.nodes for line in node.messages().splitlines()), f"a node says {text}")
+
+    def leader_of(self, shard):
+        return node_of(self.cluster, shard_in(await_sound(self.cluster), shard)["leader"])
+
+    def hold_back(self, stem, count):
+        """Returns jobs that wait in transit, because their target is more open than their source."""
+        self.prepare(stem)
+        (self.nodes[0].mount / self.source).chmod(0o600)
+        jobs = self.fail_jobs(count)
+        self.await_complaint("admits users who may not read")
+        return jobs
+
+    def let_go(self):
+        (self.nodes[0].mount / self.target).chmod(0o600)
+
+    def await_progress(self, watcher, jobs):
+        """Returns as soon as the target has grown, so that a kill finds letters on their way."""
+        before = len(insist(watcher, "cat", self.target))
+        end = time.monotonic() + PATIENCE_SECONDS
+        while before < len(jobs) and size_of(watcher.mount / self.target) <= before:
+            self.assertLess(time.monotonic(), end, "no letter arrives")
+            time.sleep(0.002)
+
+
+class ThreeCopies(Letters):
+    @classmethod
+    def setUpClass(cls):
+        cls.start(cls.enterClassContext(Cluster(*FLAGS, WALRUS_MONITOR_CHECK_MS="200")))
+
+    def test_metadata_and_hiding(self):
+        self.prepare("meta")
+        node = self.nodes[1]
+        before = sorted(os.listdir(node.mount))
+        self.await_letters(self.fail_jobs(7, "--entry-key", "k", "--header", "h=v"))
+        self.assertEqual(node.walrus("cat", "-f", r"%k %h\n", self.target).splitlines()[6],
+                         f"k h=v,walrus.topic={self.source},walrus.group=meta,walrus.sequence=6,walrus.deliveries=1,"
+                         "walrus.reason=max-deliveries")
+        self.assertEqual(sorted(os.listdir(node.mount)), before)
+        self.assertIn("is reserved", node.attempt("topic", "create", f"{TRANSIT}/x").stderr)
+
+    def test_new_target_is_private(self):
+        node = self.nodes[0]
+        names = name_on_each_shard(node, "secret", "jobs")
+        self.group, self.source, self.target = "secret", f"{names[2]}/jobs", "secret-failed/all"
+        (node.mount / names[2]).chmod(0o750)
+        (node.mount / self.source).chmod(0o664)
+        node.walrus("group", "create", "secret", "--max-deliveries", 1, "--dead-letter", self.target)
+        self.await_letters(self.fail_jobs(3))
+        self.assertEqual(stat.S_IMODE((node.mount / self.target).stat().st_mode), 0o660)
+
+    def test_same_shard_is_atomic(self):
+        node = self.nodes[0]
+        home = name_on_each_shard(node, "home", "jobs")[2]
+        self.group, self.source, self.target = "home", f"{home}/jobs", f"{home}/failed"
+        node.walrus("group", "create", "home", "--max-deliveries", 1, "--dead-letter", self.target)
+        self.assertEqual(self.fail_jobs(3), (node.mount / self.target).read_text())
+
+    def test_target_is_no_topic(self):
+        node = self.nodes[0]
+        node.walrus("topic", "create", "--partitions", 2, "split")
+        self.prepare("wrong", "split")
+        jobs = self.fail_jobs(3)
+        self.await_complaint("3 waiting")
+        for report in ("topic", "ls"), ("stat",), ("cluster", "status", "--json"), ("group", "describe", "wrong"):
+            self.assertNotIn(TRANSIT, node.walrus(*report))
+        self.assertNotIn(TRANSIT, os.listdir(node.mount))
+        node.walrus("topic", "rm", "split")
+        self.await_letters(jobs)
+
+    def test_kills_on_the_way(self):
+        jobs = self.hold_back("killed", 400)
+        victim = self.leader_of(2)
+        victim.kill()
+        victim.start()
+        self.let_go()
+        for shard in 2, 3, 2:
+            victim = self.leader_of(shard)
+            self.await_progress(next(node for node in self.nodes if node is not victim), jobs)
+            victim.kill()
+            victim.start()
+        self.await_letters(jobs)
+        await_sound(self.cluster)
+        self.nodes[0].walrus("cluster", "verify")
+
+
+class OneCopy(Letters):
+    """Each shard is on another node, so the letters cross the network, and a kill stops a whole shard."""
+    copies = 1
+
+    @classmethod
+    def setUpClass(cls):
+        cls.start(cls.enterClassContext(Cluster("--election-timeout", "500ms", "--write-timeout", "3s")))
+
+    def holder_of(self, shard):
+        return node_of(self.cluster, min(holders(await_sound(self.cluster), shard)))
+
+    def test_target_is_down(self):
+        self.prepare("down")
+        source, target = self.holder_of(2), self.holder_of(3)
+        jobs = numbered("job", 20)
+        source.walrus("produce", self.source, input=jobs)
+        target.kill()
+        insist(source, "consume", "-g", self.group, "--exec", "false", "--dead-letter", self.target, self.source)
+        self.await_complaint("none is lost")
+        source.kill()
+        source.start()
+        target.start()
+        await_sound(self.cluster)
+        self.await_letters(jobs)
+
+    def test_kills_on_the_way(self):
+        jobs = self.hold_back("killed", 300)
+        source, target = self.holder_of(2), self.holder_of(3)
+        self.let_go()
+        for victim in source, target, source:
+            self.await_progress(target, jobs)
+            victim.kill()
+            victim.start()
+        await_sound(self.cluster)
+        self.await_letters(jobs)
+
+
+class LongOutage(Letters):
+    """The target has forgotten the producer when the source's shard comes back."""
+    copies = 1
+    holder_of = OneCopy.holder_of
+
+    @unittest.skipUnless(faketime_library(), "needs libfaketime")
+    def test_two_days(self):
+        cluster = self.enterContext(Cluster(*FLAGS))
+        for node in cluster.prepare_peers(1, 2, 3):
+            node.set_clock(0)
+        self.start(cluster)
+        jobs = self.hold_back("late", 300)
+        source, target = self.holder_of(2), self.holder_of(3)
+        self.let_go()
+        for days in 2, 4, 6:
+            self.await_progress(target, jobs)
+            source.kill()
+            for node in self.nodes:
+                node.set_clock(days * DAY_SECONDS)
+            source.start()
+        await_sound(self.cluster)
+        self.await_letters(jobs)
+
+
+if __name__ == "__main__":
+    run_tests()
