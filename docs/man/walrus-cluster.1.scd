@@ -13,6 +13,10 @@ A cluster keeps the same topics on several nodes, and accepts writes while a maj
 one *walrus-serve*(1). All commands but *up*, *down* and *key* ask the node that runs in the data directory (*-D*). The
 directory of *up* stands for the first of its nodes that runs.
 
+Every node stores every topic until *walrus cluster shards* is run. From then on each top-level name belongs to one shard,
+and each shard has its copies on only some nodes. The directory, which every node has, records where they are. Every node
+still serves every topic.
+
 See *walrus*(1) for global options, exit codes and environment variables.
 
 @command cluster up@
@@ -21,6 +25,9 @@ See *walrus*(1) for global options, exit codes and environment variables.
 @command cluster remove@
 @command cluster transfer@
 @command cluster move@
+@command cluster shards@
+@command cluster balance@
+@command cluster drain@
 @command cluster upgrade@
 @command cluster verify@
 @command cluster key@
@@ -33,6 +40,10 @@ $ cat demo/mnt2/orders
 $ walrus cluster transfer -D demo/data1 2
 $ walrus cluster status demo
 $ walrus cluster verify -D demo
+$ walrus cluster shards -D demo 2
+$ walrus cluster up --nodes 4 demo
+$ walrus cluster drain -D demo 2
+$ walrus cluster balance -D demo --wait
 $ walrus cluster down demo
 ```
 

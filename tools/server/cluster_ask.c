@@ -8,8 +8,7 @@
 
 #include "service/client/client.h"
 #include "service/control/remote.h"
-
-#define LOCAL_NODES_MAX 64
+#include "tools/server/local_nodes.h"
 
 /* The directory of `walrus cluster up` stands for the first of its nodes that runs. */
 static enum walrus_code open_node(const struct walrus_options *options, struct service **node,
@@ -27,14 +26,21 @@ static enum walrus_code open_node(const struct walrus_options *options, struct s
     return code;
 }
 
-bool cluster_node_runs(const struct cli *cli)
+bool cluster_try(const struct cli *cli, const char *request, const char *argument, json_t **answer)
 {
+    const struct walrus_slice text = {argument, strlen(argument)};
+    struct service_reply reply = {0};
     struct walrus_options options;
     struct walrus_error error;
     struct service *node = NULL;
-    bool runs = cli_options_or_url(cli, &options) == CLI_OK && open_node(&options, &node, &error) == WALRUS_OK;
+    bool has_answered = cli_options_or_url(cli, &options) == CLI_OK &&
+                        open_node(&options, &node, &error) == WALRUS_OK &&
+                        service_request(node, request, &text, &reply, &error) == WALRUS_OK;
     (void)service_close(node, NULL);
-    return runs;
+    if (has_answered && answer != NULL && reply.length > 0)
+        *answer = json_loadb(reply.data, reply.length, 0, NULL);
+    free(reply.data);
+    return has_answered;
 }
 
 int cluster_ask(const struct cli *cli, const char *request, const char *argument, json_t **answer)

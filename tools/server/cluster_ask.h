@@ -3,6 +3,7 @@
 #define WALRUS_TOOLS_CLUSTER_ASK_H
 
 #include <jansson.h>
+#include <string.h>
 
 #include "service/node/cluster_config.h"
 #include "tools/cli/cli.h"
@@ -11,8 +12,8 @@
  */
 int cluster_ask(const struct cli *cli, const char *request, const char *argument, json_t **answer);
 
-/* Whether the node answers at all. Reports nothing. */
-bool cluster_node_runs(const struct cli *cli);
+/* The same, but a failure is not reported and gives false. */
+bool cluster_try(const struct cli *cli, const char *request, const char *argument, json_t **answer);
 
 static inline long long number_of(const json_t *object, const char *name)
 {
@@ -23,6 +24,16 @@ static inline const char *text_of(const json_t *object, const char *name)
 {
     const char *text = json_string_value(json_object_get(object, name));
     return text != NULL ? text : "-";
+}
+
+static inline bool flag_of(const json_t *object, const char *name)
+{
+    return json_is_true(json_object_get(object, name));
+}
+
+static inline bool has_text(const json_t *object, const char *name, const char *text)
+{
+    return strcmp(text_of(object, name), text) == 0;
 }
 
 /* For a member in the status. */

@@ -5,6 +5,7 @@
 
 #include "tools/cli/output.h"
 #include "tools/server/cluster_ask.h"
+#include "tools/server/cluster_shard_text.h"
 #include "tools/server/commands.h"
 #include "tools/server/key_files.h"
 #include "tools/server/shard_wait.h"
@@ -84,6 +85,8 @@ static int run_status(struct cli *cli, int argc, char **argv)
         return code;
     if (cli->json)
         out_json(&std_out, json_incref(status));
+    else if (json_object_get(status, "shards") != NULL)
+        print_sharded_status(status);
     else
         print_status(status);
     json_decref(status);
@@ -100,8 +103,11 @@ const struct command cmd_cluster_status = {
            "stale while it cannot reach a majority. A topic is "
            "divided into segments with a fixed number of entries. SEALED SEGMENTS counts the full ones, and OPEN "
            "ENTRIES the entries in the last, consumed or not.\v"
+           "A cluster with shards shows each node's zone, shards, bytes, free space and duty, and each shard's health, "
+           "sound copies, leader and moves. It ends with advice if something needs attention.\n\n"
            "DIR is a node's data directory, as with -D, or the directory of `walrus cluster up`.\n"
-           "--json: one object: cluster, node, leader, term, level, segment_entries, nodes, topics, recover_node.",
+           "--json: one object: cluster, node, leader, term, level, segment_entries, nodes, topics, recover_node. With "
+           "shards also: directory, copies, converting, balanced, shards.",
     .run = run_status,
 };
 
@@ -114,20 +120,43 @@ static int change(struct cli *cli, int argc, char **argv, const char *request, c
     bool has_address = cli->argument_count > 1;
     (void)snprintf(argument, sizeof argument, "%s%s%s", cli->arguments[0], has_address ? " " : "",
                    has_address ? cli->arguments[1] : "");
-    json_t *answer = NULL;
-    int status = cluster_ask(cli, request, argument, &answer);
-    struct shard_wait removal = {GOAL_REMOVED};
-    if (json_is_true(json_object_get(answer, "draining")) && cli_parse_u64(cli->arguments[0], &removal.node))
-        status = shard_wait(cli, &removal);
-    json_decref(answer);
+    int status = cluster_ask(cli, request, argument, NULL);
     if (status == CLI_OK && !cli->json)
         out_printf(&std_out, "node %s %s\n", cli->arguments[0], outcome);
     return status;
 }
 
+static bool asks_node_with_shards(const struct cli *cli, uint64_t node)
+{
+    json_t *status = NULL;
+    bool is_asked = cluster_try(cli, CLUSTER_STATUS_REQUEST, CLUSTER_NODES_ONLY, &status) &&
+                    json_object_get(status, "shards") != NULL && (uint64_t)number_of(status, "node") == node;
+    json_decref(status);
+    return is_asked;
+}
+
+/*
+ * The node that is asked cannot report its own removal. So it is drained first, while a failure can still be seen. Once
+ * it is empty and the removal is accepted, the cluster completes the removal whatever becomes of the node.
+ */
 static int run_remove(struct cli *cli, int argc, char **argv)
 {
-    return change(cli, argc, argv, CLUSTER_REMOVE_REQUEST, "was removed; delete its data directory once it has exited");
+    struct shard_wait removal = {GOAL_REMOVED};
+    json_t *answer = NULL;
+    int status = CLI_OK;
+    cli_parse(cli, argc, argv, NULL);
+    const char *id = cli->arguments[0];
+    removal.ends_with_node = cli_parse_u64(id, &removal.node) && asks_node_with_shards(cli, removal.node);
+    if (removal.ends_with_node && cluster_try(cli, CLUSTER_DRAIN_REQUEST, id, NULL))
+        status = shard_wait(cli, &(struct shard_wait){GOAL_EMPTIED, .node = removal.node});
+    if (status == CLI_OK)
+        status = cluster_ask(cli, CLUSTER_REMOVE_REQUEST, id, &answer);
+    if (status == CLI_OK && flag_of(answer, "draining"))
+        status = shard_wait(cli, &removal);
+    json_decref(answer);
+    if (status == CLI_OK && !cli->json)
+        out_printf(&std_out, "node %s was removed; delete its data directory once it has exited\n", id);
+    return status;
 }
 
 const struct command cmd_cluster_remove = {
@@ -138,9 +167,7 @@ const struct command cmd_cluster_remove = {
     .arguments_max = 1,
     .doc = "Removes the node ID, running or not, from the cluster of the node in the data directory. The entries that "
            "its consumers hold are given back, and a running node exits. In a cluster with shards, a running node is "
-           "drained "
-           "first. To add the node again, start it with an empty "
-           "directory and --join.",
+           "drained first. To add the node again, start it with an empty directory and --join.",
     .run = run_remove,
 };
 
@@ -156,7 +183,8 @@ const struct command cmd_cluster_transfer = {
     .arguments_min = 1,
     .arguments_max = 1,
     .doc = "Makes the node ID the leader of the cluster of the node in the data directory. Writes pause for a moment. "
-           "The leadership moves on when the next topic segment is sealed.",
+           "The leadership moves on when the next topic segment is sealed. In a cluster with shards, the node then "
+           "leads the directory and every shard that it has.",
     .run = run_transfer,
 };
 

@@ -143,7 +143,7 @@ static int run_drain(struct cli *cli, int argc, char **argv)
         code = cluster_ask(cli, arguments.cancels ? CLUSTER_REFILL_REQUEST : CLUSTER_DRAIN_REQUEST, cli->arguments[0],
                            NULL);
     if (code == CLI_OK && arguments.waits && !arguments.cancels)
-        code = shard_wait(cli, &(struct shard_wait){GOAL_EMPTIED, node, arguments.timeout_ms});
+        code = shard_wait(cli, &(struct shard_wait){GOAL_EMPTIED, node, .timeout_ms = arguments.timeout_ms});
     if (code == CLI_OK && !cli->json)
         out_printf(&std_out, "node %" PRIu64 " %s\n", node,
                    arguments.cancels ? "takes shards again"

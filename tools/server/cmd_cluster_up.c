@@ -1,4 +1,4 @@
-/* walrus cluster up and down - three nodes with three mounts on this machine, for trying out and testing. */
+/* walrus cluster up and down - nodes with their mounts on this machine, for trying out and testing. */
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -16,28 +16,42 @@
 #include "service/host/mount_table.h"
 #include "service/base/buffer.h"
 #include "service/base/clock.h"
+#include "service/router/directory_calls.h"
 #include "tools/cli/child.h"
 #include "tools/cli/output.h"
 #include "tools/server/key_files.h"
 #include "tools/server/local_nodes.h"
+#include "tools/server/shard_wait.h"
 
 #define LOOK_MS 50
 #define TIMEOUT_DEFAULT_NS (UINT64_C(120) * 1000000000u)
 #define SHOWN_LOG_BYTES 2048
-#define OWN_ARGUMENTS 13
+#define OWN_ARGUMENTS (11 + LOCAL_NODES_MAX)
 #define KEY_NAME "cluster.key"
 #define CREDENTIAL_NAME "admin.credential"
 
-enum { KEY_TIMEOUT = CLI_KEY_PRIVATE };
+enum { KEY_TIMEOUT = CLI_KEY_PRIVATE, KEY_NODES, KEY_SHARDS };
 
 struct up {
     struct cli *cli;
     uint64_t timeout_ns;
+    uint64_t deadline_ns;
+    uint64_t node_count;  /* 0: as before */
+    uint64_t shard_count; /* likewise */
     struct local_nodes local;
-    pid_t started[LOCAL_NODES]; /* children of this command that have not exited */
-    off_t log_start[LOCAL_NODES];
+    pid_t started[LOCAL_NODES_MAX]; /* children of this command that have not exited */
+    off_t log_start[LOCAL_NODES_MAX];
     char key_path[PATH_MAX + sizeof KEY_NAME]; /* empty if the cluster has no key, or one of the user's */
 };
+
+static uint64_t parse_count(struct argp_state *state, const char *option, const char *text, unsigned most)
+{
+    uint64_t count = 0;
+    if (!cli_parse_u64(text, &count) || count == 0 || count > most) {
+        argp_error(state, "invalid value '%s' for %s: expected 1 to %u", text, option, most);
+    }
+    return count;
+}
 
 static error_t parse(int key, char *argument, struct argp_state *state)
 {
@@ -46,10 +60,16 @@ static error_t parse(int key, char *argument, struct argp_state *state)
     if (key == KEY_TIMEOUT && !cli_parse_duration_ns(argument, &up->timeout_ns)) {
         argp_error(state, "invalid value '%s' for --timeout: expected a duration such as 30s or 5m", argument);
     }
+    if (key == KEY_NODES) {
+        up->node_count = parse_count(state, "--nodes", argument, LOCAL_NODES_MAX);
+    }
+    if (key == KEY_SHARDS) {
+        up->shard_count = parse_count(state, "--shards", argument, SHARDS_MAX);
+    }
     if (key == ARGP_KEY_END && cli->argument_count > 1 && cli->quoted_from > 1) {
         argp_error(state, "unexpected argument '%s'; options for `walrus serve` go after --", cli->arguments[1]);
     }
-    return key == KEY_TIMEOUT || key == ARGP_KEY_END ? 0 : ARGP_ERR_UNKNOWN;
+    return (key >= KEY_TIMEOUT && key <= KEY_SHARDS) || key == ARGP_KEY_END ? 0 : ARGP_ERR_UNKNOWN;
 }
 
 /* ---- starting ---- */
@@ -102,14 +122,14 @@ static void warn_of_hidden_files(const struct cli *cli, const struct local_node 
 }
 
 /*
- * In a new cluster node 1 is the founder and the others join it. Later each node names both others, so that a node
+ * In a new cluster node 1 is the founder and the others join it. Later each node names all others, so that a node
  * whose data was deleted never founds a second cluster.
  */
 static int start_node(struct up *up, unsigned index, bool is_new)
 {
     const struct local_node *node = &up->local.nodes[index];
     unsigned extra = up->cli->argument_count - 1;
-    char words[5][48];
+    char words[3 + LOCAL_NODES_MAX][48];
     char **argv = calloc(OWN_ARGUMENTS + extra + 1, sizeof *argv);
     if (argv == NULL) {
         return cli_error(up->cli, CLI_UNAVAILABLE, "out of memory");
@@ -117,17 +137,17 @@ static int start_node(struct up *up, unsigned index, bool is_new)
     (void)snprintf(words[0], sizeof words[0], "--node-id=%u", node->id);
     (void)snprintf(words[1], sizeof words[1], "--raft-port=%u", node->raft_port);
     (void)snprintf(words[2], sizeof words[2], "--client-port=%u", node->client_port);
-    (void)snprintf(words[3], sizeof words[3], "--join=127.0.0.1:%u", up->local.nodes[index == 0 ? 1 : 0].raft_port);
-    (void)snprintf(words[4], sizeof words[4], "--initial-peer=127.0.0.1:%u",
-                   up->local.nodes[index == 2 ? 1 : 2].raft_port);
-    const char *own[] = {"walrus", "serve",  "-D",     node->data_dir, "--mount", node->mount,
-                         words[0], words[1], words[2], words[3],       words[4]};
-    _Static_assert(sizeof own / sizeof own[0] + 2 <= OWN_ARGUMENTS, "room for all");
+    const char *own[] = {"walrus", "serve", "-D", node->data_dir, "--mount", node->mount, words[0], words[1], words[2]};
+    _Static_assert(sizeof own / sizeof own[0] + LOCAL_NODES_MAX + 2 <= OWN_ARGUMENTS, "room for all");
     size_t count = sizeof own / sizeof own[0];
-    if (is_new) {
-        count -= index == 0 ? 2 : 1;
+    memcpy(argv, own, sizeof own);
+    for (unsigned i = 0, named = 0; i < (is_new ? 1 : up->local.count); i++) {
+        if (i != index) {
+            argv[count++] = words[3 + i];
+            (void)snprintf(words[3 + i], sizeof words[0], "--%s=127.0.0.1:%u", named++ == 0 ? "join" : "initial-peer",
+                           up->local.nodes[i].raft_port);
+        }
     }
-    memcpy(argv, own, count * sizeof *argv);
     if (up->key_path[0] != '\0') {
         argv[count++] = "--cluster-key";
         argv[count++] = up->key_path;
@@ -161,7 +181,7 @@ static void show_messages(const struct up *up, unsigned index)
 
 static int check_children(struct up *up)
 {
-    for (unsigned i = 0; i < LOCAL_NODES; i++) {
+    for (unsigned i = 0; i < up->local.count; i++) {
         char end[CHILD_END_MAX];
         int wait_status;
         if (up->started[i] == 0 || waitpid(up->started[i], &wait_status, WNOHANG) <= 0) {
@@ -178,19 +198,24 @@ static int check_children(struct up *up)
 
 /* ---- waiting ---- */
 
-static bool sees_whole_cluster(const json_t *status)
+static bool sees_whole_cluster(const json_t *status, unsigned count)
 {
     const json_t *nodes = json_object_get(status, "nodes");
+    const json_t *shards = json_object_get(status, "shards");
     unsigned ready = 0;
     for (size_t i = 0; i < json_array_size(nodes); i++) {
         const json_t *node = json_array_get(nodes, i);
-        ready += json_integer_value(json_object_get(node, "id")) <= LOCAL_NODES &&
-                 json_is_true(json_object_get(node, "voter")) && json_is_false(json_object_get(node, "stale"));
+        ready +=
+            number_of(node, "id") <= count && flag_of(node, "voter") && json_is_false(json_object_get(node, "stale"));
     }
-    return json_is_integer(json_object_get(status, "leader")) && ready == LOCAL_NODES;
+    for (size_t i = 0; i < json_array_size(shards); i++) {
+        if (has_text(json_array_get(shards, i), "health", "unavailable"))
+            return false;
+    }
+    return json_is_integer(json_object_get(status, "leader")) && ready == count;
 }
 
-static bool is_ready(const struct local_node *node)
+static bool is_ready(const struct local_node *node, unsigned count)
 {
     struct walrus_options options;
     struct walrus_error error;
@@ -198,14 +223,15 @@ static bool is_ready(const struct local_node *node)
     struct service_reply reply = {0};
     struct mount_entry mount;
     struct statvfs space;
+    const struct walrus_slice only_nodes = {CLUSTER_NODES_ONLY, strlen(CLUSTER_NODES_ONLY)};
     json_t *status = NULL;
     walrus_options_defaults(&options);
     options.data_dir = node->data_dir;
     if (service_open_served(&options, &service, &error) == WALRUS_OK &&
-        service_request(service, CLUSTER_STATUS_REQUEST, NULL, &reply, &error) == WALRUS_OK) {
+        service_request(service, CLUSTER_STATUS_REQUEST, &only_nodes, &reply, &error) == WALRUS_OK) {
         status = json_loadb(reply.data, reply.length, 0, NULL);
     }
-    bool ready = sees_whole_cluster(status) && mount_table_find(node->mount, &mount) && mount.is_walrus &&
+    bool ready = sees_whole_cluster(status, count) && mount_table_find(node->mount, &mount) && mount.is_walrus &&
                  statvfs(node->mount, &space) == 0; /* fails on the dead mount of a killed node */
     json_decref(status);
     free(reply.data);
@@ -215,19 +241,19 @@ static bool is_ready(const struct local_node *node)
 
 static int wait_until_ready(struct up *up)
 {
-    uint64_t deadline_ns = monotonic_ns() + up->timeout_ns;
-    for (unsigned ready = 0; ready < LOCAL_NODES;) {
+    up->deadline_ns = monotonic_ns() + up->timeout_ns;
+    for (unsigned ready = 0; ready < up->local.count;) {
         int status = check_children(up);
         if (status != CLI_OK) {
             return status;
         }
-        if (is_ready(&up->local.nodes[ready])) {
+        if (is_ready(&up->local.nodes[ready], up->local.count)) {
             ready++;
         } else if (up->started[ready] == 0 && local_node_process(&up->local.nodes[ready]) == 0) {
             cli_note(up->cli, "node %u has exited; its last messages are:", ready + 1);
             show_messages(up, ready);
             return CLI_UNAVAILABLE;
-        } else if (monotonic_ns() < deadline_ns) {
+        } else if (monotonic_ns() < up->deadline_ns) {
             usleep(LOOK_MS * 1000);
         } else {
             return cli_error(up->cli, CLI_TIMEOUT,
@@ -237,6 +263,32 @@ static int wait_until_ready(struct up *up)
         }
     }
     return CLI_OK;
+}
+
+static int await_shards(const struct up *up, const struct cli *cli, enum shard_goal goal)
+{
+    uint64_t now_ns = monotonic_ns();
+    uint64_t left_ms = now_ns < up->deadline_ns ? (up->deadline_ns - now_ns) / 1000000 : 0;
+    return shard_wait(cli, &(struct shard_wait){goal, .timeout_ms = left_ms + 1});
+}
+
+/* Fewer nodes than the default number of copies get one copy each. */
+static int make_shards(const struct up *up)
+{
+    struct cli first = *up->cli;
+    json_t *status = NULL;
+    char text[32];
+    first.data_dir = up->local.nodes[0].data_dir;
+    first.instance_key = "";
+    int code = cluster_ask(&first, CLUSTER_STATUS_REQUEST, CLUSTER_NODES_ONLY, &status);
+    bool sets_copies = number_of(status, "copies") == 0 && up->local.count < LOCAL_NODES_DEFAULT;
+    json_decref(status);
+    (void)snprintf(text, sizeof text, "%u %u", (unsigned)up->shard_count, sets_copies ? up->local.count : 0);
+    if (code == CLI_OK)
+        code = cluster_ask(&first, CLUSTER_SHARDS_REQUEST, text, NULL);
+    if (code == CLI_OK || code == CLI_TIMEOUT) /* a slow conversion goes on */
+        code = await_shards(up, &first, GOAL_STARTED);
+    return code == CLI_OK ? await_shards(up, &first, GOAL_BALANCED) : code;
 }
 
 /* ---- reporting ---- */
@@ -271,15 +323,15 @@ static void print_for_people(const struct up *up)
     add_shell_word(&word, typed, length);
     const char *directory = word.failed ? "DIR" : word.chars;
     out_printf(&std_out, "The cluster is running.\n\n%-5s %-8s %-16s %s\n", "NODE", "PID", "CLIENTS", "MOUNT");
-    for (const struct local_node *node = up->local.nodes; node < up->local.nodes + LOCAL_NODES; node++) {
+    for (const struct local_node *node = up->local.nodes; node < up->local.nodes + up->local.count; node++) {
         out_printf(&std_out, "%-5u %-8d 127.0.0.1:%-6u %s/mnt%u\n", node->id, (int)local_node_process(node),
                    node->client_port, directory, node->id);
     }
     out_printf(&std_out,
-               "\nTry:\n  echo hello >>%s/mnt1/orders\n  cat %s/mnt2/orders\n  walrus cluster status %s\n  "
+               "\nTry:\n  echo hello >>%s/mnt1/orders\n  cat %s/mnt%d/orders\n  walrus cluster status %s\n  "
                "walrus cluster down %s\n",
-               directory, directory, directory, directory);
-    if (up->key_path[0] != '\0') {
+               directory, directory, up->local.count > 1 ? 2 : 1, directory, directory);
+    if (up->key_path[0] != '\0' && up->local.count >= LOCAL_NODES_DEFAULT) {
         const struct local_node *nodes = up->local.nodes;
         out_printf(&std_out,
                    "\nFor a mount that stores nothing and outlives any one node:\n  mkdir -p %s/remote\n  walrusfs "
@@ -295,13 +347,16 @@ static int run_up(struct cli *cli, int argc, char **argv)
     const struct local_node *nodes = up.local.nodes;
     up.cli = cli;
     cli_parse(cli, argc, argv, &up);
-    int status = local_nodes_open(&up.local, cli, cli->arguments[0], true);
+    int status = local_nodes_open(&up.local, cli, cli->arguments[0], true, (unsigned)up.node_count);
     bool is_open = status == CLI_OK;
-    bool is_new = is_open && !local_node_has_data(&nodes[1]) && !local_node_has_data(&nodes[2]);
+    bool is_new = is_open;
+    for (unsigned i = 1; is_new && i < up.local.count; i++) {
+        is_new = !local_node_has_data(&nodes[i]);
+    }
     if (is_open) {
         status = prepare_key(&up, is_new && !local_node_has_data(&nodes[0]));
     }
-    for (unsigned i = 0; status == CLI_OK && i < LOCAL_NODES; i++) {
+    for (unsigned i = 0; status == CLI_OK && i < up.local.count; i++) {
         status = local_node_process(&nodes[i]) == 0 ? start_node(&up, i, is_new) : CLI_OK;
     }
     if (status == CLI_OK) {
@@ -314,7 +369,10 @@ static int run_up(struct cli *cli, int argc, char **argv)
             cli,
             "the other nodes were not stopped; fix the cause and run this command again, or run `walrus cluster down`");
     }
-    for (unsigned i = 0; status == CLI_OK && cli->json && i < LOCAL_NODES; i++) {
+    if (status == CLI_OK && up.shard_count != 0 && (status = make_shards(&up)) != CLI_OK) {
+        cli_note(cli, "the nodes keep running; stop them with `walrus cluster down`");
+    }
+    for (unsigned i = 0; status == CLI_OK && cli->json && i < up.local.count; i++) {
         print_json(&nodes[i]);
     }
     if (status == CLI_OK && !cli->json) {
@@ -325,18 +383,21 @@ static int run_up(struct cli *cli, int argc, char **argv)
 }
 
 static const struct argp_option up_options[] = {
+    {"nodes", KEY_NODES, "N", 0, "run N nodes, 1 to 15 (default: 3, or as before); a larger N adds nodes", 0},
+    {"shards", KEY_SHARDS, "N", 0, "spread the topics over N shards, and wait until they are in place", 0},
     {"timeout", KEY_TIMEOUT, "TIME", 0, "exit with code 124 if the cluster is not ready after TIME (default: 2m)", 0},
     {0},
 };
 
 const struct command cmd_cluster_up = {
     .name = "cluster up",
-    .summary = "start a cluster of three nodes on this machine",
+    .summary = "start a cluster on this machine",
     .parse = parse,
     .arguments = "DIR [-- SERVE_OPTION...]",
     .arguments_min = 1,
     .arguments_max = COMMAND_ARGUMENTS_ANY,
-    .doc = "Starts three nodes in the background and waits until they form a cluster. Node N keeps its data in "
+    .doc = "Starts three nodes, or --nodes, in the background and waits until they form a cluster. Node N keeps its "
+           "data in "
            "DIR/dataN, is mounted on DIR/mntN, and writes its messages to DIR/nodeN.log. Run the command again to "
            "resume the cluster, or to start only the nodes that are down. A new cluster gets the key DIR/" KEY_NAME
            " and a credential with all rights, DIR/" CREDENTIAL_NAME ".\v"
@@ -371,24 +432,24 @@ static int detach_mount(const struct cli *cli, const struct local_node *node)
 static int run_down(struct cli *cli, int argc, char **argv)
 {
     static struct local_nodes local;
-    pid_t processes[LOCAL_NODES];
+    pid_t processes[LOCAL_NODES_MAX] = {0};
     unsigned running = 0;
     cli_parse(cli, argc, argv, NULL);
-    int status = local_nodes_open(&local, cli, cli->arguments[0], false);
-    for (unsigned i = 0; status == CLI_OK && i < LOCAL_NODES; i++) {
+    int status = local_nodes_open(&local, cli, cli->arguments[0], false, 0);
+    for (unsigned i = 0; status == CLI_OK && i < local.count; i++) {
         processes[i] = local_node_process(&local.nodes[i]);
         running += processes[i] > 0;
     }
     if (status == CLI_OK) {
         status = local_nodes_stop(&local, processes);
     }
-    for (unsigned i = 0; status == CLI_OK && i < LOCAL_NODES; i++) {
+    for (unsigned i = 0; status == CLI_OK && i < local.count; i++) {
         status = detach_mount(cli, &local.nodes[i]);
         (void)rmdir(local.nodes[i].mount); /* so that a write to the stopped cluster fails */
     }
     if (status == CLI_OK && !cli->json) {
-        out_printf(&std_out, "stopped %u of %d nodes%s; the data stays in %s\n", running, LOCAL_NODES,
-                   running < LOCAL_NODES ? " (the rest were not running)" : "", cli->arguments[0]);
+        out_printf(&std_out, "stopped %u of %u nodes%s; the data stays in %s\n", running, local.count,
+                   running < local.count ? " (the rest were not running)" : "", cli->arguments[0]);
     }
     local_nodes_close(&local);
     return status;

@@ -20,7 +20,6 @@
 
 #define PORTS_FILE "ports"
 #define NEW_PORTS_FILE "ports.new"
-#define PORT_COUNT (2 * LOCAL_NODES)
 /* Below the range that Linux uses for outgoing connections, so that none takes a port while its node is down. */
 #define PORT_FIRST 20000
 #define PORT_RANGE 12000
@@ -36,11 +35,21 @@ static int fail(const struct local_nodes *local, const char *action, const char 
 
 /* ---- ports ---- */
 
+/* Each node has two indexes. */
 static unsigned *port_at(struct local_nodes *local, unsigned index, char key[LONGEST_NAME])
 {
-    struct local_node *node = &local->nodes[index % LOCAL_NODES];
-    (void)snprintf(key, LONGEST_NAME, "node%u_%s_port", node->id, index < LOCAL_NODES ? "client" : "raft");
-    return index < LOCAL_NODES ? &node->client_port : &node->raft_port;
+    struct local_node *node = &local->nodes[index / 2];
+    (void)snprintf(key, LONGEST_NAME, "node%u_%s_port", node->id, index % 2 == 0 ? "client" : "raft");
+    return index % 2 == 0 ? &node->client_port : &node->raft_port;
+}
+
+static bool port_is_taken(const struct local_nodes *local, unsigned port)
+{
+    for (const struct local_node *node = local->nodes; node < local->nodes + local->count; node++) {
+        if (node->client_port == port || node->raft_port == port)
+            return true;
+    }
+    return false;
 }
 
 static bool port_is_free(unsigned port)
@@ -55,25 +64,26 @@ static bool port_is_free(unsigned port)
     return is_free;
 }
 
-/* A random start keeps clusters apart that are not running at the same time. */
-static int choose_ports(struct local_nodes *local)
+/* Adds nodes up to `count`. A random start keeps clusters apart that are not running at the same time. */
+static int choose_ports(struct local_nodes *local, unsigned count)
 {
     char key[LONGEST_NAME];
     unsigned start = (unsigned)getpid();
-    unsigned found = 0;
+    unsigned found = 2 * local->count;
+    local->count = count;
     (void)!getrandom(&start, sizeof start, GRND_NONBLOCK);
-    for (unsigned i = 0; i < PORT_RANGE && found < PORT_COUNT; i++) {
+    for (unsigned i = 0; i < PORT_RANGE && found < 2 * count; i++) {
         unsigned port = PORT_FIRST + (start % PORT_RANGE + i) % PORT_RANGE;
-        if (port_is_free(port)) {
+        if (!port_is_taken(local, port) && port_is_free(port)) {
             *port_at(local, found++, key) = port;
         }
     }
-    if (found < PORT_COUNT) {
+    if (found < 2 * count) {
         return cli_error(local->cli, CLI_UNAVAILABLE, "cannot find free ports on 127.0.0.1: %s", strerror(errno));
     }
     int fd = openat(local->directory_fd, NEW_PORTS_FILE, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0644);
     bool written = fd >= 0 && dprintf(fd, "# Used by `walrus cluster up`. You may change the client ports.\n") > 0;
-    for (unsigned i = 0; written && i < PORT_COUNT; i++) {
+    for (unsigned i = 0; written && i < 2 * count; i++) {
         unsigned port = *port_at(local, i, key);
         written = dprintf(fd, "%s = %u\n", key, port) > 0;
     }
@@ -87,29 +97,37 @@ static int choose_ports(struct local_nodes *local)
     return status;
 }
 
-static int read_ports(struct local_nodes *local, int fd)
+/* The last node that has a port or a log file sets the count. Stopping needs no valid ports. */
+static int read_ports(struct local_nodes *local, int fd, bool needs_ports)
 {
     char text[4096];
+    char key[LONGEST_NAME];
     ssize_t length = read(fd, text, sizeof text);
     if (length < 0) {
         return fail(local, "read the ports in", local->directory);
     }
-    for (unsigned i = 0; i < PORT_COUNT; i++) {
+    local->count = 1;
+    for (unsigned i = 0; i < 2 * LOCAL_NODES_MAX; i++) {
         struct config_reader reader;
-        char key[LONGEST_NAME];
         unsigned *port = port_at(local, i, key);
-        uint64_t value = 0;
+        bool is_known = access(local->nodes[i / 2].log_file, F_OK) == 0;
         config_begin(&reader, text, (size_t)length);
         while (config_next(&reader)) {
-            if (strcmp(reader.key, key) == 0 && (reader.value == NULL || !cli_parse_u64(reader.value, &value))) {
-                value = 0;
+            uint64_t value = 0;
+            if (strcmp(reader.key, key) != 0) {
+                continue;
             }
+            is_known = true;
+            *port = reader.value != NULL && cli_parse_u64(reader.value, &value) && value <= UINT16_MAX ? (unsigned)value
+                                                                                                       : 0;
         }
-        if (value == 0 || value > UINT16_MAX) {
+        local->count = is_known ? i / 2 + 1 : local->count;
+    }
+    for (unsigned i = 0; needs_ports && i < 2 * local->count; i++) {
+        if (*port_at(local, i, key) == 0) {
             return cli_error(local->cli, CLI_DATA, "%s/" PORTS_FILE ": %s is missing or invalid (expected 1 to 65535)",
                              local->directory, key);
         }
-        *port = (unsigned)value;
     }
     return CLI_OK;
 }
@@ -122,7 +140,8 @@ static int no_cluster(const struct cli *cli, const char *directory)
                      directory);
 }
 
-int local_nodes_open(struct local_nodes *local, const struct cli *cli, const char *directory, bool create)
+int local_nodes_open(struct local_nodes *local, const struct cli *cli, const char *directory, bool create,
+                     unsigned count)
 {
     *local = (struct local_nodes){.cli = cli, .directory_fd = -1};
     if (create && mkdir(directory, 0755) != 0 && errno != EEXIST) {
@@ -138,7 +157,7 @@ int local_nodes_open(struct local_nodes *local, const struct cli *cli, const cha
     if (local->directory_fd < 0 || flock(local->directory_fd, LOCK_EX) != 0) {
         return fail(local, "open", directory);
     }
-    for (unsigned i = 0; i < LOCAL_NODES; i++) {
+    for (unsigned i = 0; i < LOCAL_NODES_MAX; i++) {
         struct local_node *node = &local->nodes[i];
         node->id = i + 1;
         (void)snprintf(node->data_dir, PATH_MAX, "%s/data%u", local->directory, node->id);
@@ -147,14 +166,18 @@ int local_nodes_open(struct local_nodes *local, const struct cli *cli, const cha
     }
     int fd = openat(local->directory_fd, PORTS_FILE, O_RDONLY | O_CLOEXEC);
     if (fd < 0 && errno == ENOENT) {
-        return create ? choose_ports(local) : no_cluster(cli, directory);
+        return create ? choose_ports(local, count != 0 ? count : LOCAL_NODES_DEFAULT) : no_cluster(cli, directory);
     }
     if (fd < 0) {
         return fail(local, "read the ports in", directory);
     }
-    int status = create ? read_ports(local, fd) : CLI_OK; /* stopping needs no ports */
+    int status = read_ports(local, fd, create);
     close(fd);
-    return status;
+    if (status == CLI_OK && count != 0 && count < local->count) {
+        return cli_error(cli, CLI_USAGE, "the cluster in '%s' has %u nodes; --nodes can only add to them", directory,
+                         local->count);
+    }
+    return status == CLI_OK && count > local->count ? choose_ports(local, count) : status;
 }
 
 void local_nodes_close(struct local_nodes *local)
@@ -166,9 +189,11 @@ void local_nodes_close(struct local_nodes *local)
 
 bool local_node_has_data(const struct local_node *node)
 {
-    char path[PATH_MAX + LONGEST_NAME];
-    (void)snprintf(path, sizeof path, "%s/replica", node->data_dir);
-    return access(path, F_OK) == 0;
+    char mark[PATH_MAX + LONGEST_NAME];
+    char directory[PATH_MAX + LONGEST_NAME];
+    (void)snprintf(mark, sizeof mark, "%s/replica", node->data_dir);
+    (void)snprintf(directory, sizeof directory, "%s/.shard-0", node->data_dir);
+    return access(mark, F_OK) == 0 || access(directory, F_OK) == 0;
 }
 
 /* ---- processes ---- */
@@ -220,10 +245,10 @@ pid_t local_node_start(const struct local_node *node, char *const argv[])
     return child;
 }
 
-int local_nodes_stop(const struct local_nodes *local, const pid_t processes[LOCAL_NODES])
+int local_nodes_stop(const struct local_nodes *local, const pid_t processes[LOCAL_NODES_MAX])
 {
     int status = CLI_OK;
-    for (unsigned i = LOCAL_NODES; i-- > 0;) {
+    for (unsigned i = local->count; i-- > 0;) {
         struct pollfd exited = {.fd = -1, .events = POLLIN};
         if (processes[i] <= 0) {
             continue;

@@ -1,5 +1,5 @@
 /*
- * local_nodes.h - the three nodes that `walrus cluster up` keeps in one directory: their files, ports and processes.
+ * local_nodes.h - the nodes that `walrus cluster up` keeps in one directory: their files, ports and processes.
  *
  *   ports       the ports, chosen once, since a node's Raft address must not change
  *   dataN/      the data directory of node N
@@ -11,9 +11,11 @@
 
 #include <limits.h>
 
+#include "service/replica/view.h"
 #include "tools/cli/cli.h"
 
-#define LOCAL_NODES 3
+#define LOCAL_NODES_DEFAULT 3
+#define LOCAL_NODES_MAX MEMBERS_MAX
 
 struct local_node {
     unsigned id;
@@ -28,14 +30,16 @@ struct local_nodes {
     const struct cli *cli;
     char directory[PATH_MAX]; /* absolute */
     int directory_fd;         /* locked, so that one command at a time starts or stops the nodes */
-    struct local_node nodes[LOCAL_NODES];
+    unsigned count;
+    struct local_node nodes[LOCAL_NODES_MAX];
 };
 
 /*
- * Locks the directory and reads the ports. With `create` it first creates what is missing. Returns an exit code, having
- * printed the reason. Call local_nodes_close() in any case.
+ * Locks the directory and reads the ports. With `create` it first creates what is missing for `count` nodes; 0 means as
+ * many as before. Returns an exit code, having printed the reason. Call local_nodes_close() in any case.
  */
-int local_nodes_open(struct local_nodes *local, const struct cli *cli, const char *directory, bool create);
+int local_nodes_open(struct local_nodes *local, const struct cli *cli, const char *directory, bool create,
+                     unsigned count);
 void local_nodes_close(struct local_nodes *local);
 
 /* True if the node's data directory already belongs to a cluster. */
@@ -48,6 +52,6 @@ pid_t local_node_process(const struct local_node *node);
 pid_t local_node_start(const struct local_node *node, char *const argv[]);
 
 /* Asks the processes to exit and waits until they have. An element of 0 is skipped. Returns an exit code. */
-int local_nodes_stop(const struct local_nodes *local, const pid_t processes[LOCAL_NODES]);
+int local_nodes_stop(const struct local_nodes *local, const pid_t processes[LOCAL_NODES_MAX]);
 
 #endif

@@ -1,5 +1,6 @@
 tool_sources += files(
   'cluster_ask.c',
+  'cluster_shard_text.c',
   'cmd_backup.c',
   'cmd_cluster.c',
   'cmd_cluster_shards.c',

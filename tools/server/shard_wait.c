@@ -88,16 +88,21 @@ static void explain(const struct cli *cli, const struct look *look)
             return;
         }
     }
+    if (look->first_open != NULL && number_of(look->first_open, "leader") == 0) {
+        cli_note(cli, "shard %lld has no leader; see 'walrus cluster status'", id);
+        return;
+    }
     cli_note(cli, "nothing has moved for a while; a move needs a node with room, see 'walrus cluster status'");
 }
 
-/* The node that is asked may be the one that leaves. */
-static int ask(const struct cli *cli, const struct shard_wait *wait, bool may_be_gone, json_t **status)
+/* Leaves `*status` NULL if the node has exited as expected. */
+static int ask(const struct cli *cli, const struct shard_wait *wait, json_t **status)
 {
     *status = NULL;
-    if (may_be_gone && wait->goal == GOAL_REMOVED && !cluster_node_runs(cli))
-        return CLI_OK;
-    return cluster_ask(cli, CLUSTER_STATUS_REQUEST, CLUSTER_NODES_ONLY, status);
+    if (!wait->ends_with_node)
+        return cluster_ask(cli, CLUSTER_STATUS_REQUEST, CLUSTER_NODES_ONLY, status);
+    (void)cluster_try(cli, CLUSTER_STATUS_REQUEST, CLUSTER_NODES_ONLY, status);
+    return CLI_OK;
 }
 
 int shard_wait(const struct cli *cli, const struct shard_wait *wait)
@@ -106,15 +111,13 @@ int shard_wait(const struct cli *cli, const struct shard_wait *wait)
     struct look before = {0};
     uint64_t began_ms = monotonic_ms();
     uint64_t explain_ms = began_ms + STALL_MS;
-    bool is_self = false;
     json_t *status = NULL;
     int code;
     progress_begin(&progress, "shards", false, 0);
-    while ((code = ask(cli, wait, is_self && before.open_shards == 0, &status)) == CLI_OK && status != NULL) {
+    while ((code = ask(cli, wait, &status)) == CLI_OK && status != NULL) {
         const struct look look = look_at(wait, status);
         if (look.is_done)
             break;
-        is_self = (uint64_t)number_of(status, "node") == wait->node;
         if (look.open_shards != before.open_shards || look.bytes != before.bytes)
             explain_ms = monotonic_ms() + STALL_MS;
         bool is_late = wait->timeout_ms != 0 && monotonic_ms() >= began_ms + wait->timeout_ms;

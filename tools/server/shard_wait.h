@@ -15,6 +15,7 @@ struct shard_wait {
     enum shard_goal goal;
     uint64_t node;
     uint64_t timeout_ms; /* 0: none */
+    bool ends_with_node; /* the node that is asked exits when the goal is reached */
 };
 
 /* Returns an exit code. Says on standard error what it waits for when nothing has moved for a while. */

@@ -17,7 +17,8 @@ sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../import"))
 from crate_writer import HEADER, Crate
 
 NOTHING = {"mount", "umount", "help", "completion", "group config", "metrics", "top", "restart", "serve",
-           "cluster remove", "cluster transfer", "cluster move", "cluster key", "cluster down",
+           "cluster remove", "cluster transfer", "cluster move", "cluster key", "cluster down", "cluster shards",
+           "cluster drain",
            "credential create", "credential revoke"}
 # Only a mount can delete a topic so that it can be restored.
 MOUNTS = "WALRUSFS" in os.environ and os.access("/dev/fuse", os.W_OK)
@@ -26,6 +27,7 @@ CLUSTERS = MOUNTS and "WALRUS_TEST_CLUSTER" in os.environ
 UNSEEN |= set() if CLUSTERS else {"cluster up", "cluster status", "bench cluster", "local node", "cluster", "node", "cluster topic"}
 UNSEEN |= set() if CLUSTERS else {"credential show", "credential"}
 UNSEEN |= set() if CLUSTERS else {"cluster verify", "verified node", "cluster upgrade", "cluster level"}
+UNSEEN |= set() if CLUSTERS else {"cluster balance", "balance", "shard", "copy"}
 TYPES = {"string": str, "integer": int, "number": (int, float), "boolean": bool, "null": type(None)}
 # An item of the page: "- `name`, `name` (type): meaning", which may continue on indented lines.
 ITEM = re.compile(r"^- ((?:`\w+`,?\s+)+)\(([^)]+)\).*\n(?:  .*\n)*", re.M)
@@ -128,11 +130,16 @@ def run_cluster(runner):
         runner.run("credential show", "cluster/admin.credential")
         runner.run("cluster verify", "-D", "cluster")
         runner.run("cluster upgrade", "-D", "cluster")
+        runner.run("cluster shards", "2", "-D", "cluster")
+        runner.run("cluster balance", "--wait", "-D", "cluster")
+        runner.run("cluster status", "cluster")
+        runner.run("cluster verify", "-D", "cluster")
         for node in (2, 3):
             runner.run("umount", f"cluster/mnt{node}")
         for _ in range(300):
             runner.run("cluster status", "cluster")
-            if runner.outputs["cluster status"][-1]["leader"] is None:
+            status = runner.outputs["cluster status"][-1]
+            if all(group["leader"] is None for group in (status, *status["shards"])):
                 break
             time.sleep(0.1)
     finally:
@@ -234,7 +241,7 @@ def compare(page, runner):
                 seen.setdefault(name, set()).update(thing)
     for name, fields in objects.items():
         missing = [key for key in fields if key not in seen.get(name, set())]
-        if name in ("error", "cursor", "header", "appended", "consumer", "node", "cluster topic", "mount side", "imported", "left out"):  # within others, whose types were compared; wants a mount
+        if name in ("error", "cursor", "header", "appended", "consumer", "node", "cluster topic", "shard", "copy", "mount side", "imported", "left out"):  # within others, whose types were compared; wants a mount
             continue
         if missing and name not in UNSEEN:
             found.append(f"no '{name}' was seen with {missing}")
