@@ -5,7 +5,7 @@
 #include "service/core/broker.h"
 #include "service/kafka/groups/calls.h"
 
-#define OPERATIONS_UNKNOWN INT32_MIN
+enum { MAY_JOIN = 1 << 3, MAY_DELETE = 1 << 6, MAY_DESCRIBE = 1 << 8 };
 
 static const char *const state_names[] = {[GROUP_EMPTY] = "Empty",
                                           [GROUP_JOINING] = "PreparingRebalance",
@@ -114,6 +114,14 @@ static void put_member(struct kafka_request *request, const struct group *group,
     kafka_put_tags(out);
 }
 
+/* Sent also if the client has not asked, because kafka-python fails on the value for "unknown". */
+static int32_t operations_of(const struct kafka_request *request)
+{
+    unsigned rights = request->user->rights;
+    return ((rights & RIGHT_WRITE) != 0 ? MAY_JOIN : 0) | ((rights & RIGHT_READ) != 0 ? MAY_DESCRIBE : 0) |
+           (kafka_may(request, MUTATION_GROUP_DELETE, &(struct mutation){0}) ? MAY_DELETE : 0);
+}
+
 /* `group` is NULL after an error, and for a group that does not exist. */
 static void put_description(struct kafka_request *request, struct walrus_slice name, enum kafka_error error,
                             const struct group *group)
@@ -127,9 +135,6 @@ static void put_description(struct kafka_request *request, struct walrus_slice n
     kafka_put_array(out, group != NULL ? (int32_t)HASH_COUNT(group->members) : 0);
     for (struct group_member *member = group != NULL ? group->members : NULL; member != NULL; member = member->hh.next)
         put_member(request, group, member);
-    if (request->version >= 3)
-        kafka_put_i32(out, OPERATIONS_UNKNOWN);
-    kafka_put_tags(out);
 }
 
 static void describe(struct kafka_groups *groups, struct kafka_request *request, struct walrus_slice name)
@@ -161,8 +166,12 @@ void handle_describe_groups(struct kafka_groups *groups, struct kafka_request *r
     int32_t count = get_count(&names);
     put_throttle_time(request, 1);
     kafka_put_array(&request->out, count);
-    for (; count > 0 && !request->out.buffer->failed; count--)
+    for (; count > 0 && !request->out.buffer->failed; count--) {
         describe(groups, request, not_null(kafka_get_string(&names)));
+        if (request->version >= 3)
+            kafka_put_i32(&request->out, operations_of(request));
+        kafka_put_tags(&request->out);
+    }
     kafka_put_tags(&request->out);
 }
 

@@ -4,6 +4,8 @@ import contextlib
 import errno
 import os
 import random
+import signal
+import socket
 
 import group_rig as rig
 from group_rig import ServerCase, run_tests, wait_until
@@ -81,6 +83,18 @@ class Calls(ServerCase):
         wait_until(lambda: len(first.group("gone")["members"]) == 2, "the second member waits")
         second.close()
         wait_until(lambda: len(first.group("gone")["members"]) == 1, "the second member is removed")
+
+    def test_a_commit_whose_client_has_gone_is_dropped(self):
+        self.topic("late")
+        wire = self.wire()
+        self.assertEqual(wire.commit(("late", 0, 5, ""), group="late"), [0])
+        self.server.process.send_signal(signal.SIGSTOP)
+        os.waitid(os.P_PID, self.server.process.pid, os.WSTOPPED)
+        wire.start("OffsetCommit", group="late", generation=-1, topics=[dict(name="late", partitions=[dict(offset=1)])])
+        wire.socket.shutdown(socket.SHUT_WR)
+        self.server.process.send_signal(signal.SIGCONT)
+        wire.has_ended()
+        self.assertEqual(self.cursor("late", "late"), 5)
 
     def test_offsets_and_cursors(self):
         self.topic("parts", partitions=3)

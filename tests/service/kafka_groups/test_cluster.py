@@ -12,8 +12,8 @@ from group_wire import Wire
 
 
 class Coordinator(unittest.TestCase):
-    def setUp(self):
-        self.cluster = self.enterContext(Cluster("--election-timeout", "300ms", "--write-timeout", "2s"))
+    def start(self, *flags):
+        self.cluster = self.enterContext(Cluster("--election-timeout", "300ms", *flags))
         for node in self.cluster.prepare_peers(1, 2, 3):
             node.kafka_port = self.cluster.reserve_port()
             node.flags += ["--kafka-port", node.kafka_port]
@@ -41,6 +41,7 @@ class Coordinator(unittest.TestCase):
         wait_until(lambda: wire.commit(("t", 0, offset, "text"), **caller) == [0], "the commit succeeds")
 
     def test_a_failover(self):
+        self.start("--write-timeout", "3s")
         old = self.coordinator(self.nodes)
         wire = self.wire(old)
         caller = wire.form("g", session=600_000)
@@ -83,9 +84,11 @@ class Coordinator(unittest.TestCase):
                    "the node gives no offsets")
         self.assertIn(alone.commit(("t", 0, 1, ""), group="g")[0],
                       (rig.TIMED_OUT, rig.NOT_AVAILABLE, rig.NOT_COORDINATOR))
+        wait_until(lambda: alone.ask("Heartbeat", **caller).error == rig.NOT_COORDINATOR, "the node sends members away")
         last.stop()
 
     def test_offsets_on_several_shards(self):
+        self.start()
         first = self.nodes[0]
         first.walrus("cluster", "shards", 3)
         first.walrus("topic", "create", "p", "--partitions", 6, "--retention", "all")

@@ -42,6 +42,7 @@ class Rights(ServerCase):
                               wire.ask("Heartbeat", **caller).error, *wire.commit(offset, **caller)],
                              [rig.GROUP_DENIED] * 5)
         self.assertEqual((reader.offsets("g"), reader.group("g").state), ([offset], "Stable"))
+        self.assertEqual([wire.group("g").rights for wire in (writer, admin, reader)], [1 << 3, 1 << 6, 1 << 8])
         self.assertIn("g", reader.groups())
         self.assertEqual((writer.offsets("g"), writer.group("g").error, writer.groups()),
                          (rig.GROUP_DENIED, rig.GROUP_DENIED, []))
