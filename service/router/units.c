@@ -4,6 +4,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "service/core/local.h"
+
 /* ---- names ---- */
 
 bool units_top(const char *name, char top[WALRUS_NAME_COMPONENT_MAX + 1])
@@ -16,7 +18,8 @@ bool units_top(const char *name, char top[WALRUS_NAME_COMPONENT_MAX + 1])
 enum walrus_code units_check_name(const char *name, struct walrus_error *error)
 {
     if (walrus_name_is_valid(name))
-        return WALRUS_OK;
+        return !name_is_transit(name) ? WALRUS_OK
+                                      : service_fail(error, WALRUS_E_INVALID, EPERM, "the name '%s' is reserved", name);
     bool is_long = strlen(name) > WALRUS_NAME_MAX;
     for (const char *at = name; *at != '\0' && !is_long; at += *at == '/') {
         is_long = strcspn(at, "/") > WALRUS_NAME_COMPONENT_MAX;
