@@ -9,11 +9,11 @@ from nodes import expect, run, wait_until
 PAGE = 4096
 # The first pattern that matches decides, so a file that a later version adds counts as metadata.
 KINDS = {
-    "topic_data": r"segment-[0-9a-f]+",
-    "image": r"\.shard-1/image",
-    "identity": r"\.shard-1/identity",
-    "open_segment": r"\.shard-1/raft/open-\d+",
-    "closed_segment": r"\.shard-1/raft/\d+-\d+",
+    "topic_data": r"(\.shard-\d+/log/)?segment-[0-9a-f]+",
+    "image": r"\.shard-\d+/image",
+    "identity": r"\.shard-\d+/identity",
+    "open_segment": r"\.shard-\d+/raft/open-\d+",
+    "closed_segment": r"\.shard-\d+/raft/\d+-\d+",
     "metadata": r".*",
 }
 

@@ -42,9 +42,9 @@ def timed_write(descriptor, text):
     return start, time.monotonic(), ok
 
 
-def write_lines(mount, names, record):
+def write_lines(mount, names, record, folder=""):
     topic = random.choice(("lines", "lines", "jobs"))
-    with opened(mount / topic, APPEND) as descriptor:
+    with opened(mount / folder / topic, APPEND) as descriptor:
         for name in itertools.islice(names, 4):
             outcome = timed_write(descriptor, f"{name} {'x' * random.randrange(100)}\n")
             record(Write(topic, [name], *outcome))
@@ -52,31 +52,32 @@ def write_lines(mount, names, record):
                 break
 
 
-def write_batch(mount, names, record):
+def write_batch(mount, names, record, folder=""):
     ids = list(itertools.islice(names, random.randint(1, 8)))
+    lines = "".join(f"{os.path.join(folder, topic)}\t{name}\n" for name in ids for topic in ("left", "right"))
     with opened(mount / ".batch", os.O_WRONLY) as descriptor:
-        outcome = timed_write(descriptor, "".join(f"left\t{n}\nright\t{n}\n" for n in ids) + "COMMIT\n")
+        outcome = timed_write(descriptor, lines + "COMMIT\n")
     record(Write("left", ids, *outcome))
     record(Write("right", ids, *outcome))
 
 
-def write_churn(mount, names, _record):
+def write_churn(mount, names, _record, folder=""):
     size = 600_000 if random.random() < 0.03 else 20_000  # the large ones span several Raft entries
-    with opened(mount / CHURN, APPEND) as descriptor:
+    with opened(mount / folder / CHURN, APPEND) as descriptor:
         os.write(descriptor, f"{next(names)} {'y' * random.randrange(size)}\n".encode())
 
 
-def read_tail(mount, _names, record):
+def read_tail(mount, _names, record, folder=""):
     topic = random.choice(TOPICS)
-    with opened(mount / topic, os.O_RDONLY) as descriptor:
+    with opened(mount / folder / topic, os.O_RDONLY) as descriptor:
         offset = max(0, os.fstat(descriptor).st_size - 4000)
         seen = os.pread(descriptor, 8000, offset)
     if seen:
         record(Read(topic, offset, len(seen), zlib.crc32(seen)))
 
 
-def consume(mount, _names, record):
-    with opened(mount / ".consume" / f"@{GROUP}" / "jobs", os.O_RDWR | os.O_NONBLOCK) as descriptor:
+def consume(mount, _names, record, folder=""):
+    with opened(mount / ".consume" / f"@{GROUP}" / folder / "jobs", os.O_RDWR | os.O_NONBLOCK) as descriptor:
         for _ in range(8):
             start = time.monotonic()
             name = os.read(descriptor, 4096).split(b" ")[0].decode()
