@@ -22,6 +22,12 @@ MODELS = {
     'blot': {'short': ['-DENTRIES=2'], 'long': ['-DENTRIES=3'], 'bugs': '-DENTRIES=2'},
     'checkpoint_ahead': {'short': ['-DREADS=3'], 'long': ['-DREADS=4'], 'bugs': '-DREADS=4'},
     'retention': {'short': ['-DMOVES=2'], 'long': ['-DMOVES=3'], 'bugs': '-DMOVES=2'},
+    'shard_moves': {'short': ['-DLAYOUTS=3'], 'long': ['-DCRASHES=2', '-DCOPIES=3 -DLAYOUTS=4'], 'bugs': ''},
+    'shard_names': {
+        'short': ['-DCREATORS=1', '-DJANITORS=1 -DCHANGES=1'],
+        'long': ['-DCHANGES=1', '-DJANITORS=1'],
+        'bugs': '-DCHANGES=1',
+    },
     'shared_batch': {'short': [''], 'long': [''], 'bugs': ''},
 }
 
