@@ -56,9 +56,17 @@ class Coordinator(unittest.TestCase):
             other.lead()  # a new Raft leader is no reason to rebalance
             self.assertEqual(wire.ask("Heartbeat", **caller)["error"], 0)
 
+        # The coordinator accepts a commit that reaches the others only after its successor has committed.
+        old.lead()
+        for other in self.others(old):
+            other.process.kill()
+            other.process.wait()
+        wire.start("OffsetCommit", **caller, topics=[dict(name="t", partitions=[dict(index=0, offset=6)])])
+        for other in self.others(old):
+            other.kill()
         old.process.send_signal(signal.SIGSTOP)
         os.waitid(os.P_PID, old.process.pid, os.WSTOPPED)
-        wire.start("OffsetCommit", **caller, topics=[dict(name="t", partitions=[dict(index=0, offset=6)])])
+        self.cluster.start_all(self.others(old))
         new = self.coordinator(self.others(old))
         second = self.wire(new)
         rows = wait_until(lambda: isinstance(rows := second.offsets("g", ("t", 0)), list) and rows, "the offsets come")
@@ -66,7 +74,8 @@ class Coordinator(unittest.TestCase):
         self.assertEqual(second.ask("Heartbeat", **caller)["error"], rig.UNKNOWN_MEMBER)
         self.commit(second, 9, **second.form("g"))
         old.process.send_signal(signal.SIGCONT)
-        self.assertEqual(wire.receive()["topics"][0]["partitions"][0]["error"], rig.NOT_COORDINATOR)
+        self.assertIn(wire.receive().topics[0].partitions[0].error, (rig.NOT_COORDINATOR, rig.TIMED_OUT))
+        wait_until(lambda: old.attempt("produce", "t", input="after the commit\n").returncode == 0, "the node is back")
         self.assertIs(self.coordinator(self.nodes), new)
         self.assertEqual(second.offsets("g"), [("t", 0, 9, "text")])
 
