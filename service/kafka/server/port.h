@@ -9,7 +9,7 @@ struct kafka_port;
 enum walrus_code kafka_port_start(const struct kafka_port_config *config, struct kafka_port **port,
                                   struct walrus_error *error);
 
-/* Answers the requests that have arrived, ends all connections and frees the port. NULL is allowed. */
+/* Answers the requests in progress, ends all connections and frees the port. NULL is allowed. */
 void kafka_port_stop(struct kafka_port *port);
 
 /* Serves one connected socket on the calling thread, until the connection ends. The socket stays the caller's. */

@@ -5,6 +5,7 @@
 
 #define UNUSED_MS 10000
 #define SWEEP_MS 1000
+#define SLOTS_FREE 256 /* further ones need room in the budget */
 #define SLOTS_MAX 32768
 #define HANDLE_BYTES 256 /* about what a handle and a watch take */
 #define KEY_HEAD_BYTES 5 /* the partition, and whether a uuid follows */
@@ -44,7 +45,9 @@ static size_t slot_bytes(size_t key_bytes)
 static enum kafka_error add_slot(struct kafka_client *client, struct service_topic *topic, const uint8_t *key,
                                  size_t key_bytes, struct kafka_slot **added)
 {
-    struct kafka_slot *slot = HASH_COUNT(client->slots) < SLOTS_MAX ? calloc(1, sizeof *slot + key_bytes) : NULL;
+    unsigned count = HASH_COUNT(client->slots);
+    bool has_room = count < SLOTS_FREE || (count < SLOTS_MAX && kafka_client_count(client));
+    struct kafka_slot *slot = has_room ? calloc(1, sizeof *slot + key_bytes) : NULL;
     if (slot != NULL) {
         slot->client = client;
         slot->topic = topic;

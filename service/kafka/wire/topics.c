@@ -4,6 +4,7 @@
 
 #include "service/consumer/partitions.h"
 #include "service/core/broker.h"
+#include "service/tcp/utf8.h"
 
 void kafka_topic_describe(const struct walrus_node *node, struct kafka_topic *topic)
 {
@@ -111,7 +112,9 @@ static int list_node(const struct walrus_node *node, void *context)
     struct kafka_topic topic;
     int length = snprintf(topic.name, sizeof topic.name, "%s%s%s", listing->parent,
                           listing->parent[0] != '\0' ? "/" : "", node->name);
-    if (length >= (int)sizeof topic.name)
+    /* Some clients fail on a whole reply if one name in it is not UTF-8. */
+    if (length >= (int)sizeof topic.name ||
+        utf8_valid_prefix((const uint8_t *)topic.name, (size_t)length) < (size_t)length)
         return 0;
     kafka_topic_describe(node, &topic);
     if (topic.error == KAFKA_E_NONE)

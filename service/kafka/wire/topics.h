@@ -35,7 +35,7 @@ enum kafka_error kafka_partition_of(struct service *service, const char *name, s
 
 typedef void kafka_topic_visitor(const struct kafka_topic *topic, void *context);
 
-/* Calls `visit` for each topic, in no order. `visit` must not wait for other nodes. */
+/* Calls `visit` for each topic whose name is UTF-8, in no order. `visit` must not wait for other nodes. */
 enum kafka_error kafka_topics_list(struct service *service, kafka_topic_visitor *visit, void *context);
 
 #endif

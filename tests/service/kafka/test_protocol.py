@@ -52,6 +52,7 @@ class Data(Served):
     def test_metadata(self):
         self.kafka.create("shop/orders", 3)
         self.server.walrus("produce", "shop/plain/0", given="x\n")
+        self.assertEqual(self.kafka.create(b"latin-\xe9").error, 0)
         for version in self.versions("Metadata"):
             reply = self.kafka.call("Metadata", version, topics=None if version else [])
             self.assertEqual([(row.id, row.host, row.port) for row in reply.brokers],
