@@ -15,8 +15,22 @@
 #define PORTABLE_NAME_MAX 249
 #define PORTABLE_CHARACTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-"
 
+/* Kafka's operations as bits. */
+enum {
+    MAY_READ = 1 << 3,
+    MAY_WRITE = 1 << 4,
+    MAY_CREATE = 1 << 5,
+    MAY_DELETE = 1 << 6,
+    MAY_ALTER = 1 << 7,
+    MAY_DESCRIBE = 1 << 8,
+    MAY_DESCRIBE_CONFIGS = 1 << 10,
+    MAY_ALTER_CONFIGS = 1 << 11,
+    MAY_WRITE_IDEMPOTENTLY = 1 << 12
+};
+
 struct metadata {
     struct kafka_request *request;
+    bool wants_topic_operations;
     size_t topic_count;
     size_t broker_count;
     struct kafka_broker brokers[KAFKA_BROKERS_MAX + 1];
@@ -61,6 +75,20 @@ static void put_cluster_id(const struct kafka_client *client, struct kafka_write
     char text[24];
     (void)snprintf(text, sizeof text, "walrus%016" PRIx64, client->shared->config.cluster_id);
     kafka_put_text(out, text);
+}
+
+/* These follow from the credential's rights. A topic's mode may allow less. */
+static void put_operations(struct kafka_request *request, bool is_wanted, bool of_topic)
+{
+    unsigned rights = request->user->rights;
+    int32_t bits = MAY_DESCRIBE | MAY_DESCRIBE_CONFIGS;
+    if ((rights & RIGHT_WRITE) != 0)
+        bits |= MAY_CREATE | (of_topic ? MAY_WRITE : MAY_WRITE_IDEMPOTENTLY);
+    if (of_topic && (rights & RIGHT_READ) != 0)
+        bits |= MAY_READ;
+    if (of_topic && (rights & RIGHT_ADMIN) != 0)
+        bits |= MAY_DELETE | MAY_ALTER | MAY_ALTER_CONFIGS;
+    kafka_put_i32(&request->out, is_wanted ? bits : NO_OPERATIONS);
 }
 
 static uint64_t mix(uint64_t value)
@@ -112,7 +140,7 @@ static void put_topic(struct metadata *metadata, struct walrus_slice name, const
         kafka_put_tags(out);
     }
     if (version >= 8)
-        kafka_put_i32(out, NO_OPERATIONS);
+        put_operations(metadata->request, metadata->wants_topic_operations, true);
     kafka_put_tags(out);
     metadata->topic_count++;
 }
@@ -205,7 +233,8 @@ void kafka_metadata(struct kafka_client *client, struct kafka_request *request)
         (void)get_topic(&request->in, request->version, &uuid);
     bool creates = request->version < 4 || kafka_get_bool(&request->in);
     bool has_cluster_operations = request->version >= 8 && request->version <= 10;
-    (void)wire_take(&request->in.wire, (unsigned)has_cluster_operations + (request->version >= 8));
+    bool wants_operations = has_cluster_operations && kafka_get_bool(&request->in);
+    metadata.wants_topic_operations = request->version >= 8 && kafka_get_bool(&request->in);
     if (!kafka_end_request(request) || client->is_trial)
         return;
     out->buffer->failed |= !find_brokers(&metadata);
@@ -219,7 +248,7 @@ void kafka_metadata(struct kafka_client *client, struct kafka_request *request)
     if (!out->buffer->failed)
         put_topics(&metadata, topics, count, creates);
     if (has_cluster_operations)
-        kafka_put_i32(out, NO_OPERATIONS);
+        put_operations(request, wants_operations, false);
     kafka_put_tags(out);
 }
 
@@ -227,7 +256,7 @@ void kafka_describe_cluster(struct kafka_client *client, struct kafka_request *r
 {
     struct metadata metadata = {.request = request};
     struct kafka_writer *out = &request->out;
-    (void)kafka_get_bool(&request->in);
+    bool wants_operations = kafka_get_bool(&request->in);
     if (!kafka_end_request(request) || client->is_trial)
         return;
     out->buffer->failed |= !find_brokers(&metadata);
@@ -237,6 +266,6 @@ void kafka_describe_cluster(struct kafka_client *client, struct kafka_request *r
     put_cluster_id(client, out);
     kafka_put_i32(out, request->site->self.id);
     put_brokers(&metadata, true);
-    kafka_put_i32(out, NO_OPERATIONS);
+    put_operations(request, wants_operations, false);
     kafka_put_tags(out);
 }

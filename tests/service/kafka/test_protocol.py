@@ -64,6 +64,8 @@ class Data(Served):
             self.assertEqual(len(reply.get("cluster", "x" * 22)), 22)
         self.assertEqual(self.kafka.call("DescribeCluster", 0).cluster, reply.cluster)
         self.assertEqual(self.kafka.call("Metadata", 1, topics=[]).topics, [])
+        asked = self.kafka.call("Metadata", 8, topics=None, cluster_rights=1, topic_rights=1)
+        self.assertEqual((asked.rights, asked.topics[0].rights, reply.topics[0].rights), (0x1520, 0xdf8, -1 << 31))
         by_id = self.kafka.call("Metadata", 12, topics=[{"id": self.kafka.describe("t").id}, {"id": b"x" * 16}]).topics
         self.assertEqual([(topic.name, topic.error) for topic in by_id], [("t", 0), (None, 100)])
 
