@@ -326,7 +326,7 @@ class Cluster(Case):
 class Shards(Case):
     def test_any_node_serves_every_shard(self):
         """Each shard lacks one of the four nodes, so some partitions are on other nodes than the connection."""
-        nodes = self.brokers("--write-timeout=2s", count=4)
+        nodes = self.brokers(count=4)
         for command in ["shards", "4"], ["balance", "--wait"]:
             self.assertEqual(nodes[0].walrus("cluster", *command).returncode, 0)
         connections = [self.connect(node) for node in nodes]

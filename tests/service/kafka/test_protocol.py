@@ -381,7 +381,7 @@ class BadInput(Served):
         self.assertEqual(self.kafka.describe("t").error, 0)
 
     def test_large_requests_share_a_budget(self):
-        """Three clients announce 60 MiB each. Two fit. The third waits, and small requests go on."""
+        """Stalled clients fill the budget. Small requests go on, and the timeout frees the budget."""
         hogs = [self.connect(self.server) for _ in range(3)]
         for hog in hogs:
             hog.socket.sendall(struct.pack(">i", 60 << 20))
