@@ -334,6 +334,7 @@ static void stop(struct server *server)
 {
     (void)server;
     network.stopping = true;
+    cluster_node_begin_stop(network.node);
     kafka_stop();
     text_server_stop(network.text);
     gateway_stop(network.settings.text.gateway);

@@ -176,11 +176,12 @@ enum walrus_code peer_port_start(const struct cluster_config *config, const stru
                                               .connections_max = CONNECTIONS_MAX,
                                               .serve = serve,
                                               .context = made};
+    *port = made; /* the guests' callbacks use it, and a peer may be waiting already */
     enum walrus_code code = listener_start(&listening, &made->listener, error);
-    if (code == WALRUS_OK)
-        *port = made;
-    else
+    if (code != WALRUS_OK) {
+        *port = NULL;
         free(made);
+    }
     return code;
 }
 

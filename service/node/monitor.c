@@ -99,6 +99,9 @@ static void probe(struct prober *prober, uint64_t id, const char *address)
     struct roster roster = {0};
     json_t *status = NULL;
     enum walrus_code code = WALRUS_OK;
+    pthread_mutex_lock(&shard->mutex);
+    bool had_joined = shard->identity.joined; /* an answer from before the join would look like a removal */
+    pthread_mutex_unlock(&shard->mutex);
     if (prober->connected_id != id || strcmp(prober->peer.address, address) != 0) {
         disconnect(prober);
         prober->connected_id = id;
@@ -124,7 +127,7 @@ static void probe(struct prober *prober, uint64_t id, const char *address)
     pthread_mutex_unlock(&shard->mutex);
     if (is_news)
         shard_wake_loop(shard);
-    if (report.answers)
+    if (report.answers && had_joined)
         monitor_check_membership(shard, &report, &roster);
     if (report.answers && report.is_leader && report.level == LEVEL_FIRST && shard->in_doubt)
         unseat_old_leader(prober, &report);

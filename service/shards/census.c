@@ -101,8 +101,29 @@ static int by_id(const void *a, const void *b)
     return (x > y) - (x < y);
 }
 
+struct question {
+    struct cluster_node *node;
+    const struct roster_member *member;
+    json_t **answer;
+    pthread_t thread;
+    bool has_thread;
+};
+
+static void *ask(void *argument)
+{
+    const struct question *question = argument;
+    struct buffer reply = {0};
+    if (question->member->id == question->node->config.node_id)
+        *question->answer = census_describe_node(question->node);
+    else if (node_call(question->node, question->member, (uint64_t[4]){NODE_DESCRIBE}, &reply, NULL) == WALRUS_OK)
+        *question->answer = json_loadb((const char *)reply.bytes, reply.length, 0, NULL);
+    buffer_free(&reply);
+    return NULL;
+}
+
 struct census *census_take(struct cluster_node *node, const struct layout *layout)
 {
+    struct question questions[MEMBERS_MAX] = {0};
     struct neighbors neighbors;
     struct census *census = calloc(1, sizeof *census);
     if (census == NULL)
@@ -112,15 +133,18 @@ struct census *census_take(struct cluster_node *node, const struct layout *layou
     census->facts.node_count = census->roster.count;
     qsort(census->roster.members, census->roster.count, sizeof *census->roster.members, by_id);
     for (unsigned i = 0; i < census->roster.count; i++) {
-        const struct roster_member *member = &census->roster.members[i];
-        struct buffer reply = {0};
-        if (member->id == node->config.node_id)
-            census->answers[i] = census_describe_node(node);
-        else if (neighbors.answers[neighbors_find(&neighbors, member->id)] &&
-                 node_call(node, member, (uint64_t[4]){NODE_DESCRIBE}, &reply, NULL) == WALRUS_OK)
-            census->answers[i] = json_loadb((const char *)reply.bytes, reply.length, 0, NULL);
-        buffer_free(&reply);
-        census->facts.nodes[i].id = member->id;
+        struct question *question = &questions[i];
+        *question = (struct question){node, &census->roster.members[i], &census->answers[i]};
+        if (!neighbors.answers[neighbors_find(&neighbors, question->member->id)])
+            continue;
+        question->has_thread = shard_start_thread(&question->thread, "walrus-census", ask, question, NULL) == WALRUS_OK;
+        if (!question->has_thread)
+            (void)ask(question);
+    }
+    for (unsigned i = 0; i < census->roster.count; i++) {
+        if (questions[i].has_thread)
+            pthread_join(questions[i].thread, NULL);
+        census->facts.nodes[i].id = census->roster.members[i].id;
         read_node(census->answers[i], node->directory->cluster_id, &census->facts.nodes[i]);
     }
     for (uint64_t id = 1; id <= layout->shard_count; id++)

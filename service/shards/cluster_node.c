@@ -18,6 +18,7 @@
 #include "service/shards/replica_files.h"
 
 #define AWAIT_STEP_MS 10
+#define STOP_ELECTIONS 3 /* timeouts after which a stopping node gives its requests up */
 
 /* ---- peers ---- */
 
@@ -39,10 +40,40 @@ static enum walrus_code answer_peer(void *context, const uint64_t arguments[4], 
 
 /* ---- stopping ---- */
 
+/* Without a majority, each thread that is stopping would wait for the write timeout, one after another. */
+static void *limit_stop(void *argument)
+{
+    struct cluster_node *node = argument;
+    uint64_t end_ms = monotonic_ms() + STOP_ELECTIONS * node->config.election_timeout_ms;
+    pthread_mutex_lock(&node->mutex);
+    while (!node->has_stopped && wait_until_ms(&node->changed, &node->mutex, end_ms) == 0) {
+    }
+    pthread_mutex_unlock(&node->mutex);
+    node->gives_up = true;
+    for (uint64_t id = 0; id <= SHARDS_MAX; id++) {
+        struct peer_visit visit;
+        struct shard *shard = peer_port_borrow(node->port, id, &visit);
+        if (shard != NULL) {
+            outbox_stop(shard->outbox);
+            outbox_stall(shard->outbox);
+        }
+        peer_port_return(node->port, &visit);
+    }
+    return NULL;
+}
+
+void cluster_node_begin_stop(struct cluster_node *node)
+{
+    if (node != NULL && node->port != NULL && !node->has_stop_limit)
+        node->has_stop_limit =
+            shard_start_thread(&node->stop_limit, "walrus-stop", limit_stop, node, NULL) == WALRUS_OK;
+}
+
 static enum walrus_code stop(void *context, struct walrus_error *error)
 {
     struct cluster_node *node = context;
     enum walrus_code code = WALRUS_OK;
+    cluster_node_begin_stop(node);
     node->stopping = true;
     node_tell(node);
     node_wake_manager(node);
@@ -55,6 +86,10 @@ static enum walrus_code stop(void *context, struct walrus_error *error)
         node->stewards[id] = NULL;
     }
     conversion_close_directory(node);
+    node->has_stopped = true;
+    node_tell(node);
+    if (node->has_stop_limit)
+        pthread_join(node->stop_limit, NULL);
     return code;
 }
 

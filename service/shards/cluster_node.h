@@ -15,6 +15,9 @@ struct cluster_node;
 enum walrus_code cluster_node_open(const struct cluster_config *config, const struct gateway_config *gateway,
                                    struct service **service, struct cluster_node **node, struct walrus_error *error);
 
+/* Says that the front ends are stopping. Requests that get no answer then fail early. NULL is allowed. */
+void cluster_node_begin_stop(struct cluster_node *node);
+
 /* NULL is allowed. */
 void cluster_node_free(struct cluster_node *node);
 

@@ -11,6 +11,11 @@ enum walrus_code cluster_node_open(const struct cluster_config *config, const st
                         "cannot run a cluster node: walrus was built without libraft 0.22.1, libuv or OpenSSL");
 }
 
+void cluster_node_begin_stop(struct cluster_node *node)
+{
+    (void)node;
+}
+
 void cluster_node_free(struct cluster_node *node)
 {
     (void)node;

@@ -181,6 +181,11 @@ static enum walrus_code advance(struct cluster_node *node, struct shard *first, 
         replica_files_examine(node->dir, DIRECTORY_SHARD, &files);
     uint64_t own = node->directory != NULL ? node->directory->cluster_id : files.identity.cluster_id;
     bool is_unfinished = files.has_log && !files.was_member;
+    /* A replica that has failed is opened again in the next step. */
+    if (node->directory != NULL && node->directory->failed) {
+        conversion_close_directory(node);
+        return WALRUS_OK;
+    }
     if (is_unfinished || (is_current && !is_fenced && own != 0 && own != chosen))
         return discard_directory(node, error);
     if (node->directory == NULL && (own != 0 || (chosen != 0 && is_current) || is_fenced))

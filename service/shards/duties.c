@@ -182,6 +182,8 @@ bool duties_perform(struct cluster_node *node, struct shard *shard, const struct
     bool leads = view.role == ROLE_LEADER && !view.stale && view.health == HEALTH_OK;
     if (leads)
         tend_members(node, shard, &view, place);
+    if (leads && node->is_ready)
+        courier_send(node, shard, &duties->courier);
     if (leads && !outbox_is_stalled(node->directory->outbox))
         code = node->is_ready ? follow_directory(node, shard, place, duties, &error)
                               : complete_conversion(node, shard, duties, &error);

@@ -2,6 +2,7 @@
 #ifndef WALRUS_SHARDS_DUTIES_H
 #define WALRUS_SHARDS_DUTIES_H
 
+#include "service/shards/letter_courier.h"
 #include "service/shards/node_state.h"
 
 /* Starts zeroed. */
@@ -11,6 +12,7 @@ struct duties {
     uint64_t names_at_ms;
     uint64_t search_at_ms;
     uint64_t old_ticket;
+    struct courier *courier; /* end it before the replica closes */
 };
 
 /* Whether the layout does not want this replica, and all wanted ones are sound voters. */

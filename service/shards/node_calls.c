@@ -151,7 +151,7 @@ static int keep_waiting(void *context, uint64_t waited_ms, bool is_connected)
     (void)waited_ms, (void)is_connected;
     if (node->config.waits != NULL)
         node->config.waits(node->config.context);
-    return node->stopping ? EINTR : 0;
+    return node->stopping || node->gives_up ? EINTR : 0;
 }
 
 enum walrus_code node_connect(void *context, uint64_t shard, struct service **client, struct walrus_error *error)

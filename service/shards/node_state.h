@@ -49,6 +49,10 @@ struct cluster_node {
     atomic_bool converts;  /* a request is waiting to begin a conversion */
 
     atomic_bool stopping;
+    atomic_bool gives_up; /* its requests, because its stop takes too long */
+    atomic_bool has_stopped;
+    pthread_t stop_limit;
+    bool has_stop_limit;
     atomic_bool has_new_layout; /* in the directory's log */
     _Atomic unsigned replica_count;
     _Atomic unsigned last_located;

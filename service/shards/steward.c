@@ -105,6 +105,7 @@ static void close_replica(struct steward *steward)
 {
     if (steward->shard == NULL)
         return;
+    courier_end(&steward->duties.courier);
     take_back(steward);
     steward->close_code = service_close(steward->shard->service, &steward->close_error);
     steward->shard = NULL;

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "cursor_state.h"
+#include "store/consume/letter_readers.h"
 #include "store/consume/dead_letter.h"
 
 /* A cursor with an open handle. */
