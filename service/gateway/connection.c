@@ -29,7 +29,8 @@
 #define REPLY_BYTES_ENOUGH ((uint64_t)8 << 20)                       /* likewise; no further request is run */
 #define ACCOUNT_BYTES_MAX (GATEWAY_BODY_MAX + ((uint64_t)256 << 20)) /* of a credential's requests */
 #define GATHERED_BYTES ((size_t)16 << 10)                            /* small replies share a TLS record */
-#define CHECK_INTERVAL_MS 200
+#define CHECK_INTERVAL_MS 200U
+#define IDLE_CHECK_INTERVAL_MS 1000U
 #define FAREWELL_MS 1000U
 
 /* Only the connection's thread uses this. */
@@ -403,6 +404,15 @@ static void check(struct exchange *exchange)
         end_for_now(exchange, WALRUS_E_TIMED_OUT, ECONNRESET, "the session has left this connection");
 }
 
+/* A node has a connection from most other nodes for each of its shards, so an idle one must cost little. */
+static int check_interval_ms(const struct exchange *exchange)
+{
+    const struct remote_client *client = &exchange->client;
+    bool is_idle = client->token != 0 && exchange->job_count == 0 && exchange->header_bytes == 0 && !exchange->wants_write;
+    uint64_t idle_ms = MIN(client->gateway->config.claim_timeout_ms / 16, IDLE_CHECK_INTERVAL_MS);
+    return (int)(is_idle ? MAX(idle_ms, CHECK_INTERVAL_MS) : CHECK_INTERVAL_MS);
+}
+
 static void exchange_messages(struct exchange *exchange)
 {
     for (check(exchange); goes_on(exchange); check(exchange)) {
@@ -416,7 +426,7 @@ static void exchange_messages(struct exchange *exchange)
         struct pollfd fds[2] = {{.fd = exchange->link->fd,
                                  .events = (short)((could_read ? POLLIN : 0) | (exchange->wants_write ? POLLOUT : 0))},
                                 {.fd = exchange->client.wake_fd, .events = POLLIN}};
-        (void)poll(fds, 2, CHECK_INTERVAL_MS);
+        (void)poll(fds, 2, check_interval_ms(exchange));
         exchange->is_broken |= !could_read && (fds[0].revents & (POLLHUP | POLLERR)) != 0;
         if (fds[1].revents != 0)
             (void)eventfd_read(exchange->client.wake_fd, &(eventfd_t){0});
