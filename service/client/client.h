@@ -7,18 +7,21 @@
 #ifndef WALRUS_SERVICE_CLIENT_H
 #define WALRUS_SERVICE_CLIENT_H
 
+#include <pthread.h>
+
+#include "service/client/client_nodes.h"
 #include "service/core/service.h"
 #include "service/net/address.h"
-
-#define CLIENT_SCHEME "walrus://"
 
 struct link;
 struct link_key;
 
-/* Several clients may add to one of these. */
-struct client_counts {
+/* What the clients for the shards of one cluster share. Only `mutex` needs a first value other than zero. */
+struct client_family {
     _Atomic uint64_t requests;
     _Atomic uint64_t connections;
+    pthread_mutex_t mutex;
+    struct client_nodes nodes; /* that any of them has learned of, since those of the URL may be down */
 };
 
 struct client_config {
@@ -43,7 +46,7 @@ struct client_config {
     /* Hears that no call can succeed any more. May be NULL. */
     void (*ended)(void *context);
     void *context;
-    struct client_counts *counts; /* may be NULL */
+    struct client_family *family; /* may be NULL */
     uint64_t shard;               /* for client_create() */
     bool hears_changes;           /* listeners hear of changes by anybody, a moment later; otherwise of none */
     /* A new session replaces one that has expired. Otherwise the service is cut off (service/control/remote.h). */
@@ -67,11 +70,6 @@ struct client_identity {
         uint8_t bytes[1400];
     } nodes[2]; /* that the first shard's client has learned of, since those of the URL may be down by then */
 };
-
-bool client_is_url(const char *text);
-
-/* WALRUS_E_INVALID unless the text is a list of addresses after the scheme. Resolves nothing. */
-enum walrus_code client_check_url(const char *url, struct walrus_error *error);
 
 /*
  * A client for the first shard. It connects to the first node that answers, unless that says that the cluster is

@@ -163,8 +163,8 @@ static enum walrus_code await_locked(struct client *client, struct call *call, s
     uint64_t began_ms = monotonic_ms();
     int reason = 0;
     client->status.requests++;
-    if (client->config.counts != NULL)
-        client->config.counts->requests++;
+    if (client->config.family != NULL)
+        client->config.family->requests++;
     while (!call->is_done && reason == 0 && !is_unavailable_locked(client)) {
         if (wait_until_ms(&call->done, &client->mutex, monotonic_ms() + LOOK_MS) != 0 && !call->is_done)
             reason = reason_to_stop_locked(client, monotonic_ms() - began_ms);

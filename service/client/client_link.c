@@ -76,10 +76,25 @@ static void begin_identity(struct client *client)
     }
 }
 
+/* Every node has the directory, so the list of its client is complete. */
+static void share_nodes(struct client *client, bool is_complete)
+{
+    struct client_family *family = client->config.family;
+    if (family == NULL)
+        return;
+    pthread_mutex_lock(&family->mutex);
+    family->nodes.count = is_complete ? 0 : family->nodes.count;
+    client_nodes_merge(&family->nodes, &client->nodes);
+    if (client->is_sharded)
+        client_nodes_merge(&client->nodes, &family->nodes);
+    pthread_mutex_unlock(&family->mutex);
+}
+
 static void learn_nodes(struct client *client, const uint8_t *list, size_t length)
 {
     struct client_identity *identity = client->config.identity;
     client_nodes_learn(&client->nodes, &(struct wire_reader){.at = list, .left = length});
+    share_nodes(client, length > 0 && (client->config.shard == GATEWAY_DIRECTORY_SHARD || !client->is_sharded));
     if (identity != NULL && client->config.shard == GATEWAY_FIRST_SHARD && length > 0) {
         struct client_node_list *spare = &identity->nodes[!identity->current];
         spare->length = (uint32_t)MIN(length, sizeof spare->bytes);
@@ -189,6 +204,7 @@ static enum contact judge_hello(struct client *client, const char *address, stru
     if (code != WALRUS_OK && (header.flags & GATEWAY_ELSEWHERE) != 0) {
         (void)wire_block(&reply); /* the error */
         client_nodes_redirect(&client->nodes, &reply);
+        share_nodes(client, false);
     }
     if (code != WALRUS_OK && (header.flags & GATEWAY_RETRY) != 0)
         return CONTACT_NOT_READY;
@@ -277,8 +293,8 @@ static enum contact contact_next(struct client *client, struct walrus_error *err
         return contact;
     pthread_mutex_lock(&client->mutex);
     client->doubted_ms = 0;
-    if (config->counts != NULL)
-        config->counts->connections++;
+    if (config->family != NULL)
+        config->family->connections++;
     memcpy(client->status.node, address, sizeof address);
     if (client->status.connections++ > 0) {
         topics_watch_again_locked(client);
@@ -302,6 +318,7 @@ static enum contact contact_any(struct client *client, struct walrus_error *erro
     const bool dials = client->config.dial != NULL;
     if (dials)
         set_doubt(client, true);
+    share_nodes(client, false);
     for (unsigned tried = 0; tried < (dials ? DIALS_PER_ROUND : client->nodes.count) && !is_closing(client); tried++) {
         struct walrus_error own = {0};
         enum contact contact = contact_next(client, &own);

@@ -3,7 +3,6 @@
 #include <errno.h>
 #include <stdio.h>
 
-#include "service/client/client.h"
 #include "service/core/rows.h"
 
 bool client_is_url(const char *text)
@@ -78,6 +77,12 @@ void client_nodes_redirect(struct client_nodes *nodes, struct wire_reader *list)
     }
     if (count > 0)
         nodes->next = places[nodes->redirect_count++ % count];
+}
+
+void client_nodes_merge(struct client_nodes *nodes, const struct client_nodes *more)
+{
+    for (unsigned i = 0; i < more->count && nodes->count < CLIENT_NODES_MAX; i++)
+        add(nodes, more->addresses[i]);
 }
 
 const char *client_nodes_next(struct client_nodes *nodes)

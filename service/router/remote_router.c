@@ -10,7 +10,7 @@
 struct remote_router {
     struct client_config given;
     struct client_config own;
-    struct client_counts counts;
+    struct client_family family;
     struct service *_Atomic router;
     struct service *first; /* the first shard's client, until the router takes it */
     atomic_bool is_sharded;
@@ -102,7 +102,8 @@ enum walrus_code service_open_client(const struct client_config *config, struct 
     remote->own.found_shards = found_shards;
     remote->own.ended = ended;
     remote->own.context = remote;
-    remote->own.counts = &remote->counts;
+    remote->family.mutex = (pthread_mutex_t)PTHREAD_MUTEX_INITIALIZER;
+    remote->own.family = &remote->family;
     const struct router_config routing = {.connect = connect_shard,
                                           .is_sharded = is_sharded,
                                           .closed = free,
@@ -137,6 +138,6 @@ void remote_router_status(struct service *service, struct client_status *status)
         route_leave(route, USE_READ);
     }
     const struct remote_router *remote = router->config.context;
-    status->requests = remote->counts.requests;
-    status->connections = remote->counts.connections;
+    status->requests = remote->family.requests;
+    status->connections = remote->family.connections;
 }

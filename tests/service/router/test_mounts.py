@@ -69,13 +69,13 @@ class Mounts(unittest.TestCase):
             for name, count in counts.items():
                 self.assertEqual((mount / name).read_text().split(), [str(number) for number in range(count)])
 
-    def name_on_each_shard(self):
+    def name_on_each_shard(self, mount, count):
         names = {}
-        for number in itertools.takewhile(lambda _: len(names) < 3, range(100)):
-            path = self.remote.mount / f"t{number}"
+        for number in itertools.takewhile(lambda _: len(names) < count, range(200)):
+            path = mount / f"t{count}-{number}"
             path.write_text("job-1\njob-2\n")
             names[shard_of(path)] = path.name
-        self.assertEqual(sorted(names), [1, 2, 3])
+        self.assertEqual(sorted(names), list(range(1, count + 1)))
         return names
 
     def check_batches(self, names):
@@ -124,12 +124,21 @@ class Mounts(unittest.TestCase):
             while line not in followed:
                 followed += self.pool.submit(os.read, follower, 1000).result(PATIENCE_SECONDS)
 
+    def check_first_use_without_the_given_node(self):
+        self.first.walrus("cluster", "shards", "4")
+        other = self.nodes[1]
+        path = other.mount / self.name_on_each_shard(other.mount, 4)[4]
+        self.first.kill()
+        self.first = other
+        self.assertIn("job-1", self.pool.submit((self.remote.mount / path.name).read_text).result(PATIENCE_SECONDS))
+
     def test_both_mounts(self):
         self.convert_under_load()
-        names = self.name_on_each_shard()
+        names = self.name_on_each_shard(self.remote.mount, 3)
         self.check_batches(names)
         self.check_loss(names)
         self.check_moves(names)
+        self.check_first_use_without_the_given_node()
         words = [WALRUS, "-D", url_of(self.first.port), "--credential", credential(self.cluster)]
         self.assertEqual(run(*words, "cat", names[3]), (self.first.mount / names[3]).read_text())
         self.first.walrus("credential", "revoke", "app")
