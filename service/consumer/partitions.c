@@ -171,6 +171,8 @@ static enum walrus_code check_not_kept(const struct partitions *partitions, cons
     if (namesake.is_kept)
         return service_fail(error, WALRUS_E_DELETED, ESTALE,
                             "partition '%s' was deleted; finish with `walrus topic restore`, `rm` or `grow`", name);
+    if (code == WALRUS_E_IO && error->system_errno == EREMOTEIO) /* the partition's own shard has just answered */
+        return WALRUS_OK;
     return code == WALRUS_E_PERMISSION ? WALRUS_OK : code; /* only administrators see the list */
 }
 

@@ -16,6 +16,10 @@
 
 #define REMOVE_ROUNDS 3 /* a producer may create a partition again before the directory is gone */
 
+/* Each shard of a cluster gives out its own range of ids, and dates a deletion by its own clock. */
+#define SHARD_IDS ((uint64_t)1 << 28)
+#define SHARD_SKEW_NS UINT64_C(2000000000)
+
 /* ---- deleting ---- */
 
 /* Bypasses service_topic_delete() and service_topic_unlink(), which refuse a partition. */
@@ -160,6 +164,13 @@ static int note_kept(const struct walrus_deleted_topic *topic, void *context)
     return 0;
 }
 
+static bool went_before(const struct kept_partition *partition, const struct kept_partition *first)
+{
+    bool is_same_clock = partition->id / SHARD_IDS == first->id / SHARD_IDS;
+
+    return partition->deleted_ns + (is_same_clock ? 0 : SHARD_SKEW_NS) < first->deleted_ns;
+}
+
 /* The caller frees `*result`, also after a failure. Partitions that went before partition 0 are of an older topic. */
 static enum walrus_code read_kept(struct service *service, const char *name, struct kept **result,
                                   struct walrus_error *error)
@@ -173,9 +184,12 @@ static enum walrus_code read_kept(struct service *service, const char *name, str
     kept->name = name;
     enum walrus_code code = service_deleted_list(service, note_kept, kept, error);
     for (uint32_t i = 0; i < PARTITIONS_MAX; i++) {
-        if (kept->partitions[i].id != 0 && kept->partitions[i].deleted_ns >= kept->partitions[0].deleted_ns)
+        if (kept->partitions[i].id != 0 && !went_before(&kept->partitions[i], &kept->partitions[0]))
             kept->count = i + 1;
     }
+    /* A plain topic needs no shard but its own. */
+    if (code == WALRUS_E_IO && error->system_errno == EREMOTEIO && kept->plain_ns != 0 && kept->count == 0)
+        return WALRUS_OK;
     return code;
 }
 

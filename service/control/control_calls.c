@@ -74,6 +74,7 @@ static void put_entries(struct control_session *session, const struct operation_
 struct listing {
     struct control_session *session;
     const struct row_type *type;
+    char *const *names; /* of reports: those that are not ended yet. The reader gets these same pointers */
 };
 
 static int put_row(const void *row, void *context)
@@ -89,8 +90,9 @@ static int put_row(const void *row, void *context)
 
 static void put_topic_report(const char *name, const struct walrus_topic_info *info, void *context)
 {
-    const struct listing *listing = context;
-    (void)name;
+    struct listing *listing = context;
+    for (; *listing->names != name; listing->names++)
+        wire_put_number(&listing->session->reply, 0); /* ends the cursors, or stands for a topic that is not there */
     wire_put_number(&listing->session->reply, 1);
     (void)put_row(info, &(struct listing){listing->session, &row_topic_info});
 }
@@ -108,15 +110,20 @@ static enum walrus_code report_topics(struct control_session *session, struct op
     struct listing listing = {session, request->is_brief ? &row_cursor : &row_report};
     const struct service_report_reader reader = {
         .topic = put_topic_report, .report = put_cursor_report, .context = &listing};
-    enum walrus_code code = WALRUS_OK;
-    bool may_wait = service_thread_may_wait(true);
-    while (request->name_list.left > 0 && code == WALRUS_OK) {
-        char *name = (char *)row_get_text(&request->name_list);
-        code = service_topic_reports(session->server->service, &name, 1, &reader, error);
-        wire_put_number(&session->reply, 0);  /* ends the cursors, or stands for a topic that is not there */
-        (void)service_thread_may_wait(false); /* one barrier serves all names */
+    struct buffer list = {0};
+    while (request->name_list.left > 0) {
+        const char *name = row_get_text(&request->name_list);
+        buffer_append(&list, &name, sizeof name);
     }
+    char *const *names = listing.names = (void *)list.bytes;
+    size_t count = list.length / sizeof *names;
+    bool may_wait = service_thread_may_wait(true);
+    enum walrus_code code = list.failed ? request_fail_memory(error)
+                                        : service_topic_reports(session->server->service, names, count, &reader, error);
     (void)service_thread_may_wait(may_wait);
+    for (size_t i = count > 0 ? (size_t)(listing.names - names) : 0; i < count; i++)
+        wire_put_number(&session->reply, 0);
+    buffer_free(&list);
     return code;
 }
 

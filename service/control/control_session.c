@@ -82,14 +82,19 @@ bool control_session_send_part(struct control_session *session)
     return !session->reply.failed;
 }
 
-bool control_send_error(int fd, const struct walrus_error *error)
+static bool send_failure(int fd, const struct walrus_error *error, struct walrus_slice rest)
 {
     struct buffer body = {0};
     row_put(&body, &row_error, error);
     body.length = body.failed ? 0 : body.length;
-    bool sent = control_send(fd, error->code, 0, &body, NULL, 0) == 0;
+    bool sent = control_send(fd, error->code, 0, &body, &rest, 1) == 0;
     buffer_free(&body);
     return sent;
+}
+
+bool control_send_error(int fd, const struct walrus_error *error)
+{
+    return send_failure(fd, error, (struct walrus_slice){0});
 }
 
 /* Sets the session's share of the memory for large requests. False if all shares together are too large. */
@@ -153,8 +158,11 @@ static bool answer(struct control_session *session, uint32_t call)
     if (code == WALRUS_OK && ends)
         code = request_fail_memory(&error);
     error.code = code;
+    /* A report that lacks a shard has the rows of the others. */
+    bool has_rows = code == WALRUS_E_IO && error.system_errno == EREMOTEIO && !session->reply.failed;
+    const struct walrus_slice rows = {session->reply.bytes, has_rows ? session->reply.length : 0};
     bool sent = code == WALRUS_OK ? control_send(session->fd, WALRUS_OK, 0, &session->reply, &session->payload, 1) == 0
-                                  : control_send_error(session->fd, &error);
+                                  : send_failure(session->fd, &error, rows);
     shrink(session);
     return sent && !ends;
 }

@@ -231,6 +231,7 @@ enum walrus_code remote_ask(struct connection *remote, struct service *service, 
                             struct walrus_error *error)
 {
     struct operation_request request;
+    struct walrus_error own;
     if (query->at_hand)
         return service_fail(error, WALRUS_E_WOULD_BLOCK, EAGAIN, "cannot read through a daemon without waiting");
     if (query->kind == QUERY_CURSOR_REPORTS && remote->call_end <= RELEASED_0_2_0_CALL_END)
@@ -238,7 +239,12 @@ enum walrus_code remote_ask(struct connection *remote, struct service *service, 
     request_from_query(&request, query);
     if ((request.results & RESULT_ENTRIES) != 0)
         query->entries->count = 0;
-    enum walrus_code code = remote_call(remote, &request, error);
+    enum walrus_code code = remote_call(remote, &request, &own);
+    if (code == WALRUS_E_IO && own.system_errno == EREMOTEIO && remote->reply.left > 0 &&
+        (request.results & (RESULT_ROWS | RESULT_REPORTS)) != 0)
+        (void)get_rows(remote, &request, query, NULL); /* those of the shards that have answered */
+    if (code != WALRUS_OK && error != NULL)
+        *error = own;
     if (code != WALRUS_OK)
         return code;
     if ((request.results & RESULT_TOPIC) != 0)

@@ -408,7 +408,8 @@ static void check(struct exchange *exchange)
 static int check_interval_ms(const struct exchange *exchange)
 {
     const struct remote_client *client = &exchange->client;
-    bool is_idle = client->token != 0 && exchange->job_count == 0 && exchange->header_bytes == 0 && !exchange->wants_write;
+    bool is_idle =
+        client->token != 0 && exchange->job_count == 0 && exchange->header_bytes == 0 && !exchange->wants_write;
     uint64_t idle_ms = MIN(client->gateway->config.claim_timeout_ms / 16, IDLE_CHECK_INTERVAL_MS);
     return (int)(is_idle ? MAX(idle_ms, CHECK_INTERVAL_MS) : CHECK_INTERVAL_MS);
 }

@@ -10,6 +10,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "service/router/router.h"
 #include "tools/cli/child.h"
 #include "tools/cmd/commands.h"
 #include "tools/cli/output.h"
@@ -113,11 +114,18 @@ static int append_staged(struct batch *batch, struct service_topic **topics)
 static int open_topics(struct batch *batch, struct service_topic **topics)
 {
     const struct walrus_topic_settings settings = {.attributes = cli_new_attributes()};
+    bool lacks_some = false;
     int status = CLI_OK;
 
-    for (int create = 0; create < 2; create++) {
+    for (int create = 0; create < 2 && status == CLI_OK; create++) {
+        struct walrus_error error;
+
+        /* Without the right to choose a shard, the batch may still find its topics together. */
+        if (lacks_some &&
+            router_keep_together(batch->log, batch->parser.topics, batch->parser.topic_count, &error) != WALRUS_OK &&
+            error.code != WALRUS_E_PERMISSION)
+            status = fail(batch, &error);
         for (size_t i = 0; status == CLI_OK && i < batch->parser.topic_count; i++) {
-            struct walrus_error error;
             const char *name = batch->parser.topics[i];
 
             if (topics[i] != NULL)
@@ -126,6 +134,7 @@ static int open_topics(struct batch *batch, struct service_topic **topics)
                                    create ? &settings : NULL, &topics[i], &error) != WALRUS_OK &&
                 (create || error.code != WALRUS_E_NOT_FOUND))
                 status = fail(batch, &error);
+            lacks_some = lacks_some || topics[i] == NULL;
         }
     }
     return status;

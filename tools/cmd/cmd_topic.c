@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "service/parse/topic_config.h"
+#include "service/router/router.h"
 #include "tools/cmd/commands.h"
 #include "tools/cli/output.h"
 #include "tools/cli/shared_options.h"
@@ -14,7 +15,7 @@
 
 /* ---- ls ---------------------------------------------------------------------------------------------------------- */
 
-enum { KEY_DELETED = CLI_KEY_PRIVATE, KEY_PARTITIONS };
+enum { KEY_DELETED = CLI_KEY_PRIVATE, KEY_PARTITIONS, KEY_WITH };
 
 struct ls {
     struct cli *cli;
@@ -64,14 +65,13 @@ static int ls_names(const struct ls *ls, struct service *log)
 {
     struct topic_names names;
     struct walrus_error error = {0};
-    int status = CLI_OK;
+    enum walrus_code code = topic_names_list(log, ls->name_space, &names, &error);
+    bool has_names = code == WALRUS_OK || error.system_errno == ROUTER_INCOMPLETE;
 
-    if (topic_names_list(log, ls->name_space, &names, &error) != WALRUS_OK)
-        status = cli_fail(ls->cli, &error, NULL);
-    for (size_t i = 0; status == CLI_OK && i < names.count && std_out.error == 0; i++)
+    for (size_t i = 0; has_names && i < names.count && std_out.error == 0; i++)
         out_printf(&std_out, "%s\n", names.names[i]);
     topic_names_free(&names);
-    return status;
+    return code == WALRUS_OK ? CLI_OK : cli_fail(ls->cli, &error, NULL);
 }
 
 /* An empty name space lists nothing, and one that is not there is an error. */
@@ -146,6 +146,7 @@ struct create {
     struct cli *cli;
     struct walrus_topic_settings settings;
     uint32_t partitions; /* 0: a plain topic */
+    char *with;          /* or NULL */
 };
 
 static error_t parse_create(int key, char *argument, struct argp_state *state)
@@ -161,7 +162,12 @@ static error_t parse_create(int key, char *argument, struct argp_state *state)
                        PARTITIONS_MAX);
         create->partitions = (uint32_t)count;
         return 0;
+    case KEY_WITH:
+        create->with = argument;
+        return 0;
     case ARGP_KEY_END:
+        if (create->with != NULL && create->partitions > 0)
+            argp_error(state, "--with and --partitions exclude each other, because partitions spread over the shards");
         if (create->cli->command == &cmd_topic_grow && create->partitions == 0)
             argp_error(state, "missing --partitions, the new number of partitions");
         return 0;
@@ -184,6 +190,17 @@ static error_t parse_create(int key, char *argument, struct argp_state *state)
     }
 }
 
+static enum walrus_code place_with(struct service *log, char *other, const char *name, struct walrus_error *error)
+{
+    struct service_topic *topic = NULL;
+    enum walrus_code code = service_topic_open(log, other, 0, NULL, &topic, error);
+
+    service_topic_close(topic);
+    if (code != WALRUS_OK && code != WALRUS_E_NOT_TOPIC)
+        return code;
+    return router_keep_together(log, (char *[]){other, (char *)name}, 2, error);
+}
+
 static int create_topic(const struct create *create, struct service *log, const char *name)
 {
     struct service_topic *topic = NULL;
@@ -191,6 +208,8 @@ static int create_topic(const struct create *create, struct service *log, const 
     struct walrus_error error = {0};
     enum walrus_code code;
 
+    if (create->with != NULL && place_with(log, create->with, name, &error) != WALRUS_OK)
+        return cli_fail(create->cli, &error, NULL);
     if (create->cli->command == &cmd_topic_grow)
         code = partitions_grow(log, name, create->partitions, &error);
     else if (create->partitions > 0)
@@ -236,6 +255,7 @@ static int run_topic_create(struct cli *cli, int argc, char **argv)
 
 static const struct argp_option topic_create_options[] = {
     {"partitions", KEY_PARTITIONS, "N", 0, "split the topic into N partitions, at most 1024", 0},
+    {"with", KEY_WITH, "OTHER", 0, "on a sharded cluster, put the topic on the shard of OTHER, so that one batch can write both", 0},
     FRAMING_OPTION(" (default: line)"),
     SYNC_POLICY_OPTION(" (default: the log's setting)"),
     RETENTION_OPTION(" (default: the log's setting)"),

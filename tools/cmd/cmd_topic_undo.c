@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "service/consumer/partitions.h"
+#include "service/router/router.h"
 #include "tools/cmd/commands.h"
 #include "tools/report/topics.h"
 
@@ -85,7 +86,8 @@ static int restore(struct service *log, void *args)
     struct topic_report report;
     uint32_t lost = 0;
     (void)snprintf(search.name, sizeof search.name, "%s", name != NULL ? name : "");
-    if (service_deleted_list(log, search_deleted, &search, &error) != WALRUS_OK ||
+    if ((service_deleted_list(log, search_deleted, &search, &error) != WALRUS_OK &&
+         error.system_errno != ROUTER_INCOMPLETE) ||
         (undo->id != 0 || name == NULL ? service_topic_restore(log, name, undo->id, undo->new_name, &error)
                                        : partitions_restore(log, name, undo->new_name, &lost, &error)) != WALRUS_OK) {
         return fail(cli, &error);

@@ -10,6 +10,7 @@
 
 #include "service/consumer/partitions.h"
 #include "service/parse/topic_config.h"
+#include "service/router/router.h"
 
 #define REPORTS_AT_ONCE 500u /* topics that a daemon is asked for in one request */
 
@@ -146,14 +147,23 @@ enum walrus_code topic_names_list(struct service *log, const char *name_space, s
                                   struct walrus_error *error)
 {
     *names = (struct topic_names){.name_space = name_space};
-    enum walrus_code code = finish_names(names, service_list_topics(log, collect_node, names, error), error);
+    enum walrus_code code = service_list_topics(log, collect_node, names, error);
+    bool is_incomplete = code == WALRUS_E_IO && error->system_errno == ROUTER_INCOMPLETE;
+    const struct walrus_error shortfall = is_incomplete ? *error : (struct walrus_error){0};
     uint32_t count = 0;
 
-    if (code == WALRUS_OK && name_space != NULL && names->count > 1)
+    code = finish_names(names, is_incomplete ? WALRUS_OK : code, error);
+    if (code == WALRUS_OK && name_space != NULL && (names->count > 1 || is_incomplete))
         code = count_partitions(log, name_space, &count, error);
-    if (count > 0)
+    if (count > 0 && names->count > 1)
         qsort(names->names, names->count, sizeof(*names->names), compare_numbers);
-    return code == WALRUS_OK ? fold_partitions(log, names, error) : code;
+    if (code == WALRUS_OK)
+        code = fold_partitions(log, names, error);
+    /* A plain namespace is on one shard, which has just answered. */
+    if (code != WALRUS_OK || !is_incomplete || (name_space != NULL && count == 0))
+        return code;
+    *error = shortfall;
+    return shortfall.code;
 }
 
 enum walrus_code topic_names_read(const struct walrus_options *options, const char *beginning,

@@ -56,7 +56,7 @@ static void apply(struct fake_shard *shard, struct mutation *mutation)
 {
     bool may_wait = service_thread_may_wait(false);
     pthread_mutex_lock(&hosts[shard->id].mutex);
-    mutation_resolve(mutation, realtime_ns());
+    mutation_resolve(mutation, realtime_ns() + shard->clock_lead_ns);
     mutation->stamp.first_id = shard->id > FIRST_SHARD ? (shard->id - 1) << SHARD_ID_BITS : 0;
     mutation->result.code = fence_check(&shard->fence, shard->service->log, mutation);
     if (mutation->result.code == WALRUS_OK)

@@ -14,7 +14,8 @@ struct fake_shard {
     uint64_t id;
     struct service *service;
     struct fence fence;
-    atomic_bool is_down;             /* it has no majority */
+    atomic_bool is_down; /* it has no majority */
+    uint64_t clock_lead_ns;
     atomic_bool parks;               /* the next append in two steps stays pending */
     struct mutation *_Atomic parked; /* that append, which is applied by fake_complete() */
     /* Called once, before the next mutation of this kind. */

@@ -87,6 +87,10 @@ class Mounts(unittest.TestCase):
             for shard in (2, 3):
                 (mount / ".batch").write_text(f"{kind}-with-{shard}\tx\n{names[shard]}\tbatch\nCOMMIT\n")
                 self.assertEqual(shard_of(mount / f"{kind}-with-{shard}"), shard)
+        for shard, name in names.items():
+            self.first.walrus("topic", "create", "--with", name, f"with-{shard}")
+            self.first.walrus("batch", input=f"command-{shard}\tx\nwith-{shard}\tx\n{name}\tbatch\nCOMMIT\n")
+        self.assertEqual(self.first.attempt("topic", "create", "--with", "missing", "lonely").returncode, 66)
 
     def check_loss(self, names):
         """Each node has one shard."""
@@ -100,7 +104,11 @@ class Mounts(unittest.TestCase):
             wait_until(lambda: sorted(errno_of(path.read_text) for path in paths) == [0, 0, errno.EIO],
                        "only one shard fails")
         self.assertEqual(sorted(os.listdir(self.first.mount)), listed)
-        self.assertIn('topic="', (self.first.mount / ".walrus" / "metrics").read_text())
+        partial = self.first.attempt("topic", "ls")
+        self.assertTrue(partial.returncode != 0 and "incomplete" in partial.stderr, partial)
+        self.assertEqual(len(set(partial.stdout.split()) & set(names.values())), 2)
+        for page in (self.first.mount / ".walrus" / "metrics").read_text(), self.first.walrus("metrics"):
+            self.assertEqual(sum(f'topic="{name}"' in page for name in names.values()), 2)
         self.nodes[2].start()
         wait_until(lambda: not any(errno_of((mount / name).read_text) for name in names.values()
                                    for mount in self.mounts.values()), "the shard is back")

@@ -332,15 +332,16 @@ static void test_partitions_spread(void **state)
     assert_true(node.id >> SHARD_ID_BITS == 0);
     OK(service_change_attributes(service, "orders", node.id, &(struct walrus_attributes){0711}, WALRUS_SET_MODE,
                                  &error));
-    OK(partitions_grow(service, "orders", 4, &error));
-    assert_true(shard_has(3, "orders") && node.partitions == 4 && node.attributes.mode == 0711);
+    OK(partitions_grow(service, "orders", 5, &error));
+    assert_true(shard_has(3, "orders") && node.partitions == 5 && node.attributes.mode == 0711);
 
+    fake.shards[2].clock_lead_ns = 1000000000;
     OK(partitions_unlink(service, "orders", NULL, &error));
     for (uint64_t shard = 1; shard <= FAKE_SHARDS; shard++)
         assert_false(shard_has(shard, "orders"));
     OK(partitions_restore(service, "orders", "again", &lost, &error));
     expect_listing("", "again");
-    expect_listing("again", "0 1 2 3");
+    expect_listing("again", "0 1 2 3 4");
     expect_topic("again/1", 3, "x\n");
 
     /* The assignments of the partitions are still there. */
@@ -444,6 +445,8 @@ static void test_an_unavailable_shard(void **state)
     create_on(1, "a", "x");
     create_on(2, "b", "y");
     fake.shards[1].is_down = true;
+    OK(partitions_unlink(service, "b", NULL, &error));
+    OK(partitions_restore(service, "b", NULL, &(uint32_t){0}, &error));
     expect_only_first_shard_to_fail();
     router_detach(service, 1);
     expect_only_first_shard_to_fail();
