@@ -31,6 +31,7 @@ void metrics_http_finish(struct metrics_http *metrics)
 #include "service/base/clock.h"
 #include "service/net/address.h"
 #include "service/report/prometheus.h"
+#include "service/router/router.h"
 
 #define CONNECTIONS_MAX 64U
 #define IDLE_SECONDS 10U
@@ -45,6 +46,7 @@ static unsigned render_metrics(const struct metrics_http *metrics, struct buffer
     const struct caller root = {.uid = 0};
     struct walrus_error error;
     int status = 0;
+    bool stayed_local = router_thread_stays_local(true);
     if (metrics->fs != NULL) {
         status = log_report_metrics(metrics->fs, &root, text);
     } else if (prometheus_add_all(text, metrics->server->service, NULL, &error) == WALRUS_OK) {
@@ -52,6 +54,7 @@ static unsigned render_metrics(const struct metrics_http *metrics, struct buffer
     } else {
         status = error.system_errno != 0 ? error.system_errno : EIO;
     }
+    (void)router_thread_stays_local(stayed_local);
     if (status != 0) {
         buffer_clear(text);
         buffer_printf(text, "cannot collect the metrics: %s\n", strerror(status));

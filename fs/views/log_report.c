@@ -9,6 +9,7 @@
 #include "service/report/json_value.h"
 #include "service/report/prometheus.h"
 #include "service/base/buffer.h"
+#include "service/router/router.h"
 
 int log_report_json(struct fs *fs, struct buffer *text)
 {
@@ -45,7 +46,10 @@ int log_report_metrics(struct fs *fs, const struct caller *caller, struct buffer
     const struct prometheus_options options = {
         .transport = fs->transport.active ? "io_uring" : "device", .shows = may_read, .context = caller};
     struct walrus_error error;
-    if (prometheus_add_all(text, fs->log, &options, &error) != WALRUS_OK) {
+    bool stayed_local = router_thread_stays_local(true);
+    enum walrus_code code = prometheus_add_all(text, fs->log, &options, &error);
+    (void)router_thread_stays_local(stayed_local);
+    if (code != WALRUS_OK) {
         return fs_errno(fs, &error);
     }
     prometheus_add_head(text, "walrus_start_time_seconds", "Start time of the mount, in seconds since the epoch.");

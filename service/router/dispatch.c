@@ -136,6 +136,8 @@ enum walrus_code dispatch_query(struct router *router, const struct query *query
         return release_memory(router, query, error);
     if (!router_has_shards(router) && ask_unsharded(router, query, reason, &code, error))
         return code;
+    if (gather_is_local(router))
+        reason = BARRIER_NONE;
     code = check_converted(router, reason == BARRIER_NAMES || reason == BARRIER_STRICT, error);
     if (code == WALRUS_E_WOULD_BLOCK)
         return shard_ask(router, FIRST_SHARD, query, reason, error);

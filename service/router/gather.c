@@ -7,6 +7,20 @@
 
 #define HASTE_MS 3000U
 
+static _Thread_local bool stays_local;
+
+bool router_thread_stays_local(bool stays)
+{
+    bool before = stays_local;
+    stays_local = stays;
+    return before;
+}
+
+bool gather_is_local(const struct router *router)
+{
+    return stays_local && !router->config.is_remote;
+}
+
 static int keep_row(const void *row, void *context)
 {
     struct shard_answer *answer = context;
@@ -115,7 +129,7 @@ enum walrus_code gather_all(struct gathering *gathering, struct walrus_error *er
     unsigned count = 0;
     enum walrus_code code = units_count_shards(router, is_current, &count, error);
     for (unsigned shard = FIRST_SHARD; shard <= count; shard++)
-        gathering->wanted[shard] = true;
+        gathering->wanted[shard] = !gather_is_local(router) || shard_is_local(&router->shards[shard]);
     return code == WALRUS_OK ? gather(gathering, error) : code;
 }
 

@@ -68,11 +68,34 @@ static enum walrus_code list_spread(struct router *router, const struct query *l
     return code;
 }
 
+/* Without the directory, a copy cannot be told from its home. So the first of each name counts. */
+static enum walrus_code list_local(struct router *router, const struct query *list, struct walrus_error *error)
+{
+    struct gathering shards = {router, list};
+    struct walrus_node node;
+    void *seen = NULL;
+    bool has_ended = false;
+    enum walrus_code code = gather_all(&shards, error);
+    for (size_t i = 0; i < shards.count; i++) {
+        for (struct wire_reader from = rows_of(&shards.answers[i]); code == WALRUS_OK && !has_ended && from.left > 0;) {
+            bool is_new = false;
+            row_get(&from, &row_node, &node);
+            code = units_see(&seen, node.name, &is_new, error);
+            has_ended = is_new && list->visit(&node, list->context) != 0;
+        }
+    }
+    units_forget(seen);
+    gather_free(&shards);
+    return code;
+}
+
 enum walrus_code listings_of_namespace(struct router *router, const struct query *list, enum barrier_reason reason,
                                        struct walrus_error *error)
 {
     struct walrus_node node = {0};
     uint64_t shard = 0;
+    if (gather_is_local(router))
+        return list_local(router, list, error);
     if (list->name[0] == '\0')
         return list_spread(router, list, reason, 0, error);
     enum walrus_code code =
@@ -165,7 +188,7 @@ enum walrus_code listings_of_reports(struct router *router, const struct query *
     uint64_t shard = 0;
     bool lacks_some = false;
     enum walrus_code code = WALRUS_OK;
-    if (query->count == 1) {
+    if (query->count == 1 && !gather_is_local(router)) {
         code = names_ask(router, &(struct query){QUERY_LOOKUP, .name = query->names[0], .row = &node}, reason, &shard,
                          error);
         if (code == WALRUS_OK)

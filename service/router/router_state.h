@@ -184,6 +184,10 @@ void units_free(struct unit_list *list);
 /* 0 if the name is not in the list. */
 uint64_t units_shard_of(const struct unit_list *list, const char *name);
 
+/* A set of names, which starts as NULL and borrows them. End it with units_forget(). */
+enum walrus_code units_see(void **seen, const char *name, bool *is_new, struct walrus_error *error);
+void units_forget(void *seen);
+
 /* Copies the first component of a valid name. True if the name has further ones. */
 bool units_top(const char *name, char top[WALRUS_NAME_COMPONENT_MAX + 1]);
 enum walrus_code units_check_name(const char *name, struct walrus_error *error);
@@ -218,7 +222,11 @@ struct gathering {
 /* The tags of the records that RESULT_REPORTS has in `rows`. A topic is its name and info; a cursor is its report. */
 enum report_tag { REPORT_TOPIC = 1, REPORT_CURSOR = 2 };
 
-/* These fail only if no shard could be asked. The second asks all shards other than the directory. */
+/* True if this thread wants only the local shards. */
+bool gather_is_local(const struct router *router);
+
+/* These fail only if no shard could be asked. The second asks all shards other than the directory, or the local ones.
+ */
 enum walrus_code gather(struct gathering *gathering, struct walrus_error *error);
 enum walrus_code gather_all(struct gathering *gathering, struct walrus_error *error);
 void gather_free(struct gathering *gathering);

@@ -7,8 +7,6 @@
  */
 #include "service/router/router_state.h"
 
-#include <search.h>
-
 /*
  * An inode number has 20 bits for a group's id. Before the conversion the ids were the first shard's, from 1 up. The
  * directory's get a range of their own. A temporary group has other ids on each shard, so its name gives it one.
@@ -56,16 +54,6 @@ enum walrus_code settings_ask_group(struct router *router, const struct query *q
     return code;
 }
 
-static int compare_names(const void *left, const void *right)
-{
-    return strcmp(left, right);
-}
-
-static void free_nothing(void *name)
-{
-    (void)name;
-}
-
 enum walrus_code settings_list_groups(struct router *router, const struct query *list, enum barrier_reason reason,
                                       struct walrus_error *error)
 {
@@ -82,16 +70,14 @@ enum walrus_code settings_list_groups(struct router *router, const struct query 
         struct wire_reader from = rows_of(i == 0 ? directory.answers : &shards.answers[i - 1]);
         while (code == WALRUS_OK && !has_ended && from.left > 0) {
             struct walrus_group_info group;
+            bool is_new = false;
             row_get(&from, &row_group, &group);
-            const char *const *first = tsearch(group.name, &seen, compare_names);
             give_id(&group, group.name, i > 0);
-            if (first == NULL)
-                code = service_fail_memory(error, "list groups");
-            else if (*first == group.name)
-                has_ended = list->visit(&group, list->context) != 0;
+            code = units_see(&seen, group.name, &is_new, error);
+            has_ended = is_new && list->visit(&group, list->context) != 0;
         }
     }
-    tdestroy(seen, free_nothing);
+    units_forget(seen);
     gather_free(&directory);
     gather_free(&shards);
     return code;

@@ -1,6 +1,7 @@
 /* units.c - asks the directory, wherever it is, and has the helpers for names. */
 #include "service/router/router_state.h"
 
+#include <search.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -36,6 +37,28 @@ uint64_t units_hash(const char *name, size_t length)
     for (size_t i = 0; i < length; i++)
         hash = (hash ^ (uint8_t)name[i]) * UINT64_C(0x100000001b3);
     return hash;
+}
+
+static int compare_names(const void *left, const void *right)
+{
+    return strcmp(left, right);
+}
+
+enum walrus_code units_see(void **seen, const char *name, bool *is_new, struct walrus_error *error)
+{
+    const char *const *first = tsearch(name, seen, compare_names);
+    *is_new = first != NULL && *first == name;
+    return first != NULL ? WALRUS_OK : service_fail_memory(error, "list");
+}
+
+static void free_nothing(void *name)
+{
+    (void)name;
+}
+
+void units_forget(void *seen)
+{
+    tdestroy(seen, free_nothing);
 }
 
 /* ---- the directory ---- */

@@ -107,8 +107,9 @@ class Mounts(unittest.TestCase):
         partial = self.first.attempt("topic", "ls")
         self.assertTrue(partial.returncode != 0 and "incomplete" in partial.stderr, partial)
         self.assertEqual(len(set(partial.stdout.split()) & set(names.values())), 2)
-        for page in (self.first.mount / ".walrus" / "metrics").read_text(), self.first.walrus("metrics"):
-            self.assertEqual(sum(f'topic="{name}"' in page for name in names.values()), 2)
+        own_page = (self.first.mount / ".walrus" / "metrics").read_text()
+        for page, count in (own_page, 1), (self.first.walrus("metrics"), 2):
+            self.assertEqual(sum(f'topic="{name}"' in page for name in names.values()), count)
         self.nodes[2].start()
         wait_until(lambda: not any(errno_of((mount / name).read_text) for name in names.values()
                                    for mount in self.mounts.values()), "the shard is back")

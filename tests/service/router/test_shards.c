@@ -455,6 +455,26 @@ static void test_an_unavailable_shard(void **state)
     expect_topic("a", 1, "x\n");
 }
 
+static void test_metrics_need_no_other_node(void **state)
+{
+    (void)state;
+    create_orders();
+    create_on(2, "b", "");
+    router_detach(service, 2);
+    for (size_t shard = 0; shard <= FAKE_SHARDS; shard++)
+        fake.shards[shard].is_down = true;
+    (void)router_thread_stays_local(true);
+    OK(service_lookup(service, "", &node, &error));
+    expect_listing("", "orders");
+    expect_listing("orders", "1 2");
+    OK(service_list_topics(service, see_node, NULL, &error));
+    expect_seen("orders/1 orders/2");
+    OK(service_topic_reports(service, (char *[]){"orders/1"}, 1, &(struct service_report_reader){see_topic}, &error));
+    expect_seen("orders/1");
+    (void)router_thread_stays_local(false);
+    assert_int_equal(fake.shards[2].connections, 0);
+}
+
 /* ---- moves ---- */
 
 static void count_wake(void *count)
@@ -619,6 +639,7 @@ int main(void)
         SHARDED(test_a_partition_keeps_its_topic),
         SHARDED(test_groups_reach_every_shard),
         SHARDED(test_an_unavailable_shard),
+        SHARDED(test_metrics_need_no_other_node),
         SHARDED(test_handles_survive_moves),
         SHARDED(test_a_move_waits_for_pending_appends),
         SHARDED(test_work_goes_on_during_moves),
