@@ -13,6 +13,7 @@ if have_cluster
     'node_files.c',
     'peer.c',
     'peer_message.c',
+    'replica_files.c',
     'roster.c',
     'saver.c',
     'shard.c',

@@ -5,7 +5,7 @@
 #include <jansson.h>
 
 #include "service/shards/node_state.h"
-#include "service/shards/placement.h"
+#include "service/layout/placement.h"
 
 struct census {
     struct roster roster;         /* of the directory, by id */

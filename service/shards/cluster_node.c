@@ -15,7 +15,7 @@
 #include "service/shards/manager.h"
 #include "service/shards/node_calls.h"
 #include "service/shards/node_requests.h"
-#include "service/shards/replica_files.h"
+#include "service/node/replica_files.h"
 
 #define AWAIT_STEP_MS 10
 #define STOP_ELECTIONS 3 /* timeouts after which a stopping node gives its requests up */

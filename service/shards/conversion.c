@@ -6,8 +6,8 @@
 
 #include "service/base/say.h"
 #include "service/router/router.h"
-#include "service/shards/directory.h"
-#include "service/shards/replica_files.h"
+#include "service/shards/directory_requests.h"
+#include "service/node/replica_files.h"
 
 /* ---- the directory's replica ---- */
 

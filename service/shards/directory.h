@@ -1,5 +1,5 @@
 /*
- * directory.h - the map from names to shards, and the answers to directory_calls.h.
+ * directory.h - the map from names to shards.
  *
  * The map consists of namespaces in the directory's log: `names/NAME` and `partitions/TOPIC/NUMBER`. The uid of each is
  * its shard, and its id is the ticket. So Raft replicates the map, and a backup copies it, like any other log.
@@ -9,8 +9,11 @@
 
 #include "service/shards/node_state.h"
 
-/* Offers the requests on the directory's service. */
-enum walrus_code directory_offer(struct cluster_node *node, struct service *directory, struct walrus_error *error);
+#define UNIT_BYTES (2 * WALRUS_NAME_COMPONENT_MAX + 2)
+
+/* Keeps node->names up to date from now on. */
+enum walrus_code directory_count_names(struct cluster_node *node, struct service *directory,
+                                       struct walrus_error *error);
 
 /* Finds exactly this unit. The thread's service_thread_may_wait() decides whether the answer is current. */
 enum walrus_code directory_get(struct service *directory, const char *unit, struct assignment *assignment,
@@ -23,6 +26,15 @@ enum walrus_code directory_put(struct service *directory, const char *unit, uint
 /* Has `shard` retire the ticket, and then removes the assignment. WALRUS_E_BUSY while the shard holds the unit. */
 enum walrus_code directory_retire(struct service *directory, struct service *shard, const char *unit, uint64_t ticket,
                                   uint64_t *least_ticket, struct walrus_error *error);
+
+/* Does what directory_assign() describes. */
+enum walrus_code directory_settle(struct cluster_node *node, const struct assignment_wish *wish,
+                                  struct assignment *assignment, struct walrus_error *error);
+
+/* Append the replies to DIRECTORY_FIND_REQUEST and DIRECTORY_LIST_REQUEST. */
+void directory_put_row(struct buffer *to, const struct assignment *assignment);
+enum walrus_code directory_list_rows(struct service *directory, const char *topic, struct buffer *rows,
+                                     struct walrus_error *error);
 
 /* Visits every assignment. The visitor may call the service. */
 enum walrus_code directory_walk(struct service *directory, assignment_visitor *visit, void *context,

@@ -6,7 +6,7 @@
 #include "service/base/say.h"
 #include "service/shards/conversion.h"
 #include "service/shards/steward.h"
-#include "service/shards/replica_files.h"
+#include "service/node/replica_files.h"
 
 #define BUSY_TICK_MS 20
 #define UNSHARDED_TICK_MS 200

@@ -9,7 +9,7 @@
 #include "service/report/json_value.h"
 #include "service/shards/conversion.h"
 #include "service/shards/node_calls.h"
-#include "service/shards/placement.h"
+#include "service/layout/placement.h"
 #include "service/shards/shards_status.h"
 
 #define AWAIT_STEP_MS 10

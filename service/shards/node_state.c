@@ -1,7 +1,7 @@
 #include "service/shards/node_state.h"
 
 #include "service/base/clock.h"
-#include "service/shards/replica_files.h"
+#include "service/node/replica_files.h"
 
 void node_tell(struct cluster_node *node)
 {

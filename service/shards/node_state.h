@@ -9,7 +9,7 @@
 
 #include "service/cluster/cluster.h"
 #include "service/cluster/peer_port.h"
-#include "service/shards/layout.h"
+#include "service/layout/layout.h"
 
 struct steward;
 

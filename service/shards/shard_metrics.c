@@ -4,7 +4,7 @@
 
 #include "service/report/prometheus.h"
 #include "service/shards/node_state.h"
-#include "service/shards/replica_files.h"
+#include "service/node/replica_files.h"
 
 enum figure {
     FIGURE_COPIES,

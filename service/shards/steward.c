@@ -8,7 +8,7 @@
 #include "service/base/say.h"
 #include "service/router/router.h"
 #include "service/shards/duties.h"
-#include "service/shards/replica_files.h"
+#include "service/node/replica_files.h"
 
 #define BUSY_TICK_MS 100
 #define IDLE_TICK_MS 1000

@@ -13,8 +13,8 @@
 
 #include "service/core/backend.h"
 #include "service/replica/fence.h"
-#include "service/shards/layout.h"
-#include "service/shards/replica_files.h"
+#include "service/layout/layout.h"
+#include "service/node/replica_files.h"
 
 #define OK(call) assert_int_equal(call, WALRUS_OK)
 #define WRITERS 4

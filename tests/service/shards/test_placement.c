@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "service/shards/placement.h"
+#include "service/layout/placement.h"
 
 #define GIB ((uint64_t)1 << 30)
 #define ROUNDS_MAX 500
@@ -22,7 +22,7 @@ static struct node_facts *node_of(uint64_t id)
         if (facts.nodes[i].id == id)
             return &facts.nodes[i];
     }
-    return NULL;
+    abort();
 }
 
 static void add_node(uint64_t id, unsigned zones)

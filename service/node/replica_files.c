@@ -1,4 +1,4 @@
-#include "service/shards/replica_files.h"
+#include "service/node/replica_files.h"
 
 #include <dirent.h>
 #include <errno.h>

@@ -1,4 +1,4 @@
-#include "service/shards/layout.h"
+#include "service/layout/layout.h"
 
 #include <errno.h>
 #include <stdlib.h>

@@ -4,10 +4,10 @@
  * In this order, it replaces copies on nodes that are gone or draining, adds missing ones, spreads a shard over zones,
  * and evens out the load. A node receives one copy at a time. A node that is only down keeps its shards.
  */
-#ifndef WALRUS_SHARDS_PLACEMENT_H
-#define WALRUS_SHARDS_PLACEMENT_H
+#ifndef WALRUS_LAYOUT_PLACEMENT_H
+#define WALRUS_LAYOUT_PLACEMENT_H
 
-#include "service/shards/layout.h"
+#include "service/layout/layout.h"
 
 struct node_facts {
     uint64_t id;

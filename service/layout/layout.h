@@ -4,8 +4,8 @@
  * An entry names the sequence that its writer expected it to get, and is valid only there. So of two writers that
  * started from the same layout, one wins and the other reads again.
  */
-#ifndef WALRUS_SHARDS_LAYOUT_H
-#define WALRUS_SHARDS_LAYOUT_H
+#ifndef WALRUS_LAYOUT_LAYOUT_H
+#define WALRUS_LAYOUT_LAYOUT_H
 
 #include "service/node/cluster_config.h"
 #include "service/replica/view.h"

@@ -4,8 +4,8 @@
  * The replica of shard N is the folder `.shard-N`, with its log in `.shard-N/log`. Only a first shard that is older
  * than the conversion has its log in the data directory itself.
  */
-#ifndef WALRUS_SHARDS_REPLICA_FILES_H
-#define WALRUS_SHARDS_REPLICA_FILES_H
+#ifndef WALRUS_NODE_REPLICA_FILES_H
+#define WALRUS_NODE_REPLICA_FILES_H
 
 #include "service/node/node_files.h"
 

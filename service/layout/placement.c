@@ -1,4 +1,4 @@
-#include "service/shards/placement.h"
+#include "service/layout/placement.h"
 
 #include <string.h>
 

@@ -1,0 +1,3 @@
+if have_cluster
+  service_sources += files('layout.c', 'placement.c')
+endif
