@@ -6,7 +6,7 @@
 #include "fake_cluster.h"
 #include "service/base/clock.h"
 #include "service/consumer/partitions.h"
-#include "service/core/backend.h"
+#include "service/router/router_state.h"
 
 #include "tests/service/conformance/cases.h"
 
@@ -535,10 +535,27 @@ static void *detach(void *has_ended)
     return NULL;
 }
 
+static bool holds_changes(uint64_t id)
+{
+    struct routed_shard *shard = &((struct router *)service->own)->shards[id];
+    pthread_mutex_lock(&shard->mutex);
+    bool holds = shard->holds_changes;
+    pthread_mutex_unlock(&shard->mutex);
+    return holds;
+}
+
+static void *append_second(void *unused)
+{
+    (void)service_append(topic, "2", 1, 0, NULL, NULL);
+    return unused;
+}
+
+/* The pause only gives a fault time to show. */
 static void test_a_move_waits_for_pending_appends(void **state)
 {
     const struct walrus_slice first = {"1", 1};
     struct walrus_pending pending;
+    pthread_t writer;
     atomic_bool has_ended = false;
     pthread_t mover;
     (void)state;
@@ -548,11 +565,13 @@ static void test_a_move_waits_for_pending_appends(void **state)
     OK(service_append_start(topic, &first, 1, 0, &pending, NULL, &error));
     assert_true(pending.waits);
     assert_int_equal(pthread_create(&mover, NULL, detach, &has_ended), 0);
-    sleep_ms(100);
+    EVENTUALLY(holds_changes(2));
+    assert_int_equal(pthread_create(&writer, NULL, append_second, NULL), 0);
+    sleep_ms(200);
     expect_stream(topic, ""); /* reads go on */
     assert_false(has_ended);
     fake_complete(&fake.shards[2]);
-    append_letters(topic, "2");
+    pthread_join(writer, NULL);
     OK(service_append_complete(topic, &pending, &error));
     pthread_join(mover, NULL);
     expect_stream(topic, "1\n2\n");
