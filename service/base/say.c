@@ -2,6 +2,7 @@
 
 #include <stdarg.h>
 #include <stdatomic.h>
+#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -19,6 +20,7 @@ static enum say_level most = SAY_INFO;
 static _Thread_local char *copy;
 static _Thread_local size_t copy_size;
 static _Thread_local int thread_shard = SAY_NO_SHARD;
+static _Atomic bool has_shards;
 
 /* $JOURNAL_STREAM names the file that leads to the journal. Standard error may have been redirected since. */
 void say_to_stderr(void)
@@ -59,6 +61,11 @@ static void write_line(int priority, const char *prefix, const char *text)
         (void)fprintf(stderr, "%s%s\n", prefix, text);
 }
 
+void say_shards_exist(void)
+{
+    has_shards = true;
+}
+
 int say_of_shard(int shard)
 {
     int before = thread_shard;
@@ -87,8 +94,8 @@ void say(enum say_level level, const char *format, ...)
     size_t length = strftime(prefix, sizeof prefix, "%Y-%m-%dT%H:%M:%S", gmtime_r(&now.tv_sec, &parts));
     (void)snprintf(prefix + length, sizeof prefix - length, ".%03ldZ %s ", now.tv_nsec / 1000000, names[level]);
     length = strlen(prefix);
-    if (thread_shard != SAY_NO_SHARD)
-        (void)snprintf(prefix + length, sizeof prefix - length, "shard %d: ", thread_shard);
+    if (thread_shard >= 0 || (thread_shard == SAY_ONLY_SHARD && has_shards))
+        (void)snprintf(prefix + length, sizeof prefix - length, "shard %d: ", thread_shard >= 0 ? thread_shard : 1);
     write_line(priorities[level], prefix, text);
 }
 

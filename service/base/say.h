@@ -25,6 +25,10 @@ __attribute__((format(printf, 2, 3))) void say(enum say_level level, const char 
 #define SAY_NO_SHARD (-1)
 int say_of_shard(int shard);
 
+/* The threads of a cluster's only shard have this one. Their events name shard 1 after say_shards_exist(). */
+#define SAY_ONLY_SHARD (-2)
+void say_shards_exist(void);
+
 /* A failure that the operator must see at any level. The line starts with "walrusfs: ". */
 __attribute__((format(printf, 1, 2))) void report(const char *format, ...);
 

@@ -107,8 +107,8 @@ static bool greet(struct peer_port *port, struct peer_visit *visit, struct link 
         return false;
     }
     struct shard *shard = visit->transport != NULL ? visit->transport->shard : NULL;
-    if (shard != NULL && shard->config.order.is_placed)
-        (void)say_of_shard((int)shard->id);
+    if (shard != NULL)
+        (void)say_of_shard(shard->config.order.is_placed ? (int)shard->id : SAY_ONLY_SHARD);
     if (code == WALRUS_OK)
         code = check_greeting(port, shard, greeting, &error);
     if (code != WALRUS_OK && code != WALRUS_E_WOULD_BLOCK)

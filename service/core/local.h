@@ -6,9 +6,6 @@
 
 #include "service/core/backend.h"
 
-/* A data directory with this file holds only some shards of its cluster. */
-#define SHARDED_MARKER ".sharded"
-
 /* Reads from service->log. */
 extern const struct service_reads local_reads;
 

@@ -27,7 +27,10 @@ struct service_watch;
 
 /* ---- log --------------------------------------------------------------------------------------------------------- */
 
-/* Opens the log in this process, as walrus_open() does. */
+/* A data directory with this file holds only some shards of its cluster. */
+#define SHARDED_MARKER ".sharded"
+
+/* Opens the log in this process, as walrus_open() does. Refuses a directory with that marker. */
 enum walrus_code service_open_local(const struct walrus_options *options, struct service **service,
                                     struct walrus_error *error);
 enum walrus_code service_close(struct service *service, struct walrus_error *error);

@@ -10,7 +10,6 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "service/core/local.h"
 #include "service/router/directory_calls.h"
 
 #define NAME_BYTES 64

@@ -81,6 +81,7 @@ static enum walrus_code put_to_use(struct cluster_node *node, struct walrus_erro
 {
     struct shard *directory = node->directory;
     node->is_marked = true;
+    say_shards_exist();
     node->has_new_layout = true;
     enum walrus_code code =
         gateway_add_shard(node->gateway, DIRECTORY_SHARD, directory->service, cluster_for_gateway(directory), error);

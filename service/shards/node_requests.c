@@ -232,7 +232,7 @@ static enum walrus_code answer_remove(struct request *request)
     return code;
 }
 
-/* The node leads the directory, and every shard that it has. */
+/* The node leads the directory, and every shard in which it can. */
 static enum walrus_code answer_transfer(struct request *request)
 {
     struct layout_shard place;
@@ -243,6 +243,7 @@ static enum walrus_code answer_transfer(struct request *request)
         if (layout_wants(&place, request->numbers[0]))
             code = node_call_shard(request->node, (uint64_t[4]){NODE_TRANSFER, id, request->numbers[0]},
                                    &request->reply, request->error);
+        code = code == WALRUS_E_INVALID || code == WALRUS_E_NOT_FOUND ? WALRUS_OK : code;
     }
     return code;
 }

@@ -115,7 +115,9 @@ static void close_replica(struct steward *steward)
 enum walrus_code steward_open_first(struct steward *steward, struct walrus_error *error)
 {
     struct cluster_config config = steward->node->config;
+    int before = say_of_shard(SAY_ONLY_SHARD);
     enum walrus_code code = open_with(steward, &config, error);
+    (void)say_of_shard(before);
     return code == WALRUS_OK ? lend(steward, error) : code;
 }
 
@@ -318,10 +320,10 @@ static void *run(void *argument)
     struct steward *steward = argument;
     struct cluster_node *node = steward->node;
     bool is_busy = true;
+    (void)say_of_shard(steward->id == FIRST_SHARD ? SAY_ONLY_SHARD : (int)steward->id);
     do {
         struct walrus_error error;
         enum walrus_code code = WALRUS_OK;
-        (void)say_of_shard(node->is_marked ? (int)steward->id : SAY_NO_SHARD);
         if (steward->shard == NULL)
             code = open_if_due(steward, &error);
         is_busy = steward->shard != NULL && steward->fate == FATE_RUNNING && tend(steward);

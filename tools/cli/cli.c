@@ -321,8 +321,19 @@ int cli_fail_group(const struct cli *cli, const struct walrus_error *error)
                         : NULL);
 }
 
+static bool has_shards(const struct cli *cli)
+{
+    char marker[PATH_MAX];
+    const char *dir = cli->data_dir != NULL ? cli->data_dir : getenv("WALRUS_DATA_DIR");
+
+    return dir != NULL && snprintf(marker, sizeof marker, "%s/" SHARDED_MARKER, dir) < PATH_MAX &&
+           access(marker, F_OK) == 0;
+}
+
 int cli_fail_log(const struct cli *cli, const struct walrus_error *error, const char *hint)
 {
+    if (error->code == WALRUS_E_NOT_FOUND && has_shards(cli))
+        return cli_fail(cli, error, "this node has a log for each shard; give -D DIR/.shard-N/log");
     if (error->code == WALRUS_E_READ_ONLY)
         hint = "commands that only read still work, and so does `walrusfs -o ro`";
     return cli_fail(cli, error,
