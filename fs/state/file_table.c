@@ -13,7 +13,7 @@ struct file_slot {
 
 void file_table_init(struct file_table *table)
 {
-    *table = (struct file_table){0};
+    *table = (struct file_table){.last_handle = 0};
     pthread_mutex_init(&table->mutex, NULL);
 }
 
