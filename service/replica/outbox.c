@@ -27,6 +27,7 @@ struct proposals {
 struct outbox {
     struct outbox_config config;
     atomic_bool stalled;
+    _Atomic uint64_t stall_count;
     pthread_mutex_t mutex;    /* guards the rest */
     struct proposals waiting; /* not wholly in chunks yet */
     struct proposals sent;
@@ -321,7 +322,13 @@ bool outbox_is_stalled(struct outbox *outbox)
 
 void outbox_stall(struct outbox *outbox)
 {
+    atomic_fetch_add(&outbox->stall_count, 1);
     atomic_store(&outbox->stalled, true);
+}
+
+uint64_t outbox_stall_count(struct outbox *outbox)
+{
+    return atomic_load(&outbox->stall_count);
 }
 
 bool outbox_has_begun(struct outbox *outbox)

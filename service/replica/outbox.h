@@ -70,6 +70,9 @@ bool outbox_is_stalled(struct outbox *outbox);
 /* For a read that has timed out outside the outbox. */
 void outbox_stall(struct outbox *outbox);
 
+/* Counts the calls of outbox_stall(). Unlike the state, progress does not reset it. */
+uint64_t outbox_stall_count(struct outbox *outbox);
+
 /* Whether a command of this session was applied. */
 bool outbox_has_begun(struct outbox *outbox);
 

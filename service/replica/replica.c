@@ -61,15 +61,19 @@ enum walrus_code replica_command(struct service *service, enum command_type type
     return waiter.mutation.result.code;
 }
 
+/* await_current() also returns true when it gives up, and then stalls the outbox. */
 static enum walrus_code strict_barrier(struct service *service, struct walrus_error *error)
 {
     const struct replica_config *config = config_of(service);
-    if (outbox_is_stalled(config->outbox))
-        return service_fail(error, WALRUS_E_TIMED_OUT, ETIMEDOUT,
-                            "this node reaches no majority, so its copy may be stale");
-    if (config->await_current != NULL && config->await_current(config->context))
-        return WALRUS_OK;
-    return replica_command(service, COMMAND_BARRIER, NULL, 0, error);
+    uint64_t stall_count = outbox_stall_count(config->outbox);
+    if (!outbox_is_stalled(config->outbox)) {
+        if (config->await_current == NULL || !config->await_current(config->context))
+            return replica_command(service, COMMAND_BARRIER, NULL, 0, error);
+        if (outbox_stall_count(config->outbox) == stall_count)
+            return WALRUS_OK;
+    }
+    return service_fail(error, WALRUS_E_TIMED_OUT, ETIMEDOUT,
+                        "this node reaches no majority, so its copy may be stale");
 }
 
 /* A node without a majority serves its own copy, and reports that it is stale. */
