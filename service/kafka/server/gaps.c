@@ -3,7 +3,7 @@
 #include "service/base/clock.h"
 
 #define EXCUSE_MS 30000
-#define FIRST_MS 5000 /* the producer may have repeated its first batch at another node */
+#define NUMBERS (UINT32_C(1) << 31) /* 0 follows the last one */
 #define HASH_PRIME UINT64_C(0x100000001b3)
 
 static bool may_pass(enum kafka_error error)
@@ -25,28 +25,40 @@ struct kafka_stream_place kafka_gaps_place(struct walrus_slice topic, int32_t pa
     return place;
 }
 
+static struct kafka_stream_place *find(struct kafka_gaps *gaps, uint64_t stream)
+{
+    for (size_t i = 0; i < gaps->count; i++) {
+        if (gaps->refused[i].stream == stream)
+            return &gaps->refused[i];
+    }
+    return NULL;
+}
+
+static bool is_after(uint32_t number, uint32_t other)
+{
+    uint32_t distance = (number - other) % NUMBERS;
+    return distance > 0 && distance < NUMBERS / 2;
+}
+
 bool kafka_gaps_is_early(struct kafka_gaps *gaps, struct kafka_stream_place place)
 {
-    if (gaps->first_count > 0 && monotonic_ms() >= gaps->first_end_ms)
-        gaps->first_count = 0;
-    for (size_t i = 0; i < gaps->first_count; i++) {
-        if (gaps->firsts[i] != place.stream)
-            continue;
-        if (place.number == 0)
-            gaps->firsts[i] = gaps->firsts[--gaps->first_count];
-        return place.number != 0;
-    }
+    struct kafka_stream_place *refused = find(gaps, place.stream);
+    if (refused == NULL)
+        return false;
+    if (is_after(place.number, refused->number))
+        return true;
+    *refused = gaps->refused[--gaps->count];
     return false;
 }
 
-bool kafka_gaps_note(struct kafka_gaps *gaps, struct kafka_stream_place place, enum kafka_error error)
+bool kafka_gaps_note(struct kafka_gaps *gaps, struct kafka_stream_place place)
 {
-    if (place.stream == 0 || place.number != 0 || !may_pass(error))
+    struct kafka_stream_place *refused = find(gaps, place.stream);
+    if (place.stream == 0 || (refused != NULL && !is_after(place.number, refused->number)))
         return true;
-    if (gaps->first_count == KAFKA_GAPS_MAX)
+    if (refused == NULL && gaps->count == KAFKA_GAPS_MAX)
         return false;
-    gaps->firsts[gaps->first_count++] = place.stream;
-    gaps->first_end_ms = monotonic_ms() + FIRST_MS;
+    *(refused != NULL ? refused : &gaps->refused[gaps->count++]) = place;
     return true;
 }
 

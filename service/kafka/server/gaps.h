@@ -9,29 +9,29 @@
 
 #define KAFKA_GAPS_MAX 32
 
-/* Of one connection. Starts zeroed. */
-struct kafka_gaps {
-    uint64_t excuse_end_ms;
-    uint64_t first_end_ms;
-    size_t first_count;
-    uint64_t firsts[KAFKA_GAPS_MAX]; /* the streams whose first batch has failed */
-};
-
 struct kafka_stream_place {
     uint64_t stream; /* a hash of the producer and the partition; 0 without idempotence */
     uint32_t number;
 };
 
+/* Of one connection. Starts zeroed. */
+struct kafka_gaps {
+    uint64_t excuse_end_ms;
+    size_t count;
+    struct kafka_stream_place refused[KAFKA_GAPS_MAX]; /* for each stream with a gap, the last batch that failed */
+};
+
 struct kafka_stream_place kafka_gaps_place(struct walrus_slice topic, int32_t partition, struct walrus_slice records);
 
 /*
- * True if the stream's first batch has just failed and this is a later one. The log would accept it, because an unknown
- * producer may start at any number, and would then refuse the first one for good.
+ * True if the batch follows a gap. The log would accept it, because an unknown producer may start at any number, and
+ * would then refuse the missing batch for good. The gap ends when the producer goes back: it then sends its oldest
+ * batch that has no answer.
  */
 bool kafka_gaps_is_early(struct kafka_gaps *gaps, struct kafka_stream_place place);
 
-/* Notes how the start of a batch went. False if there is no room for that: the connection must then end. */
-bool kafka_gaps_note(struct kafka_gaps *gaps, struct kafka_stream_place place, enum kafka_error error);
+/* Notes that a batch failed, and that the log may not know its producer. False without room: end the connection. */
+bool kafka_gaps_note(struct kafka_gaps *gaps, struct kafka_stream_place place);
 
 /*
  * Gives the code to send for a batch. Soon after a passing failure, "out of order" becomes a code that is retried,

@@ -20,6 +20,7 @@
 struct started_batch {
     struct service_batch batch;
     struct kafka_slot *slot;
+    struct kafka_stream_place place;
     size_t reply_at; /* where its error code is in client->out; 0 without a reply */
     struct started_batch *prev, *next;
 };
@@ -29,6 +30,7 @@ struct produce {
     struct kafka_request *request;
     int16_t acks;
     bool is_transactional;
+    struct kafka_stream_place place; /* of the present batch */
     const char *problem;
     struct walrus_error error;
 };
@@ -42,6 +44,18 @@ static enum kafka_error error_of(struct kafka_slot *slot, enum walrus_code code)
                                             : kafka_error_of(code);
 }
 
+/* The log keeps the order of a producer that it knows. For any other, the connection must. `slot` may be NULL. */
+static void note_outcome(struct kafka_client *client, struct kafka_slot *slot, struct kafka_stream_place place,
+                         enum kafka_error error)
+{
+    bool shows_producer = error == KAFKA_E_NONE || error == KAFKA_E_OUT_OF_ORDER_SEQUENCE_NUMBER ||
+                          error == KAFKA_E_INVALID_PRODUCER_EPOCH;
+    if (slot != NULL && shows_producer)
+        slot->known_stream = place.stream;
+    else if (slot == NULL || slot->is_gone || slot->known_stream != place.stream)
+        client->must_end |= !kafka_gaps_note(&client->gaps, place);
+}
+
 void kafka_produce_complete(struct kafka_client *client)
 {
     for (struct started_batch *started = client->started, *next; started != NULL; started = next) {
@@ -49,7 +63,10 @@ void kafka_produce_complete(struct kafka_client *client)
         enum walrus_code code = service_batch_complete(&started->batch, &error);
         if (code != WALRUS_OK)
             kafka_log_refusal(&(struct kafka_request){.key = KAFKA_PRODUCE, .host = client->host}, "%s", error.message);
-        enum kafka_error outcome = kafka_gaps_excuse(&client->gaps, error_of(started->slot, code));
+        enum kafka_error outcome = error_of(started->slot, code);
+        started->slot->has_first_batch = false;
+        note_outcome(client, started->slot, started->place, outcome);
+        outcome = kafka_gaps_excuse(&client->gaps, outcome);
         if (started->reply_at != 0 && !client->out.failed) {
             uint8_t *place = client->out.bytes + started->reply_at;
             kafka_store16(place, (uint16_t)outcome);
@@ -97,6 +114,7 @@ static enum kafka_error start(struct produce *produce, struct kafka_slot *slot)
                                          .producer = {(uint64_t)batch->producer_id, (uint32_t)batch->producer_epoch,
                                                       (uint32_t)batch->first_number}},
                                .slot = slot,
+                               .place = produce->place,
                                .reply_at = produce->acks != 0 ? client->out.length : 0};
     enum walrus_code code = service_batch_start(&started->batch, &produce->error);
     if (code != WALRUS_OK) {
@@ -106,41 +124,43 @@ static enum kafka_error start(struct produce *produce, struct kafka_slot *slot)
     }
     DL_APPEND(client->started, started);
     client->started_count++;
+    slot->has_first_batch = produce->place.stream != 0 && produce->place.stream != slot->known_stream;
     return KAFKA_E_NONE;
 }
 
-static enum kafka_error append(struct produce *produce, struct kafka_wanted *wanted, int32_t partition,
-                               struct walrus_slice records)
+static enum kafka_error append(struct produce *produce, struct kafka_slot *slot, struct walrus_slice records)
 {
+    if (!kafka_may(produce->request, MUTATION_APPEND, &(struct mutation){.topic = slot->topic})) {
+        produce->problem = "the client may not write to this topic, or the log is read-only";
+        return KAFKA_E_TOPIC_AUTHORIZATION_FAILED;
+    }
+    enum kafka_error error = decode(produce, records);
+    return error == KAFKA_E_NONE ? start(produce, slot) : error;
+}
+
+/* No batch starts behind one whose producer the log may not know, because the log could store only the later one. */
+static enum kafka_error append_in_order(struct produce *produce, struct kafka_wanted *wanted, int32_t partition,
+                                        struct walrus_slice records)
+{
+    struct kafka_client *client = produce->client;
     struct kafka_slot *slot = NULL;
-    if (produce->client->started_count >= STARTED_MAX)
-        kafka_produce_complete(produce->client);
     if (produce->acks < ACKS_ALL || produce->acks > 1)
         return KAFKA_E_INVALID_REQUIRED_ACKS;
     if (produce->is_transactional) {
         produce->problem = NO_TRANSACTIONS;
         return KAFKA_E_TRANSACTIONAL_ID_AUTHORIZATION_FAILED;
     }
-    enum kafka_error error = kafka_slot_get(produce->client, produce->request, wanted, partition, &slot);
+    enum kafka_error error = kafka_slot_get(client, produce->request, wanted, partition, &slot);
+    if (client->started_count >= STARTED_MAX || (slot != NULL && slot->has_first_batch))
+        kafka_produce_complete(client);
+    produce->place = kafka_gaps_place(wanted->name, partition, records);
+    bool may_lack_note = client->must_end && produce->place.stream != 0;
+    if (kafka_gaps_is_early(&client->gaps, produce->place) || may_lack_note)
+        error = KAFKA_E_NOT_ENOUGH_REPLICAS;
+    if (error == KAFKA_E_NONE && slot != NULL)
+        error = append(produce, slot, records);
     if (error != KAFKA_E_NONE)
-        return error;
-    if (!kafka_may(produce->request, MUTATION_APPEND, &(struct mutation){.topic = slot->topic})) {
-        produce->problem = "the client may not write to this topic, or the log is read-only";
-        return KAFKA_E_TOPIC_AUTHORIZATION_FAILED;
-    }
-    error = decode(produce, records);
-    return error == KAFKA_E_NONE ? start(produce, slot) : error;
-}
-
-static enum kafka_error append_in_order(struct produce *produce, struct kafka_wanted *wanted, int32_t partition,
-                                        struct walrus_slice records)
-{
-    struct kafka_client *client = produce->client;
-    const struct kafka_stream_place place = kafka_gaps_place(wanted->name, partition, records);
-    if (kafka_gaps_is_early(&client->gaps, place))
-        return KAFKA_E_NOT_ENOUGH_REPLICAS;
-    enum kafka_error error = append(produce, wanted, partition, records);
-    client->must_end |= !kafka_gaps_note(&client->gaps, place, error);
+        note_outcome(client, slot, produce->place, error);
     return error;
 }
 

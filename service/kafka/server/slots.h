@@ -19,6 +19,8 @@ struct kafka_slot {
     uint64_t next_sequence;
     struct walrus_position position; /* after the last read */
     bool has_position;
+    uint64_t known_stream; /* the log has lately shown that it knows this stream's producer */
+    bool has_first_batch;  /* a batch of another stream has started */
     uint64_t used_ms;
     UT_hash_handle hh;
     uint8_t key[];

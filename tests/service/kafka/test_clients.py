@@ -1,13 +1,15 @@
 """Debian's Kafka clients with their default settings, logins, and a cluster."""
+import contextlib
 import os
 import shutil
+import signal
 import ssl
 import subprocess
 import sys
 import unittest
 
 from kafka_rig import PATIENCE, WALRUS, Case, entries, kcat, listed_brokers, until
-from kafka_wire import batch, fetch_request, produce_request, records_of
+from kafka_wire import batch, fetch_request, gzip_batch, produce_request, record, records_of
 
 try:
     import confluent_kafka
@@ -275,6 +277,16 @@ class Logins(Case):
         self.assertEqual(serve("--kafka-cert", self.certificate, "--kafka-key", self.key)[0], 64)
 
 
+@contextlib.contextmanager
+def suspended(nodes):
+    with contextlib.ExitStack() as stack:
+        for node in nodes:
+            node.process.send_signal(signal.SIGSTOP)
+            stack.callback(node.process.send_signal, signal.SIGCONT)
+            os.waitpid(node.process.pid, os.WUNTRACED)
+        yield
+
+
 class Cluster(Case):
     def test_any_node_serves_and_a_cut_off_node_does_not(self):
         nodes = self.brokers("--write-timeout=2s")
@@ -305,6 +317,35 @@ class Cluster(Case):
                           kafka.offset("p", -1).error], [6, 6, 6])
         until(lambda: kafka.fetch("p", 30, wait=20, min=1).error == 6, "a waiting consumer is sent away")
         self.assertIsNone(listed_brokers(nodes[0]))
+
+    def test_a_follower_that_was_just_cut_off_calls_no_offset_out_of_range(self):
+        nodes = self.brokers("--write-timeout=1s", "--election-timeout=1s")
+        follower = next(node for number, node in enumerate(nodes, 1) if node.status()["leader"] != number)
+        kafka = self.connect(follower)
+        kafka.create("t")
+        self.assertEqual(kafka.fetch("t", 5).error, 1)
+        with suspended(node for node in nodes if node is not follower):
+            self.assertEqual(kafka.fetch("t", 5).error, 6)
+
+    def test_no_batch_overtakes_a_first_one_that_timed_out(self):
+        nodes = self.brokers("--write-timeout=1s")
+        kafka = self.connect(nodes[0])
+
+        def send(name, number):
+            return kafka.produce(name, batch(b"%d" % number, producer=(7, 0, number))).error
+        for name in "t", "filler":
+            kafka.create(name)
+            until(lambda: kafka.produce(name, batch(b"x")).error == 0, "the topic is open")
+        with suspended(nodes[1:]):
+            # With so much in flight, the node does not send the first batch, and drops it at the timeout.
+            kafka.send("Produce", 9, **produce_request("filler", gzip_batch(record(bytes(8 << 20)), 1)))
+            self.assertEqual(kafka.receive().topics[0].parts[0].error, 7)
+            self.assertEqual(send("t", 0), 7)
+        until(lambda: kafka.offset("t", -1).error == 0, "the majority is back")
+        self.assertEqual([send("t", 1), send("t", 2)], [19, 19])
+        for number in range(3):
+            until(lambda: send("t", number) == 0, "the retry is stored")
+        self.assertEqual(kafka.values("t")[-3:], [b"0", b"1", b"2"])
 
     def test_a_producer_goes_on_through_the_death_of_its_leader(self):
         nodes = self.brokers("--write-timeout=2s")

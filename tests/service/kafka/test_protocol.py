@@ -200,6 +200,22 @@ class Data(Served):
         self.assertEqual([send("late", 2, 7), send("late", 1, 0), send("late", 1, 1)], [0, 0, 0])
         self.assertEqual(self.kafka.values("late"), [b"7", b"0", b"1"])
 
+    def test_no_batch_overtakes_one_whose_topic_was_created_again(self):
+        def send(number):
+            return self.kafka.produce("t", batch(b"%d" % number, producer=(1, 0, number))).error
+        self.assertEqual(send(0), 0)
+        self.kafka.call("DeleteTopics", 5, topics=["t"])
+        self.kafka.create("t")
+        self.assertEqual([send(1), send(2), send(1), send(2)], [UNKNOWN_TOPIC, RETRY, 0, 0])
+        self.assertEqual(self.kafka.values("t"), [b"1", b"2"])
+
+    def test_a_producer_that_has_retried_at_another_node_goes_on(self):
+        def send(connection, number):
+            return connection.produce("late", batch(b"%d" % number, producer=(1, 0, number))).error
+        self.assertEqual(send(self.kafka, 0), UNKNOWN_TOPIC)
+        self.kafka.create("late")
+        self.assertEqual([send(self.connect(self.server), 0), send(self.kafka, 1), send(self.kafka, 1)], [0, RETRY, 0])
+
     def test_a_damaged_entry_stops_a_fetch(self):
         for value in b"first", b"the second one", b"third":
             self.kafka.produce("t", batch(value))
