@@ -49,6 +49,12 @@ struct consumer_transport {
     bool (*has_arrived)(struct consumer_answer answer);
 };
 
+/*
+ * The bits of a group's id from here up say who gave it out: the log, or with shards the directory or the router. A
+ * group gets another id when it passes from one to the next, so only ids of one origin can be compared.
+ */
+#define GROUP_ID_ORIGIN_SHIFT 50
+
 struct consumer_config {
     struct service *service;
     struct service_topic *topic; /* may be closed before the consumer */

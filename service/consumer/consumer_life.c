@@ -128,7 +128,8 @@ static enum walrus_code open_cursor(struct consumer *consumer, const struct cons
     /* Ask afterwards. If the name stands for the wanted group now, the handle is that group's or a deleted one's. */
     if (code == WALRUS_OK && (config->group != NULL || config->style == CONSUMER_REMOTE))
         code = service_group_find(consumer->service, consumer->group, group, error);
-    if (code == WALRUS_OK && config->group_id != 0 && group->id != config->group_id)
+    if (code == WALRUS_OK && config->group_id != 0 && group->id != config->group_id &&
+        group->id >> GROUP_ID_ORIGIN_SHIFT == config->group_id >> GROUP_ID_ORIGIN_SHIFT)
         code =
             service_fail(error, WALRUS_E_NOT_FOUND, ENOENT, "cannot consume: group '%s' was deleted", consumer->group);
     if (code == WALRUS_OK)

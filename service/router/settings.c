@@ -7,13 +7,15 @@
  */
 #include "service/router/router_state.h"
 
+#include "service/consumer/consumer.h"
+
 /*
  * An inode number has 20 bits for a group's id. Before the conversion the ids were the first shard's, from 1 up. The
  * directory's get a range of their own. A temporary group has other ids on each shard, so its name gives it one.
  */
-#define DIRECTORY_GROUP_IDS ((uint64_t)2 << 18)
-#define TEMPORARY_GROUP_IDS ((uint64_t)3 << 18)
-#define TEMPORARY_HASH_MASK (UINT64_C(0x7ffffffff0000000) | (((uint64_t)1 << 18) - 1))
+#define DIRECTORY_GROUP_IDS ((uint64_t)1 << GROUP_ID_ORIGIN_SHIFT | 2 << 18)
+#define TEMPORARY_GROUP_IDS ((uint64_t)2 << GROUP_ID_ORIGIN_SHIFT | 3 << 18)
+#define TEMPORARY_HASH_MASK UINT64_C(0x3fffff003ffff) /* all below the origin, except bits 18 to 27 */
 
 static void give_id(struct walrus_group_info *group, const char *name, bool is_temporary)
 {

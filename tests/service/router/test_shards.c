@@ -5,6 +5,7 @@
 
 #include "fake_cluster.h"
 #include "service/base/clock.h"
+#include "service/consumer/consumer.h"
 #include "service/consumer/partitions.h"
 #include "service/router/router_state.h"
 
@@ -259,6 +260,30 @@ static void test_conversion(void **state)
     expect_listing("", "late old");
     FAILS_WITH(WALRUS_E_VERSION, EOPNOTSUPP,
                service_request(service, "backup.begin", NULL, &(struct service_reply){0}, &error));
+    service_topic_close(topic);
+}
+
+static void test_a_group_outlasts_the_conversion(void **state)
+{
+    struct walrus_group_info group;
+    struct consumer *consumer = NULL;
+    (void)state;
+    topic = open_topic("t", WALRUS_CREATE);
+    struct consumer_config config = {.service = service, .topic = topic, .style = CONSUMER_HOLDS, .group = "g"};
+    OK(service_group_create(service, "g", NULL, &error));
+    OK(service_group_find(service, "g", &group, &error));
+    config.group_id = group.id;
+    fake_convert();
+    for (int round = 0; round < 2; round++) { /* before the directory has the group, and after */
+        OK(consumer_open(&config, &consumer, &error));
+        OK(consumer_close(consumer, &error));
+        OK(service_group_configure(service, "g", NULL, &error));
+    }
+    OK(service_group_find(service, "g", &group, &error));
+    config.group_id = group.id;
+    OK(service_group_delete(service, "g", &error));
+    OK(service_group_create(service, "g", NULL, &error));
+    FAILS(WALRUS_E_NOT_FOUND, consumer_open(&config, &consumer, &error));
     service_topic_close(topic);
 }
 
@@ -652,6 +677,7 @@ int main(void)
         SHARDED(test_reports_keep_the_order_of_names),
         SHARDED(test_an_outdated_ticket_is_replaced),
         cmocka_unit_test_setup_teardown(test_conversion, set_up_unsharded, tear_down),
+        cmocka_unit_test_setup_teardown(test_a_group_outlasts_the_conversion, set_up_unsharded, tear_down),
         SHARDED(test_batches),
         SHARDED(test_undo_stays_on_the_shard),
         SHARDED(test_partitions_spread),
