@@ -200,6 +200,26 @@ enum walrus_code access_check(struct service *service, const struct credential *
     return WALRUS_OK;
 }
 
+enum walrus_code access_create_parents(struct service *service, const struct credential *credential, const char *name,
+                                       struct walrus_error *error)
+{
+    char parent[WALRUS_NAME_MAX + 1];
+    struct mutation create = {0};
+    if (!is_limited(credential) || !walrus_name_is_valid(name))
+        return WALRUS_OK;
+    set_owner(credential, MUTATION_NAMESPACE_CREATE, &create);
+    for (const char *slash = strchr(name, '/'); slash != NULL; slash = strchr(slash + 1, '/')) {
+        struct walrus_node node;
+        (void)snprintf(parent, sizeof parent, "%.*s", (int)(slash - name), name);
+        enum walrus_code code = service_lookup(service, parent, &node, error);
+        if (code == WALRUS_E_NOT_FOUND)
+            code = service_namespace_create(service, parent, &create.settings.attributes, error);
+        if (code != WALRUS_OK && code != WALRUS_E_EXISTS)
+            return code;
+    }
+    return WALRUS_OK;
+}
+
 bool access_is_for_directory(unsigned number, const struct mutation *arguments)
 {
     switch (number) {

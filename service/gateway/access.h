@@ -12,6 +12,13 @@
 enum walrus_code access_check(struct service *service, const struct credential *credential, unsigned number,
                               struct mutation *arguments, struct walrus_error *error);
 
+/*
+ * WALRUS_CREATE_PARENTS gives namespaces to the server's user. So call this between access_check() and such a creation:
+ * for a credential with a uid, it creates the missing namespaces around `name` for that user. It may wait.
+ */
+enum walrus_code access_create_parents(struct service *service, const struct credential *credential, const char *name,
+                                       struct walrus_error *error);
+
 /* True for the operations on groups, on brokers and on the settings of the whole log. The directory allows no others.
  */
 bool access_is_for_directory(unsigned number, const struct mutation *arguments);

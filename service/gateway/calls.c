@@ -305,6 +305,8 @@ static enum walrus_code submit(struct job *job, bool *is_pending)
     enum walrus_code code = mutation_check(change, &job->error);
     if (code == WALRUS_OK)
         code = check_limits(job);
+    if (code == WALRUS_OK && change->kind == MUTATION_TOPIC_CREATE && (change->flags & WALRUS_CREATE_PARENTS) != 0)
+        code = access_create_parents(service, &client->credential, change->name, &job->error);
     if (code != WALRUS_OK)
         return code;
     job->awaits_result = true;

@@ -152,6 +152,8 @@ static enum walrus_code open_topic(struct text_session *session, struct walrus_s
     struct mutation open = {.name = text};
     enum walrus_code code =
         permit(session, flags != 0 ? MUTATION_TOPIC_CREATE : READ_OPERATION(QUERY_TOPIC_OPEN), &open, error);
+    if (code == WALRUS_OK && session->credential != NULL && (flags & WALRUS_CREATE_PARENTS) != 0)
+        code = access_create_parents(session->service, session->credential, text, error);
     if (code != WALRUS_OK)
         return code;
     return service_topic_open(session->service, text, flags, open.has_settings ? &open.settings : NULL, topic, error);

@@ -38,17 +38,6 @@ static void put_outcome(struct kafka_request *request, enum kafka_error error, c
 
 /* ---- CreateTopics ---- */
 
-/* WALRUS_CREATE_PARENTS would give them to the server's user. The creation of the topic reports any failure. */
-static void create_parents(struct service *service, const char *name, struct walrus_attributes owner)
-{
-    char parent[WALRUS_NAME_MAX + 1];
-    owner.mode = 0755;
-    for (const char *slash = strchr(name, '/'); slash != NULL; slash = strchr(slash + 1, '/')) {
-        (void)snprintf(parent, sizeof parent, "%.*s", (int)(slash - name), name);
-        (void)service_namespace_create(service, parent, &owner, NULL);
-    }
-}
-
 enum kafka_error kafka_topic_create(const struct kafka_request *request, const char *name, uint32_t partitions,
                                     const struct walrus_topic_settings *settings, struct walrus_error *failure)
 {
@@ -58,12 +47,12 @@ enum kafka_error kafka_topic_create(const struct kafka_request *request, const c
     enum kafka_error error = check(request, MUTATION_TOPIC_CREATE, &create, failure);
     if (error != KAFKA_E_NONE)
         return error;
-    if (create.settings.attributes.uid != settings->attributes.uid)
-        create_parents(service, name, create.settings.attributes);
-    enum walrus_code code =
-        partitions > 1 ? partitions_create(service, name, partitions, &create.settings, failure)
-                       : service_topic_open(service, name, WALRUS_CREATE | WALRUS_EXCLUSIVE | WALRUS_CREATE_PARENTS,
-                                            &create.settings, &topic, failure);
+    enum walrus_code code = access_create_parents(service, request->user, name, failure);
+    if (code == WALRUS_OK && partitions > 1)
+        code = partitions_create(service, name, partitions, &create.settings, failure);
+    else if (code == WALRUS_OK)
+        code = service_topic_open(service, name, WALRUS_CREATE | WALRUS_EXCLUSIVE | WALRUS_CREATE_PARENTS,
+                                  &create.settings, &topic, failure);
     service_topic_close(topic);
     return code == WALRUS_E_NOT_TOPIC || code == WALRUS_E_NOT_NAMESPACE ? KAFKA_E_INVALID_TOPIC : kafka_error_of(code);
 }

@@ -90,6 +90,18 @@ class Admission(Case):
         self.assertIn("permission denied", self.cli(server, "user", "get", "private"))
         user.change("TOPIC_DELETE", name="home/t")
 
+    def test_a_uid_owns_the_namespaces_that_its_topic_needs(self):
+        server = self.single()
+        root, user = self.client(server), self.client(server, "user", "read,write,admin", "--uid=1234")
+        root.change("SET_ATTRIBUTES", name="", id=0, flags=7, settings=owned(0o1777, 0))
+        user.change("TOPIC_CREATE", name="a/b/t", flags=5)
+        self.assertEqual(self.cli(server, "user", "register", "c/d/t"), "")
+        for name in "a/u", "a/b/u", "c/u", "c/d/u":
+            user.create(name)
+        self.assertEqual(user.attempt("TOPIC_CREATE", name="e/t", flags=1).code, "NOT_FOUND")
+        self.assertEqual(user.attempt("TOPIC_CREATE", name="f/.t", flags=5).code, "INVALID")
+        self.assertEqual([root.read("LOOKUP", name=name).code for name in "ef"], ["NOT_FOUND"] * 2)
+
     def test_revoking_and_expiring(self):
         server = self.single()
         brief = self.client(None, "brief", "read", "--expires=1s")
