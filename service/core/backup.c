@@ -16,10 +16,6 @@
 #include "service/core/backend.h"
 #include "service/core/points.h"
 
-#define BEGIN_REQUEST "backup.begin"
-#define CONFIRM_REQUEST "backup.confirm"
-#define READ_REQUEST "backup.read"
-#define CHECKSUM_REQUEST "backup.checksum"
 #define RANGE_BYTES 24U /* the argument of those two: segment, offset and size */
 #define READ_BYTES_MAX ((uint64_t)1 << 20)
 
@@ -103,11 +99,12 @@ static enum walrus_code answer_range(const struct walrus_point_source *source, c
     return WALRUS_OK;
 }
 
-static enum walrus_code serve_range(struct service *service, const struct walrus_slice *argument, bool sums,
-                                    struct service_reply *reply, struct walrus_error *error)
+enum walrus_code backup_answer_range(struct service *service, const struct held_point *held,
+                                     const struct walrus_slice *argument, bool sums, struct service_reply *reply,
+                                     struct walrus_error *error)
 {
     points_use_log(service->points);
-    enum walrus_code code = answer_range(held_point_source(reply->held), argument, sums, reply, error);
+    enum walrus_code code = answer_range(held_point_source(held), argument, sums, reply, error);
     points_leave_log(service->points);
     return code;
 }
@@ -115,21 +112,21 @@ static enum walrus_code serve_range(struct service *service, const struct walrus
 static enum walrus_code serve_read(const struct walrus_slice *argument, struct service_reply *reply, void *context,
                                    struct walrus_error *error)
 {
-    return serve_range(context, argument, false, reply, error);
+    return backup_answer_range(context, reply->held, argument, false, reply, error);
 }
 
 static enum walrus_code serve_checksum(const struct walrus_slice *argument, struct service_reply *reply, void *context,
                                        struct walrus_error *error)
 {
-    return serve_range(context, argument, true, reply, error);
+    return backup_answer_range(context, reply->held, argument, true, reply, error);
 }
 
 enum walrus_code service_offer_backup(struct service *service, struct walrus_error *error)
 {
-    static const struct service_offer offers[] = {{.name = BEGIN_REQUEST, .handle = begin},
-                                                  {.name = CONFIRM_REQUEST, .handle = confirm},
-                                                  {.name = READ_REQUEST, .handle = serve_read},
-                                                  {.name = CHECKSUM_REQUEST, .handle = serve_checksum}};
+    static const struct service_offer offers[] = {{.name = BACKUP_BEGIN_REQUEST, .handle = begin},
+                                                  {.name = BACKUP_CONFIRM_REQUEST, .handle = confirm},
+                                                  {.name = BACKUP_READ_REQUEST, .handle = serve_read},
+                                                  {.name = BACKUP_CHECKSUM_REQUEST, .handle = serve_checksum}};
     enum walrus_code code = WALRUS_OK;
     for (size_t i = 0; code == WALRUS_OK && i < sizeof offers / sizeof *offers; i++) {
         struct service_offer offer = offers[i];
@@ -149,6 +146,14 @@ struct run {
     struct walrus_point_source files; /* context is NULL if the service must read for this process */
 };
 
+static enum walrus_code ask(const struct run *run, const char *name, const struct walrus_slice *argument,
+                            struct service_reply *reply, struct walrus_error *error)
+{
+    const struct service_backup *backup = run->backup;
+    return backup->request != NULL ? backup->request(backup->context, name, argument, reply, error)
+                                   : service_request(run->service, name, argument, reply, error);
+}
+
 static enum walrus_code request_range(const struct run *run, const char *name, const uint64_t range[3], void *answer,
                                       size_t answer_bytes, struct walrus_error *error)
 {
@@ -156,8 +161,7 @@ static enum walrus_code request_range(const struct run *run, const char *name, c
     struct service_reply reply = {0};
     for (size_t i = 0; i < 3; i++)
         wire_store64(argument + 8 * i, range[i]);
-    enum walrus_code code =
-        service_request(run->service, name, &(struct walrus_slice){argument, sizeof argument}, &reply, error);
+    enum walrus_code code = ask(run, name, &(struct walrus_slice){argument, sizeof argument}, &reply, error);
     if (code == WALRUS_OK && reply.length == answer_bytes)
         memcpy(answer, reply.data, answer_bytes);
     else if (code == WALRUS_OK)
@@ -172,7 +176,7 @@ static enum walrus_code read_range(void *context, uint64_t segment, uint64_t off
     const struct run *run = context;
     if (run->files.context != NULL)
         return run->files.read(run->files.context, segment, offset, buffer, size, error);
-    return request_range(run, READ_REQUEST, (uint64_t[]){segment, offset, size}, buffer, size, error);
+    return request_range(run, BACKUP_READ_REQUEST, (uint64_t[]){segment, offset, size}, buffer, size, error);
 }
 
 static enum walrus_code checksum_range(void *context, uint64_t segment, uint64_t offset, uint64_t size, uint32_t *crc,
@@ -183,7 +187,7 @@ static enum walrus_code checksum_range(void *context, uint64_t segment, uint64_t
     if (run->files.context != NULL)
         return run->files.checksum(run->files.context, segment, offset, size, crc, error);
     enum walrus_code code =
-        request_range(run, CHECKSUM_REQUEST, (uint64_t[]){segment, offset, size}, bytes, sizeof bytes, error);
+        request_range(run, BACKUP_CHECKSUM_REQUEST, (uint64_t[]){segment, offset, size}, bytes, sizeof bytes, error);
     *crc = wire_load32(bytes);
     return code;
 }
@@ -192,13 +196,12 @@ static enum walrus_code hold_point(struct run *run, struct walrus_slice *manifes
 {
     struct service_reply reply = {0};
     walrus_point_source_close(&run->files);
-    enum walrus_code code = run->backup->data_dir != NULL
-                                ? service_request(run->service, BEGIN_REQUEST, NULL, &reply, error)
-                                : WALRUS_E_READ_ONLY;
+    enum walrus_code code =
+        run->backup->data_dir != NULL ? ask(run, BACKUP_BEGIN_REQUEST, NULL, &reply, error) : WALRUS_E_READ_ONLY;
     if (code == WALRUS_OK)
         code = walrus_point_source_open(run->backup->data_dir, run->backup->instance_key, &run->files, error);
     else if (code == WALRUS_E_READ_ONLY)
-        code = service_request(run->service, BEGIN_REQUEST, &(struct walrus_slice){"read", 4}, &reply, error);
+        code = ask(run, BACKUP_BEGIN_REQUEST, &(struct walrus_slice){"read", 4}, &reply, error);
     if (code != WALRUS_OK) {
         free(reply.data);
         return code;
@@ -214,7 +217,7 @@ static enum walrus_code renew(void *context, struct walrus_slice *manifest, stru
 {
     struct run *run = context;
     struct service_reply reply = {0};
-    enum walrus_code code = service_request(run->service, CONFIRM_REQUEST, NULL, &reply, error);
+    enum walrus_code code = ask(run, BACKUP_CONFIRM_REQUEST, NULL, &reply, error);
     free(reply.data);
     return code == WALRUS_E_INVALID || code == WALRUS_E_DELETED ? hold_point(run, manifest, error) : code;
 }
@@ -237,10 +240,11 @@ enum walrus_code service_backup(struct service *service, const struct service_ba
                                     .flags = backup->flags,
                                     .renew = renew};
     struct walrus_log_info info;
-    if (service_log_info(service, &info, NULL) == WALRUS_OK && info.recovered_damages > 0)
+    if (backup->request == NULL && service_log_info(service, &info, NULL) == WALRUS_OK && info.recovered_damages > 0)
         request.flags |= WALRUS_BACKUP_SUSPECT;
     /* A daemon has made the offer already, and a remote service ignores this one. */
-    (void)service_offer_backup(service, NULL);
+    if (backup->request == NULL)
+        (void)service_offer_backup(service, NULL);
     enum walrus_code code = hold_point(&run, &request.copy.manifest, error);
     if (code == WALRUS_OK)
         code = walrus_backup_run(&request, backup->report, error);

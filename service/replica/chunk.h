@@ -32,7 +32,8 @@ enum command_type {
     COMMAND_LEVEL = 6,    /* u64 level; raises the cluster's level. This and the rest need level 2 on every node */
     COMMAND_DIGEST = 7,   /* no body; every node notes a digest of its state */
     COMMAND_CLIENTS = 8,  /* an encoded command for the sessions of remote clients */
-    COMMAND_FENCE = 9     /* a step of the conversion to shards; see fence.h */
+    COMMAND_FENCE = 9,    /* a step of the conversion to shards; see fence.h */
+    COMMAND_HOLD = 10     /* u64 ms; each node submits no mutation for so long, or until the next such command */
 };
 
 /*

@@ -50,6 +50,7 @@ struct machine {
     _Atomic uint64_t applied_index;
     _Atomic uint64_t level;
     _Atomic uint64_t partial_bytes;
+    _Atomic uint64_t mutation_count; /* in this process, apart from expiries; it grows after each one */
     _Atomic uint64_t policy_version; /* grows with each change that could make retention keep more */
     struct fence fence;
     struct client_sessions clients;

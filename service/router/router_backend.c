@@ -95,7 +95,8 @@ static enum walrus_code pass_backup_request(const struct walrus_slice *argument,
         if (hold != NULL)
             release_backup(hold);
         reply->held = NULL;
-        return service_fail(error, WALRUS_E_VERSION, EOPNOTSUPP, "a sharded cluster cannot be backed up");
+        return service_fail(error, WALRUS_E_VERSION, EOPNOTSUPP,
+                            "the backup of a cluster with shards needs a newer walrus");
     }
     if (hold == NULL) {
         hold = calloc(1, sizeof *hold);

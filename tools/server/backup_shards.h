@@ -1,0 +1,17 @@
+/*
+ * backup_shards.h - the backup of a sharded cluster.
+ *
+ * Each shard is copied by a thread of its own. The threads wait for each other before their bytes count, so a backup
+ * that fails during the copy leaves the previous one in every folder.
+ */
+#ifndef WALRUS_TOOLS_BACKUP_SHARDS_H
+#define WALRUS_TOOLS_BACKUP_SHARDS_H
+
+#include "service/core/backup.h"
+#include "tools/cli/cli.h"
+
+/* As service_backup(). The progress and the report are sums over the shards. */
+enum walrus_code backup_shards(const struct cli *cli, struct service *log, const struct service_backup *request,
+                               struct walrus_error *error);
+
+#endif
