@@ -20,6 +20,7 @@ _libexec/walrus/walrus-bench_, which *walrus* runs. Each works in a temporary di
 @command bench limits@
 @command bench mount@
 @command bench cluster@
+@command bench kafka@
 @command bench open@
 @command bench topics@
 @command bench scale@

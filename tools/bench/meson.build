@@ -41,6 +41,8 @@ bench_sources += files('cluster/cmd_bench_cluster.c', 'cluster/nats_replicas.c',
   'cluster/remote.c',
   have_cluster ? 'cluster/bare_raft.c' : 'cluster/bare_raft_missing.c')
 
+subdir('kafka')
+
 # commands.c here takes the place of walrus's table, so the linker leaves walrus's other commands in the archive.
 walrus_bench = executable('walrus-bench', tool_main, bench_sources, c_args: program_places, dependencies: [tool_dep, uring, isal],
   install: true, install_dir: private_dir)

@@ -15,12 +15,14 @@
 #define BENCH_LIMITS_SUMMARY "measure what this machine can do without walrus"
 #define BENCH_MOUNT_SUMMARY "measure the mount against plain files"
 #define BENCH_CLUSTER_SUMMARY "measure three nodes against bare libraft and NATS"
+#define BENCH_KAFKA_SUMMARY "measure the Kafka port against librdkafka's mock broker"
 #define BENCH_OPEN_SUMMARY "measure how long a large log takes to open"
 #define BENCH_TOPICS_SUMMARY "measure a log with many topics"
 #define BENCH_SCALE_SUMMARY "measure how costs change as a log grows"
 #define BENCH_ALL_SUMMARY "run every benchmark and draw the results"
 
 extern const struct command cmd_bench_cluster;
+extern const struct command cmd_bench_kafka;
 
 /* The `run` of each benchmark in walrus. Replaces this process, and returns an exit code only if that fails. */
 int bench_program_run(struct cli *cli, int argc, char **argv);

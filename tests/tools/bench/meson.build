@@ -14,6 +14,10 @@ if get_option('mount')
   test('mount bench', bash, args: files('mount.sh'), env: ['WALRUSFS=' + walrusfs.full_path(), 'WALRUS=' + walrus_tool.full_path()],
     depends: [walrusfs, bench_mounts, walrus_tool], suite: 'asan', timeout: 120)
 endif
+if have_kafka and get_option('mount')
+  test('tools bench kafka', bash, args: files('kafka.sh'), env: tool_environment, depends: [walrus_tool, walrusfs], suite: 'long',
+    timeout: 180)
+endif
 if have_cluster and get_option('mount')
   test('tools bench cluster', bash, args: files('cluster.sh'), env: tool_environment, depends: [walrus_tool, walrusfs], suite: 'long',
     timeout: 180)

@@ -205,6 +205,9 @@ void bench_csv_header(struct bench *bench);
 void bench_csv_row(struct bench *bench, const char *scenario, double elapsed_s, double interval_s, uint64_t entries,
                    uint64_t bytes, uint64_t entries_before, uint64_t bytes_before);
 void bench_report(struct bench *bench, struct bench_scenario *scenario);
+/* Prints a result that is not a side's rate. */
+void bench_report_figure(const struct bench *bench, const char *what, double value, const char *unit,
+                         const char *detail);
 
 /* ---- bench_log.c: the log under test ----------------------------------------------------------------------------- */
 

@@ -124,3 +124,14 @@ void bench_report(struct bench *bench, struct bench_scenario *scenario)
         out_printf(&std_out, "  (latency of one %s)\n\n", scenario->latency_of);
     out_flush(&std_out);
 }
+
+void bench_report_figure(const struct bench *bench, const char *what, double value, const char *unit,
+                         const char *detail)
+{
+    if (bench->cli->json)
+        out_json(&std_out,
+                 json_pack("{s:s, s:f, s:s, s:s}", "what", what, "value", value, "unit", unit, "detail", detail));
+    else
+        out_printf(&std_out, "%-28s %10.2f %-18s %s\n", what, value, unit, detail);
+    out_flush(&std_out);
+}
