@@ -28,6 +28,7 @@ struct outbox {
     struct outbox_config config;
     atomic_bool stalled;
     _Atomic uint64_t stall_count;
+    _Atomic uint64_t held_until_ms;
     pthread_mutex_t mutex;    /* guards the rest */
     struct proposals waiting; /* not wholly in chunks yet */
     struct proposals sent;
@@ -347,8 +348,19 @@ uint64_t outbox_pending_bytes(struct outbox *outbox)
     return bytes;
 }
 
+void outbox_hold(struct outbox *outbox, uint64_t until_ms)
+{
+    outbox->held_until_ms = until_ms;
+}
+
+uint64_t outbox_held_until_ms(struct outbox *outbox)
+{
+    return outbox->held_until_ms;
+}
+
 void outbox_stop(struct outbox *outbox)
 {
+    outbox->held_until_ms = 0;
     pthread_mutex_lock(&outbox->mutex);
     outbox->stopped = true;
     pthread_mutex_unlock(&outbox->mutex);

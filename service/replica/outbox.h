@@ -73,6 +73,10 @@ void outbox_stall(struct outbox *outbox);
 /* Counts the calls of outbox_stall(). Unlike the state, progress does not reset it. */
 uint64_t outbox_stall_count(struct outbox *outbox);
 
+/* Asks those who submit mutations to wait until that time. It is 0 at first, and the outbox does not enforce it. */
+void outbox_hold(struct outbox *outbox, uint64_t until_ms);
+uint64_t outbox_held_until_ms(struct outbox *outbox);
+
 /* Whether a command of this session was applied. */
 bool outbox_has_begun(struct outbox *outbox);
 

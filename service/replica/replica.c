@@ -18,6 +18,7 @@
 #define REOPEN_WAIT_MS 10000
 #define ENTRY_OVERHEAD_BYTES 40U
 #define NAME_BYTES 4096U
+#define HOLD_POLL_MS 2
 
 struct replica {
     struct replica_handles handles;
@@ -173,12 +174,19 @@ static enum submit_outcome refuse(struct mutation *mutation, enum walrus_code co
     return SUBMIT_DONE;
 }
 
+static void await_end_of_hold(struct outbox *outbox)
+{
+    for (uint64_t until_ms; (until_ms = outbox_held_until_ms(outbox)) != 0 && monotonic_ms() < until_ms;)
+        sleep_ms(HOLD_POLL_MS);
+}
+
 static enum submit_outcome submit(struct service *service, struct mutation *mutation)
 {
     struct outbox *outbox = outbox_of(service);
     struct walrus_error *error = mutation->result.error;
     if (mutation_must_not_wait(mutation))
         return SUBMIT_WOULD_WAIT;
+    await_end_of_hold(outbox);
     enum walrus_code code = check_level(service, mutation);
     if (code == WALRUS_OK)
         code = check_quotas(service, mutation);
