@@ -19,6 +19,7 @@
 #define CLUSTER_SHARDS_REQUEST "cluster.shards" /* takes the number of shards, a space and the copies, or 0 */
 #define CLUSTER_DRAIN_REQUEST "cluster.drain"   /* takes a node id */
 #define CLUSTER_REFILL_REQUEST "cluster.refill" /* likewise, and ends its drain */
+#define CLUSTER_BY_FORCE " force"               /* after the id of a node to remove */
 #define CLUSTER_NODES_ONLY "nodes"
 #define CLUSTER_TOPICS_ONLY "topics" /* between nodes */
 #define CLUSTER_ONE_SHARD "shard "   /* and an id: the status of its nodes, its scrub or its digest */

@@ -29,6 +29,7 @@ struct report {
     bool is_settled; /* its roster is committed */
     bool in_doubt;
     bool is_unfit; /* it should not lead */
+    bool is_sound; /* its copy is whole, and has room */
     bool is_empty; /* it belongs to no cluster yet */
     bool has_log;  /* though it is empty, it has a single node's log to found a cluster on */
     uint64_t term;

@@ -147,8 +147,9 @@ void shard_peer_addresses(struct shard *shard, bool answering, struct addresses 
         if (member->id != shard->config.node_id && (!answering || report->answers || !report->is_asked))
             memcpy(addresses->items[addresses->count++], member->address, ADDRESS_MAX);
     }
-    /* A peer of level 1 sends no roster. */
-    bool uses_seeds = roster->count == 0 || !shard->identity.joined;
+    /* A peer of level 1 sends no roster. A shard may have moved to other nodes altogether. */
+    bool uses_seeds =
+        roster->count == 0 || !shard->identity.joined || (shard->config.order.group_id != 0 && !shard->is_loaded);
     for (unsigned i = 0; uses_seeds && i < shard->config.seed_count; i++)
         (void)snprintf(addresses->items[addresses->count++], ADDRESS_MAX, "%s", shard->config.seeds[i]);
     pthread_mutex_unlock(&shard->mutex);

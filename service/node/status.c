@@ -131,6 +131,7 @@ void status_read(const json_t *status, struct report *report, struct roster *ros
     const json_t *peer = json_object_get(status, "peer");
     const json_t *digests = json_object_get(peer, "digests");
     const char *role = json_string_value(json_object_get(status, "role"));
+    const char *health = json_string_value(json_object_get(status, "health"));
     *report =
         (struct report){.id = number_of(peer, "id"),
                         .is_asked = true,
@@ -140,6 +141,7 @@ void status_read(const json_t *status, struct report *report, struct roster *ros
                         .is_settled = flag_of(peer, "settled"),
                         .in_doubt = json_is_false(json_object_get(status, "votes")),
                         .is_unfit = flag_of(peer, "unfit"),
+                        .is_sound = health != NULL && strcmp(health, health_name(HEALTH_OK)) == 0,
                         .is_empty = flag_of(peer, "empty"),
                         .has_log = flag_of(peer, "has_log"),
                         .term = number_of(status, "term"),

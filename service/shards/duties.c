@@ -23,7 +23,7 @@ static bool has_all_wanted(struct shard *shard, const struct layout_shard *place
         const struct member *member = view_member(&shard->view, place->wanted[i]);
         const struct report *report = shard_report_locked(shard, place->wanted[i]);
         has_all &= member != NULL && member->is_voter &&
-                   (member->id == shard->config.node_id || (report->answers && !report->in_doubt && !report->is_unfit));
+                   (member->id == shard->config.node_id || (report->answers && !report->in_doubt && report->is_sound));
     }
     pthread_mutex_unlock(&shard->mutex);
     return has_all;

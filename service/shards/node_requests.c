@@ -7,6 +7,7 @@
 
 #include "service/base/clock.h"
 #include "service/report/json_value.h"
+#include "service/shards/census.h"
 #include "service/shards/conversion.h"
 #include "service/shards/node_calls.h"
 #include "service/layout/placement.h"
@@ -17,7 +18,6 @@
 struct request {
     struct cluster_node *node;
     const char *name;
-    const struct walrus_slice *argument;
     char text[ADDRESS_MAX + 24];
     struct buffer reply;
     struct walrus_error *error;
@@ -45,8 +45,10 @@ static enum walrus_code pass_on(struct request *request)
     struct peer_visit visit;
     struct shard *shard = peer_port_borrow(node->port, node->is_marked ? DIRECTORY_SHARD : FIRST_SHARD, &visit);
     enum walrus_code code =
-        shard != NULL ? service_request(shard->service, request->name, request->argument, &answer, request->error)
-                      : service_fail(request->error, WALRUS_E_WOULD_BLOCK, EAGAIN, "the node is starting");
+        shard != NULL
+            ? service_request(shard->service, request->name,
+                              &(struct walrus_slice){request->text, strlen(request->text)}, &answer, request->error)
+            : service_fail(request->error, WALRUS_E_WOULD_BLOCK, EAGAIN, "the node is starting");
     peer_port_return(node->port, &visit);
     if (code == WALRUS_OK && answer.length > 0)
         buffer_append(&request->reply, answer.data, answer.length);
@@ -193,42 +195,89 @@ static enum walrus_code answer_refill(struct request *request)
     return change_duty(request, DUTY_SERVING);
 }
 
-/* A node that stops at once must leave each of its shards a majority that answers. */
-static enum walrus_code check_majorities(struct request *request, const struct neighbors *neighbors)
+/* A node that goes at once must leave each of its shards a majority that answers. */
+static bool needs_node(const struct census *census, const struct layout_shard *place, const struct shard_facts *facts,
+                       uint64_t node)
 {
-    struct layout_shard place;
-    for (uint64_t id = FIRST_SHARD; node_place(request->node, id, &place); id++) {
-        unsigned others = 0;
-        for (unsigned i = 0; i < place.wanted_count; i++) {
-            int index = neighbors_find(neighbors, place.wanted[i]);
-            others += index >= 0 && neighbors->answers[index] && place.wanted[i] != request->numbers[0];
-        }
-        if (layout_wants(&place, request->numbers[0]) && 2 * others <= place.wanted_count)
-            return service_fail(request->error, WALRUS_E_INVALID, EINVAL,
-                                "cannot remove node %" PRIu64 ": shard %" PRIu64
-                                " would have no majority; add a node, or "
-                                "lower the copies with 'walrus cluster shards'",
-                                request->numbers[0], id);
+    bool is_voter = false;
+    unsigned others = 0;
+    for (unsigned i = 0; i < facts->voter_count; i++) {
+        const struct roster_member *member = roster_find(&census->roster, facts->voters[i]);
+        is_voter |= facts->voters[i] == node;
+        others += member != NULL && member->id != node && census->answers[member - census->roster.members] != NULL;
     }
-    return WALRUS_OK;
+    /* If no replica answers, any node may have one. */
+    return place->group_id != 0 && (facts->voter_count == 0 || (is_voter && 2 * others <= facts->voter_count));
+}
+
+static enum walrus_code check_majorities(struct request *request, bool answers)
+{
+    struct layout *layout = malloc(sizeof *layout);
+    if (layout == NULL)
+        return service_fail_memory(request->error, "remove a node");
+    enum walrus_code code = layout_read(request->node->directory->service, true, layout, request->error);
+    struct census *census = code == WALRUS_OK ? census_take(request->node, layout) : NULL;
+    if (code == WALRUS_OK && census == NULL)
+        code = service_fail_memory(request->error, "remove a node");
+    for (unsigned id = FIRST_SHARD; census != NULL && code == WALRUS_OK && id <= layout->shard_count; id++) {
+        if (needs_node(census, &layout->shards[id], &census->facts.shards[id], request->numbers[0]))
+            code = service_fail(request->error, WALRUS_E_INVALID, EINVAL,
+                                "cannot remove node %" PRIu64 ": shard %u would have no majority; %s",
+                                request->numbers[0], id,
+                                answers ? "add a node, or lower the copies with 'walrus cluster shards'"
+                                        : "start its nodes or recover it first, or use --force if its copies are lost");
+    }
+    census_free(census);
+    free(layout);
+    return code;
+}
+
+/* A shard whose last node is removed waits for a backup. */
+static enum walrus_code give_up_shards(struct layout *layout, void *context, struct walrus_error *error)
+{
+    const struct request *request = context;
+    bool has_changed = false;
+    (void)error;
+    for (struct layout_shard *place = layout->shards + 1; place <= layout->shards + layout->shard_count; place++) {
+        unsigned others = 0;
+        for (unsigned i = 0; i < place->wanted_count; i++)
+            others += place->wanted[i] != request->numbers[0] && layout_find_node(layout, place->wanted[i]) != NULL;
+        if (others > 0 || !layout_wants(place, request->numbers[0]))
+            continue;
+        *place = (struct layout_shard){.takes_names = place->takes_names, .awaits_restore = place->takes_names};
+        has_changed = true;
+    }
+    /* At once, so that the next removal does not count this node. */
+    struct layout_node *gone = (struct layout_node *)layout_find_node(layout, request->numbers[0]);
+    if (gone != NULL)
+        *gone = layout->nodes[--layout->node_count];
+    return has_changed || gone != NULL ? WALRUS_OK : WALRUS_E_EXISTS;
 }
 
 /* A node that answers is emptied first, if the others can take its copies. The reply then says so. */
 static enum walrus_code answer_remove(struct request *request)
 {
     struct neighbors neighbors;
+    char *force = strstr(request->text, CLUSTER_BY_FORCE);
+    if (force != NULL)
+        *force = '\0';
     if (!request->node->is_marked)
         return pass_on(request);
     enum walrus_code code = parse_numbers(request, request->text, 1);
     node_neighbors(request->node, &neighbors);
     int index = neighbors_find(&neighbors, request->numbers[0]);
-    if (code != WALRUS_OK || index < 0 || !neighbors.answers[index])
+    if (code != WALRUS_OK || index < 0)
         return pass_on(request);
-    code = change_duty(request, DUTY_LEAVING);
+    bool answers = neighbors.answers[index];
+    if (!answers && force != NULL)
+        return (code = pass_on(request)) == WALRUS_OK
+                   ? layout_update(request->node->directory->service, give_up_shards, request, request->error)
+                   : code;
+    code = answers ? change_duty(request, DUTY_LEAVING) : WALRUS_E_TOO_MANY;
     if (code == WALRUS_OK)
         json_add(&request->reply, json_pack("{s:b}", "draining", true));
     if (code == WALRUS_E_TOO_MANY || code == WALRUS_E_NOT_FOUND)
-        return (code = check_majorities(request, &neighbors)) == WALRUS_OK ? pass_on(request) : code;
+        return (code = check_majorities(request, answers)) == WALRUS_OK ? pass_on(request) : code;
     return code;
 }
 
@@ -272,7 +321,7 @@ static enum walrus_code on_request(const struct walrus_slice *argument, struct s
 {
     struct cluster_node **offer = context;
     const struct request_type *type = &types[offer - (*offer)->offers];
-    struct request request = {.node = *offer, .name = type->name, .argument = argument, .error = error};
+    struct request request = {.node = *offer, .name = type->name, .error = error};
     (void)snprintf(request.text, sizeof request.text, "%.*s",
                    (int)(argument->length < sizeof request.text ? argument->length : sizeof request.text),
                    (const char *)argument->data);

@@ -27,6 +27,7 @@ struct steward {
     uint64_t seen_news;
     struct shard *shard; /* NULL while it is closed */
     uint64_t joining_id; /* of the group that it is joining; 0: it has its identity */
+    uint64_t member_id;  /* of the group whose member it is opening, or 0 */
     bool is_attached;
     bool is_served;
     uint64_t pause_ms;
@@ -56,8 +57,11 @@ static bool is_cancelled(void *context)
     struct layout_shard place;
     if (!steward->has_thread)
         return node->config.is_cancelled != NULL && node->config.is_cancelled(node->config.context);
-    return node->stopping || (steward->joining_id != 0 && node_place(node, steward->id, &place) &&
-                              (place.group_id != steward->joining_id || !layout_wants(&place, node->config.node_id)));
+    if (node->stopping || !node_place(node, steward->id, &place))
+        return node->stopping;
+    if (steward->joining_id != 0)
+        return place.group_id != steward->joining_id || !layout_wants(&place, node->config.node_id);
+    return steward->member_id != 0 && place.former_id == steward->member_id;
 }
 
 static enum walrus_code open_with(struct steward *steward, struct cluster_config *config, struct walrus_error *error)
@@ -71,7 +75,7 @@ static enum walrus_code open_with(struct steward *steward, struct cluster_config
     node->replica_count++;
     enum walrus_code code = cluster_open(config, node->port, &steward->shard, error);
     node->replica_count -= code != WALRUS_OK;
-    steward->joining_id = 0;
+    steward->joining_id = steward->member_id = 0;
     return code;
 }
 
@@ -146,6 +150,30 @@ static void add_seeds(struct steward *steward, const struct layout_shard *place,
     }
 }
 
+static enum walrus_code set_aside(struct steward *steward, uint64_t group_id, struct walrus_error *error)
+{
+    say(SAY_WARN,
+        "the shard was recovered on another node; this node's old copy stays in .shard-%" PRIu64 ".%016" PRIx64
+        " until you delete it",
+        steward->id, group_id);
+    return replica_files_set_aside(steward->node->dir, steward->id, group_id, error);
+}
+
+/* A member without a usable copy stays in here until a peer has healed it. */
+static enum walrus_code open_member(struct steward *steward, struct cluster_config *config, uint64_t group_id,
+                                    struct walrus_error *error)
+{
+    struct layout_shard place;
+    if (node_place(steward->node, steward->id, &place) && place.former_id == group_id)
+        return set_aside(steward, group_id, error);
+    steward->member_id = config->order.group_id = group_id;
+    add_seeds(steward, &place, config);
+    enum walrus_code code = open_with(steward, config, error);
+    return code != WALRUS_OK && steward->fate == FATE_REMOVED
+               ? replica_files_delete(steward->node->dir, steward->id, error)
+               : code;
+}
+
 /* Opens the replica if its files or the layout call for that. A member needs no layout, so that it votes at once. */
 static enum walrus_code open_if_due(struct steward *steward, struct walrus_error *error)
 {
@@ -157,23 +185,23 @@ static enum walrus_code open_if_due(struct steward *steward, struct walrus_error
     node_configure_replica(node, steward->id, steward->log_dir, &config);
     config.seed_count = 0;
     if (files.identity.joined)
-        return open_with(steward, &config, error);
+        return open_member(steward, &config, files.identity.cluster_id, error);
     if (!node_place(node, steward->id, &place))
         return WALRUS_OK;
-    bool is_wanted = layout_wants(&place, config.node_id);
+    bool wanted = layout_wants(&place, config.node_id);
     bool is_restored = files.has_log && !files.was_member;
-    if (files.identity.cluster_id != 0 && (!is_wanted || files.identity.cluster_id != place.group_id))
+    if (files.identity.cluster_id != 0 && (!wanted || files.identity.cluster_id != place.group_id))
         return replica_files_delete(node->dir, steward->id, error); /* an unfinished copy */
     if (place.group_id == 0) {
-        config.order.founds = place.awaits_restore ? is_restored : is_wanted && place.wanted[0] == config.node_id;
+        config.order.founds = place.awaits_restore ? is_restored : wanted && place.wanted[0] == config.node_id;
         node_copy_rules(node->directory, &config);
         return config.order.founds ? open_with(steward, &config, error) : WALRUS_OK;
     }
-    if (is_restored || (files.has_log && !is_wanted))
+    if (is_restored || (files.has_log && !wanted))
         return service_fail(error, WALRUS_E_EXISTS, EEXIST,
                             "'%s' holds a log that is no member of the running shard; move its folder away",
                             steward->log_dir);
-    if (!is_wanted)
+    if (!wanted)
         return files.has_folder ? replica_files_delete(node->dir, steward->id, error) : WALRUS_OK;
     steward->joining_id = config.order.group_id = place.group_id;
     add_seeds(steward, &place, &config);
@@ -296,11 +324,7 @@ static enum walrus_code meet_fate(struct steward *steward, struct walrus_error *
         say(SAY_INFO, "this node has left the shard, and deletes its copy");
         return replica_files_delete(dir, steward->id, error);
     }
-    say(SAY_WARN,
-        "the shard was recovered on another node; this node's old copy stays in .shard-%" PRIu64 ".%016" PRIx64
-        " until you delete it",
-        steward->id, group_id);
-    return replica_files_set_aside(dir, steward->id, group_id, error);
+    return set_aside(steward, group_id, error);
 }
 
 static void pause_after(struct steward *steward, const struct walrus_error *error)
@@ -315,6 +339,12 @@ static void pause_after(struct steward *steward, const struct walrus_error *erro
         now_ms = monotonic_ms();
 }
 
+static bool is_wanted(const struct steward *steward)
+{
+    struct layout_shard place;
+    return node_place(steward->node, steward->id, &place) && layout_wants(&place, steward->node->config.node_id);
+}
+
 static void *run(void *argument)
 {
     struct steward *steward = argument;
@@ -326,7 +356,7 @@ static void *run(void *argument)
         enum walrus_code code = WALRUS_OK;
         if (steward->shard == NULL)
             code = open_if_due(steward, &error);
-        is_busy = steward->shard != NULL && steward->fate == FATE_RUNNING && tend(steward);
+        is_busy = steward->shard != NULL ? steward->fate == FATE_RUNNING && tend(steward) : is_wanted(steward);
         if (steward->shard != NULL && steward->fate != FATE_RUNNING && !node->stopping && await_mark(steward)) {
             code = meet_fate(steward, &error);
             is_busy = true;

@@ -135,6 +135,15 @@ static bool asks_node_with_shards(const struct cli *cli, uint64_t node)
     return is_asked;
 }
 
+static error_t parse_remove(int key, char *text, struct argp_state *state)
+{
+    (void)text;
+    if (key != CLI_KEY_PRIVATE)
+        return ARGP_ERR_UNKNOWN;
+    *(bool *)state->input = true;
+    return 0;
+}
+
 /*
  * The node that is asked cannot report its own removal. So it is drained first, while a failure can still be seen. Once
  * it is empty and the removal is accepted, the cluster completes the removal whatever becomes of the node.
@@ -144,13 +153,16 @@ static int run_remove(struct cli *cli, int argc, char **argv)
     struct shard_wait removal = {GOAL_REMOVED};
     json_t *answer = NULL;
     int status = CLI_OK;
-    cli_parse(cli, argc, argv, NULL);
+    bool forces = false;
+    char text[64];
+    cli_parse(cli, argc, argv, &forces);
     const char *id = cli->arguments[0];
+    (void)snprintf(text, sizeof text, "%.40s%s", id, forces ? CLUSTER_BY_FORCE : "");
     removal.ends_with_node = cli_parse_u64(id, &removal.node) && asks_node_with_shards(cli, removal.node);
     if (removal.ends_with_node && cluster_try(cli, CLUSTER_DRAIN_REQUEST, id, NULL))
         status = shard_wait(cli, &(struct shard_wait){GOAL_EMPTIED, .node = removal.node});
     if (status == CLI_OK)
-        status = cluster_ask(cli, CLUSTER_REMOVE_REQUEST, id, &answer);
+        status = cluster_ask(cli, CLUSTER_REMOVE_REQUEST, text, &answer);
     if (status == CLI_OK && flag_of(answer, "draining"))
         status = shard_wait(cli, &removal);
     json_decref(answer);
@@ -165,9 +177,16 @@ const struct command cmd_cluster_remove = {
     .arguments = "ID",
     .arguments_min = 1,
     .arguments_max = 1,
-    .doc = "Removes the node ID, running or not, from the cluster of the node in the data directory. The entries that "
-           "its consumers hold are given back, and a running node exits. In a cluster with shards, a running node is "
-           "drained first. To add the node again, start it with an empty directory and --join.",
+    .options =
+        (const struct argp_option[]){
+            {"force", CLI_KEY_PRIVATE, NULL, 0, "remove a node that is down even if a shard needs it", 0}, {0}},
+    .parse = parse_remove,
+    .doc =
+        "Removes the node ID, running or not, from the cluster of the node in the data directory. The entries that "
+        "its consumers hold are given back, and a running node exits. In a cluster with shards, a running node is "
+        "drained first, and one that is down is refused while a shard has no majority without it. A shard whose last "
+        "node is removed by force waits for its backup. To add the node again, start it with an empty directory and "
+        "--join.",
     .run = run_remove,
 };
 
