@@ -161,7 +161,8 @@ enum walrus_code space_admit(void *context, uint64_t bytes, struct walrus_error 
 {
     struct shard *shard = context;
     uint64_t needed = (bytes > CHUNK_PAYLOAD_MAX ? 3 : 2) * bytes;
-    if (shard->space.room_bytes >= needed + PLENTY_BYTES)
+    /* The directory's few bytes come out of the reserve, because a full cluster needs it to move shards away. */
+    if (shard->id == 0 || shard->space.room_bytes >= needed + PLENTY_BYTES)
         return WALRUS_OK;
     needed += 2 * outbox_pending_bytes(shard->outbox);
     if (measure_room(shard) >= needed)

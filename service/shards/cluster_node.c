@@ -8,6 +8,7 @@
 #include "service/base/say.h"
 #include "service/report/json_value.h"
 #include "service/router/router.h"
+#include "service/shards/backup_cut.h"
 #include "service/shards/balancer.h"
 #include "service/shards/census.h"
 #include "service/shards/conversion.h"
@@ -224,6 +225,8 @@ static enum walrus_code start(struct cluster_node *node, struct gateway_config g
     enum walrus_code code = gateway_start(&gateway, &node->gateway, error);
     if (code == WALRUS_OK)
         code = node_requests_offer(node, error);
+    if (code == WALRUS_OK)
+        code = backup_cut_offer(node, error);
     if (code == WALRUS_OK)
         code = peer_port_start(&node->config, &guests, &node->port, error);
     return code == WALRUS_OK ? open_replicas(node, error) : code;

@@ -6,6 +6,7 @@
 
 #include "service/base/say.h"
 #include "service/router/router.h"
+#include "service/shards/backup_points.h"
 #include "service/shards/directory_requests.h"
 #include "service/node/replica_files.h"
 
@@ -61,6 +62,10 @@ static enum walrus_code open_directory(struct cluster_node *node, struct cluster
                           hear_layout, node, error);
     if (code == WALRUS_OK)
         code = directory_offer(node, node->directory->service, error);
+    if (code == WALRUS_OK)
+        code = backup_points_offer(node->directory, error);
+    if (code == WALRUS_OK)
+        code = backup_points_revoke_again(node->directory, node->dir, error);
     if (code != WALRUS_OK)
         conversion_close_directory(node);
     return code;

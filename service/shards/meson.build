@@ -1,5 +1,7 @@
 if have_cluster
   service_sources += files(
+    'backup_cut.c',
+    'backup_points.c',
     'balancer.c',
     'census.c',
     'cluster_node.c',

@@ -13,11 +13,11 @@
  * The nodes that may have a shard: those that answer before the rest, and among them the wanted ones first. This node
  * can be one, because its gateway gets a replica before its router does.
  */
-static void list_holders(struct cluster_node *node, uint64_t shard, bool only_answering, struct roster *holders)
+static void list_holders(struct cluster_node *node, uint64_t shard, unsigned turn, bool only_answering,
+                         struct roster *holders)
 {
     struct neighbors neighbors;
     struct layout_shard place;
-    unsigned turn = node->last_located++;
     (void)node_place(node, shard, &place);
     node_neighbors(node, &neighbors);
     holders->count = 0;
@@ -69,7 +69,7 @@ enum walrus_code node_call_shard(struct cluster_node *node, const uint64_t argum
     enum walrus_code code = node_answer_for_replica(node, arguments, reply, error);
     if (code != WALRUS_E_DELETED || !node->is_marked)
         return code;
-    list_holders(node, arguments[1], true, &holders);
+    list_holders(node, arguments[1], node->last_located++, true, &holders);
     for (unsigned i = 0; i < holders.count && (code == WALRUS_E_DELETED || code == WALRUS_E_IO); i++)
         code = node_call(node, &holders.members[i], arguments, reply, error);
     if (code == WALRUS_E_DELETED || code == WALRUS_E_IO)
@@ -125,12 +125,12 @@ enum walrus_code node_answer_for_replica(struct cluster_node *node, const uint64
 /* ---- clients ---- */
 
 /* Every other attempt goes to one of the likeliest nodes, and the rest go round all of them. */
-static enum walrus_code dial(void *context, uint64_t shard, uint64_t attempt, struct link *link,
-                             struct walrus_error *error)
+static enum walrus_code dial_in_turn(void *context, uint64_t shard, unsigned turn, uint64_t attempt, struct link *link,
+                                     struct walrus_error *error)
 {
     struct roster holders;
     struct peer peer;
-    list_holders(context, shard, attempt % 8 != 7, &holders);
+    list_holders(context, shard, turn, attempt % 8 != 7, &holders);
     if (holders.count == 0)
         return service_fail(error, WALRUS_E_IO, EIO, "no node with shard %" PRIu64 " answers", shard);
     const struct roster_member *member = &holders.members[attempt % 2 == 0 ? 0 : attempt / 2 % holders.count];
@@ -143,6 +143,18 @@ static enum walrus_code dial(void *context, uint64_t shard, uint64_t attempt, st
     if (code != WALRUS_OK && error != NULL)
         error->code = WALRUS_E_IO; /* any refusal may pass, and another node may do */
     return code == WALRUS_OK ? code : WALRUS_E_IO;
+}
+
+static enum walrus_code dial(void *context, uint64_t shard, uint64_t attempt, struct link *link,
+                             struct walrus_error *error)
+{
+    return dial_in_turn(context, shard, ((struct cluster_node *)context)->last_located++, attempt, link, error);
+}
+
+static enum walrus_code dial_same(void *context, uint64_t shard, uint64_t attempt, struct link *link,
+                                  struct walrus_error *error)
+{
+    return dial_in_turn(context, shard, (unsigned)shard, attempt, link, error);
 }
 
 static int keep_waiting(void *context, uint64_t waited_ms, bool is_connected)
@@ -164,6 +176,17 @@ enum walrus_code node_connect(void *context, uint64_t shard, struct service **cl
                                          .timeout_ms = node->config.write_timeout_ms,
                                          .hears_changes = true,
                                          .renews_session = true};
+    return client_create(&config, client, error);
+}
+
+enum walrus_code node_connect_same(struct cluster_node *node, uint64_t shard, struct service **client,
+                                   struct walrus_error *error)
+{
+    const struct client_config config = {.shard = shard,
+                                         .dial = dial_same,
+                                         .gives_up = keep_waiting,
+                                         .context = node,
+                                         .timeout_ms = node->config.write_timeout_ms};
     return client_create(&config, client, error);
 }
 

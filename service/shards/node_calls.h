@@ -32,4 +32,8 @@ enum walrus_code node_answer_for_replica(struct cluster_node *node, const uint64
 enum walrus_code node_connect(void *node, uint64_t shard, struct service **client, struct walrus_error *error);
 void node_locate(void *node, uint64_t shard, struct buffer *addresses);
 
+/* A client that prefers the same replica each time, for backups: other replicas may have other blocks. */
+enum walrus_code node_connect_same(struct cluster_node *node, uint64_t shard, struct service **client,
+                                   struct walrus_error *error);
+
 #endif

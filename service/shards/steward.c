@@ -7,6 +7,7 @@
 #include "service/base/clock.h"
 #include "service/base/say.h"
 #include "service/router/router.h"
+#include "service/shards/backup_points.h"
 #include "service/shards/duties.h"
 #include "service/node/replica_files.h"
 
@@ -85,7 +86,9 @@ static enum walrus_code lend(struct steward *steward, struct walrus_error *error
     struct cluster_node *node = steward->node;
     struct shard *shard = steward->shard;
     enum walrus_code code = WALRUS_OK;
-    if (!steward->is_served && (node->config.key != NULL || node_is_sharded(node))) {
+    if (node_is_sharded(node))
+        code = backup_points_offer(shard, error);
+    if (code == WALRUS_OK && !steward->is_served && (node->config.key != NULL || node_is_sharded(node))) {
         code = gateway_add_shard(node->gateway, steward->id, shard->service, cluster_for_gateway(shard), error);
         steward->is_served = code == WALRUS_OK;
     }
