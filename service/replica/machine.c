@@ -22,6 +22,7 @@
      MUTATION_BIT(MUTATION_FENCE) | MUTATION_BIT(MUTATION_BROKER_ANNOUNCE))
 
 #define BULK_APPEND_BYTES ((size_t)16 << 10)
+#define HOLD_MAX_MS 10000U
 #define WRITE_BACK_BYTES ((uint64_t)4 << 20)
 
 /* One command of a chunk. */
@@ -29,6 +30,7 @@ struct step {
     struct machine *machine;
     const struct chunk *chunk;
     uint64_t index;
+    uint64_t now_ms;
     struct mutation *waiter; /* the submitter, if it waits on this node */
     struct mutation_result result;
     bool has_cancelled_trims; /* in an earlier attempt at a commit, which then failed on this node */
@@ -297,6 +299,7 @@ static enum walrus_code apply_mutation(struct step *step, const uint8_t *body, s
     }
     if (code == WALRUS_OK && mutation->kind == MUTATION_APPEND)
         write_back_early(machine, size);
+    machine->mutation_count += !is_expiry && mutation->kind != MUTATION_EXPIRE;
     decoded_mutation_free(&decoded);
     return code;
 }
@@ -459,6 +462,10 @@ static enum walrus_code execute(struct step *step, uint32_t type, const uint8_t 
         return note_digest(step);
     case COMMAND_FENCE:
         return command_fence(step, body, size);
+    case COMMAND_HOLD:
+        outbox_hold(step->machine->outbox,
+                    number == 0 ? 0 : step->now_ms + (number < HOLD_MAX_MS ? number : HOLD_MAX_MS));
+        return WALRUS_OK;
     case COMMAND_CLIENTS:
         return command_clients(step, body, size);
     default:
@@ -595,9 +602,9 @@ enum walrus_code machine_apply(struct machine *machine, uint64_t index, const ui
     enum walrus_code code = set_time(machine, chunk.time_ns, error);
     if (code == WALRUS_OK)
         code = admit(machine, &chunk, &session, error);
+    const struct step step = {machine, &chunk, index, now_ms, .result.error = error};
     if (code == WALRUS_OK && session != NULL)
-        code = run_stream(&(struct step){.machine = machine, .chunk = &chunk, .index = index, .result.error = error},
-                          session);
+        code = run_stream(&step, session);
     if (code != WALRUS_OK)
         return code;
     if (session != NULL && is_own(machine, &chunk.origin))
