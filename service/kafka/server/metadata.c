@@ -150,13 +150,6 @@ static void put_listed(const struct kafka_topic *topic, void *context)
     put_topic(context, (struct walrus_slice){topic->name, strlen(topic->name)}, topic);
 }
 
-static void copy_if_same_uuid(const struct kafka_topic *topic, void *context)
-{
-    struct kafka_topic *wanted = context;
-    if (memcmp(topic->uuid, wanted->uuid, KAFKA_UUID_BYTES) == 0)
-        *wanted = *topic;
-}
-
 static bool may_list(const struct kafka_request *request)
 {
     return kafka_may(request, READ_OPERATION(QUERY_LIST), &(struct mutation){0});
@@ -165,10 +158,8 @@ static bool may_list(const struct kafka_request *request)
 static void put_by_uuid(struct metadata *metadata, const uint8_t *uuid)
 {
     struct kafka_request *request = metadata->request;
-    struct kafka_topic topic = {.error = KAFKA_E_UNKNOWN_TOPIC_ID};
-    memcpy(topic.uuid, uuid, KAFKA_UUID_BYTES);
-    if (may_list(request) && kafka_topics_list(request->site->service, copy_if_same_uuid, &topic) != KAFKA_E_NONE)
-        topic.error = KAFKA_E_REQUEST_TIMED_OUT;
+    struct kafka_topic topic;
+    (void)kafka_topic_find_uuid(request, uuid, &topic);
     bool has_name = topic.name[0] != '\0' || request->version < 12;
     put_topic(metadata, (struct walrus_slice){has_name ? topic.name : NULL, strlen(topic.name)}, &topic);
 }

@@ -3,6 +3,8 @@
 
 #include <stdlib.h>
 
+#include "service/core/broker.h"
+
 #define UNUSED_MS 10000
 #define SWEEP_MS 1000
 #define SLOTS_FREE 256 /* further ones need room in the budget */
@@ -10,31 +12,38 @@
 #define HANDLE_BYTES 256 /* about what a handle and a watch take */
 #define KEY_HEAD_BYTES 5 /* the partition, and whether a uuid follows */
 
-/* A row of the catalog is the uuid, and the name with a NUL. */
+/* A row of the catalog is the uuid, and the name with a NUL. The name is empty if the uuid is not known. */
 static void add_to_catalog(const struct kafka_topic *topic, void *context)
 {
+    const char *name = kafka_topic_has_uuid(topic) ? topic->name : "";
     buffer_append(context, topic->uuid, KAFKA_UUID_BYTES);
-    buffer_append(context, topic->name, strlen(topic->name) + 1);
+    buffer_append(context, name, strlen(name) + 1);
 }
 
 static enum kafka_error find_by_uuid(const struct kafka_request *request, struct kafka_wanted *wanted)
 {
     struct buffer *catalog = wanted->catalog;
+    bool is_complete = true;
     if (catalog->length == 0 && kafka_topics_list(request->site->service, add_to_catalog, catalog) != KAFKA_E_NONE)
         catalog->failed = true;
     if (catalog->failed)
         return KAFKA_E_REQUEST_TIMED_OUT;
     for (size_t at = 0; at < catalog->length;) {
         const char *name = catalog->chars + at + KAFKA_UUID_BYTES;
-        if (memcmp(catalog->bytes + at, wanted->name.data, KAFKA_UUID_BYTES) == 0) {
+        is_complete &= name[0] != '\0';
+        if (name[0] != '\0' && memcmp(catalog->bytes + at, wanted->name.data, KAFKA_UUID_BYTES) == 0) {
             enum kafka_error error =
                 kafka_topic_find(request, (struct walrus_slice){name, strlen(name)}, &wanted->topic);
             if (error != KAFKA_E_NONE || memcmp(wanted->topic.uuid, wanted->name.data, KAFKA_UUID_BYTES) == 0)
                 return error;
+            is_complete &= !wanted->topic.is_copy;
         }
         at += KAFKA_UUID_BYTES + strlen(name) + 1;
     }
-    return KAFKA_E_UNKNOWN_TOPIC_ID;
+    /* A node without a majority lists its own copy. */
+    is_complete =
+        is_complete && service_lookup_current(request->site->service, "", &(struct walrus_node){0}, NULL) == WALRUS_OK;
+    return is_complete ? KAFKA_E_UNKNOWN_TOPIC_ID : KAFKA_E_REQUEST_TIMED_OUT;
 }
 
 static size_t slot_bytes(size_t key_bytes)

@@ -3,6 +3,7 @@
 #include <stdio.h>
 
 #include "service/consumer/partitions.h"
+#include "service/core/backend.h"
 #include "service/core/broker.h"
 #include "service/tcp/utf8.h"
 
@@ -34,10 +35,24 @@ enum kafka_error kafka_partition_of(struct service *service, const char *name, s
     return kafka_error_of(code);
 }
 
-enum kafka_error kafka_topic_find(const struct kafka_request *request, struct walrus_slice name,
-                                  struct kafka_topic *topic)
+static bool is_current(struct service *service)
 {
-    struct service *service = request->site->service;
+    return service_lookup_current(service, "", &(struct walrus_node){0}, NULL) == WALRUS_OK;
+}
+
+/* The other partitions go on while the shard of a topic's directory is unavailable. A copy has another id. */
+static void find_copy(struct service *service, struct kafka_topic *topic)
+{
+    struct walrus_node node;
+    if (!is_current(service) || service_lookup(service, topic->name, &node, NULL) != WALRUS_OK || node.partitions == 0)
+        return;
+    kafka_topic_describe(&node, topic);
+    memset(topic->uuid, 0, sizeof topic->uuid);
+    topic->is_copy = true;
+}
+
+static enum kafka_error find(struct service *service, struct walrus_slice name, struct kafka_topic *topic)
+{
     struct walrus_node node;
     size_t length = 0;
     int32_t partition = 0;
@@ -53,14 +68,24 @@ enum kafka_error kafka_topic_find(const struct kafka_request *request, struct wa
         topic->error = KAFKA_E_INVALID_TOPIC;
     if (topic->error == KAFKA_E_NONE)
         kafka_topic_describe(&node, topic);
+    else if (code == WALRUS_E_TIMED_OUT || code == WALRUS_E_IO)
+        find_copy(service, topic);
     return topic->error;
+}
+
+enum kafka_error kafka_topic_find(const struct kafka_request *request, struct walrus_slice name,
+                                  struct kafka_topic *topic)
+{
+    return find(request->site->service, name, topic);
 }
 
 static enum kafka_error check_partition(const struct kafka_topic *topic, int32_t partition)
 {
     if (topic->error != KAFKA_E_NONE)
         return topic->error;
-    return (uint32_t)partition < topic->partition_count ? KAFKA_E_NONE : KAFKA_E_UNKNOWN_TOPIC_OR_PARTITION;
+    if ((uint32_t)partition < topic->partition_count)
+        return KAFKA_E_NONE;
+    return topic->is_copy ? KAFKA_E_REQUEST_TIMED_OUT : KAFKA_E_UNKNOWN_TOPIC_OR_PARTITION;
 }
 
 static struct partitions partitions_of(struct service *service, const struct kafka_topic *topic)
@@ -104,12 +129,13 @@ struct listing {
     void *context;
     char parent[WALRUS_NAME_MAX + 1];
     struct buffer queue; /* the namespaces to list, each with a NUL */
+    struct buffer bare;  /* likewise, the names that came without their facts, from a shard that is unavailable */
 };
 
 static int list_node(const struct walrus_node *node, void *context)
 {
     struct listing *listing = context;
-    struct kafka_topic topic;
+    struct kafka_topic topic = {0};
     int length = snprintf(topic.name, sizeof topic.name, "%s%s%s", listing->parent,
                           listing->parent[0] != '\0' ? "/" : "", node->name);
     /* Some clients fail on a whole reply if one name in it is not UTF-8. */
@@ -117,7 +143,9 @@ static int list_node(const struct walrus_node *node, void *context)
         utf8_valid_prefix((const uint8_t *)topic.name, (size_t)length) < (size_t)length)
         return 0;
     kafka_topic_describe(node, &topic);
-    if (topic.error == KAFKA_E_NONE)
+    if (node->kind == WALRUS_NODE_TOPIC && node->created_ns == 0)
+        buffer_append(&listing->bare, topic.name, (size_t)length + 1);
+    else if (topic.error == KAFKA_E_NONE)
         listing->visit(&topic, listing->context);
     else
         buffer_append(&listing->queue, topic.name, (size_t)length + 1);
@@ -135,8 +163,43 @@ enum kafka_error kafka_topics_list(struct service *service, kafka_topic_visitor 
         if (code == WALRUS_E_NOT_FOUND || code == WALRUS_E_NOT_NAMESPACE)
             code = WALRUS_OK; /* it was removed meanwhile */
     }
-    if (listing.queue.failed)
+    for (size_t at = 0, length = 0; code == WALRUS_OK && at < listing.bare.length; at += length + 1) {
+        struct kafka_topic topic;
+        length = strlen(listing.bare.chars + at);
+        if (find(service, (struct walrus_slice){listing.bare.chars + at, length}, &topic) != KAFKA_E_NONE)
+            topic.error = KAFKA_E_REQUEST_TIMED_OUT;
+        visit(&topic, context);
+    }
+    if (listing.queue.failed || listing.bare.failed)
         code = WALRUS_E_NO_MEMORY;
+    buffer_free(&listing.bare);
     buffer_free(&listing.queue);
     return kafka_error_of(code);
+}
+
+bool kafka_topic_has_uuid(const struct kafka_topic *topic)
+{
+    return topic->error == KAFKA_E_NONE && !topic->is_copy;
+}
+
+static void copy_if_same_uuid(const struct kafka_topic *topic, void *context)
+{
+    struct kafka_topic *wanted = context;
+    if (!kafka_topic_has_uuid(topic) && wanted->error != KAFKA_E_NONE)
+        wanted->error = KAFKA_E_REQUEST_TIMED_OUT;
+    else if (kafka_topic_has_uuid(topic) && memcmp(topic->uuid, wanted->uuid, KAFKA_UUID_BYTES) == 0)
+        *wanted = *topic;
+}
+
+enum kafka_error kafka_topic_find_uuid(const struct kafka_request *request, const uint8_t *uuid,
+                                       struct kafka_topic *topic)
+{
+    *topic = (struct kafka_topic){.error = KAFKA_E_UNKNOWN_TOPIC_ID};
+    memcpy(topic->uuid, uuid, KAFKA_UUID_BYTES);
+    if (kafka_may(request, READ_OPERATION(QUERY_LIST), &(struct mutation){0}) &&
+        kafka_topics_list(request->site->service, copy_if_same_uuid, topic) != KAFKA_E_NONE)
+        topic->error = KAFKA_E_REQUEST_TIMED_OUT;
+    if (topic->error == KAFKA_E_UNKNOWN_TOPIC_ID && !is_current(request->site->service))
+        topic->error = KAFKA_E_REQUEST_TIMED_OUT;
+    return topic->error;
 }

@@ -12,6 +12,7 @@ struct kafka_topic {
     uint8_t uuid[KAFKA_UUID_BYTES];
     uint32_t partition_count;
     bool is_directory;
+    bool is_copy; /* the shard of its directory is unavailable: the uuid is zero, and the count may be old */
     char name[WALRUS_NAME_MAX + 1];
 };
 
@@ -35,7 +36,17 @@ enum kafka_error kafka_partition_of(struct service *service, const char *name, s
 
 typedef void kafka_topic_visitor(const struct kafka_topic *topic, void *context);
 
-/* Calls `visit` for each topic whose name is UTF-8, in no order. `visit` must not wait for other nodes. */
+/*
+ * Calls `visit` for each topic whose name is UTF-8, in no order. `visit` must not wait for other nodes. A topic on a
+ * shard that is unavailable comes with an error.
+ */
 enum kafka_error kafka_topics_list(struct service *service, kafka_topic_visitor *visit, void *context);
+
+/* False if a topic of that list could have any uuid. */
+bool kafka_topic_has_uuid(const struct kafka_topic *topic);
+
+/* Searches that list, if the client may see it. Returns topic->error. */
+enum kafka_error kafka_topic_find_uuid(const struct kafka_request *request, const uint8_t *uuid,
+                                       struct kafka_topic *topic);
 
 #endif

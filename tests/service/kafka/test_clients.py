@@ -1,5 +1,6 @@
 """Debian's Kafka clients with their default settings, logins, and a cluster."""
 import contextlib
+import itertools
 import os
 import shutil
 import signal
@@ -315,6 +316,7 @@ class Cluster(Case):
         self.assertEqual([kafka.fetch("p", 99).error,
                           kafka.fetch("missing", 0).error,
                           kafka.offset("p", -1).error], [6, 6, 6])
+        self.assertEqual(kafka.fetch(None, 0, version=13, uuid=b"u" * 16).error, 6)
         until(lambda: kafka.fetch("p", 30, wait=20, min=1).error == 6, "a waiting consumer is sent away")
         self.assertIsNone(listed_brokers(nodes[0]))
 
@@ -395,6 +397,42 @@ class Shards(Case):
         self.assertEqual(connections[1].describe("p").error, 3)
         for node in nodes:
             node.kill()
+
+    def test_a_shard_without_a_majority(self):
+        nodes = self.brokers("--write-timeout=2s", count=5)
+        for node in nodes:
+            self.addCleanup(node.kill)
+        for command in ["shards", "3"], ["balance", "--wait"]:
+            self.assertEqual(nodes[0].walrus("cluster", *command).returncode, 0)
+        copies = {shard["id"]: {copy["id"] for copy in shard["nodes"]} for shard in nodes[0].status()["shards"]}
+        pair, lost = next((pair, hit[0]) for pair in itertools.combinations(range(1, 6), 2)
+                          if len(hit := [shard for shard in copies if copies[shard].issuperset(pair)]) == 1)
+        survivor = next(node for number, node in enumerate(nodes, 1) if number not in pair)
+        kafka = self.connect(survivor)
+
+        def create(prefix, count, is_lost):
+            """A topic's id names its shard."""
+            names = (f"{prefix}{number}" for number in range(30))
+            return next(name for name in names
+                        if ((int.from_bytes(kafka.create(name, count).id[8:], "big") >> 28) + 1 == lost) == is_lost)
+        gone, kept, spread = create("gone", 1, True), create("kept", 1, False), create("spread", 3, True)
+        uuid = kafka.describe(gone).id
+        for number in pair:
+            nodes[number - 1].kill()
+        until(lambda: listed_brokers(survivor), "the directory has a leader")
+        kafka = self.connect(survivor)
+        until(lambda: kafka.produce(kept, batch(b"a")).error == 0, "another shard goes on")
+
+        def listed(topics):
+            found = {one.name: (one.error, len(one.parts)) for one in kafka.call("Metadata", 12, topics=topics).topics}
+            return [found[name] for name in (gone, kept, spread)]
+        self.assertEqual(listed(None), [(5, 0), (0, 1), (0, 3)])
+        self.assertEqual(listed([{"name": name} for name in (gone, kept, spread)]), [(5, 0), (0, 1), (0, 3)])
+        self.assertEqual(kafka.fetch(None, 0, version=13, uuid=uuid).error, 6)
+        self.assertEqual(kafka.call("Metadata", 12, topics=[{"id": uuid}]).topics[0].error, 5)
+        until(lambda: [kafka.produce(spread, batch(b"a"), index).error for index in range(3)].count(0) == 2,
+              "the other partitions go on")
+        self.assertIn(kafka.produce(spread, batch(b"a"), 3).error, (7, 56))
 
 
 if __name__ == "__main__":
