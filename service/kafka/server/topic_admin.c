@@ -132,34 +132,51 @@ void kafka_create_topics(struct kafka_client *client, struct kafka_request *requ
 /* ---- DeleteTopics ---- */
 
 /* As `rm` does, this leaves the topic to undo. */
-static enum kafka_error delete_topic(struct kafka_request *request, struct walrus_slice name,
+static enum kafka_error delete_topic(struct kafka_request *request, const struct kafka_topic *topic,
                                      struct walrus_error *failure)
 {
     char first[WALRUS_NAME_MAX + 1];
-    struct kafka_topic topic;
     bool is_restorable = false;
-    (void)kafka_topic_find(request, name, &topic);
-    enum kafka_error error = kafka_partition_name(&topic, 0, first);
+    enum kafka_error error = kafka_partition_name(topic, 0, first);
     if (error == KAFKA_E_NONE)
-        error = check(request, MUTATION_TOPIC_UNLINK, &(struct mutation){.name = topic.name}, failure);
-    if (error == KAFKA_E_NONE && topic.is_directory)
+        error = check(request, MUTATION_TOPIC_UNLINK, &(struct mutation){.name = topic->name}, failure);
+    if (error == KAFKA_E_NONE && topic->is_directory)
         error = check(request, MUTATION_TOPIC_UNLINK, &(struct mutation){.name = first}, failure);
     if (error == KAFKA_E_NONE)
-        error = kafka_error_of(partitions_unlink(request->site->service, topic.name, &is_restorable, failure));
+        error = kafka_error_of(partitions_unlink(request->site->service, topic->name, &is_restorable, failure));
     return error;
+}
+
+/* From version 6 on, a topic without a name is given by its uuid. */
+static void delete_one(struct kafka_client *client, struct kafka_request *request)
+{
+    struct walrus_error failure = {0};
+    struct kafka_topic topic = {0};
+    struct walrus_slice name = kafka_get_string(&request->in);
+    const uint8_t *uuid = request->version >= 6 ? kafka_get_uuid(&request->in) : NULL;
+    if (request->version >= 6)
+        kafka_get_tags(&request->in);
+    request->in.wire.failed |= name.data == NULL && uuid == NULL;
+    if (client->is_trial)
+        return;
+    if (name.data != NULL || uuid == NULL)
+        (void)kafka_topic_find(request, name, &topic);
+    else if (kafka_topic_find_uuid(request, uuid, &topic) == KAFKA_E_NONE)
+        name = (struct walrus_slice){topic.name, strlen(topic.name)};
+    enum kafka_error error = delete_topic(request, &topic, &failure);
+    kafka_put_string(&request->out, name);
+    if (request->version >= 6)
+        kafka_put_raw(&request->out, topic.uuid, KAFKA_UUID_BYTES);
+    put_outcome(request, error, &failure, request->version >= 5);
+    kafka_put_tags(&request->out);
 }
 
 void kafka_delete_topics(struct kafka_client *client, struct kafka_request *request)
 {
     if (request->version >= 1)
         kafka_put_i32(&request->out, 0);
-    for (int32_t topics = kafka_echo_array(request); topics > 0; topics--) {
-        struct walrus_error failure = {0};
-        struct walrus_slice name = kafka_echo_string(request);
-        enum kafka_error error = client->is_trial ? KAFKA_E_NONE : delete_topic(request, name, &failure);
-        put_outcome(request, error, &failure, request->version >= 5);
-        kafka_put_tags(&request->out);
-    }
+    for (int32_t topics = kafka_echo_array(request); topics > 0; topics--)
+        delete_one(client, request);
     (void)kafka_get_i32(&request->in); /* the timeout */
     kafka_echo_tags(request);
 }

@@ -38,7 +38,10 @@ SCHEMAS = {
         "timeout:i32 validates@1:i8",
         "throttle@2:i32 topics:[name:str id@7:uuid error:i16 message@1:str count@5:i32 replicas@5:i16 "
         "configs@5:[name:str]]"),
-    "DeleteTopics": (20, 4, "topics:[_:str] timeout:i32", "throttle@1:i32 topics:[name:str error:i16 message@5:str]"),
+    "DeleteTopics": (
+        20, 4,
+        "topics@0-5:[_:str] named@6:[name:str id:uuid] timeout:i32",
+        "throttle@1:i32 topics:[name:str id@6:uuid error:i16 message@5:str]"),
     "DeleteRecords": (
         21, 2,
         "topics:[name:str parts:[index:i32 offset:i64]] timeout:i32",

@@ -271,10 +271,18 @@ class Administration(Served):
         self.assertEqual([row.error for row in self.kafka.call("CreatePartitions", 3, topics=wrong).topics],
                          [37, 37, 37, 3])
         for version in self.versions("DeleteTopics"):
-            reply = self.kafka.call("DeleteTopics", version, topics=[f"c{version}", f"c{version}", "c7/0"])
+            names = [f"c{version}", f"c{version}", "c7/0"]
+            reply = self.kafka.call("DeleteTopics", version, topics=names, named=[{"name": name} for name in names])
             self.assertEqual([row.error for row in reply.topics], [0, UNKNOWN_TOPIC, INVALID_TOPIC])
         self.assertEqual(sorted(topic.name for topic in self.kafka.call("Metadata", 12, topics=None).topics),
-                         ["c6", "c7", "t"])
+                         ["c7", "t"])
+
+    def test_delete_by_uuid(self):
+        uuid = self.kafka.describe("t").id
+        for expected in ("t", uuid, 0), (None, uuid, 100):
+            deleted = self.kafka.call("DeleteTopics", 6, named=[{"id": uuid}]).topics[0]
+            self.assertEqual((deleted.name, deleted.id, deleted.error), expected)
+            self.assertEqual(self.kafka.create("t").error, 36 if deleted.error else 0)
 
     def test_refused_creations(self):
         self.assertEqual(self.kafka.create("u", validates=1).error, 0)
