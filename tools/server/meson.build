@@ -1,7 +1,10 @@
 tool_sources += files(
   'cluster_ask.c',
   'cluster_shard_text.c',
+  'backup_index.c',
+  'backup_shards.c',
   'cmd_backup.c',
+  'cmd_backup_restore.c',
   'cmd_cluster.c',
   'cmd_cluster_shards.c',
   'cmd_cluster_up.c',
