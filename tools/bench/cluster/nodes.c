@@ -129,7 +129,7 @@ static int serve(struct bench *bench, struct server *server, const char *const *
     return server_start(bench, server, words);
 }
 
-static int start_node(struct bench *bench, unsigned index)
+int nodes_start_one(struct bench *bench, unsigned index)
 {
     struct server *server = node(bench, index);
     char id[32], raft_port[32], election[64], join[32];
@@ -164,7 +164,7 @@ static bool all_vote(struct bench *bench, void *unused)
 int nodes_start(struct bench *bench, int status)
 {
     for (unsigned i = 0; status == CLI_OK && i < REPLICAS; i++) {
-        status = start_node(bench, i);
+        status = nodes_start_one(bench, i);
         if (status == CLI_OK)
             status = servers_await(bench, "a walrus node to start", SERVERS_START_S, has_topic, node(bench, i));
     }
@@ -381,22 +381,14 @@ int nodes_measure_failover(struct bench *bench, double *seconds)
     return servers_end(bench, status);
 }
 
-static uint64_t highest_peak_bytes(const struct bench *bench, unsigned node_count)
+uint64_t nodes_peak_bytes(const struct bench *bench, unsigned node_count)
 {
     uint64_t highest = 0;
 
     for (unsigned i = 0; i < node_count; i++) {
-        char line[128];
+        uint64_t bytes = server_statistic(node(bench, i), "status", "VmHWM:") << 10;
 
-        snprintf(line, sizeof(line), "/proc/%d/status", (int)node(bench, i)->pid);
-        FILE *status = fopen(line, "re");
-        while (status != NULL && fgets(line, sizeof(line), status) != NULL) {
-            uint64_t bytes = strncmp(line, "VmHWM:", 6) == 0 ? strtoull(line + 6, NULL, 10) << 10 : 0;
-
-            highest = bytes > highest ? bytes : highest;
-        }
-        if (status != NULL)
-            fclose(status);
+        highest = bytes > highest ? bytes : highest;
     }
     return highest;
 }
@@ -413,16 +405,16 @@ int nodes_measure_memory(struct bench *bench, struct nodes_memory *memory)
     status = bench_work(bench, &scenario, &scenario.sides[0], &elapsed_s);
     for (unsigned i = 0; status == CLI_OK && i < REPLICAS; i++)
         status = check_replica(bench, i, CATCH_UP_S);
-    *memory = (struct nodes_memory){.replicating_bytes = highest_peak_bytes(bench, REPLICAS)};
+    *memory = (struct nodes_memory){.replicating_bytes = nodes_peak_bytes(bench, REPLICAS)};
     for (unsigned i = 0; i < bench->threads; i++)
         memory->payload_bytes += bench->loads[i].bytes;
 
     uint64_t begin_ns = monotonic_ns();
     if (status == CLI_OK)
-        status = start_node(bench, REPLICAS);
+        status = nodes_start_one(bench, REPLICAS);
     if (status == CLI_OK)
         status = check_replica(bench, REPLICAS, CATCH_UP_S);
     memory->catch_up_s = (double)(monotonic_ns() - begin_ns) / 1e9;
-    memory->joining_bytes = highest_peak_bytes(bench, SERVERS_MAX);
+    memory->joining_bytes = nodes_peak_bytes(bench, REPLICAS + 1);
     return servers_end(bench, status);
 }

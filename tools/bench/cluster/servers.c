@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <netinet/in.h>
 #include <signal.h>
+#include <stdlib.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -94,6 +95,22 @@ void server_kill(struct server *server)
     server->pid = 0;
 }
 
+uint64_t server_statistic(const struct server *server, const char *file, const char *label)
+{
+    char line[128];
+    uint64_t value = 0;
+
+    snprintf(line, sizeof(line), "/proc/%d/%s", (int)server->pid, file);
+    FILE *lines = fopen(line, "re");
+    while (lines != NULL && fgets(line, sizeof(line), lines) != NULL) {
+        if (strncmp(line, label, strlen(label)) == 0)
+            value = strtoull(line + strlen(label), NULL, 10);
+    }
+    if (lines != NULL)
+        fclose(lines);
+    return value;
+}
+
 int servers_end(struct bench *bench, int status)
 {
     struct servers *servers = bench->context;
@@ -108,17 +125,25 @@ int servers_end(struct bench *bench, int status)
     return status;
 }
 
-static int report_exit(const struct bench *bench, const char *what, const struct server *server)
+const char *last_message(const char *log_path, char last[LAST_MESSAGE_BYTES])
 {
-    char last[512] = "it gave no reason";
-    FILE *log = fopen(server->log_path, "re");
+    FILE *log = fopen(log_path, "re");
 
+    snprintf(last, LAST_MESSAGE_BYTES, "it gave no reason");
     if (log != NULL) {
-        while (fgets(last, sizeof(last), log) != NULL)
+        while (fgets(last, LAST_MESSAGE_BYTES, log) != NULL)
             last[strcspn(last, "\n")] = '\0';
         fclose(log);
     }
-    return cli_error(bench->cli, CLI_UNAVAILABLE, "a server exited while waiting for %s: %s", what, last);
+    return last;
+}
+
+static int report_exit(const struct bench *bench, const char *what, const struct server *server)
+{
+    char last[LAST_MESSAGE_BYTES];
+
+    return cli_error(bench->cli, CLI_UNAVAILABLE, "a server exited while waiting for %s: %s", what,
+                     last_message(server->log_path, last));
 }
 
 int servers_await(struct bench *bench, const char *what, unsigned limit_s,

@@ -5,7 +5,9 @@
 #include "tools/bench/compare/bench.h"
 
 #define REPLICAS 3u
-#define SERVERS_MAX (REPLICAS + 1) /* one more joins late, or runs alone */
+#define NODES_MAX 15u
+#define MOUNTS_MAX 3u
+#define SERVERS_MAX (NODES_MAX + MOUNTS_MAX)
 
 struct server {
     pid_t pid; /* 0: not running */
@@ -39,12 +41,20 @@ int server_start(struct bench *bench, struct server *server, const char *const *
 
 void server_kill(struct server *server);
 
+/* The number after `label` in a file of /proc/PID, or 0. */
+uint64_t server_statistic(const struct server *server, const char *file, const char *label);
+
 /*
  * Calls `is_done` until it returns true. Fails with a message about `what` if that takes longer than `limit_s` or a
  * server exits, and without a message if a signal asks to stop. Returns an exit code.
  */
 int servers_await(struct bench *bench, const char *what, unsigned limit_s,
                   bool (*is_done)(struct bench *bench, void *argument), void *argument);
+
+#define LAST_MESSAGE_BYTES 512
+
+/* Returns `last`, which gets the last line of a program's messages. */
+const char *last_message(const char *log_path, char last[LAST_MESSAGE_BYTES]);
 
 #define SERVERS_START_S 60u
 

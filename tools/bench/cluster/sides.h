@@ -16,6 +16,12 @@ struct bench_side nodes_side_puts(bool many); /* over TCP */
 /* Starts three nodes after servers_begin(), whose exit code is `status`. Returns an exit code. */
 int nodes_start(struct bench *bench, int status);
 
+/* Starts the node with the id `index` + 1, and does not wait for it. Returns an exit code. */
+int nodes_start_one(struct bench *bench, unsigned index);
+
+/* The highest peak of resident memory among the first nodes. */
+uint64_t nodes_peak_bytes(const struct bench *bench, unsigned node_count);
+
 /* Kills the leader, and measures how long a PUT on a follower then takes. Returns an exit code. */
 int nodes_measure_failover(struct bench *bench, double *seconds);
 
