@@ -1,7 +1,6 @@
 #include "fs/network.h"
 
 #include <errno.h>
-#include <inttypes.h>
 #include <signal.h>
 #include <stdatomic.h>
 #include <stdio.h>
@@ -18,8 +17,8 @@
 #include "service/base/clock.h"
 #include "service/base/say.h"
 #include "service/replica/segments.h"
-#include "service/report/prometheus.h"
 #include "service/shards/cluster_node.h"
+#include "service/shards/shard_metrics.h"
 
 /* A daemon serves one log, so it has one of these. */
 static struct network {
@@ -196,63 +195,18 @@ static void *configure_log(void *argument)
     return NULL;
 }
 
-static void add_value(struct buffer *text, const char *name, const char *help, uint64_t value)
-{
-    prometheus_add_head(text, name, help);
-    buffer_printf(text, "%s %" PRIu64 "\n", name, value);
-}
-
 static void add_metrics(struct server *server, struct buffer *text)
 {
-    struct shard_view view;
     (void)server;
     kafka_add_metrics(text);
-    if (network.node == NULL)
-        return;
-    cluster_node_view(network.node, &view);
-    uint64_t slowest = view.applied_index;
-    for (unsigned i = 0; view.role == ROLE_LEADER && i < view.member_count; i++)
-        slowest = view.members[i].match_index < slowest ? view.members[i].match_index : slowest;
-    prometheus_add_head(text, "walrus_cluster_role", "1 for the role that this node has.");
-    for (enum node_role role = ROLE_LEARNER; role <= ROLE_LEADER; role++)
-        buffer_printf(text, "walrus_cluster_role{role=\"%s\"} %d\n", role_name(role), view.role == role);
-    add_value(text, "walrus_cluster_term", "The current Raft term.", view.term);
-    add_value(text, "walrus_cluster_has_leader", "1 if this node knows a leader.", view.leader != 0);
-    add_value(text, "walrus_cluster_stale", "1 if this node has no majority, so that its reads may be out of date.",
-              view.stale);
-    add_value(text, "walrus_cluster_nodes", "Members of the cluster.", view.member_count);
-    add_value(text, "walrus_cluster_replication_lag_entries",
-              "Committed Raft entries that this node has not applied; on the leader, that the slowest node lacks.",
-              view.commit_index > slowest ? view.commit_index - slowest : 0);
-    add_value(text, "walrus_cluster_level", "The cluster's feature level.", view.level);
-    prometheus_add_head(text, "walrus_cluster_health", "1 for the state of this node's copy.");
-    for (enum node_health health = HEALTH_OK; health < HEALTH_COUNT; health++)
-        buffer_printf(text, "walrus_cluster_health{state=\"%s\"} %d\n", health_name(health), view.health == health);
-    add_value(text, "walrus_cluster_votes", "0 while this node may have lost Raft entries, and does not vote.",
-              !view.in_doubt);
-    add_value(text, "walrus_cluster_damages_total", "Damage that this node has found in its files.", view.damages);
-    add_value(text, "walrus_cluster_repairs_total", "Damage that this node has healed.", view.repairs);
-    add_value(text, "walrus_cluster_scrubs_total", "Scrubs that have read all of this node's files.", view.scrubs);
-    add_value(text, "walrus_cluster_room_bytes", "Free disk space beyond the reserve.", view.room_bytes);
-    prometheus_add_head(text, "walrus_cluster_clock_offset_seconds", "This node's clock less that of the majority.");
-    buffer_printf(text, "walrus_cluster_clock_offset_seconds %.3f\n", (double)view.clock_offset_ns / 1e9);
+    if (network.node != NULL)
+        shard_metrics_add(network.node, text);
 }
 
 static bool is_healthy(struct server *server, struct buffer *problem)
 {
-    struct shard_view view = {.leader = 1};
     (void)server;
-    if (network.node != NULL)
-        cluster_node_view(network.node, &view);
-    if (view.health == HEALTH_FULL)
-        buffer_printf(problem, "this node's disk is full");
-    else if (view.health != HEALTH_OK)
-        buffer_printf(problem, "this node's copy is %s; see 'walrus cluster status'", health_name(view.health));
-    else if (view.leader == 0 || view.stale)
-        buffer_printf(problem, "this node cannot reach a majority of the cluster");
-    else if (view.in_doubt)
-        buffer_printf(problem, "this node does not vote until it has caught up");
-    return view.health == HEALTH_OK && view.leader != 0 && !view.stale && !view.in_doubt;
+    return network.node == NULL || shard_metrics_is_healthy(network.node, problem);
 }
 
 /* ---- the TCP port ---- */

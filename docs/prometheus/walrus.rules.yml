@@ -88,7 +88,7 @@ groups:
           summary: "Node {{ $labels.instance }} is still {{ $labels.state }}. Check its messages and its peers."
 
       - alert: WalrusNodeRepaired
-        expr: increase(walrus_cluster_damages_total[1h]) > 0
+        expr: increase(walrus_cluster_damages_total[1h]) > 0 or increase(walrus_shard_damages_total[1h]) > 0
         labels: {severity: warning}
         annotations:
           summary: "Node {{ $labels.instance }} found damage in its files. It heals by itself; check its disk."
@@ -113,3 +113,26 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The clock of {{ $labels.instance }} differs from the majority's, so that node does not lead."
+
+      # These three combine the nodes of a cluster. With several clusters, give the targets of each a label of their own.
+      - alert: WalrusShardUnavailable
+        expr: >-
+          max without (instance) (walrus_shard_has_leader) == 0
+          or max without (instance) (walrus_shard_copies) == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Shard {{ $labels.shard }} has no leader, so its topics fail. Run walrus cluster status."
+
+      - alert: WalrusShardMissingCopies
+        expr: max without (instance) (walrus_shard_missing_copies) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Shard {{ $labels.shard }} lacks copies. Start the node that is down, or remove it."
+
+      - alert: WalrusDeadLettersStuck
+        expr: min without (instance) (walrus_shard_transit_seconds) > 300
+        labels: {severity: warning}
+        annotations:
+          summary: "Dead letters are waiting on shard {{ $labels.shard }}. The messages of its leader say why."

@@ -2,7 +2,9 @@
 
 #include <inttypes.h>
 
+#include "service/base/clock.h"
 #include "service/report/prometheus.h"
+#include "service/shards/letters.h"
 #include "service/shards/node_state.h"
 #include "service/node/replica_files.h"
 
@@ -15,6 +17,8 @@ enum figure {
     FIGURE_TO_COPY,
     FIGURE_DAMAGES,
     FIGURE_REPAIRS,
+    FIGURE_LETTERS,
+    FIGURE_LETTERS_AGE,
     FIGURE_COUNT
 };
 
@@ -23,7 +27,7 @@ static const struct {
     const char *help;
 } figures[FIGURE_COUNT] = {
     {"walrus_shard_copies", "Copies of the shard that answer and vote, as far as this node knows."},
-    {"walrus_shard_missing_copies", "Copies that the shard has less than it should."},
+    {"walrus_shard_missing_copies", "Copies that the shard lacks."},
     {"walrus_shard_has_leader", "1 if this node's replica of the shard knows a leader."},
     {"walrus_shard_leads", "1 if this node leads the shard."},
     {"walrus_shard_replication_lag_entries",
@@ -31,6 +35,8 @@ static const struct {
     {"walrus_shard_catch_up_bytes", "Bytes that this replica has yet to copy from a peer."},
     {"walrus_shard_damages_total", "Damage that this replica has found in its files."},
     {"walrus_shard_repairs_total", "Damage that this replica has healed."},
+    {"walrus_shard_transit_letters", "Dead letters that wait on this shard to be forwarded to another."},
+    {"walrus_shard_transit_seconds", "How long the oldest of them has waited."},
 };
 
 struct shard_state {
@@ -180,6 +186,21 @@ static void add_node(const struct node_report *report, struct buffer *text)
     buffer_printf(text, "walrus_cluster_clock_offset_seconds %.3f\n", (double)view->clock_offset_ns / 1e9);
 }
 
+/* This reads the replica's log, so /healthz leaves it out. */
+static void read_letters(struct cluster_node *node, uint64_t id, struct shard_state *state)
+{
+    struct peer_visit visit;
+    struct letter_backlog backlog = {0};
+    struct shard *shard = peer_port_borrow(node->port, id, &visit);
+    if (shard != NULL && shard->is_loaded)
+        backlog = letters_backlog(shard->service);
+    peer_port_return(node->port, &visit);
+    uint64_t now_ns = realtime_ns();
+    state->values[FIGURE_LETTERS] = backlog.count;
+    if (backlog.oldest_ns != 0 && now_ns > backlog.oldest_ns)
+        state->values[FIGURE_LETTERS_AGE] = (now_ns - backlog.oldest_ns) / 1000000000;
+}
+
 static void add_shards(const struct node_report *report, struct buffer *text)
 {
     for (enum figure figure = FIGURE_COPIES; figure < FIGURE_COUNT; figure++) {
@@ -196,6 +217,10 @@ void shard_metrics_add(struct cluster_node *node, struct buffer *text)
 {
     struct node_report report = {0};
     gather(node, &report);
+    for (uint64_t id = FIRST_SHARD; id <= report.shard_count; id++) {
+        if (report.shards[id].is_voter)
+            read_letters(node, id, &report.shards[id]);
+    }
     add_node(&report, text);
     if (report.shard_count > 0)
         add_shards(&report, text);

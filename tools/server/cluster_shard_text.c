@@ -183,7 +183,28 @@ static void print_topics(const json_t *status)
 
 /* ---- advice ---- */
 
-static void advise_on_nodes(const json_t *status)
+/* A removal needs the directory's majority, and helps no shard that has lost its own. */
+static void advise_on_silent_nodes(const json_t *status)
+{
+    const json_t *nodes = json_object_get(status, "nodes");
+    struct buffer ids = {0};
+    long long count = 0;
+    for (size_t i = 0; i < json_array_size(nodes); i++) {
+        if (json_object_get(json_array_get(nodes, i), "shards") == NULL)
+            buffer_printf(&ids, "%s%lld", count++ > 0 ? ", " : "", number_of(json_array_get(nodes, i), "id"));
+    }
+    if (count > 0 && !ids.failed) {
+        out_printf(&std_out, "\n%s %s %s again.\n", plural(count, "Node", "Nodes"), ids.chars,
+                   plural(count, "does not answer, and keeps its shards. Start it",
+                          "do not answer, and keep their shards. Start them"));
+        if (number_of(status, "leader") != 0 && count_shards(status, "unavailable") == 0)
+            out_printf(&std_out, "If %s lost for good, run 'walrus cluster remove %s' to replace its copies.\n",
+                       plural(count, "it is", "one is"), plural(count, ids.chars, "ID"));
+    }
+    buffer_free(&ids);
+}
+
+static void advise_on_duties(const json_t *status)
 {
     const json_t *nodes = json_object_get(status, "nodes");
     long long serving = 0;
@@ -191,12 +212,7 @@ static void advise_on_nodes(const json_t *status)
         const json_t *node = json_array_get(nodes, i);
         long long id = number_of(node, "id");
         serving += has_text(node, "duty", "serving");
-        if (json_object_get(node, "shards") == NULL)
-            out_printf(&std_out,
-                       "\nNode %lld does not answer, and keeps its shards. Start it again.\n"
-                       "If it is lost for good, 'walrus cluster remove %lld' has other nodes replace its copies.\n",
-                       id, id);
-        else if (has_text(node, "duty", "draining") && number_of(node, "shards") == 0)
+        if (node_answers(node) && has_text(node, "duty", "draining") && number_of(node, "shards") == 0)
             out_printf(&std_out, "\nNode %lld is empty. Remove it, or run 'walrus cluster drain --cancel %lld'.\n", id,
                        id);
     }
@@ -205,7 +221,8 @@ static void advise_on_nodes(const json_t *status)
                    number_of(status, "copies"), serving);
 }
 
-static void advise_on_shard(const json_t *shard)
+/* After a recovery of the directory, a shard may still have its majority on nodes that have not joined again. */
+static void advise_on_shard(const json_t *status, const json_t *shard)
 {
     long long id = number_of(shard, "id");
     if (has_text(shard, "health", "missing"))
@@ -219,6 +236,9 @@ static void advise_on_shard(const json_t *shard)
                    "\nShard %lld has no leader, so writes to its topics fail.\n"
                    "If its majority is lost for good, restart node %lld with --recover %s.\n",
                    id, number_of(shard, "recover_node"), text_of(shard, "group"));
+    if ((long long)json_array_size(json_object_get(shard, "nodes")) < number_of(status, "copies"))
+        out_printf(&std_out,
+                   "Some of its copies may be on nodes that are not members. Let every survivor join first.\n");
 }
 
 static void print_advice(const json_t *status)
@@ -226,14 +246,15 @@ static void print_advice(const json_t *status)
     const json_t *shards = json_object_get(status, "shards");
     if (flag_of(status, "converting"))
         out_printf(&std_out, "\nThe conversion to shards is under way. New top-level names wait for its end.\n");
-    advise_on_nodes(status);
+    advise_on_silent_nodes(status);
+    advise_on_duties(status);
     if (number_of(status, "recover_node") != 0)
         out_printf(&std_out,
                    "\nThe directory has no leader, so no top-level name can be created and no shard can move.\n"
                    "If its majority is lost for good, restart node %lld with --recover %s.\n",
                    number_of(status, "recover_node"), text_of(status, "directory"));
     for (size_t i = 0; i < json_array_size(shards); i++)
-        advise_on_shard(json_array_get(shards, i));
+        advise_on_shard(status, json_array_get(shards, i));
 }
 
 /* The list of topics may be long, so it comes first and what matters stays on the screen. */

@@ -43,6 +43,18 @@ ALERTS = {
     "WalrusNodeFull": ({"walrus_cluster_room_bytes": "0x90"}, {"walrus_cluster_room_bytes": "4096x90"}),
     "WalrusClockWrong": ({"walrus_cluster_clock_offset_seconds": "-60x90"},
                          {"walrus_cluster_clock_offset_seconds": "1x90"}),
+    "WalrusShardUnavailable": ({'walrus_shard_has_leader{instance="a",shard="1"}': "0x90",
+                                'walrus_shard_copies{instance="a",shard="1"}': "1x90"},
+                               {'walrus_shard_has_leader{instance="a",shard="1"}': "0x90",
+                                'walrus_shard_has_leader{instance="b",shard="1"}': "1x90",
+                                'walrus_shard_copies{instance="a",shard="2"}': "0x90",
+                                'walrus_shard_copies{instance="b",shard="2"}': "3x90"}),
+    "WalrusShardMissingCopies": ({'walrus_shard_missing_copies{instance="a",shard="1"}': "1x90",
+                                  'walrus_shard_missing_copies{instance="b",shard="1"}': "0x90"},
+                                 {'walrus_shard_missing_copies{instance="a",shard="1"}': "0x85 1x5"}),
+    "WalrusDeadLettersStuck": ({'walrus_shard_transit_seconds{instance="a",shard="1"}': "0+60x90"},
+                               {'walrus_shard_transit_seconds{instance="a",shard="1"}': "0+60x90",
+                                'walrus_shard_transit_seconds{instance="b",shard="1"}': "1x90"}),
 }
 
 
@@ -71,7 +83,7 @@ class Metrics(rig.MountTest):
         self.assertEqual(status, 200)
         self.assertEqual(names(text), names((self.mnt / ".walrus/metrics").read_text()))
         self.assertIn('walrus_group_lag_entries{topic="a \\"b\\\\",group="default"} 2\n', text)
-        used = set(re.findall(r"walrus_(?!cluster_)\w+", RULES.read_text()))
+        used = set(re.findall(r"walrus_(?!cluster_|shard_)\w+", RULES.read_text()))
         self.assertEqual(used - names(text), set())
         self.assertEqual(request(self.port, "/metrics", "HEAD"), (200, ""))
         self.assertEqual(request(self.port, "/")[0], 404)
