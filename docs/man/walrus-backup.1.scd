@@ -28,4 +28,4 @@ $ walrus cat -D restored orders
 
 # SEE ALSO
 
-*walrus*(1), *walrus-check*(1)
+*walrus*(1), *walrus-check*(1), *walrus-cluster*(1)

@@ -2,3 +2,4 @@ test('cluster raft files', executable('test_raft_files', 'test_raft_files.c', de
 
 subdir('faults')
 subdir('mount')
+subdir('shard_data')

@@ -10,6 +10,7 @@
 #include "service/core/backup.h"
 #include "tools/cli/output.h"
 #include "tools/cli/progress.h"
+#include "tools/server/backup_shards.h"
 #include "tools/server/commands.h"
 
 struct backup {
@@ -78,6 +79,8 @@ static int copy_log(struct service *log, void *context)
     cli_catch_signals();
     progress_begin(&backup->shown, "backup", true, 0);
     enum walrus_code code = service_backup(log, &request, &error);
+    if (code == WALRUS_E_VERSION && error.system_errno == EOPNOTSUPP)
+        code = backup_shards(backup->cli, log, &request, &error);
     progress_end(&backup->shown);
     if (code == WALRUS_OK) {
         report(backup, request.destination);
@@ -146,6 +149,8 @@ const struct command cmd_backup = {
     .doc = "Copies the log to DIR, with whole batches, cursors and settings. The log may be mounted or belong to "
            "a running cluster node. The copy is an ordinary log. A later backup to the same directory copies only what "
            "is new, and an interrupted one leaves the previous backup intact.\v"
+           "On a cluster with shards, DIR gets a log for each shard, all of one moment. Restore those with `walrus "
+           "cluster restore`.\n"
            "With --verify, damage in the log ends the command with exit code 65 before DIR is changed.\n"
            "--json: one object: destination, bytes, copied_bytes, verified_entries, repaired_bytes.",
     .options = backup_options,
