@@ -38,7 +38,7 @@ bench_sources = files(
   'scale/scale_report.c',
 )
 bench_sources += files('cluster/cmd_bench_cluster.c', 'cluster/nats_replicas.c', 'cluster/nodes.c', 'cluster/servers.c',
-  'cluster/remote.c',
+  'cluster/clients.c', 'cluster/remote.c', 'cluster/spread.c',
   have_cluster ? 'cluster/bare_raft.c' : 'cluster/bare_raft_missing.c')
 
 subdir('kafka')
