@@ -3,10 +3,14 @@
 #include <unistd.h>
 
 #include "tools/bench/cluster/sides.h"
+#include "tools/bench/cluster/spread.h"
+#include "tools/bench/common/bars.h"
+#include "tools/bench/common/gnuplot.h"
 #include "tools/bench/compare/peers.h"
 #include "tools/cli/bench_program.h"
 
 #define THREADS 4u
+#define SCALE_SHARDS_MAX 96u
 #define MIB ((double)(1u << 20))
 
 struct cluster_bench {
@@ -15,6 +19,9 @@ struct cluster_bench {
     struct servers servers;
     uint64_t memory_bytes;
     bool with_nats;
+    unsigned node_count; /* these are for the row scale */
+    unsigned shard_count;
+    struct bars bars;
 };
 
 /* ---- rates ---- */
@@ -61,7 +68,7 @@ static void report(const struct cluster_bench *cluster, const char *what, double
         out_json(&std_out,
                  json_pack("{s:s, s:f, s:s, s:s}", "what", what, "value", value, "unit", unit, "detail", detail));
     else
-        out_printf(&std_out, "%-28s %10.2f %-18s %s\n", what, value, unit, detail);
+        out_printf(&std_out, "%-32s %10.2f %-18s %s\n", what, value, unit, detail);
     out_flush(&std_out);
 }
 
@@ -151,6 +158,110 @@ static int run_remote(struct cluster_bench *cluster)
     return CLI_OK;
 }
 
+/* ---- shards ---- */
+
+static const char *const load_names[LOAD_COUNT] = {"36 topics", "36 partitions", "one hot topic"};
+
+/* The ideal is the three-node figure, times 3 / N. A file system in memory counts no written bytes. */
+static void report_spread(struct cluster_bench *cluster, unsigned nodes, enum spread_load load,
+                          const struct spread_result *result, const struct spread_result *on_three)
+{
+    static const char *const cost_names[COST_COUNT] = {"stored", "written", "CPU"};
+
+    for (enum spread_cost cost = 0; cost < COST_COUNT; cost++) {
+        const char *unit = cost == COST_CPU ? "s" : "MiB";
+        double value = result->busiest[cost] / (cost == COST_CPU ? 1 : MIB);
+        char what[64], detail[96];
+
+        if (on_three->busiest[cost] <= 0)
+            continue;
+        double ratio = result->busiest[cost] / (on_three->busiest[cost] * REPLICAS / nodes);
+        snprintf(what, sizeof(what), "%s, %u nodes, %s", load_names[load], nodes, cost_names[cost]);
+        snprintf(detail, sizeof(detail), "%.2f %s on the busiest node", value, unit);
+        report(cluster, what, ratio, "times the ideal", detail);
+        snprintf(what, sizeof(what), "%s: %s", load_names[load], cost_names[cost]);
+        snprintf(detail, sizeof(detail), "%u nodes, %.2f times the ideal", nodes, ratio);
+        (void)bars_add(&cluster->bars, what, detail, unit, value, value, value);
+    }
+}
+
+static int run_spread(struct cluster_bench *cluster, uint64_t bytes)
+{
+    struct spread_result on_three[LOAD_COUNT] = {0}, results[LOAD_COUNT];
+    struct spread_cluster plan = {.shards = cluster->shard_count, .bytes = bytes};
+
+    while (plan.nodes < cluster->node_count) {
+        plan.nodes = plan.nodes + REPLICAS < cluster->node_count ? plan.nodes + REPLICAS : cluster->node_count;
+        int status = spread_measure(&cluster->bench, &plan, LOAD_COUNT, results);
+        if (status != CLI_OK)
+            return status;
+        if (plan.nodes == REPLICAS)
+            memcpy(on_three, results, sizeof(results));
+        for (enum spread_load load = 0; load < LOAD_COUNT; load++)
+            report_spread(cluster, plan.nodes, load, &results[load], &on_three[load]);
+    }
+    return CLI_OK;
+}
+
+static void report_median(const struct cluster_bench *cluster, const char *what, const double *ratios)
+{
+    double low, high;
+    double median = bench_median(ratios, cluster->options.runs, &low, &high);
+    char detail[96];
+
+    snprintf(detail, sizeof(detail), "%.2f .. %.2f", low, high);
+    report(cluster, what, median, "of no shards", detail);
+}
+
+static int run_one_shard(struct cluster_bench *cluster, uint64_t bytes)
+{
+    double rates[BENCH_RUNS_MAX], cpu[BENCH_RUNS_MAX];
+
+    for (unsigned run = 0; run < cluster->options.runs; run++) {
+        struct spread_result by_shards[2];
+
+        for (unsigned turn = run; turn < run + 2; turn++) {
+            const struct spread_cluster plan = {REPLICAS, turn % 2, bytes};
+            int status = spread_measure(&cluster->bench, &plan, 1, &by_shards[plan.shards]);
+
+            if (status != CLI_OK)
+                return status;
+        }
+        rates[run] = by_shards[0].seconds / by_shards[1].seconds;
+        cpu[run] = by_shards[1].busiest[COST_CPU] / by_shards[0].busiest[COST_CPU];
+    }
+    report_median(cluster, "one shard, rate", rates);
+    report_median(cluster, "one shard, CPU", cpu);
+    return CLI_OK;
+}
+
+static int run_footprint(struct cluster_bench *cluster)
+{
+    const struct spread_cluster plan = {REPLICAS, cluster->shard_count * 4 / 3, cluster->memory_bytes};
+    struct spread_footprint footprint;
+    char detail[96];
+    int status = spread_measure_footprint(&cluster->bench, &plan, 6 * cluster->options.write_duration_ns, &footprint);
+
+    if (status != CLI_OK)
+        return status;
+    snprintf(detail, sizeof(detail), "%u shards and the directory on each node", plan.shards);
+    report(cluster, "peak memory, busy shards", (double)footprint.peak_bytes / MIB, "MiB", detail);
+    report(cluster, "CPU, idle shards", 100 * footprint.idle_cpu, "% of one CPU", detail);
+    return CLI_OK;
+}
+
+static int run_scale(struct cluster_bench *cluster)
+{
+    if (access("/dev/fuse", W_OK) != 0)
+        return cli_error(cluster->bench.cli, CLI_UNAVAILABLE, "the row scale needs /dev/fuse");
+    int status = run_spread(cluster, cluster->memory_bytes / 4);
+    status = bars_end(cluster->bench.cli, status, cluster->options.csv_path, cluster->options.plot_path,
+                      "The busiest node, for the same writes; shorter is better", &cluster->bars);
+    if (status == CLI_OK)
+        status = run_one_shard(cluster, cluster->memory_bytes / 4);
+    return status == CLI_OK ? run_footprint(cluster) : status;
+}
+
 /* ---- the rows ---- */
 
 static const struct row {
@@ -158,11 +269,13 @@ static const struct row {
     unsigned threads;
     int (*run)(struct cluster_bench *cluster);
 } rows[] = {
-    {"batches", THREADS, run_batches}, {"pipelined", THREADS, run_pipelined}, {"single", 1, run_single},
-    {"failover", 1, run_failover},     {"memory", THREADS, run_memory},       {"listing", 1, run_listing},
-    {"remote", 1, run_remote},
+    {"batches", THREADS, run_batches}, {"pipelined", THREADS, run_pipelined},
+    {"single", 1, run_single},         {"failover", 1, run_failover},
+    {"memory", THREADS, run_memory},   {"listing", 1, run_listing},
+    {"remote", 1, run_remote},         {"scale", 1, run_scale},
 };
 #define ROW_COUNT (sizeof(rows) / sizeof(rows[0]))
+#define DEFAULT_ROW_COUNT (ROW_COUNT - 1)
 
 static const struct row *find_row(const char *name)
 {
@@ -193,7 +306,21 @@ static int run_row(struct cluster_bench *cluster, const struct row *row)
 
 /* ---- the command line ---- */
 
-enum { KEY_RUNS = CLI_KEY_PRIVATE, KEY_DURATION, KEY_BYTES, KEY_ELECTION, KEY_NO_NATS };
+enum { KEY_RUNS = CLI_KEY_PRIVATE, KEY_DURATION, KEY_BYTES, KEY_ELECTION, KEY_NO_NATS, KEY_NODES, KEY_SHARDS };
+
+static void check_rows(const struct cluster_bench *cluster, struct argp_state *state)
+{
+    const struct cli *cli = cluster->bench.cli;
+    bool has_scale = false;
+
+    for (unsigned i = 0; i < cli->argument_count; i++) {
+        if (find_row(cli->arguments[i]) == NULL)
+            argp_error(state, "unknown row '%s'; --help lists the rows", cli->arguments[i]);
+        has_scale = has_scale || strcmp(cli->arguments[i], "scale") == 0;
+    }
+    if (!has_scale && (cluster->options.csv_path != NULL || cluster->options.plot_path != NULL))
+        argp_error(state, "--csv and --plot need the row scale");
+}
 
 static error_t parse(int key, char *argument, struct argp_state *state)
 {
@@ -223,11 +350,23 @@ static error_t parse(int key, char *argument, struct argp_state *state)
     case BENCH_KEY_DIR:
         cluster->options.dir = argument;
         break;
+    case KEY_NODES:
+        valid = cli_parse_u64(argument, &number) && number >= REPLICAS && number <= NODES_MAX;
+        cluster->node_count = (unsigned)number;
+        break;
+    case KEY_SHARDS:
+        valid = cli_parse_u64(argument, &number) && number > 0 && number <= SCALE_SHARDS_MAX;
+        cluster->shard_count = (unsigned)number;
+        break;
+    case BENCH_KEY_CSV:
+        cluster->options.csv_path = argument;
+        break;
+    case BENCH_KEY_PLOT:
+        gnuplot_require(state);
+        cluster->options.plot_path = argument;
+        break;
     case ARGP_KEY_END:
-        for (unsigned i = 0; i < cluster->bench.cli->argument_count; i++) {
-            if (find_row(cluster->bench.cli->arguments[i]) == NULL)
-                argp_error(state, "unknown row '%s'; --help lists the rows", cluster->bench.cli->arguments[i]);
-        }
+        check_rows(cluster, state);
         break;
     default:
         return ARGP_ERR_UNKNOWN;
@@ -249,6 +388,8 @@ static int run_bench_cluster(struct cli *cli, int argc, char **argv)
         .servers.election_ms = 1000,
         .memory_bytes = (uint64_t)1 << 30,
         .with_nats = true,
+        .node_count = 9,
+        .shard_count = 12,
     };
     struct bench_side unused;
 
@@ -265,7 +406,7 @@ static int run_bench_cluster(struct cli *cli, int argc, char **argv)
         return status;
     unsetenv("WALRUS_INSTANCE_KEY");
     cli_catch_signals();
-    for (size_t i = 0; status == CLI_OK && i < (cli->argument_count > 0 ? cli->argument_count : ROW_COUNT); i++)
+    for (size_t i = 0; status == CLI_OK && i < (cli->argument_count > 0 ? cli->argument_count : DEFAULT_ROW_COUNT); i++)
         status = run_row(&cluster, cli->argument_count > 0 ? find_row(cli->arguments[i]) : &rows[i]);
     bench_remove_tree(cluster.bench.dir);
     return status;
@@ -274,10 +415,14 @@ static int run_bench_cluster(struct cli *cli, int argc, char **argv)
 static const struct argp_option bench_cluster_options[] = {
     {"runs", KEY_RUNS, "N", 0, "runs of each side, 1 to 101 (default 3)", 0},
     {"duration", KEY_DURATION, "TIME", 0, "length of a run (default 2s)", 0},
-    {"bytes", KEY_BYTES, "BYTES", 0, "data for the rows memory and remote; needs four times as much disk (default 1G)",
-     0},
+    {"bytes", KEY_BYTES, "BYTES", 0,
+     "data for the rows memory, remote and scale; needs four times as much disk, and scale seven (default 1G)", 0},
     {"election-timeout", KEY_ELECTION, "TIME", 0, "election timeout of the walrus nodes (default 1s)", 0},
     {"no-nats", KEY_NO_NATS, NULL, 0, "do not measure NATS, even if it is installed", 0},
+    {"nodes", KEY_NODES, "N", 0, "the largest cluster of the row scale, 3 to 15 (default 9)", 0},
+    {"shards", KEY_SHARDS, "N", 0, "shards of the row scale, 1 to 96 (default 12)", 0},
+    BENCH_CSV_OPTION("write the busiest node's costs in the row scale to FILE"),
+    BENCH_PLOT_OPTION,
     BENCH_DIR_OPTION,
     {0},
 };
@@ -293,11 +438,17 @@ const struct command cmd_bench_cluster = {
         "the "
         "rates with a bare libraft loop, and with a NATS JetStream stream of three replicas if nats-server is "
         "installed. Afterwards every walrus node must hold as many entries as were acknowledged.\v"
-        "The rows, all by default: batches (four clients of the control socket, 256 entries each); pipelined (four TCP "
+        "The rows that run by default: batches (four clients of the control socket, 256 entries each); pipelined (four "
+        "TCP "
         "clients with 256 PUTs in flight each); single (one PUT at a time); failover (the time from killing the leader "
         "until a write succeeds); memory (the peak of any node while replicating, and while a new node catches up); "
         "listing (the time of ls -l with 2,000 topics on a follower's mount, against that on a single node); "
         "remote (a remote mount against the leader's own: cat >>, cat, round trips and connections).\n\n"
+        "The row scale runs only when it is named. It writes a quarter of --bytes through three remote mounts to 3, 6 "
+        "and 9 nodes with shards: to 36 topics, to 36 partitions, and to one topic. It compares the busiest node's "
+        "stored bytes, written bytes and CPU time with the ideal, which is 3/N of the figure for three nodes. It also "
+        "compares one shard with none, and measures the memory and the idle CPU of a node with a third more shards "
+        "than --shards.\n\n"
         "The libraft loop has no client and stores only its Raft log. It packs the payloads into entries of 256 KiB "
         "and "
         "keeps four in flight. walrus and the loop sync before they acknowledge; NATS does not.\n\n"
