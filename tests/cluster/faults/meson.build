@@ -28,3 +28,24 @@ test('cluster stored', python, args: files('stored.py'), env: python_environment
   timeout: 200)
 test('cluster faults', python, args: files('campaign.py'), depends: node_programs, suite: 'long', timeout: 400,
   env: python_environment + {'WALRUS_TEST_KAFKA': have_kafka ? '1' : '0'})
+
+# Clusters with shards. The slow ones run before a release: meson test -C build-release --suite campaign.
+test('cluster shards faults', python, args: [files('shard_campaign.py'), '--loopback', '--nodes=4', '--shards=3', '--faults=9'],
+  env: python_environment, depends: node_programs, suite: 'long', timeout: 400)
+foreach each : [
+  ['shard_moves.py', 'conversion', 'Conversion', 'cluster'],
+  ['shard_moves.py', 'placement', 'Placement', 'long'],
+  ['shard_moves.py', 'crashes in the conversion', 'CrashInConversion', 'campaign'],
+  ['shard_moves.py', 'crashes in a move', 'CrashInMove', 'campaign'],
+  ['shard_outages.py', 'names', 'Names', 'long'],
+  ['shard_outages.py', 'outage', 'ShardDown', 'long'],
+  ['shard_outages.py', 'repairs', 'Repairs', 'campaign'],
+  ['shard_outages.py', 'recovery', 'Recovery', 'long'],
+  ['shard_outages.py', 'mistakes', 'Mistakes', 'campaign'],
+  ['shard_outages.py', 'clocks', 'Clocks', 'campaign'],
+  ['shard_outages.py', 'space', 'Space', 'campaign'],
+  ['shard_outages.py', 'upgrade', 'Upgrade', 'campaign'],
+]
+  test('cluster shards ' + each[1], python, args: [files(each[0]), each[2]], depends: node_programs, suite: each[3],
+    env: python_environment + {'WALRUS_TEST_BUILD': meson.project_build_root()}, timeout: each[3] == 'campaign' ? 1800 : 400)
+endforeach
