@@ -93,6 +93,15 @@ class Data(Served):
             self.assertEqual(records_of(part.records), sent[version:])
         self.assertEqual([entries(self.server, "t")[0][name] for name in ("data", "key")], ["a\nb", "k"])
 
+    def test_a_record_takes_nothing_from_the_one_before(self):
+        kinds = [(b"v", None, [], 0), (b"v" * 9000, None, [], 0), (b"", None, [], 0), (b"v", None, [], 1),
+                 (None, None, [], 0), (b"v", b"", [], 0), (b"v", None, [(b"h", b"1")], 0)]
+        rows = [row for first in kinds for second in kinds for row in (first, second)]
+        self.assertEqual(self.kafka.produce("t", seal(b"".join(record(*row) for row in rows), len(rows))).error, 0)
+        self.assertEqual(records_of(self.kafka.fetch("t", 0).records),
+                         [(i, 1000 + later, key, value, headers)
+                          for i, (value, key, headers, later) in enumerate(rows)])
+
     def test_offsets(self):
         self.assertEqual([self.kafka.offset("t", when).offset for when in (-1, -2, -3, 0)], [0, 0, -1, -1])
         self.server.walrus("produce", "t", given="a\nb\n")
