@@ -187,6 +187,10 @@ static enum submit_outcome submit(struct service *service, struct mutation *muta
     if (mutation_must_not_wait(mutation))
         return SUBMIT_WOULD_WAIT;
     await_end_of_hold(outbox);
+    /* A Kafka client repeats its commit, and its heartbeats wait behind each attempt. */
+    if (mutation->kind == MUTATION_OFFSETS_COMMIT && outbox_is_stalled(outbox))
+        return refuse(mutation, service_fail(error, WALRUS_E_TIMED_OUT, ETIMEDOUT,
+                                             "this node reaches no majority; the commit was not applied"));
     enum walrus_code code = check_level(service, mutation);
     if (code == WALRUS_OK)
         code = check_quotas(service, mutation);

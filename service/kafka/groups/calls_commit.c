@@ -94,6 +94,8 @@ static enum kafka_error for_commit(enum kafka_error error)
         return error;
     case KAFKA_E_INVALID_TOPIC:
         return KAFKA_E_UNKNOWN_TOPIC_OR_PARTITION;
+    case KAFKA_E_STORAGE_ERROR: /* the client keeps its coordinator, so its heartbeats go on */
+        return KAFKA_E_COORDINATOR_LOAD_IN_PROGRESS;
     default:
         return KAFKA_E_COORDINATOR_NOT_AVAILABLE;
     }

@@ -65,6 +65,7 @@ void kafka_produce_complete(struct kafka_client *client)
             kafka_log_refusal(&(struct kafka_request){.key = KAFKA_PRODUCE, .host = client->host}, "%s", error.message);
         enum kafka_error outcome = error_of(started->slot, code);
         started->slot->has_first_batch = false;
+        started->slot->has_timed_out = code == WALRUS_E_TIMED_OUT;
         note_outcome(client, started->slot, started->place, outcome);
         outcome = kafka_gaps_excuse(&client->gaps, outcome);
         if (started->reply_at != 0 && !client->out.failed) {
@@ -133,6 +134,12 @@ static enum kafka_error append(struct produce *produce, struct kafka_slot *slot,
     if (!kafka_may(produce->request, MUTATION_APPEND, &(struct mutation){.topic = slot->topic})) {
         produce->problem = "the client may not write to this topic, or the log is read-only";
         return KAFKA_E_TOPIC_AUTHORIZATION_FAILED;
+    }
+    /* Without a majority this read fails at once, whereas each batch would hold up the connection's other shards. */
+    if (slot->has_timed_out &&
+        service_topic_info_current(slot->topic, &(struct walrus_topic_info){0}, &produce->error) != WALRUS_OK) {
+        produce->problem = produce->error.message;
+        return error_of(slot, produce->error.code);
     }
     enum kafka_error error = decode(produce, records);
     return error == KAFKA_E_NONE ? start(produce, slot) : error;

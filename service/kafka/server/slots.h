@@ -21,6 +21,7 @@ struct kafka_slot {
     bool has_position;
     uint64_t known_stream; /* the log has lately shown that it knows this stream's producer */
     bool has_first_batch;  /* a batch of another stream has started */
+    bool has_timed_out;    /* its last batch did */
     uint64_t used_ms;
     UT_hash_handle hh;
     uint8_t key[];

@@ -313,6 +313,7 @@ class Cluster(Case):
         nodes[1].kill()
         reply = kafka.produce("p", batch(b"b"))
         self.assertEqual((reply.error, reply.offset), (7, -1))
+        self.assertIn("reaches no majority", kafka.produce("p", batch(b"b")).message or "it has waited again")
         self.assertEqual([kafka.fetch("p", 99).error,
                           kafka.fetch("missing", 0).error,
                           kafka.offset("p", -1).error], [6, 6, 6])
