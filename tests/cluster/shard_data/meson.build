@@ -1,8 +1,13 @@
-shard_data_environment = python_environment + {'PYTHONPATH': meson.current_source_dir() / '..' / 'faults'}
+shard_data_environment = python_environment + {
+  'PYTHONPATH': ':'.join([meson.project_source_root() / 'tests/cluster/faults',
+                          meson.project_source_root() / 'tests/service/gateway'])}
+# libfaketime does not work with the sanitizers, so the test that needs it is in the suite 'long'.
 foreach each : [
   ['letters.py', 'dead letters', ['ThreeCopies'], 'cluster'],
   ['letters.py', 'dead letters with one copy', ['OneCopy'], 'long'],
   ['letters.py', 'dead letters after days', ['LongOutage'], 'long'],
+  ['backups.py', 'backups', ['Backups'], 'cluster'],
+  ['backups.py', 'backups with faults', ['Faults'], 'long'],
 ]
   test('shards ' + each[1], python, args: files(each[0]) + each[2], env: shard_data_environment,
     depends: node_programs, suite: each[3], timeout: 300)

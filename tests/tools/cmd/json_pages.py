@@ -28,6 +28,7 @@ UNSEEN |= set() if CLUSTERS else {"cluster up", "cluster status", "bench cluster
 UNSEEN |= set() if CLUSTERS else {"credential show", "credential"}
 UNSEEN |= set() if CLUSTERS else {"cluster verify", "verified node", "cluster upgrade", "cluster level"}
 UNSEEN |= set() if CLUSTERS else {"cluster balance", "balance", "shard", "copy"}
+UNSEEN |= set() if CLUSTERS else {"cluster restore", "restored shards"}
 TYPES = {"string": str, "integer": int, "number": (int, float), "boolean": bool, "null": type(None)}
 # An item of the page: "- `name`, `name` (type): meaning", which may continue on indented lines.
 ITEM = re.compile(r"^- ((?:`\w+`,?\s+)+)\(([^)]+)\).*\n(?:  .*\n)*", re.M)
@@ -67,6 +68,8 @@ def mismatch(objects, name, thing):
         for kind in field.types:
             if kind in TYPES:
                 fits = fits or (isinstance(value, TYPES[kind]) and (kind == "boolean" or not isinstance(value, bool)))
+            elif kind == "list of integer":
+                fits = fits or (isinstance(value, list) and all(type(one) is int for one in value))
             elif kind.startswith("list of "):
                 inner = [mismatch(objects, kind[8:], one) for one in value] if isinstance(value, list) else ["no list"]
                 fits = fits or not any(inner)
@@ -134,6 +137,8 @@ def run_cluster(runner):
         runner.run("cluster balance", "--wait", "-D", "cluster")
         runner.run("cluster status", "cluster")
         runner.run("cluster verify", "-D", "cluster")
+        runner.run("backup", "sharded", "-D", "cluster/data1")
+        runner.run("cluster restore", "sharded", "--shards", "0,2", "-D", "restored-node")
         for node in (2, 3):
             runner.run("umount", f"cluster/mnt{node}")
         for _ in range(300):
