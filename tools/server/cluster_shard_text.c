@@ -233,7 +233,7 @@ static void advise_on_shard(const json_t *status, const json_t *shard)
         out_printf(&std_out, "\nNo copy of shard %lld answers, so its topics fail. Start one of its nodes.\n", id);
     else
         out_printf(&std_out,
-                   "\nShard %lld has no leader, so writes to its topics fail.\n"
+                   "\nShard %lld has no leader, so its topics fail.\n"
                    "If its majority is lost for good, restart node %lld with --recover %s.\n",
                    id, number_of(shard, "recover_node"), text_of(shard, "group"));
     if ((long long)json_array_size(json_object_get(shard, "nodes")) < number_of(status, "copies"))
