@@ -21,6 +21,13 @@ def attempt(*words):
     return subprocess.run([str(word) for word in (WALRUS, *words)], capture_output=True, text=True, timeout=200)
 
 
+def size_on_disk(path):
+    try:
+        return path.stat().st_blocks * 512
+    except FileNotFoundError:
+        return 0
+
+
 def topics_in(backup, shard):
     return [json.loads(line)["topic"] for line in
             run(WALRUS, "-D", backup / f"shard-{shard}", "topic", "ls", "--json").splitlines()]
@@ -222,12 +229,16 @@ class Faults(unittest.TestCase):
         self.backup = self.cluster.root / "backup"
 
     def begin(self):
-        """Returns a backup that is stopped in the middle of its copy."""
+        """Returns a backup that is stopped in the middle of shard 2."""
+        def copied():
+            return sum(size_on_disk(path) for path in self.backup.glob("shard-2/*"))
+
+        before = copied()
         process = subprocess.Popen([WALRUS, "-D", self.node.data, "backup", self.backup], stdout=subprocess.DEVNULL,
                                    stderr=subprocess.PIPE, text=True)
         self.addCleanup(process.wait)
         self.addCleanup(process.kill)
-        while not any(self.backup.glob("shard-*/.rollback")):
+        while copied() < before + 15_000_000:
             self.assertIsNone(process.poll(), "the backup ended early")
         process.send_signal(signal.SIGSTOP)
         return process
