@@ -93,8 +93,16 @@ static enum walrus_code check_entries(const struct walrus_log *log, const struct
         code = check_entry(entries[i].data, entries[i].length, error);
         bytes += entries[i].length;
     }
-    for (size_t i = 0; metadata && code == WALRUS_OK && i < entry_count; i++)
-        code = check_metadata(metadata[i], entries[i].length, &bytes, error);
+    for (size_t i = 0; metadata && code == WALRUS_OK && i < entry_count; i++) {
+        /* Fields that suit an entry with a payload suit any entry, so only the size is left to check. */
+        if (i > 0 && entries[i - 1].length > 0 && metadata[i].data == metadata[i - 1].data &&
+            metadata[i].length == metadata[i - 1].length) {
+            bytes += metadata[i].length;
+            code = check_entry("", entries[i].length + metadata[i].length, error);
+        } else {
+            code = check_metadata(metadata[i], entries[i].length, &bytes, error);
+        }
+    }
     *total = bytes;
     return code == WALRUS_OK ? check_bytes(bytes, error) : code;
 }

@@ -76,7 +76,7 @@ static struct walrus_slice take_field(struct walrus_slice *rest)
 }
 
 /* False if the tag is unknown, or the body does not suit it. */
-static bool decode_field(struct walrus_slice bytes, struct walrus_field *field)
+static inline bool decode_field(struct walrus_slice bytes, struct walrus_field *field)
 {
     uint8_t tag = *(const uint8_t *)bytes.data;
     const uint8_t *body = (const uint8_t *)bytes.data + FIELD_HEAD_BYTES;

@@ -35,6 +35,8 @@ enum {
 #define RECORD_OVERHEAD_MAX 48 /* of a record's numbers, without those of its headers */
 #define NS_PER_MS 1000000
 #define NO_TIME (-1)
+#define NOT_PLAIN INT64_MIN
+#define AS_PREVIOUS SIZE_MAX /* in place of the length of a record's metadata, while its batch is decoded */
 
 uint32_t kafka_batch_checksum(const uint8_t *batch, size_t size)
 {
@@ -43,27 +45,39 @@ uint32_t kafka_batch_checksum(const uint8_t *batch, size_t size)
 
 /* ---- decoding ---- */
 
-static inline int64_t get_zigzag(struct wire_reader *in)
+static inline void skip(struct wire_reader *in, size_t size)
+{
+    in->at += size;
+    in->left -= size;
+}
+
+/* Only a copy of the reader goes to another function, so that the reader can stay in registers. */
+__attribute__((always_inline)) static inline int64_t get_zigzag(struct wire_reader *in)
 {
     uint64_t value;
-    if (in->left > 0 && *in->at < 0x80) {
-        value = *in->at++;
-        in->left--;
+    if (in->left >= 1 && in->at[0] < 0x80) {
+        value = in->at[0];
+        skip(in, 1);
+    } else if (in->left >= 2 && in->at[1] < 0x80) {
+        value = (in->at[0] & 0x7fU) | (uint64_t)in->at[1] << 7;
+        skip(in, 2);
     } else {
-        value = wire_varint(in);
+        struct wire_reader copy = *in;
+        value = wire_varint(&copy);
+        skip(in, in->left - copy.left);
+        in->failed = copy.failed;
     }
     return (int64_t)(value >> 1) ^ -(int64_t)(value & 1);
 }
 
-static inline struct walrus_slice get_field(struct wire_reader *in)
+__attribute__((always_inline)) static inline struct walrus_slice get_field(struct wire_reader *in)
 {
     int64_t length = get_zigzag(in);
     if (length < 0 || (uint64_t)length > in->left) {
         in->failed |= length != -1;
         return (struct walrus_slice){NULL, 0};
     }
-    in->at += length;
-    in->left -= (size_t)length;
+    skip(in, (size_t)length);
     return (struct walrus_slice){in->at - length, (size_t)length};
 }
 
@@ -95,16 +109,20 @@ static inline bool add_field(uint8_t *metadata, size_t room, size_t *length, str
     return walrus_metadata_add(metadata, room, length, &field, NULL) == WALRUS_OK;
 }
 
-static enum kafka_error decode_record(struct kafka_batch *batch, struct wire_reader in, int64_t first_ms, size_t index)
+/*
+ * A plain record has a value, and no key or header. Most have the time of the record before them, and then share its
+ * metadata. *plain_ms is the time of the previous record, or NOT_PLAIN.
+ */
+static enum kafka_error decode_record(struct kafka_batch *batch, struct wire_reader in, int64_t first_ms, size_t index,
+                                      int64_t *plain_ms)
 {
     /* A header grows from at least 2 bytes to 5. */
     size_t room = MIN(3 * in.left + RECORD_OVERHEAD_MAX, WALRUS_METADATA_MAX);
-    uint8_t *metadata = buffer_reserve(&batch->fields, room);
     size_t length = 0;
     int64_t time_ms = 0;
-    if (metadata == NULL)
-        return refuse_memory(batch);
-    (void)wire_take(&in, 1);
+    if (in.left < RECORD_BYTES_MIN - 1)
+        return refuse_malformed(batch);
+    skip(&in, 1); /* attributes */
     bool has_bad_time = __builtin_add_overflow(first_ms, get_zigzag(&in), &time_ms);
     (void)get_zigzag(&in);
     struct walrus_slice key = get_field(&in);
@@ -114,6 +132,16 @@ static enum kafka_error decode_record(struct kafka_batch *batch, struct wire_rea
         return refuse_malformed(batch);
     if (has_bad_time || time_ms < NO_TIME || time_ms > INT64_MAX / NS_PER_MS)
         return refuse(batch, KAFKA_E_INVALID_TIMESTAMP, "a timestamp must be in milliseconds, from 1970 to 2262");
+    batch->values[index] = value;
+    bool is_plain = key.data == NULL && value.data != NULL && headers == 0;
+    if (is_plain && time_ms == *plain_ms && in.left == 0) {
+        batch->metadata[index].length = AS_PREVIOUS;
+        return KAFKA_E_NONE;
+    }
+    *plain_ms = is_plain ? time_ms : NOT_PLAIN;
+    uint8_t *metadata = buffer_reserve(&batch->fields, room);
+    if (metadata == NULL)
+        return refuse_memory(batch);
     bool fits =
         key.data == NULL || add_field(metadata, room, &length, (struct walrus_field){WALRUS_FIELD_KEY, .value = key});
     for (; fits && headers > 0; headers--) {
@@ -132,7 +160,6 @@ static enum kafka_error decode_record(struct kafka_batch *batch, struct wire_rea
         return refuse(batch, KAFKA_E_MESSAGE_TOO_LARGE, "the key and headers of a record exceed 60 KiB");
     if (in.left != 0)
         return refuse_malformed(batch);
-    batch->values[index] = value;
     batch->metadata[index].length = length;
     batch->fields.length += length;
     return batch->fields.length <= KAFKA_BATCH_BYTES_MAX ? KAFKA_E_NONE : refuse_size(batch);
@@ -151,16 +178,21 @@ static enum kafka_error decode_records(struct kafka_batch *batch, struct walrus_
     if (batch->values == NULL)
         return refuse_memory(batch);
     batch->metadata = batch->values + batch->count;
+    int64_t plain_ms = NOT_PLAIN;
     for (size_t i = 0; i < batch->count; i++) {
         struct walrus_slice record = get_field(&in);
         enum kafka_error error =
-            decode_record(batch, (struct wire_reader){record.data, record.length, in.failed}, first_ms, i);
+            decode_record(batch, (struct wire_reader){record.data, record.length, in.failed}, first_ms, i, &plain_ms);
         if (error != KAFKA_E_NONE)
             return error;
     }
     /* The buffer may have moved while it grew. */
-    for (size_t i = 0, at = 0; i < batch->count; at += batch->metadata[i++].length)
-        batch->metadata[i].data = batch->fields.bytes + at;
+    struct walrus_slice latest = {batch->fields.bytes, 0};
+    for (size_t i = 0; i < batch->count; i++) {
+        if (batch->metadata[i].length != AS_PREVIOUS)
+            latest = (struct walrus_slice){(const uint8_t *)latest.data + latest.length, batch->metadata[i].length};
+        batch->metadata[i] = latest;
+    }
     return in.left == 0 ? KAFKA_E_NONE : refuse_malformed(batch);
 }
 

@@ -114,6 +114,30 @@ static void test_bytes_of_the_fields(void **state)
     assert_true(walrus_metadata_next(&later, &field) && field.kind == WALRUS_FIELD_KEY);
 }
 
+static void test_shared_metadata_must_suit_each_entry(void **state)
+{
+    static struct built built;
+    struct temp_log *temp = *state;
+    temp_log_open(temp);
+    struct walrus_topic *topic = line_topic(temp, "t");
+    struct walrus_slice entries[2] = {TEXT(""), TEXT("b")};
+    struct walrus_slice null = add(&built, (struct walrus_field){.kind = WALRUS_FIELD_NULL});
+    struct walrus_slice metadata[2] = {null, null};
+    FAILS(WALRUS_E_INVALID, walrus_append_with_metadata(topic, entries, metadata, 2, 0, NULL, NULL, &failure));
+
+    entries[0] = TEXT("a");
+    metadata[0] = metadata[1] = sized(&built, 10, 0);
+    metadata[1].length--;
+    FAILS(WALRUS_E_INVALID, walrus_append_with_metadata(topic, entries, metadata, 2, 0, NULL, NULL, &failure));
+    metadata[1].length++;
+    entries[1].length = WALRUS_ENTRY_MAX; /* refused before it is read */
+    FAILS(WALRUS_E_TOO_LARGE, walrus_append_with_metadata(topic, entries, metadata, 2, 0, NULL, NULL, &failure));
+    entries[1] = TEXT("b");
+    OK(walrus_append_with_metadata(topic, entries, metadata, 2, 0, NULL, NULL, &failure));
+    assert_int_equal(info_of(topic).next_sequence, 2);
+    walrus_topic_close(topic);
+}
+
 static void test_only_stored_metadata_sets_the_feature(void **state)
 {
     static struct built built;
@@ -334,6 +358,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_bytes_of_the_fields),
+        LOG_TEST(test_shared_metadata_must_suit_each_entry),
         LOG_TEST(test_only_stored_metadata_sets_the_feature),
         LOG_TEST(test_every_read_leaves_it_out_of_the_stream),
         LOG_TEST(test_a_read_has_bounded_metadata),
