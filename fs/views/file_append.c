@@ -347,7 +347,10 @@ static bool handle_flush(struct request *request, bool may_wait)
     if (!open_file_lock(file, may_wait)) {
         return false;
     }
-    if (appending->last_writer == request->file_info.lock_owner) {
+    bool has_work = appending->last_writer == request->file_info.lock_owner &&
+                    (!is_plain(appending, appending->last_writer) || appending->framing.is_lost);
+    file->kept.is_unchanged = !has_work;
+    if (has_work) {
         note_ending(request, appending);
         status = framing_end_lost(&appending->framing);
         (void)end_refused(file); /* the write has told of the failure */
