@@ -308,23 +308,9 @@ static int load_server(struct crowd *crowd)
     return status;
 }
 
-static uint64_t peak_memory_kib(const struct server *server)
-{
-    char line[128];
-    uint64_t kib = 0;
-
-    snprintf(line, sizeof(line), "/proc/%d/status", (int)server->pid);
-    FILE *status = fopen(line, "re");
-    while (status != NULL && fgets(line, sizeof(line), status) != NULL)
-        kib = strncmp(line, "VmHWM:", 6) == 0 ? strtoull(line + 6, NULL, 10) : kib;
-    if (status != NULL)
-        fclose(status);
-    return kib;
-}
-
 static void report(const struct crowd *crowd)
 {
-    uint64_t peak_kib = peak_memory_kib(kafka_server(crowd->bench));
+    uint64_t peak_kib = server_statistic(kafka_server(crowd->bench), "status", "VmHWM:");
     char detail[96];
 
     snprintf(detail, sizeof(detail), "%u connections, %u partitions", crowd->connections, crowd->partitions);
