@@ -82,6 +82,18 @@ class Revive(rig.MountTest):
         self.assertEqual(self.messages.read_text().count("killed by signal 9"), 2)
         self.assertEqual(self.walrus("-D", "data", "cat", "t").stdout, "one\ntwo\nthree\n")
 
+    def test_a_line_that_a_close_has_ended_is_stored_once(self):
+        self.start()
+        fd = self.open("t", os.O_WRONLY | os.O_APPEND)
+        os.write(fd, b"one")
+        os.close(os.dup(fd))
+        self.crash()
+        os.write(fd, b"two\n")
+        os.close(os.dup(fd))
+        self.crash()
+        os.write(fd, b"three\n")
+        self.assertEqual((self.mnt / "t").read_text(), "one\ntwo\nthree\n")
+
     def test_a_long_line_is_dropped_whole_with_one_error(self):
         self.start()
         writes, syncs = (self.open("t", os.O_WRONLY | os.O_APPEND) for _ in range(2))
