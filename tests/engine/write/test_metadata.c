@@ -136,6 +136,7 @@ static void test_shared_metadata_must_suit_each_entry(void **state)
     OK(walrus_append_with_metadata(topic, entries, metadata, 2, 0, NULL, NULL, &failure));
     assert_int_equal(info_of(topic).next_sequence, 2);
     walrus_topic_close(topic);
+    temp_log_close(temp);
 }
 
 static void test_only_stored_metadata_sets_the_feature(void **state)
