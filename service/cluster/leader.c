@@ -185,11 +185,23 @@ static int move_member(struct raft_node *node, uint64_t id, const char *address)
     return status;
 }
 
+/* If libraft lacks space for a promotion after its catch-up, it keeps the request for ever and never calls back. */
+static void forget_lost_change(struct raft_node *node)
+{
+    struct raft *raft = &node->raft;
+    if (raft->legacy.change != NULL && raft->leader_state.promotee_id == 0 &&
+        raft->configuration_uncommitted_index == 0) {
+        raft->legacy.change = NULL;
+        node->leadership.changing = false;
+    }
+}
+
 /* Raft allows one change at a time, and only after the leader has committed an entry of its own term. */
 static void change_members(struct raft_node *node)
 {
     struct leadership *leadership = &node->leadership;
     struct shard *shard = node->shard;
+    forget_lost_change(node);
     if (leadership->changing || !leadership->settled || node->raft.configuration_uncommitted_index != 0)
         return;
     pthread_mutex_lock(&shard->mutex);
