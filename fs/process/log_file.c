@@ -6,6 +6,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <pthread.h>
 #include <signal.h>
 #include <string.h>
 #include <sys/prctl.h>
@@ -84,11 +85,9 @@ int log_file_begin(const char *path)
     return 0;
 }
 
-void log_file_reopen(void)
+static void reopen(void)
 {
     int fd = -1;
-    if (log_file.channel < 0)
-        return;
     int status = send(log_file.channel, "", 1, MSG_NOSIGNAL) == 1 ? answer_receive(log_file.channel, &fd) : -1;
     if (fd < 0) {
         report("cannot reopen the log file '%s': %s", log_file.path,
@@ -98,6 +97,16 @@ void log_file_reopen(void)
     (void)dup2(fd, STDERR_FILENO);
     close(fd);
     say_to_stderr();
+}
+
+/* A SIGHUP can arrive during the first call, whose older file must not win. */
+void log_file_reopen(void)
+{
+    static pthread_mutex_t mutex = PTHREAD_MUTEX_INITIALIZER;
+    pthread_mutex_lock(&mutex);
+    if (log_file.channel >= 0)
+        reopen();
+    pthread_mutex_unlock(&mutex);
 }
 
 void log_file_end(void)
