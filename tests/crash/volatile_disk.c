@@ -243,4 +243,5 @@ static struct nbdkit_plugin plugin = {
     .flush = volatile_flush,
 };
 
+struct nbdkit_plugin *plugin_init(void); /* the macro defines it without a prototype */
 NBDKIT_REGISTER_PLUGIN(plugin)

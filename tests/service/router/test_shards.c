@@ -544,7 +544,7 @@ static void test_handles_survive_moves(void **state)
         FAILS(WALRUS_E_DELETED, service_topic_info(replaced, &info, &error));
         unsigned before = wakes;
         append_letters(topic, "z");
-        EVENTUALLY(wakes > before);
+        EVENTUALLY(atomic_load(&wakes) > before);
     }
     walrus_entries_free(&entries);
     service_watch_destroy(watch);
