@@ -386,6 +386,15 @@ class Mistakes(Filled):
         await_status(other, lambda status: shard_in(status, 2)["health"] == "missing", "the shard is given up")
         self.assertIn(self.names[2], os.listdir(other.mount))
         self.assertEqual(other.walrus("cat", self.names[1]), numbered(self.names[1], 20))
+        other.stop()
+        log = other.data / ".shard-2" / "log"
+        log.mkdir(parents=True)
+        for verb in ("create", "rm"):
+            run(WALRUS, "-D", log, "topic", verb, "scratch")
+        other.start()
+        await_status(other, lambda status: shard_in(status, 2)["health"] == "ok", "the shard begins empty")
+        insist(other, "produce", self.names[2], input="anew\n")
+        self.assertEqual(other.walrus("cat", self.names[2]), "anew\n")
 
 
 class Recovery(Filled):
