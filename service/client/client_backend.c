@@ -70,6 +70,16 @@ static enum walrus_code barrier(struct service *service, enum barrier_reason rea
     return WALRUS_OK;
 }
 
+/* The name in a single row points into the reply, which ends with the exchange. */
+static void detach_row(const struct query *query)
+{
+    const struct operation_type *operation = operation_of(READ_OPERATION(query->kind));
+    if ((operation->results & RESULT_ROW) != 0 && operation->row == &row_node)
+        ((struct walrus_node *)query->row)->name = NULL;
+    else if ((operation->results & RESULT_ROW) != 0 && operation->row == &row_group)
+        ((struct walrus_group_info *)query->row)->name = query->name;
+}
+
 static enum walrus_code send_query(struct client *client, const struct query *query, struct walrus_error *error)
 {
     const struct mutation arguments = {.topic = query->topic};
@@ -89,6 +99,8 @@ static enum walrus_code send_query(struct client *client, const struct query *qu
         code = remote_ask(&exchange.connection, client->service, &own, error);
     if (code == WALRUS_OK && opened != NULL && (code = topics_adopt(&exchange, opened, error)) == WALRUS_OK)
         *query->opened = opened;
+    if (code == WALRUS_OK)
+        detach_row(query);
     exchange_end(&exchange);
     return code;
 }

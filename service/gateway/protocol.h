@@ -28,8 +28,8 @@ enum gateway_call {
 /* What a client wants to hear of, in HELLO. */
 #define GATEWAY_HEAR_CHANGES 1U /* every change other than appending, syncing and consuming */
 #define GATEWAY_HEAR_APPENDS 2U
-#define GATEWAY_UNLESS_SHARDED 4U /* a sharded cluster makes no session, and answers as for a shard that is elsewhere  \
-                                   */
+/* A sharded cluster makes no session, and answers as for a shard that is elsewhere. */
+#define GATEWAY_UNLESS_SHARDED 4U
 
 #define GATEWAY_DIRECTORY_SHARD 0U
 #define GATEWAY_FIRST_SHARD 1U /* the only one of a single server, and of a cluster that is not sharded */

@@ -260,7 +260,7 @@ static enum walrus_code find_at_home(struct cluster_node *node, const char *unit
                                      struct walrus_error *error)
 {
     char topic[UNIT_BYTES];
-    struct assignment home;
+    struct assignment home = {0};
     struct service *service = NULL;
     (void)snprintf(topic, sizeof topic, "%.*s", (int)strcspn(unit, "/"), unit);
     enum walrus_code code = directory_get(node->directory->service, topic, &home, error);

@@ -136,7 +136,7 @@ static enum walrus_code complete_conversion(struct cluster_node *node, struct sh
     if (code == WALRUS_OK)
         code = janitor_copy_revocations(shard, directory, error);
     if (code == WALRUS_OK)
-        code = janitor_check_names(directory, shard, &duties->old_ticket, error);
+        code = janitor_check_names(directory, shard, true, &duties->old_ticket, error);
     return code == WALRUS_OK ? layout_update(directory->service, declare_ready, NULL, error) : code;
 }
 
@@ -158,7 +158,7 @@ static enum walrus_code follow_directory(struct cluster_node *node, struct shard
     if (code == WALRUS_OK && now_ms >= duties->names_at_ms) {
         code = janitor_copy_revocations(shard, directory, error);
         if (code == WALRUS_OK)
-            code = janitor_check_names(directory, shard, &duties->old_ticket, error);
+            code = janitor_check_names(directory, shard, false, &duties->old_ticket, error);
     }
     if (now_ms >= duties->names_at_ms)
         duties->names_at_ms =

@@ -14,7 +14,7 @@ enum walrus_code janitor_copy_revocations(struct shard *from, struct shard *to, 
  * Assigns to the shard what it holds without an assignment, as after a conversion or a recovery of the directory. Ends
  * its assignments below the ticket `*old_ticket` of which it holds nothing, and sets that ticket for the next call.
  */
-enum walrus_code janitor_check_names(struct shard *directory, struct shard *shard, uint64_t *old_ticket,
+enum walrus_code janitor_check_names(struct shard *directory, struct shard *shard, bool converts, uint64_t *old_ticket,
                                      struct walrus_error *error);
 
 #endif

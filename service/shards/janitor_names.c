@@ -24,7 +24,7 @@ struct unit {
     enum holding holding;
     uint64_t id;
     uint64_t shard;      /* that the directory names, or 0 */
-    bool has_partitions; /* the directory has assigned some to this shard */
+    bool has_partitions; /* some are assigned to this shard, and are held or new */
     char name[];
 };
 
@@ -35,6 +35,7 @@ struct check {
     const char *parent; /* that is being listed */
     uint64_t old_ticket;
     uint64_t newest_ticket;
+    bool has_abandoned;
     pthread_mutex_t mutex; /* guards the rest while names are registered */
     struct unit *next;
     enum walrus_code code;
@@ -113,6 +114,12 @@ static void list_shard(struct check *check)
 
 /* ---- what the directory says ---- */
 
+static bool is_abandoned(const struct check *check, const char *name, const struct assignment *assignment)
+{
+    return assignment->shard == check->shard->id && assignment->ticket < check->old_ticket &&
+           find_unit(check, name, strlen(name)) == NULL;
+}
+
 static int compare(const char *name, const struct assignment *assignment, void *context)
 {
     struct check *check = context;
@@ -121,16 +128,40 @@ static int compare(const char *name, const struct assignment *assignment, void *
     check->newest_ticket = assignment->ticket > check->newest_ticket ? assignment->ticket : check->newest_ticket;
     if (unit != NULL)
         unit->shard = assignment->shard;
-    if (assignment->shard != check->shard->id)
-        return 0;
-    if (topic != NULL)
+    if (is_abandoned(check, name, assignment))
+        check->has_abandoned = true;
+    else if (topic != NULL && assignment->shard == check->shard->id)
         topic->has_partitions = true;
-    if (unit == NULL && assignment->ticket < check->old_ticket) {
-        enum walrus_code code = directory_retire(check->directory->service, check->shard->service, name,
-                                                 assignment->ticket, NULL, check->error);
-        keep_failure(check, code == WALRUS_E_BUSY ? WALRUS_OK : code);
-    }
+    return 0;
+}
+
+static int retire_if_abandoned(const char *name, const struct assignment *assignment, void *context)
+{
+    struct check *check = context;
+    if (!is_abandoned(check, name, assignment))
+        return 0;
+    enum walrus_code code = directory_retire(check->directory->service, check->shard->service, name, assignment->ticket,
+                                             NULL, check->error);
+    keep_failure(check, code == WALRUS_E_BUSY ? WALRUS_OK : code);
     return check->code != WALRUS_OK;
+}
+
+/*
+ * The removal of a partitioned topic finds the copies of its namespace by the assignments of its partitions. So a copy
+ * must go before the last of these does. An empty copy without any assignment would bring a removed topic back.
+ */
+static void remove_copies(struct check *check, bool converts)
+{
+    for (struct unit *unit = check->units; unit != NULL && check->code == WALRUS_OK; unit = unit->hh.next) {
+        struct mutation remove = {.kind = MUTATION_NAMESPACE_REMOVE, .name = unit->name, .id = unit->id};
+        if (converts || unit->holding != HELD_PARTITIONED || unit->has_partitions || unit->shard == check->shard->id)
+            continue;
+        enum walrus_code code = service_submit(check->shard->service, &remove, check->error);
+        if (code == WALRUS_OK || code == WALRUS_E_NOT_FOUND || code == WALRUS_E_DELETED)
+            unit->holding = HELD_DELETED_BELOW;
+        else if (code != WALRUS_E_NOT_EMPTY)
+            keep_failure(check, code);
+    }
 }
 
 static bool lacks_assignment(const struct unit *unit)
@@ -179,21 +210,16 @@ static void register_all(struct check *check)
 static void check_strays(struct check *check)
 {
     for (const struct unit *unit = check->units; unit != NULL; unit = unit->hh.next) {
-        struct mutation remove = {.kind = MUTATION_NAMESPACE_REMOVE, .name = unit->name, .id = unit->id};
         struct walrus_node node;
-        if (unit->shard == 0 || unit->shard == check->shard->id || unit->holding < HELD_LIVE)
-            continue;
-        if (unit->holding == HELD_PARTITIONED && !unit->has_partitions)
-            (void)service_submit(check->shard->service, &remove, NULL);
-        else if (unit->holding == HELD_LIVE &&
-                 service_lookup(check->shard->service, unit->name, &node, NULL) == WALRUS_OK && node.id == unit->id)
+        if (unit->shard != 0 && unit->shard != check->shard->id && unit->holding == HELD_LIVE &&
+            service_lookup(check->shard->service, unit->name, &node, NULL) == WALRUS_OK && node.id == unit->id)
             shard_complain(check->shard,
                            "'%s' is hidden by the same name on shard %" PRIu64 "; delete that one to see it",
                            unit->name, unit->shard);
     }
 }
 
-enum walrus_code janitor_check_names(struct shard *directory, struct shard *shard, uint64_t *old_ticket,
+enum walrus_code janitor_check_names(struct shard *directory, struct shard *shard, bool converts, uint64_t *old_ticket,
                                      struct walrus_error *error)
 {
     struct check check = {directory, shard, .old_ticket = *old_ticket, .mutex = PTHREAD_MUTEX_INITIALIZER,
@@ -201,6 +227,9 @@ enum walrus_code janitor_check_names(struct shard *directory, struct shard *shar
     list_shard(&check);
     if (check.code == WALRUS_OK)
         keep_failure(&check, directory_walk(directory->service, compare, &check, error));
+    remove_copies(&check, converts);
+    if (check.code == WALRUS_OK && check.has_abandoned)
+        keep_failure(&check, directory_walk(directory->service, retire_if_abandoned, &check, error));
     if (check.code == WALRUS_OK)
         register_all(&check);
     if (check.code == WALRUS_OK) {

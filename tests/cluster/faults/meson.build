@@ -38,6 +38,7 @@ foreach each : [
   ['shard_moves.py', 'crashes in the conversion', 'CrashInConversion', 'campaign'],
   ['shard_moves.py', 'crashes in a move', 'CrashInMove', 'campaign'],
   ['shard_outages.py', 'names', 'Names', 'long'],
+  ['shard_outages.py', 'janitors', 'EagerJanitors', 'cluster'],
   ['shard_outages.py', 'outage', 'ShardDown', 'long'],
   ['shard_outages.py', 'repairs', 'Repairs', 'campaign'],
   ['shard_outages.py', 'recovery', 'Recovery', 'long'],

@@ -137,6 +137,22 @@ class Names(unittest.TestCase):
         self.assertIn("duplicate node id", self.cluster.prepare(1).refusal())
 
 
+class EagerJanitors(unittest.TestCase):
+    def test_a_removed_partitioned_topic_stays_removed(self):
+        """The janitors end the assignments of its partitions while its removal is under way."""
+        with Cluster(*FLAGS, WALRUS_MONITOR_CHECK_MS="1") as cluster:
+            one, two, three = cluster.found()
+            convert(cluster, 3, "--copies", 1)
+            for turn in range(20):
+                one.walrus("topic", "create", "--partitions", 3, f"split-{turn}")
+                wait_until(lambda: (three.mount / f"split-{turn}" / "2").exists(), "the partitions exist")
+                two.walrus("topic", "rm", f"split-{turn}")
+                one.walrus("topic", "create", f"split-{turn}")
+                three.walrus("produce", f"split-{turn}", input="plain\n")
+            for turn in range(20):
+                self.assertEqual((two.mount / f"split-{turn}").read_text(), "plain\n")
+
+
 class ShardDown(unittest.TestCase):
     """Of five nodes, two with the same shard are dead. The directory and another shard have their majorities."""
 

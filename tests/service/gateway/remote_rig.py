@@ -232,15 +232,23 @@ class Client:
         return reply.body[24:]
 
 
+RESERVATIONS = []
+
+
 def free_port():
-    """Below the range of outgoing connections, so that none takes it while its server is down."""
+    """Below the range of outgoing connections, so that none takes it while its server is down. An abstract socket with
+    its number keeps this process and other tests from choosing it again."""
     while True:
-        with socket.socket() as probe:
-            try:
-                probe.bind(("127.0.0.1", random.randrange(12000, 20000)))
-                return probe.getsockname()[1]
-            except OSError:
-                pass
+        port, reservation = random.randrange(12000, 20000), socket.socket(socket.AF_UNIX)
+        try:
+            reservation.bind(f"\0walrus-test-port-{port}")
+            with socket.socket() as probe:
+                probe.bind(("127.0.0.1", port))
+        except OSError:
+            reservation.close()
+            continue
+        RESERVATIONS.append(reservation)
+        return port
 
 
 class Server:
