@@ -134,6 +134,10 @@ enum walrus_code service_query(struct service *service, struct query *query, str
 /* Calls the back end's barrier, if it has one and this thread may wait. */
 enum walrus_code service_barrier(struct service *service, enum barrier_reason reason, struct walrus_error *error);
 
+/* service_listen() for a new service that has one owner and no listener. It takes no lock, so the owner may hold any.
+ */
+void service_listen_first(struct service *service, uint64_t kinds, service_applied *applied, void *context);
+
 /* Tells the listeners of a mutation that has succeeded. mutation_apply() does this itself. */
 void service_tell_applied(struct service *service, const struct mutation *mutation);
 

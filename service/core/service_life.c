@@ -113,6 +113,14 @@ enum walrus_code service_listen(struct service *service, uint64_t kinds, service
                         SERVICE_LISTENERS_MAX);
 }
 
+void service_listen_first(struct service *service, uint64_t kinds, service_applied *applied, void *context)
+{
+    service->listeners[0].applied = applied;
+    service->listeners[0].context = context;
+    service->listeners[0].kinds = kinds;
+    service->heard_kinds = kinds;
+}
+
 void service_unlisten(struct service *service, service_applied *applied, void *context)
 {
     uint64_t heard = 0;

@@ -81,13 +81,12 @@ static enum walrus_code connect_locked(struct route *route, struct walrus_error 
     enum walrus_code code = is_sharded ? start_keeper(router, &own) : WALRUS_OK;
     if (code == WALRUS_OK)
         code = router->config.connect(router->config.context, route->shard->id, &client, &own);
-    if (code == WALRUS_OK)
-        code = listen_to(route->shard, client, is_sharded ? router->service->heard_kinds : UINT64_MAX, &own);
     if (code == WALRUS_OK) {
+        if (route->shard->id != DIRECTORY_SHARD)
+            service_listen_first(client, is_sharded ? router->service->heard_kinds : UINT64_MAX, pass_on, route->shard);
         route->service = client;
         return WALRUS_OK;
     }
-    (void)service_close(client, NULL);
     if (error != NULL)
         *error = own;
     return code;
