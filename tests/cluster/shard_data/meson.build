@@ -6,7 +6,7 @@ foreach each : [
   ['letters.py', 'dead letters', ['ThreeCopies'], 'cluster'],
   ['letters.py', 'dead letters with one copy', ['OneCopy'], 'long'],
   ['letters.py', 'dead letters after days', ['LongOutage'], 'long'],
-  ['backups.py', 'backups', ['Backups'], 'cluster'],
+  ['backups.py', 'backups', ['Backups'], 'long'],
   ['backups.py', 'backups with faults', ['Faults'], 'long'],
 ]
   test('shards ' + each[1], python, args: files(each[0]) + each[2], env: shard_data_environment,
