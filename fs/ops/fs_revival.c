@@ -116,6 +116,9 @@ static void on_answering(void *context, const struct pending *request, const str
         if (takes_entries(file->kind) && kept_file_is_locked_here(&file->kept)) {
             keep_taken(file, out->unique, out->len - sizeof *out);
         }
+        /* Orders this use before the file's release, which enters the ledger. Otherwise only the kernel would. */
+        ledger_lock();
+        ledger_unlock();
     } else if ((opcode == FUSE_OPEN || opcode == FUSE_OPENDIR || opcode == FUSE_CREATE) && part_count == 2) {
         const char *end = (const char *)parts[1].iov_base + parts[1].iov_len;
         struct open_file *file = file_table_find(&fs->files, ((const struct fuse_open_out *)end - 1)->fh);
