@@ -34,8 +34,8 @@ foreach name : ['revive', 'revive_campaign']
     suite: 'fs', timeout: 180)
 endforeach
 foreach name, cases : have_cluster ? {'revive_remote': ['Remote'], 'revive_remote_campaign': ['RemoteCampaign']} : {}
-  test('mount ' + name, python, args: ['-B', files('revive_remote.py')] + cases, env: fs_environment + node_variables,
-    depends: [walrusfs, walrus_tool] + node_libraries, suite: 'fs', timeout: 180)
+  test('mount ' + name, python, args: ['-B', files('revive_remote.py')] + cases, env: fs_environment,
+    depends: [walrusfs, walrus_tool], suite: 'asan', timeout: 180)
 endforeach
 test('mount metrics_pages unit', executable('test_metrics_pages', 'test_metrics_pages.c', include_directories: test_includes,
   dependencies: [fs_dep, cmocka]), suite: 'unit', timeout: 120)
