@@ -183,3 +183,9 @@ bool layout_wants(const struct layout_shard *shard, uint64_t node)
     }
     return false;
 }
+
+void layout_give_up_copies(struct layout_shard *place)
+{
+    /* A shard that never took names has nothing to restore, and is simply placed again. */
+    *place = (struct layout_shard){.takes_names = place->takes_names, .awaits_restore = place->takes_names};
+}

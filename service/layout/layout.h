@@ -62,4 +62,7 @@ const struct layout_node *layout_find_node(const struct layout *layout, uint64_t
 
 bool layout_wants(const struct layout_shard *shard, uint64_t node);
 
+/* For a shard of which no copy is left. It becomes `missing`, and waits for a restore or for an empty log. */
+void layout_give_up_copies(struct layout_shard *place);
+
 #endif

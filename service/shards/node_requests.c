@@ -244,7 +244,7 @@ static enum walrus_code give_up_shards(struct layout *layout, void *context, str
             others += place->wanted[i] != request->numbers[0] && layout_find_node(layout, place->wanted[i]) != NULL;
         if (others > 0 || !layout_wants(place, request->numbers[0]))
             continue;
-        *place = (struct layout_shard){.takes_names = place->takes_names, .awaits_restore = place->takes_names};
+        layout_give_up_copies(place);
         has_changed = true;
     }
     /* At once, so that the next removal does not count this node. */
