@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
 # Logs written by released versions (fixtures/) pass check, open with the same contents, and accept appends.
+# Their backups are restored first.
 # WALRUS: the command.
 set -euo pipefail
 
@@ -10,12 +11,16 @@ for archive in "$here"/fixtures/*.tar.gz; do
     name=$(basename "$archive" .tar.gz)
     rm -rf log
     tar -xzf "$archive"
+    if [[ $name == *-backup ]]; then
+        walrus -D backup backup --verify log >/dev/null
+        rm -r backup
+    fi
     walrus -D log check >check.txt || fail "$name: check fails: $(cat check.txt)"
     "$here/fixtures/describe.sh" "$WALRUS" log >found.txt
     # These logs have the default retention, which versions before 0.2.2 showed as "consumed".
     sed 's/"retention":"consumed"/"retention":"default"/' "${archive%.tar.gz}.txt" >expected.txt
     # write_log.c asks for "consumed", which only 0.2.0 did not store.
-    case $name in 0.2.1-closed | 0.2.1-killed) cp "${archive%.tar.gz}.txt" expected.txt ;; esac
+    case $name in 0.2.1-closed | 0.2.1-killed | 0.2.2-*) cp "${archive%.tar.gz}.txt" expected.txt ;; esac
     same "$name: contents (< expected, > found)" expected.txt found.txt
     echo appended | walrus -D log produce jobs
     same "$name: append" <(echo appended) <(walrus -D log tail -n 1 jobs)

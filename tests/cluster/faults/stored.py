@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Starts the clusters in ../fixtures, which released versions wrote. With --write VERSION, adds a fixture."""
+"""Starts the clusters in ../fixtures, which released versions wrote. With --write VERSION, adds fixtures."""
 import hashlib
 import json
 import os
@@ -9,11 +9,14 @@ import sys
 import unittest
 
 from nodes import Cluster, can_unshare, expect, run, wait_until
+from sharded import await_balanced, convert, name_on_each_shard, places
 
 FIXTURES = pathlib.Path(__file__).resolve().parent.parent / "fixtures"
+LOG_FIXTURES = FIXTURES.parents[1] / "format" / "fixtures"
 # The deleted topic must stay restorable for as long as the fixture is in use.
 FLAGS = ["--election-timeout", "400ms", "--write-timeout", "60s", "--claim-timeout", "1h", "-o", "undo=36500d"]
 GROUPS = ("default", "audit", "workers")
+METADATA = ("key", "headers", "producer_time_ns", "null")
 
 
 def prepare(cluster):
@@ -26,10 +29,38 @@ def prepare(cluster):
     return cluster.nodes
 
 
+def open_kafka_ports(nodes):
+    for node in nodes:
+        node.flags += ["--kafka-port", 9000 + node.id]
+
+
+def kafka_state(node, action):
+    run(*node.enter, sys.executable, "-B", LOG_FIXTURES / "kafka_state.py", action, 9000 + node.id)
+
+
+def is_backup(archive):
+    return archive.name.endswith("-backup.tar.zst")
+
+
+def description_of(archive):
+    return archive.with_name(archive.name.replace(".tar.zst", ".json"))
+
+
 def unpack(cluster, archive):
-    nodes = prepare(cluster)
+    """Starts the nodes of a fixture, or a new cluster from a backup. The caller may have prepared the nodes."""
+    nodes = cluster.nodes or prepare(cluster)
     run("tar", "--zstd", "--no-same-owner", "-xf", archive, "-C", cluster.root)
+    backup = cluster.root / "backup"
+    if (backup / "backup.json").exists():
+        for node, shards in zip(nodes, ("0,2", "1", "3")):
+            run(node.program, "cluster", "restore", backup, "--shards", shards, "--verify", "-D", node.data)
+    elif is_backup(archive):
+        run(nodes[0].program, "-D", backup, "backup", "--verify", nodes[0].data)
     cluster.start_all()
+    if "-shards" in archive.name:
+        await_balanced(cluster)
+    elif is_backup(archive):
+        cluster.await_voters()
     return nodes
 
 
@@ -38,14 +69,20 @@ def rows(node, fields, *words):
 
 
 def digest(records):
-    entries = [[row["sequence"], row["offset"], row["time_ns"], row.get("data", row.get("base64"))]
+    entries = [[row["sequence"], row["offset"], row["time_ns"], row.get("data", row.get("base64")),
+                *(row[name] for name in METADATA if name in row)]
                for row in map(json.loads, records.read_text().splitlines())]
     return hashlib.sha256(json.dumps(entries).encode()).hexdigest()
 
 
+def partitions_of(topic):
+    return [f"{topic['topic']}/{index}" for index in range(topic.get("partitions") or 0)] or [topic["topic"]]
+
+
 def look(node):
     """What a node shows without changing anything."""
-    names = sorted(row["topic"] for row in rows(node, "topic", "topic", "ls", "--json"))
+    listed = [json.loads(line) for line in node.walrus("topic", "ls", "--json").splitlines()]
+    names = sorted(name for topic in listed for name in partitions_of(topic))
     client = pathlib.Path(shutil.which(node.program)).parent / "client" / "walrus-cli"
     segments = json.loads(run(*node.enter, client, "--addr", f"127.0.0.1:{node.port}", "state", "shop/orders"))
     del segments["leader_node"], segments["segment_leaders"][str(segments["current_segment"])]
@@ -53,8 +90,9 @@ def look(node):
                   "created_ns", "topic", "info", "--json", *names)
     for topic in topics:  # 0.2.1 had one name for both
         topic["retention"] = topic["retention"].replace("default", "consumed")
-    return {
-        "cluster": node.status()["cluster"],
+    status = node.status()
+    return ({"places": places(status)} if "shards" in status else {}) | {
+        "cluster": status["cluster"],
         "topics": topics,
         "entries": {name: digest(node.mount / ".records" / name) for name in names},
         "groups": sorted(rows(node, "group id consistency", "group", "ls", "--json"), key=str),
@@ -64,12 +102,15 @@ def look(node):
     }
 
 
-def describe(nodes):
+def describe(cluster, archive):
     """Consumes entries and restores a topic."""
+    nodes = unpack(cluster, archive)
     for node in nodes:  # the first change of each node gives back what its previous run held
         node.walrus("topic", "config", "empty", "retention=all")
     views = [look(node) for node in nodes]
     expect(all(view == views[0] for view in views), f"the nodes differ: {views}")
+    if is_backup(archive):  # a restore makes a new cluster
+        del views[0]["cluster"]
     nodes[1].walrus("topic", "restore", "deleted", "--as", "restored")
     return views[0] | {
         "restored": (nodes[2].mount / "restored").read_text().split(),
@@ -81,17 +122,37 @@ def lines(prefix, count):
     return "".join(f"{prefix}-{number}\n" for number in range(count))
 
 
-def fill(cluster):
+def applied_indexes(node):
+    """What each Raft group had applied, by the number of its folder."""
+    status = node.status()
+    return {shard["id"]: max(member["applied_index"] for member in shard["nodes"])
+            for shard in status.get("shards", [status | {"id": 1}])}
+
+
+def image_indexes(cluster, shard):
+    return [int.from_bytes((node.data / f".shard-{shard}" / "image").read_bytes()[16:24], "little")
+            for node in cluster.nodes]
+
+
+def fill(cluster, has_shards):
     one, two, three = prepare(cluster)
+    open_kafka_ports(cluster.nodes)
     for node in cluster.nodes:
         node.start()
     cluster.await_voters()
-    one.walrus("topic", "create", "jobs", "empty", "trimmed", "--retention", "all")
+    one.walrus("topic", "create", "jobs", "empty", "trimmed", "shop/orders", "--retention", "all")
     for group in GROUPS[1:]:
         two.walrus("group", "create", group)
     one.walrus("produce", "jobs", input=lines("job", 12))
     for node in cluster.nodes:
         node.walrus("produce", "shop/orders", input=lines(f"order-{node.id}", 11))
+    if has_shards:
+        convert(cluster, 3)
+        for name in name_on_each_shard(two, "spread").values():
+            three.walrus("produce", name, input=lines(name, 3))
+    one.walrus("topic", "create", "keyed", "--partitions", 4, "--retention", "all")
+    two.walrus("produce", "keyed", "--key-separator", ":", "--header", "source=fixture", "--producer-time",
+               "@1700000000", "--empty-as-null", input=lines("key", 12).replace("\n", ":value\n") + "key-0:\n")
     two.walrus("topic", "create", "binary", "--framing", "write")
     (two.mount / "binary").open("ab", buffering=0).write(bytes(range(256)))
     three.walrus("produce", "trimmed", input=lines("old", 9))
@@ -103,32 +164,35 @@ def fill(cluster):
     for holder in holders:
         os.read(holder, 100)
     os.write(holders[1], b"ack\n")  # out of order: the entries before and after it are still held
-    applied = one.own_status()["applied_index"]
-
-    def image_index(node):
-        return int.from_bytes((node.data / ".shard-1" / "image").read_bytes()[16:24], "little")
-    wait_until(lambda: all(image_index(node) >= applied for node in cluster.nodes), "every node stores an image")
+    applied = applied_indexes(one)
+    wait_until(lambda: all(min(image_indexes(cluster, shard)) >= index for shard, index in applied.items()),
+               "every node stores an image")
     # Only the Raft log has the rest.
+    kafka_state(two, "write")
     (three.mount / ".batch").write_text("jobs\tlate-job\nshop/orders\tlate-order\nlate\tentry\nCOMMIT\n")
     two.walrus("consume", "-g", "audit", "-n", 5, "jobs")
+    one.walrus("backup", cluster.root / "backup")
     os.write(holders[2], b"ack\n")
-    applied = three.own_status()["applied_index"]
+    applied = applied_indexes(three)
     for node in cluster.nodes:
         node.kill()
-    expect(all(image_index(node) < applied for node in cluster.nodes), "an image came too early; try again")
+    expect(max(image_indexes(cluster, 1)) < applied[1], "an image came too early; try again")
 
 
-def write(version):
-    archive = FIXTURES / f"{version}.tar.zst"
-    expect(not archive.exists(), f"{archive} exists")
+def write(name, has_shards):
+    archives = FIXTURES / f"{name}.tar.zst", FIXTURES / f"{name}-backup.tar.zst"
+    expect(not any(archive.exists() for archive in archives), f"the fixture {name} exists")
     with Cluster(*FLAGS, WALRUS_MAX_SEGMENT_ENTRIES="10") as cluster:
-        fill(cluster)
-        run("tar", "--sparse", "--exclude=control.sock", "--owner=0", "--group=0", "-I", "zstd -19", "-cf", archive,
-            "-C", cluster.root, *(node.data.relative_to(cluster.root) for node in cluster.nodes))
-    with Cluster(*FLAGS) as cluster:
-        description = describe(unpack(cluster, archive))
-    text = ",\n".join(f" {json.dumps(name)}: {json.dumps(value)}" for name, value in description.items())
-    (FIXTURES / f"{version}.json").write_text(f"{{\n{text}\n}}\n")
+        fill(cluster, has_shards)
+        for archive, folders in zip(archives, ([node.data.relative_to(cluster.root) for node in cluster.nodes],
+                                               ["backup"])):
+            run("tar", "--sparse", "--exclude=control.sock", "--owner=0", "--group=0", "-I", "zstd -19", "-cf", archive,
+                "-C", cluster.root, *folders)
+    for archive in archives:
+        with Cluster(*FLAGS) as cluster:
+            description = describe(cluster, archive)
+        text = ",\n".join(f" {json.dumps(part)}: {json.dumps(value)}" for part, value in description.items())
+        description_of(archive).write_text(f"{{\n{text}\n}}\n")
 
 
 class Stored(unittest.TestCase):
@@ -139,13 +203,15 @@ class Stored(unittest.TestCase):
         self.assertTrue(archives)
         for archive in archives:
             with self.subTest(archive.name), Cluster(*FLAGS) as cluster:
-                nodes = unpack(cluster, archive)
-                expected = json.loads((FIXTURES / archive.name.replace(".tar.zst", ".json")).read_text())
-                self.assertEqual(describe(nodes), expected)
-                for node in nodes:
+                self.assertEqual(describe(cluster, archive), json.loads(description_of(archive).read_text()))
+                cluster.nodes[0].walrus("backup", "--verify", cluster.root / "verified")
+                for node in cluster.nodes:
                     node.stop()
-                    self.assertNotIn("damage", node.messages())
-                    self.assertRegex(node.walrus("check"), "^clean")
+                    # An unpacked directory is a copy, and its node says so.
+                    self.assertEqual([line for line in node.messages().splitlines()
+                                      if "damage" in line and "is a copy" not in line], [])
+                    if "-shards" not in archive.name:
+                        self.assertRegex(node.walrus("check"), "^clean")
 
     def test_delays_wait_for_the_upgrade(self):
         changes = (("group", "config", "audit", "--backoff", "1h"), ("topic", "config", "jobs", "unfinished=drop"))
@@ -164,8 +230,16 @@ class Stored(unittest.TestCase):
             self.assertIn("group.default.delayed 1", (node.mount / ".stat" / "jobs").read_text())
 
 
-if __name__ == "__main__":
+def require_namespaces():
     if not (os.access("/dev/fuse", os.W_OK) and can_unshare("--net") and all(map(shutil.which, ("zstd", "ip")))):
         print("skipped: needs /dev/fuse, a network namespace, ip and zstd")
         sys.exit(77)
-    write(sys.argv[2]) if sys.argv[1:2] == ["--write"] else unittest.main(warnings="ignore")
+
+
+if __name__ == "__main__":
+    require_namespaces()
+    if sys.argv[1:2] == ["--write"]:
+        write(sys.argv[2], has_shards=False)
+        write(f"{sys.argv[2]}-shards", has_shards=True)
+    else:
+        unittest.main(warnings="ignore")
