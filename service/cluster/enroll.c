@@ -82,7 +82,8 @@ static enum walrus_code found(struct shard *shard, struct walrus_error *error)
     struct image *image = NULL;
     uint64_t segment_entries = config->segment_entries != 0 ? config->segment_entries : SEGMENT_ENTRIES_DEFAULT;
     shard->machine.fence.floor = config->order.is_placed && shard->id != 0;
-    enum walrus_code code = machine_found(&shard->machine, &rules, segment_entries, error);
+    uint64_t level = config->level != 0 ? config->level : LEVEL_NEWEST;
+    enum walrus_code code = machine_found(&shard->machine, &rules, segment_entries, level, error);
     if (code == WALRUS_OK)
         code = check_undamaged(shard, error);
     if (code == WALRUS_OK)

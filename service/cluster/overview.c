@@ -223,7 +223,9 @@ static enum walrus_code on_digest(const struct walrus_slice *argument, struct se
 
 /* ---- the upgrade ---- */
 
-static enum walrus_code check_level(struct shard *shard, const struct roster_member *member, struct walrus_error *error)
+/* Lowers the goal to what the member supports. */
+static enum walrus_code check_level(struct shard *shard, const struct roster_member *member,
+                                    struct level_change *change, struct walrus_error *error)
 {
     struct report report;
     struct walrus_error own;
@@ -231,34 +233,56 @@ static enum walrus_code check_level(struct shard *shard, const struct roster_mem
         return service_fail(error, WALRUS_E_WOULD_BLOCK, EAGAIN,
                             "cannot upgrade: node %" PRIu64 " does not answer (%s); start it or remove it", member->id,
                             own.message);
-    if (report.level < LEVEL_NEWEST)
+    if (report.level <= change->before)
         return service_fail(error, WALRUS_E_WOULD_BLOCK, EAGAIN,
                             "cannot upgrade: node %" PRIu64 " supports only level %" PRIu64
                             "; restart it with the new version first",
                             member->id, report.level);
+    if (report.level < change->after)
+        change->after = report.level;
     return WALRUS_OK;
+}
+
+enum walrus_code overview_commit_level(struct shard *shard, uint64_t level, struct walrus_error *error)
+{
+    uint8_t body[8];
+    wire_store64(body, level);
+    return replica_command(shard->service, COMMAND_LEVEL, body, sizeof body, error);
+}
+
+enum walrus_code overview_upgrade(struct shard *shard, uint64_t wanted, struct level_change *change,
+                                  struct walrus_error *error)
+{
+    struct roster roster;
+    /* After the barrier, this node knows every member. */
+    enum walrus_code code = replica_command(shard->service, COMMAND_BARRIER, NULL, 0, error);
+    change->before = change->after = shard->machine.level;
+    /* Behind its fence, the first shard may have only some of the nodes. */
+    if (code == WALRUS_OK && shard->machine.fence.floor != 0)
+        return service_fail(
+            error, WALRUS_E_WOULD_BLOCK, EAGAIN,
+            "the cluster has shards, but this node has not joined their directory yet; use another node");
+    if (code != WALRUS_OK || change->before >= wanted)
+        return code;
+    change->after = wanted;
+    list_members(shard, &roster);
+    for (unsigned i = 0; code == WALRUS_OK && i < roster.count; i++)
+        code = check_level(shard, &roster.members[i], change, error);
+    return code == WALRUS_OK ? overview_commit_level(shard, change->after, error) : code;
+}
+
+json_t *overview_level_change(const struct level_change *change)
+{
+    return json_pack("{s:I, s:I}", "previous_level", (json_int_t)change->before, "level", (json_int_t)change->after);
 }
 
 static enum walrus_code on_upgrade(const struct walrus_slice *argument, struct service_reply *reply, void *context,
                                    struct walrus_error *error)
 {
-    struct shard *shard = context;
-    struct roster roster;
-    uint8_t body[8];
+    struct level_change change;
     (void)argument;
-    /* After the barrier, this node knows every member. */
-    enum walrus_code code = replica_command(shard->service, COMMAND_BARRIER, NULL, 0, error);
-    uint64_t before = shard->machine.level;
-    list_members(shard, &roster);
-    for (unsigned i = 0; code == WALRUS_OK && before < LEVEL_NEWEST && i < roster.count; i++)
-        code = check_level(shard, &roster.members[i], error);
-    wire_store64(body, LEVEL_NEWEST);
-    if (code == WALRUS_OK && before < LEVEL_NEWEST)
-        code = replica_command(shard->service, COMMAND_LEVEL, body, sizeof body, error);
-    if (code != WALRUS_OK)
-        return code;
-    return reply_with(json_pack("{s:I, s:i}", "previous_level", (json_int_t)before, "level", LEVEL_NEWEST), reply,
-                      error);
+    enum walrus_code code = overview_upgrade(context, LEVEL_NEWEST, &change, error);
+    return code == WALRUS_OK ? reply_with(overview_level_change(&change), reply, error) : code;
 }
 
 enum walrus_code overview_offer(struct shard *shard, struct walrus_error *error)

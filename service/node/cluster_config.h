@@ -53,6 +53,7 @@ struct cluster_config {
     /* If the node belongs to the cluster with this id, it leaves and founds a new one with its data. 0: never. */
     uint64_t recover_from;
     uint64_t segment_entries; /* counts only when the cluster is founded; 0: the default */
+    uint64_t level;           /* likewise; 0: the newest */
     uint64_t election_timeout_ms;
     uint64_t write_timeout_ms;
     uint64_t claim_timeout_ms; /* the entries of a silent node's consumers are given back after this */

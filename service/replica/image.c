@@ -80,10 +80,10 @@ static enum walrus_code nothing_to_load(void *context, struct walrus_error *erro
 }
 
 enum walrus_code machine_found(struct machine *machine, const struct replica_rules *rules, uint64_t segment_entries,
-                               struct walrus_error *error)
+                               uint64_t level, struct walrus_error *error)
 {
     machine->rules = *rules;
-    machine->level = LEVEL_NEWEST;
+    machine->level = level;
     machine->segments = (struct segments){.size = segment_entries, .founder = outbox_origin(machine->outbox)->node};
     return replica_load(machine->service, (struct walrus_slice){0}, rules, nothing_to_load, NULL, error);
 }

@@ -33,7 +33,7 @@ void image_release(struct image *image);
 
 /* Gives a new cluster's machine its log, which may exist already. */
 enum walrus_code machine_found(struct machine *machine, const struct replica_rules *rules, uint64_t segment_entries,
-                               struct walrus_error *error);
+                               uint64_t level, struct walrus_error *error);
 
 /* Captures the present state, which is that at `index`. The entries are durable after walrus_sync(). */
 enum walrus_code machine_save(struct machine *machine, uint64_t index, struct image **image,

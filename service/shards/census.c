@@ -17,8 +17,11 @@ static json_t *describe_replica(struct shard *shard)
     struct walrus_log_info info = {0};
     json_t *status = status_describe(shard, 0);
     bool might_wait = service_thread_may_wait(false);
-    if (shard->is_loaded)
+    if (shard->is_loaded) {
         (void)service_log_info(shard->service, &info, NULL);
+        (void)json_object_set_new(json_object_get(status, "peer"), "group_level",
+                                  json_integer((json_int_t)shard->machine.level));
+    }
     (void)service_thread_may_wait(might_wait);
     (void)json_object_update_new(status, json_pack("{s:I, s:I, s:I, s:I}", "shard", (json_int_t)shard->id, "group",
                                                    (json_int_t)shard->cluster_id, "bytes", (json_int_t)info.block_bytes,
@@ -66,6 +69,13 @@ static void read_node(const json_t *answer, uint64_t directory_id, struct node_f
     (void)snprintf(facts->client_address, sizeof facts->client_address, "%s", address);
 }
 
+/* A node of level 2 does not report it, but no shard is below that level. */
+static uint64_t group_level_of(const json_t *replica)
+{
+    uint64_t level = number_of(json_object_get(replica, "peer"), "group_level");
+    return level > LEVEL_DIGESTS ? level : LEVEL_DIGESTS;
+}
+
 static void read_shard(struct census *census, uint64_t id, uint64_t group_id)
 {
     struct shard_facts *facts = &census->facts.shards[id];
@@ -78,6 +88,8 @@ static void read_shard(struct census *census, uint64_t id, uint64_t group_id)
         if (replica == NULL)
             continue;
         status_read(replica, &report, &roster);
+        if (report.answers && group_level_of(replica) > census->levels[id])
+            census->levels[id] = group_level_of(replica);
         bool is_better = report.is_leader ? facts->leader == 0 || report.term > best_term
                                           : facts->leader == 0 && roster.index >= best_index;
         if (!report.answers || !is_better)

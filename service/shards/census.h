@@ -11,6 +11,7 @@ struct census {
     struct roster roster;         /* of the directory, by id */
     json_t *answers[MEMBERS_MAX]; /* of each; NULL if there was none */
     struct facts facts;
+    uint64_t levels[SHARDS_MAX + 1]; /* the highest that a copy of each shard has applied; 0 if none answers */
 };
 
 /* This node's answer: its zone and disk, and in "replicas" the status of each replica with its "shard". */

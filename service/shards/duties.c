@@ -8,6 +8,7 @@
 #include "service/node/monitor.h"
 #include "service/node/status.h"
 #include "service/shards/janitor.h"
+#include "service/shards/levels.h"
 
 #define SETTINGS_PAUSE_MS 500
 #define ELECTIONS_PER_SEARCH 3
@@ -184,6 +185,8 @@ bool duties_perform(struct cluster_node *node, struct shard *shard, const struct
         tend_members(node, shard, &view, place);
     if (leads && node->is_ready)
         courier_send(node, shard, &duties->courier);
+    if (leads && levels_align(node->directory, shard, &error) != WALRUS_OK)
+        shard_complain(shard, "the shard and the directory still differ in their level: %s", error.message);
     if (leads && !outbox_is_stalled(node->directory->outbox))
         code = node->is_ready ? follow_directory(node, shard, place, duties, &error)
                               : complete_conversion(node, shard, duties, &error);

@@ -13,6 +13,7 @@ if have_cluster
     'janitor_settings.c',
     'letter_courier.c',
     'letters.c',
+    'levels.c',
     'manager.c',
     'node_calls.c',
     'node_requests.c',

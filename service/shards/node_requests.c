@@ -9,6 +9,7 @@
 #include "service/report/json_value.h"
 #include "service/shards/census.h"
 #include "service/shards/conversion.h"
+#include "service/shards/levels.h"
 #include "service/shards/node_calls.h"
 #include "service/layout/placement.h"
 #include "service/shards/shards_status.h"
@@ -297,6 +298,11 @@ static enum walrus_code answer_transfer(struct request *request)
     return code;
 }
 
+static enum walrus_code answer_upgrade(struct request *request)
+{
+    return request->node->is_marked ? levels_upgrade(request->node, &request->reply, request->error) : pass_on(request);
+}
+
 /* ---- the offers ---- */
 
 static const struct request_type {
@@ -306,7 +312,7 @@ static const struct request_type {
     {CLUSTER_STATUS_REQUEST, answer_status},
     {CLUSTER_SCRUB_REQUEST, answer_scrub},
     {CLUSTER_DIGEST_REQUEST, answer_digest},
-    {CLUSTER_UPGRADE_REQUEST, pass_on},
+    {CLUSTER_UPGRADE_REQUEST, answer_upgrade},
     {CLUSTER_MOVE_REQUEST, pass_on},
     {CLUSTER_REMOVE_REQUEST, answer_remove},
     {CLUSTER_TRANSFER_REQUEST, answer_transfer},

@@ -99,6 +99,7 @@ void node_configure_replica(struct cluster_node *node, uint64_t id, char log_dir
 
 void node_copy_rules(struct shard *model, struct cluster_config *config)
 {
+    config->level = model->machine.level;
     points_use_log(model->service->points);
     config->log.consistency = model->machine.rules.consistency;
     config->log.batch_entries_max = model->machine.rules.batch_entries_max;

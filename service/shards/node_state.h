@@ -95,7 +95,7 @@ int neighbors_find(const struct neighbors *neighbors, uint64_t id);
 void node_configure_replica(struct cluster_node *node, uint64_t id, char log_dir[PATH_MAX],
                             struct cluster_config *config);
 
-/* Gives a new shard the settings of `model` that must be the same on every node. */
+/* Gives a new shard the level of `model`, and its settings that must be the same on every node. */
 void node_copy_rules(struct shard *model, struct cluster_config *config);
 
 #endif

@@ -134,6 +134,7 @@ static json_t *describe_shard(const struct census *census, const struct layout *
                               judge(layout, place, facts, sound), "bytes",
                               (json_int_t)(facts->voter_count > 0 ? facts->bytes : place->bytes), "topics", topics,
                               "sound_copies", (int)sound, "nodes", copies);
+    (void)json_object_set_new(shard, "level", id_or_null(census->levels[id]));
     if (shard != NULL && facts->leader == 0)
         (void)json_object_set_new(shard, "recover_node", overview_best_survivor(copies));
     return shard;

@@ -40,7 +40,7 @@ static void start(const char *directory)
     (void)service_thread_may_wait(false);
     MUST(outbox != NULL && replica_create(&config, &service, &error) == WALRUS_OK);
     machine_init(&machine, service, outbox);
-    MUST(machine_found(&machine, &rules, 2, &error) == WALRUS_OK);
+    MUST(machine_found(&machine, &rules, 2, LEVEL_NEWEST, &error) == WALRUS_OK);
     MUST(walrus_topic_open(service->log, "t", WALRUS_CREATE, NULL, &topic, &error) == WALRUS_OK);
     for (size_t i = 0; i < 3; i++)
         MUST(walrus_append(topic, "entry", i, 0, NULL, &error) == WALRUS_OK);

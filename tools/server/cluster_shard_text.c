@@ -222,6 +222,24 @@ static void advise_on_duties(const json_t *status)
 }
 
 /* After a recovery of the directory, a shard may still have its majority on nodes that have not joined again. */
+void advise_on_level(const json_t *status)
+{
+    const json_t *nodes = json_object_get(status, "nodes");
+    bool can_upgrade = number_of(status, "level") > 0;
+    for (size_t i = 0; i < json_array_size(nodes); i++)
+        can_upgrade = can_upgrade && number_of(json_array_get(nodes, i), "level") > number_of(status, "level");
+    if (can_upgrade)
+        out_printf(&std_out, "\nEvery node supports a level above %lld. Run 'walrus cluster upgrade' to use it.\n",
+                   number_of(status, "level"));
+    const json_t *shards = json_object_get(status, "shards");
+    for (size_t i = 0; i < json_array_size(shards); i++) {
+        const json_t *shard = json_array_get(shards, i);
+        if (number_of(shard, "level") != 0 && number_of(shard, "level") < number_of(status, "level"))
+            out_printf(&std_out, "\nShard %lld is still at level %lld. It goes to level %lld when it has a majority.\n",
+                       number_of(shard, "id"), number_of(shard, "level"), number_of(status, "level"));
+    }
+}
+
 static void advise_on_shard(const json_t *status, const json_t *shard)
 {
     long long id = number_of(shard, "id");
@@ -246,6 +264,7 @@ static void print_advice(const json_t *status)
     const json_t *shards = json_object_get(status, "shards");
     if (flag_of(status, "converting"))
         out_printf(&std_out, "\nThe conversion to shards is under way. New top-level names wait for its end.\n");
+    advise_on_level(status);
     advise_on_silent_nodes(status);
     advise_on_duties(status);
     if (number_of(status, "recover_node") != 0)

@@ -7,4 +7,7 @@
 /* Prints the nodes, the topics, the shards, and advice on what needs attention. */
 void print_sharded_status(const json_t *status);
 
+/* Says whether an upgrade is possible or unfinished. This also suits a cluster without shards. */
+void advise_on_level(const json_t *status);
+
 #endif

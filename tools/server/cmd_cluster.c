@@ -37,13 +37,7 @@ static void print_node(const json_t *node)
 
 static void print_advice(const json_t *status)
 {
-    const json_t *nodes = json_object_get(status, "nodes");
-    bool can_upgrade = number_of(status, "level") > 0;
-    for (size_t i = 0; i < json_array_size(nodes); i++)
-        can_upgrade = can_upgrade && number_of(json_array_get(nodes, i), "level") > number_of(status, "level");
-    if (can_upgrade)
-        out_printf(&std_out, "\nEvery node supports a level above %lld. Run 'walrus cluster upgrade' to use it.\n",
-                   number_of(status, "level"));
+    advise_on_level(status);
     if (number_of(status, "recover_node") != 0)
         out_printf(&std_out,
                    "\nIf a majority is lost for good, restart node %lld with --recover %s.\n"
@@ -234,6 +228,10 @@ static int run_upgrade(struct cli *cli, int argc, char **argv)
         out_printf(&std_out, "the cluster is %s at level %lld\n",
                    number_of(levels, "previous_level") < number_of(levels, "level") ? "now" : "already",
                    number_of(levels, "level"));
+    const json_t *behind = json_object_get(levels, "shards_behind");
+    for (size_t i = 0; !cli->json && i < json_array_size(behind); i++)
+        out_printf(&std_out, "shard %lld is not there yet, and follows by itself when it has a majority\n",
+                   (long long)json_integer_value(json_array_get(behind, i)));
     json_decref(levels);
     return status;
 }
@@ -241,10 +239,11 @@ static int run_upgrade(struct cli *cli, int argc, char **argv)
 const struct command cmd_cluster_upgrade = {
     .name = "cluster upgrade",
     .summary = "turn on the features that all nodes support",
-    .doc = "Raises the feature level of the cluster to the newest that this version supports. Run it after every node "
-           "was restarted with the new version. It fails while a node is older or does not answer. The level cannot "
+    .doc = "Raises the feature level of the cluster to the newest that all nodes support. Run it after every node "
+           "was restarted with the new version. It fails while a node supports no higher level or does not answer. "
+           "Shards follow by themselves, and the command waits for those that have a leader. The level cannot "
            "be lowered, so older versions cannot run in the cluster afterwards.\v"
-           "--json: one object: previous_level, level.",
+           "--json: one object: previous_level, level. With shards also shards_behind.",
     .run = run_upgrade,
 };
 

@@ -1,24 +1,25 @@
-"""The programs of the last release whose clusters have no levels, built from the git history.
+"""The programs of the released versions with a cluster, built from the git history.
 
-WALRUS_TEST_RELEASED may name a finished build directory of that commit. Otherwise the build is kept below
-WALRUS_TEST_BUILD, or the current directory.
+WALRUS_TEST_RELEASED may name a finished build directory of 0.2.1, and WALRUS_TEST_RELEASED_0_2_2 one of 0.2.2.
+Otherwise the build is kept below WALRUS_TEST_BUILD, or the current directory.
 """
 import fcntl
 import os
 import pathlib
 import subprocess
+import unittest
 
-COMMIT = "be0dd80"
+RELEASES = {"0.2.1": ("be0dd80", "WALRUS_TEST_RELEASED"), "0.2.2": ("047bfb3a", "WALRUS_TEST_RELEASED_0_2_2")}
 SOURCE = pathlib.Path(__file__).resolve().parents[3]
 TARGETS = ("fs/walrusfs", "tools/walrus", "tools/client/walrus-cli")
 OPTIONS = ("-Doptimization=0", "-Ddebug=false", "-Dwerror=false", "-Dtests=false", "-Dexamples=false",
            "-Dman=disabled", "-Dtop=disabled", "-Dcluster=enabled")
 
 
-def build(folder):
+def build(commit, folder):
     """Returns False if the history lacks the commit."""
     try:
-        archive = subprocess.run(["git", "-C", SOURCE, "archive", COMMIT], capture_output=True, check=True).stdout
+        archive = subprocess.run(["git", "-C", SOURCE, "archive", commit], capture_output=True, check=True).stdout
     except (OSError, subprocess.CalledProcessError):
         return False
     subprocess.run(["tar", "-x", "-C", folder], input=archive, check=True)
@@ -28,15 +29,23 @@ def build(folder):
     return True
 
 
-def released_walrus():
+def released_walrus(version="0.2.1"):
     """The path of the released `walrus`, or None."""
-    if ready := os.environ.get("WALRUS_TEST_RELEASED"):
+    commit, variable = RELEASES[version]
+    if ready := os.environ.get(variable):
         return os.path.join(ready, "tools", "walrus")
-    folder = pathlib.Path(os.environ.get("WALRUS_TEST_BUILD", ".")).resolve() / f"released-{COMMIT}"
+    folder = pathlib.Path(os.environ.get("WALRUS_TEST_BUILD", ".")).resolve() / f"released-{commit}"
     folder.mkdir(exist_ok=True)
     with open(folder / "lock", "w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
-        if not (folder / "complete").exists() and not build(folder):
+        if not (folder / "complete").exists() and not build(commit, folder):
             return None
         (folder / "complete").touch()
     return str(folder / "build" / "tools" / "walrus")
+
+
+def require_release(version):
+    """Like released_walrus(), but skips the test if there is none."""
+    if not (program := released_walrus(version)):
+        raise unittest.SkipTest(f"needs the git history, or {RELEASES[version][1]}")
+    return program

@@ -22,15 +22,16 @@ def url_of(*ports):
 class RemoteMount:
     """Its messages are in a file log-*, where the cluster looks for the reports of sanitizers."""
 
-    def __init__(self, cluster, url, *options, name="remote", credential_file=None, enter=()):
+    def __init__(self, cluster, url, *options, name="remote", credential_file=None, enter=(), program=WALRUS):
         self.mount, self.log = cluster.root / f"mnt-{name}", cluster.root / f"log-{name}"
         self.mount.mkdir()
-        command = [*enter, WALRUS, "-D", url, "--credential", credential_file or credential(cluster), "mount", "-f",
+        command = [*enter, program, "-D", url, "--credential", credential_file or credential(cluster), "mount", "-f",
                    self.mount, *(f"-o{option}" for option in options)]
-        path = os.path.join(os.path.dirname(WALRUS), "..", "fs") + os.pathsep + os.environ["PATH"]  # for walrusfs
+        path = os.path.join(os.path.dirname(program), "..", "fs") + os.pathsep + os.environ["PATH"]  # for walrusfs
+        environment = os.environ | ({"PATH": path} if os.sep in program else {})
         with open(self.log, "a") as log:
             self.process = subprocess.Popen([str(word) for word in command], stderr=log, stdin=subprocess.DEVNULL,
-                                            env=os.environ | {"PATH": path if os.sep in WALRUS else os.environ["PATH"]})
+                                            env=environment)
         cluster.callback(self.kill)
         wait_until(lambda: self.process.poll() is not None or "serving" in self.messages(), "the remote mount serves")
         expect(self.process.poll() is None, f"the remote mount did not start: {self.messages()}")

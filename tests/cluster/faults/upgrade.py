@@ -58,7 +58,7 @@ class Upgrade(unittest.TestCase):
             self.assertEqual(three.status()["level"], 1)
             three.walrus("cluster", "upgrade")
             settle(cluster)
-            self.assertEqual([node.status()["level"] for node in cluster.nodes], [2] * 3)
+            self.assertEqual([node.status()["level"] for node in cluster.nodes], [3] * 3)
             one.walrus("cluster", "upgrade")
             self.catch_up(one, leader=three)
             # Entries from before the upgrade heal, too.

@@ -496,7 +496,7 @@ static void found_cluster(void)
     const struct replica_rules rules = {{WALRUS_AT_LEAST_ONCE, 5}, WALRUS_BATCH_ENTRIES_MAX};
     struct node *founder = &simulation.nodes[0];
     create_service(founder);
-    OK(machine_found(&founder->machine, &rules, SEGMENT_ENTRIES, &error));
+    OK(machine_found(&founder->machine, &rules, SEGMENT_ENTRIES, LEVEL_NEWEST, &error));
     for (const char *name = "ab"; *name != '\0'; name++) {
         struct walrus_topic *topic = NULL;
         OK(walrus_topic_open(founder->service->log, (char[]){*name, '\0'}, WALRUS_CREATE, NULL, &topic, &error));
