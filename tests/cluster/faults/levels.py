@@ -4,7 +4,8 @@ import json
 import shutil
 import unittest
 
-from nodes import WALRUS, Cluster, numbered, run_tests
+import stored
+from nodes import WALRUS, Cluster, can_unshare, numbered, run_tests
 from released import require_release
 from sharded import (FLAGS, await_balanced, await_sound, await_status, convert, holders, insist, name_on_each_shard,
                      node_of, shard_in, shards_on)
@@ -94,6 +95,17 @@ class Levels(unittest.TestCase):
                 (node.disk / "earlier").rename(node.data / ".shard-0")
             cluster.start_all()
             await_status(nodes[0], lambda now: levels_in(now) == [3] * 3, "the directory is at level 3 again")
+
+    @unittest.skipUnless(can_unshare("--net"), "needs a network namespace")
+    def test_level_2_needs_no_node_of_this_version(self):
+        with Cluster(*stored.FLAGS) as cluster:
+            stored.prepare(cluster)[2].program = self.old
+            one, _, old = stored.unpack(cluster, stored.FIXTURES / "0.2.1.tar.zst")
+            cluster.await_voters()
+            self.assertIn("Run 'walrus cluster upgrade'", one.walrus("cluster", "status"))
+            self.assertEqual(upgrade(one), {"previous_level": 1, "level": 2})
+            one.walrus("produce", "--entry-key", "key", "keyed", input="value\n")
+            self.assertEqual(old.walrus("cat", "-f", "%k %s", "keyed"), "key value")
 
 
 if __name__ == "__main__":

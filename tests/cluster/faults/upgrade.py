@@ -1,12 +1,17 @@
 #!/usr/bin/env python3
-"""Upgrades a cluster of 0.2.1 node by node while clients run."""
-import sys
+"""Upgrades clusters of 0.2.1 and 0.2.2 node by node while clients run."""
+import concurrent.futures
+import itertools
+import threading
 import unittest
 
 from damage import await_healed, await_sound, damage_text
 from load import Load
-from nodes import WALRUS, Client, Cluster, faketime_library, numbered, run_tests, wait_until
-from released import released_walrus
+from nodes import WALRUS, Client, Cluster, Node, faketime_library, numbered, run_tests, wait_until
+from released import require_release
+from remote_mount import RemoteMount, url_of
+from shard_load import ShardLoad
+from sharded import await_balanced, convert, insist, read_when_possible
 from verdict import judge, settle
 
 FLAGS = ["--election-timeout", "400ms", "--write-timeout", "60s", "--raft-log-bytes", "128K", "-o", "undo=0"]
@@ -20,7 +25,140 @@ def replace(node, program):
     settle(node.cluster)
 
 
-class Upgrade(unittest.TestCase):
+class OpenFiles:
+    """Files on a remote mount that stay open during an upgrade. No call on them may fail."""
+
+    def __init__(self, cluster, remote, folder):
+        self.cluster, self.topic, self.lines = cluster, f"{folder}/open", []
+        for topic in self.topic, f"{folder}/held":
+            cluster.nodes[0].walrus("topic", "create", "--retention", "all", topic)
+        cluster.nodes[0].walrus("produce", f"{folder}/held", input="first\nsecond\n")
+        self.writer = cluster.enter_context(open(remote.mount / self.topic, "ab", buffering=0))
+        self.reader = cluster.enter_context(open(remote.mount / self.topic, "rb", buffering=0))
+        self.queue = cluster.enter_context(open(remote.mount / ".work" / folder / "held", "r+b", buffering=0))
+        self.job = self.queue.read(100)
+        self.stop = threading.Event()
+        self.writing = concurrent.futures.ThreadPoolExecutor().submit(self.write)
+        cluster.callback(remote.kill)  # after a failure, this ends a call that waits
+        cluster.callback(self.stop.set)
+
+    def write(self):
+        for number in itertools.count():
+            self.writer.write(line := f"{number}\n".encode())
+            self.lines.append(line)
+            if self.stop.wait(0.02):
+                return
+
+    def await_progress(self):
+        count = len(self.lines)
+        wait_until(lambda: len(self.lines) > count or self.writing.done(), f"the open {self.topic} takes a write")
+
+    def check(self, test):
+        self.await_progress()
+        self.stop.set()
+        self.writing.result()
+        test.assertEqual(self.reader.readall(), b"".join(self.lines))
+        for node in self.cluster.nodes:
+            wait_until(lambda: read_when_possible(node.mount / self.topic) == b"".join(self.lines),
+                       f"node {node.id} has each line of {self.topic} once")
+        self.queue.write(b"ack\n")
+        test.assertEqual([self.job, self.queue.read(100)], [b"first\n", b"second\n"])
+        for file in self.writer, self.reader, self.queue:
+            file.close()
+
+
+class From022(unittest.TestCase):
+    """The remote mount runs 0.2.2 from the beginning to the end."""
+
+    def setUp(self):
+        self.old = require_release("0.2.2")
+
+    def found(self, cluster, count):
+        cluster.flags += ["--cluster-key", cluster.key()]
+        nodes = cluster.found(count)
+        return RemoteMount(cluster, url_of(*(node.port for node in nodes)), program=self.old)
+
+    def assert_stays_out(self, node):
+        """After a kill, only the Raft log may have the new level, and the node exits when it gets there."""
+        node.program = self.old
+        node.launch()
+        wait_until(lambda: not node.is_running(), "the old version exits")
+        self.assertNotEqual(node.process.returncode, 0)
+        self.assertIn("needs a newer version of walrus", node.messages_of_this_run())
+        node.kill()
+        node.program = WALRUS
+
+    def upgrade(self, cluster, files, await_writes):
+        def restart(node, program, halt):
+            halt(node)
+            node.program = program
+            node.start()
+            await_writes()
+            for each in files:
+                each.await_progress()
+
+        def restart_far_behind(node, program):
+            """All its peers run the other version, and it must copy from them."""
+            def miss_the_raft_log(_):
+                node.stop()
+                for each, _ in itertools.product(files, range(6)):
+                    insist(peer, "produce", each.topic.replace("open", "bulk"), input=("z" * 30_000 + "\n") * 10)
+            peer = next(other for other in cluster.nodes if other is not node)
+            restart(node, program, miss_the_raft_log)
+            wait_until(lambda: "too far behind" in node.messages_of_this_run(), f"node {node.id} copies from a peer")
+
+        first, *others, last = cluster.nodes
+        restart_far_behind(first, WALRUS)
+        first.lead()
+        for node in others:
+            restart(node, WALRUS, Node.kill)
+        restart_far_behind(last, self.old)
+        self.assertIn(f"node {last.id} supports only level 2", first.attempt("cluster", "upgrade").stderr)
+        restart(last, WALRUS, Node.stop)
+        for node, halt in (first, Node.stop), (last, Node.kill):  # going back works until the level changes
+            restart(node, self.old, halt)
+            node.lead()
+            insist(node, "cluster", "verify")
+            restart(node, WALRUS, Node.stop)
+        self.assertEqual(first.status()["level"], 2)
+        self.assertEqual(insist(last, "cluster", "upgrade"), "the cluster is now at level 3\n")
+        for node, halt in (last, Node.kill), (first, Node.stop):
+            halt(node)
+            self.assert_stays_out(node)
+            restart(node, WALRUS, Node.kill)
+        self.assert_stays_out(cluster.prepare(9))
+        self.assertEqual([(status["level"], len(status["nodes"])) for status in map(Node.status, cluster.nodes)],
+                         [(3, len(cluster.nodes))] * len(cluster.nodes))
+        for each in files:
+            each.check(self)
+
+    def test_without_shards(self):
+        with Cluster(*FLAGS, program=self.old, WALRUS_MAX_SEGMENT_ENTRIES=str(SEGMENT_ENTRIES)) as cluster:
+            remote = self.found(cluster, 3)
+            cluster.nodes[0].walrus("topic", "create", "probe")
+            load = Load(cluster)
+            load.add(remote, never_fails=True)
+            self.upgrade(cluster, [OpenFiles(cluster, remote, "app")], lambda: settle(cluster))
+            events = load.finish()
+            remote.stop()
+            print(judge(cluster, events, SEGMENT_ENTRIES))
+
+    def test_with_shards(self):
+        with Cluster(*FLAGS, program=self.old) as cluster:
+            remote = self.found(cluster, 4)
+            convert(cluster, 3)
+            load = ShardLoad(cluster)
+            load.spread()
+            load.start()
+            self.upgrade(cluster, [OpenFiles(cluster, remote, folder) for folder in load.folders], load.settle)
+            self.assertEqual([shard["level"] for shard in await_balanced(cluster)["shards"]], [3] * 3)
+            print(load.judge())
+
+
+class From021(unittest.TestCase):
+    def setUp(self):
+        self.old = require_release("0.2.1")
+
     def catch_up(self, node, leader):
         """The node misses more than the Raft log holds, so it must copy from a peer."""
         node.stop()
@@ -38,7 +176,7 @@ class Upgrade(unittest.TestCase):
         self.assertEqual(node.status()["level"], 1)
 
     def test_node_by_node_under_load(self):
-        with Cluster(*FLAGS, program=OLD, WALRUS_MAX_SEGMENT_ENTRIES=str(SEGMENT_ENTRIES)) as cluster:
+        with Cluster(*FLAGS, program=self.old, WALRUS_MAX_SEGMENT_ENTRIES=str(SEGMENT_ENTRIES)) as cluster:
             one, two, three = cluster.add(1, 2, 3)
             one.walrus("topic", "create", "probe")
             one.walrus("produce", "early", input=numbered("early", 20))
@@ -48,7 +186,7 @@ class Upgrade(unittest.TestCase):
             replace(one, WALRUS)
             self.catch_up(three, leader=two)
             self.assert_refused(one, three)
-            replace(one, OLD)  # going back works until the level changes
+            replace(one, self.old)  # going back works until the level changes
             replace(one, WALRUS)
             three.stop()
             self.assert_refused(two, three)
@@ -69,7 +207,7 @@ class Upgrade(unittest.TestCase):
             self.assertEqual((two.mount / "early").read_text(), numbered("early", 20))
             one.walrus("cluster", "verify")
             two.stop()
-            two.program = OLD
+            two.program = self.old
             self.assertIn("newer version", two.refusal())
             two.program = WALRUS
             two.start()
@@ -78,7 +216,7 @@ class Upgrade(unittest.TestCase):
 
     @unittest.skipUnless(faketime_library(), "needs faketime")
     def test_jobs_time_out_again_in_a_cluster_whose_time_is_ahead(self):
-        with Cluster(*FLAGS, program=OLD) as cluster:
+        with Cluster(*FLAGS, program=self.old) as cluster:
             founder = cluster.prepare(1)
             founder.set_clock(400 * 86_400)
             founder.start()
@@ -98,7 +236,4 @@ class Upgrade(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    if not (OLD := released_walrus()):
-        print("skipped: needs the git history, or WALRUS_TEST_RELEASED")
-        sys.exit(77)
     run_tests()

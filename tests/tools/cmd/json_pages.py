@@ -137,6 +137,7 @@ def run_cluster(runner):
         runner.run("cluster balance", "--wait", "-D", "cluster")
         runner.run("cluster status", "cluster")
         runner.run("cluster verify", "-D", "cluster")
+        runner.run("cluster upgrade", "-D", "cluster")
         runner.run("backup", "sharded", "-D", "cluster/data1")
         runner.run("cluster restore", "sharded", "--shards", "0,2", "-D", "restored-node")
         for node in (2, 3):
