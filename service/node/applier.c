@@ -34,9 +34,12 @@ static void apply(struct applier *applier, const struct task *task)
     struct machine *machine = &shard->machine;
     struct walrus_error error;
     uint64_t now_ms = monotonic_ms();
+    uint64_t level = machine->level;
     applier->healer.applying_index = task->index;
     enum walrus_code code = machine_apply(machine, task->index, task->bytes, task->size, now_ms, &error);
     heal_after_apply(&applier->healer, code, &error);
+    if (machine->level > level) /* only an image keeps an older version from starting */
+        saver_owe(&applier->healer.saver, task->index);
     shard->applied_ms = now_ms;
     shard_set_quiet(shard, false);
     /* A seal that is replayed after a restart, or that an earlier leader made, is no reason to rotate. */

@@ -96,6 +96,36 @@ class Levels(unittest.TestCase):
             cluster.start_all()
             await_status(nodes[0], lambda now: levels_in(now) == [3] * 3, "the directory is at level 3 again")
 
+    def test_a_restored_shard_starts_at_the_level_of_the_directory(self):
+        with Cluster(*FLAGS, program=self.old) as cluster:
+            self.found_at_level_2(cluster, 3, "--copies", 1)
+            lost = node_of(cluster, *holders(await_balanced(cluster), 2))
+            name = name_on_each_shard(lost, "kept")[2]
+            lost.walrus("produce", name, input="entry\n")
+            lost.walrus("backup", cluster.root / "backup")
+            lost.kill()
+            cluster.nodes.remove(lost)
+            host, other = cluster.nodes
+            insist(host, "cluster", "remove", "--force", lost.id)
+            await_status(host, lambda now: shard_in(now, 2)["health"] == "missing", "shard 2 is missing")
+            host.stop()
+            shutil.copytree(cluster.root / "backup" / "shard-2", host.data / ".shard-2" / "log")
+            host.start()
+            self.assertEqual(insist(other, "cat", name), "entry\n")
+            self.assertEqual(shard_in(host.status(), 2)["level"], 2)
+
+    def test_the_old_version_refuses_a_node_without_its_peers(self):
+        """It cannot apply its Raft log alone, so it must find the level in the image."""
+        with Cluster(*FLAGS, program=self.old) as cluster:
+            node = cluster.found()[0]
+            switch(cluster, WALRUS)
+            upgrade(node)
+            node.walrus("topic", "create", "later")
+            for each in cluster.nodes:
+                each.stop()
+            node.program = self.old
+            self.assertIn("needs a newer version of walrus", node.refusal())
+
     @unittest.skipUnless(can_unshare("--net"), "needs a network namespace")
     def test_level_2_needs_no_node_of_this_version(self):
         with Cluster(*stored.FLAGS) as cluster:

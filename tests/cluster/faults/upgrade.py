@@ -79,7 +79,7 @@ class From022(unittest.TestCase):
         return RemoteMount(cluster, url_of(*(node.port for node in nodes)), program=self.old)
 
     def assert_stays_out(self, node):
-        """After a kill, only the Raft log may have the new level, and the node exits when it gets there."""
+        """If only the Raft log has the new level, the node starts, and exits when it gets there."""
         node.program = self.old
         node.launch()
         wait_until(lambda: not node.is_running(), "the old version exits")
