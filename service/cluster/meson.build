@@ -12,6 +12,8 @@ if have_cluster
     'raft_files.c',
     'raft_hooks.c',
     'raft_loop.c',
+    'raft_members.c',
+    'raft_receive.c',
     'raft_start.c',
     'raft_transport.c',
     'scrub.c',

@@ -1,18 +1,16 @@
 #include "service/cluster/raft_hooks.h"
 
 #include <errno.h>
-#include <inttypes.h>
 #include <stdio.h>
 
 #include "service/node/clocks.h"
 #include "service/node/health.h"
 #include "service/cluster/raft_check.h"
 #include "service/cluster/raft_files.h"
+#include "service/cluster/raft_receive.h"
 #include "service/cluster/votes.h"
 #include "service/base/clock.h"
-#include "service/base/say.h"
 
-#define TICKET_BYTES 16
 #define TRAILING_SPARE 16U
 /* The space of freed entries returns with the next snapshot, so a quiet node takes one, too. */
 #define SNAPSHOT_INTERVAL_MS 10000
@@ -21,6 +19,17 @@
 static struct raft_node *node_of(const struct raft_io *io)
 {
     return ((struct raft *)io->data)->data;
+}
+
+/* Guard: libraft goes on after a failed write, although its memory is then ahead of its files. Returns `status`. */
+static int stop_on_error(struct raft_node *node, int status)
+{
+    struct walrus_error error;
+    if (status != 0 && !node->shard->stopping) {
+        (void)service_fail(&error, WALRUS_E_IO, EIO, "cannot write the Raft log: %s", raft_strerror(status));
+        shard_fail(node->shard, &error);
+    }
+    return status;
 }
 
 /* ---- the state machine ---- */
@@ -81,6 +90,8 @@ static int on_snapshot_finalize(struct raft_fsm *fsm, struct raft_buffer *buffer
     raft_free(*buffers);
     *buffers = NULL;
     *count = 0;
+    raft_configuration_close(&node->own_snapshot.snapshot.configuration);
+    raft_configuration_init(&node->own_snapshot.snapshot.configuration);
     node->own_snapshot.taking = false;
     node->snapshot_log_bytes = node->own_snapshot.bytes_before;
     node->snapshot_ms = monotonic_ms();
@@ -113,12 +124,19 @@ static int put_snapshot(struct raft_io *io, unsigned trailing, struct raft_io_sn
         node->last_term = snapshot->term;
         node->append_index = snapshot->index + 1;
         node->shard->last_change_index = snapshot->index;
+        (void)stop_on_error(node, raft_members_restore(&node->members, snapshot));
         return node->unguarded.snapshot_put(io, trailing, request, snapshot, stored);
     }
+    /* Guard: the members that libraft has chosen can be those of an earlier or a later index. */
+    own->snapshot = *snapshot;
+    raft_configuration_init(&own->snapshot.configuration);
+    int status = raft_members_at(&node->members, snapshot->index, &own->snapshot.configuration,
+                                 &own->snapshot.configuration_index);
+    if (status != 0)
+        return status;
     wire_store64(snapshot->bufs[0].base, snapshot->index);
     wire_store64((uint8_t *)snapshot->bufs[0].base + 8, snapshot->term);
     own->request = request;
-    own->snapshot = snapshot;
     own->stored = stored;
     own->trailing = trailing;
     applier_save(node->shard->applier, snapshot->index);
@@ -128,10 +146,10 @@ static int put_snapshot(struct raft_io *io, unsigned trailing, struct raft_io_sn
 static void pass_own_snapshot(struct raft_node *node)
 {
     struct own_snapshot *own = &node->own_snapshot;
-    if (own->request == NULL || node->shard->stored_index < own->snapshot->index)
+    if (own->request == NULL || node->shard->stored_index < own->snapshot.index)
         return;
-    node->snapshot_index = own->snapshot->index;
-    if (node->unguarded.snapshot_put(&node->io, own->trailing, own->request, own->snapshot, own->stored) == 0)
+    node->snapshot_index = own->snapshot.index;
+    if (node->unguarded.snapshot_put(&node->io, own->trailing, own->request, &own->snapshot, own->stored) == 0)
         own->request = NULL;
 }
 
@@ -147,139 +165,7 @@ bool raft_hooks_congested(struct raft_node *node)
            node->log_bytes - node->snapshot_log_bytes > 2 * log_budget(node) + 4 * CHUNK_BYTES_MAX;
 }
 
-/* ---- received messages ---- */
-
-static void drop_install(struct raft_message *message)
-{
-    raft_configuration_close(&message->install_snapshot.conf);
-    raft_free(message->install_snapshot.data.base);
-}
-
-/* The applier fetches the state, and raft_hooks_work() then passes the message on. */
-static void begin_catch_up(struct raft_node *node, const struct raft_message *message)
-{
-    struct catch_up *state = &node->catch_up;
-    struct shard *shard = node->shard;
-    say(SAY_INFO, "this node is too far behind for the Raft log of node %llu; copying what it lacks",
-        message->server_id);
-    (void)snprintf(state->address, sizeof state->address, "%s", message->server_address);
-    state->message = *message;
-    state->message.server_address = state->address;
-    state->running = true;
-    pthread_mutex_lock(&shard->mutex);
-    shard->trouble.offered_index = message->install_snapshot.last_index;
-    shard->needs_care = true;
-    pthread_mutex_unlock(&shard->mutex);
-}
-
-/* The leader sends a snapshot again if it gets no answer, so dropping one is safe. */
-static void receive_install(struct raft_node *node, struct raft_message *message, bool may_fetch)
-{
-    const struct raft_install_snapshot *install = &message->install_snapshot;
-    const uint8_t *ticket = install->data.base;
-    /* Guard: libraft can send a snapshot with the term of an older one. */
-    bool matches = install->data.len == TICKET_BYTES && wire_load64(ticket) == install->last_index &&
-                   wire_load64(ticket + 8) == install->last_term;
-    /* Guard: a snapshot that arrives while libraft stores its own crashes it. */
-    bool busy = node->own_snapshot.taking || node->raft.snapshot.installing || node->catch_up.running;
-    bool has_state =
-        install->last_index <= node->shard->stored_index || install->last_index <= raft_last_applied(&node->raft);
-    if (matches && !busy && has_state)
-        node->receive(&node->io, message);
-    else if (matches && !busy && may_fetch)
-        begin_catch_up(node, message);
-    else
-        drop_install(message);
-}
-
-static void drop_entries(struct raft_append_entries *append)
-{
-    if (append->n_entries > 0) {
-        raft_free(append->entries[0].batch);
-        raft_free(append->entries);
-    }
-    append->entries = NULL;
-    append->n_entries = 0;
-}
-
-/*
- * Guard: libraft notes a change of members under the index of the message's first entry. It would then never see the
- * change committed, and store the earlier members in its snapshots. The leader sends the rest of the message again.
- */
-static void cut_before_change(struct raft_append_entries *append)
-{
-    for (unsigned i = 1; i < append->n_entries; i++) {
-        if (append->entries[i].type == RAFT_CHANGE)
-            append->n_entries = i;
-    }
-}
-
-static void receive_entries(struct raft_node *node, struct raft_message *message)
-{
-    struct raft_append_entries *append = &message->append_entries;
-    node->led_term = append->term > node->led_term ? append->term : node->led_term;
-    if (append->n_entries > 0 && raft_hooks_congested(node)) {
-        drop_entries(append);
-        /* Treat the message as a heartbeat. Reply only now and then, because each reply makes the leader resend. */
-        if (monotonic_ms() < node->throttled_ms + node->raft.heartbeat_timeout)
-            return;
-        node->throttled_ms = monotonic_ms();
-    }
-    cut_before_change(append);
-    /* Guard: libraft lets a follower's commit index move backwards. */
-    raft_index commit = raft_commit_index(&node->raft);
-    if (append->prev_log_index + append->n_entries < commit && append->leader_commit > commit)
-        append->leader_commit = commit;
-    node->receive(&node->io, message);
-}
-
-/*
- * Guard: libraft never sends an entry again that a follower has acknowledged, but a new leader does. So this leader
- * hands over (leader.c). If that fails, a result with a higher term makes it step down. The rejection of an older
- * message proves nothing, because a snapshot may have replaced the entries that it named.
- */
-static void receive_result(struct raft_node *node, struct raft_message *message)
-{
-    struct raft_append_entries_result *result = &message->append_entries_result;
-    struct leadership *leadership = &node->leadership;
-    raft_index match = 0;
-    if (result->rejected > 0 && result->term == leadership->term && raft_state(&node->raft) == RAFT_LEADER &&
-        raft_match_index(&node->raft, message->server_id, &match) == 0 && result->last_log_index < match &&
-        result->rejected >= match) {
-        if (leadership->forgetful == 0) {
-            say(SAY_WARN, "node %llu has lost Raft entries; another leader will send them again", message->server_id);
-            leadership->forgetful = message->server_id;
-            leadership->step_down_ms = monotonic_ms() + 2 * (uint64_t)node->raft.election_timeout;
-        }
-        result->term += monotonic_ms() >= leadership->step_down_ms;
-    } else if (result->rejected == 0 && message->server_id == leadership->forgetful &&
-               raft_match_index(&node->raft, message->server_id, &match) == 0 && result->last_log_index > match) {
-        leadership->forgetful = 0;
-    }
-    node->receive(&node->io, message);
-}
-
-/*
- * Guard: a node that has not received its promotion refuses its vote, which the candidate may need to send it. A
- * candidate asks only its voters, so the node answers as one. A vote changes no configuration.
- */
-static void receive_vote_request(struct raft_node *node, struct raft_message *message)
-{
-    const struct raft_configuration *members = &node->raft.configuration;
-    struct raft_server *self = NULL;
-    for (unsigned i = 0; i < members->n; i++) {
-        if (members->servers[i].id == node->raft.id && members->servers[i].role != RAFT_VOTER &&
-            raft_state(&node->raft) == RAFT_FOLLOWER)
-            self = &members->servers[i];
-    }
-    const struct raft_server *servers = members->servers;
-    int role = self != NULL ? self->role : RAFT_VOTER;
-    if (self != NULL)
-        self->role = RAFT_VOTER;
-    node->receive(&node->io, message);
-    if (self != NULL && members->servers == servers)
-        self->role = role;
-}
+/* ---- messages ---- */
 
 static void on_receive(struct raft_io *io, struct raft_message *message)
 {
@@ -288,21 +174,10 @@ static void on_receive(struct raft_io *io, struct raft_message *message)
         if (node->silences[i].id == message->server_id)
             node->silences[i].ms = 0;
     }
-    if (!votes_admit(node, message)) {
-        if (message->type == RAFT_INSTALL_SNAPSHOT)
-            drop_install(message);
-        else if (message->type == RAFT_APPEND_ENTRIES)
-            drop_entries(&message->append_entries);
-    } else if (message->type == RAFT_APPEND_ENTRIES_RESULT)
-        receive_result(node, message);
-    else if (message->type == RAFT_INSTALL_SNAPSHOT)
-        receive_install(node, message, !node->shard->stopping);
-    else if (message->type == RAFT_APPEND_ENTRIES)
-        receive_entries(node, message);
-    else if (message->type == RAFT_REQUEST_VOTE)
-        receive_vote_request(node, message);
+    if (!node->shard->failed && votes_admit(node, message))
+        raft_receive(node, message, raft_hooks_congested(node));
     else
-        node->receive(io, message);
+        raft_receive_drop(message);
 }
 
 static void on_tick(struct raft_io *io)
@@ -317,6 +192,9 @@ static int start_io(struct raft_io *io, unsigned tick_ms, raft_io_tick_cb tick, 
     struct raft_node *node = node_of(io);
     node->receive = receive;
     node->tick = tick;
+    int status = raft_members_correct(&node->members, &node->raft);
+    if (status != 0)
+        return status;
     return node->unguarded.start(io, tick_ms, on_tick, on_receive);
 }
 
@@ -325,6 +203,12 @@ static int send_message(struct raft_io *io, struct raft_io_send *request, const 
 {
     struct raft_node *node = node_of(io);
     votes_testify(node);
+    if (node->answers_old_term && message->type == RAFT_APPEND_ENTRIES_RESULT) {
+        /* Guard: libraft has not set the index, and the receiver may lead again by now. So tell it only the term. */
+        struct raft_append_entries_result *result = &((struct raft_message *)message)->append_entries_result;
+        result->rejected = 0;
+        result->last_log_index = 0;
+    }
     return node->unguarded.send(io, request, message, sent);
 }
 
@@ -334,7 +218,13 @@ static int set_term(struct raft_io *io, raft_term term)
 {
     struct raft_node *node = node_of(io);
     node->shard->term = term;
-    return node->unguarded.set_term(io, term);
+    return stop_on_error(node, node->unguarded.set_term(io, term));
+}
+
+static int set_vote(struct raft_io *io, raft_id vote)
+{
+    struct raft_node *node = node_of(io);
+    return stop_on_error(node, node->unguarded.set_vote(io, vote));
 }
 
 static void note_entries(struct raft_node *node, const struct raft_entry entries[], size_t count)
@@ -366,26 +256,66 @@ static int truncate_log(struct raft_io *io, raft_index index)
     if (node->shard->last_change_index >= index)
         node->shard->last_change_index = index - 1;
     node->append_index = index;
-    return node->unguarded.truncate(io, index);
+    raft_members_truncate(&node->members, index);
+    return stop_on_error(node, node->unguarded.truncate(io, index));
 }
 
 static int append_entries(struct raft_io *io, struct raft_io_append *request, const struct raft_entry entries[],
                           unsigned count, raft_io_append_cb appended)
 {
     struct raft_node *node = node_of(io);
-    struct walrus_error error;
+    int status = raft_members_append(&node->members, node->append_index, entries, count);
+    if (status == 0)
+        status = raft_members_correct(&node->members, &node->raft);
     note_entries(node, entries, count);
-    int status = node->unguarded.append(io, request, entries, count, appended);
-    if (status != 0 && !node->shard->stopping) {
-        (void)service_fail(&error, WALRUS_E_IO, EIO, "cannot write the Raft log: %s", raft_strerror(status));
-        shard_fail(node->shard, &error);
+    if (status == 0)
+        status = node->unguarded.append(io, request, entries, count, appended);
+    return stop_on_error(node, status);
+}
+
+static void free_loaded(struct raft_snapshot *snapshot, struct raft_entry entries[], size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        if (i + 1 == count || entries[i].batch != entries[i + 1].batch)
+            raft_free(entries[i].batch);
     }
-    return status;
+    if (entries != NULL)
+        raft_free(entries);
+    if (snapshot == NULL)
+        return;
+    raft_configuration_close(&snapshot->configuration);
+    raft_free(snapshot->bufs[0].base);
+    raft_free(snapshot->bufs);
+    raft_free(snapshot);
+}
+
+/* Whether the entries are those that the snapshot should have replaced: they end before it, or contradict it. */
+static bool is_replaced(const struct raft_snapshot *snapshot, raft_index start_index, const struct raft_entry entries[],
+                        size_t count)
+{
+    if (snapshot == NULL || (count > 0 && snapshot->index < start_index))
+        return false;
+    return start_index + count <= snapshot->index || count == 0 ||
+           entries[snapshot->index - start_index].term != snapshot->term;
+}
+
+/* Guard: libraft ignores an invalid change of members at its start, and runs with a part of its log. */
+static int load_members(struct raft_node *node, const struct raft_snapshot *snapshot, raft_index start_index,
+                        const struct raft_entry entries[], size_t count)
+{
+    int status = snapshot != NULL ? raft_members_restore(&node->members, snapshot) : 0;
+    if (status == 0)
+        status = raft_members_append(&node->members, start_index, entries, count);
+    if (status != RAFT_MALFORMED)
+        return status;
+    (void)snprintf(node->io.errmsg, sizeof node->io.errmsg, "a change of members is invalid");
+    return RAFT_CORRUPT;
 }
 
 /*
- * Guard: a crash between storing an installed snapshot and deleting the old log fails the next load. The load after it
- * works but leaves the old segments, and a later crash would then number the entries wrongly.
+ * Guard: a crash between storing an installed snapshot and deleting the old log can fail the next load. The load after
+ * it works but leaves the old segments. A later crash would then number the entries wrongly, and a log that reaches
+ * beyond the snapshot would be taken for its continuation.
  */
 static int load(struct raft_io *io, raft_term *term, raft_id *vote, struct raft_snapshot **snapshot,
                 raft_index *start_index, struct raft_entry *entries[], size_t *count)
@@ -394,10 +324,19 @@ static int load(struct raft_io *io, raft_term *term, raft_id *vote, struct raft_
     int status = node->unguarded.load(io, term, vote, snapshot, start_index, entries, count);
     if (status == RAFT_CORRUPT && strstr(io->errmsg, "behind last snapshot") != NULL)
         status = node->unguarded.load(io, term, vote, snapshot, start_index, entries, count);
-    if (status == 0 && *snapshot != NULL && *count == 0 && raft_files_remove_from(node->shard->files.raft_path, 0) != 0)
-        status = RAFT_IOERR;
+    if (status == 0 && is_replaced(*snapshot, *start_index, *entries, *count)) {
+        free_loaded(*snapshot, *entries, *count);
+        if (raft_files_remove_from(node->shard->files.raft_path, 0) != 0)
+            return RAFT_IOERR;
+        status = node->unguarded.load(io, term, vote, snapshot, start_index, entries, count);
+    }
     if (status != 0)
         return status;
+    status = load_members(node, *snapshot, *start_index, *entries, *count);
+    if (status != 0) {
+        free_loaded(*snapshot, *entries, *count);
+        return status;
+    }
     node->shard->term = *term;
     node->last_term = *snapshot != NULL ? (*snapshot)->term : 0;
     node->append_index = *start_index;
@@ -413,6 +352,7 @@ void raft_hooks_install(struct raft_node *node)
     node->io.start = start_io;
     node->io.send = send_message;
     node->io.set_term = set_term;
+    node->io.set_vote = set_vote;
     node->io.load = load;
     node->io.truncate = truncate_log;
     node->io.append = append_entries;
@@ -458,23 +398,12 @@ static bool serve_scrub(struct raft_node *node)
     return scrub->renews_raft_files != 0 || scrub->drops_raft_until != 0;
 }
 
-static bool catch_up_has_ended(struct raft_node *node)
-{
-    pthread_mutex_lock(&node->shard->mutex);
-    bool ended = node->shard->trouble.offered_index == 0;
-    pthread_mutex_unlock(&node->shard->mutex);
-    return ended;
-}
-
 void raft_hooks_work(struct raft_node *node, uint64_t now_ms)
 {
     uint64_t unsaved_bytes = node->log_bytes - node->snapshot_log_bytes;
     bool is_short = node->shard->space.own_room_bytes < node->shard->space.reserve_bytes;
     pass_own_snapshot(node);
-    if (node->catch_up.running && catch_up_has_ended(node)) {
-        node->catch_up.running = false;
-        receive_install(node, &node->catch_up.message, false);
-    }
+    raft_receive_work(node);
     if (node->own_snapshot.taking || node->raft.snapshot.installing)
         return;
     if (serve_scrub(node) || (unsaved_bytes > 0 && (unsaved_bytes >= log_budget(node) ||
@@ -494,5 +423,6 @@ void raft_hooks_cancel(struct raft_node *node)
 void raft_hooks_finish(struct raft_node *node)
 {
     if (node->catch_up.running)
-        drop_install(&node->catch_up.message);
+        raft_receive_drop(&node->catch_up.message);
+    raft_members_free(&node->members);
 }

@@ -1,5 +1,5 @@
 /*
- * raft_hooks.h - connects libraft to the state machine, and guards against six defects of libraft 0.22.1.
+ * raft_hooks.h - connects libraft to the node, and guards against the defects in docs/internals/libraft.md.
  *
  * A Raft snapshot here is only a ticket with its index and term. It promises that the node's stored image includes that
  * index. So a ticket is stored only after such an image, whether the node has saved it or fetched it from the leader.

@@ -3,11 +3,14 @@
 #define WALRUS_CLUSTER_RAFT_NODE_H
 
 #include "service/node/applier.h"
+#include "service/cluster/raft_members.h"
 #include "service/cluster/raft_transport.h"
 #include "service/node/witness.h"
 
 /* A snapshot is taken after so many entries at the latest, and no more are kept behind one. */
 #define RAFT_ENTRIES_MAX 65536U
+/* The content of a Raft snapshot: its index and its term. */
+#define TICKET_BYTES 16
 
 struct peer_silence {
     uint64_t id;
@@ -17,10 +20,10 @@ struct peer_silence {
 /* The snapshot of this node that libraft is waiting for. */
 struct own_snapshot {
     bool taking;
-    uint64_t bytes_before; /* log_bytes when it began */
+    uint64_t bytes_before;         /* log_bytes when it began */
+    struct raft_snapshot snapshot; /* libraft's, but with the members of raft_members.h */
     /* The request, until the image is durable and it is passed on. */
     struct raft_io_snapshot_put *request;
-    const struct raft_snapshot *snapshot;
     raft_io_snapshot_put_cb stored;
     unsigned trailing;
 };
@@ -88,7 +91,9 @@ struct raft_node {
     uint64_t applied_term;
     uint64_t applied_leader;
     uint64_t throttled_ms;
-    uint64_t led_term; /* of the last message from a leader */
+    uint64_t led_term;     /* of the last message from a leader */
+    bool answers_old_term; /* libraft is handling entries of an earlier term */
+    struct raft_members members;
     struct own_snapshot own_snapshot;
     struct catch_up catch_up;
     struct leadership leadership;
