@@ -1,4 +1,6 @@
 test('cluster raft files', executable('test_raft_files', 'test_raft_files.c', dependencies: [service_dep, cmocka]), suite: 'unit')
+test('cluster raft guards', executable('test_raft_guards', 'test_raft_guards.c', 'scripted_node.c',
+  link_args: ['-Wl,--wrap=applier_save', '-Wl,--wrap=applier_backlog_bytes'], dependencies: [service_dep, cmocka]), suite: 'unit')
 
 subdir('faults')
 subdir('mount')

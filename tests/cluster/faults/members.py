@@ -1,0 +1,68 @@
+#!/usr/bin/env python3
+"""Changes of members that overlap on a follower, and a leader that is lost between them."""
+import json
+import signal
+import subprocess
+import unittest
+
+from nodes import Client, Cluster, run_tests, wait_until
+
+# The first leader keeps its office for so long without a majority. The nodes that replace it are quick.
+SLOW = ["--election-timeout", "10s"]
+QUICK = ["--election-timeout", "400ms"]
+
+
+def voters(node):
+    """As the node itself counts them. None until it answers."""
+    done = node.attempt("cluster", "status", "--json")
+    return [member["id"] for member in json.loads(done.stdout)["nodes"] if member["voter"]] if done.stdout else None
+
+
+def last_index(node):
+    return json.loads(Client(node).ask("METRICS"))["last_log_index"]
+
+
+class Overlap(unittest.TestCase):
+    def test_a_follower_that_drops_a_change_keeps_the_one_before(self):
+        with Cluster("--write-timeout", "5s") as cluster:
+            for number in range(1, 6):
+                cluster.nodes.append(cluster.prepare(number))
+                cluster.nodes[-1].start(*SLOW)
+            cluster.await_voters()
+            leader, follower, *others = cluster.nodes
+            leader.walrus("produce", "t", input="before\n")
+
+            # After its restart, the follower does not know that the last promotion is committed. It learns that from
+            # the message that also brings the removal of node 5, which no other node gets.
+            for node in others:
+                node.stop()
+            wait_until(lambda: last_index(follower) == last_index(leader), "the follower has every entry")
+            follower.stop()
+            removal = subprocess.Popen([leader.program, "-D", leader.data, "cluster", "remove", "5"],
+                                       stderr=subprocess.DEVNULL)
+            cluster.callback(removal.wait)
+            cluster.callback(removal.kill)
+            wait_until(lambda: voters(leader) == [1, 2, 3, 4], "the leader has begun the removal")
+            follower.launch(*SLOW)
+            wait_until(lambda: voters(follower) == [1, 2, 3, 4], "the follower has the removal")
+            leader.kill()
+
+            follower.process.send_signal(signal.SIGSTOP)
+            for node in others:
+                node.launch(*QUICK)
+            for node in others:
+                node.await_mount()
+            wait_until(lambda: Client(others[0]).ask("PUT t after") == "OK", "the others have a leader")
+            follower.process.send_signal(signal.SIGCONT)
+            follower.await_mount()
+            wait_until(lambda: "after" in follower.attempt("cat", "t").stdout, "the follower has caught up")
+            self.assertEqual(voters(follower), [1, 2, 3, 4, 5])
+
+            leader.start(*QUICK)
+            wait_until(lambda: "after" in leader.attempt("cat", "t").stdout, "the lost leader has caught up")
+            for node in cluster.nodes:
+                self.assertEqual(voters(node), [1, 2, 3, 4, 5])
+
+
+if __name__ == "__main__":
+    run_tests()

@@ -1,0 +1,507 @@
+/* Real libraft gets scripted messages through the guards. docs/internals/libraft.md names the defect of each test. */
+#include <fcntl.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include <cmocka.h>
+
+#include "service/base/clock.h"
+#include "service/cluster/leader.h"
+#include "service/cluster/raft_files.h"
+#include "tests/cluster/scripted_node.h"
+
+#define APPEND(...) script_append((struct script_entries){__VA_ARGS__})
+#define assert_members(text) assert_string_equal(script_members(&raft->configuration), text)
+
+static struct raft *const raft = &script.node.raft;
+
+/* Entry 1 lists the members, and is committed. */
+static void begin(const char *members)
+{
+    assert_int_equal(script_start(), 0);
+    APPEND(.term = 1, .commit = 1, .entries = members);
+}
+
+static void assert_snapshot(raft_index index, const char *members, raft_index members_index)
+{
+    /* Without its segments, the node has only the snapshot. */
+    script_stop();
+    assert_int_equal(raft_files_remove_from(script.path, 0), 0);
+    assert_int_equal(script_start(), 0);
+    assert_int_equal(raft_last_index(raft), index);
+    assert_members(members);
+    assert_int_equal(raft->configuration_committed_index, members_index);
+}
+
+static void receive_result(raft_id from, raft_index rejected, raft_index last_index, unsigned short capacity)
+{
+    const struct raft_append_entries_result result = {.term = raft_current_term(raft),
+                                                      .rejected = rejected,
+                                                      .last_log_index = last_index,
+                                                      .features = 1, /* it reports its capacity */
+                                                      .capacity = capacity};
+    script_receive(
+        (struct raft_message){.type = RAFT_APPEND_ENTRIES_RESULT, .server_id = from, .append_entries_result = result});
+}
+
+static void acknowledge(raft_id from)
+{
+    receive_result(from, 0, raft_last_index(raft), UINT16_MAX);
+}
+
+static void work_as_leader(void)
+{
+    (void)leader_work(&script.node, monotonic_ms());
+    script_settle();
+}
+
+/* Node 2 votes for the node, and stores the first entry of its term. */
+static void lead(void)
+{
+    script_tick(2 * SCRIPT_ELECTION_MS);
+    const struct raft_request_vote_result vote = {.version = 2, .term = raft_current_term(raft), .vote_granted = true};
+    script_receive(
+        (struct raft_message){.type = RAFT_REQUEST_VOTE_RESULT, .server_id = 2, .request_vote_result = vote});
+    assert_int_equal(raft_state(raft), RAFT_LEADER);
+    work_as_leader();
+    acknowledge(2);
+    assert_true(script.node.leadership.settled);
+}
+
+/* ---- members ---- */
+
+static void a_dropped_change_leaves_the_one_before(void **state)
+{
+    (void)state;
+    begin("123");
+    APPEND(.term = 1, .after = 1, .after_term = 1, .commit = 1, .entries = "1234");
+    APPEND(.term = 1, .after = 2, .after_term = 1, .commit = 2, .entries = "12345");
+    assert_members("12345");
+    APPEND(.term = 2, .after = 2, .after_term = 1, .commit = 2, .entries = "-");
+    assert_members("1234");
+    assert_int_equal(raft->configuration_uncommitted_index, 0);
+    assert_int_equal(raft->configuration_committed_index, 2);
+}
+
+/* A leader that has restarted does not know what is committed. */
+static void a_dropped_change_leaves_one_that_is_not_applied(void **state)
+{
+    (void)state;
+    assert_int_equal(script_start(), 0);
+    APPEND(.term = 1, .entries = "123 - 1234 - 12345 - 123456");
+    assert_members("123456");
+    APPEND(.term = 2, .after = 5, .after_term = 1, .entries = "-");
+    assert_members("12345");
+    APPEND(.term = 2, .after = 6, .after_term = 2, .commit = 6);
+    assert_int_equal(raft->configuration_uncommitted_index, 0);
+    assert_int_equal(raft->configuration_committed_index, 5);
+}
+
+static void a_change_within_a_message_has_its_own_index(void **state)
+{
+    (void)state;
+    begin("123");
+    APPEND(.term = 1, .after = 1, .after_term = 1, .commit = 1, .entries = "- - 1234");
+    assert_int_equal(raft->configuration_uncommitted_index, 4);
+    APPEND(.term = 2, .after = 3, .after_term = 1, .commit = 1, .entries = "-");
+    assert_members("123");
+}
+
+static void a_restarted_node_drops_only_its_last_change(void **state)
+{
+    (void)state;
+    begin("123");
+    APPEND(.term = 1, .after = 1, .after_term = 1, .commit = 3, .entries = "1234 12345 123456");
+    script_restart();
+    assert_members("123456");
+    APPEND(.term = 2, .after = 3, .after_term = 1, .commit = 3, .entries = "1235");
+    APPEND(.term = 3, .after = 3, .after_term = 1, .commit = 3, .entries = "-");
+    assert_members("12345");
+}
+
+static void a_deposed_leader_drops_its_change(void **state)
+{
+    (void)state;
+    begin("123");
+    APPEND(.term = 1, .after = 1, .after_term = 1, .commit = 1, .entries = "1234s");
+    APPEND(.term = 1, .after = 2, .after_term = 1, .commit = 2, .entries = "1234s5s");
+    lead();
+    raft_index last = raft_last_index(raft);
+    script.shard.wishes = (struct wishes){.add_id = 3, .moves = true, .add_address = "elsewhere"};
+    work_as_leader();
+    assert_members("123s4s5s");
+    assert_string_equal(raft->configuration.servers[2].address, "elsewhere");
+    APPEND(.term = 3, .after = last, .after_term = 2, .commit = last, .entries = "-");
+    assert_members("1234s5s");
+    assert_string_equal(raft->configuration.servers[2].address, "node-3");
+}
+
+static void a_snapshot_has_the_committed_members(void **state)
+{
+    (void)state;
+    begin("123");
+    APPEND(.term = 1, .after = 1, .after_term = 1, .commit = 1, .entries = "1234");
+    APPEND(.term = 1, .after = 2, .after_term = 1, .commit = 2, .entries = "12345");
+    script_want_snapshot();
+    script_tick(0);
+    assert_snapshot(2, "1234", 2);
+}
+
+static void a_snapshot_has_the_last_of_the_changes_that_commit_together(void **state)
+{
+    (void)state;
+    begin("123");
+    APPEND(.term = 1, .after = 1, .after_term = 1, .commit = 1, .entries = "1234 12345");
+    script_restart();
+    raft_set_snapshot_threshold(raft, 3);
+    APPEND(.term = 1, .after = 3, .after_term = 1, .commit = 3);
+    assert_snapshot(3, "12345", 3);
+}
+
+static void a_snapshot_has_no_later_members(void **state)
+{
+    (void)state;
+    begin("123");
+    APPEND(.term = 1, .after = 1, .after_term = 1, .commit = 2, .entries = "- 1234 12345");
+    script_restart();
+    APPEND(.term = 1, .after = 2, .after_term = 1, .commit = 2);
+    script_want_snapshot();
+    script_tick(0);
+    assert_snapshot(2, "123", 1);
+}
+
+static void an_installed_snapshot_replaces_all_changes(void **state)
+{
+    (void)state;
+    begin("123");
+    APPEND(.term = 1, .after = 1, .after_term = 1, .commit = 1, .entries = "1234");
+    script_receive(script_snapshot(2, 9, "1235", 7));
+    assert_members("1235");
+    APPEND(.term = 2, .after = 9, .after_term = 2, .commit = 9, .entries = "12356");
+    APPEND(.term = 3, .after = 9, .after_term = 2, .commit = 9, .entries = "-");
+    assert_members("1235");
+}
+
+static void an_installed_snapshot_undoes_no_applied_change(void **state)
+{
+    (void)state;
+    begin("123");
+    APPEND(.term = 1, .after = 1, .after_term = 1, .commit = 2, .entries = "1234");
+    script_receive(script_snapshot(1, 9, "123", 1));
+    assert_snapshot(9, "1234", 2);
+}
+
+/* Version 0.2.2 wrote such snapshots. */
+static void the_log_corrects_a_snapshot_with_earlier_members(void **state)
+{
+    (void)state;
+    begin("123");
+    APPEND(.term = 1, .after = 1, .after_term = 1, .commit = 3, .entries = "1234 -");
+    script.holds_image = true;
+    script_want_snapshot();
+    script_tick(0);
+    script.node.own_snapshot.snapshot.configuration.servers[3].role = RAFT_SPARE;
+    script.node.own_snapshot.snapshot.configuration_index = 1;
+    script.holds_image = false;
+    script.shard.stored_index = 3;
+    script_settle();
+    script_restart();
+    assert_members("1234");
+    assert_int_equal(raft->configuration_uncommitted_index, 0);
+}
+
+static void a_message_with_an_invalid_change_changes_nothing(void **state)
+{
+    (void)state;
+    begin("123");
+    APPEND(.term = 1, .after = 1, .after_term = 1, .commit = 1, .entries = "1234 ?");
+    assert_members("123");
+    assert_int_equal(raft_last_index(raft), 1);
+}
+
+static void note_done(struct raft_io_append *request, int status)
+{
+    assert_int_equal(status, 0);
+    request->data = request;
+}
+
+static void a_log_with_an_invalid_change_does_not_start(void **state)
+{
+    uint64_t zeros[4] = {0};
+    const struct raft_entry entry = {.term = 1, .type = RAFT_CHANGE, .buf = {zeros, sizeof zeros}};
+    struct raft_io_append request = {0};
+    (void)state;
+    begin("123");
+    assert_int_equal(script.node.unguarded.append(&script.node.io, &request, &entry, 1, note_done), 0);
+    while (request.data == NULL)
+        script_settle();
+    script_stop();
+    assert_int_equal(script_start(), RAFT_CORRUPT);
+}
+
+static void a_standby_votes(void **state)
+{
+    const struct raft_request_vote request = {
+        .term = 2, .candidate_id = 2, .last_log_index = 2, .last_log_term = 1, .disrupt_leader = true};
+    (void)state;
+    begin("1s2");
+    script_receive((struct raft_message){.type = RAFT_REQUEST_VOTE, .server_id = 2, .request_vote = request});
+    assert_int_equal(script.sent.type, RAFT_REQUEST_VOTE_RESULT);
+    assert_true(script.sent.request_vote_result.vote_granted);
+    assert_members("1s2");
+}
+
+static void a_promotion_continues_after_a_lack_of_space(void **state)
+{
+    (void)state;
+    begin("1234s");
+    lead();
+    raft_index last = raft_last_index(raft);
+    script.shard.reports[0] = (struct report){.id = 4, .answers = true};
+    receive_result(4, 0, last - 1, UINT16_MAX);
+    work_as_leader();
+    receive_result(2, 0, last, 0);
+    receive_result(3, 0, last, 0);
+    acknowledge(4);
+    assert_members("1234s");
+    acknowledge(2);
+    acknowledge(3);
+    work_as_leader();
+    assert_members("1234");
+}
+
+/* ---- entries ---- */
+
+static void the_commit_index_never_goes_back(void **state)
+{
+    (void)state;
+    begin("123");
+    APPEND(.term = 1, .after = 1, .after_term = 1, .commit = 4, .entries = "- - - -");
+    APPEND(.term = 1, .after = 2, .after_term = 1, .commit = 5);
+    assert_int_equal(raft_commit_index(raft), 4);
+}
+
+static void entries_that_a_snapshot_has_replaced_are_not_appended(void **state)
+{
+    (void)state;
+    begin("123");
+    script_receive(script_snapshot(1, 9, "1234", 7));
+    APPEND(.term = 1, .commit = 9, .entries = "123 -");
+    assert_int_equal(raft_last_index(raft), 9);
+    assert_members("1234");
+}
+
+static void a_contradicted_entry_stops_the_node(void **state)
+{
+    (void)state;
+    begin("123");
+    APPEND(.term = 2, .after = 1, .after_term = 1, .commit = 3, .entries = "- -");
+    APPEND(.term = 1, .after = 1, .after_term = 1, .entries = "-");
+    assert_false(script.shard.failed); /* that leader is deposed */
+    APPEND(.term = 3, .after = 2, .after_term = 2, .entries = "-");
+    assert_non_null(strstr(script.shard.failure.message, "different Raft entries at index 3"));
+    script_restart();
+    APPEND(.term = 3, .after = 3, .after_term = 2, .commit = 3);
+    APPEND(.term = 4, .after = 2, .after_term = 4, .entries = "-");
+    assert_non_null(strstr(script.shard.failure.message, "different Raft entries at index 2"));
+}
+
+static int refuse_entries(struct raft_io *io, struct raft_io_append *request, const struct raft_entry entries[],
+                          unsigned count, raft_io_append_cb appended)
+{
+    (void)io, (void)request, (void)entries, (void)count, (void)appended;
+    return RAFT_IOERR;
+}
+
+static int refuse_number(struct raft_io *io, unsigned long long number)
+{
+    (void)io, (void)number;
+    return RAFT_IOERR;
+}
+
+static int refuse_message(struct raft_io *io, struct raft_io_send *request, const struct raft_message *message,
+                          raft_io_send_cb sent)
+{
+    (void)io, (void)request, (void)message, (void)sent;
+    return RAFT_NOCONNECTION;
+}
+
+static void entries_are_freed_once_after_an_error(void **state)
+{
+    (void)state;
+    begin("123");
+    script.node.unguarded.send = refuse_message;
+    APPEND(.term = 1, .after = 5, .after_term = 1, .entries = "-");
+    assert_int_equal(script.batch_frees, 1);
+}
+
+static void a_failed_write_stops_the_node(void **state)
+{
+    (void)state;
+    begin("123");
+    script.node.unguarded.set_term = refuse_number;
+    APPEND(.term = 2, .after = 1, .after_term = 1, .entries = "-");
+    assert_true(script.shard.failed);
+    unsigned sent_count = script.sent_count;
+    APPEND(.term = 2, .after = 2, .after_term = 2);
+    assert_int_equal(script.sent_count, sent_count);
+    script_restart();
+    script.node.unguarded.set_vote = refuse_number;
+    APPEND(.term = 2, .after = 1, .after_term = 1, .entries = "-");
+    assert_true(script.shard.failed);
+    script_restart();
+    script.node.unguarded.append = refuse_entries;
+    APPEND(.term = 2, .after = 1, .after_term = 1, .entries = "-");
+    assert_true(script.shard.failed);
+}
+
+/* ---- results ---- */
+
+static void the_answer_to_an_earlier_term_claims_no_entry(void **state)
+{
+    (void)state;
+    begin("123");
+    APPEND(.term = 3, .after = 1, .after_term = 1);
+    APPEND(.term = 2, .after = 1, .after_term = 1, .entries = "-");
+    assert_int_equal(script.sent.append_entries_result.term, 3);
+    assert_int_equal(script.sent.append_entries_result.rejected, 0);
+    assert_int_equal(script.sent.append_entries_result.last_log_index, 0);
+}
+
+static void a_snapshot_of_an_earlier_term_gets_no_answer(void **state)
+{
+    (void)state;
+    begin("123");
+    APPEND(.term = 3, .after = 1, .after_term = 1);
+    unsigned sent_count = script.sent_count;
+    script_receive(script_snapshot(2, 9, "123", 1));
+    assert_int_equal(script.sent_count, sent_count);
+}
+
+static void a_result_beyond_the_log_commits_nothing(void **state)
+{
+    (void)state;
+    begin("123");
+    lead();
+    script.shard.wishes.remove_id = 3;
+    work_as_leader();
+    receive_result(2, 0, UINT64_C(0x7ffd12345678), UINT16_MAX);
+    assert_int_equal(raft_commit_index(raft), raft_last_index(raft) - 1);
+    acknowledge(2);
+    assert_int_equal(raft_commit_index(raft), raft_last_index(raft));
+}
+
+static void a_leader_gives_way_if_a_follower_has_lost_entries(void **state)
+{
+    (void)state;
+    begin("123");
+    lead();
+    receive_result(2, raft_last_index(raft), 0, UINT16_MAX);
+    assert_int_equal(script.node.leadership.forgetful, 2);
+    script.node.leadership.step_down_ms = 0; /* no other node took over in time */
+    receive_result(2, raft_last_index(raft), 0, UINT16_MAX);
+    assert_int_equal(raft_state(raft), RAFT_FOLLOWER);
+}
+
+/* ---- snapshots ---- */
+
+static void a_snapshot_is_dropped_while_the_node_takes_its_own(void **state)
+{
+    (void)state;
+    begin("123");
+    script.holds_image = true;
+    script_want_snapshot();
+    script_tick(0);
+    assert_true(script.node.own_snapshot.taking);
+    script.holds_image = false;
+    script_receive(script_snapshot(1, 9, "123", 1));
+    assert_int_equal(raft_last_index(raft), 1);
+    script_receive(script_snapshot(1, 9, "123", 1));
+    assert_int_equal(raft_last_index(raft), 9);
+}
+
+static void a_snapshot_with_the_term_of_another_is_dropped(void **state)
+{
+    (void)state;
+    begin("123");
+    struct raft_message message = script_snapshot(2, 9, "123", 1);
+    message.install_snapshot.last_term = 1;
+    script_receive(message);
+    assert_int_equal(raft_last_index(raft), 1);
+}
+
+/* Installs a snapshot over the entries 1 to 4, and puts their segment back, as after a crash. */
+static void crash_in_install(raft_index index)
+{
+    static const char name[] = "0000000000000001-0000000000000004";
+    begin("123");
+    APPEND(.term = 1, .after = 1, .after_term = 1, .commit = 1, .entries = "- - 1234");
+    script_restart();
+    int directory = open(script.path, O_RDONLY | O_DIRECTORY);
+    assert_int_equal(linkat(directory, name, directory, "kept", 0), 0);
+    script_receive(script_snapshot(2, index, "123", 1));
+    script_stop();
+    assert_int_equal(renameat(directory, "kept", directory, name), 0);
+    assert_int_equal(script_start(), 0);
+    assert_int_equal(faccessat(directory, name, F_OK, 0), -1);
+    close(directory);
+    assert_int_equal(raft_last_index(raft), index);
+    assert_members("123");
+    APPEND(.term = 2, .after = index, .after_term = 2, .entries = "-");
+    script_restart();
+    assert_int_equal(raft_last_index(raft), index + 1);
+}
+
+static void a_crash_in_an_install_leaves_no_shorter_log(void **state)
+{
+    (void)state;
+    crash_in_install(9);
+}
+
+static void a_crash_in_an_install_leaves_no_longer_log(void **state)
+{
+    (void)state;
+    crash_in_install(3);
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, script_set_up, script_tear_down)
+
+int main(int argc, char **argv)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(a_dropped_change_leaves_the_one_before),
+        TEST(a_dropped_change_leaves_one_that_is_not_applied),
+        TEST(a_change_within_a_message_has_its_own_index),
+        TEST(a_restarted_node_drops_only_its_last_change),
+        TEST(a_deposed_leader_drops_its_change),
+        TEST(a_snapshot_has_the_committed_members),
+        TEST(a_snapshot_has_the_last_of_the_changes_that_commit_together),
+        TEST(a_snapshot_has_no_later_members),
+        TEST(an_installed_snapshot_replaces_all_changes),
+        TEST(an_installed_snapshot_undoes_no_applied_change),
+        TEST(the_log_corrects_a_snapshot_with_earlier_members),
+        TEST(a_message_with_an_invalid_change_changes_nothing),
+        TEST(a_log_with_an_invalid_change_does_not_start),
+        TEST(a_standby_votes),
+        TEST(a_promotion_continues_after_a_lack_of_space),
+        TEST(the_commit_index_never_goes_back),
+        TEST(entries_that_a_snapshot_has_replaced_are_not_appended),
+        TEST(a_contradicted_entry_stops_the_node),
+        TEST(entries_are_freed_once_after_an_error),
+        TEST(a_failed_write_stops_the_node),
+        TEST(the_answer_to_an_earlier_term_claims_no_entry),
+        TEST(a_snapshot_of_an_earlier_term_gets_no_answer),
+        TEST(a_result_beyond_the_log_commits_nothing),
+        TEST(a_leader_gives_way_if_a_follower_has_lost_entries),
+        TEST(a_snapshot_is_dropped_while_the_node_takes_its_own),
+        TEST(a_snapshot_with_the_term_of_another_is_dropped),
+        TEST(a_crash_in_an_install_leaves_no_shorter_log),
+        TEST(a_crash_in_an_install_leaves_no_longer_log),
+    };
+    if (argc > 1)
+        cmocka_set_test_filter(argv[1]);
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
