@@ -28,6 +28,7 @@ See *walrus*(1) for global options, exit codes and environment variables.
 @command cluster shards@
 @command cluster balance@
 @command cluster drain@
+@command cluster recover@
 @command cluster restore@
 @command cluster upgrade@
 @command cluster verify@

@@ -7,10 +7,13 @@
 #include "service/base/clock.h"
 #include "service/base/say.h"
 #include "service/node/discover.h"
+#include "service/node/generation.h"
 #include "service/node/health.h"
 #include "service/node/known_hosts.h"
 #include "service/cluster/raft_files.h"
+#include "service/node/replica_files.h"
 #include "service/node/status.h"
+#include "service/router/directory_calls.h"
 
 static uint64_t random_id(void)
 {
@@ -39,6 +42,10 @@ enum walrus_code enroll_identify(struct shard *shard, struct origin *origin, str
     shard->has_single_log =
         identity->cluster_id == 0 && !shard->has_lost_identity && node_files_have_log(&shard->files);
     shard->cluster_id = identity->cluster_id;
+    shard->stored_identity = *identity;
+    code = generation_check_kept(shard, error);
+    if (code != WALRUS_OK)
+        return code;
     shard->in_doubt = identity->in_doubt;
     for (unsigned i = 0; i < identity->roster.count; i++)
         known_hosts_put(identity->roster.members[i].address, identity->roster.members[i].resolved);
@@ -69,6 +76,8 @@ static void stand_alone_locked(struct shard *shard)
     struct identity *identity = &shard->identity;
     identity->cluster_id = random_id();
     identity->joined = true;
+    identity->generation = (struct generation){0};
+    identity->promised = 0;
     identity->roster = (struct roster){.count = 1, .members = {{.id = identity->node_id, .is_voter = true}}};
     memcpy(identity->roster.members[0].address, shard->config.address, ADDRESS_MAX);
     shard->in_doubt = false;
@@ -106,6 +115,8 @@ enum walrus_code enroll_refound(struct shard *shard, struct walrus_error *error)
         shard->cluster_id);
     pthread_mutex_lock(&shard->mutex);
     shard->identity.former_id = shard->cluster_id;
+    if (shard->id == DIRECTORY_SHARD)
+        shard->identity.replaced_id = shard->cluster_id;
     stand_alone_locked(shard);
     pthread_mutex_unlock(&shard->mutex);
     return shard_store_identity(shard, error);
@@ -125,6 +136,21 @@ static enum walrus_code refuse_log(const struct shard *shard, struct walrus_erro
                         "cannot join a cluster: '%s' already holds a log; use an empty directory, or leave out "
                         "--join to found a cluster on this log",
                         shard->config.log.data_dir);
+}
+
+/* The copies of a node that was given up could form a majority among themselves, with the old members. */
+static enum walrus_code check_no_old_copies(const struct shard *shard, struct walrus_error *error)
+{
+    for (uint64_t id = FIRST_SHARD; id <= SHARDS_MAX; id++) {
+        struct replica_files files;
+        replica_files_examine(shard->config.order.node_dir, id, &files);
+        if (files.identity.joined)
+            return service_fail(error, WALRUS_E_PERMISSION, EPERM,
+                                "node %" PRIu64 " was given up by 'walrus cluster recover', and still has an old copy "
+                                "of shard %" PRIu64 "; to add it again, start it with an empty data directory",
+                                shard->config.node_id, id);
+    }
+    return WALRUS_OK;
 }
 
 /* Without its identity, the node cannot tell that its files are of this cluster, and so keeps none of them. */
@@ -151,12 +177,17 @@ static enum walrus_code begin(struct shard *shard, struct walrus_error *error)
         return found(shard, error);
     if (shard->has_single_log)
         return refuse_log(shard, error);
+    if (shard->id == DIRECTORY_SHARD && cluster.generation.number != 0 && !is_listed_here(shard, &cluster.roster) &&
+        (code = check_no_old_copies(shard, error)) != WALRUS_OK)
+        return code;
     if (is_listed_here(shard, &cluster.roster))
         say(SAY_WARN,
             "this node has lost its files; it copies them from its peers, and does not vote until it has caught up");
     pthread_mutex_lock(&shard->mutex);
     shard->identity.cluster_id = cluster.cluster_id;
     shard->identity.roster = cluster.roster;
+    shard->identity.generation = cluster.generation;
+    shard->identity.replaced_id = cluster.replaced_id;
     shard->identity.keeps_nothing = true;
     shard->in_doubt = true;
     pthread_mutex_unlock(&shard->mutex);
@@ -193,20 +224,44 @@ static enum walrus_code check_address(struct shard *shard, struct walrus_error *
                         config->node_id, identity->address, config->address, config->node_id, config->address);
 }
 
-/* A leader shows that the majority is not lost, and a recovery would then split the cluster in two. */
+/* Fails if this peer shows that the Raft group goes on, or has a successor. --recover would then split it in two. */
+static enum walrus_code check_peer_is_stuck(struct shard *shard, const char *address, struct walrus_error *error)
+{
+    struct report report;
+    struct walrus_error own;
+    enum walrus_code code = status_fetch(shard, address, 0, &report, NULL, NULL, &own);
+    if (code != WALRUS_OK && own.system_errno == PEER_REPLACED)
+        return service_fail(error, WALRUS_E_INVALID, EINVAL,
+                            "cannot recover: %s already belongs to a recovered directory; delete this node's folder "
+                            ".shard-0 and nothing else, and start it with --join %s",
+                            address, address);
+    if (code != WALRUS_OK)
+        return WALRUS_OK;
+    if (report.is_leader)
+        return service_fail(error, WALRUS_E_INVALID, EINVAL,
+                            "cannot recover: the cluster still has a leader at %s; start this node without "
+                            "--recover, or first stop all other nodes",
+                            address);
+    if (report.refounds)
+        return service_fail(error, WALRUS_E_INVALID, EINVAL,
+                            "cannot recover: %s is starting with --recover too; give the flag to one node only",
+                            address);
+    if (report.generation.number > shard->identity.generation.number)
+        return service_fail(error, WALRUS_E_INVALID, EINVAL,
+                            "cannot recover: 'walrus cluster recover' has already run on %s; start this node without "
+                            "--recover",
+                            address);
+    return WALRUS_OK;
+}
+
 static enum walrus_code check_leaderless(struct shard *shard, struct walrus_error *error)
 {
     struct addresses peers;
+    enum walrus_code code = WALRUS_OK;
     shard_peer_addresses(shard, false, &peers);
-    for (unsigned i = 0; i < peers.count; i++) {
-        struct report report;
-        if (status_fetch(shard, peers.items[i], 0, &report, NULL, NULL, NULL) == WALRUS_OK && report.is_leader)
-            return service_fail(error, WALRUS_E_INVALID, EINVAL,
-                                "cannot recover: the cluster still has a leader at %s; start this node without "
-                                "--recover, or first stop all other nodes",
-                                peers.items[i]);
-    }
-    return WALRUS_OK;
+    for (unsigned i = 0; code == WALRUS_OK && i < peers.count; i++)
+        code = check_peer_is_stuck(shard, peers.items[i], error);
+    return code;
 }
 
 enum walrus_code enroll_settle(struct shard *shard, struct walrus_error *error)

@@ -17,6 +17,7 @@ if have_cluster
     'raft_start.c',
     'raft_transport.c',
     'scrub.c',
+    'takeover.c',
     'votes.c',
   )
   service_dependencies += [raft, uv]

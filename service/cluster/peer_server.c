@@ -67,23 +67,48 @@ static enum walrus_code note_caller(struct shard *shard, const struct greeting *
     return service_fail(error, WALRUS_E_WOULD_BLOCK, EAGAIN, "%s has no data yet", shard->config.address);
 }
 
+static enum walrus_code check_generation(struct shard *shard, const struct greeting *greeting,
+                                         struct walrus_error *error)
+{
+    if (greeting->generation_id == shard->recovery.generation_id)
+        return WALRUS_OK;
+    return service_fail(error, WALRUS_E_WOULD_BLOCK, EAGAIN,
+                        "nodes %" PRIu64 " and %" PRIu64 " are of different recoveries: one was given up, or has a "
+                        "version that knows no recoveries",
+                        greeting->from_id, shard->config.node_id);
+}
+
+static enum walrus_code refuse_stranger(struct shard *shard, const struct greeting *greeting,
+                                        struct walrus_error *error)
+{
+    pthread_mutex_lock(&shard->mutex);
+    bool is_replaced = greeting->cluster_id != 0 && greeting->cluster_id == shard->identity.replaced_id;
+    pthread_mutex_unlock(&shard->mutex);
+    return service_fail(error, WALRUS_E_PERMISSION, is_replaced ? PEER_REPLACED : EPERM,
+                        "node %" PRIu64 " at %s has the data of cluster %016" PRIx64 ", but node %" PRIu64
+                        " at %s belongs to another cluster, %016" PRIx64,
+                        greeting->from_id, greeting->address, greeting->cluster_id, shard->config.node_id,
+                        shard->config.address, shard->cluster_id);
+}
+
 enum walrus_code peer_server_check(struct shard *shard, const struct greeting *greeting, struct walrus_error *error)
 {
     bool is_new = greeting->cluster_id == 0 && greeting->purpose == PURPOSE_CALLS;
     if (!is_new && shard->cluster_id == 0)
         return note_caller(shard, greeting, error);
     if (!is_new && greeting->cluster_id != shard->cluster_id)
-        return service_fail(error, WALRUS_E_PERMISSION, EPERM,
-                            "node %" PRIu64 " at %s has the data of cluster %016" PRIx64 ", but node %" PRIu64
-                            " at %s belongs to another cluster, %016" PRIx64,
-                            greeting->from_id, greeting->address, greeting->cluster_id, shard->config.node_id,
-                            shard->config.address, shard->cluster_id);
+        return refuse_stranger(shard, greeting, error);
     if (greeting->to_id != 0 && greeting->to_id != shard->config.node_id)
         return service_fail(error, WALRUS_E_NOT_FOUND, ENOENT, "%s is node %" PRIu64 ", not node %" PRIu64,
                             shard->config.address, shard->config.node_id, greeting->to_id);
     if (!shard->is_running && greeting->purpose != PURPOSE_CALLS)
         return service_fail(error, WALRUS_E_WOULD_BLOCK, EAGAIN, "%s is starting", shard->config.address);
-    return check_member(shard, greeting, error);
+    if (shard->recovery.frozen_for != 0 && greeting->purpose == PURPOSE_RAFT)
+        return service_fail(error, WALRUS_E_WOULD_BLOCK, EAGAIN, "%s is waiting for 'walrus cluster recover' to end",
+                            shard->config.address);
+    /* Each call is checked by itself. */
+    enum walrus_code code = greeting->purpose != PURPOSE_CALLS ? check_generation(shard, greeting, error) : WALRUS_OK;
+    return code == WALRUS_OK ? check_member(shard, greeting, error) : code;
 }
 
 /* ---- forwarded chunks ---- */
@@ -93,7 +118,8 @@ static void receive_chunks(struct caller *caller)
     struct chunk chunk;
     while (link_read_frame(caller->link, &caller->request, CHUNK_BYTES_MAX, LINK_NEVER) == 0 &&
            chunk_decode(caller->request.bytes, caller->request.length, &chunk) &&
-           chunk.origin.node == caller->greeting.from_id)
+           chunk.origin.node == caller->greeting.from_id &&
+           check_generation(caller->shard, &caller->greeting, NULL) == WALRUS_OK)
         shard_receive_chunk(caller->shard, &caller->request);
 }
 
@@ -164,12 +190,18 @@ static enum walrus_code serve_copy(struct caller *caller, const struct peer_call
 
 static enum walrus_code execute(struct caller *caller, const struct peer_call *call, struct walrus_error *error)
 {
-    if (!caller->shard->is_running && call->operation != CALL_STATUS)
-        return service_fail(error, WALRUS_E_WOULD_BLOCK, EAGAIN, "%s is starting", caller->shard->config.address);
-    switch (call->operation) {
-    case CALL_STATUS:
+    if (call->operation == CALL_STATUS) {
         json_add(&caller->reply, status_describe(caller->shard, caller->greeting.from_id));
         return WALRUS_OK;
+    }
+    if (!caller->shard->is_running)
+        return service_fail(error, WALRUS_E_WOULD_BLOCK, EAGAIN, "%s is starting", caller->shard->config.address);
+    if (call->operation == CALL_RECOVERY && caller->guests->recover != NULL && caller->greeting.cluster_id != 0)
+        return caller->guests->recover(caller->guests->context, call, &caller->reply, error);
+    enum walrus_code code = check_generation(caller->shard, &caller->greeting, error);
+    if (code != WALRUS_OK)
+        return code;
+    switch (call->operation) {
     case CALL_POSITION:
         current_answer(caller->shard, &caller->reply);
         return WALRUS_OK;

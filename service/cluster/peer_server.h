@@ -9,6 +9,8 @@ struct peer_guests {
     void (*serve_client)(void *context, struct link *link); /* PURPOSE_CLIENT */
     enum walrus_code (*answer)(void *context, const uint64_t arguments[4], struct buffer *reply,
                                struct walrus_error *error); /* CALL_NODE */
+    enum walrus_code (*recover)(void *context, const struct peer_call *call, struct buffer *reply,
+                                struct walrus_error *error); /* CALL_RECOVERY */
     bool (*is_sharded)(void *context);
     void *context;
 };

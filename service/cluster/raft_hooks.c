@@ -8,6 +8,7 @@
 #include "service/cluster/raft_check.h"
 #include "service/cluster/raft_files.h"
 #include "service/cluster/raft_receive.h"
+#include "service/cluster/takeover.h"
 #include "service/cluster/votes.h"
 #include "service/base/clock.h"
 
@@ -208,6 +209,10 @@ static int send_message(struct raft_io *io, struct raft_io_send *request, const 
         struct raft_append_entries_result *result = &((struct raft_message *)message)->append_entries_result;
         result->rejected = 0;
         result->last_log_index = 0;
+    }
+    if (message->server_id == TAKEOVER_SENDER) {
+        sent(request, 0);
+        return 0;
     }
     return node->unguarded.send(io, request, message, sent);
 }

@@ -9,6 +9,7 @@
 #include "service/cluster/leader.h"
 #include "service/cluster/raft_hooks.h"
 #include "service/cluster/raft_start.h"
+#include "service/cluster/takeover.h"
 #include "service/cluster/votes.h"
 #include "service/base/clock.h"
 #include "service/base/say.h"
@@ -160,6 +161,7 @@ static void turn(struct raft_loop *loop)
     unsigned heartbeat_ms = node->raft.election_timeout / HEARTBEATS_PER_ELECTION;
     raft_set_heartbeat_timeout(&node->raft, heartbeat_ms + (node->shard->is_quiet ? heartbeat_ms / 2 : 0));
     raft_transport_deliver(&node->transport);
+    takeover_work(node);
     votes_work(node, now_ms);
     raft_hooks_work(node, now_ms);
     uint64_t next_ms = leader_work(node, now_ms);

@@ -94,6 +94,7 @@ struct raft_node {
     uint64_t led_term;     /* of the last message from a leader */
     bool answers_old_term; /* libraft is handling entries of an earlier term */
     struct raft_members members;
+    uint64_t frozen_for; /* the last recovery for which the loop has frozen */
     struct own_snapshot own_snapshot;
     struct catch_up catch_up;
     struct leadership leadership;

@@ -16,6 +16,7 @@ struct stream {
     struct stream *next;
     struct raft_transport *transport;
     uint64_t id;
+    uint64_t generation_id; /* of the greeting, if the stream was accepted */
     char address[ADDRESS_MAX];
     int fd; /* for libraft; -1: none, or handed over */
     /* Only of a dial. */
@@ -56,6 +57,7 @@ bool raft_transport_serve(struct raft_transport *transport, struct link *link, c
     int fd = stream != NULL && !transport->closing ? bridge(link, &ours) : -1;
     if (fd >= 0) {
         stream->id = greeting->from_id;
+        stream->generation_id = greeting->generation_id;
         stream->fd = fd;
         memcpy(stream->address, greeting->address, sizeof stream->address);
         LL_APPEND(transport->accepted, stream);
@@ -157,16 +159,31 @@ void raft_transport_deliver(struct raft_transport *transport)
     pthread_mutex_unlock(&transport->mutex);
     for (struct stream *stream = accepted; stream != NULL; stream = next) {
         next = stream->next;
-        uv_stream_t *handle = closing ? NULL : wrap(transport, stream->fd);
+        bool is_wanted = !closing && stream->generation_id == transport->shard->recovery.generation_id;
+        uv_stream_t *handle = is_wanted ? wrap(transport, stream->fd) : NULL;
         if (handle != NULL)
             transport->accept(&transport->uv, stream->id, stream->address, handle);
-        else if (closing)
+        else if (!is_wanted)
             close(stream->fd);
         free(stream);
     }
     for (struct stream *stream = transport->dials; stream != NULL; stream = stream->next)
         answer_dial(transport, stream);
     reap_dials(transport, false);
+}
+
+/* The only pipes of the loop are those of wrap(). */
+static void cut_stream(uv_handle_t *handle, void *context)
+{
+    uv_os_fd_t fd = -1;
+    (void)context;
+    if (handle->type == UV_NAMED_PIPE && uv_fileno(handle, &fd) == 0)
+        (void)shutdown(fd, SHUT_RDWR);
+}
+
+void raft_transport_cut(struct raft_transport *transport)
+{
+    uv_walk(transport->loop, cut_stream, NULL);
 }
 
 static int on_init(struct raft_uv_transport *uv, raft_id id, const char *address)

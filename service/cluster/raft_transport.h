@@ -35,6 +35,9 @@ void raft_transport_fini(struct raft_transport *transport);
 /* Passes new streams to libraft. For the loop's thread. */
 void raft_transport_deliver(struct raft_transport *transport);
 
+/* Ends every stream. libraft dials its members again. For the loop's thread. */
+void raft_transport_cut(struct raft_transport *transport);
+
 /* Takes an accepted connection. Returns true if libraft reads the socket from now on, or false when it has ended. */
 bool raft_transport_serve(struct raft_transport *transport, struct link *link, const struct greeting *greeting);
 

@@ -2,6 +2,7 @@
 
 #include "service/base/clock.h"
 #include "service/base/say.h"
+#include "service/cluster/takeover.h"
 #include "service/node/health.h"
 
 /* In election timeouts. */
@@ -21,6 +22,8 @@ static bool may_support(struct raft_node *node, uint64_t candidate, uint64_t las
     uint64_t running_ms = monotonic_ms() - node->caution.started_ms;
     bool in_doubt = shard->in_doubt;
     bool supports = true;
+    if (!takeover_accepts_log(node, last_term))
+        return false;
     if (!in_doubt && (node->caution.has_caught_up || running_ms > CAUTION_TIMEOUTS * shard->config.election_timeout_ms))
         return true;
     pthread_mutex_lock(&shard->mutex);
@@ -52,7 +55,7 @@ static bool may_stand(struct raft_node *node)
 bool votes_admit(struct raft_node *node, const struct raft_message *message)
 {
     const struct raft_request_vote *request = &message->request_vote;
-    if (node->shard->in_doubt && !node->caution.knows_term)
+    if (takeover_is_frozen(node) || (node->shard->in_doubt && !node->caution.knows_term))
         return false;
     if (message->type == RAFT_REQUEST_VOTE)
         return may_support(node, request->candidate_id, request->last_log_term, request->last_log_index);
@@ -70,6 +73,8 @@ void votes_before_tick(struct raft_node *node)
     struct shard *shard = node->shard;
     struct raft *raft = &node->raft;
     unsigned voters = 0;
+    if (raft_state(raft) == RAFT_FOLLOWER && !takeover_accepts_log(node, node->last_term))
+        raft->election_timer_start = node->io.time(&node->io);
     if (!shard->in_doubt || raft_state(raft) != RAFT_FOLLOWER)
         return;
     for (unsigned i = 0; i < raft->configuration.n; i++)
@@ -136,7 +141,7 @@ void votes_work(struct raft_node *node, uint64_t now_ms)
         node->caution.led_ms = now_ms;
     if (!node->caution.has_caught_up)
         note_catching_up(node);
-    if (shard->in_doubt && !node->caution.knows_term)
+    if (shard->in_doubt && !node->caution.knows_term && !takeover_is_frozen(node))
         abstain(node);
     if (shard->in_doubt && node->caution.has_caught_up) {
         shard->in_doubt = false;

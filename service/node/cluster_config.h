@@ -16,10 +16,12 @@
 #define CLUSTER_SCRUB_REQUEST "cluster.scrub"       /* replies with the count of scrubs that each node must reach */
 #define CLUSTER_DIGEST_REQUEST "cluster.digest"
 #define CLUSTER_UPGRADE_REQUEST "cluster.upgrade"
-#define CLUSTER_SHARDS_REQUEST "cluster.shards" /* takes the number of shards, a space and the copies, or 0 */
-#define CLUSTER_DRAIN_REQUEST "cluster.drain"   /* takes a node id */
-#define CLUSTER_REFILL_REQUEST "cluster.refill" /* likewise, and ends its drain */
-#define CLUSTER_BY_FORCE " force"               /* after the id of a node to remove */
+#define CLUSTER_SHARDS_REQUEST "cluster.shards"   /* takes the number of shards, a space and the copies, or 0 */
+#define CLUSTER_DRAIN_REQUEST "cluster.drain"     /* takes a node id */
+#define CLUSTER_REFILL_REQUEST "cluster.refill"   /* likewise, and ends its drain */
+#define CLUSTER_PLAN_REQUEST "cluster.plan"       /* replies with the plan of a recovery */
+#define CLUSTER_RECOVER_REQUEST "cluster.recover" /* takes the ids that may be given up, each after a space */
+#define CLUSTER_BY_FORCE " force"                 /* after the id of a node to remove */
 #define CLUSTER_NODES_ONLY "nodes"
 #define CLUSTER_TOPICS_ONLY "topics" /* between nodes */
 #define CLUSTER_ONE_SHARD "shard "   /* and an id: the status of its nodes, its scrub or its digest */

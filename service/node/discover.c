@@ -28,6 +28,8 @@ static bool ask(struct shard *shard, const char *address, struct poll *poll, str
     uint64_t own_id = shard->config.node_id;
     enum walrus_code code = status_fetch(shard, address, 0, &report, &found->roster, &found->cluster_id, &own);
     (void)snprintf(found->address, sizeof found->address, "%s", address);
+    found->generation = report.generation;
+    found->replaced_id = report.replaced_id;
     if (code == WALRUS_OK && found->cluster_id != 0)
         return true;
     if (code != WALRUS_OK && own.system_errno == EXDEV && !shard->config.order.is_placed)

@@ -16,6 +16,8 @@
 struct discovery {
     uint64_t cluster_id; /* 0: this node founds one */
     struct roster roster;
+    struct generation generation;
+    uint64_t replaced_id;
     char address[ADDRESS_MAX]; /* of the member that answered */
 };
 

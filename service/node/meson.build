@@ -6,6 +6,7 @@ if have_cluster
     'discover.c',
     'fetch.c',
     'forwarder.c',
+    'generation.c',
     'heal.c',
     'health.c',
     'known_hosts.c',

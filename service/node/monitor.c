@@ -7,6 +7,7 @@
 #include "service/base/clock.h"
 #include "service/base/say.h"
 #include "service/node/clocks.h"
+#include "service/node/generation.h"
 #include "service/node/health.h"
 #include "service/node/known_hosts.h"
 #include "service/node/space.h"
@@ -42,6 +43,8 @@ void monitor_check_membership(struct shard *shard, const struct report *report, 
 {
     const struct roster_member *self = roster_find(roster, shard->config.node_id);
     struct walrus_error error;
+    if (!generation_compare(shard, report))
+        return;
     pthread_mutex_lock(&shard->mutex);
     bool counts = shard->identity.joined && report->is_leader && report->is_settled && report->term >= shard->term &&
                   roster->count > 0 && roster->index >= shard->identity.roster.index;
@@ -97,6 +100,7 @@ static void probe(struct prober *prober, uint64_t id, const char *address)
     struct shard *shard = prober->shard;
     struct report report = {0};
     struct roster roster = {0};
+    struct walrus_error error;
     json_t *status = NULL;
     enum walrus_code code = WALRUS_OK;
     pthread_mutex_lock(&shard->mutex);
@@ -105,8 +109,10 @@ static void probe(struct prober *prober, uint64_t id, const char *address)
     if (prober->connected_id != id || strcmp(prober->peer.address, address) != 0) {
         disconnect(prober);
         prober->connected_id = id;
-        code = peer_dial(shard, address, id, PURPOSE_CALLS, &prober->peer, NULL);
+        code = peer_dial(shard, address, id, PURPOSE_CALLS, &prober->peer, &error);
     }
+    if (code != WALRUS_OK && error.system_errno == PEER_REPLACED)
+        generation_give_way(shard);
     if (code == WALRUS_OK && status_ask(&prober->peer, &status, NULL) == WALRUS_OK)
         status_read(status, &report, &roster);
     else
@@ -114,6 +120,7 @@ static void probe(struct prober *prober, uint64_t id, const char *address)
     json_decref(status);
     report.id = id;
     report.our_free_bytes = shard->space.free_bytes;
+    report.answers = report.answers && generation_compare(shard, &report);
     if (report.answers)
         check_epoch(shard, &report); /* before the report can let a vote pass */
     pthread_mutex_lock(&shard->mutex);

@@ -13,6 +13,7 @@
 #include "service/replica/replica.h"
 
 #define IDENTITY_VERSION 1
+#define IDENTITY_VERSION_RECOVERED 2 /* an older node would ignore the recovery, so it must not start */
 #define CHECKSUM_BYTES 8
 
 enum walrus_code node_files_failed(const char *action, const char *name, struct walrus_error *error)
@@ -152,13 +153,17 @@ static enum walrus_code read_identity(const struct node_files *files, const char
         identity->is_founder = wire_number(&from) != 0;
         identity->joined = wire_number(&from) != 0;
         wire_text(&from, identity->address, sizeof identity->address);
-        if (version != IDENTITY_VERSION || from.failed)
+        if ((version != IDENTITY_VERSION && version != IDENTITY_VERSION_RECOVERED) || from.failed)
             code = service_fail(error, WALRUS_E_VERSION, EPROTONOSUPPORT, "this node needs a newer version of walrus");
         identity->has_witness = wire_number(&from) != 0;
         identity->in_doubt = wire_number(&from) != 0;
         identity->keeps_nothing = wire_number(&from) != 0;
         roster_load(&identity->roster, &from);
         identity->former_id = wire_number(&from);
+        generation_load(&identity->generation, &from);
+        identity->promised = wire_number(&from);
+        identity->given_up_by = wire_number(&from);
+        identity->replaced_id = wire_number(&from);
     }
     buffer_free(&bytes);
     return code;
@@ -185,7 +190,8 @@ enum walrus_code node_files_write_identity(const struct node_files *files, const
                                            struct walrus_error *error)
 {
     struct buffer bytes = {0};
-    wire_put_number(&bytes, IDENTITY_VERSION);
+    bool is_recovered = identity->generation.number != 0 || identity->promised != 0 || identity->given_up_by != 0;
+    wire_put_number(&bytes, is_recovered ? IDENTITY_VERSION_RECOVERED : IDENTITY_VERSION);
     wire_put_number(&bytes, identity->cluster_id);
     wire_put_number(&bytes, identity->node_id);
     wire_put_number(&bytes, identity->epoch);
@@ -197,6 +203,10 @@ enum walrus_code node_files_write_identity(const struct node_files *files, const
     wire_put_number(&bytes, identity->keeps_nothing);
     roster_save(&identity->roster, &bytes);
     wire_put_number(&bytes, identity->former_id);
+    generation_save(&identity->generation, &bytes);
+    wire_put_number(&bytes, identity->promised);
+    wire_put_number(&bytes, identity->given_up_by);
+    wire_put_number(&bytes, identity->replaced_id);
     enum walrus_code code = write_file(files, "identity.copy", &bytes, error);
     if (code == WALRUS_OK)
         code = write_file(files, "identity", &bytes, error);

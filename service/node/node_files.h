@@ -23,7 +23,12 @@ struct identity {
     bool in_doubt;      /* the node may have lost Raft entries or a vote */
     bool keeps_nothing; /* its entries may be valid but wrong, so it must copy all of them */
     struct roster roster;
-    uint64_t former_id; /* of the cluster that the node left by a recovery, or 0 */
+    uint64_t former_id; /* of the cluster that the node left with --recover, or 0 */
+    /* See generation.h. Version 0.2.2 refuses an identity in which one of the next three is set. */
+    struct generation generation;
+    uint64_t promised;    /* the number of the last recovery for which the replica froze */
+    uint64_t given_up_by; /* the generation that goes on without this replica; `cluster_id` for --recover; or 0 */
+    uint64_t replaced_id; /* of the directory that --recover has replaced, on this node or on one that it joined */
 };
 
 struct node_files {

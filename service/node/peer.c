@@ -44,7 +44,8 @@ static enum walrus_code greet(struct shard *shard, const char *address, uint64_t
                                 .purpose = purpose,
                                 .cluster_id = shard->cluster_id != 0 ? shard->cluster_id : shard->config.order.group_id,
                                 .from_id = shard->config.node_id,
-                                .to_id = id};
+                                .to_id = id,
+                                .generation_id = shard->recovery.generation_id};
     const unsigned patience_ms = 2 * PEER_TIMEOUT_MS;
     struct buffer message = {0};
     struct walrus_slice result = {0};

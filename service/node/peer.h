@@ -2,11 +2,16 @@
 #ifndef WALRUS_NODE_PEER_H
 #define WALRUS_NODE_PEER_H
 
+#include <errno.h>
+
 #include "service/node/peer_message.h"
 #include "service/node/shard.h"
 
 /* How long a peer may take to accept a connection, or to take bytes from one. */
 #define PEER_TIMEOUT_MS 3000
+
+/* The errno of a refused greeting, if --recover has replaced the caller's directory by the peer's. */
+#define PEER_REPLACED EOWNERDEAD
 
 struct peer {
     struct link link;

@@ -24,6 +24,7 @@ void greeting_encode(const struct greeting *greeting, struct buffer *to)
     wire_put_number(to, greeting->from_id);
     wire_put_number(to, greeting->to_id);
     wire_put_block(to, greeting->address, strlen(greeting->address));
+    wire_put_number(to, greeting->generation_id);
 }
 
 enum walrus_code greeting_decode(const struct buffer *bytes, struct greeting *greeting, struct walrus_error *error)
@@ -41,30 +42,40 @@ enum walrus_code greeting_decode(const struct buffer *bytes, struct greeting *gr
     greeting->from_id = wire_number(&from);
     greeting->to_id = wire_number(&from);
     wire_text(&from, greeting->address, sizeof greeting->address);
+    greeting->generation_id = from.left > 0 ? wire_number(&from) : 0;
     if (from.failed || greeting->purpose < PURPOSE_RAFT || greeting->purpose > PURPOSE_CLIENT ||
         greeting->from_id == 0 || greeting->from_id > INT64_MAX || address_check(greeting->address, NULL) != WALRUS_OK)
         return malformed("greeting", error);
     return WALRUS_OK;
 }
 
+static unsigned count_arguments(const struct peer_call *call)
+{
+    return call->operation == CALL_NODE || call->operation == CALL_RECOVERY ? 4 : 3;
+}
+
 void peer_call_encode(const struct peer_call *call, struct buffer *to)
 {
     wire_put_number(to, call->operation);
-    for (unsigned i = 0; i < (call->operation == CALL_NODE ? 4 : 3); i++)
+    for (unsigned i = 0; i < count_arguments(call); i++)
         wire_put_number(to, call->arguments[i]);
     if (call->operation == CALL_MOVE)
         wire_put_block(to, call->address, strlen(call->address));
+    if (call->operation == CALL_RECOVERY)
+        generation_save(&call->generation, to);
 }
 
 enum walrus_code peer_call_decode(const struct buffer *bytes, struct peer_call *call, struct walrus_error *error)
 {
     struct wire_reader from = {.at = bytes->bytes, .left = bytes->length};
     call->operation = wire_number(&from);
-    for (unsigned i = 0; i < (call->operation == CALL_NODE ? 4 : 3); i++)
+    for (unsigned i = 0; i < count_arguments(call); i++)
         call->arguments[i] = wire_number(&from);
     call->address[0] = '\0';
     if (call->operation == CALL_MOVE)
         wire_text(&from, call->address, sizeof call->address);
+    if (call->operation == CALL_RECOVERY)
+        generation_load(&call->generation, &from);
     if (from.failed || (call->operation == CALL_READ && call->arguments[2] > PEER_READ_MAX))
         return malformed("call", error);
     return WALRUS_OK;

@@ -2,8 +2,7 @@
 #ifndef WALRUS_NODE_PEER_MESSAGE_H
 #define WALRUS_NODE_PEER_MESSAGE_H
 
-#include "service/net/address.h"
-#include "service/base/wire.h"
+#include "service/node/roster.h"
 
 #define PEER_MESSAGE_MAX 512 /* of a greeting or a call */
 #define PEER_READ_MAX ((size_t)1 << 20)
@@ -24,7 +23,8 @@ enum peer_operation {
     CALL_POSITION,   /* replies with five numbers; see current.c */
     CALL_SUSPECT,    /* segment file; says that the caller got damaged entries from it */
     CALL_SCRUB,      /* begins a scrub; replies with the count of scrubs at its end */
-    CALL_NODE        /* four numbers for the node as a whole: see service/shards/node_calls.h */
+    CALL_NODE,       /* four numbers for the node as a whole: see service/shards/node_calls.h */
+    CALL_RECOVERY    /* four numbers and a generation: see service/recovery/recovery_calls.h */
 };
 
 struct greeting {
@@ -34,12 +34,14 @@ struct greeting {
     uint64_t from_id;
     uint64_t to_id; /* 0: any member */
     char address[ADDRESS_MAX];
+    uint64_t generation_id; /* older versions send none, which counts as 0 */
 };
 
 struct peer_call {
     uint64_t operation;
-    uint64_t arguments[4];     /* the last one only of CALL_NODE */
-    char address[ADDRESS_MAX]; /* only of CALL_MOVE */
+    uint64_t arguments[4];        /* the last one only of CALL_NODE and CALL_RECOVERY */
+    char address[ADDRESS_MAX];    /* only of CALL_MOVE */
+    struct generation generation; /* only of CALL_RECOVERY */
 };
 
 void greeting_encode(const struct greeting *greeting, struct buffer *to);

@@ -65,3 +65,42 @@ void roster_load(struct roster *roster, struct wire_reader *from)
     }
     roster->count = from->failed || count > MEMBERS_MAX ? 0 : (unsigned)count;
 }
+
+bool generation_lists(const struct generation *generation, uint64_t node)
+{
+    for (unsigned i = 0; i < generation->survivor_count; i++) {
+        if (generation->survivors[i] == node)
+            return true;
+    }
+    return false;
+}
+
+bool generation_includes(const struct generation *newest, uint64_t node, const struct generation *own,
+                         uint64_t promised)
+{
+    if (own->id == newest->id)
+        return true;
+    return own->number < newest->number && promised >= newest->number && generation_lists(newest, node);
+}
+
+void generation_save(const struct generation *generation, struct buffer *to)
+{
+    wire_put_number(to, generation->number);
+    wire_put_number(to, generation->id);
+    wire_put_number(to, generation->term);
+    wire_put_number(to, generation->survivor_count);
+    for (unsigned i = 0; i < generation->survivor_count; i++)
+        wire_put_number(to, generation->survivors[i]);
+}
+
+void generation_load(struct generation *generation, struct wire_reader *from)
+{
+    generation->number = wire_number(from);
+    generation->id = wire_number(from);
+    generation->term = wire_number(from);
+    uint64_t count = wire_number(from);
+    from->failed |= count > MEMBERS_MAX;
+    generation->survivor_count = from->failed ? 0 : (unsigned)count;
+    for (unsigned i = 0; i < generation->survivor_count; i++)
+        generation->survivors[i] = wire_number(from);
+}

@@ -18,6 +18,15 @@ struct roster {
     struct roster_member members[MEMBERS_MAX];
 };
 
+/* The outcome of a Raft group's last recovery; see generation.h. All zero before the first one. */
+struct generation {
+    uint64_t number; /* grows with each recovery */
+    uint64_t id;     /* random; every greeting has it */
+    uint64_t term;   /* of the Raft entry that lists the survivors */
+    unsigned survivor_count;
+    uint64_t survivors[MEMBERS_MAX];
+};
+
 /* A node's answer to CALL_STATUS. A node of level 1 reports only its role and term. */
 struct report {
     uint64_t id;
@@ -40,6 +49,16 @@ struct report {
     uint64_t room_bytes;
     uint64_t our_free_bytes; /* when the answer came */
     struct digest digests[DIGESTS_KEPT];
+    /* For recoveries. A node before level 3 reports none of these. */
+    struct generation generation;
+    uint64_t promised;
+    uint64_t replaced_id;
+    uint64_t state_index; /* of the last Raft entry that its state includes */
+    bool is_loaded;
+    bool is_stale;
+    bool refounds; /* it is starting with --recover */
+    unsigned heard_count;
+    uint64_t heard[MEMBERS_MAX]; /* the members that answer it */
 };
 
 /* NULL if there is no such member. */
@@ -52,5 +71,19 @@ void roster_save(const struct roster *roster, struct buffer *to);
 
 /* Leaves the roster empty if the bytes are malformed or missing. */
 void roster_load(struct roster *roster, struct wire_reader *from);
+
+bool generation_lists(const struct generation *generation, uint64_t node);
+
+/*
+ * Whether a replica has the history of `newest`: it is of that generation, or it is one of its survivors and has
+ * stayed frozen since. `own` and `promised` are the replica's.
+ */
+bool generation_includes(const struct generation *newest, uint64_t node, const struct generation *own,
+                         uint64_t promised);
+
+void generation_save(const struct generation *generation, struct buffer *to);
+
+/* Gives zeros if the bytes are missing. */
+void generation_load(struct generation *generation, struct wire_reader *from);
 
 #endif

@@ -164,11 +164,23 @@ enum walrus_code shard_store_identity(struct shard *shard, struct walrus_error *
     pthread_mutex_unlock(&shard->mutex);
     enum walrus_code code = node_files_write_identity(&shard->files, &identity, error);
     if (code == WALRUS_OK) {
+        pthread_mutex_lock(&shard->mutex);
         shard->stored_identity = identity;
+        pthread_mutex_unlock(&shard->mutex);
         shard->cluster_id = identity.cluster_id;
+        shard->recovery.generation_term = identity.generation.term;
+        shard->recovery.generation_id = identity.generation.id;
+        shard->recovery.frozen_for = identity.promised > identity.generation.number ? identity.promised : 0;
     }
     pthread_mutex_unlock(&shard->identity_mutex);
     return code;
+}
+
+void shard_stored_identity(struct shard *shard, struct identity *identity)
+{
+    pthread_mutex_lock(&shard->mutex);
+    *identity = shard->stored_identity;
+    pthread_mutex_unlock(&shard->mutex);
 }
 
 bool shard_identity_is_stored(struct shard *shard)
@@ -178,7 +190,8 @@ bool shard_identity_is_stored(struct shard *shard)
     pthread_mutex_lock(&shard->identity_mutex);
     pthread_mutex_lock(&shard->mutex);
     bool same = stored->epoch == now->epoch && stored->in_doubt == shard->in_doubt &&
-                stored->keeps_nothing == now->keeps_nothing && roster_equals(&stored->roster, &now->roster);
+                stored->keeps_nothing == now->keeps_nothing && stored->promised == now->promised &&
+                stored->generation.id == now->generation.id && roster_equals(&stored->roster, &now->roster);
     pthread_mutex_unlock(&shard->mutex);
     pthread_mutex_unlock(&shard->identity_mutex);
     return same;

@@ -77,6 +77,15 @@ struct scrub {
     _Atomic uint64_t drops_raft_until;  /* remove the closed segments up to this index */
 };
 
+/* See generation.h. The first three follow the stored identity. */
+struct recovery_state {
+    _Atomic uint64_t generation_id;
+    _Atomic uint64_t generation_term;
+    _Atomic uint64_t frozen_for; /* the number of the recovery that the replica waits for, or 0 */
+    _Atomic uint64_t still_for;  /* the same, once the loop has stopped and has published its log's end */
+    _Atomic uint64_t leads_in;   /* the id of a generation that the loop must begin with this replica's log, or 0 */
+};
+
 struct addresses {
     unsigned count;
     char items[MEMBERS_MAX + CLUSTER_SEEDS_MAX + 1][ADDRESS_MAX];
@@ -106,6 +115,7 @@ struct shard {
     struct machine machine;
     struct space space;
     struct scrub scrub;
+    struct recovery_state recovery;
     _Atomic uint64_t cluster_id; /* of the stored identity */
     atomic_bool is_running;      /* Raft is */
     atomic_bool is_loaded;       /* the state machine is usable */
@@ -134,8 +144,8 @@ struct shard {
     _Atomic uint64_t fetch_done_bytes;
     _Atomic uint64_t fetch_total_bytes;
 
-    pthread_mutex_t identity_mutex; /* held to store the identity; taken before `mutex` */
-    struct identity stored_identity;
+    pthread_mutex_t identity_mutex;  /* held to store the identity; taken before `mutex` */
+    struct identity stored_identity; /* changed under both mutexes */
 
     pthread_mutex_t mutex;  /* guards the rest */
     pthread_cond_t changed; /* leader, term, members or health have changed, or the shard is stopping */
@@ -195,6 +205,7 @@ const struct report *shard_report_locked(const struct shard *shard, uint64_t id)
 void shard_peer_addresses(struct shard *shard, bool answering, struct addresses *addresses);
 
 enum walrus_code shard_store_identity(struct shard *shard, struct walrus_error *error);
+void shard_stored_identity(struct shard *shard, struct identity *identity);
 bool shard_identity_is_stored(struct shard *shard);
 
 bool suspects_exist(const struct suspects *suspects);

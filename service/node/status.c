@@ -43,6 +43,34 @@ static void describe_machine(struct shard *shard, uint64_t asker, json_t *status
     (void)json_object_set_new(status, "digest", newest.index != 0 ? json_string(sum) : json_null());
 }
 
+static void describe_recovery(struct shard *shard, json_t *peer)
+{
+    json_t *survivors = json_array();
+    json_t *heard = json_array();
+    struct identity identity;
+    shard_stored_identity(shard, &identity);
+    for (unsigned i = 0; i < identity.generation.survivor_count; i++)
+        (void)json_array_append_new(survivors, json_integer((json_int_t)identity.generation.survivors[i]));
+    pthread_mutex_lock(&shard->mutex);
+    for (unsigned i = 0; i < MEMBERS_MAX; i++) {
+        if (shard->reports[i].answers)
+            (void)json_array_append_new(heard, json_integer((json_int_t)shard->reports[i].id));
+    }
+    pthread_mutex_unlock(&shard->mutex);
+    set_number(peer, "generation", identity.generation.number);
+    set_number(peer, "generation_id", identity.generation.id);
+    set_number(peer, "generation_term", identity.generation.term);
+    set_number(peer, "promised", identity.promised);
+    set_number(peer, "replaced_id", identity.replaced_id);
+    set_number(peer, "state_index", shard->is_loaded ? shard->machine.applied_index : 0);
+    (void)json_object_set_new(peer, "loaded", json_boolean(shard->is_loaded));
+    (void)json_object_set_new(
+        peer, "refounds",
+        json_boolean(shard->config.recover_from != 0 && shard->config.recover_from == shard->cluster_id));
+    (void)json_object_set_new(peer, "survivors", survivors);
+    (void)json_object_set_new(peer, "hears", heard);
+}
+
 static json_t *describe_for_peers(struct shard *shard, const struct shard_view *view)
 {
     struct roster roster;
@@ -96,6 +124,7 @@ json_t *status_describe(struct shard *shard, uint64_t asker)
     if (!is_running) /* the view may be from before the Raft log was loaded */
         (void)json_object_set_new(peer, "starting", json_true());
     describe_machine(shard, asker, status, peer);
+    describe_recovery(shard, peer);
     (void)json_object_set_new(status, "peer", peer);
     return status;
 }
@@ -124,6 +153,29 @@ static void read_roster(const json_t *peer, struct roster *roster)
                                         .is_voter = json_is_true(json_array_get(member, 2))};
         (void)snprintf(added->address, sizeof added->address, "%s", address != NULL ? address : "");
     }
+}
+
+static unsigned read_ids(const json_t *array, uint64_t ids[MEMBERS_MAX])
+{
+    unsigned count = 0;
+    for (; count < json_array_size(array) && count < MEMBERS_MAX; count++)
+        ids[count] = (uint64_t)json_integer_value(json_array_get(array, count));
+    return count;
+}
+
+static void read_recovery(const json_t *peer, struct report *report)
+{
+    struct generation *generation = &report->generation;
+    generation->number = number_of(peer, "generation");
+    generation->id = number_of(peer, "generation_id");
+    generation->term = number_of(peer, "generation_term");
+    generation->survivor_count = read_ids(json_object_get(peer, "survivors"), generation->survivors);
+    report->promised = number_of(peer, "promised");
+    report->replaced_id = number_of(peer, "replaced_id");
+    report->state_index = number_of(peer, "state_index");
+    report->is_loaded = flag_of(peer, "loaded");
+    report->refounds = flag_of(peer, "refounds");
+    report->heard_count = read_ids(json_object_get(peer, "hears"), report->heard);
 }
 
 void status_read(const json_t *status, struct report *report, struct roster *roster)
@@ -155,6 +207,8 @@ void status_read(const json_t *status, struct report *report, struct roster *ros
         report->digests[i] = (struct digest){(uint64_t)json_integer_value(json_array_get(digest, 0)),
                                              (uint64_t)json_integer_value(json_array_get(digest, 1))};
     }
+    report->is_stale = flag_of(status, "stale");
+    read_recovery(peer, report);
     if (roster != NULL)
         read_roster(peer, roster);
 }

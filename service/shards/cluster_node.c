@@ -6,6 +6,7 @@
 
 #include "service/base/clock.h"
 #include "service/base/say.h"
+#include "service/recovery/recovery.h"
 #include "service/report/json_value.h"
 #include "service/router/router.h"
 #include "service/shards/backup_cut.h"
@@ -37,6 +38,17 @@ static enum walrus_code answer_peer(void *context, const uint64_t arguments[4], 
         return node_answer_for_replica(context, arguments, reply, error);
     json_add(reply, census_describe_node(context));
     return WALRUS_OK;
+}
+
+static json_t *describe_node(void *context)
+{
+    return census_describe_node(context);
+}
+
+static enum walrus_code answer_recovery(void *context, const struct peer_call *call, struct buffer *reply,
+                                        struct walrus_error *error)
+{
+    return recovery_answer(&((struct cluster_node *)context)->recovery, call, reply, error);
 }
 
 /* ---- stopping ---- */
@@ -216,7 +228,7 @@ static enum walrus_code open_replicas(struct cluster_node *node, struct walrus_e
 
 static enum walrus_code start(struct cluster_node *node, struct gateway_config gateway, struct walrus_error *error)
 {
-    const struct peer_guests guests = {serve_peer, answer_peer, node_is_sharded, node};
+    const struct peer_guests guests = {serve_peer, answer_peer, answer_recovery, node_is_sharded, node};
     gateway.service = node->router;
     gateway.locate = node_locate;
     gateway.is_sharded = node_is_sharded;
@@ -227,6 +239,8 @@ static enum walrus_code start(struct cluster_node *node, struct gateway_config g
         code = node_requests_offer(node, error);
     if (code == WALRUS_OK)
         code = backup_cut_offer(node, error);
+    if (code == WALRUS_OK)
+        code = recovery_offer(&node->recovery, node->router, error);
     if (code == WALRUS_OK)
         code = peer_port_start(&node->config, &guests, &node->port, error);
     return code == WALRUS_OK ? open_replicas(node, error) : code;
@@ -245,6 +259,12 @@ enum walrus_code cluster_node_open(const struct cluster_config *config, const st
                                   .mutex = PTHREAD_MUTEX_INITIALIZER,
                                   .changed = PTHREAD_COND_INITIALIZER,
                                   .manager_due = PTHREAD_COND_INITIALIZER};
+    node->recovery = (struct recovery_host){.config = &node->config,
+                                            .port = &node->port,
+                                            .is_sharded = &node->is_marked,
+                                            .stopping = &node->gives_up,
+                                            .describe = describe_node,
+                                            .context = node};
     *result = node;
     const struct router_config router = {.connect = node_connect,
                                          .is_sharded = node_is_sharded,

@@ -10,6 +10,7 @@
 #include "service/cluster/cluster.h"
 #include "service/cluster/peer_port.h"
 #include "service/layout/layout.h"
+#include "service/recovery/recovery_calls.h"
 
 struct steward;
 
@@ -35,6 +36,7 @@ struct cluster_node {
     struct peer_port *port;
     struct service *router;
     struct gateway *gateway;
+    struct recovery_host recovery;
     struct cluster_node *offers[NODE_REQUEST_COUNT];
 
     /* Once `is_marked` is set, `directory` stays until the node stops. Before that, it needs `conversion_mutex`. */

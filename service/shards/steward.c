@@ -187,6 +187,8 @@ static enum walrus_code open_if_due(struct steward *steward, struct walrus_error
     replica_files_examine(node->dir, steward->id, &files);
     node_configure_replica(node, steward->id, steward->log_dir, &config);
     config.seed_count = 0;
+    if (files.identity.given_up_by != 0)
+        return set_aside(steward, files.identity.given_up_by, error);
     if (files.identity.joined)
         return open_member(steward, &config, files.identity.cluster_id, error);
     if (!node_place(node, steward->id, &place))

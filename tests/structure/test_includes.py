@@ -19,7 +19,7 @@ FOLDERS = {
                "store/read", "store/write", "store/consume", "store/retain", "store/log", "store/check", "store/backup",
                "api"],
     "service": ["base", "host", "core", "net", "consumer", "parse", "report", "released", "control", "mounted",
-                "gateway", "client", "router", "replica", "node", "cluster", "layout", "shards", "tcp",
+                "gateway", "client", "router", "replica", "node", "cluster", "layout", "recovery", "shards", "tcp",
                 "kafka/wire", "kafka/groups", "kafka/server"],
     "fs": ["process", "revive", "transport", "state", "views", "ops", ""],
     "tools": ["cli", "report", "queue", "server", "cmd", "client", "import",

@@ -47,6 +47,7 @@ const struct command *const commands[] = {
     &cmd_cluster_shards,
     &cmd_cluster_balance,
     &cmd_cluster_drain,
+    &cmd_cluster_recover,
     &cmd_cluster_restore,
     &cmd_cluster_upgrade,
     &cmd_cluster_verify,

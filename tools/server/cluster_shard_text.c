@@ -221,7 +221,6 @@ static void advise_on_duties(const json_t *status)
                    number_of(status, "copies"), serving);
 }
 
-/* After a recovery of the directory, a shard may still have its majority on nodes that have not joined again. */
 void advise_on_level(const json_t *status)
 {
     const json_t *nodes = json_object_get(status, "nodes");
@@ -240,6 +239,7 @@ void advise_on_level(const json_t *status)
     }
 }
 
+/* After --recover of the directory, a shard may still have its majority on nodes that have not joined again. */
 static void advise_on_shard(const json_t *status, const json_t *shard)
 {
     long long id = number_of(shard, "id");
@@ -250,10 +250,7 @@ static void advise_on_shard(const json_t *status, const json_t *shard)
     if (number_of(shard, "recover_node") == 0)
         out_printf(&std_out, "\nNo copy of shard %lld answers, so its topics fail. Start one of its nodes.\n", id);
     else
-        out_printf(&std_out,
-                   "\nShard %lld has no leader, so its topics fail.\n"
-                   "If its majority is lost for good, restart node %lld with --recover %s.\n",
-                   id, number_of(shard, "recover_node"), text_of(shard, "group"));
+        out_printf(&std_out, "\nShard %lld has no leader, so its topics fail.\n", id);
     if ((long long)json_array_size(json_object_get(shard, "nodes")) < number_of(status, "copies"))
         out_printf(&std_out,
                    "Some of its copies may be on nodes that are not members. Let every survivor join first.\n");
@@ -269,11 +266,11 @@ static void print_advice(const json_t *status)
     advise_on_duties(status);
     if (number_of(status, "recover_node") != 0)
         out_printf(&std_out,
-                   "\nThe directory has no leader, so no top-level name can be created and no shard can move.\n"
-                   "If its majority is lost for good, restart node %lld with --recover %s.\n",
-                   number_of(status, "recover_node"), text_of(status, "directory"));
+                   "\nThe directory has no leader, so no top-level name can be created and no shard can move.\n");
     for (size_t i = 0; i < json_array_size(shards); i++)
         advise_on_shard(status, json_array_get(shards, i));
+    if (number_of(status, "recover_node") != 0 || count_shards(status, "unavailable") > 0)
+        out_printf(&std_out, "\nIf the nodes that do not answer are lost for good, run 'walrus cluster recover'.\n");
 }
 
 /* The list of topics may be long, so it comes first and what matters stays on the screen. */

@@ -39,10 +39,8 @@ static void print_advice(const json_t *status)
 {
     advise_on_level(status);
     if (number_of(status, "recover_node") != 0)
-        out_printf(&std_out,
-                   "\nIf a majority is lost for good, restart node %lld with --recover %s.\n"
-                   "It has the newest Raft log of the nodes that answer.\n",
-                   number_of(status, "recover_node"), text_of(status, "cluster"));
+        out_printf(&std_out, "\nThe cluster has no leader. Start every node that can still run.\n"
+                             "If a majority is lost for good, run 'walrus cluster recover'.\n");
 }
 
 static void print_status(const json_t *status)

@@ -6,6 +6,7 @@ tool_sources += files(
   'cmd_backup.c',
   'cmd_backup_restore.c',
   'cmd_cluster.c',
+  'cmd_cluster_recover.c',
   'cmd_cluster_shards.c',
   'cmd_cluster_up.c',
   'cmd_cluster_verify.c',

@@ -22,6 +22,17 @@ foreach each : [
   test('cluster ' + each[1], python, args: files(each[0]) + each[2], env: python_environment, depends: node_programs,
     suite: each[3], timeout: 200)
 endforeach
+foreach each : [
+  ['recovery', 'Plain', 'cluster'],
+  ['recovery with shards', 'Sharded', 'cluster'],
+  ['recovery by two operators', 'TwoOperators', 'fs'],
+  ['recovery with the flag', 'Flag', 'long'],
+  ['recovery interrupted', 'Interrupted', 'long'],
+]
+  test('cluster ' + each[0], python, args: [files('recovery.py'), each[1]], suite: each[2], timeout: 600,
+    env: python_environment + {'WALRUS_TEST_PAUSE': pause_at_identity.full_path()},
+    depends: node_programs + [pause_at_identity])
+endforeach
 test('cluster upgrade', python, args: files('upgrade.py'), depends: node_programs, suite: 'long', timeout: 600,
   env: python_environment + {'WALRUS_TEST_BUILD': meson.project_build_root()})
 test('cluster stored', python, args: files('stored.py'), env: python_environment, depends: node_programs, suite: 'cluster',

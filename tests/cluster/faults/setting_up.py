@@ -151,8 +151,7 @@ class Mistakes(unittest.TestCase):
             logs = [(node["last_term"], node["last_index"]) for node in status["nodes"][3:]]
             self.assertLess(logs[0], logs[1])
             self.assertEqual(status["recover_node"], long.id)
-            advice = rf"node {long.id}\b.*\n?.*--recover {status['cluster']}"
-            self.assertRegex(short.walrus("cluster", "status"), advice)
+            self.assertIn("walrus cluster recover", short.walrus("cluster", "status"))
             short.kill()
             long.kill()
             long.start("--recover", status["cluster"])

@@ -427,7 +427,7 @@ class Recovery(Filled):
         survivor.start()
         status = await_status(survivor, lambda status: shard_in(status, 2).get("recover_node"), "a node is named")
         self.assertEqual(shard_in(status, 2)["recover_node"], survivor.id)
-        self.assertIn(f"--recover {group}", survivor.attempt("cluster", "status").stdout)
+        self.assertIn("walrus cluster recover", survivor.attempt("cluster", "status").stdout)
         survivor.stop()
         survivor.start("--recover", group)
         await_status(survivor, lambda status: shard_in(status, 2)["health"] == "ok", "the shard has three copies")

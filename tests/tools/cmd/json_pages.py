@@ -29,6 +29,7 @@ UNSEEN |= set() if CLUSTERS else {"credential show", "credential"}
 UNSEEN |= set() if CLUSTERS else {"cluster verify", "verified node", "cluster upgrade", "cluster level"}
 UNSEEN |= set() if CLUSTERS else {"cluster balance", "balance", "shard", "copy"}
 UNSEEN |= set() if CLUSTERS else {"cluster restore", "restored shards"}
+UNSEEN |= set() if CLUSTERS else {"cluster recover", "recovery", "recovered group"}
 TYPES = {"string": str, "integer": int, "number": (int, float), "boolean": bool, "null": type(None)}
 # An item of the page: "- `name`, `name` (type): meaning", which may continue on indented lines.
 ITEM = re.compile(r"^- ((?:`\w+`,?\s+)+)\(([^)]+)\).*\n(?:  .*\n)*", re.M)
@@ -148,6 +149,7 @@ def run_cluster(runner):
             if all(group["leader"] is None for group in (status, *status["shards"])):
                 break
             time.sleep(0.1)
+        runner.run("cluster recover", "cluster")
     finally:
         runner.run("cluster down", "cluster")
     runner.run("bench cluster", "--runs=1", "--duration=10ms", "--bytes=1M", "--no-nats", "--dir", runner.folder,
@@ -247,7 +249,7 @@ def compare(page, runner):
                 seen.setdefault(name, set()).update(thing)
     for name, fields in objects.items():
         missing = [key for key in fields if key not in seen.get(name, set())]
-        if name in ("error", "cursor", "header", "appended", "consumer", "node", "cluster topic", "shard", "copy", "mount side", "imported", "left out"):  # within others, whose types were compared; wants a mount
+        if name in ("error", "cursor", "header", "appended", "consumer", "node", "cluster topic", "shard", "copy", "recovered group", "mount side", "imported", "left out"):  # within others, whose types were compared; wants a mount
             continue
         if missing and name not in UNSEEN:
             found.append(f"no '{name}' was seen with {missing}")

@@ -1,0 +1,272 @@
+#!/usr/bin/env python3
+"""`walrus cluster recover` after a majority is lost, with interruptions and with an operator's mistakes.
+
+WALRUS_TEST_PAUSE names pause_at_identity.c as a library. WALRUS_TEST_THOROUGH=1 interrupts at every step.
+"""
+import concurrent.futures
+import itertools
+import json
+import os
+import pathlib
+import random
+import shutil
+import signal
+import subprocess
+import unittest
+
+from nodes import PATIENCE_SECONDS, Cluster, numbered, run_tests, wait_until
+from sharded import (await_balanced, await_status, convert, holders, insist, name_on_each_shard, node_of, places,
+                     shard_in)
+
+FLAGS = ["--election-timeout", "400ms", "--write-timeout", "5s"]
+
+
+def lose(cluster, *nodes):
+    for node in nodes:
+        node.kill()
+        cluster.nodes.remove(node)
+
+
+def recover(node, *words):
+    return json.loads(node.walrus("cluster", "recover", "--json", *words))
+
+
+def await_entries(nodes, topics):
+    """Waits until each node has applied these entries, and so has them in its Raft log."""
+    for node, (topic, content) in itertools.product(nodes, topics.items()):
+        wait_until(lambda: node.attempt("cat", topic).stdout == content, f"node {node.id} has all of {topic}")
+
+
+class Case(unittest.TestCase):
+    def fill(self, cluster, shards=0, copies=3):
+        first = cluster.nodes[0]
+        if shards:
+            convert(cluster, shards, "--copies", copies)
+        names = name_on_each_shard(first, "t").values() if shards else ["t"]
+        self.topics = {name: numbered(name, 20) for name in names}
+        for name, content in self.topics.items():
+            first.walrus("produce", name, input=content)
+        await_entries(cluster.nodes, self.topics)
+
+    def assert_one_cluster(self, cluster):
+        """Every survivor votes, has lost nothing, and sees what the others write."""
+        for node, name in itertools.product(cluster.nodes, self.topics):
+            insist(node, "topic", "create", name, done="exists")  # fails while the node has no majority
+            node.walrus("produce", name, input=f"through {node.id}\n")
+            self.topics[name] += f"through {node.id}\n"
+        for node, (name, content) in itertools.product(cluster.nodes, self.topics.items()):
+            self.assertEqual(node.walrus("cat", name), content)
+        cluster.await_voters()
+        self.assertFalse(recover(cluster.nodes[-1])["needed"])
+
+    def assert_given_up(self, *nodes):
+        for node in nodes:
+            node.launch()
+        for node in nodes:
+            self.assertNotEqual(node.process.wait(PATIENCE_SECONDS), 0)
+            self.assertIn("was given up", node.messages_of_this_run())
+            self.assertNotRegex(node.messages_of_this_run(), r"INFO (shard 0: )?node \d+ is the leader")
+            node.kill()
+
+
+class Plain(Case):
+    def test_the_longest_log_wins_and_the_old_majority_stays_out(self):
+        with Cluster(*FLAGS) as cluster:
+            short, long, *lost = cluster.found(5)
+            self.fill(cluster)
+            cluster_id = long.status()["cluster"]
+            self.assertIn("Nothing needs", long.walrus("cluster", "recover", "--yes"))
+            short.kill()
+            self.assertEqual(recover(long, "--yes")["given_up"], [])
+            lost[0].lead()
+            lost[0].walrus("produce", "t", input="late\n")
+            self.topics["t"] += "late\n"
+            await_entries([long], self.topics)
+            with open(long.mount / "t") as reader:
+                lose(cluster, *lost)
+                short.start()
+                plan = recover(short)
+                self.assertEqual((plan["given_up"], plan["recovered"]), ([3, 4, 5], False))
+                self.assertEqual([(group["winner"], group["nodes"]) for group in plan["groups"]], [(long.id, [1, 2])])
+                self.assertIsNone(short.status()["leader"])
+                self.assertIn("walrus cluster recover", short.walrus("cluster", "status"))
+                self.assertTrue(recover(short, "--yes")["recovered"])
+                self.assert_one_cluster(cluster)
+                self.assertEqual(reader.read(), self.topics["t"])
+            self.assertEqual(short.status()["cluster"], cluster_id)
+
+            self.assert_given_up(*lost)
+            for node in (short, long):
+                node.kill()
+            self.assert_given_up(*lost)  # they remember
+            self.assertIn("was given up", lost[0].refusal("--recover", cluster_id))
+            shutil.rmtree(lost[0].data)
+            cluster.nodes.append(lost[0])
+            cluster.start_all()
+            self.assert_one_cluster(cluster)
+
+    def test_a_suspended_leader_is_shut_out_and_a_second_recovery_works(self):
+        with Cluster(*FLAGS) as cluster:
+            one, two, *suspended = cluster.found(4)
+            self.fill(cluster)
+            suspended[0].lead()
+            for node in suspended:
+                node.process.send_signal(signal.SIGSTOP)
+                cluster.nodes.remove(node)
+            self.assertEqual(recover(two, "--yes")["given_up"], [3, 4])
+            for node in suspended:
+                node.process.send_signal(signal.SIGCONT)
+            for node in suspended:
+                self.assertNotEqual(node.process.wait(PATIENCE_SECONDS), 0)
+                self.assertIn("was given up", node.messages())
+            self.assert_one_cluster(cluster)
+            lose(cluster, one)
+            self.assertEqual(recover(two, "--yes")["given_up"], [1])
+            self.assert_given_up(one)
+            two.kill()
+            two.start()
+            self.assert_one_cluster(cluster)
+
+    def test_an_emptied_node_does_not_win_and_a_refusing_one_is_not_given_up(self):
+        with Cluster(*FLAGS) as cluster:
+            emptied, whole, lost = cluster.found(3)
+            self.fill(cluster)
+            lose(cluster, lost)
+            emptied.kill()
+            shutil.rmtree(emptied.data)
+            lost.launch("--cluster-key", cluster.key())
+            wait_until(lambda: "cluster key" in whole.messages(), "the node with another key runs")
+            refusal = whole.attempt("cluster", "recover", "--yes")
+            self.assertNotEqual(refusal.returncode, 0)
+            self.assertIn("node 3 cannot take part", refusal.stderr)
+            lost.kill()
+            emptied.launch()  # it serves only once there is a leader
+            wait_until(lambda: "has lost its files" in emptied.messages_of_this_run(), "the emptied node runs")
+            self.assertEqual([group["winner"] for group in recover(whole, "--yes")["groups"]], [whole.id])
+            emptied.await_mount()
+            self.assert_one_cluster(cluster)
+
+
+class Sharded(Case):
+    def test_the_directory_and_the_shards_are_recovered_and_a_shard_is_lost(self):
+        with Cluster(*FLAGS) as cluster:
+            cluster.found(5)
+            self.fill(cluster, shards=3)
+            status = await_balanced(cluster)
+            lost = [node_of(cluster, number) for number in sorted(holders(status, 2))]
+            gone = {shard["id"] for shard in status["shards"] if holders(status, shard["id"]) == holders(status, 2)}
+            lose(cluster, *lost)
+            first, second = cluster.nodes
+            self.assertIn("walrus cluster recover", first.walrus("cluster", "status"))
+            plan = recover(second, "--yes")
+            self.assertEqual((plan["given_up"], set(plan["lost_shards"])), ([node.id for node in lost], gone))
+            self.assertEqual(shard_in(first.status(), 2)["health"], "missing")
+            self.assertEqual(first.status()["directory"], status["directory"])
+            self.topics = {name: content for name, content in self.topics.items() if places(status)[name] not in gone}
+            self.assertTrue(self.topics)
+            self.assert_one_cluster(cluster)
+            self.assert_given_up(*lost)
+            shutil.rmtree(lost[0].data / ".shard-0")
+            self.assertIn("was given up", lost[0].refusal())
+            shutil.rmtree(lost[0].data)
+            cluster.nodes.append(lost[0])
+            lost[0].start()
+            await_status(first, lambda status: all(shard["health"] == "ok" for shard in status["shards"]
+                                                   if shard["id"] not in gone), "the shards have three copies again")
+            self.assert_one_cluster(cluster)
+
+    def test_one_shard_is_recovered_beside_a_working_directory(self):
+        with Cluster(*FLAGS) as cluster:
+            cluster.found(3)
+            self.fill(cluster, shards=2, copies=2)
+            lost = node_of(cluster, max(holders(await_balanced(cluster), 2)))
+            lose(cluster, lost)
+            plan = recover(cluster.nodes[0], "--yes")
+            self.assertEqual((plan["given_up"], plan["lost_shards"]), ([lost.id], []))
+            self.assertIn(2, [group["shard"] for group in plan["groups"]])
+            self.assert_given_up(lost)
+            await_balanced(cluster)
+            self.assert_one_cluster(cluster)
+
+
+class TwoOperators(Case):
+    def test_they_get_one_cluster(self):
+        with Cluster(*FLAGS) as cluster, concurrent.futures.ThreadPoolExecutor() as pool:
+            nodes = cluster.found(4)
+            self.fill(cluster)
+            lose(cluster, *nodes[2:])
+            list(pool.map(lambda node: recover(node, "--yes"), cluster.nodes * 2))
+            self.assert_one_cluster(cluster)
+
+
+class Flag(Case):
+    def test_the_flag_makes_no_second_directory(self):
+        with Cluster(*FLAGS) as cluster:
+            first, second, third = cluster.found(3)
+            self.fill(cluster, shards=1)
+            directory = first.status()["directory"]
+            lose(cluster, second, third)
+            first.stop()
+            first.start("--recover", directory)
+            self.assertIn("already belongs to a recovered directory", second.refusal("--recover", directory))
+            self.assert_given_up(second)
+            shutil.rmtree(second.data / ".shard-0")
+            second.start()
+            cluster.nodes.append(second)
+            cluster.await_voters()
+            first.kill()  # the node that joined knows too
+            self.assertIn("already belongs to a recovered directory", third.refusal("--recover", directory))
+            first.start()
+            self.assert_one_cluster(cluster)
+
+
+def is_stopped(node):
+    return pathlib.Path(f"/proc/{node.process.pid}/stat").read_text().rpartition(") ")[2].startswith("T")
+
+
+@unittest.skipUnless(os.environ.get("WALRUS_TEST_PAUSE"), "needs WALRUS_TEST_PAUSE")
+class Interrupted(Case):
+    """A survivor stops after one of its steps. Then that node is killed, or the one that was asked, or both."""
+
+    def interrupt(self, shards, paused_id, step, victim_ids):
+        with Cluster(*FLAGS) as cluster:
+            nodes = cluster.prepare_peers(1, 2, 3, 4)
+            asked, paused = nodes[0], nodes[paused_id - 1]
+            countdown = paused.data / "countdown"
+            paused.environment = {"LD_PRELOAD": os.environ["WALRUS_TEST_PAUSE"], "WALRUS_TEST_COUNTDOWN": countdown}
+            cluster.found()
+            self.fill(cluster, shards, copies=4)
+            lose(cluster, *nodes[2:])
+            countdown.write_bytes(bytes(step))
+            command = subprocess.Popen([asked.program, "-D", asked.data, "cluster", "recover", "--yes"],
+                                       stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+            wait_until(lambda: is_stopped(paused) or command.poll() is not None, "the node reaches its step")
+            was_stopped = is_stopped(paused)
+            countdown.unlink()
+            victims = [node_of(cluster, number) for number in victim_ids]
+            for node in victims:
+                node.kill()
+            paused.process.send_signal(signal.SIGCONT)
+            command.wait(PATIENCE_SECONDS)
+            cluster.start_all(victims)
+            insist(nodes[1], "cluster", "recover", "--yes")
+            self.assert_one_cluster(cluster)
+            self.assert_given_up(*nodes[2:])
+            return was_stopped
+
+    def test_the_recovery_goes_on(self):
+        """A node freezes and stores the generation, once for each group. It also stores each list of members."""
+        cases = [(shards, paused, step, victims) for shards, steps in ((0, 4), (1, 8)) for paused in (1, 2)
+                 for step in range(1, steps + 1) for victims in ([1], [2], [1, 2])]
+        if not os.environ.get("WALRUS_TEST_THOROUGH"):
+            draw = random.Random(os.environ.get("WALRUS_TEST_SEED"))
+            cases = [draw.choice([case for case in cases if case[0] == shards and case[2] in steps])
+                     for shards, steps in ((0, [1]), (0, [2]), (1, range(3, 7)))]
+        for case in cases:
+            print("shards, paused node, step, killed nodes:", case, flush=True)
+            with self.subTest(case=case):
+                self.assertTrue(self.interrupt(*case) or case[2] > 2 + 2 * case[0], "the node never reached its step")
+
+
+if __name__ == "__main__":
+    run_tests()
