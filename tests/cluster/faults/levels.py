@@ -106,6 +106,7 @@ class Levels(unittest.TestCase):
             lost.kill()
             cluster.nodes.remove(lost)
             host, other = cluster.nodes
+            await_status(host, lambda now: shard_in(now, 2)["health"] == "unavailable", "shard 2 is down")
             insist(host, "cluster", "remove", "--force", lost.id)
             await_status(host, lambda now: shard_in(now, 2)["health"] == "missing", "shard 2 is missing")
             host.stop()
