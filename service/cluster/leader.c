@@ -14,6 +14,19 @@
 #define PROMOTION_LAG_ENTRIES 64
 #define CATCH_UP_ELECTIONS 10 /* timeouts for which a rotation waits for a member */
 
+uint64_t leader_of_term(struct raft_node *node)
+{
+    const char *address = NULL;
+    raft_id leader = 0;
+    /* While it hands over, libraft names no leader, though this node still is one. */
+    if (raft_state(&node->raft) == RAFT_LEADER)
+        return node->raft.id;
+    /* Guard: libraft still names the leader of an earlier term. */
+    if (node->led_term == raft_current_term(&node->raft))
+        raft_leader(&node->raft, &leader, &address);
+    return leader;
+}
+
 uint64_t leader_silence_ms(const struct raft_node *node, uint64_t id)
 {
     for (unsigned i = 0; i < MEMBERS_MAX; i++) {

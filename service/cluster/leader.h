@@ -10,4 +10,7 @@ uint64_t leader_work(struct raft_node *node, uint64_t now_ms);
 /* How long this node has led without hearing from a member. */
 uint64_t leader_silence_ms(const struct raft_node *node, uint64_t id);
 
+/* The leader of the current term, or 0 if this node knows of none. */
+uint64_t leader_of_term(struct raft_node *node);
+
 #endif

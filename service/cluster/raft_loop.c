@@ -90,14 +90,7 @@ static void publish(struct raft_node *node)
     struct shard *shard = node->shard;
     struct shard_view *view = &shard->view;
     struct raft *raft = &node->raft;
-    const char *address = NULL;
-    raft_id leader = 0;
-    raft_leader(raft, &leader, &address);
-    /* While it hands over, libraft names no leader, though this node still is one. */
-    if (raft_state(raft) == RAFT_LEADER)
-        leader = raft->id;
-    else if (node->led_term != raft_current_term(raft))
-        leader = 0; /* libraft still names the leader of an earlier term */
+    raft_id leader = leader_of_term(node);
     shard->leads = leader == raft->id;
     shard->leading_term = shard->leads ? raft_current_term(raft) : 0;
     pthread_mutex_lock(&shard->mutex);

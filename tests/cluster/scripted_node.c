@@ -7,6 +7,9 @@
 #include <unistd.h>
 
 #include <cmocka.h>
+#ifdef __SANITIZE_ADDRESS__
+#include <sanitizer/lsan_interface.h>
+#endif
 
 #include "service/cluster/raft_files.h"
 #include "service/cluster/raft_hooks.h"
@@ -217,6 +220,17 @@ void script_tick(unsigned ms)
     script.now_ms += ms;
     guarded_tick(&script.node.io);
     script_settle();
+}
+
+void script_excuse_leaks(bool excused)
+{
+    (void)excused;
+#ifdef __SANITIZE_ADDRESS__
+    if (excused)
+        __lsan_disable();
+    else
+        __lsan_enable();
+#endif
 }
 
 /* ---- messages ---- */

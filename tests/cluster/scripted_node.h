@@ -44,6 +44,9 @@ void script_tick(unsigned ms);
 /* Passes the message through the guards, and settles. */
 void script_receive(struct raft_message message);
 
+/* On some errors libraft loses one entry's memory. LeakSanitizer ignores what is allocated while this is on. */
+void script_excuse_leaks(bool excused);
+
 struct script_entries {
     raft_term term; /* of the leader, and of the entries */
     raft_index after;

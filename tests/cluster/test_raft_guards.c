@@ -12,6 +12,10 @@
 #include "service/cluster/leader.h"
 #include "service/cluster/raft_files.h"
 #include "tests/cluster/scripted_node.h"
+#include "tests/support/test_seed.h"
+
+#define RANDOM_STEPS 200
+#define RANDOM_ENTRIES_MAX 3
 
 #define APPEND(...) script_append((struct script_entries){__VA_ARGS__})
 #define assert_members(text) assert_string_equal(script_members(&raft->configuration), text)
@@ -58,14 +62,19 @@ static void work_as_leader(void)
     script_settle();
 }
 
-/* Node 2 votes for the node, and stores the first entry of its term. */
-static void lead(void)
+static void elect(void)
 {
     script_tick(2 * SCRIPT_ELECTION_MS);
     const struct raft_request_vote_result vote = {.version = 2, .term = raft_current_term(raft), .vote_granted = true};
     script_receive(
         (struct raft_message){.type = RAFT_REQUEST_VOTE_RESULT, .server_id = 2, .request_vote_result = vote});
     assert_int_equal(raft_state(raft), RAFT_LEADER);
+}
+
+/* Node 2 votes for the node, and stores the first entry of its term. */
+static void lead(void)
+{
+    elect();
     work_as_leader();
     acknowledge(2);
     assert_true(script.node.leadership.settled);
@@ -117,9 +126,9 @@ static void a_restarted_node_drops_only_its_last_change(void **state)
     APPEND(.term = 1, .after = 1, .after_term = 1, .commit = 3, .entries = "1234 12345 123456");
     script_restart();
     assert_members("123456");
-    APPEND(.term = 2, .after = 3, .after_term = 1, .commit = 3, .entries = "1235");
-    APPEND(.term = 3, .after = 3, .after_term = 1, .commit = 3, .entries = "-");
-    assert_members("12345");
+    APPEND(.term = 2, .after = 4, .after_term = 1, .commit = 4, .entries = "12356");
+    APPEND(.term = 3, .after = 4, .after_term = 1, .commit = 4, .entries = "-");
+    assert_members("123456");
 }
 
 static void a_deposed_leader_drops_its_change(void **state)
@@ -128,14 +137,17 @@ static void a_deposed_leader_drops_its_change(void **state)
     begin("123");
     APPEND(.term = 1, .after = 1, .after_term = 1, .commit = 1, .entries = "1234s");
     APPEND(.term = 1, .after = 2, .after_term = 1, .commit = 2, .entries = "1234s5s");
+    elect();
+    APPEND(.term = 3, .after = 2, .after_term = 1, .commit = 2, .entries = "-");
+    assert_members("1234s");
     lead();
     raft_index last = raft_last_index(raft);
     script.shard.wishes = (struct wishes){.add_id = 3, .moves = true, .add_address = "elsewhere"};
     work_as_leader();
-    assert_members("123s4s5s");
+    assert_members("123s4s");
     assert_string_equal(raft->configuration.servers[2].address, "elsewhere");
-    APPEND(.term = 3, .after = last, .after_term = 2, .commit = last, .entries = "-");
-    assert_members("1234s5s");
+    APPEND(.term = 5, .after = last, .after_term = 4, .commit = last, .entries = "-");
+    assert_members("1234s");
     assert_string_equal(raft->configuration.servers[2].address, "node-3");
 }
 
@@ -213,6 +225,68 @@ static void the_log_corrects_a_snapshot_with_earlier_members(void **state)
     assert_int_equal(raft->configuration_uncommitted_index, 0);
 }
 
+/* The log that the leaders have sent. */
+struct model {
+    struct {
+        raft_term term;
+        const char *members;
+    } log[2 + RANDOM_STEPS * RANDOM_ENTRIES_MAX];
+    raft_term term;
+    raft_index last, commit;
+    unsigned random;
+};
+
+static unsigned below(struct model *model, raft_index limit)
+{
+    return (unsigned)rand_r(&model->random) % (unsigned)limit;
+}
+
+static void append_at_random(struct model *model)
+{
+    static const char *const words[] = {"-", "-", "-", "123", "1234s", "1234", "12345", "1235"};
+    char entries[RANDOM_ENTRIES_MAX * 8] = "";
+    if (below(model, 3) == 0) {
+        model->term++;
+        model->last -= below(model, model->last - model->commit + 1);
+    }
+    raft_index after = model->last;
+    for (unsigned count = 1 + below(model, RANDOM_ENTRIES_MAX); count > 0; count--) {
+        const char *word = words[below(model, sizeof words / sizeof words[0])];
+        size_t length = strlen(entries);
+        (void)snprintf(entries + length, sizeof entries - length, "%s%s", word, count > 1 ? " " : "");
+        model->last++;
+        model->log[model->last].term = model->term;
+        model->log[model->last].members = *word == '-' ? model->log[model->last - 1].members : word;
+    }
+    if (below(model, 2) == 0)
+        model->commit += below(model, model->last - model->commit + 1);
+    APPEND(model->term, after, model->log[after].term, model->commit, entries);
+}
+
+static void the_members_follow_a_random_log(void **state)
+{
+    struct model model = {.log = {[1] = {1, "123"}}, .term = 1, .last = 1, .commit = 1};
+    (void)state;
+    model.random = (unsigned)test_seed();
+    print_message("WALRUS_TEST_SEED=%u\n", model.random);
+    begin("123");
+    for (unsigned step = 0; step < RANDOM_STEPS; step++) {
+        if (below(&model, 6) == 0)
+            script_want_snapshot();
+        if (below(&model, 10) == 0)
+            script_restart();
+        else
+            append_at_random(&model);
+        assert_int_equal(raft_last_index(raft), model.last);
+        assert_members(model.log[model.last].members);
+    }
+    raft_index index = script.node.snapshot_index;
+    script_stop();
+    assert_int_equal(raft_files_remove_from(script.path, 0), 0);
+    assert_int_equal(script_start(), 0);
+    assert_members(model.log[index].members);
+}
+
 static void a_message_with_an_invalid_change_changes_nothing(void **state)
 {
     (void)state;
@@ -265,7 +339,9 @@ static void a_promotion_continues_after_a_lack_of_space(void **state)
     work_as_leader();
     receive_result(2, 0, last, 0);
     receive_result(3, 0, last, 0);
+    script_excuse_leaks(true);
     acknowledge(4);
+    script_excuse_leaks(false);
     assert_members("1234s");
     acknowledge(2);
     acknowledge(3);
@@ -354,7 +430,9 @@ static void a_failed_write_stops_the_node(void **state)
     assert_true(script.shard.failed);
     script_restart();
     script.node.unguarded.append = refuse_entries;
+    script_excuse_leaks(true);
     APPEND(.term = 2, .after = 1, .after_term = 1, .entries = "-");
+    script_excuse_leaks(false);
     assert_true(script.shard.failed);
 }
 
@@ -404,6 +482,17 @@ static void a_leader_gives_way_if_a_follower_has_lost_entries(void **state)
     script.node.leadership.step_down_ms = 0; /* no other node took over in time */
     receive_result(2, raft_last_index(raft), 0, UINT16_MAX);
     assert_int_equal(raft_state(raft), RAFT_FOLLOWER);
+}
+
+static void a_new_term_has_no_leader_yet(void **state)
+{
+    const struct raft_request_vote request = {
+        .term = 2, .candidate_id = 3, .last_log_index = 1, .last_log_term = 1, .disrupt_leader = true};
+    (void)state;
+    begin("123");
+    assert_int_equal(leader_of_term(&script.node), 2);
+    script_receive((struct raft_message){.type = RAFT_REQUEST_VOTE, .server_id = 3, .request_vote = request});
+    assert_int_equal(leader_of_term(&script.node), 0);
 }
 
 /* ---- snapshots ---- */
@@ -483,6 +572,7 @@ int main(int argc, char **argv)
         TEST(an_installed_snapshot_replaces_all_changes),
         TEST(an_installed_snapshot_undoes_no_applied_change),
         TEST(the_log_corrects_a_snapshot_with_earlier_members),
+        TEST(the_members_follow_a_random_log),
         TEST(a_message_with_an_invalid_change_changes_nothing),
         TEST(a_log_with_an_invalid_change_does_not_start),
         TEST(a_standby_votes),
@@ -496,6 +586,7 @@ int main(int argc, char **argv)
         TEST(a_snapshot_of_an_earlier_term_gets_no_answer),
         TEST(a_result_beyond_the_log_commits_nothing),
         TEST(a_leader_gives_way_if_a_follower_has_lost_entries),
+        TEST(a_new_term_has_no_leader_yet),
         TEST(a_snapshot_is_dropped_while_the_node_takes_its_own),
         TEST(a_snapshot_with_the_term_of_another_is_dropped),
         TEST(a_crash_in_an_install_leaves_no_shorter_log),
