@@ -11,7 +11,7 @@
 
 /*
  * The nodes that may have a shard: those that answer before the rest, and among them the wanted ones first. This node
- * can be one, because its gateway gets a replica before its router does.
+ * can be one, because its gateway gets a replica before its router does. A backup of a single node also dials itself.
  */
 static void list_holders(struct cluster_node *node, uint64_t shard, unsigned turn, bool only_answering,
                          struct roster *holders)
@@ -26,7 +26,7 @@ static void list_holders(struct cluster_node *node, uint64_t shard, unsigned tur
             unsigned i = (step + turn) % neighbors.roster.count;
             const struct roster_member *member = &neighbors.roster.members[i];
             if ((neighbors.answers[i] ? 0U : 2U) + (layout_wants(&place, member->id) ? 0U : 1U) == rank &&
-                (member->id != node->config.node_id || layout_wants(&place, member->id)))
+                (member->id != node->config.node_id || layout_wants(&place, member->id) || neighbors.roster.count == 1))
                 holders->members[holders->count++] = *member;
         }
     }
