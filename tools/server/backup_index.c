@@ -12,7 +12,7 @@
 #include <unistd.h>
 
 #define FORMAT 1
-#define STAMP_NAME ".backup-id"
+#define LABEL_BYTES 128
 
 /* ---- files ---- */
 
@@ -105,23 +105,22 @@ enum walrus_code backup_shard_folder(const char *backup, uint64_t shard, char fo
     return join_path(backup, name, "", folder) ? WALRUS_OK : backup_fail_system(error, "use", backup);
 }
 
-enum walrus_code backup_stamp(const char *folder, const struct backup_index *index, struct walrus_error *error)
+enum walrus_code backup_stamp(const char *folder, const struct backup_part *part, struct walrus_error *error)
 {
-    return backup_write_file(folder, STAMP_NAME, index->id, error);
-}
-
-bool backup_has_stamp(const char *folder, const struct backup_index *index)
-{
-    char path[PATH_MAX];
-    char id[BACKUP_ID_BYTES + 1] = "";
-    FILE *file = join_path(folder, STAMP_NAME, "", path) ? fopen(path, "re") : NULL;
-    bool is_read = file != NULL && fgets(id, sizeof id, file) != NULL;
-    if (file != NULL)
-        (void)fclose(file);
-    return is_read && strcmp(id, index->id) == 0;
+    char text[LABEL_BYTES];
+    (void)snprintf(text, sizeof text, PART_LABEL_FORMAT, part->backup_id, part->cluster_id, part->shard,
+                   part->last_group);
+    enum walrus_code code = part->cluster_id != 0 ? backup_write_file(folder, PART_LABEL_FILE, text, error) : WALRUS_OK;
+    (void)snprintf(text, sizeof text, "%016" PRIx64, part->backup_id);
+    return code == WALRUS_OK ? backup_write_file(folder, PART_ID_FILE, text, error) : code;
 }
 
 /* ---- the index ---- */
+
+uint64_t backup_index_id(const struct backup_index *index)
+{
+    return strtoull(index->id, NULL, 16);
+}
 
 static bool decode(json_t *json, struct backup_index *index)
 {

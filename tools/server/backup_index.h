@@ -2,7 +2,7 @@
  * backup_index.h - the files of a sharded cluster's backup.
  *
  * Each folder `shard-N` is an ordinary backup. The file `backup.json` lists them and names the backup with a random id,
- * and each folder has the id of its own backup in `.backup-id`.
+ * and each folder has the labels of backup_part.h.
  */
 #ifndef WALRUS_TOOLS_BACKUP_INDEX_H
 #define WALRUS_TOOLS_BACKUP_INDEX_H
@@ -11,6 +11,7 @@
 
 #include <jansson.h>
 
+#include "service/layout/backup_part.h"
 #include "service/router/directory_calls.h"
 
 #define BACKUP_INDEX_NAME "backup.json"
@@ -30,8 +31,10 @@ enum walrus_code backup_index_write(const char *backup, const struct backup_inde
 enum walrus_code backup_shard_folder(const char *backup, uint64_t shard, char folder[PATH_MAX],
                                      struct walrus_error *error);
 
-enum walrus_code backup_stamp(const char *folder, const struct backup_index *index, struct walrus_error *error);
-bool backup_has_stamp(const char *folder, const struct backup_index *index);
+uint64_t backup_index_id(const struct backup_index *index);
+
+/* Writes the labels that backup_part_read() reads. */
+enum walrus_code backup_stamp(const char *folder, const struct backup_part *part, struct walrus_error *error);
 
 /* Replaces a small file, atomically and durably. */
 enum walrus_code backup_write_file(const char *folder, const char *name, const char *text, struct walrus_error *error);

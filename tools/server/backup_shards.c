@@ -121,8 +121,6 @@ static void *copy_shard(void *argument)
     if (code == WALRUS_OK)
         code = service_backup(run->log, &request, &cause);
     if (code == WALRUS_OK)
-        code = backup_stamp(folder, &run->index, &cause);
-    if (code == WALRUS_OK)
         return NULL;
     (void)service_fail(&error, code, cause.system_errno, "shard %" PRIu64 ": %s", copy->shard, cause.message);
     pthread_mutex_lock(&run->mutex);
@@ -173,6 +171,22 @@ static enum walrus_code check_no_shard_is_lost(const struct run *run, struct wal
     return WALRUS_OK;
 }
 
+static enum walrus_code stamp_all(const struct run *run, struct walrus_error *error)
+{
+    char folder[PATH_MAX];
+    struct backup_part part = {.backup_id = backup_index_id(&run->index)};
+    enum walrus_code code = backup_shard_folder(run->request.destination, DIRECTORY_SHARD, folder, error);
+    if (code == WALRUS_OK)
+        code = backup_part_read_directory(folder, &part, error);
+    for (unsigned i = 0; code == WALRUS_OK && i < run->count; i++) {
+        part.shard = run->copies[i].shard;
+        code = backup_shard_folder(run->request.destination, part.shard, folder, error);
+        if (code == WALRUS_OK)
+            code = backup_stamp(folder, &part, error);
+    }
+    return code;
+}
+
 static enum walrus_code copy_all(struct run *run, struct walrus_error *error)
 {
     struct walrus_backup_report sum = {0};
@@ -197,7 +211,8 @@ static enum walrus_code copy_all(struct run *run, struct walrus_error *error)
     if (run->request.report != NULL)
         *run->request.report = sum;
     run->index.is_finished = true;
-    return backup_index_write(run->request.destination, &run->index, error);
+    enum walrus_code code = stamp_all(run, error);
+    return code == WALRUS_OK ? backup_index_write(run->request.destination, &run->index, error) : code;
 }
 
 static enum walrus_code attempt(struct service *log, const struct service_backup *request, struct walrus_error *error)

@@ -28,6 +28,7 @@ struct restore {
     bool is_chosen[SHARDS_MAX + 1];
     bool verifies;
     struct backup_index index;
+    struct backup_part parts[SHARDS_MAX + 1];
     struct progress shown;
     uint64_t bytes;       /* of the shards that are complete */
     uint64_t shard_bytes; /* of the one that is being copied */
@@ -66,7 +67,7 @@ static error_t parse(int key, char *argument, struct argp_state *state)
 
 /* ---- the backup ---- */
 
-static enum walrus_code check_shard(const struct restore *restore, uint64_t shard, struct walrus_error *error)
+static enum walrus_code check_shard(struct restore *restore, uint64_t shard, struct walrus_error *error)
 {
     char folder[PATH_MAX];
     bool is_chosen = restore->is_chosen[shard];
@@ -79,12 +80,26 @@ static enum walrus_code check_shard(const struct restore *restore, uint64_t shar
     /* A machine needs only the folders that it restores. */
     if (access(folder, F_OK) != 0)
         return is_chosen ? backup_fail_system(error, "read", folder) : WALRUS_OK;
-    return backup_has_stamp(folder, &restore->index)
-               ? WALRUS_OK
-               : service_fail(error, WALRUS_E_DAMAGED, EBADMSG,
-                              "'%s' is from another backup than " BACKUP_INDEX_NAME
-                              ", so the shards do not fit together",
-                              folder);
+    struct backup_part *part = &restore->parts[shard];
+    code = is_chosen ? backup_part_check(folder, shard, part, error) : backup_part_read(folder, part, error);
+    if (code == WALRUS_OK && part->backup_id != backup_index_id(&restore->index))
+        return service_fail(error, WALRUS_E_DAMAGED, EBADMSG,
+                            "'%s' is from another backup than " BACKUP_INDEX_NAME ", so the shards do not fit together",
+                            folder);
+    return code;
+}
+
+/* Version 0.2.2 wrote only the backup's id. The directory's folder tells the rest, if this machine has it. */
+static void complete_labels(struct restore *restore)
+{
+    char folder[PATH_MAX];
+    struct backup_part whole = restore->parts[DIRECTORY_SHARD];
+    if (whole.backup_id == 0 || whole.last_group != UINT64_MAX ||
+        backup_shard_folder(restore->backup, DIRECTORY_SHARD, folder, NULL) != WALRUS_OK ||
+        backup_part_read_directory(folder, &whole, NULL) != WALRUS_OK || whole.cluster_id == 0)
+        return;
+    for (whole.shard = 0; whole.shard <= SHARDS_MAX; whole.shard++)
+        restore->parts[whole.shard] = whole;
 }
 
 static enum walrus_code check_backup(struct restore *restore, struct walrus_error *error)
@@ -103,6 +118,8 @@ static enum walrus_code check_backup(struct restore *restore, struct walrus_erro
         restore->is_chosen[shard] |= !restore->chooses && restore->index.has_shard[shard];
         code = check_shard(restore, shard, error);
     }
+    if (code == WALRUS_OK)
+        complete_labels(restore);
     return code;
 }
 
@@ -152,6 +169,8 @@ static enum walrus_code copy_shard(struct restore *restore, uint64_t shard, stru
         code = service_open_local(&options, &log, &cause);
     if (code == WALRUS_OK)
         code = service_backup(log, &request, &cause);
+    if (code == WALRUS_OK)
+        code = backup_stamp(to, &restore->parts[shard], &cause);
     (void)service_close(log, NULL);
     restore->bytes += restore->shard_bytes;
     name_replica(restore, "/" STAGING, shard, "", to);
@@ -295,8 +314,9 @@ const struct command cmd_cluster_restore = {
     .parse = parse,
     .doc = "Copies shards of BACKUP, which `walrus backup` has made of a cluster with shards, into the empty data "
            "directory of a new node. Give each shard to exactly one node, all from the same backup. Shard 0 is the "
-           "directory: start its node first, and the others with --join. The cluster then adds the other copies.\v"
-           "Exit code 65: the backup is unfinished, mixed or damaged.\n"
+           "directory: start its node first, and the others with --join. The cluster then adds the other copies. A "
+           "running cluster that has lost a shard takes it from any of its backups.\v"
+           "Exit code 65: the backup is unfinished, mixed or damaged, or a folder holds another shard.\n"
            "--json: one object: destination, shards, other_shards, bytes.",
     .run = run_restore,
 };
