@@ -30,6 +30,7 @@ See *walrus*(1) for global options, exit codes and environment variables.
 @command cluster drain@
 @command cluster recover@
 @command cluster restore@
+@command cluster abandon@
 @command cluster upgrade@
 @command cluster verify@
 @command cluster key@

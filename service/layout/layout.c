@@ -9,6 +9,16 @@
 #define LAYOUT_FORMAT 1
 #define ATTEMPTS_MAX 64
 
+/* These end an entry only while a cluster is being restored. Version 0.2.2 cannot join such a cluster. */
+static void encode_backups(const struct layout *layout, struct buffer *to)
+{
+    unsigned last = layout->shard_count;
+    while (last > 0 && layout->shards[last].backup_id == 0)
+        last--;
+    for (unsigned id = 1; id <= last; id++)
+        wire_put_number(to, layout->shards[id].backup_id);
+}
+
 static void encode(const struct layout *layout, uint64_t sequence, struct buffer *to)
 {
     wire_put_number(to, sequence);
@@ -36,6 +46,7 @@ static void encode(const struct layout *layout, uint64_t sequence, struct buffer
         for (unsigned i = 0; i < shard->wanted_count; i++)
             wire_put_number(to, shard->wanted[i]);
     }
+    encode_backups(layout, to);
 }
 
 static bool decode(struct wire_reader *from, struct layout *layout)
@@ -65,6 +76,8 @@ static bool decode(struct wire_reader *from, struct layout *layout)
         for (unsigned i = 0; i < shard->wanted_count && !from->failed; i++)
             shard->wanted[i] = wire_number(from);
     }
+    for (unsigned id = 1; id <= layout->shard_count && !from->failed && from->left > 0; id++)
+        layout->shards[id].backup_id = wire_number(from);
     return !from->failed;
 }
 

@@ -29,7 +29,8 @@ struct layout_shard {
     uint64_t former_id; /* of the group that a recovery has replaced, or 0 */
     uint64_t bytes;     /* of one copy, roughly */
     bool takes_names;
-    bool awaits_restore; /* only a node with a backup of the shard may found its group */
+    bool awaits_restore; /* only a node with a backup of the shard may found its group, or a wanted one without any */
+    uint64_t backup_id;  /* then: the backup that the directory was restored from; 0: any backup of the cluster */
     unsigned wanted_count;
     uint64_t wanted[COPIES_MAX];
 };

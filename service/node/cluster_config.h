@@ -21,6 +21,7 @@
 #define CLUSTER_REFILL_REQUEST "cluster.refill"   /* likewise, and ends its drain */
 #define CLUSTER_PLAN_REQUEST "cluster.plan"       /* replies with the plan of a recovery */
 #define CLUSTER_RECOVER_REQUEST "cluster.recover" /* takes the ids that may be given up, each after a space */
+#define CLUSTER_ABANDON_REQUEST "cluster.abandon" /* takes a shard */
 #define CLUSTER_BY_FORCE " force"                 /* after the id of a node to remove */
 #define CLUSTER_NODES_ONLY "nodes"
 #define CLUSTER_TOPICS_ONLY "topics" /* between nodes */

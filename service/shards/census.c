@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <sys/statvfs.h>
 
+#include "service/node/replica_files.h"
 #include "service/node/status.h"
 #include "service/shards/node_calls.h"
 
@@ -29,6 +30,21 @@ static json_t *describe_replica(struct shard *shard)
     return status;
 }
 
+/* The shards of which this node has been a member and still has files, whether or not their replicas are open. */
+static json_t *list_stored(const struct cluster_node *node)
+{
+    json_t *stored = json_array();
+    for (uint64_t id = FIRST_SHARD; id <= SHARDS_MAX; id++) {
+        struct replica_files files;
+        replica_files_examine(node->dir, id, &files);
+        if (files.was_member && json_array_append_new(stored, json_integer((json_int_t)id)) != 0) {
+            json_decref(stored);
+            return NULL;
+        }
+    }
+    return stored;
+}
+
 json_t *census_describe_node(struct cluster_node *node)
 {
     struct statvfs disk = {0};
@@ -41,9 +57,10 @@ json_t *census_describe_node(struct cluster_node *node)
         peer_port_return(node->port, &visit);
     }
     (void)statvfs(node->dir, &disk);
-    return json_pack("{s:s, s:s, s:I, s:I, s:o}", "zone", node->config.zone, "client_address",
+    return json_pack("{s:s, s:s, s:I, s:I, s:o, s:o}", "zone", node->config.zone, "client_address",
                      node->config.client_address, "free_bytes", (json_int_t)disk.f_bavail * (json_int_t)disk.f_frsize,
-                     "total_bytes", (json_int_t)disk.f_blocks * (json_int_t)disk.f_frsize, "replicas", replicas);
+                     "total_bytes", (json_int_t)disk.f_blocks * (json_int_t)disk.f_frsize, "replicas", replicas,
+                     "stored", list_stored(node));
 }
 
 json_t *census_find_replica(const json_t *answer, uint64_t id, uint64_t group_id)

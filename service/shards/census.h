@@ -14,7 +14,7 @@ struct census {
     uint64_t levels[SHARDS_MAX + 1]; /* the highest that a copy of each shard has applied; 0 if none answers */
 };
 
-/* This node's answer: its zone and disk, and in "replicas" the status of each replica with its "shard". */
+/* This node's zone and disk, in "replicas" each open replica's status with its "shard", and the shards "stored". */
 json_t *census_describe_node(struct cluster_node *node);
 
 /* NULL without memory. For a marked node. */

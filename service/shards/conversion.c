@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "service/base/say.h"
+#include "service/layout/backup_part.h"
 #include "service/router/router.h"
 #include "service/shards/backup_points.h"
 #include "service/shards/directory_requests.h"
@@ -108,6 +109,9 @@ enum walrus_code conversion_resume(struct cluster_node *node, struct walrus_erro
                             "cannot join a cluster: '%s' holds a backup of shard 0, which only the first node of a "
                             "restored cluster may have",
                             node->dir);
+    struct backup_part part;
+    if (config.order.founds && backup_part_check(node->directory_log, DIRECTORY_SHARD, &part, error) != WALRUS_OK)
+        return error->code;
     if (files.identity.cluster_id != 0 && files.identity.cluster_id == node->config.recover_from)
         config.recover_from = node->config.recover_from;
     config.segment_entries = config.order.founds ? node->config.segment_entries : 0;

@@ -1,6 +1,7 @@
 #include "service/shards/directory.h"
 
 #include <errno.h>
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -9,6 +10,7 @@
 
 #define NAMES "names"
 #define PARTITIONS "partitions"
+#define SKIPPED "skipped"
 #define PATH_BYTES (sizeof PARTITIONS + UNIT_BYTES)
 #define ATTEMPTS_MAX 8
 /* Below this size, the number of names matters more than the bytes. */
@@ -156,6 +158,31 @@ enum walrus_code directory_walk(struct service *directory, assignment_visitor *v
     buffer_free(&topics);
     buffer_free(&rows);
     return code;
+}
+
+/* ---- ids that a restore has skipped ---- */
+
+enum walrus_code directory_get_skipped_ids(struct service *directory, uint64_t shard, uint32_t *count,
+                                           struct walrus_error *error)
+{
+    char path[PATH_BYTES];
+    struct walrus_node entry;
+    (void)snprintf(path, sizeof path, SKIPPED "/%" PRIu64, shard);
+    enum walrus_code code = service_lookup(directory, path, &entry, error);
+    *count = code == WALRUS_OK ? entry.attributes.uid : 0;
+    return code == WALRUS_E_NOT_FOUND ? WALRUS_OK : code;
+}
+
+enum walrus_code directory_set_skipped_ids(struct service *directory, uint64_t shard, uint32_t count,
+                                           struct walrus_error *error)
+{
+    char path[PATH_BYTES];
+    const struct walrus_attributes attributes = {.mode = 0700, .uid = count};
+    (void)snprintf(path, sizeof path, SKIPPED "/%" PRIu64, shard);
+    enum walrus_code code = create(directory, SKIPPED, DIRECTORY_SHARD, 0, error);
+    if (code == WALRUS_OK || code == WALRUS_E_EXISTS)
+        code = service_namespace_create(directory, path, &attributes, error);
+    return code == WALRUS_E_EXISTS ? service_set_attributes(directory, path, &attributes, error) : code;
 }
 
 /* ---- choosing a shard ---- */
@@ -309,15 +336,19 @@ static enum walrus_code assign_anew(struct cluster_node *node, const struct assi
 enum walrus_code directory_settle(struct cluster_node *node, const struct assignment_wish *wish,
                                   struct assignment *assignment, struct walrus_error *error)
 {
+    struct assignment_wish next = *wish;
     uint64_t least_ticket = 0;
     for (unsigned attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
         enum walrus_code code = directory_get(node->directory->service, wish->unit, assignment, error);
         if (code == WALRUS_OK && assignment->ticket != wish->old_ticket)
             return code;
+        /* A new ticket is for the same shard, because a batch or `topic create --with` may rely on that place. */
+        if (code == WALRUS_OK && wish->shard == 0)
+            next.shard = assignment->shard;
         if (code == WALRUS_OK)
             code = renew(node, wish->unit, assignment, &least_ticket, error);
         else if (code == WALRUS_E_NOT_FOUND)
-            code = assign_anew(node, wish, least_ticket, error);
+            code = assign_anew(node, &next, least_ticket, error);
         if (code != WALRUS_OK)
             return code == WALRUS_E_BUSY ? WALRUS_OK : code;
     }

@@ -31,6 +31,12 @@ enum walrus_code directory_retire(struct service *directory, struct service *sha
 enum walrus_code directory_settle(struct cluster_node *node, const struct assignment_wish *wish,
                                   struct assignment *assignment, struct walrus_error *error);
 
+/* How many of its ids a shard had left behind at its last restore, or 0. It is the uid of `skipped/SHARD`. */
+enum walrus_code directory_get_skipped_ids(struct service *directory, uint64_t shard, uint32_t *count,
+                                           struct walrus_error *error);
+enum walrus_code directory_set_skipped_ids(struct service *directory, uint64_t shard, uint32_t count,
+                                           struct walrus_error *error);
+
 /* Append the replies to DIRECTORY_FIND_REQUEST and DIRECTORY_LIST_REQUEST. */
 void directory_put_row(struct buffer *to, const struct assignment *assignment);
 enum walrus_code directory_list_rows(struct service *directory, const char *topic, struct buffer *rows,

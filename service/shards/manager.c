@@ -4,6 +4,7 @@
 
 #include "service/base/clock.h"
 #include "service/base/say.h"
+#include "service/layout/backup_part.h"
 #include "service/shards/conversion.h"
 #include "service/shards/steward.h"
 #include "service/node/replica_files.h"
@@ -12,30 +13,43 @@
 #define UNSHARDED_TICK_MS 200
 #define IDLE_TICK_MS 5000
 
+struct adoption {
+    struct identity identity;
+    struct backup_part part;
+};
+
 /* A directory that was founded on a backup has the layout of a cluster that is gone. */
 static enum walrus_code adopt_layout(struct layout *layout, void *context, struct walrus_error *error)
 {
-    const struct identity *identity = context;
+    const struct adoption *adoption = context;
     (void)error;
-    if (layout->directory_id == identity->cluster_id)
+    if (layout->directory_id == adoption->identity.cluster_id)
         return WALRUS_E_EXISTS;
-    layout->directory_id = identity->cluster_id;
-    if (identity->former_id != 0)
+    layout->directory_id = adoption->identity.cluster_id;
+    if (adoption->identity.former_id != 0)
         return WALRUS_OK;
     layout->node_count = 0;
-    for (struct layout_shard *shard = layout->shards + 1; shard <= layout->shards + layout->shard_count; shard++)
-        *shard = (struct layout_shard){
-            .bytes = shard->bytes, .takes_names = shard->takes_names, .awaits_restore = shard->takes_names};
+    for (struct layout_shard *shard = layout->shards + 1; shard <= layout->shards + layout->shard_count; shard++) {
+        uint64_t bytes = shard->bytes;
+        layout_give_up_copies(shard);
+        shard->bytes = bytes;
+        shard->backup_id = shard->awaits_restore ? adoption->part.backup_id : 0;
+    }
     return WALRUS_OK;
 }
 
 static void adopt_if_founder(struct shard *directory)
 {
+    struct adoption adoption = {0};
+    struct walrus_error error;
     pthread_mutex_lock(&directory->mutex);
-    struct identity identity = directory->identity;
+    adoption.identity = directory->identity;
     pthread_mutex_unlock(&directory->mutex);
-    if (identity.is_founder || identity.former_id != 0)
-        (void)layout_update(directory->service, adopt_layout, &identity, NULL);
+    bool is_restored = adoption.identity.is_founder && adoption.identity.former_id == 0;
+    if (is_restored && backup_part_read(directory->config.log.data_dir, &adoption.part, &error) != WALRUS_OK)
+        shard_complain(directory, "%s", error.message);
+    else if (is_restored || adoption.identity.former_id != 0)
+        (void)layout_update(directory->service, adopt_layout, &adoption, NULL);
 }
 
 /* Returns true once the layout is current. */

@@ -10,6 +10,7 @@
 #include "service/shards/census.h"
 #include "service/shards/conversion.h"
 #include "service/shards/levels.h"
+#include "service/shards/lost_shards.h"
 #include "service/shards/node_calls.h"
 #include "service/layout/placement.h"
 #include "service/shards/shards_status.h"
@@ -153,6 +154,14 @@ static enum walrus_code answer_shards(struct request *request)
     return layout_update(request->node->directory->service, set_shards, request, request->error);
 }
 
+static enum walrus_code answer_abandon(struct request *request)
+{
+    enum walrus_code code = parse_numbers(request, request->text, 1);
+    if (code == WALRUS_OK && !request->node->is_marked)
+        return service_fail(request->error, WALRUS_E_INVALID, EINVAL, "this cluster has no shards");
+    return code == WALRUS_OK ? lost_shards_abandon(request->node, request->numbers[0], request->error) : code;
+}
+
 /* ---- nodes ---- */
 
 /* WALRUS_E_TOO_MANY if the other nodes are too few for the copies. */
@@ -211,48 +220,99 @@ static bool needs_node(const struct census *census, const struct layout_shard *p
     return place->group_id != 0 && (facts->voter_count == 0 || (is_voter && 2 * others <= facts->voter_count));
 }
 
-static enum walrus_code check_majorities(struct request *request, bool answers)
+static enum walrus_code check_majorities(struct request *request, const struct layout *layout,
+                                         const struct census *census, bool answers)
 {
-    struct layout *layout = malloc(sizeof *layout);
-    if (layout == NULL)
-        return service_fail_memory(request->error, "remove a node");
-    enum walrus_code code = layout_read(request->node->directory->service, true, layout, request->error);
-    struct census *census = code == WALRUS_OK ? census_take(request->node, layout) : NULL;
-    if (code == WALRUS_OK && census == NULL)
-        code = service_fail_memory(request->error, "remove a node");
-    for (unsigned id = FIRST_SHARD; census != NULL && code == WALRUS_OK && id <= layout->shard_count; id++) {
+    for (unsigned id = FIRST_SHARD; id <= layout->shard_count; id++) {
         if (needs_node(census, &layout->shards[id], &census->facts.shards[id], request->numbers[0]))
-            code = service_fail(request->error, WALRUS_E_INVALID, EINVAL,
+            return service_fail(request->error, WALRUS_E_INVALID, EINVAL,
                                 "cannot remove node %" PRIu64 ": shard %u would have no majority; %s",
                                 request->numbers[0], id,
                                 answers ? "add a node, or lower the copies with 'walrus cluster shards'"
                                         : "start its nodes or recover it first, or use --force if its copies are lost");
     }
+    return WALRUS_OK;
+}
+
+static unsigned count_other_serving(const struct layout *layout, uint64_t node)
+{
+    const struct layout_node *member = layout_find_node(layout, node);
+    unsigned count = placement_count_serving(layout);
+    return member != NULL && member->duty == DUTY_SERVING ? count - 1 : count;
+}
+
+/* For a node that goes without a drain. */
+static enum walrus_code check_removal(struct request *request, const struct layout *layout, bool answers, bool forces)
+{
+    const uint64_t id = request->numbers[0];
+    struct census *census = census_take(request->node, layout);
+    if (census == NULL)
+        return service_fail_memory(request->error, "remove a node");
+    enum walrus_code code = check_majorities(request, layout, census, answers);
+    bool loses_copies =
+        placement_uses_node(layout, &census->facts, id) && count_other_serving(layout, id) < layout->copies;
     census_free(census);
+    if (code != WALRUS_OK || !loses_copies || !answers || forces)
+        return code;
+    return service_fail(request->error, WALRUS_E_INVALID, EINVAL,
+                        "cannot remove node %" PRIu64 ": %u copies of each shard need as many other nodes; add a node "
+                        "first, lower the copies with 'walrus cluster shards %u --copies N', or use --force",
+                        id, layout->copies, layout->shard_count);
+}
+
+/* The reply lists sentences for the operator. */
+static void tell_costs(struct request *request, const struct layout *layout, const bool is_missing[SHARDS_MAX + 1])
+{
+    json_t *costs = json_array();
+    unsigned serving = count_other_serving(layout, request->numbers[0]);
+    if (serving < layout->copies)
+        (void)json_array_append_new(costs,
+                                    json_sprintf("the shards are degraded, with at most %u of their %u copies, until "
+                                                 "you add a node or lower the copies with 'walrus cluster shards'",
+                                                 serving, layout->copies));
+    for (unsigned id = FIRST_SHARD; id <= layout->shard_count; id++) {
+        if (is_missing[id])
+            (void)json_array_append_new(costs, json_sprintf("shard %u has no copies left; restore it from a backup, or "
+                                                            "give its topics up with 'walrus cluster abandon %u'",
+                                                            id, id));
+    }
+    json_add(&request->reply, json_pack("{s:o}", "costs", costs));
+}
+
+/* After a recovery of the directory, a lost node is no member, but shards still wait for it. */
+static enum walrus_code remove_lost(struct request *request, bool is_member, bool is_missing[SHARDS_MAX + 1])
+{
+    enum walrus_code code = is_member ? pass_on(request) : WALRUS_OK;
+    if (code == WALRUS_OK)
+        code = lost_shards_forget_node(request->node, request->numbers[0], is_missing, request->error);
+    return is_member && code == WALRUS_E_NOT_FOUND ? WALRUS_OK : code;
+}
+
+static enum walrus_code remove_at_once(struct request *request, bool is_member, bool answers, bool forces)
+{
+    bool is_missing[SHARDS_MAX + 1] = {0};
+    struct layout *layout = malloc(sizeof *layout);
+    if (layout == NULL)
+        return service_fail_memory(request->error, "remove a node");
+    enum walrus_code code = layout_read(request->node->directory->service, true, layout, request->error);
+    if (code == WALRUS_OK && forces && !answers)
+        code = remove_lost(request, is_member, is_missing);
+    else if (code == WALRUS_OK && (code = check_removal(request, layout, answers, forces)) == WALRUS_OK)
+        code = pass_on(request);
+    if (code == WALRUS_OK)
+        tell_costs(request, layout, is_missing);
     free(layout);
     return code;
 }
 
-/* A shard whose last node is removed waits for a backup. */
-static enum walrus_code give_up_shards(struct layout *layout, void *context, struct walrus_error *error)
+/* The monitor notices a node that has just stopped only later, and the drain of such a node might never end. */
+static bool answers_now(struct cluster_node *node, const struct roster_member *member)
 {
-    const struct request *request = context;
-    bool has_changed = false;
-    (void)error;
-    for (struct layout_shard *place = layout->shards + 1; place <= layout->shards + layout->shard_count; place++) {
-        unsigned others = 0;
-        for (unsigned i = 0; i < place->wanted_count; i++)
-            others += place->wanted[i] != request->numbers[0] && layout_find_node(layout, place->wanted[i]) != NULL;
-        if (others > 0 || !layout_wants(place, request->numbers[0]))
-            continue;
-        layout_give_up_copies(place);
-        has_changed = true;
-    }
-    /* At once, so that the next removal does not count this node. */
-    struct layout_node *gone = (struct layout_node *)layout_find_node(layout, request->numbers[0]);
-    if (gone != NULL)
-        *gone = layout->nodes[--layout->node_count];
-    return has_changed || gone != NULL ? WALRUS_OK : WALRUS_E_EXISTS;
+    struct buffer reply = {0};
+    bool answers = member->id == node->config.node_id ||
+                   node_call(node, member, (uint64_t[4]){NODE_DESCRIBE}, &reply, NULL) == WALRUS_OK;
+    buffer_free(&reply);
+    return answers;
 }
 
 /* A node that answers is emptied first, if the others can take its copies. The reply then says so. */
@@ -267,18 +327,15 @@ static enum walrus_code answer_remove(struct request *request)
     enum walrus_code code = parse_numbers(request, request->text, 1);
     node_neighbors(request->node, &neighbors);
     int index = neighbors_find(&neighbors, request->numbers[0]);
-    if (code != WALRUS_OK || index < 0)
+    if (code != WALRUS_OK || (index < 0 && force == NULL))
         return pass_on(request);
-    bool answers = neighbors.answers[index];
-    if (!answers && force != NULL)
-        return (code = pass_on(request)) == WALRUS_OK
-                   ? layout_update(request->node->directory->service, give_up_shards, request, request->error)
-                   : code;
+    bool answers =
+        index >= 0 && neighbors.answers[index] && answers_now(request->node, &neighbors.roster.members[index]);
     code = answers ? change_duty(request, DUTY_LEAVING) : WALRUS_E_TOO_MANY;
     if (code == WALRUS_OK)
         json_add(&request->reply, json_pack("{s:b}", "draining", true));
     if (code == WALRUS_E_TOO_MANY || code == WALRUS_E_NOT_FOUND)
-        return (code = check_majorities(request, answers)) == WALRUS_OK ? pass_on(request) : code;
+        return remove_at_once(request, index >= 0, answers, force != NULL);
     return code;
 }
 
@@ -317,6 +374,7 @@ static const struct request_type {
     {CLUSTER_REMOVE_REQUEST, answer_remove},
     {CLUSTER_TRANSFER_REQUEST, answer_transfer},
     {CLUSTER_SHARDS_REQUEST, answer_shards},
+    {CLUSTER_ABANDON_REQUEST, answer_abandon},
     {CLUSTER_DRAIN_REQUEST, answer_drain},
     {CLUSTER_REFILL_REQUEST, answer_refill},
 };

@@ -14,7 +14,7 @@
 
 struct steward;
 
-#define NODE_REQUEST_COUNT 10
+#define NODE_REQUEST_COUNT 11
 
 /* The members of the directory, or else of the first shard, and whether each has answered this node lately. */
 struct neighbors {

@@ -9,6 +9,8 @@
 #include "service/router/router.h"
 #include "service/shards/backup_points.h"
 #include "service/shards/duties.h"
+#include "service/shards/lost_shards.h"
+#include "service/shards/restored_part.h"
 #include "service/node/replica_files.h"
 
 #define BUSY_TICK_MS 100
@@ -31,6 +33,8 @@ struct steward {
     uint64_t member_id;  /* of the group whose member it is opening, or 0 */
     bool is_attached;
     bool is_served;
+    bool has_skipped_ids;    /* in the restored log that it is preparing */
+    uint64_t tried_group_id; /* that the layout had at the start of this turn */
     uint64_t pause_ms;
     enum walrus_code close_code;
     struct walrus_error close_error;
@@ -177,6 +181,47 @@ static enum walrus_code open_member(struct steward *steward, struct cluster_conf
                : code;
 }
 
+static enum walrus_code refuse_part(const struct steward *steward, enum walrus_code code, struct walrus_error *error)
+{
+    const struct walrus_error cause = *error;
+    return service_fail(error, code, cause.system_errno, "cannot restore shard %" PRIu64 ": %s", steward->id,
+                        cause.message);
+}
+
+/* Founds the shard: a new one, a missing one on its part of a backup, or an abandoned one on an empty log. */
+static enum walrus_code found_if_due(struct steward *steward, struct cluster_config *config,
+                                     const struct layout_shard *place, bool is_restored, struct walrus_error *error)
+{
+    bool is_first = place->wanted_count > 0 && place->wanted[0] == config->node_id;
+    config->order.founds = is_first || (place->awaits_restore && is_restored);
+    if (!config->order.founds)
+        return WALRUS_OK;
+    node_copy_rules(steward->node->directory, config);
+    if (place->awaits_restore || is_restored) {
+        enum walrus_code code =
+            restored_part_prepare(steward->node, config, place, is_restored, &steward->has_skipped_ids, error);
+        if (code != WALRUS_OK)
+            return refuse_part(steward, code, error);
+    }
+    return open_with(steward, config, error);
+}
+
+/* A part of a backup waits, untouched, until the shard has no copy left. */
+static enum walrus_code offer_part(struct steward *steward, const struct cluster_config *config,
+                                   const struct layout_shard *place, struct walrus_error *error)
+{
+    struct backup_part part;
+    enum walrus_code code = restored_part_check(steward->node, config, place, &part, error);
+    if (code == WALRUS_OK)
+        code = lost_shards_mark_missing(steward->node, steward->id, error);
+    if (code == WALRUS_OK)
+        return code;
+    const struct walrus_error cause = *error;
+    return service_fail(error, code, cause.system_errno,
+                        "'%s' holds a log that is no member of the shard, and cannot restore it: %s", steward->log_dir,
+                        cause.message);
+}
+
 /* Opens the replica if its files or the layout call for that. A member needs no layout, so that it votes at once. */
 static enum walrus_code open_if_due(struct steward *steward, struct walrus_error *error)
 {
@@ -197,12 +242,12 @@ static enum walrus_code open_if_due(struct steward *steward, struct walrus_error
     bool is_restored = files.has_log && !files.was_member;
     if (files.identity.cluster_id != 0 && (!wanted || files.identity.cluster_id != place.group_id))
         return replica_files_delete(node->dir, steward->id, error); /* an unfinished copy */
-    if (place.group_id == 0) {
-        config.order.founds = place.awaits_restore ? is_restored : wanted && place.wanted[0] == config.node_id;
-        node_copy_rules(node->directory, &config);
-        return config.order.founds ? open_with(steward, &config, error) : WALRUS_OK;
-    }
-    if (is_restored || (files.has_log && !wanted))
+    if (place.group_id == 0)
+        return found_if_due(steward, &config, &place, is_restored, error);
+    steward->has_skipped_ids = false;
+    if (is_restored)
+        return offer_part(steward, &config, &place, error);
+    if (files.has_log && !wanted)
         return service_fail(error, WALRUS_E_EXISTS, EEXIST,
                             "'%s' holds a log that is no member of the running shard; move its folder away",
                             steward->log_dir);
@@ -240,7 +285,18 @@ static enum walrus_code claim_shard(struct layout *layout, void *context, struct
     place->former_id = place->group_id;
     place->group_id = claim->identity.cluster_id;
     place->awaits_restore = false;
+    place->backup_id = 0;
     return WALRUS_OK;
+}
+
+static void try_claim(struct steward *steward, const struct layout_shard *place, struct claim *claim)
+{
+    struct walrus_error error;
+    bool is_restored = place->awaits_restore && claim->identity.roster.count == 1;
+    if (is_restored && restored_part_raise_floor(steward->node, steward->shard, &error) != WALRUS_OK)
+        shard_complain(steward->shard, "cannot restore the shard yet: %s", error.message);
+    else
+        (void)layout_update(steward->node->directory->service, claim_shard, claim, NULL);
 }
 
 static bool has_never_served(struct shard *shard)
@@ -263,7 +319,7 @@ static void tend_stranger(struct steward *steward, const struct layout_shard *pl
     claim.identity = shard->identity;
     pthread_mutex_unlock(&shard->mutex);
     if (may_claim(place, &claim.identity))
-        (void)layout_update(steward->node->directory->service, claim_shard, &claim, NULL);
+        try_claim(steward, place, &claim);
     else if (place->former_id != 0 &&
              (place->former_id == claim.identity.cluster_id || place->former_id == claim.identity.former_id))
         steward->fate = FATE_REPLACED;
@@ -332,6 +388,13 @@ static enum walrus_code meet_fate(struct steward *steward, struct walrus_error *
     return set_aside(steward, group_id, error);
 }
 
+/* Whether the shard has become missing or got a new Raft group, so that an attempt that has failed may now succeed. */
+static bool has_new_group(struct steward *steward)
+{
+    struct layout_shard place;
+    return node_place(steward->node, steward->id, &place) && place.group_id != steward->tried_group_id;
+}
+
 static void pause_after(struct steward *steward, const struct walrus_error *error)
 {
     steward->pause_ms = steward->pause_ms < PAUSE_MIN_MS ? PAUSE_MIN_MS : 2 * steward->pause_ms;
@@ -340,7 +403,7 @@ static void pause_after(struct steward *steward, const struct walrus_error *erro
         say(SAY_WARN, "%s; this node will try again", error->message);
     uint64_t end_ms = monotonic_ms() + steward->pause_ms;
     for (uint64_t now_ms = monotonic_ms();
-         now_ms < end_ms && node_wait(steward->node, &steward->seen_news, end_ms - now_ms);)
+         now_ms < end_ms && !has_new_group(steward) && node_wait(steward->node, &steward->seen_news, end_ms - now_ms);)
         now_ms = monotonic_ms();
 }
 
@@ -358,7 +421,10 @@ static void *run(void *argument)
     (void)say_of_shard(steward->id == FIRST_SHARD ? SAY_ONLY_SHARD : (int)steward->id);
     do {
         struct walrus_error error;
+        struct layout_shard place;
         enum walrus_code code = WALRUS_OK;
+        (void)node_place(node, steward->id, &place);
+        steward->tried_group_id = place.group_id;
         if (steward->shard == NULL)
             code = open_if_due(steward, &error);
         is_busy = steward->shard != NULL ? steward->fate == FATE_RUNNING && tend(steward) : is_wanted(steward);
@@ -366,10 +432,12 @@ static void *run(void *argument)
             code = meet_fate(steward, &error);
             is_busy = true;
         }
-        if (code != WALRUS_OK)
+        if (code != WALRUS_OK) {
             pause_after(steward, &error);
-        else if (steward->is_attached && !is_busy)
+            is_busy = true;
+        } else if (steward->is_attached && !is_busy) {
             steward->pause_ms = 0;
+        }
     } while (node_wait(node, &steward->seen_news,
                        is_busy                  ? BUSY_TICK_MS
                        : steward->shard != NULL ? IDLE_TICK_MS

@@ -49,6 +49,7 @@ const struct command *const commands[] = {
     &cmd_cluster_drain,
     &cmd_cluster_recover,
     &cmd_cluster_restore,
+    &cmd_cluster_abandon,
     &cmd_cluster_upgrade,
     &cmd_cluster_verify,
     &cmd_cluster_key,

@@ -244,11 +244,17 @@ static void advise_on_shard(const json_t *status, const json_t *shard)
 {
     long long id = number_of(shard, "id");
     if (has_text(shard, "health", "missing"))
-        out_printf(&std_out, "\nShard %lld is waiting for a node with its part of the backup.\n", id);
+        out_printf(&std_out,
+                   "\nShard %lld is waiting for a node with its part of the backup. A node that refuses its part says "
+                   "why\nin its messages. To give the shard's topics up instead, run 'walrus cluster abandon %lld'.\n",
+                   id, id);
     if (!has_text(shard, "health", "unavailable"))
         return;
     if (number_of(shard, "recover_node") == 0)
-        out_printf(&std_out, "\nNo copy of shard %lld answers, so its topics fail. Start one of its nodes.\n", id);
+        out_printf(&std_out,
+                   "\nNo copy of shard %lld answers, so its topics fail. Start one of its nodes.\n"
+                   "If all copies are lost, restore it from a backup, or run 'walrus cluster abandon %lld'.\n",
+                   id, id);
     else
         out_printf(&std_out, "\nShard %lld has no leader, so its topics fail.\n", id);
     if ((long long)json_array_size(json_object_get(shard, "nodes")) < number_of(status, "copies"))

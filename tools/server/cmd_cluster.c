@@ -157,6 +157,9 @@ static int run_remove(struct cli *cli, int argc, char **argv)
         status = cluster_ask(cli, CLUSTER_REMOVE_REQUEST, text, &answer);
     if (status == CLI_OK && flag_of(answer, "draining"))
         status = shard_wait(cli, &removal);
+    const json_t *costs = json_object_get(answer, "costs");
+    for (size_t i = 0; json_is_string(json_array_get(costs, i)); i++)
+        cli_note(cli, "%s", json_string_value(json_array_get(costs, i)));
     json_decref(answer);
     if (status == CLI_OK && !cli->json)
         out_printf(&std_out, "node %s was removed; delete its data directory once it has exited\n", id);
@@ -171,14 +174,14 @@ const struct command cmd_cluster_remove = {
     .arguments_max = 1,
     .options =
         (const struct argp_option[]){
-            {"force", CLI_KEY_PRIVATE, NULL, 0, "remove a node that is down even if a shard needs it", 0}, {0}},
+            {"force", CLI_KEY_PRIVATE, NULL, 0, "remove the node even if shards lose copies that they need", 0}, {0}},
     .parse = parse_remove,
     .doc =
         "Removes the node ID, running or not, from the cluster of the node in the data directory. The entries that "
         "its consumers hold are given back, and a running node exits. In a cluster with shards, a running node is "
-        "drained first, and one that is down is refused while a shard has no majority without it. A shard whose last "
-        "node is removed by force waits for its backup. To add the node again, start it with an empty directory and "
-        "--join.",
+        "drained first, and is refused if the other nodes are too few for the copies. One that is down is refused "
+        "while a shard has no majority without it. A shard whose last node is removed by force waits for its backup, "
+        "or for `walrus cluster abandon`. To add the node again, start it with an empty directory and --join.",
     .run = run_remove,
 };
 

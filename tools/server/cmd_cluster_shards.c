@@ -1,4 +1,4 @@
-/* walrus cluster shards, balance and drain. */
+/* walrus cluster shards, balance, drain and abandon. */
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -168,4 +168,35 @@ const struct command cmd_cluster_drain = {
         "successor is complete. The node stays a member and still serves every topic. The drain goes on if the "
         "command is interrupted.",
     .run = run_drain,
+};
+
+/* ---- abandon ---- */
+
+static int run_abandon(struct cli *cli, int argc, char **argv)
+{
+    struct arguments arguments = {0};
+    uint64_t shard = 0;
+    cli_parse(cli, argc, argv, &arguments);
+    int code = parse_number(cli, "shard", &shard);
+    if (code == CLI_OK)
+        code = cluster_ask(cli, CLUSTER_ABANDON_REQUEST, cli->arguments[0], NULL);
+    if (code == CLI_OK)
+        code = shard_wait(cli, &(struct shard_wait){GOAL_FOUNDED, .timeout_ms = arguments.timeout_ms, .shard = shard});
+    if (code == CLI_OK && !cli->json)
+        out_printf(&std_out, "shard %" PRIu64 " has begun again empty; its names can be created again\n", shard);
+    return code;
+}
+
+const struct command cmd_cluster_abandon = {
+    .name = "cluster abandon",
+    .summary = "give up the topics of a shard that has no copy left",
+    .arguments = "SHARD",
+    .arguments_min = 1,
+    .arguments_max = 1,
+    .options = (const struct argp_option[]){TIMEOUT_OPTION, {0}},
+    .parse = parse,
+    .doc = "Lets a shard whose copies are all lost begin again empty. Its topics are gone, and their names can be "
+           "created again. The command refuses while a node has a copy, or may have one.\v"
+           "This cannot be undone. If you have a backup, use `walrus cluster restore` instead.",
+    .run = run_abandon,
 };

@@ -17,6 +17,7 @@ extern const struct command cmd_cluster_balance;
 extern const struct command cmd_cluster_drain;
 extern const struct command cmd_cluster_restore;
 extern const struct command cmd_cluster_recover;
+extern const struct command cmd_cluster_abandon;
 extern const struct command cmd_cluster_key;
 extern const struct command cmd_credential_create;
 extern const struct command cmd_credential_show;

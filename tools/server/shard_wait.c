@@ -43,6 +43,8 @@ static bool holds_back(const struct shard_wait *wait, const json_t *shard)
 {
     if (wait->goal == GOAL_STARTED)
         return strcmp(text_of(shard, "health"), "starting") == 0;
+    if (wait->goal == GOAL_FOUNDED)
+        return (uint64_t)number_of(shard, "id") == wait->shard && number_of(shard, "leader") == 0;
     if (wait->goal == GOAL_BALANCED)
         return is_unsettled(shard);
     return find_node(shard, wait->node) != NULL || number_of(shard, "leader") == 0;

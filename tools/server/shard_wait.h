@@ -7,6 +7,7 @@
 enum shard_goal {
     GOAL_STARTED,  /* every shard takes names */
     GOAL_BALANCED, /* nothing is left to move */
+    GOAL_FOUNDED,  /* the shard has a leader */
     GOAL_EMPTIED,  /* the node has no shard */
     GOAL_REMOVED   /* the node is no member */
 };
@@ -16,6 +17,7 @@ struct shard_wait {
     uint64_t node;
     uint64_t timeout_ms; /* 0: none */
     bool ends_with_node; /* the node that is asked exits when the goal is reached */
+    uint64_t shard;
 };
 
 /* Returns an exit code. Says on standard error what it waits for when nothing has moved for a while. */

@@ -8,6 +8,9 @@ foreach each : [
   ['letters.py', 'dead letters after days', ['LongOutage'], 'long'],
   ['backups.py', 'backups', ['Backups'], 'long'],
   ['backups.py', 'backups with faults', ['Faults'], 'long'],
+  ['restores.py', 'names of a restored shard', ['Names'], 'long'],
+  ['restores.py', 'restores after losses', ['LostNodes', 'Removal'], 'long'],
+  ['restores.py', 'refused parts and abandoning', ['Parts', 'Abandoning'], 'long'],
 ]
   test('shards ' + each[1], python, args: files(each[0]) + each[2], env: shard_data_environment,
     depends: node_programs, suite: each[3], timeout: 300)

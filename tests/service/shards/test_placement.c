@@ -240,6 +240,30 @@ static void test_a_shard_without_a_leader_stays(void **state)
     assert_memory_equal(layout.shards[5].wanted, before.wanted, sizeof before.wanted);
 }
 
+/* As after a recovery. The nodes of a shard without a copy stay in the layout, so that an operator must give them up.
+ */
+static void test_nodes_that_vanish_are_dropped_only_where_a_copy_leads(void **state)
+{
+    (void)state;
+    convert(5, 0, 2);
+    layout.shards[1] =
+        (struct layout_shard){.group_id = 1, .takes_names = true, .wanted_count = 3, .wanted = {1, 3, 4}};
+    layout.shards[2] =
+        (struct layout_shard){.group_id = 2, .takes_names = true, .wanted_count = 3, .wanted = {3, 4, 5}};
+    facts.shards[1] = (struct shard_facts){.leader = 1, .voter_count = 1, .voters = {1}};
+    facts.shards[2] = (struct shard_facts){0};
+    for (uint64_t id = 3; id <= 5; id++)
+        remove_node(id);
+    assert_int_equal(settle(), 1);
+    assert_int_equal(layout.shards[1].wanted_count, 2);
+    assert_true(layout_wants(&layout.shards[1], 1) && layout_wants(&layout.shards[1], 2));
+    assert_int_equal(layout.shards[2].wanted_count, 3);
+    assert_int_equal(count_on(1) + count_on(2), 2);
+    layout_give_up_copies(&layout.shards[2]);
+    assert_int_equal(settle(), 0);
+    assert_int_equal(layout.shards[2].wanted_count, 0);
+}
+
 static void test_the_number_of_copies_can_change(void **state)
 {
     (void)state;
@@ -287,6 +311,7 @@ int main(void)
         cmocka_unit_test(test_a_node_that_is_down_keeps_its_shards_until_it_is_removed),
         cmocka_unit_test(test_a_move_to_a_node_that_dies_goes_elsewhere),
         cmocka_unit_test(test_a_shard_without_a_leader_stays),
+        cmocka_unit_test(test_nodes_that_vanish_are_dropped_only_where_a_copy_leads),
         cmocka_unit_test(test_the_number_of_copies_can_change),
         cmocka_unit_test(test_uneven_shards_come_to_rest_evenly),
     };

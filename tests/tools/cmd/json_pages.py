@@ -18,7 +18,7 @@ from crate_writer import HEADER, Crate
 
 NOTHING = {"mount", "umount", "help", "completion", "group config", "metrics", "top", "restart", "serve",
            "cluster remove", "cluster transfer", "cluster move", "cluster key", "cluster down", "cluster shards",
-           "cluster drain",
+           "cluster drain", "cluster abandon",
            "credential create", "credential revoke"}
 # Only a mount can delete a topic so that it can be restored.
 MOUNTS = "WALRUSFS" in os.environ and os.access("/dev/fuse", os.W_OK)
