@@ -40,8 +40,8 @@ struct io_request {
 };
 
 struct io_ops {
-    /* Names have no slash. Only a regular file with one link is opened (else -ELOOP, -EMLINK, -EISDIR, or -EMEDIUMTYPE
-     * for a FIFO and the like). */
+    /* Names have no slash. Only a regular file is opened (else -ELOOP, -EISDIR, or -EMEDIUMTYPE for a FIFO and the
+     * like), and no stranger's file with a second name (-EMLINK). */
     int (*open)(struct io *io, const char *name, unsigned flags, struct io_file **file);
     void (*close)(struct io_file *file);
     ssize_t (*read)(struct io_file *file, void *buffer, size_t size, uint64_t offset); /* 0 at the end of the file */
@@ -96,6 +96,7 @@ struct io {
     bool no_threads; /* what is else done in the background is done by whom it comes from: a simulated disk then sees
                         the same operations in the same order each time */
     bool only_read;      /* set by an overlay above: destroy() gives the lock file its earlier text back */
+    bool only_looks;     /* set by an overlay above that never thaws: lock() leaves hard links in place */
     bool refuses_writes; /* set by lock(): the file system is read-only, and the lock may not have been taken */
     bool uring_active;
     _Atomic int uring_error; /* errno of a submission that was refused: from then on system calls serve */

@@ -2,7 +2,7 @@
  * io_fd.c - the backend on real files: pread, pwritev, fdatasync, and io_uring for submissions.
  *
  * Everything is opened beneath one directory descriptor, without following links, and only if it is a regular file
- * with one name: what somebody plants in the data directory is refused, not followed.
+ * (see also hard_links.h): what somebody plants in the data directory is refused, not followed.
  */
 #include "io/io_fd.h"
 
@@ -23,6 +23,7 @@
 #include <unistd.h>
 
 #include "base/bytes.h"
+#include "io/hard_links.h"
 
 #define LARGEST_FOLIO_BYTES ((uint64_t)2 << 20)
 
@@ -58,14 +59,14 @@ static int open_beneath(int directory_fd, const char *name, int flags, mode_t mo
     return fd;
 }
 
-static int refuse_unless_plain(int fd)
+static int refuse_unless_plain(int directory_fd, int fd)
 {
     struct stat st;
     if (fstat(fd, &st) < 0)
         return -errno;
     if (!S_ISREG(st.st_mode))
         return S_ISDIR(st.st_mode) ? -EISDIR : -EMEDIUMTYPE;
-    return st.st_nlink == 1 ? 0 : -EMLINK;
+    return hard_links_check(directory_fd, &st);
 }
 
 /*
@@ -93,7 +94,7 @@ int io_fd_descriptor(struct io *io, const char *name, unsigned flags)
     int fd = open_beneath(directory_fd, name, open_flags, 0600);
     if (fd < 0)
         return fd;
-    int rc = refuse_unless_plain(fd);
+    int rc = refuse_unless_plain(directory_fd, fd);
     if (rc == 0 && (flags & IO_CREATE))
         rc = give_to_owner_of(directory_fd, fd);
     if (rc < 0) {
@@ -428,6 +429,45 @@ static int lock_directory(struct io_fd *self, int fd, uint32_t wait_ms, char *ho
     return rc;
 }
 
+struct separation {
+    struct io_fd *self;
+    int rc;
+};
+
+static void separate_file(const char *name, void *context)
+{
+    struct separation *separation = context;
+    if (separation->rc == 0 && strcmp(name, IO_LOCK_NAME) != 0)
+        separation->rc = hard_links_separate(separation->self->directory_fd, name);
+}
+
+static int separate_files(struct io_fd *self)
+{
+    struct separation separation = {self, 0};
+    int rc = self->io.refuses_writes || self->io.only_looks ? 0 : list_names(self->directory_fd, separate_file, &separation);
+    return rc < 0 ? rc : separation.rc;
+}
+
+static bool is_shared(int fd)
+{
+    struct stat st;
+    return fstat(fd, &st) == 0 && st.st_nlink > 1;
+}
+
+/* A lock file that another directory shares would lock that one too. Returns the descriptor to use, or an error. */
+static int separate_lock(struct io_fd *self, int fd)
+{
+    if (self->directory_lock.fd < 0 || self->io.refuses_writes || !is_shared(fd))
+        return fd;
+    close(fd);
+    int rc = hard_links_separate(self->directory_fd, IO_LOCK_NAME);
+    fd = rc < 0 ? rc : open_beneath(self->directory_fd, IO_LOCK_NAME, O_RDWR | O_NONBLOCK, 0);
+    rc = fd < 0 ? fd : refuse_unless_plain(self->directory_fd, fd);
+    if (rc < 0 && fd >= 0)
+        close(fd);
+    return rc < 0 ? rc : fd;
+}
+
 static int fd_lock(struct io *io, uint32_t wait_ms, char *holder, size_t holder_size)
 {
     struct io_fd *self = of(io);
@@ -444,11 +484,16 @@ static int fd_lock(struct io *io, uint32_t wait_ms, char *holder, size_t holder_
     }
     if (fd == -ENOSPC || fd == -EDQUOT) { /* no room to make it: the directory's lock will do, if there is one */
         int rc = lock_directory(self, -1, wait_ms, holder, holder_size);
-        return rc < 0 || self->directory_lock.fd >= 0 ? rc : fd;
+        if (rc < 0 || self->directory_lock.fd < 0)
+            return rc < 0 ? rc : fd;
+        rc = separate_files(self);
+        if (rc < 0)
+            lock_file_release(&self->directory_lock);
+        return rc;
     }
     if (fd < 0)
         return fd;
-    int rc = refuse_unless_plain(fd);
+    int rc = refuse_unless_plain(self->directory_fd, fd);
     if (rc == 0 && made) /* one that was there may have come from elsewhere */
         rc = give_to_owner_of(self->directory_fd, fd);
     if (rc == 0)
@@ -457,8 +502,12 @@ static int fd_lock(struct io *io, uint32_t wait_ms, char *holder, size_t holder_
         close(fd);
         return rc;
     }
-    rc = lock_file_take(&self->lock, fd, wait_ms, holder, holder_size);
+    fd = separate_lock(self, fd);
+    rc = fd < 0 ? fd : lock_file_take(&self->lock, fd, wait_ms, holder, holder_size);
+    if (rc == 0)
+        rc = separate_files(self);
     if (rc < 0) {
+        lock_file_release(&self->lock);
         lock_file_release(&self->directory_lock);
         return rc;
     }

@@ -578,7 +578,7 @@ struct io *io_overlay_open(struct io *below)
                                        .zeros_ahead_bytes = below->zeros_ahead_bytes},
                                 .below = below};
     pthread_mutex_init(&overlay->lock, NULL);
-    below->only_read = true;
+    below->only_read = below->only_looks = true;
     return (struct io *)overlay;
 }
 

@@ -211,8 +211,11 @@ static enum walrus_code open_on(struct io *io, const struct walrus_options *opti
 {
     bool until_changed = options->access == WALRUS_READ_UNTIL_CHANGED;
     bool read_only = options->access == WALRUS_READ_ONLY || until_changed, create = options->create && !read_only;
+    struct io *below = io;
     if (read_only)
         io = io_overlay_open(io);
+    if (io && until_changed)
+        below->only_looks = false;
     struct walrus_log *made = io ? log_allocate() : NULL;
     if (!made) {
         if (io)

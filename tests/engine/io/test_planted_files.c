@@ -1,6 +1,7 @@
 /* test_planted_files.c - who opens a log: not through what somebody planted, and not while another one has it. */
 #include "temp_log.h"
 
+#include <dirent.h>
 #include <sys/socket.h>
 #include <sys/un.h>
 
@@ -11,6 +12,14 @@
 #include "io/io_fd.h"
 
 /* ---- what somebody planted ---- */
+
+#define STRANGER 12345
+
+/* A hard link is refused only if the directory's owner does not own the file, and only root can arrange that. */
+static bool can_plant(int how)
+{
+    return how != 1 || geteuid() == 0;
+}
 
 static void plant(const struct temp_log *temp, const char *name, int how)
 {
@@ -24,6 +33,7 @@ static void plant(const struct temp_log *temp, const char *name, int how)
         return;
     case 1:
         assert_int_equal(link(aside, path), 0);
+        assert_int_equal(chown(temp->options.data_dir, STRANGER, STRANGER), 0);
         return;
     case 2:
         assert_int_equal(mkdir(path, 0700), 0);
@@ -77,6 +87,8 @@ static void planted_files_are_not_opened(void **state)
     make_aside(temp, "untouched", 9);
     for (int how = 0; how < PLANTS; how++) {
         char name[] = {'p', (char)('0' + how), '\0'};
+        if (!can_plant(how))
+            continue;
         plant(temp, name, how);
         for (size_t i = 0; i < 3; i++) {
             struct io_file *file = NULL;
@@ -121,6 +133,8 @@ static void planted_log_files_stop_the_open(void **state)
     for (size_t i = 0; i < 5; i++) {
         for (int how = 0; how < PLANTS; how++) {
             char path[600];
+            if (!can_plant(how))
+                continue;
             /* The content would be right: only the way to it is not. */
             size_t size = 6;
             const void *bytes = "hello\n";
@@ -177,6 +191,8 @@ static void what_is_no_file_is_named(void **state)
         int kind = kinds[i % kind_count];
         struct walrus_repair_summary repaired;
         struct walrus_inspect_summary seen;
+        if (!can_plant(kind))
+            continue;
         OK(walrus_open(&temp->options, &temp->log, &failure));
         struct walrus_topic *topic = line_topic(temp, "t");
         struct walrus_cursor *cursor = NULL;
@@ -206,6 +222,78 @@ static void what_is_no_file_is_named(void **state)
     FAILS(WALRUS_E_IO, walrus_open(&temp->options, &temp->log, &failure));
     FAILS(WALRUS_E_IO, walrus_inspect(temp->options.data_dir, NULL, 0, NULL, NULL, NULL, &failure));
     assert_named("acknowledged", 2);
+}
+
+/* ---- a copy made of hard links ---- */
+
+static nlink_t links_of(const struct temp_log *temp, const char *name)
+{
+    char path[600];
+    struct stat st;
+    file_path(temp, name, path);
+    assert_int_equal(stat(path, &st), 0);
+    return st.st_nlink;
+}
+
+static void link_all(const struct temp_log *temp, const char *name, char copy[600])
+{
+    snprintf(copy, 600, "%s/%s", temp->dir, name);
+    assert_int_equal(mkdir(copy, 0700), 0);
+    int copy_fd = open(copy, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    DIR *directory = opendir(temp->options.data_dir);
+    for (const struct dirent *entry; (entry = readdir(directory));) {
+        if (entry->d_type != DT_DIR)
+            assert_int_equal(linkat(dirfd(directory), entry->d_name, copy_fd, entry->d_name, 0), 0);
+    }
+    closedir(directory);
+    close(copy_fd);
+}
+
+static void append_lines(struct temp_log *temp, uint64_t count)
+{
+    struct walrus_topic *topic = line_topic(temp, "t");
+    append_keyed(topic, 10, count);
+    walrus_topic_close(topic);
+}
+
+static void assert_lines(struct temp_log *temp, uint64_t count)
+{
+    struct walrus_topic_info info;
+    temp_log_open(temp);
+    struct walrus_topic *topic = line_topic(temp, "t");
+    OK(walrus_topic_info(topic, &info, &failure));
+    assert_int_equal(info.next_sequence, count);
+    assert_keyed(topic, 0, count);
+    walrus_topic_close(topic);
+    temp_log_close(temp);
+}
+
+static void logs_that_share_their_files_go_their_own_ways(void **state)
+{
+    struct temp_log *temp = *state;
+    const struct walrus_options options = temp->options;
+    char closed[600], opened[600];
+    temp_log_open(temp);
+    append_lines(temp, 5);
+    temp_log_close(temp);
+    link_all(temp, "closed", closed);
+    temp->options.access = WALRUS_READ_ONLY;
+    assert_lines(temp, 5);
+    assert_int_equal(links_of(temp, "segment-0000000000000001"), 2); /* a reader copies nothing */
+    temp->options = options;
+    temp_log_open(temp);
+    append_lines(temp, 3);
+    link_all(temp, "opened", opened);
+    append_lines(temp, 2);
+    temp_log_close(temp);
+    temp->options.data_dir = opened;
+    temp_log_open(temp);
+    append_lines(temp, 7);
+    temp_log_close(temp);
+    temp->options.data_dir = closed;
+    assert_lines(temp, 5);
+    temp->options = options;
+    assert_lines(temp, 10);
 }
 
 /* ---- who may write to the directory ---- */
@@ -350,6 +438,7 @@ int main(void)
         LOG_TEST(planted_files_are_not_opened),
         LOG_TEST(planted_log_files_stop_the_open),
         LOG_TEST(what_is_no_file_is_named),
+        LOG_TEST(logs_that_share_their_files_go_their_own_ways),
         LOG_TEST(an_empty_directory_is_closed_to_writes_of_others),
         LOG_TEST(a_directory_that_everybody_may_write_to_is_refused),
         LOG_TEST(a_second_opener_is_told_who_holds_the_log),
