@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
+#include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
 
@@ -32,6 +33,36 @@ static uint64_t measure_free(struct shard *shard)
     return shard->space.free_bytes;
 }
 
+/* False if there was none. A hard link would keep the space, so the file is emptied too, unless it is a stranger's. */
+static bool remove_ballast(struct shard *shard)
+{
+    struct stat file;
+    struct stat folder;
+    int folder_fd = shard->files.shard_fd;
+    int fd = openat(folder_fd, BALLAST_NAME, O_WRONLY | O_NONBLOCK | O_NOFOLLOW | O_CLOEXEC);
+    bool is_removed = unlinkat(folder_fd, BALLAST_NAME, 0) == 0;
+    if (fd >= 0 && fstat(fd, &file) == 0 && fstat(folder_fd, &folder) == 0 && file.st_uid == folder.st_uid)
+        (void)!ftruncate(fd, 0);
+    if (fd >= 0)
+        close(fd);
+    if (is_removed)
+        (void)fsync(folder_fd); /* some file systems reuse the space only after that */
+    return is_removed;
+}
+
+static void create_ballast(struct shard *shard)
+{
+    int fd = openat(shard->files.shard_fd, BALLAST_NAME, O_WRONLY | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
+    if (fd < 0)
+        return;
+    shard->space.has_ballast = fallocate(fd, 0, 0, (off_t)shard->space.ballast_bytes) == 0;
+    if (!shard->space.has_ballast) {
+        (void)unlinkat(shard->files.shard_fd, BALLAST_NAME, 0);
+        shard->space.released_ms = monotonic_ms();
+    }
+    close(fd);
+}
+
 void space_init(struct shard *shard)
 {
     struct space *space = &shard->space;
@@ -50,33 +81,22 @@ void space_init(struct shard *shard)
     space->ballast_bytes = space->ballast_bytes < BALLAST_MAX ? space->ballast_bytes : BALLAST_MAX;
     if (is_placed && shard->id != 0) /* the directory's ballast serves all shards */
         space->ballast_bytes = 0;
-    space->has_ballast = faccessat(shard->files.shard_fd, BALLAST_NAME, F_OK, 0) == 0;
+    /* A copy of the ballast may be sparse or share its blocks, so every start makes a new one. */
     if (measure_free(shard) < 3 * space->segment_bytes)
         (void)space_release_ballast(shard);
+    else if (remove_ballast(shard) && space->ballast_bytes > 0 &&
+             measure_free(shard) >= space->ballast_bytes + 2 * space->segment_bytes)
+        create_ballast(shard);
 }
 
 bool space_release_ballast(struct shard *shard)
 {
     shard->space.released_ms = monotonic_ms();
     shard->space.has_ballast = false;
-    if (unlinkat(shard->files.shard_fd, BALLAST_NAME, 0) != 0)
+    if (!remove_ballast(shard))
         return false;
-    (void)fsync(shard->files.shard_fd); /* some file systems reuse the space only after that */
     say(SAY_WARN, "the disk is nearly full; this node now uses the space of its ballast file");
     return true;
-}
-
-static void create_ballast(struct shard *shard)
-{
-    int fd = openat(shard->files.shard_fd, BALLAST_NAME, O_WRONLY | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
-    if (fd < 0)
-        return;
-    shard->space.has_ballast = fallocate(fd, 0, 0, (off_t)shard->space.ballast_bytes) == 0;
-    if (!shard->space.has_ballast) {
-        (void)unlinkat(shard->files.shard_fd, BALLAST_NAME, 0);
-        shard->space.released_ms = monotonic_ms();
-    }
-    close(fd);
 }
 
 /* The Raft logs of the node's other replicas may grow too. Their open segments have their space already. */
