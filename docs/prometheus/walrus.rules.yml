@@ -87,6 +87,13 @@ groups:
         annotations:
           summary: "Node {{ $labels.instance }} is still {{ $labels.state }}. Check its messages and its peers."
 
+      - alert: WalrusReplicasDiffer
+        expr: walrus_cluster_replicas_differ == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Node {{ $labels.instance }} and a peer have different data. Run 'walrus cluster verify'."
+
       - alert: WalrusNodeRepaired
         expr: increase(walrus_cluster_damages_total[1h]) > 0 or increase(walrus_shard_damages_total[1h]) > 0
         labels: {severity: warning}

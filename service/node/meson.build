@@ -1,6 +1,7 @@
 if have_cluster
   service_sources += files(
-    'applier.c',
+    'agreement.c',
+  'applier.c',
     'clocks.c',
     'current.c',
     'discover.c',

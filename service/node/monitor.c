@@ -6,9 +6,9 @@
 
 #include "service/base/clock.h"
 #include "service/base/say.h"
+#include "service/node/agreement.h"
 #include "service/node/clocks.h"
 #include "service/node/generation.h"
-#include "service/node/health.h"
 #include "service/node/known_hosts.h"
 #include "service/node/space.h"
 #include "service/node/status.h"
@@ -239,45 +239,6 @@ static void update_identity(struct monitor *monitor)
     shard_complain(shard, "%s", error.message);
 }
 
-/* How many other voters have this digest. */
-static unsigned count_digest_locked(struct shard *shard, struct digest digest)
-{
-    const struct roster *roster = &shard->identity.roster;
-    unsigned count = 0;
-    for (unsigned i = 0; i < roster->count; i++) {
-        const struct digest *theirs = shard_report_locked(shard, roster->members[i].id)->digests;
-        bool has = false;
-        for (unsigned j = 0; j < DIGESTS_KEPT; j++)
-            has |= theirs[j].index == digest.index && theirs[j].sum == digest.sum;
-        count += has && roster->members[i].is_voter;
-    }
-    return count;
-}
-
-static void compare_digests(struct shard *shard)
-{
-    struct digest own[DIGESTS_KEPT];
-    uint64_t outvoted_index = 0;
-    pthread_mutex_lock(&shard->machine.mutex);
-    memcpy(own, shard->machine.digests, sizeof own);
-    pthread_mutex_unlock(&shard->machine.mutex);
-    pthread_mutex_lock(&shard->mutex);
-    for (unsigned i = 0; i < MEMBERS_MAX * DIGESTS_KEPT; i++) {
-        const struct digest theirs = shard->reports[i / DIGESTS_KEPT].digests[i % DIGESTS_KEPT];
-        for (unsigned j = 0; j < DIGESTS_KEPT; j++) {
-            if (theirs.index > shard->trouble.diverged_index && theirs.index == own[j].index &&
-                theirs.sum != own[j].sum &&
-                2 * count_digest_locked(shard, theirs) > roster_voters(&shard->identity.roster))
-                outvoted_index = theirs.index;
-        }
-    }
-    if (outvoted_index != 0)
-        shard->trouble.diverged_index = own[0].index;
-    pthread_mutex_unlock(&shard->mutex);
-    if (outvoted_index != 0)
-        health_report_divergence(shard, outvoted_index);
-}
-
 static void check_quiet(struct shard *shard)
 {
     const struct roster *roster = &shard->identity.roster;
@@ -335,7 +296,7 @@ static void *run(void *argument)
         update_roster(monitor);
         space_check(shard);
         clocks_check(shard);
-        compare_digests(shard);
+        agreement_check(shard);
         update_identity(monitor);
         check_quiet(shard);
     } while (shard_wait(shard, shard_pace_ms(shard, TICK_MS)));

@@ -15,6 +15,7 @@
 
 #define INBOX_MAX 128
 #define COMPLAINT_INTERVAL_MS 30000
+#define AT_LOG_ID 16 /* in a manifest; see docs/internals/format-point.md */
 #define QUIET_FACTOR 50
 #define QUIET_MS_MAX 2000
 
@@ -46,7 +47,9 @@ static enum node_health health_locked(const struct shard *shard)
         return HEALTH_FULL;
     if (!shard->is_loaded || shard->is_blocked || shard->trouble.is_healing)
         return HEALTH_HEALING;
-    return suspects_exist(&shard->trouble.suspects) ? HEALTH_DAMAGED : HEALTH_OK;
+    if (suspects_exist(&shard->trouble.suspects))
+        return HEALTH_DAMAGED;
+    return shard->trouble.is_disputed ? HEALTH_DIFFERS : HEALTH_OK;
 }
 
 void shard_view(struct shard *shard, struct shard_view *view)
@@ -54,6 +57,7 @@ void shard_view(struct shard *shard, struct shard_view *view)
     pthread_mutex_lock(&shard->mutex);
     *view = shard->view;
     view->health = health_locked(shard);
+    view->sees_difference = shard->trouble.sees_difference;
     view->damages = shard->trouble.damages;
     view->repairs = shard->trouble.repairs;
     view->scrubs = shard->scrub.ended_count;
@@ -216,6 +220,15 @@ struct image *shard_image(struct shard *shard)
     struct image *image = shard->image != NULL ? image_share(shard->image) : NULL;
     pthread_mutex_unlock(&shard->mutex);
     return image;
+}
+
+uint64_t shard_log_id(struct shard *shard)
+{
+    pthread_mutex_lock(&shard->mutex);
+    const struct walrus_slice manifest = shard->image != NULL ? shard->image->manifest : (struct walrus_slice){0};
+    uint64_t id = manifest.length >= AT_LOG_ID + 8 ? wire_load64((const uint8_t *)manifest.data + AT_LOG_ID) : 0;
+    pthread_mutex_unlock(&shard->mutex);
+    return id;
 }
 
 void shard_set_image(struct shard *shard, struct image *image)

@@ -44,6 +44,8 @@ struct trouble {
     struct suspects suspects;
     bool is_healing;
     bool has_diverged;
+    bool sees_difference;    /* see struct shard_view */
+    bool is_disputed;        /* besides, no majority has this node's digest */
     uint64_t diverged_index; /* digests up to here have been acted on */
     uint64_t required_index; /* no older image may be loaded */
     uint64_t offered_index;  /* of a leader's snapshot, until the applier has tried to reach it */
@@ -213,6 +215,9 @@ bool suspects_include(const struct suspects *suspects, uint64_t segment);
 
 /* A reference to the stored image. NULL while the node has none that fits its files. */
 struct image *shard_image(struct shard *shard);
+
+/* The id of the walrus log that the stored image names, which is the same on all replicas. 0 without an image. */
+uint64_t shard_log_id(struct shard *shard);
 
 /* Makes `image` the stored one, and takes its reference over. NULL is allowed. */
 void shard_set_image(struct shard *shard, struct image *image);

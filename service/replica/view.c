@@ -14,7 +14,7 @@ const char *role_name(enum node_role role)
 
 const char *health_name(enum node_health health)
 {
-    static const char *const names[HEALTH_COUNT] = {"ok", "damaged", "healing", "diverged", "full"};
+    static const char *const names[HEALTH_COUNT] = {"ok", "differs", "damaged", "healing", "diverged", "full"};
     return names[health];
 }
 

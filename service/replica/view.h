@@ -12,6 +12,7 @@ enum node_role { ROLE_LEARNER, ROLE_FOLLOWER, ROLE_CANDIDATE, ROLE_LEADER };
 
 enum node_health {
     HEALTH_OK,
+    HEALTH_DIFFERS,  /* its state differs from a peer's, and no majority shows which is right */
     HEALTH_DAMAGED,  /* the node has found damage that no peer has healed yet; the rest of its copy serves */
     HEALTH_HEALING,  /* it applies nothing until it has what it needs from a peer */
     HEALTH_DIVERGED, /* its state differed from the majority's, and it is copying that */
@@ -57,8 +58,9 @@ struct shard_view {
     uint64_t fetch_total_bytes; /* 0 unless the node is copying the log from a peer */
     uint64_t level;
     enum node_health health;
-    bool in_doubt;    /* the node may have lost Raft entries that it acknowledged, so it does not vote */
-    uint64_t damages; /* these three count since the start */
+    bool sees_difference; /* a peer's digest differs from this node's, whichever is right */
+    bool in_doubt;        /* the node may have lost Raft entries that it acknowledged, so it does not vote */
+    uint64_t damages;     /* these three count since the start */
     uint64_t repairs;
     uint64_t scrubs;
     uint64_t scrub_done_bytes;
@@ -72,7 +74,7 @@ struct shard_view {
 /* "leader", "follower", "candidate" or "learner". */
 const char *role_name(enum node_role role);
 
-/* "ok", "damaged", "healing", "diverged" or "full". */
+/* "ok", "differs", "damaged", "healing", "diverged" or "full". */
 const char *health_name(enum node_health health);
 
 /* NULL if there is no such member. */

@@ -44,6 +44,7 @@ struct shard_state {
     bool is_voter; /* a copy that is still arriving says nothing about the node's health */
     bool is_stopped;
     bool in_doubt;
+    bool sees_difference;
     enum node_health health;
     uint64_t values[FIGURE_COUNT];
 };
@@ -87,6 +88,7 @@ static void read_replica(struct shard *shard, struct shard_state *state)
     state->is_here = true;
     state->is_voter = shard->is_running && self != NULL && self->is_voter;
     state->in_doubt = view.in_doubt;
+    state->sees_difference = view.sees_difference;
     state->health = view.health;
     state->values[FIGURE_HAS_LEADER] = view.leader != 0;
     state->values[FIGURE_LEADS] = view.role == ROLE_LEADER;
@@ -157,9 +159,11 @@ static void add_node(const struct node_report *report, struct buffer *text)
     enum node_health worst = view->health;
     uint64_t lag = lag_of(view, false);
     bool votes = !view->in_doubt;
+    bool differ = view->sees_difference;
     for (const struct shard_state *shard = report->shards + 1; shard <= report->shards + report->shard_count; shard++) {
         worst = shard->is_voter && shard->health > worst ? shard->health : worst;
         lag = shard->values[FIGURE_LAG] > lag ? shard->values[FIGURE_LAG] : lag;
+        differ |= shard->sees_difference;
         votes &= !shard->is_stopped && !(shard->is_voter && shard->in_doubt);
     }
     prometheus_add_head(text, "walrus_cluster_role", "1 for the role that this node has.");
@@ -178,6 +182,7 @@ static void add_node(const struct node_report *report, struct buffer *text)
     for (enum node_health health = HEALTH_OK; health < HEALTH_COUNT; health++)
         buffer_printf(text, "walrus_cluster_health{state=\"%s\"} %d\n", health_name(health), worst == health);
     add_value(text, "walrus_cluster_votes", "0 while this node may have lost Raft entries, and does not vote.", votes);
+    add_value(text, "walrus_cluster_replicas_differ", "1 while a peer's state differs from this node's.", differ);
     add_value(text, "walrus_cluster_damages_total", "Damage that this node has found in its files.", view->damages);
     add_value(text, "walrus_cluster_repairs_total", "Damage that this node has healed.", view->repairs);
     add_value(text, "walrus_cluster_scrubs_total", "Scrubs that have read all of this node's files.", view->scrubs);
@@ -232,6 +237,8 @@ static bool is_group_healthy(const struct shard_view *view, struct buffer *probl
 {
     if (view->health == HEALTH_FULL)
         buffer_printf(problem, "this node's disk is full");
+    else if (view->health == HEALTH_DIFFERS)
+        buffer_printf(problem, "this node's copy differs from a peer's; see 'walrus cluster status'");
     else if (view->health != HEALTH_OK)
         buffer_printf(problem, "this node's copy is %s; see 'walrus cluster status'", health_name(view->health));
     else if (view->leader == 0 || view->stale)
@@ -249,6 +256,8 @@ static bool is_replica_healthy(unsigned id, const struct shard_state *shard, str
         buffer_printf(problem, "this node's copy of shard %u is not running; see the node's messages", id);
     else if (shard->is_voter && shard->health == HEALTH_FULL)
         buffer_printf(problem, "this node's disk is full");
+    else if (shard->is_voter && shard->health == HEALTH_DIFFERS)
+        buffer_printf(problem, "this node's copy of shard %u differs from a peer's; see 'walrus cluster status'", id);
     else if (shard->is_voter && shard->health != HEALTH_OK)
         buffer_printf(problem, "this node's copy of shard %u is %s; see 'walrus cluster status'", id,
                       health_name(shard->health));

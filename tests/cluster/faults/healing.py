@@ -1,9 +1,11 @@
 #!/usr/bin/env python3
 """One node has damaged, old or missing files. It must heal by itself, and never lose or invent an entry."""
 import contextlib
+import os
 import pathlib
 import re
 import shutil
+import subprocess
 import unittest
 
 from damage import (KINDS, await_healed, await_sound, copy_directory, damage_anywhere, damage_file, damage_text,
@@ -11,6 +13,7 @@ from damage import (KINDS, await_healed, await_sound, copy_directory, damage_any
 from nodes import Client, Cluster, can_unshare, numbered, run_tests, wait_until
 
 FLAGS = ["--election-timeout", "300ms", "--write-timeout", "60s", "--raft-log-bytes", "128K"]
+THOROUGH = os.environ.get("WALRUS_TEST_THOROUGH") == "1"
 JOBS = numbered("job", 20)
 TIME_IN_HEADER = 10  # so many bytes before a payload lies a byte that only the header's checksum covers
 
@@ -31,12 +34,12 @@ def crc64(data):
     return crc ^ (1 << 64) - 1
 
 
-def falsify_image(node):
+def falsify_image(node, bit=0):
     """Changes the version of the settings in the image, as a bug might. The checksum stays valid."""
     path = node.data / ".shard-1" / "image"
     image = bytearray(path.read_bytes()[8:])
     manifest_bytes = int.from_bytes(image[16:24], "little")
-    image[24 + manifest_bytes + 8 + 4] ^= 1
+    image[24 + manifest_bytes + 8 + 4] ^= 1 << bit
     path.write_bytes(crc64(image).to_bytes(8, "little") + image)
 
 
@@ -202,6 +205,44 @@ class Damage(unittest.TestCase):
         one.stop()
         one.start()
         self.assert_equal_replicas()
+
+
+class Differences(unittest.TestCase):
+    def test_nodes_without_a_majority_report_that_they_differ(self):
+        with Cluster(*FLAGS) as cluster:
+            for node in cluster.prepare_peers(1, 2, 3):
+                node.serve_metrics()
+            one, two, three = nodes = cluster.found()
+            one.walrus("produce", "jobs", input=JOBS)
+            await_sound(*nodes)
+            for node in nodes:
+                node.stop()
+            falsify_image(two, 0)
+            falsify_image(three, 1)
+            cluster.start_all()
+            verify = subprocess.Popen([one.program, "-D", one.data, "cluster", "verify"],
+                                      stdout=subprocess.PIPE, text=True)
+            cluster.callback(verify.wait)
+            cluster.callback(verify.kill)
+            wait_until(lambda: one.walrus("cluster", "status").count("differs") == 3, "the status shows the difference")
+            for node in nodes:
+                self.assertEqual(metric(node, "walrus_cluster_replicas_differ"), 1)
+                self.assertIn("differs", node.http("/healthz")[1])
+                self.assertIn("no majority agrees", node.messages_of_this_run())
+            if THOROUGH:  # it waits 20 seconds for a repair
+                self.assertEqual(verify.communicate()[0].count("differs"), 3)
+                self.assertEqual(verify.returncode, 65)
+            verify.kill()
+            # The operator chooses node 1. An emptied node copies from the node that it joins.
+            three.stop()
+            two.stop()
+            shutil.rmtree(two.data)
+            two.start()
+            three.start()
+            wait_until(lambda: one.attempt("cluster", "verify").returncode == 0, "the nodes agree")
+            self.assertIn("differs from the majority", three.messages_of_this_run())
+            wait_until(lambda: not any(metric(node, "walrus_cluster_replicas_differ") for node in nodes),
+                       "the alert ends")
 
 
 class Votes(unittest.TestCase):

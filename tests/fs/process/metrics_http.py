@@ -38,6 +38,8 @@ ALERTS = {
     "WalrusNodeUnhealthy": ({'walrus_cluster_health{state="damaged"}': "1x90"},
                             {'walrus_cluster_health{state="ok"}': "1x90",
                              'walrus_cluster_health{state="healing"}': "0x89 1"}),
+    "WalrusReplicasDiffer": ({"walrus_cluster_replicas_differ": "0x80 1x10"},
+                             {"walrus_cluster_replicas_differ": "0x89 1"}),
     "WalrusNodeRepaired": ({"walrus_cluster_damages_total": "0x80 1x10"}, {"walrus_cluster_damages_total": "1x90"}),
     "WalrusNodeCannotVote": ({"walrus_cluster_votes": "0x90"}, {"walrus_cluster_votes": "1x85 0x5"}),
     "WalrusNodeFull": ({"walrus_cluster_room_bytes": "0x90"}, {"walrus_cluster_room_bytes": "4096x90"}),
