@@ -14,6 +14,7 @@ if have_cluster
     'raft_loop.c',
     'raft_members.c',
     'raft_receive.c',
+    'raft_segment.c',
     'raft_start.c',
     'raft_transport.c',
     'scrub.c',

@@ -9,14 +9,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include <isa-l/crc.h>
-
 #include "service/cluster/raft_files.h"
+#include "service/cluster/raft_segment.h"
 
-#define DISK_FORMAT 1
-#define SECTOR_BYTES 512U
-#define ENTRY_HEADER_BYTES 16U
-#define BATCH_HEAD_BYTES 16U /* two checksums and the number of entries */
 #define METADATA_BYTES 32U
 #define SNAPSHOT_HEAD_BYTES 32U
 #define TERM_LEAP (UINT64_C(1) << 20) /* no node gets this far beyond its witness */
@@ -29,21 +24,17 @@ struct check {
     struct raft_listing listing;
     struct buffer file;
     uint64_t snapshot_index;
+    uint64_t snapshot_term;
     uint64_t last_term;
+    uint64_t stamp_ns; /* of the last chunk so far, or 0 */
+    const struct testimony *witness;
+    bool is_original;  /* the witness is no copy */
+    bool is_confirmed; /* the log has one of its landmarks */
+    bool is_refuted;   /* the log has another entry in the place of one, or two snapshots contradict */
+    bool is_replaced;  /* a crash has left the segments that an installed snapshot replaces */
+    bool has_strange_snapshot;
     struct raft_verdict *verdict;
 };
-
-/* The sound beginning of a segment. */
-struct prefix {
-    size_t bytes;
-    uint64_t entries;
-    uint64_t last_term;
-};
-
-static uint32_t sum_of(const uint8_t *bytes, size_t size)
-{
-    return ~crc32_ieee(~0U, bytes, size);
-}
 
 __attribute__((format(printf, 2, 3))) static void note(char finding[RAFT_FINDING_MAX], const char *format, ...)
 {
@@ -98,73 +89,6 @@ static void shorten(struct check *check, const char *name, size_t bytes, const c
         close(fd);
 }
 
-/* ---- batches ---- */
-
-/* The size of the batch at `at` if its header is valid, or else 0. */
-static size_t claimed_bytes(const struct buffer *file, size_t at)
-{
-    size_t left = file->length - at;
-    uint64_t count = left >= BATCH_HEAD_BYTES ? wire_load64(file->bytes + at + 8) : 0;
-    if (count == 0 || count > (left - BATCH_HEAD_BYTES) / ENTRY_HEADER_BYTES)
-        return 0;
-    size_t size = BATCH_HEAD_BYTES + count * ENTRY_HEADER_BYTES;
-    /* The type of the first entry rules out most other bytes before any checksum. */
-    if (wire_load32(file->bytes + at + BATCH_HEAD_BYTES + 8) - 1 > 2 ||
-        wire_load32(file->bytes + at) != sum_of(file->bytes + at + 8, size - 8))
-        return 0;
-    for (uint64_t i = 0; i < count; i++)
-        size += wire_load32(file->bytes + at + BATCH_HEAD_BYTES + i * ENTRY_HEADER_BYTES + 12);
-    return size;
-}
-
-static bool take_batch(const struct buffer *file, struct prefix *prefix)
-{
-    const uint8_t *batch = file->bytes + prefix->bytes;
-    size_t size = claimed_bytes(file, prefix->bytes);
-    if (size == 0 || size > file->length - prefix->bytes)
-        return false;
-    uint64_t count = wire_load64(batch + 8);
-    size_t headers = BATCH_HEAD_BYTES + count * ENTRY_HEADER_BYTES;
-    if (wire_load32(batch + 4) != sum_of(batch + headers, size - headers))
-        return false;
-    prefix->bytes += size;
-    prefix->entries += count;
-    prefix->last_term = wire_load64(batch + headers - ENTRY_HEADER_BYTES);
-    return true;
-}
-
-static struct prefix sound_prefix(const struct buffer *file)
-{
-    struct prefix prefix = {.bytes = file->length >= 8 && wire_load64(file->bytes) == DISK_FORMAT ? 8 : 0};
-    while (prefix.bytes > 0 && take_batch(file, &prefix)) {
-    }
-    return prefix;
-}
-
-static bool is_zero(const struct buffer *file, size_t from, size_t to)
-{
-    to = to < file->length ? to : file->length;
-    return from >= to ||
-           (file->bytes[from] == 0 && memcmp(file->bytes + from, file->bytes + from + 1, to - from - 1) == 0);
-}
-
-/* A power cut leaves zeros in whole sectors of the last write, and no sound batch after them. */
-static bool is_torn(const struct buffer *file, size_t at)
-{
-    size_t size = at > 0 ? claimed_bytes(file, at) : 0;
-    size_t end = at + (size > 0 ? size : SECTOR_BYTES);
-    bool lacks_sector = end > file->length;
-    for (size_t from = at, to = 0; from < end && !lacks_sector; from = to) {
-        to = from / SECTOR_BYTES * SECTOR_BYTES + SECTOR_BYTES;
-        lacks_sector = is_zero(file, from, to);
-    }
-    for (size_t next = at + 8; lacks_sector && next < file->length; next += 8) {
-        if (take_batch(file, &(struct prefix){.bytes = next}))
-            return false;
-    }
-    return lacks_sector;
-}
-
 /* ---- snapshots ---- */
 
 /* `name` is that of the ticket. 1: sound, 0: damaged, -1: a crash has left only a part, which libraft ignores. */
@@ -177,9 +101,20 @@ static int judge_snapshot(struct check *check, const char *name, const char *met
                  wire_load64(file->bytes + 8) == strtoull(strchr(name, '-') + 1, NULL, 10);
     if (!load(check, meta))
         return -1;
-    return sound && file->length > SNAPSHOT_HEAD_BYTES && wire_load64(file->bytes) == DISK_FORMAT &&
+    return sound && file->length > SNAPSHOT_HEAD_BYTES && wire_load64(file->bytes) == RAFT_DISK_FORMAT &&
            wire_load64(file->bytes + 24) == file->length - SNAPSHOT_HEAD_BYTES &&
-           wire_load64(file->bytes + 8) == sum_of(file->bytes + 16, file->length - 16);
+           wire_load64(file->bytes + 8) == raft_segment_sum(file->bytes + 16, file->length - 16);
+}
+
+/* libraft takes the snapshot with the highest term. In one log, that has the highest index too. */
+static void accept_snapshot(struct check *check, uint64_t index, uint64_t term)
+{
+    check->is_refuted |= (index <= check->snapshot_index && term > check->snapshot_term) ||
+                         (index >= check->snapshot_index && term < check->snapshot_term);
+    if (index > check->snapshot_index) {
+        check->snapshot_index = index;
+        check->snapshot_term = check->last_term = term;
+    }
 }
 
 /* Finds the newest sound snapshot. Returns the highest index of a damaged one, or 0. */
@@ -192,12 +127,16 @@ static uint64_t check_snapshots(struct check *check, char finding[RAFT_FINDING_M
         uint64_t index = strchr(name, '.') == NULL ? raft_files_snapshot_index(name) : 0;
         (void)snprintf(meta, sizeof meta, "%s.meta", name);
         int sound = index > 0 ? judge_snapshot(check, name, meta) : -1;
-        if (sound > 0 && index > check->snapshot_index) {
-            check->snapshot_index = index;
-            check->last_term = strtoull(strchr(name, '-') + 1, NULL, 10);
+        if (sound > 0 && check->is_original && check->witness->snapshot_limit != 0 &&
+            index >= check->witness->snapshot_limit) {
+            check->has_strange_snapshot = true;
+            sound = 0;
+        }
+        if (sound > 0) {
+            accept_snapshot(check, index, strtoull(strchr(name, '-') + 1, NULL, 10));
         } else if (sound == 0) {
             damaged = index > damaged ? index : damaged;
-            note(finding, "'%s' is damaged", name);
+            note(finding, "'%s' is damaged, or of another Raft log", name);
             drop(check, name);
             drop(check, meta);
         }
@@ -207,14 +146,78 @@ static uint64_t check_snapshots(struct check *check, char finding[RAFT_FINDING_M
 
 /* ---- segments ---- */
 
+static struct segment_prefix sound_prefix(const struct check *check, uint64_t first_index)
+{
+    const struct segment_place place = {first_index, check->snapshot_index, check->snapshot_term,
+                                        check->witness != NULL ? check->witness->landmarks : NULL};
+    return raft_segment_read(&check->file, &place);
+}
+
 static void drop_closed_until(struct check *check, uint64_t index)
 {
     if (may_change(check))
         check->status = raft_files_remove_until(check->path, index);
 }
 
+/* Makes a segment's entries the end of the log. */
+static void accept_entries(struct check *check, const struct segment_prefix *prefix)
+{
+    struct raft_verdict *verdict = check->verdict;
+    uint64_t last = prefix->first_index + prefix->entries - 1;
+    if (last >= verdict->last_index) {
+        verdict->last_index = last;
+        check->last_term = prefix->last_term;
+    }
+    if (verdict->landmarks[LANDMARK_FIRST].index == 0)
+        verdict->landmarks[LANDMARK_FIRST] = prefix->first_chunk;
+    if (prefix->last_chunk.index != 0) {
+        verdict->landmarks[LANDMARK_LAST] = prefix->last_chunk;
+        check->stamp_ns = prefix->last_chunk.stamp_ns;
+    }
+    check->is_confirmed |= prefix->confirms;
+    check->is_refuted |= prefix->refutes;
+    check->is_replaced |= prefix->is_replaced;
+}
+
+/* The closed segments that count end from `least` to `most`. */
+struct span {
+    uint64_t least;
+    uint64_t most;
+};
+
+/*
+ * Judges the closed segments by their names. Those before the snapshot count only if they lead up to it, because
+ * libraft would number the open segments after them. Of two that overlap, either may be the leftover.
+ */
+static struct span find_span(struct check *check)
+{
+    struct span span = {0, UINT64_MAX};
+    uint64_t begin = 0;
+    uint64_t end = 0;
+    for (int i = 0; i < check->listing.count && span.most == UINT64_MAX; i++) {
+        const char *name = check->listing.entries[i]->d_name;
+        uint64_t first = 0;
+        uint64_t last = 0;
+        if (!raft_files_is_closed(name, &first, &last))
+            continue;
+        if (first <= end && end > check->snapshot_index) {
+            note(check->verdict->loss, "'%s' overlaps another segment", name);
+            span.most = begin - 1;
+            end = begin - 1;
+            continue;
+        }
+        if (first != end + 1 && end <= check->snapshot_index)
+            span.least = end + 1;
+        begin = first;
+        end = last > end ? last : end;
+    }
+    if (end < check->snapshot_index)
+        span.least = end + 1;
+    return span;
+}
+
 /* Returns false if the log ends in the closed segments, so that the open ones cannot be numbered. */
-static bool check_closed(struct check *check)
+static bool check_closed(struct check *check, struct span span)
 {
     struct raft_verdict *verdict = check->verdict;
     for (int i = 0; i < check->listing.count; i++) {
@@ -222,19 +225,20 @@ static bool check_closed(struct check *check)
         char shorter[NAME_MAX];
         uint64_t first = 0;
         uint64_t last = 0;
-        if (!raft_files_is_closed(name, &first, &last) || !load(check, name))
+        if (!raft_files_is_closed(name, &first, &last) || last < span.least || last > span.most || !load(check, name))
             continue;
-        struct prefix prefix = first <= verdict->last_index + 1 ? sound_prefix(&check->file) : (struct prefix){0};
+        struct segment_prefix prefix =
+            first <= verdict->last_index + 1 ? sound_prefix(check, first) : (struct segment_prefix){0};
+        if (first > check->snapshot_index && prefix.first_term < check->last_term)
+            prefix = (struct segment_prefix){0};
         bool sound = prefix.entries == last - first + 1 && prefix.bytes == check->file.length;
         bool keeps = prefix.entries > 0 && first + prefix.entries > check->snapshot_index;
-        if (keeps && first + prefix.entries > verdict->last_index) {
-            verdict->last_index = first + prefix.entries - 1;
-            check->last_term = prefix.last_term;
-        }
+        if (keeps || sound)
+            accept_entries(check, &prefix);
         if (sound)
             continue;
         note(last > verdict->last_index ? verdict->loss : verdict->damage,
-             "'%s' is damaged, or a segment before it is missing", name);
+             "'%s' is damaged, or does not follow the segment before it", name);
         if (last > verdict->last_index && may_change(check))
             check->status = raft_files_remove_from(check->path, last + 1);
         (void)snprintf(shorter, sizeof shorter, "%016" PRIu64 "-%016" PRIu64, first, first + prefix.entries - 1);
@@ -247,12 +251,42 @@ static bool check_closed(struct check *check)
         if (last > verdict->last_index)
             return false;
     }
-    return true;
+    return span.most == UINT64_MAX;
 }
 
 static bool is_open(const char *name)
 {
     return strncmp(name, "open-", 5) == 0;
+}
+
+/* Terms never go back, and a leader's stamps only when it sets the time back. */
+static bool is_older(const struct check *check, const struct segment_prefix *prefix)
+{
+    const struct landmark *last = &check->witness->landmarks[LANDMARK_LAST];
+    uint64_t stamp_ns = check->stamp_ns;
+    if (stamp_ns == 0 && last->index < prefix->first_index)
+        stamp_ns = last->stamp_ns;
+    if (prefix->first_term != check->last_term)
+        return prefix->first_term < check->last_term;
+    return prefix->first_stamp_ns != 0 && prefix->first_stamp_ns <= stamp_ns;
+}
+
+/* Whether an open segment with entries does not continue the log. */
+static bool is_leftover(struct check *check, const char *name, const struct segment_prefix *prefix)
+{
+    const struct testimony *witness = check->witness;
+    struct raft_verdict *verdict = check->verdict;
+    bool is_unknown = witness->last_index != 0 && prefix->first_index > witness->last_index;
+    bool is_unsent = is_unknown && witness->is_final;
+    /* Entries without a stamp may be repeated or new. A copy is in doubt anyway, and loses no chunk with them. */
+    bool is_dispensable =
+        is_unknown && !check->is_original && prefix->first_stamp_ns == 0 && prefix->last_term == check->last_term;
+    if (prefix->confirms || !(is_older(check, prefix) || is_unsent || is_dispensable))
+        return false;
+    /* A final witness that is a copy may be from an earlier run. */
+    bool is_harmless = is_dispensable || (is_unsent && (check->is_original || is_older(check, prefix)));
+    note(is_harmless ? verdict->damage : verdict->loss, "'%s' is left over from another Raft log", name);
+    return true;
 }
 
 /* With `usable`, keeps the entries up to the first fault. Returns true if that fault is visible damage. */
@@ -264,17 +298,20 @@ static bool check_open(struct check *check, bool usable)
         const char *name = check->listing.entries[i]->d_name;
         if (!is_open(name) || !load(check, name))
             continue;
-        struct prefix prefix = sound_prefix(&check->file);
-        bool is_clean = is_zero(&check->file, prefix.bytes, SIZE_MAX);
-        if (usable && !is_clean && !is_torn(&check->file, prefix.bytes)) {
+        struct segment_prefix prefix = sound_prefix(check, verdict->last_index + 1);
+        if (usable && prefix.entries > 0 && is_leftover(check, name, &prefix)) {
+            drop(check, name);
+            continue;
+        }
+        bool is_clean = raft_segment_is_zero(&check->file, prefix.bytes, SIZE_MAX);
+        if (usable && !is_clean && !raft_segment_is_torn(&check->file, prefix.bytes)) {
             note(verdict->loss, "'%s' is damaged at byte %zu", name, prefix.bytes);
             is_damaged = true;
         } else if (!usable && prefix.entries > 0) {
             note(verdict->loss, "entries before '%s' are missing", name);
         }
         if (usable && prefix.entries > 0) {
-            verdict->last_index += prefix.entries;
-            check->last_term = prefix.last_term;
+            accept_entries(check, &prefix);
             shorten(check, name, prefix.bytes, name);
         } else {
             drop(check, name);
@@ -296,7 +333,7 @@ static bool read_vote(struct check *check, struct testimony *said, uint64_t *ver
         if (!load(check, names[i]) || file->length < METADATA_BYTES)
             continue;
         uint64_t own = wire_load64(file->bytes + 8);
-        sound &= file->length == METADATA_BYTES && wire_load64(file->bytes) == DISK_FORMAT && own != 0 &&
+        sound &= file->length == METADATA_BYTES && wire_load64(file->bytes) == RAFT_DISK_FORMAT && own != 0 &&
                  own % 2 != i && (*version == 0 || own + 1 == *version || own == *version + 1);
         if (own > *version) {
             *version = own;
@@ -311,7 +348,7 @@ static void write_vote(struct check *check, uint64_t term, uint64_t vote)
     uint8_t bytes[METADATA_BYTES];
     if (!may_change(check))
         return;
-    wire_store64(bytes, DISK_FORMAT);
+    wire_store64(bytes, RAFT_DISK_FORMAT);
     wire_store64(bytes + 8, 1);
     wire_store64(bytes + 16, term);
     wire_store64(bytes + 24, vote);
@@ -352,36 +389,86 @@ static void end(struct check *check)
         close(check->fd);
 }
 
-static void check_log(struct check *check, const struct testimony *witness)
+/* Goes through the segments once. Returns true if the entries of the open ones can be numbered. */
+static bool check_segments(struct check *check, bool trusts_open)
+{
+    struct raft_verdict *verdict = check->verdict;
+    const struct span span = check->is_replaced ? (struct span){0, 0} : find_span(check);
+    verdict->last_index = check->snapshot_index;
+    /* The open segments go first, so that a crash cannot leave them after other entries. */
+    for (int i = 0; !trusts_open && i < check->listing.count; i++) {
+        if (is_open(check->listing.entries[i]->d_name))
+            drop(check, check->listing.entries[i]->d_name);
+    }
+    if (span.most != UINT64_MAX && may_change(check))
+        check->status = raft_files_remove_from(check->path, span.most + 1);
+    if (span.least > 1)
+        drop_closed_until(check, span.least - 1);
+    bool usable = check_closed(check, span);
+    bool is_refuted = check->is_refuted;
+    bool is_explained = check_open(check, usable && trusts_open);
+    if (verdict->last_index >= check->witness->last_index)
+        return usable;
+    note(verdict->loss, "the Raft log ends at entry %" PRIu64 ", but had reached %" PRIu64, verdict->last_index,
+         check->witness->last_index);
+    /* If entries are missing and no damage shows where, those of the open segments may have other numbers. */
+    usable &= is_explained && !check->is_refuted;
+    check->is_refuted = is_refuted;
+    return usable;
+}
+
+/* The term and the vote stay. */
+static void drop_log(struct check *check)
+{
+    note(check->verdict->loss, "the Raft log is not the one that this node has written");
+    /* The open segments go first, as in check_segments(). */
+    for (int i = 0; i < 2 * check->listing.count; i++) {
+        const char *name = check->listing.entries[i % check->listing.count]->d_name;
+        uint64_t first = 0;
+        uint64_t last = 0;
+        if (i < check->listing.count ? is_open(name)
+                                     : raft_files_is_closed(name, &first, &last) || raft_files_snapshot_index(name) > 0)
+            drop(check, name);
+    }
+    check->snapshot_index = 0;
+    check->last_term = 0;
+}
+
+/* A trial without changes comes first, because the end of the log decides what counts before it. */
+static void check_log(struct check *check)
 {
     struct raft_verdict *verdict = check->verdict;
     (void)check_snapshots(check, verdict->damage);
-    verdict->last_index = check->snapshot_index;
-    bool usable = check_closed(check);
-    const struct check closed = *check;
-    uint64_t closed_index = verdict->last_index;
-    /* If entries are missing and no damage shows where, those of the open segments may have other numbers. */
-    check->repairs = false;
-    bool is_explained = check_open(check, usable);
-    if (verdict->last_index < witness->last_index) {
-        note(verdict->loss, "the Raft log ends at entry %" PRIu64 ", but had reached %" PRIu64, verdict->last_index,
-             witness->last_index);
-        usable &= is_explained;
+    struct raft_verdict tried = *verdict;
+    struct check trial = *check;
+    trial.repairs = false;
+    trial.verdict = &tried;
+    bool trusts_open = check_segments(&trial, true);
+    check->file = trial.file;
+    check->status = trial.status;
+    if (trial.is_refuted || (check->has_strange_snapshot && !trial.is_confirmed)) {
+        drop_log(check);
+        return;
     }
-    check->repairs = closed.repairs;
-    check->last_term = closed.last_term;
-    verdict->last_index = closed_index;
-    (void)check_open(check, usable);
+    check->is_replaced = trial.is_replaced;
+    if (!check->is_replaced)
+        note(verdict->loss, "%s", tried.loss);
+    (void)check_segments(check, trusts_open && !check->is_replaced);
+    verdict->snapshot_index = check->snapshot_index;
 }
 
-int raft_check(const char *path, uint64_t node_id, const struct testimony *witness, bool repairs,
-               struct raft_verdict *verdict)
+int raft_check(const char *path, uint64_t node_id, const struct testimony *witness, enum witness_state state,
+               bool repairs, struct raft_verdict *verdict)
 {
-    struct check check = {.path = path, .repairs = repairs, .verdict = verdict};
+    struct check check = {.path = path,
+                          .repairs = repairs,
+                          .witness = witness,
+                          .is_original = state == WITNESS_SOUND,
+                          .verdict = verdict};
     *verdict = (struct raft_verdict){0};
     check.status = begin(&check);
     if (check.status == 0) {
-        check_log(&check, witness);
+        check_log(&check);
         check_vote(&check, node_id, witness);
     }
     if (may_change(&check) && fsync(check.fd) != 0)
@@ -406,7 +493,7 @@ uint64_t raft_check_closed(const char *path, char finding[RAFT_FINDING_MAX])
         uint64_t last = 0;
         if (!raft_files_is_closed(name, &first, &last) || !load(&check, name))
             continue;
-        struct prefix prefix = sound_prefix(&check.file);
+        struct segment_prefix prefix = sound_prefix(&check, first);
         bool sound = prefix.entries == last - first + 1 && prefix.bytes == check.file.length;
         uint64_t through = !sound ? last : previous != 0 && first > previous + 1 ? first - 1 : 0;
         if (through > 0)

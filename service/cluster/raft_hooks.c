@@ -120,8 +120,8 @@ static int put_snapshot(struct raft_io *io, unsigned trailing, struct raft_io_sn
 {
     struct raft_node *node = node_of(io);
     struct own_snapshot *own = &node->own_snapshot;
+    votes_before_snapshot(node, snapshot->index, trailing == 0);
     if (trailing == 0) {
-        votes_testify(node);
         node->last_term = snapshot->term;
         node->append_index = snapshot->index + 1;
         node->shard->last_change_index = snapshot->index;
@@ -255,7 +255,7 @@ static int truncate_log(struct raft_io *io, raft_index index)
     struct raft_node *node = node_of(io);
     /* On a full disk the truncation must go on: it can only be left unguarded. */
     if (index < node->append_index) {
-        votes_testify(node);
+        votes_before_truncation(node, index);
         (void)node_files_write_truncation(&node->shard->files, index, NULL);
     }
     if (node->shard->last_change_index >= index)
@@ -272,6 +272,7 @@ static int append_entries(struct raft_io *io, struct raft_io_append *request, co
     int status = raft_members_append(&node->members, node->append_index, entries, count);
     if (status == 0)
         status = raft_members_correct(&node->members, &node->raft);
+    votes_before_append(node, entries, count);
     note_entries(node, entries, count);
     if (status == 0)
         status = node->unguarded.append(io, request, entries, count, appended);

@@ -42,6 +42,20 @@ static enum walrus_code fall_into_doubt(struct shard *shard, const char *why, bo
     return shard_store_identity(shard, error);
 }
 
+/* No file shows which part of such a mixture is the right one, so the node changes nothing. */
+static enum walrus_code check_owner(struct shard *shard, const struct testimony *said, struct walrus_error *error)
+{
+    uint64_t log_id = shard_log_id(shard);
+    bool is_same_cluster = said->cluster_id == shard->cluster_id || said->cluster_id == shard->identity.former_id;
+    bool is_same_log = said->log_id == 0 || log_id == 0 || said->log_id == log_id;
+    if (said->node_id == 0 || (said->node_id == shard->config.node_id && is_same_cluster && is_same_log))
+        return WALRUS_OK;
+    return service_fail(error, WALRUS_E_DAMAGED, EBADMSG,
+                        "'%s' mixes the files of different nodes, shards or clusters; copy it again into an empty "
+                        "directory, or empty it and start the node again",
+                        shard->config.log.data_dir);
+}
+
 static enum walrus_code check_files(struct raft_node *node, struct walrus_error *error)
 {
     struct shard *shard = node->shard;
@@ -49,25 +63,33 @@ static enum walrus_code check_files(struct raft_node *node, struct walrus_error 
     uint64_t id = shard->config.node_id;
     struct raft_verdict verdict = {0};
     struct testimony said = {0};
-    enum walrus_code code = WALRUS_OK;
     /* Version 0.2.1 leaves an old witness in place, and forgets that there is one. */
     enum witness_state witness = shard->identity.has_witness ? witness_read(&shard->files, &said) : WITNESS_SOUND;
+    enum walrus_code code = check_owner(shard, &said, error);
+    if (code != WALRUS_OK)
+        return code;
     uint64_t truncation = node_files_read_truncation(&shard->files);
     int status = truncation != 0 ? raft_files_finish_truncation(path, truncation) : 0;
     if (status == 0)
-        status = raft_check(path, id, &said, false, &verdict);
+        status = raft_check(path, id, &said, witness, false, &verdict);
     if (status == 0 && verdict.loss[0] != '\0')
         code = fall_into_doubt(shard, verdict.loss, true, error);
     else if (status == 0 && witness != WITNESS_SOUND)
         code = fall_into_doubt(shard, "the directory is a copy, or its 'witness' is damaged", false, error);
     if (status == 0 && code == WALRUS_OK && verdict.damage[0] != '\0')
         health_count_repair(shard, verdict.damage);
-    if (status == 0 && code == WALRUS_OK)
-        status = raft_check(path, id, &said, true, &verdict);
     if (status == 0 && code == WALRUS_OK && recovers(shard) && verdict.last_index == 0)
         return service_fail(error, WALRUS_E_DAMAGED, EBADMSG,
                             "cannot recover: this node has lost its Raft log; choose another survivor");
-    node->witness.said = (struct testimony){.last_index = verdict.last_index};
+    if (status == 0 && code == WALRUS_OK)
+        status = raft_check(path, id, &said, witness, true, &verdict);
+    node->witness.said = (struct testimony){.last_index = verdict.last_index,
+                                            .cluster_id = shard->cluster_id,
+                                            .node_id = id,
+                                            .log_id = shard_log_id(shard),
+                                            .snapshot_limit = verdict.snapshot_index + 1};
+    memcpy(node->witness.said.landmarks, verdict.landmarks, sizeof verdict.landmarks);
+    memcpy(node->witness.landmarks, verdict.landmarks, sizeof verdict.landmarks);
     node->is_new = verdict.last_index == 0 && verdict.loss[0] == '\0';
     errno = status;
     return status != 0 ? node_files_failed("check", "raft", error) : code;

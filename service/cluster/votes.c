@@ -12,7 +12,55 @@
 void votes_testify(struct raft_node *node)
 {
     const struct raft *raft = &node->raft;
-    witness_note(&node->witness, (struct testimony){raft->last_stored, raft->current_term, raft->voted_for});
+    struct witness *witness = &node->witness;
+    struct testimony said = witness->said;
+    said.last_index = raft->last_stored;
+    said.term = raft->current_term;
+    said.vote = raft->voted_for;
+    said.cluster_id = node->shard->cluster_id;
+    memcpy(said.landmarks, witness->landmarks, sizeof said.landmarks);
+    witness->is_current = true;
+    witness_note(witness, said);
+}
+
+void votes_before_append(struct raft_node *node, const struct raft_entry entries[], unsigned count)
+{
+    struct witness *witness = &node->witness;
+    for (unsigned i = 0; i < count; i++) {
+        struct chunk chunk;
+        if (entries[i].type != RAFT_COMMAND || !chunk_decode(entries[i].buf.base, entries[i].buf.len, &chunk))
+            continue;
+        /* A segment that begins with a stamp that goes back looks like a leftover, unless a landmark is in it. */
+        bool goes_back = chunk.time_ns < witness->landmarks[LANDMARK_LAST].stamp_ns;
+        witness->landmarks[LANDMARK_LAST] = (struct landmark){node->append_index + i, chunk.time_ns};
+        if (goes_back || witness->renews_landmarks || witness->landmarks[LANDMARK_FIRST].index == 0)
+            witness->landmarks[LANDMARK_FIRST] = witness->landmarks[LANDMARK_LAST];
+        witness->renews_landmarks = false;
+        if (goes_back)
+            votes_testify(node);
+    }
+}
+
+void votes_before_truncation(struct raft_node *node, uint64_t index)
+{
+    for (size_t i = 0; i < LANDMARKS; i++) {
+        if (node->witness.landmarks[i].index >= index)
+            node->witness.landmarks[i] = (struct landmark){0};
+    }
+    votes_testify(node);
+}
+
+void votes_before_snapshot(struct raft_node *node, uint64_t index, bool replaces_log)
+{
+    struct witness *witness = &node->witness;
+    /* The stamps stay, because they show that a segment of the replaced log is old. */
+    for (size_t i = 0; replaces_log && i < LANDMARKS; i++)
+        witness->landmarks[i].index = 0;
+    witness->renews_landmarks = true;
+    votes_testify(node);
+    struct testimony said = witness->said;
+    said.snapshot_limit = index >= said.snapshot_limit ? index + 1 : said.snapshot_limit;
+    witness_note(witness, said);
 }
 
 static bool may_support(struct raft_node *node, uint64_t candidate, uint64_t last_term, uint64_t last_index)
@@ -42,12 +90,34 @@ static bool may_support(struct raft_node *node, uint64_t candidate, uint64_t las
     return supports;
 }
 
+/* A node in doubt leaves the election to the others if they are a majority, or if one of them has as good a log. */
+static bool is_needed(struct raft_node *node)
+{
+    struct shard *shard = node->shard;
+    const struct roster *roster = &shard->identity.roster;
+    unsigned sound = 0;
+    bool has_equal = false;
+    pthread_mutex_lock(&shard->mutex);
+    for (unsigned i = 0; i < roster->count; i++) {
+        const struct report *report = shard_report_locked(shard, roster->members[i].id);
+        if (!roster->members[i].is_voter || !report->answers || report->in_doubt)
+            continue;
+        sound++;
+        has_equal |= report->last_term == node->last_term && report->last_index == raft_last_index(&node->raft);
+    }
+    bool is_minority = 2 * sound <= roster_voters(roster);
+    pthread_mutex_unlock(&shard->mutex);
+    return is_minority && !has_equal;
+}
+
 /* An unfit node stands only if no other has won for long, as when it alone has the newest entries. */
 static bool may_stand(struct raft_node *node)
 {
     struct shard *shard = node->shard;
     if (health_is_unfit(shard) &&
         monotonic_ms() < node->caution.led_ms + UNFIT_TIMEOUTS * shard->config.election_timeout_ms)
+        return false;
+    if (shard->in_doubt && !is_needed(node))
         return false;
     return may_support(node, shard->config.node_id, node->last_term, raft_last_index(&node->raft));
 }
@@ -67,20 +137,25 @@ bool votes_admit(struct raft_node *node, const struct raft_message *message)
     return true;
 }
 
+static unsigned count_voters(const struct raft *raft)
+{
+    unsigned voters = 0;
+    for (unsigned i = 0; i < raft->configuration.n; i++)
+        voters += raft->configuration.servers[i].role == RAFT_VOTER;
+    return voters;
+}
+
 /* A founder that receives the log again is at first its only member, and could elect itself without a message. */
 void votes_before_tick(struct raft_node *node)
 {
     struct shard *shard = node->shard;
     struct raft *raft = &node->raft;
-    unsigned voters = 0;
     if (raft_state(raft) == RAFT_FOLLOWER && !takeover_accepts_log(node, node->last_term))
         raft->election_timer_start = node->io.time(&node->io);
     if (!shard->in_doubt || raft_state(raft) != RAFT_FOLLOWER)
         return;
-    for (unsigned i = 0; i < raft->configuration.n; i++)
-        voters += raft->configuration.servers[i].role == RAFT_VOTER;
     pthread_mutex_lock(&shard->mutex);
-    if (voters == 1 && roster_voters(&shard->identity.roster) > 1)
+    if (count_voters(raft) == 1 && roster_voters(&shard->identity.roster) > 1)
         raft->election_timer_start = node->io.time(&node->io);
     pthread_mutex_unlock(&shard->mutex);
 }
@@ -105,12 +180,15 @@ static bool find_highest_term(struct shard *shard, uint64_t *term)
     return all_answer || sound > voters - (voters / 2 + 1);
 }
 
-/* A vote for itself is how a node abstains for good. */
+/*
+ * A vote for itself is how a node abstains for good. A leader that falls into doubt hears no follower until then, so it
+ * commits nothing and steps down.
+ */
 static void abstain(struct raft_node *node)
 {
     struct raft *raft = &node->raft;
     uint64_t term = raft->current_term;
-    if (!find_highest_term(node->shard, &term))
+    if ((raft_state(raft) == RAFT_LEADER && count_voters(raft) > 1) || !find_highest_term(node->shard, &term))
         return;
     if (raft_state(raft) != RAFT_LEADER && term > 0 && (term > raft->current_term || raft->voted_for == 0)) {
         if (node->io.set_term(&node->io, term) != 0 || node->io.set_vote(&node->io, raft->id) != 0)
@@ -133,16 +211,31 @@ static void note_catching_up(struct raft_node *node)
                              raft_commit_index(&node->raft) >= caution->begun_index;
 }
 
+/* A new node learns the id with its first image. */
+static void note_log_id(struct raft_node *node)
+{
+    struct testimony said = node->witness.said;
+    said.log_id = shard_log_id(node->shard);
+    witness_note(&node->witness, said);
+}
+
 void votes_work(struct raft_node *node, uint64_t now_ms)
 {
     struct shard *shard = node->shard;
     votes_testify(node);
+    if (node->witness.said.log_id == 0)
+        note_log_id(node);
     if (raft_state(&node->raft) == RAFT_LEADER)
         node->caution.led_ms = now_ms;
     if (!node->caution.has_caught_up)
         note_catching_up(node);
     if (shard->in_doubt && !node->caution.knows_term && !takeover_is_frozen(node))
         abstain(node);
+    /* It has won only because all voters answered and none had a better log, so there is nothing to catch up with. */
+    if (shard->in_doubt && node->caution.knows_term && raft_state(&node->raft) == RAFT_LEADER) {
+        shard->in_doubt = false;
+        say(SAY_INFO, "this node has the best Raft log of all voters, and can vote");
+    }
     if (shard->in_doubt && node->caution.has_caught_up) {
         shard->in_doubt = false;
         say(SAY_INFO, "this node has caught up, and can vote");

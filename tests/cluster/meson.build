@@ -5,6 +5,7 @@ test('cluster raft guards', executable('test_raft_guards', 'test_raft_guards.c',
 test('cluster recovery plan',
   executable('test_recovery_plan', 'test_recovery_plan.c', dependencies: [service_dep, cmocka]), suite: 'unit')
 pause_at_identity = shared_module('pause_at_identity', 'pause_at_identity.c', override_options: ['b_sanitize=none'])
+test('cluster raft check', executable('test_raft_check', 'test_raft_check.c', dependencies: [service_dep, cmocka]), suite: 'unit')
 
 subdir('faults')
 subdir('mount')

@@ -1,0 +1,230 @@
+#!/usr/bin/env python3
+"""An operator copies, moves and tidies the directories of nodes. WALRUS_TEST_THOROUGH=1 tries every way."""
+import itertools
+import os
+import random
+import shutil
+import unittest
+
+from damage import await_sound, copy_directory
+from nodes import WALRUS, Client, Cluster, numbered, run, run_tests, wait_until
+from released import require_release
+
+FLAGS = ["--election-timeout", "300ms", "--write-timeout", "60s", "-o", "retention=all"]
+THOROUGH = os.environ.get("WALRUS_TEST_THOROUGH") == "1"
+SEED = int(os.environ.get("WALRUS_TEST_SEED", random.randrange(1 << 32)))
+# Each copies the directory $0 into the directory $1.
+TOOLS = ['cp -a "$0/." "$1"', 'cp -r "$0/." "$1"', 'cp -alf "$0/." "$1"', 'tar -C "$0" -Sc . | tar -C "$1" -x',
+         *(f'rsync -a {options} {delete} "$0/" "$1"' for options in ("", "-S", "--inplace")
+           for delete in ("", "--delete"))]
+CHORES = ['chown -R "$(id -u):$(id -g)" "$0"', 'chmod -R g+rX "$0"', 'find "$0" -exec touch -c {} +',
+          'rm -rf "$1" && cp -al "$0" "$1"']
+DOUBT = "does not vote"
+
+
+def shell(script, source, destination, is_live=False):
+    """The files of a running node may vanish or change under a tool, which then reports that."""
+    destination.mkdir(mode=0o700, exist_ok=True)
+    run("sh", "-c", script, source, destination, accepted=(0, 1, 2, 23, 24) if is_live else (0,))
+
+
+def sample(ways, count):
+    print(f"WALRUS_TEST_SEED={SEED}")
+    return ways if THOROUGH else random.Random(SEED).sample(ways, count)
+
+
+def ballast_bytes(node):
+    path = node.data / ".shard-1" / "ballast"
+    return path.stat().st_blocks * 512 if path.exists() and path.stat().st_nlink == 1 else 0
+
+
+class OneCluster(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.cluster = cls.enterClassContext(Cluster(*FLAGS))
+        cls.one, cls.two, cls.three = cls.nodes = cls.cluster.found()
+        cls.entries = []
+
+    def setUp(self):
+        self.cluster.mark(self._testMethodName)
+        self.cluster.start_all([node for node in self.nodes if not node.is_running()])  # after a failure
+        self.copy = self.three.disk / "copy"
+        shutil.rmtree(self.copy, ignore_errors=True)
+
+    def write(self):
+        lines = numbered(f"entry-{len(self.entries)}", 5).splitlines()
+        for line in lines:
+            self.one.walrus("produce", "orders", input=line + "\n")
+        self.entries += lines
+
+    def assert_whole(self):
+        self.write()
+        await_sound(*self.nodes)
+        for node in self.nodes:
+            self.assertEqual((node.mount / "orders").read_text().split(), self.entries, f"node {node.id}")
+            self.assertNotIn("differs", node.messages())
+
+    def replace_by_copy(self):
+        shutil.rmtree(self.three.data)
+        self.copy.rename(self.three.data)
+
+
+class Moves(OneCluster):
+    def move(self, tool, passes, end):
+        """`passes` says for each pass whether the node runs."""
+        node = self.three
+        self.cluster.mark(f"{tool}, {passes}, {end}")
+        self.write()
+        wait_until(lambda: ballast_bytes(node), "the node has a ballast")
+        ballast = (node.data / ".shard-1" / "ballast").stat().st_size
+        for is_live in passes:
+            if not is_live and node.is_running():
+                getattr(node, end)()
+            shell(tool, node.data, self.copy, is_live)
+            self.write()
+        if node.is_running():
+            getattr(node, end)()
+        self.replace_by_copy()
+        self.write()
+        node.start()
+        self.assert_whole()
+        wait_until(lambda: ballast_bytes(node) >= ballast, "the ballast holds its space")
+
+    def test_two_passes_that_delete_nothing(self):
+        self.move('rsync -aSI "$0/" "$1"', (True, False), "stop")
+
+    def test_the_usual_tools(self):
+        ways = itertools.product(TOOLS, ((False,), (True,), (True, False)), ("stop", "kill"))
+        # cp refuses to link a file to itself.
+        for way in sample([way for way in ways if "-al" not in way[0] or len(way[1]) == 1], 2):
+            with self.subTest(way=way):
+                self.move(*way)
+
+    def test_a_renamed_directory_is_no_copy(self):
+        self.three.stop()
+        self.three.data = self.three.data.rename(self.three.disk / "renamed")
+        self.three.start()
+        self.assertNotIn(DOUBT, self.three.messages_of_this_run())
+        self.assert_whole()
+
+    def test_files_of_another_node_or_cluster(self):
+        node = self.three
+        with Cluster(*FLAGS) as other:
+            stranger, = other.found(1)
+            for line in numbered("strange", 8).splitlines():
+                stranger.walrus("produce", "orders", input=line + "\n")
+            stranger.stop()
+            for source, names, is_refused in ((stranger, [".shard-1/witness", ".shard-1/raft"], True),
+                                              (stranger, [".shard-1/image", "catalog", "segment-*"], True),
+                                              (self.two, [".shard-1/witness", ".shard-1/raft"], True),
+                                              (self.two, [".shard-1/raft"], False),
+                                              (stranger, [".shard-1/raft"], False)):
+                self.cluster.mark(f"{names} of {source.data}")
+                self.write()
+                node.stop()
+                shell(f'cd "$0" && cp -a --parents {" ".join(names)} "$1"', source.data, node.data, source.is_running())
+                if is_refused:
+                    self.assertIn("mixes the files", node.refusal())
+                    shutil.rmtree(node.data)
+                node.start()
+                self.assert_whole()
+
+
+class Chores(OneCluster):
+    def test_chores_on_a_stopped_node(self):
+        for end in (self.three.stop, self.three.kill):
+            self.assert_whole()
+            # The end of a doubt is stored a moment after it shows.
+            self.three.stop()
+            self.three.start()
+            end()
+            for chore in CHORES:
+                shell(chore, self.three.data, self.copy)
+            self.three.start()
+            self.assertNotIn(DOUBT, self.three.messages_of_this_run())
+            self.assertEqual(self.three.own_status()["damages"], 0)
+        self.assert_whole()
+
+    def test_chores_on_a_running_node(self):
+        self.assert_whole()
+        self.one.walrus("cluster", "verify")
+        damages = self.three.own_status()["damages"]
+        for chore in CHORES:
+            shell(chore, self.three.data, self.copy, is_live=True)
+        self.assertEqual(self.one.walrus("cluster", "verify").count("sound"), 3)
+        self.assertEqual(self.three.own_status()["damages"], damages)
+        self.assert_whole()
+
+    def start_without_peers(self):
+        """Only its files can tell the node that they are old."""
+        self.one.stop()
+        self.two.stop()
+        self.three.launch()
+        wait_until(lambda: DOUBT in self.three.messages_of_this_run() or "serving" in self.three.messages_of_this_run(),
+                   "the node has checked its files")
+        self.assertIn(DOUBT, self.three.messages_of_this_run())
+        self.cluster.start_all([self.one, self.two])
+        self.three.await_mount()
+        self.assert_whole()
+
+    def test_an_old_copy_over_the_same_inodes(self):
+        for tool in sample(['cp -a "$0/." "$1"', 'cp -r "$0/." "$1"', 'rsync -aI --inplace --delete "$0/" "$1"'], 1):
+            self.assert_whole()
+            shell('rsync -aS --delete --no-specials "$0/" "$1"', self.three.data, self.copy, is_live=True)
+            self.write()
+            self.three.kill()
+            shell(tool, self.copy, self.three.data)
+            self.start_without_peers()
+
+    def test_an_old_copy_made_of_hard_links(self):
+        self.assert_whole()
+        self.three.stop()
+        shell('cp -al "$0/." "$1"', self.three.data, self.copy)
+        self.three.start()
+        self.assert_whole()
+        self.three.stop()
+        self.replace_by_copy()
+        self.start_without_peers()
+
+    def test_a_cluster_of_copies_starts_and_its_leader_votes(self):
+        self.assert_whole()
+        for node in self.nodes:
+            node.kill()
+        for node in self.nodes:
+            copy_directory(node.data, self.copy)
+            shutil.rmtree(node.data)
+            self.copy.rename(node.data)
+        self.cluster.start_all()
+        self.assert_whole()
+        leaders = [node for node in self.nodes if "has the best Raft log" in node.messages_of_this_run()]
+        self.assertTrue(leaders, "the first leader kept its doubt")
+
+
+class Ballast(unittest.TestCase):
+    def test_a_linked_ballast_gives_its_space_back(self):
+        with Cluster(*FLAGS) as cluster:
+            node, = cluster.found(1)
+            size = wait_until(lambda: ballast_bytes(node), "the node has a ballast")
+            node.stop()
+            os.link(node.data / ".shard-1" / "ballast", node.disk / "link")
+            node.start()
+            self.assertGreaterEqual(ballast_bytes(node), size)
+            self.assertEqual((node.disk / "link").stat().st_blocks, 0)
+
+
+class Released(unittest.TestCase):
+    def test_the_versions_read_each_others_witness(self):
+        released = require_release("0.2.2")
+        with Cluster(*FLAGS, program=released) as cluster:
+            one, _, three = cluster.found()
+            for number, program in enumerate((WALRUS, released) * 2):
+                self.assertEqual(Client(one).send("REGISTER orders", f"PUT orders {number}"), ["OK"] * 2)
+                await_sound(*cluster.nodes)
+                three.stop()
+                three.program = program
+                three.start()
+                self.assertNotIn(DOUBT, three.messages_of_this_run())
+
+
+if __name__ == "__main__":
+    run_tests()
