@@ -319,6 +319,27 @@ static int load_members(struct raft_node *node, const struct raft_snapshot *snap
 }
 
 /*
+ * Guard: the only voter elects itself without a new term. A standby may have entries of that term which the voter has
+ * lost in a crash, and would take the voter's next entries for the same.
+ */
+static int leave_own_term(struct raft_node *node, raft_term *term, raft_id *vote)
+{
+    struct raft_configuration members;
+    raft_index index = 0;
+    int status = raft_members_at(&node->members, UINT64_MAX, &members, &index);
+    if (status != 0)
+        return status == RAFT_NOTFOUND ? 0 : status;
+    bool leads_standbys = members.n > 1;
+    for (unsigned i = 0; i < members.n; i++)
+        leads_standbys &= (members.servers[i].role == RAFT_VOTER) == (members.servers[i].id == node->raft.id);
+    raft_configuration_close(&members);
+    if (!leads_standbys)
+        return 0;
+    *vote = 0;
+    return node->unguarded.set_term(&node->io, ++*term);
+}
+
+/*
  * Guard: a crash between storing an installed snapshot and deleting the old log can fail the next load. The load after
  * it works but leaves the old segments. A later crash would then number the entries wrongly, and a log that reaches
  * beyond the snapshot would be taken for its continuation.
@@ -339,6 +360,8 @@ static int load(struct raft_io *io, raft_term *term, raft_id *vote, struct raft_
     if (status != 0)
         return status;
     status = load_members(node, *snapshot, *start_index, *entries, *count);
+    if (status == 0)
+        status = leave_own_term(node, term, vote);
     if (status != 0) {
         free_loaded(*snapshot, *entries, *count);
         return status;

@@ -151,6 +151,18 @@ static void a_deposed_leader_drops_its_change(void **state)
     assert_string_equal(raft->configuration.servers[2].address, "node-3");
 }
 
+static void the_only_voter_restarts_in_a_new_term(void **state)
+{
+    (void)state;
+    begin("12s");
+    script_restart();
+    assert_int_equal(raft_state(raft), RAFT_LEADER);
+    raft_term term = raft_current_term(raft);
+    script_restart();
+    assert_int_equal(raft_state(raft), RAFT_LEADER);
+    assert_true(raft_current_term(raft) > term);
+}
+
 static void a_snapshot_has_the_committed_members(void **state)
 {
     (void)state;
@@ -566,6 +578,7 @@ int main(int argc, char **argv)
         TEST(a_change_within_a_message_has_its_own_index),
         TEST(a_restarted_node_drops_only_its_last_change),
         TEST(a_deposed_leader_drops_its_change),
+        TEST(the_only_voter_restarts_in_a_new_term),
         TEST(a_snapshot_has_the_committed_members),
         TEST(a_snapshot_has_the_last_of_the_changes_that_commit_together),
         TEST(a_snapshot_has_no_later_members),
