@@ -17,8 +17,8 @@
 #include "service/base/clock.h"
 #include "service/base/say.h"
 #include "service/replica/segments.h"
-#include "service/shards/cluster_node.h"
-#include "service/shards/shard_metrics.h"
+#include "service/cluster_node/cluster_node.h"
+#include "service/cluster_node/shard_metrics.h"
 
 /* A daemon serves one log, so it has one of these. */
 static struct network {

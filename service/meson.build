@@ -19,6 +19,7 @@ subdir('cluster')
 subdir('layout')
 subdir('recovery')
 subdir('shards')
+subdir('cluster_node')
 subdir('tcp')
 subdir('kafka')
 

@@ -4,7 +4,6 @@ if have_cluster
     'backup_points.c',
     'balancer.c',
     'census.c',
-    'cluster_node.c',
     'conversion.c',
     'directory.c',
     'directory_requests.c',
@@ -17,14 +16,9 @@ if have_cluster
     'lost_shards.c',
     'manager.c',
     'node_calls.c',
-    'node_requests.c',
     'node_state.c',
     'restored_names.c',
     'restored_part.c',
-    'shard_metrics.c',
-    'shards_status.c',
     'steward.c',
   )
-else
-  service_sources += files('cluster_node_missing.c', 'shard_metrics_missing.c')
 endif

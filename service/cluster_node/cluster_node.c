@@ -1,4 +1,4 @@
-#include "service/shards/cluster_node.h"
+#include "service/cluster_node/cluster_node.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -16,7 +16,7 @@
 #include "service/shards/steward.h"
 #include "service/shards/manager.h"
 #include "service/shards/node_calls.h"
-#include "service/shards/node_requests.h"
+#include "service/cluster_node/node_requests.h"
 #include "service/node/replica_files.h"
 
 #define AWAIT_STEP_MS 10

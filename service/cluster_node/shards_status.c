@@ -1,4 +1,4 @@
-#include "service/shards/shards_status.h"
+#include "service/cluster_node/shards_status.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -1,8 +1,8 @@
 /* shard_metrics.h - what a cluster node tells /metrics and /healthz. Neither call waits for another node. */
-#ifndef WALRUS_SHARDS_SHARD_METRICS_H
-#define WALRUS_SHARDS_SHARD_METRICS_H
+#ifndef WALRUS_CLUSTER_NODE_SHARD_METRICS_H
+#define WALRUS_CLUSTER_NODE_SHARD_METRICS_H
 
-#include "service/shards/cluster_node.h"
+#include "service/cluster_node/cluster_node.h"
 
 /* Appends walrus_cluster_* in the Prometheus text format, and walrus_shard_* if the cluster has shards. */
 void shard_metrics_add(struct cluster_node *node, struct buffer *text);

@@ -1,4 +1,4 @@
-#include "service/shards/node_requests.h"
+#include "service/cluster_node/node_requests.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -13,7 +13,7 @@
 #include "service/shards/lost_shards.h"
 #include "service/shards/node_calls.h"
 #include "service/layout/placement.h"
-#include "service/shards/shards_status.h"
+#include "service/cluster_node/shards_status.h"
 
 #define AWAIT_STEP_MS 10
 

@@ -1,6 +1,6 @@
 /* cluster_node.h - a node of a cluster: its replicas, and the router that the front ends use. */
-#ifndef WALRUS_SHARDS_CLUSTER_NODE_H
-#define WALRUS_SHARDS_CLUSTER_NODE_H
+#ifndef WALRUS_CLUSTER_NODE_CLUSTER_NODE_H
+#define WALRUS_CLUSTER_NODE_CLUSTER_NODE_H
 
 #include "service/gateway/gateway.h"
 #include "service/node/cluster_config.h"

@@ -1,5 +1,5 @@
 /* cluster_node_missing.c - takes the place of a cluster node in a build without libraft. */
-#include "service/shards/cluster_node.h"
+#include "service/cluster_node/cluster_node.h"
 
 #include <errno.h>
 

@@ -1,6 +1,6 @@
 /* node_requests.h - answers the named requests of cluster_config.h for the node as a whole. */
-#ifndef WALRUS_SHARDS_NODE_REQUESTS_H
-#define WALRUS_SHARDS_NODE_REQUESTS_H
+#ifndef WALRUS_CLUSTER_NODE_NODE_REQUESTS_H
+#define WALRUS_CLUSTER_NODE_NODE_REQUESTS_H
 
 #include "service/shards/node_state.h"
 

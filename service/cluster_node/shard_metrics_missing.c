@@ -1,5 +1,5 @@
 /* shard_metrics_missing.c - takes the place of shard_metrics.c in a build without libraft, which has no node. */
-#include "service/shards/shard_metrics.h"
+#include "service/cluster_node/shard_metrics.h"
 
 void shard_metrics_add(struct cluster_node *node, struct buffer *text)
 {

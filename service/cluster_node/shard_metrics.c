@@ -1,4 +1,4 @@
-#include "service/shards/shard_metrics.h"
+#include "service/cluster_node/shard_metrics.h"
 
 #include <inttypes.h>
 

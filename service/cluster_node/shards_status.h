@@ -1,6 +1,6 @@
 /* shards_status.h - the reply to CLUSTER_STATUS_REQUEST on a sharded cluster. docs/json.md lists its members. */
-#ifndef WALRUS_SHARDS_SHARDS_STATUS_H
-#define WALRUS_SHARDS_SHARDS_STATUS_H
+#ifndef WALRUS_CLUSTER_NODE_SHARDS_STATUS_H
+#define WALRUS_CLUSTER_NODE_SHARDS_STATUS_H
 
 #include <jansson.h>
 
