@@ -13,39 +13,27 @@ import itertools
 import json
 import os
 import random
+import re
 import shutil
 import signal
 import subprocess
 import sys
 import time
 
+from chores import CLOCK_CHORES, FILE_CHORES, start_on_copy
 from damage import HARMS, KINDS, await_healed, await_sound, copy_directory, damage_anywhere, expect_running
 from kafka_load import KAFKA_FAULTS, KafkaLoad, has_kafka, serve_kafka
-from load import APPEND, TOPICS, Load, opened
-from nodes import Cluster, can_unshare, expect, faketime_library, run, wait_until
+from load import APPEND, Load, opened
+from nodes import can_unshare, expect, faketime_library, run, wait_until
 from remote_mount import RemoteMount
+from slips import SLIPS
+from striking import CampaignCluster, halt, healing, linger, note, others_of, print_counts, victim
 from verdict import judge, settle
 
 SEGMENT_ENTRIES = 60
 DAY_SECONDS = 86_400
 FLAGS = ["--election-timeout", "300ms", "--write-timeout", "1s", "--claim-timeout", "500ms", "--raft-log-bytes", "128K",
          "--scrub-interval", "500ms", "-o", "undo=0", "--client-host", "0.0.0.0", "--insecure"]
-
-
-def linger():
-    time.sleep(random.uniform(0, 0.7))
-
-
-def victim(cluster):
-    return cluster.leader() if random.random() < 0.5 else random.choice(cluster.nodes)
-
-
-def others_of(node):
-    return [other for other in node.cluster.nodes if other is not node]
-
-
-def note(text):
-    print(f"    {text}", flush=True)
 
 
 # ---- nodes that die or cannot be reached ----
@@ -131,33 +119,6 @@ def transfer(cluster):
 
 # ---- nodes that are alive and wrong ----
 
-def halt(node):
-    node.stop() if random.random() < 0.5 else node.kill()
-
-
-def read_topics(node):
-    return {topic: (node.mount / topic).read_bytes() for topic in TOPICS}
-
-
-@contextlib.contextmanager
-def healing(node):
-    """After the block, the node may fail reads or lag for a while, but must never show other entries."""
-    def shows_everything():
-        expect_running(node)
-        with contextlib.suppress(OSError):
-            seen = read_topics(node)
-            for topic, content in known.items():
-                expect(content.startswith(seen[topic][:len(content)]), f"node {node.id} shows other entries in {topic}")
-            return all(len(seen[topic]) >= len(content) for topic, content in known.items())
-
-    known = read_topics(node)
-    yield
-    if random.random() < 0.5:  # otherwise the scrub finds the damage
-        wait_until(shows_everything, f"node {node.id} shows all entries")
-    await_healed(node)
-    wait_until(shows_everything, f"node {node.id} shows all entries")
-
-
 def damage_of(kind):
     def fault(cluster):
         node, harm = victim(cluster), random.choice(HARMS)
@@ -172,12 +133,16 @@ def damage_of(kind):
 
 
 def old_copy(cluster):
-    """Restores the copy that this fault took of the node the last time, or else one from a moment ago."""
+    """Restores the copy that this fault took of the node the last time, or else one from a moment ago.
+
+    The node may refuse a copy from before a recovery.
+    """
     node = victim(cluster)
     old, new = node.disk / "old-copy", node.disk / "new-copy"
     if not old.exists():
         halt(node)
         copy_directory(node.data, old)
+        node.recoveries_in_copy = cluster.recoveries
         node.start()
         settle(cluster)
     with healing(node):
@@ -185,7 +150,8 @@ def old_copy(cluster):
         node.data.rename(new)
         old.rename(node.data)
         new.rename(old)
-        node.start()
+        start_on_copy(node, may_refuse=node.recoveries_in_copy < cluster.recoveries)
+    node.recoveries_in_copy = cluster.recoveries
 
 
 def emptied_directory(cluster):
@@ -199,7 +165,8 @@ def emptied_directory(cluster):
 def check_stamp(node):
     """The bound is wide. It tells the right time from one that is days off."""
     stamp = json.loads(node.walrus("tail", "-n", 1, "--json", "probe"))["time_ns"] / 1e9
-    expect(abs(stamp - time.time()) < DAY_SECONDS / 24, f"a new entry has the time {time.ctime(stamp)}")
+    expect(abs(stamp - time.time() - node.cluster.clock_offset_seconds) < DAY_SECONDS / 24,
+           f"a new entry has the time {time.ctime(stamp)}")
 
 
 def jump_clock(cluster, offset_seconds):
@@ -207,7 +174,7 @@ def jump_clock(cluster, offset_seconds):
     node = victim(cluster)
     if stopped := random.random() < 0.3:
         halt(node)
-    node.set_clock(offset_seconds)
+    node.set_clock(cluster.clock_offset_seconds + offset_seconds)
     note(f"node {node.id}, {'stopped' if stopped else 'running'}: {offset_seconds // DAY_SECONDS:+} days")
     if stopped:
         node.start()
@@ -215,7 +182,7 @@ def jump_clock(cluster, offset_seconds):
     linger()
     settle(cluster)
     check_stamp(others_of(node)[0])
-    node.set_clock(0)
+    node.set_clock(cluster.clock_offset_seconds)
     settle(cluster)
     check_stamp(node)
 
@@ -280,13 +247,32 @@ def disks_fill_together(cluster):
 
 FAULTS = [kill, suspend, restart_all, stop_cleanly, power_cut, partition, one_way_partition, crash_during_install,
           transfer, *map(damage_of, KINDS), old_copy, emptied_directory, clock_ahead, clock_behind, full_disk,
-          disks_fill_together, *(KAFKA_FAULTS if has_kafka() else ())]
+          disks_fill_together, *FILE_CHORES, *CLOCK_CHORES, *SLIPS, *(KAFKA_FAULTS if has_kafka() else ())]
 
 
 # ---- running ----
 
+class ThreeNodes(CampaignCluster):
+    clock_offset_seconds = 0
+
+    def prepare(self, number):
+        node = super().prepare(number)
+        if has_kafka():
+            serve_kafka(node)
+        return node
+
+    def settle(self):
+        settle(self)
+
+    def await_current(self):
+        await_sound(*self.nodes)
+
+    def await_healed(self, node):
+        await_healed(node)
+
+
 def can_isolate():
-    programs = ("unshare", "nsenter", "ip", "nft", "mkfs.ext4")
+    programs = ("unshare", "nsenter", "ip", "nft", "mkfs.ext4", "rsync")
     return (os.geteuid() == 0 and all(map(shutil.which, programs)) and os.access("/dev/loop-control", os.W_OK) and
             can_unshare("--net") and faketime_library())
 
@@ -299,28 +285,24 @@ def mount_remotely(cluster):
 
 
 def run_plan(plan):
-    with Cluster(*FLAGS, isolated=True, WALRUS_MAX_SEGMENT_ENTRIES=str(SEGMENT_ENTRIES),
-                 WALRUS_MONITOR_CHECK_MS="300") as cluster:
-        for node in cluster.prepare_peers(1, 2, 3):
-            node.set_clock(0)
-            if has_kafka():
-                serve_kafka(node)
+    with ThreeNodes(*FLAGS, isolated=True, WALRUS_MAX_SEGMENT_ENTRIES=str(SEGMENT_ENTRIES),
+                    WALRUS_MONITOR_CHECK_MS="300") as cluster:
         cluster.found()
         cluster.nodes[0].walrus("topic", "create", "probe", "bulk")
         load = Load(cluster)
         load.add(mount_remotely(cluster), never_fails=True)
         kafka = KafkaLoad(cluster, cluster.switch) if has_kafka() else None
         for number, fault in enumerate(plan, 1):
-            print(f"{number}: {fault.__name__}", flush=True)
+            print(f"{time.strftime('%T')} {number}: {fault.__name__}", flush=True)
             cluster.mark(f"{number}: {fault.__name__}")
             fault(cluster)
-            settle(cluster)
-            await_sound(*cluster.nodes)
+            cluster.settle()
+            cluster.await_current()
         events = load.finish()
         kafka_summary = kafka.judge() if kafka else "no Kafka clients"
         summary = judge(cluster, events, SEGMENT_ENTRIES)
         copies = sum(node.messages().count("too far behind") for node in cluster.nodes)
-    print(dict(collections.Counter(fault.__name__ for fault in plan)))
+    print_counts(collections.Counter(fault.__name__ for fault in plan))
     print(f"{len(plan)} faults, {copies} catch-ups from a peer, {summary}, {kafka_summary}: no finding")
 
 
@@ -333,24 +315,26 @@ def run_rounds(arguments):
         done = subprocess.run([sys.executable, sys.argv[0], *words], stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
                               text=True)
         print(f"{' '.join(words)}:", done.stdout if done.returncode else done.stdout.splitlines()[-1], flush=True)
-        return done.returncode != 0
+        return done.returncode != 0, re.findall(r"^[\d:]{8} \d+: (\w+)$", done.stdout, re.MULTILINE)
 
     with concurrent.futures.ThreadPoolExecutor(arguments.jobs) as pool:
-        failed = list(pool.map(run_round, range(-(-arguments.faults // arguments.round))))
+        failed, begun = zip(*pool.map(run_round, range(-(-arguments.faults // arguments.round))))
+    print_counts(collections.Counter(itertools.chain(*begun)))
     print(f"{arguments.faults} faults in {len(failed)} rounds, of which {sum(failed)} had a finding")
     return 1 if any(failed) else 0
 
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--faults", type=int, default=len(FAULTS), help="how many (default: each kind once)")
+    parser.add_argument("--faults", type=int, default=len(FAULTS),
+                        help="how many; each kind comes once before any repeats (default: %(default)s)")
     parser.add_argument("--only", choices=[fault.__name__ for fault in FAULTS], action="append")
     parser.add_argument("--seed", type=int, default=int(os.environ.get("WALRUS_TEST_SEED") or random.getrandbits(32)))
     parser.add_argument("--round", type=int, default=100, help="faults on one cluster (default: %(default)s)")
     parser.add_argument("--jobs", type=int, default=1, help="rounds that run side by side")
     arguments = parser.parse_args()
     if not can_isolate():
-        print("skipped: needs root, loop devices, network namespaces, ip, nft and faketime")
+        print("skipped: needs root, loop devices, network namespaces, ip, nft, rsync and faketime")
         return 77
     if arguments.faults > arguments.round:
         return run_rounds(arguments)

@@ -16,12 +16,14 @@ import sys
 import time
 import traceback
 
-from campaign import (can_isolate, halt, kill, linger, mount_remotely, note, one_way_partition, others_of, partition,
-                      power_cut, stop_cleanly, suspend, victim)
+from campaign import can_isolate, kill, mount_remotely, one_way_partition, partition, power_cut, stop_cleanly, suspend
+from chores import CLOCK_CHORES, FILE_CHORES
 from damage import HARMS, KINDS, damage_anywhere, expect_running
-from nodes import PATIENCE_SECONDS, Cluster, expect, wait_until
+from nodes import PATIENCE_SECONDS, expect, faketime_library, wait_until
 from shard_load import ShardLoad
-from sharded import await_sound, await_status, convert, folders_of, insist, status_of
+from sharded import await_balanced, await_sound, await_status, convert, folders_of, insist, status_of
+from slips import SLIPS
+from striking import CampaignCluster, halt, linger, note, others_of, print_counts, victim
 
 FLAGS = ["--election-timeout", "500ms", "--write-timeout", "2s", "--claim-timeout", "1s", "--raft-log-bytes", "128K",
          "--move-rate", "1M", "-o", "undo=0"]
@@ -99,6 +101,7 @@ def damaged_file(cluster):
 COMMON = [kill, kill_mover, suspend, stop_cleanly, transfer, kill_several]
 ISOLATED = [partition, one_way_partition, power_cut]
 DESTRUCTIVE = [emptied_node, deleted_replica, damaged_file]
+FAULTS = COMMON + ISOLATED + DESTRUCTIVE + FILE_CHORES + CLOCK_CHORES + SLIPS
 
 
 # ---- changes of the members ----
@@ -179,28 +182,59 @@ class Operator:
 
 # ---- running ----
 
-def run_round(arguments, seed, count):
-    random.seed(seed)
-    kinds = 4 * COMMON + 3 * (ISOLATED if arguments.isolated else []) + DESTRUCTIVE
+class Sharded(CampaignCluster):
+    has_shards = True
+    load = operator = None
+
+    def settle(self):
+        self.load.settle()
+
+    def await_current(self):
+        await_current(self)
+
+    def await_healed(self, node):
+        await_current(self)
+        insist(node, "cluster", "verify")
+
+    def await_at_rest(self):
+        self.operator.finish_removal()
+        await_balanced(self)
+        await_current(self)
+
+
+def draw_plan(arguments, count):
+    """Each kind comes once. The rest favours the quick kinds, which strike while shards move."""
+    kinds = 4 * COMMON + 3 * (ISOLATED if arguments.isolated else []) + DESTRUCTIVE + FILE_CHORES + SLIPS
+    kinds += CLOCK_CHORES if faketime_library() else []
     kinds = [fault for fault in kinds if not arguments.only or fault.__name__ in arguments.only]
-    plan = random.sample(distinct := list(dict.fromkeys(kinds)), len(distinct)) + random.choices(kinds, k=count)
-    done = collections.Counter()
+    distinct = list(dict.fromkeys(kinds))
+    plan = random.sample(distinct, min(count, len(distinct))) + random.choices(kinds, k=max(0, count - len(distinct)))
+    return random.sample(plan, count)
+
+
+def run_round(arguments, seed, count, done):
+    random.seed(seed)
+    plan = draw_plan(arguments, count)
     flags = FLAGS + (["--client-host", "0.0.0.0", "--insecure"] if arguments.isolated else [])
-    with Cluster(*flags, isolated=arguments.isolated, WALRUS_MAX_SEGMENT_ENTRIES="60",
+    with Sharded(*flags, isolated=arguments.isolated, WALRUS_MAX_SEGMENT_ENTRIES="60",
                  WALRUS_MONITOR_CHECK_MS="300") as cluster:
         def perform(action, label):
             done[action.__name__] += 1
             print(f"{time.strftime('%T')} seed {seed}, {label}: {action.__name__}", flush=True)
             cluster.mark(f"{time.strftime('%T')} {label}: {action.__name__}")
 
+        if set(plan) & set(CLOCK_CHORES):
+            cluster.clock_offset_seconds = 0
         cluster.found(arguments.nodes)
         convert(cluster, arguments.shards, "--copies", COPIES)
-        load, operator = ShardLoad(cluster), Operator(cluster)
+        load = cluster.load = ShardLoad(cluster)
+        operator = cluster.operator = Operator(cluster)
         load.spread()
+        cluster.folders = load.folders
         if arguments.isolated:
             mount_remotely(cluster)
         load.start()
-        for number, fault in enumerate(plan[:count]):
+        for number, fault in enumerate(plan):
             if number % FAULTS_PER_CHANGE == 0 and (change := operator.choose()):
                 perform(change, "change")
                 change()
@@ -213,25 +247,26 @@ def run_round(arguments, seed, count):
         operator.finish_removal()
         summary = load.judge()
         moves = sum(log.read_text(errors="replace").count("deletes its copy") for log in cluster.root.glob("log-*"))
-    print(f"{dict(done)}\nseed {seed}: {count} faults, {moves} moves, {summary}: no finding", flush=True)
+    print(f"seed {seed}: {count} faults, {moves} moves, {summary}: no finding", flush=True)
 
 
-def has_finding(arguments, seed, count):
+def try_round(arguments, seed, count):
+    """Returns whether the round has a finding, and how often it began each fault and each change."""
+    done = collections.Counter()
     try:
-        run_round(arguments, seed, count)
+        run_round(arguments, seed, count, done)
     except Exception:
         print(f"seed {seed} has a finding:\n{traceback.format_exc()}", flush=True)
-        return True
-    return False
+        return True, done
+    return False, done
 
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--nodes", type=int, default=6, help="at least 4 (default: %(default)s)")
     parser.add_argument("--shards", type=int, default=4, help="(default: %(default)s)")
-    parser.add_argument("--faults", type=int, default=12, help="how many; each kind comes once before any repeats")
-    parser.add_argument("--only", choices=[fault.__name__ for fault in COMMON + ISOLATED + DESTRUCTIVE],
-                        action="append")
+    parser.add_argument("--faults", type=int, default=12, help="how many; no kind repeats unless a round has them all")
+    parser.add_argument("--only", choices=[fault.__name__ for fault in FAULTS], action="append")
     parser.add_argument("--loopback", action="store_true", help="do without what needs root")
     parser.add_argument("--seed", type=int, default=int(os.environ.get("WALRUS_TEST_SEED") or random.getrandbits(32)))
     parser.add_argument("--round", type=int, default=100, help="faults on one cluster (default: %(default)s)")
@@ -251,10 +286,11 @@ def main():
     rounds = [(arguments, arguments.seed + number, min(arguments.round, arguments.faults - start))
               for number, start in enumerate(range(0, arguments.faults, arguments.round))]
     if arguments.jobs == 1:
-        failed = [has_finding(*each) for each in rounds]
+        failed, done = zip(*(try_round(*each) for each in rounds))
     else:
         with concurrent.futures.ProcessPoolExecutor(arguments.jobs) as pool:
-            failed = list(pool.map(has_finding, *zip(*rounds)))
+            failed, done = zip(*pool.map(try_round, *zip(*rounds)))
+    print_counts(sum(done, collections.Counter()))
     print(f"{arguments.faults} faults in {len(rounds)} rounds, of which {sum(failed)} had a finding")
     return 1 if any(failed) else 0
 
