@@ -123,10 +123,8 @@ static void append_batch(struct making *making, size_t topic, bool shared)
         entries[i] = (struct walrus_batch_entry){making->topics[of[i]], making->payloads[i], length};
     }
     must(walrus_append_batch_topics(making->log, entries, count, 0, receipts, &error), &error);
-    for (size_t i = 0; i < count; i++) {
-        making->sample->topics[of[i]].shared[receipts[i].sequence] = shared;
+    for (size_t i = 0; i < count; i++)
         keep(&making->sample->topics[of[i]], &receipts[i], entries[i].data, entries[i].length);
-    }
 }
 
 static void consume(struct making *making, size_t topic, const char *group)

@@ -23,7 +23,6 @@ struct sample_topic {
     uint64_t offsets[SAMPLE_ENTRIES_MAX]; /* stream offset of each entry */
     uint8_t *payloads[SAMPLE_ENTRIES_MAX];
     size_t lengths[SAMPLE_ENTRIES_MAX];
-    bool shared[SAMPLE_ENTRIES_MAX]; /* of a batch over several topics */
 };
 
 struct sample {

@@ -48,3 +48,7 @@ test('repair of a catalog whose name an unknown file has', corruptions,
   args: ['--seed', '1798262388', '--case', '19524', '--killed-too'], suite: 'fault')
 test('repair of lost parts after one that lost its mark', corruptions,
   args: ['--seed', '20000', '--case', '14840', '--killed-too'], suite: 'fault')
+foreach number : ['5191', '15280', '30074']
+  test('a check meets the parts that an open meets, case ' + number, corruptions,
+    args: ['--seed', '77', '--case', number, '--killed-too'], suite: 'fault')
+endforeach

@@ -249,10 +249,6 @@ void compare_readings(struct run *run, const struct reading *before, const struc
     for (size_t t = 0; t < SAMPLE_TOPICS; t++) {
         const struct sample_topic *of = &run->sample->topics[t];
         for (uint64_t s = of->first; s < of->next; s++) {
-            /* Damage to a part of a batch over several topics may take the others, where nothing but a mark that goes
-             * with the repair tells that it was durable. */
-            if (of->shared[s] && !has_mark)
-                continue;
             if (before->there[t][s] && !after->there[t][s])
                 run_complain(run, "%s: entry %" PRIu64 " could be read before %s, and cannot after it", of->name, s,
                              what);

@@ -160,6 +160,9 @@ class Record:
             return self.end, self.sequence, self.offset
         return self.end, self.sequence + 1, self.offset + self.size + len(DELIMITERS[self.block.framing])
 
+    def is_of_part(self):
+        return bool(self.flags & IN_SHARED_BATCH) if self.kind == ENTRY else self.kind == SHARED_MARK
+
     def durable_below(self):
         """The sequence that this record proves durable: all entries below it."""
         if self.kind == DURABLE_MARK:
@@ -174,7 +177,7 @@ class Block:
         head = file.data[place:place + BLOCK_HEADER]
         if len(head) < BLOCK_HEADER or head[:4] != b"WBLK":
             return None
-        (stored, size, name_bytes, framing, block_bytes, topic_id, index, first_sequence, first_offset, durable, _,
+        (stored, size, name_bytes, framing, block_bytes, topic_id, index, first_sequence, first_offset, durable, time,
          segment_id, segment_offset, salt, log, previous) = struct.unpack_from("<4xIHHB3xQQQQQQQQQQQQ", head)
         head = file.data[place:place + size]
         if (name_bytes > NAME_MAX or size != BLOCK_HEADER + up8(name_bytes) or stored != crc(head[8:])
@@ -185,6 +188,7 @@ class Block:
         block.file, block.place, block.size, block.header_bytes = file, place, block_bytes, size
         block.framing, block.topic_id, block.index, block.previous, block.salt = framing, topic_id, index, previous, salt
         block.first_sequence, block.first_offset, block.durable = first_sequence, first_offset, durable
+        block.time = time
         block.name = head[BLOCK_HEADER:BLOCK_HEADER + name_bytes].decode(errors="surrogateescape")
         block.data = file.data[place:place + block_bytes].ljust(block_bytes, b"\0")
         return block
@@ -270,6 +274,9 @@ class Topic:
         self.steps = []  # what the walk has met: records, and (first, next) sequences of damaged places
         self.damaged_pending = False  # a damaged place is among or behind the entries that wait for a mark
         self.ended = False
+        self.proven = 0  # all entries below it were durable, by a cursor or by another topic's batch
+        self.lost_part = None  # (a sequence, the time) of the last part of a durable batch that is missing here
+        self.walked = None  # the block and the place where the walk came to the end
         self.gaps = []  # [first, next, offset of first, offset of next) of entries that are on record as gone
 
     def add_gap(self, first, following, offset, next_offset):
@@ -286,6 +293,26 @@ class Topic:
     def sure(self):
         """Every entry below was durable, by the clean mark or since a later one is on record as gone."""
         return max([self.marked_end] + [gap[1] for gap in self.gaps])
+
+    def waits_durably(self):
+        """Whether an entry that waits for a mark was durable, and so its whole batch."""
+        return bool(self.pending) and self.pending[0].sequence < max(self.proven, self.sure(), self.head)
+
+    def remains(self):
+        """The valid records after the end."""
+        return [record for block in self.blocks for record in block.records
+                if record.sequence >= self.next_sequence + (record.kind != ENTRY)]
+
+    def end_of_lost_part(self):
+        """The sequence after the last valid record of the part."""
+        end, time = self.lost_part
+        for record in [record for record in self.remains() if record.sequence >= end + (record.kind != ENTRY)]:
+            if record.time != time or not record.is_of_part():
+                break
+            end = record.sequence + (record.kind == ENTRY)
+            if record.kind != ENTRY:
+                break
+        return end
 
     def end_by_record(self):
         """Where the topic goes on, where what is at its end is on record as gone."""
@@ -321,11 +348,18 @@ class Topic:
         self.next_sequence = min(self.head, live[0].first_sequence) if live else self.head
         for block in live:
             block.records = list(block.valid_records())
-            block.proof = max([block.durable, self.head, self.sure()] + [record.durable_below() for record in block.records])
+            block.proof = max([block.durable, self.head, self.sure(), self.proven] +
+                              [record.durable_below() for record in block.records])
         self.horizon = max([self.horizon, self.head, self.sure()] + [block.proof for block in live])
         if not live or self.goes_on_from_the_start():
             all(self.walk_block(i) and self.is_linked(i) for i in range(len(live)))  # up to where the topic ends
-        if self.pending and self.pending[0].sequence < self.sure():
+        if self.waits_durably():
+            block, place = self.walked
+            if (self.sure() <= self.pending[0].sequence and self.head < self.next_sequence
+                    and self.gap_at(self.next_sequence) is None):
+                self.log.findings = [said for said in self.log.findings
+                                     if (said["file"], said["file_offset"]) != (block.file.name, block.place + place)]
+                self.find("damaged", block, place, self.next_sequence)
             self.commit()  # it was durable, so its mark was there
         for entry in self.pending:  # a batch at the end without its mark
             if entry.sequence >= self.head:
@@ -369,7 +403,8 @@ class Topic:
         """Takes the records of a block. False: the topic ends in it."""
         block = self.blocks[i]
         limit = self.blocks[i + 1].first_sequence if i + 1 < len(self.blocks) else None
-        later_blocks = max((later.proof for later in self.blocks[i + 1:]), default=max(self.head, self.sure()))
+        later_blocks = max((later.proof for later in self.blocks[i + 1:]),
+                           default=max(self.head, self.sure(), self.proven))
         place, offset = block.header_bytes, block.first_offset
         broken = None  # the first record behind a broken place, and the one that is to come next
         for j, record in enumerate(block.records):
@@ -389,7 +424,7 @@ class Topic:
                 else:
                     self.next_sequence = least
                     proof = max([later_blocks] + [later.durable_below() for later in block.records[broken[0]:]])
-                    if not self.go_on_behind(block, place, proof, following):
+                    if not self.go_on_behind(block, place, proof, following, record.time):
                         return False
                     if following == self.next_sequence <= proof:
                         self.commit()  # only a mark is missing, and it was durable
@@ -406,7 +441,7 @@ class Topic:
             if self.ended:
                 return False
             place, _, offset = record.behind()
-            broken = None
+            self.walked, broken = (block, place), None
         if limit is None:  # nothing valid follows: the end
             if NOT_ZERO.search(block.data, place):
                 gone = (self.gap_at(self.next_sequence) or 0) > self.next_sequence
@@ -417,7 +452,7 @@ class Topic:
                 self.pass_gone(block, place, limit)
             else:
                 self.next_sequence = max(self.next_sequence, gone or 0)
-                if not self.go_on_behind(block, place, later_blocks, limit):
+                if not self.go_on_behind(block, place, later_blocks, limit, self.blocks[i + 1].time):
                     return False
             self.next_sequence = limit
         return True
@@ -427,10 +462,11 @@ class Topic:
         self.steps.append((self.next_sequence, following))
         self.damaged_pending = True
 
-    def go_on_behind(self, block, place, proof, following):
+    def go_on_behind(self, block, place, proof, following, next_time):
         """Judges the place where no expected record stands. proof: H. False: the topic ends there."""
         only_mark = following == self.next_sequence
-        damaged = self.next_sequence < proof + only_mark or not block.may_be_unfinished(place)
+        in_batch = not only_mark and self.waits_durably() and self.pending[-1].time == next_time
+        damaged = in_batch or self.next_sequence < proof + only_mark or not block.may_be_unfinished(place)
         verdict = "trimmed" if self.next_sequence < following <= self.head else "damaged"
         self.find(verdict if damaged else "torn", block, place, self.next_sequence)
         if damaged:
@@ -454,6 +490,8 @@ class Topic:
             if not shared and not self.goes_on_without_mark():
                 return
             if self.pending and self.waits_as_part() != bool(shared):
+                self.commit()
+            if self.waits_durably() and self.pending[-1].time != record.time:
                 self.commit()
             if not self.pending:
                 self.damaged_pending = False
@@ -523,6 +561,7 @@ class Mark:
     """What a commit mark says."""
 
     def __init__(self, record):
+        self.time = record.time
         self.covers = struct.unpack_from("<QIIQ", record.payload)
         self.batch = self.parts = 0
         if record.kind == SHARED_MARK:
@@ -641,7 +680,9 @@ class CleanMark:
 
 
 class Log:
-    def __init__(self, directory):
+    def __init__(self, directory, proofs=None):
+        """proofs: for topic ids, the sequence below which other topics prove the entries durable."""
+        proofs = proofs or {}
         self.directory = directory
         self.findings, self.topics, self.cursors, self.deleted, self.parts = [], {}, [], set(), []
         self.settled = 0  # topics up to this id that are not on record are gone
@@ -677,13 +718,24 @@ class Log:
         if os.path.exists(os.path.join(directory, ".notes")):
             self.read_notes(File(directory, ".notes", b"walrusNT"), closed)
         for topic in self.topics.values():
+            topic.proven = max(topic.horizon, proofs.get(topic.id, 0))
             topic.walk()
-        self.settle_batches()
+        batches = self.find_durable_batches()
+        more = {topic.id: topic.end_of_lost_part() for topic in self.topics.values()
+                if topic.lost_part and topic.end_of_lost_part() > max(topic.next_sequence, topic.proven)}
+        if more:
+            self.__init__(directory, {**proofs, **more})
+            return
+        self.drop_batches(batches)
+        for topic in self.topics.values():
+            if topic.lost_part and topic.lost_part[0] >= topic.next_sequence:
+                self.find("damaged", "catalog", 0, topic.name, topic.next_sequence)
+                topic.next_sequence = topic.lost_part[0] + 1
         if mark and mark.holds:
             mark.compare()
 
-    def settle_batches(self):
-        """Which batches over several topics count, and where topics end for those that do not."""
+    def find_durable_batches(self):
+        """Raises the horizons, notes the parts that durable batches lack, and returns the parts of each batch."""
         batches = {}
         for part in self.parts:
             batches.setdefault(part.mark.batch, []).append(part)
@@ -695,6 +747,26 @@ class Log:
                     for part in parts:
                         changed = changed or part.topic.horizon < part.end
                         part.topic.horizon = max(part.topic.horizon, part.end)
+        for parts in batches.values():
+            for part in parts if parts[0].is_durable() else []:
+                self.note_lost_parts(part, parts)
+        return batches
+
+    def note_lost_parts(self, part, met):
+        mark, verdict = part.mark, self.judge_next(part, met)
+        named = self.topics.get(mark.next_topic)
+        lost = [(named, mark.next_sequence)] if named and verdict == "missing" else []
+        is_damaged = named and verdict != "met" and any(not isinstance(step, Record) for step in named.steps)
+        if (verdict == "missing" or is_damaged) and len(met) + 1 < mark.parts:
+            for topic in self.topics.values():
+                first = next((record for record in topic.remains() if record.is_of_part()), None)
+                if first and first.time == mark.time:
+                    lost.append((topic, first.sequence - (first.kind != ENTRY)))
+        for topic, sequence in lost:
+            topic.lost_part = max(topic.lost_part or (0, 0), (sequence, mark.time))
+
+    def drop_batches(self, batches):
+        """Ends the topics before the batches that do not count."""
         changed = True
         while changed:
             changed = False

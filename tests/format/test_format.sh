@@ -112,6 +112,19 @@ zero "planted/$file" "$offset" "$bytes"
 compare "a durable part without its mark" planted x y z
 found damaged "$file" "$offset"
 grep -q uncommitted findings.reader && fail "a durable batch was dropped"
+for lost in x "x y"; do # only z proves the batch
+    plant shared
+    walrus -D planted batch --sync <<<$'z\tafter'
+    rm planted/mark
+    for topic in $lost; do
+        read -r file offset bytes < <(place shared \
+            ".kind == \"mark\" and .topic == \"$topic\" and (.note | test(\"of 3\"))")
+        zero "planted/$file" "$offset" $((bytes + 32))
+    done
+    compare "a part that another topic proves, without the mark of $lost" planted x y z
+    found damaged "$file" "$offset"
+    grep -q uncommitted findings.reader && fail "a durable batch was dropped"
+done
 
 # --- planted damage
 middle='.kind == "entry" and .topic == "singles" and .sequence == 60'

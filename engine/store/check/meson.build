@@ -9,7 +9,6 @@ store_sources += files(
   'repair_gaps.c',
   'repair_journal.c',
   'repair_meta.c',
-  'repair_parts.c',
   'repair_report.c',
   'which_log.c',
 )

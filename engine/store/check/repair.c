@@ -118,8 +118,6 @@ static enum walrus_code plan(struct repair *repair, struct walrus_error *error)
     if (code == WALRUS_OK)
         code = inspection_find_ends(inspection, error);
     if (code == WALRUS_OK)
-        code = repair_find_lost_parts(repair, error);
-    if (code == WALRUS_OK)
         code = repair_plan_catalog(repair, error);
     if (code == WALRUS_OK)
         code = repair_plan_gaps(repair, error);

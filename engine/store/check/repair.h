@@ -104,9 +104,6 @@ void repair_plan_journal(struct repair *repair, const struct journal_damage *dam
  * topics not walked yet. */
 enum walrus_code repair_plan_blocks(struct repair *repair, struct walrus_error *error);
 
-/* Walks the topics again that end before their part of a durable batch (repair_parts.c). Topics are walked. */
-enum walrus_code repair_find_lost_parts(struct repair *repair, struct walrus_error *error);
-
 /* Entries that are gone (repair_gaps.c). Topics are walked. */
 enum walrus_code repair_plan_gaps(struct repair *repair, struct walrus_error *error);
 

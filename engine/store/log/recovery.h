@@ -86,6 +86,7 @@ struct topic_end {
     bool batch_unmarked; /* the last batch counts without its mark, since part of it was durable */
     bool clear_behind;   /* there is nothing but zeros behind `at` in its block, which is the last one */
     bool from_mark;      /* the clean mark says so, and nobody looked */
+    size_t first_walked; /* the block where the walk began; 0 if it began at the clean mark's end */
     uint64_t last_ns;    /* time of the last entry, or of the topic's creation */
     uint64_t damages;
     uint64_t told_damages; /* of these, as the walk has added to the log's findings */
@@ -145,7 +146,10 @@ struct found_node {
     uint64_t cut_end;      /* behind that batch's last entry */
     uint64_t lost_part_end; /* a durable batch had entries of this topic up to here at least; 0: no part is missing */
     uint64_t lost_part_ns;  /* the time of that batch */
-    uint64_t proven_end;    /* set by a repair before a walk: other topics prove that entries below it were durable */
+    uint64_t proven_end;    /* set before a second walk: other topics prove that entries below it were durable */
+    size_t extra_blocks;    /* likewise: the walk begins so many blocks earlier than it must */
+    uint64_t remains_ns;    /* the time of the first part of a batch over several topics after the end; 0: none */
+    uint64_t remains_sequence; /* of an entry of that part */
     bool deletion_needed;  /* the record that it was deleted must stay, for the sake of a batch */
 };
 
@@ -277,6 +281,15 @@ enum walrus_code recovery_restore_cursors(struct recovery *recovery, struct foun
 
 /* Step 4, for one topic with node->topic made, whose blocks are known: puts them in order and finds node->end. */
 enum walrus_code recovery_walk(struct recovery *recovery, struct found_node *node, struct walrus_error *error);
+
+/* Repeats the walk, and counts its damage only once. */
+enum walrus_code recovery_walk_again(struct recovery *recovery, struct found_node *node, struct walrus_error *error);
+
+/* If a topic ends before the remains of a part, walks the blocks of the other topics that may hold the other parts. */
+enum walrus_code recovery_find_other_parts(struct recovery *recovery, struct walrus_error *error);
+
+/* Walks the topics again that end before intact records of their part of a durable batch. */
+enum walrus_code recovery_keep_lost_parts(struct recovery *recovery, bool *has_walked, struct walrus_error *error);
 
 /* Remembers a part that the walk has met. False when out of memory. */
 bool recovery_keep_part(struct recovery *recovery, const struct found_part *part);

@@ -263,11 +263,15 @@ enum walrus_code recovery_attach(struct recovery *recovery, struct found_node *n
 {
     const struct mark_topic *marked = node->marked ? &node->marked->record : NULL;
     enum walrus_code code = attach_blocks(recovery, node, error);
-    if (code == WALRUS_OK)
-        take_over_gaps(recovery, node);
-    if (code != WALRUS_OK || !marked)
+    if (code != WALRUS_OK)
         return code;
-    node->topic->writer.next_block_index = max_u64(node->topic->writer.next_block_index, marked->next_block_index);
-    recovery_raise_end(recovery, node, marked->end_sequence, marked->end_offset, "the clean mark says that it ends at");
+    take_over_gaps(recovery, node);
+    if (marked) {
+        struct walrus_topic *topic = node->topic;
+        topic->writer.next_block_index = max_u64(topic->writer.next_block_index, marked->next_block_index);
+        recovery_raise_end(recovery, node, marked->end_sequence, marked->end_offset,
+                           "the clean mark says that it ends at");
+    }
+    recovery_raise_end(recovery, node, node->lost_part_end, 0, "a durable batch in another topic says that it reaches");
     return WALRUS_OK;
 }

@@ -367,18 +367,37 @@ static void spread_proofs(struct recovery *recovery)
     }
 }
 
-/* No crash takes a part from a durable batch. A copy of a log that was being written can lack one. */
+static void note_lost_part(struct found_node *node, uint64_t sequence, uint64_t time_ns)
+{
+    if (node && node->is_topic && sequence >= node->lost_part_end) {
+        node->lost_part_end = sequence + 1;
+        node->lost_part_ns = time_ns;
+    }
+}
+
+/* Only a lost mark names the part after it, so that part is known by its time alone. */
+static void note_unnamed_parts(struct recovery *recovery, uint64_t time_ns)
+{
+    for (struct found_node *node = recovery->nodes.first; node; node = node->next) {
+        if (node->remains_ns != 0 && node->remains_ns == time_ns)
+            note_lost_part(node, node->remains_sequence, time_ns);
+    }
+}
+
+/* No crash takes a part from a durable batch. Damage can, and so can a copy of a log that was being written. */
 static void note_lost_parts(struct recovery *recovery)
 {
     struct ring ring = {0};
     while (next_ring(recovery, &ring)) {
         bool durable = was_durable(&ring);
         for (size_t i = 0; durable && i < ring.count; i++) {
-            struct found_node *node = ring.parts[i].next == NEXT_MISSING ? next_node(recovery, &ring.parts[i]) : NULL;
-            if (node && node->is_topic && ring.parts[i].commit.next_sequence >= node->lost_part_end) {
-                node->lost_part_end = ring.parts[i].commit.next_sequence + 1;
-                node->lost_part_ns = ring.parts[i].time_ns;
-            }
+            const struct found_part *part = &ring.parts[i];
+            struct found_node *node = part->next != NEXT_UNKNOWN ? next_node(recovery, part) : NULL;
+            if (part->next == NEXT_MISSING)
+                note_lost_part(node, part->commit.next_sequence, part->time_ns);
+            bool is_broken = part->next == NEXT_MISSING || (node && node->end.damages > 0);
+            if (is_broken && ring.count + 1 < part->commit.part_count)
+                note_unnamed_parts(recovery, part->time_ns);
         }
     }
 }
@@ -432,25 +451,35 @@ static void cut_topics(struct recovery *recovery)
     }
 }
 
+/* A topic that is walked again may show further parts and proofs. Topics only get longer, so this ends. */
+static enum walrus_code find_durable_batches(struct recovery *recovery, struct walrus_error *error)
+{
+    enum walrus_code code = recovery_find_other_parts(recovery, error);
+    for (bool has_walked = true; code == WALRUS_OK && has_walked && recovery->part_count > 0;) {
+        qsort(recovery->parts, recovery->part_count, sizeof(*recovery->parts), by_batch);
+        for (size_t i = 0; i < recovery->part_count; i++)
+            recovery->parts[i].next = NEXT_UNKNOWN;
+        code = look_for_unmet(recovery, error);
+        if (code != WALRUS_OK)
+            return code;
+        spread_proofs(recovery);
+        note_lost_parts(recovery);
+        code = recovery_keep_lost_parts(recovery, &has_walked, error);
+    }
+    return code;
+}
+
 enum walrus_code recovery_settle_batches(struct recovery *recovery, struct walrus_error *error)
 {
-    if (recovery->part_count == 0 || SABOTAGED(no_ring_check))
+    if (SABOTAGED(no_ring_check))
         return WALRUS_OK;
-    qsort(recovery->parts, recovery->part_count, sizeof(*recovery->parts), by_batch);
-    enum walrus_code code = look_for_unmet(recovery, error);
-    if (code != WALRUS_OK)
+    enum walrus_code code = find_durable_batches(recovery, error);
+    if (code != WALRUS_OK || recovery->part_count == 0)
         return code;
-    spread_proofs(recovery);
-    note_lost_parts(recovery);
     cut_topics(recovery);
-    for (struct found_node *node = recovery->nodes.first; node; node = node->next) {
-        if (code != WALRUS_OK || node->cut_sequence == UINT64_MAX)
-            continue;
-        /* Blocks whose file is gone were left out by the first walk, and told with the file. */
-        uint64_t lost = node->end.damages - node->end.told_damages;
-        recovery->log->findings.damages -= node->end.told_damages;
-        code = recovery_walk(recovery, node, error);
-        node->end.damages += lost;
+    for (struct found_node *node = recovery->nodes.first; code == WALRUS_OK && node; node = node->next) {
+        if (node->cut_sequence != UINT64_MAX)
+            code = recovery_walk_again(recovery, node, error);
     }
     return code;
 }

@@ -228,7 +228,7 @@ static void begin_horizon(struct walk *walk)
     const struct gap_list *gaps = &node->gaps;
     const struct marked_topic *marked = node->marked;
     /* What was trimmed was durable, and what a repair gave up was there. */
-    walk->horizon = max_u64(node->begin.sequence, node->proven_end);
+    walk->horizon = node->begin.sequence;
     if (gaps->count > 0)
         walk->horizon = max_u64(walk->horizon, gaps->items[gaps->count - 1].next_sequence);
     walk->newest_durable = max_u64(walk_block(walk, node->block_count - 1)->durable_sequence, node->begin.sequence);
@@ -238,6 +238,9 @@ static void begin_horizon(struct walk *walk)
             walk->newest_durable = max_u64(walk->newest_durable, marked->record.end_sequence);
     }
     walk->sure = walk->horizon;
+    /* A cursor never passes what is durable. */
+    const struct found_cursor *farthest = recovery_farthest_cursor(node);
+    walk->horizon = max_u64(walk->horizon, max_u64(node->proven_end, farthest ? farthest->record.sequence : 0));
 }
 
 enum walrus_code walk_begin(struct walk *walk, bool *done, bool *empty, struct walrus_error *error)
@@ -257,7 +260,13 @@ enum walrus_code walk_begin(struct walk *walk, bool *done, bool *empty, struct w
         if (code != WALRUS_OK || *done)
             return code;
     }
-    if (!known || !begin_at_mark(walk))
-        walk_enter_block(walk, first_to_walk(walk));
+    if (known && begin_at_mark(walk))
+        return WALRUS_OK;
+    size_t first = first_to_walk(walk);
+    /* A check does not begin at the mark, but must meet every part of a batch that an open meets from there. */
+    while (marked && first > 0 && walk_block(walk, first)->index > marked->record.end_block_index)
+        first--;
+    walk->node->end.first_walked = first - min_u64(first, walk->node->extra_blocks);
+    walk_enter_block(walk, walk->node->end.first_walked);
     return WALRUS_OK;
 }

@@ -8,7 +8,7 @@
  *   - it does not, and bytes may be missing that a power cut took: a torn tail. Nothing behind it was acknowledged as
  *     durable, and a topic is a prefix without gaps after a crash: what follows is dropped; or
  *   - it does not, and certainly no byte is missing, only wrong: damage as well.
- * A batch at the end without its commit mark is dropped whole.
+ * A batch at the end without its commit mark is dropped whole, unless an entry of it was durable: then all of it was.
  *
  * What is dropped stays on disk: the next append begins a new block, which supersedes everything from its first
  * sequence on.
@@ -93,14 +93,28 @@ static void note_damage(struct walk *walk, uint64_t next)
 
 /* ---- records ---- */
 
+/* Whether entries wait for a mark that was written: a batch is durable as a whole. */
+static bool in_durable_batch(const struct walk *walk)
+{
+    return walk->in_batch &&
+           (walk->batch_began_durable || max_u64(walk->horizon, walk->proven) > walk->batch_begin.sequence);
+}
+
 static void begin_or_extend_batch(struct walk *walk, const struct record_header *header)
 {
     uint8_t crc_bytes[4];
     bool shared = (header->flags & RECORD_IN_SHARED_BATCH) != 0;
+    /* All records of a batch have one time. The next batch must not pass for the rest of a durable one. */
+    if (header->time_ns != walk->last_ns) {
+        walk->in_batch = walk->in_batch && !in_durable_batch(walk);
+        walk->batch_began_durable = false;
+    }
     if (!walk->in_batch || walk->batch_shared != shared) {
         /* What a later block knew to be durable belongs to a batch that is complete; its mark may lie far ahead. */
-        if (walk->at.sequence < walk->newest_durable)
+        if (walk->at.sequence < walk->newest_durable) {
+            walk->batch_began_durable = true;
             return;
+        }
         walk->in_batch = true;
         walk->batch_shared = shared;
         walk->batch_begin = walk->at;
@@ -124,7 +138,7 @@ static int goes_on_without_mark(struct walk *walk)
     int rc = walk_learn_horizon(walk);
     if (rc < 0)
         return rc;
-    return max_u64(walk->horizon, walk->proven) > walk->batch_begin.sequence;
+    return in_durable_batch(walk);
 }
 
 /* Remembers the part of a batch over several topics whose mark stands at the current place. 1 or -ENOMEM. */
@@ -218,6 +232,7 @@ static int take_record(struct walk *walk, const struct record_header *header)
         break;
     }
     if (rc > 0) {
+        walk->batch_began_durable &= header->kind == RECORD_ENTRY && (header->flags & RECORD_IN_BATCH);
         walk->at.place += record_total_bytes(header);
         walk->recovery->log->findings.walked_bytes += record_total_bytes(header);
     }
@@ -261,6 +276,7 @@ static int pass_recorded(struct walk *walk, const struct entry_gap *gap)
     const struct expected_record expected = expected_here(walk);
     int found = 0;
     walk->batch_damaged = true; /* perhaps a mark was there */
+    walk->batch_began_durable = false;
     if (gap->next_sequence <= limit && least_index <= UINT32_MAX)
         found = block_scan_search_behind(&walk->scan, &expected, (uint32_t)least_index, &next, &header);
     if (found < 0)
@@ -354,7 +370,10 @@ static int meet_gap(struct walk *walk, uint64_t claimed)
     /* Where no entry is missing, only a mark is: it was durable with what is before it, and so was the batch. */
     bool only_mark = found > 0 && header.index == least_index;
     bool batch_ends = only_mark && walk->at.sequence <= walk->horizon;
-    if (!batch_ends && walk->at.sequence >= walk->horizon) {
+    uint64_t next_ns = found > 0 ? header.time_ns : walk_block(walk, walk->at.block + 1)->created_ns;
+    bool was_durable = walk->batch_began_durable || in_durable_batch(walk);
+    bool batch_goes_on = was_durable && !only_mark && next_ns == walk->last_ns;
+    if (!batch_ends && !batch_goes_on && walk->at.sequence >= walk->horizon) {
         int lost = block_scan_may_be_lost(&walk->scan, walk->at.place, claimed);
         if (lost < 0)
             return lost;
@@ -363,6 +382,7 @@ static int meet_gap(struct walk *walk, uint64_t claimed)
     }
     note_damage(walk, found > 0 ? block->first_sequence + header.index : limit);
     walk->in_batch = walk->in_batch && !batch_ends;
+    walk->batch_began_durable &= !only_mark;
     if (found > 0) {
         walk->at.place = next;
         walk->at.sequence = block->first_sequence + header.index;
@@ -425,6 +445,18 @@ static enum walrus_code walk_records(struct walk *walk, bool *empty, struct walr
     }
 }
 
+/*
+ * The topic ends in a durable batch, whose mark is lost, perhaps with its last entries. The end moves past the place of
+ * the mark, so that appends leave the gap and every check reports it until a repair.
+ */
+static void meet_unmarked_end(struct walk *walk)
+{
+    uint64_t room = walk_block(walk, walk->at.block)->bytes - walk->at.place;
+    uint64_t mark_bytes = record_bytes(walk->batch_shared ? SHARED_COMMIT_BYTES : BATCH_COMMIT_BYTES);
+    note_damage(walk, walk->at.sequence);
+    walk->at.place += min_u64(mark_bytes, room - min_u64(room, RECORD_HEADER_BYTES));
+}
+
 /* All that says what was durable: the walk has met the records, or learnt from those that it did not come to. */
 static void note_horizon(const struct walk *walk)
 {
@@ -470,9 +502,11 @@ enum walrus_code recovery_walk(struct recovery *recovery, struct found_node *nod
     code = walk_records(&walk, &end->empty, error);
     if (code != WALRUS_OK)
         return code;
-    end->at = end->walked = walk.at;
     /* Of a batch that had a durable entry all was there, though its mark is not. */
-    end->batch_unmarked = walk.in_batch && walk.sure > walk.batch_begin.sequence;
+    end->batch_unmarked = in_durable_batch(&walk);
+    if (end->batch_unmarked && walk.sure <= walk.batch_begin.sequence && !gaps_at(&node->gaps, walk.at.sequence))
+        meet_unmarked_end(&walk);
+    end->at = end->walked = walk.at;
     walk.in_batch = walk.in_batch && !end->batch_unmarked;
     end->last_ns = walk.last_ns;
     end->damages = walk.damages;
@@ -485,4 +519,14 @@ enum walrus_code recovery_walk(struct recovery *recovery, struct found_node *nod
         end->clear_behind = false;
     }
     return WALRUS_OK;
+}
+
+enum walrus_code recovery_walk_again(struct recovery *recovery, struct found_node *node, struct walrus_error *error)
+{
+    /* Blocks whose file is gone were left out by the first walk, and told with the file. */
+    uint64_t lost = node->end.damages - node->end.told_damages;
+    recovery->log->findings.damages -= node->end.told_damages;
+    enum walrus_code code = recovery_walk(recovery, node, error);
+    node->end.damages += lost;
+    return code;
 }

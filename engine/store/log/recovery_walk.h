@@ -24,6 +24,7 @@ struct walk {
     struct record_place batch_begin;
     uint32_t batch_headers_crc;
     bool batch_damaged;
+    bool batch_began_durable; /* its first entries are below newest_durable, and so before batch_begin */
     uint64_t last_ns;
     uint64_t newest_durable; /* durable horizon that the newest block noted */
     bool horizon_known;

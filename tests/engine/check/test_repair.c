@@ -7,6 +7,7 @@
 #include "checking.h"
 #include "several_topics.h"
 
+#include "base/bytes.h"
 #include "format/block_header.h"
 #include "format/catalog_record.h"
 #include "format/record_header.h"
@@ -562,19 +563,32 @@ static void blocks_identify_a_log_without_file_headers(void **state)
         assert_true(there[i]);
 }
 
-/* ---- a part of a durable batch over several topics ---- */
+/* ---- what is left of a durable batch ---- */
 
 #define PART_ENTRIES 9u
+#define MARK_BIT (1U << PART_ENTRIES)
+
+/* What says that the batch at the start of t0 was durable. */
+enum proof { BY_OTHER_TOPIC, BY_LATER_BLOCKS_OF_OTHER_TOPIC, BY_THIRD_TOPIC, BY_CURSOR, BY_TRIM };
 
 static void write_proven_batch(struct temp_log *temp, void *context)
 {
+    static const char *const batches[] = {"0000000001", "0000000001", "00000000012", "000000000", "000000000"};
+    enum proof proof = *(const enum proof *)context;
     struct several several = {0};
-    (void)context;
-    open_several(temp, &several, 2);
-    OK(append_to(temp, &several, "0000000001", 900, 0, NULL));
-    for (int i = 0; i < 2; i++) { /* only t1 says that the batch was durable */
+    open_several(temp, &several, 3);
+    OK(append_to(temp, &several, batches[proof], 900, 0, NULL));
+    OK(walrus_sync(temp->log, &failure));
+    if (proof == BY_CURSOR) {
+        struct walrus_cursor *cursor = open_cursor(several.topics[0], &strict);
+        OK(walrus_cursor_set(cursor, 1, &failure));
+        OK(walrus_cursor_close(cursor, &failure));
+    }
+    if (proof == BY_TRIM)
+        OK(walrus_topic_trim(several.topics[0], 1, &failure));
+    for (int i = 0; i < (proof == BY_LATER_BLOCKS_OF_OTHER_TOPIC ? 12 : 2); i++) {
+        append_keyed(several.topics[proof == BY_THIRD_TOPIC ? 2 : 1], 900, 1);
         OK(walrus_sync(temp->log, &failure));
-        append_keyed(several.topics[1], 10, 1);
     }
     close_several(&several);
 }
@@ -596,29 +610,87 @@ static void lose_from_part(struct temp_log *temp, const struct checked *whole, u
     }
 }
 
-static void a_durable_batch_keeps_its_intact_entries(void **state)
+static void assert_intact_entries(struct temp_log *temp, unsigned first, uint64_t end, unsigned lost, const char *when)
+{
+    bool there[PART_ENTRIES + 1];
+    read_first(temp, there, PART_ENTRIES + 1);
+    for (unsigned i = first; i < end; i++) {
+        if (there[i] == (lost >> i & 1))
+            fail_msg("with the records %#x lost, entry %u is %s %s", lost, i, there[i] ? "there" : "gone", when);
+    }
+}
+
+/* Loses each set of the batch's records that `losable` allows. */
+static void sweep_losses(struct temp_log *temp, enum proof proof, unsigned losable)
 {
     static struct checked whole;
-    struct temp_log *temp = *state;
     struct image image;
+    unsigned first = proof == BY_TRIM ? 1 : 0;
     temp->options.block_bytes_max = 4096;
     temp->options.sync = (struct walrus_sync_policy){.mode = WALRUS_SYNC_NONE};
-    in_child(temp, write_proven_batch, NULL);
-    uint64_t topic_id = item_of(temp, WALRUS_ITEM_ENTRY, 0, PART_ENTRIES - 1).topic_id;
-    image_take(temp, &image);
+    temp->options.retention.mode = WALRUS_RETAIN_ALL;
+    in_child(temp, write_proven_batch, &proof);
+    uint64_t topic_id = UINT64_MAX;
     check_log(temp, &whole);
-    for (unsigned lost = 1; lost < 2U << PART_ENTRIES; lost++) {
-        bool there[PART_ENTRIES];
+    for (size_t i = 0; i < whole.count; i++) {
+        if (whole.items[i].kind == WALRUS_ITEM_ENTRY)
+            topic_id = min_u64(topic_id, whole.items[i].topic_id);
+    }
+    if (proof == BY_THIRD_TOPIC) { /* the mark of t0 names t1, and both are lost */
+        struct walrus_item mark = item_of(temp, WALRUS_ITEM_MARK, topic_id + 1, 1);
+        erase_record(temp, &mark);
+    }
+    image_take(temp, &image);
+    for (unsigned lost = losable; lost != 0; lost = (lost - 1) & losable) {
         image_put(temp, &image);
         lose_from_part(temp, &whole, topic_id, lost);
         (void)repair_log(temp);
-        read_first(temp, there, PART_ENTRIES);
-        for (unsigned i = 0; i < PART_ENTRIES; i++) {
-            if (there[i] == (lost >> i & 1))
-                fail_msg("with the records %#x lost, entry %u is %s", lost, i, there[i] ? "there" : "gone");
-        }
+        assert_intact_entries(temp, first, PART_ENTRIES, lost, "after a repair");
+
+        image_put(temp, &image);
+        lose_from_part(temp, &whole, topic_id, lost);
+        temp_log_open(temp);
+        struct walrus_topic *topic = line_topic(temp, "t0"), *second = line_topic(temp, "t1");
+        assert_true(log_info_of(temp).recovered_damages > 0);
+        assert_int_equal(log_info_of(temp).recovered_batches_dropped, 0);
+        assert_true(info_of(second).next_sequence > 0);
+        uint64_t next = info_of(topic).next_sequence;
+        assert_true(next > 0 && (~lost & (MARK_BIT - 1)) >> next == 0);
+        append_keyed(topic, 10, 1);
+        walrus_topic_close(topic);
+        walrus_topic_close(second);
+        temp_log_close(temp);
+        assert_intact_entries(temp, first, next, lost, "after an open");
+        if (repair_log(temp) == 0)
+            fail_msg("with the records %#x lost, the log passes for whole after an append", lost);
+        assert_intact_entries(temp, first, next, lost, "after an open and a repair");
     }
     image_free(&image);
+}
+
+static void a_durable_batch_keeps_its_intact_entries(void **state)
+{
+    sweep_losses(*state, BY_OTHER_TOPIC, 2 * MARK_BIT - 1);
+}
+
+static void the_proof_of_a_batch_may_be_many_blocks_back(void **state)
+{
+    sweep_losses(*state, BY_LATER_BLOCKS_OF_OTHER_TOPIC, MARK_BIT | 0x111);
+}
+
+static void a_durable_batch_may_lose_two_marks(void **state)
+{
+    sweep_losses(*state, BY_THIRD_TOPIC, MARK_BIT | 0x111);
+}
+
+static void a_cursor_in_a_batch_proves_it(void **state)
+{
+    sweep_losses(*state, BY_CURSOR, MARK_BIT | 0x11a);
+}
+
+static void a_trim_into_a_batch_proves_it(void **state)
+{
+    sweep_losses(*state, BY_TRIM, MARK_BIT | 0x11e);
 }
 
 int main(void)
@@ -630,6 +702,10 @@ int main(void)
         LOG_TEST(damage_in_a_dropped_batch_is_told_at_no_open),
         LOG_TEST(a_batch_before_a_torn_one_needs_no_mark),
         LOG_TEST(a_durable_batch_keeps_its_intact_entries),
+        LOG_TEST(the_proof_of_a_batch_may_be_many_blocks_back),
+        LOG_TEST(a_durable_batch_may_lose_two_marks),
+        LOG_TEST(a_cursor_in_a_batch_proves_it),
+        LOG_TEST(a_trim_into_a_batch_proves_it),
         LOG_TEST(a_file_keeps_its_name_under_the_header_of_another),
         LOG_TEST(an_emptied_topic_keeps_its_end_without_cursors),
         LOG_TEST(a_log_of_which_only_the_mark_is_left_is_not_begun_anew),

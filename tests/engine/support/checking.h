@@ -64,7 +64,7 @@ HELPER uint64_t repair_log(struct temp_log *temp)
 /* Which of the entries first .. end - 1, payload_fill(key = sequence), can be read, past what is damaged. */
 HELPER void read_keyed(struct walrus_topic *topic, bool *there, uint64_t end)
 {
-    struct walrus_position position = {0};
+    struct walrus_position position = {.sequence = info_of(topic).first_sequence};
     struct walrus_entries entries = {0};
     struct walrus_read_limits limits = {.max_bytes = 1u << 20};
     memset(there, 0, end * sizeof(*there));
