@@ -27,6 +27,12 @@ struct generation {
     uint64_t survivors[MEMBERS_MAX];
 };
 
+/* This node's two clocks at one moment. */
+struct clock_pair {
+    int64_t monotonic_ns;
+    int64_t wall_ns;
+};
+
 /* A node's answer to CALL_STATUS. A node of level 1 reports only its role and term. */
 struct report {
     uint64_t id;
@@ -39,13 +45,15 @@ struct report {
     bool in_doubt;
     bool is_unfit; /* it should not lead */
     bool is_sound; /* its copy is whole, and has room */
-    bool is_empty; /* it belongs to no cluster yet */
+    bool is_empty; /* it belongs to no cluster yet, and leaves the founding to another node */
     bool has_log;  /* though it is empty, it has a single node's log to found a cluster on */
+    uint64_t run;  /* tells two nodes with one id apart; 0 before level 3 */
     uint64_t term;
     uint64_t last_index;
     uint64_t last_term;
     uint64_t our_epoch; /* of the asking node's session, as far as it has applied */
     int64_t clock_ns;   /* its wall clock, less our monotonic clock */
+    struct clock_pair asked_at;
     uint64_t room_bytes;
     uint64_t our_free_bytes; /* when the answer came */
     struct digest digests[DIGESTS_KEPT];

@@ -126,6 +126,7 @@ struct shard {
     atomic_bool needs_care; /* the applier should look at `trouble` */
     atomic_bool in_doubt;   /* see votes.h */
     atomic_bool has_unseated;
+    atomic_bool awaits_founder; /* see discover.h */
     atomic_bool has_wrong_clock;
     _Atomic int64_t clock_offset_ns;
     _Atomic uint64_t stamp_ns; /* the newest, and the monotonic time at which it arrived */
