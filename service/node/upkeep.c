@@ -57,7 +57,10 @@ static bool end_leases(struct shard *shard)
     points_use_log(service->points);
     uint64_t due_ns = service->log != NULL ? walrus_consumers_next_deadline(service->log) : UINT64_MAX;
     points_leave_log(service->points);
-    if (due_ns <= now_ns)
+    /* Leases learn from a Raft entry that the clocks were set back, and an idle cluster writes none. */
+    if (now_ns != 0 && due_ns != UINT64_MAX && now_ns + 2 * TIME_STEP_NS < shard->stamp_ns)
+        (void)replica_command(service, COMMAND_BARRIER, NULL, 0, NULL);
+    else if (due_ns <= now_ns)
         (void)service_submit(service, &(struct mutation){.kind = MUTATION_EXPIRE}, NULL);
     return due_ns <= now_ns + 2 * shard_pace_ms(shard, LOOK_INTERVAL_MS) * 1000000;
 }

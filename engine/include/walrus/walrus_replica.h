@@ -98,7 +98,8 @@ struct walrus_expiry {
 /*
  * Calls visit for everything that retention and undo would free at `now_ns`, at most once for each topic, and frees
  * nothing. That includes what undo keeps while the disk has less than 64 MiB above free_bytes_min. visit may call the
- * library, and a non-zero return ends the walk. Takes time in proportion to the number of topics.
+ * library, and a non-zero return ends the walk. Takes time in proportion to the number of topics. Entries whose time is
+ * after `now_ns` grow older by the monotonic clock, from the call that first finds them.
  */
 enum walrus_code walrus_expiry_list(struct walrus_log *log, uint64_t now_ns,
                                     int (*visit)(const struct walrus_expiry *expiry, void *context), void *context,

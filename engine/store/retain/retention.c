@@ -279,15 +279,40 @@ bool retention_decide(struct walrus_topic *topic, uint64_t now_ns, uint64_t hori
     return keep > 0;
 }
 
+/* The first entry that stays at `now_ns`, of a topic that ends at `end` with an entry of `newest_ns`. */
+static uint64_t first_kept_locked(struct walrus_topic *topic, uint64_t now_ns, uint64_t horizon_ns, uint64_t end,
+                                  uint64_t newest_ns)
+{
+    size_t keep = find_keep_locked(topic, now_ns, horizon_ns);
+    struct walrus_retention retention = retention_in_force_locked(topic);
+    if (retention.mode == WALRUS_RETAIN_AGE && !atomic_load(&topic->deleted) && !topic->log->catalog_damaged &&
+        end_of_life_ns(newest_ns, retention.limit) < now_ns)
+        return min_u64(end, limit_locked(topic));
+    return keep > 0 ? min_u64(end, topic->blocks.items[keep]->first_sequence) : 0;
+}
+
+/*
+ * After the clocks are set back, a replica gives each new entry the time of the one before, so these times do not tell
+ * an age. But the entries that were here at some moment have grown older since, by what the monotonic clock says.
+ */
+static uint64_t first_kept_by_sighting_locked(struct walrus_topic *topic, uint64_t now_ns, uint64_t horizon_ns)
+{
+    uint64_t monotonic_ns = clock_monotonic_ns();
+    if (topic->sighting.sequence <= topic->first.sequence && topic->visible.time_ns > now_ns)
+        topic->sighting = (struct topic_sighting){topic->visible.sequence, topic->visible.time_ns, monotonic_ns};
+    const struct topic_sighting seen = topic->sighting;
+    if (seen.sequence <= topic->first.sequence)
+        return 0;
+    uint64_t topic_ns = seen.newest_ns + (monotonic_ns - seen.monotonic_ns);
+    return first_kept_locked(topic, topic_ns, horizon_ns, seen.sequence, seen.newest_ns);
+}
+
 uint64_t retention_first_kept(struct walrus_topic *topic, uint64_t now_ns, uint64_t horizon_ns)
 {
     pthread_mutex_lock(&topic->lock);
-    size_t keep = find_keep_locked(topic, now_ns, horizon_ns);
-    uint64_t sequence = keep > 0 ? topic->blocks.items[keep]->first_sequence : 0;
-    struct walrus_retention retention = retention_in_force_locked(topic);
-    if (retention.mode == WALRUS_RETAIN_AGE && !atomic_load(&topic->deleted) && !topic->log->catalog_damaged &&
-        end_of_life_ns(topic->visible.time_ns, retention.limit) < now_ns)
-        sequence = limit_locked(topic);
+    uint64_t sequence = first_kept_locked(topic, now_ns, horizon_ns, topic->visible.sequence, topic->visible.time_ns);
+    if (retention_in_force_locked(topic).mode == WALRUS_RETAIN_AGE)
+        sequence = max_u64(sequence, first_kept_by_sighting_locked(topic, now_ns, horizon_ns));
     pthread_mutex_unlock(&topic->lock);
     return sequence;
 }

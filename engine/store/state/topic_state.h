@@ -125,6 +125,13 @@ struct topic_producers {
     struct walrus_topic *prev, *next; /* lock of the producers */
 };
 
+/* The end of a replica's topic, noted while its entries were ahead of the cluster's time. See retention.c. */
+struct topic_sighting {
+    uint64_t sequence;
+    uint64_t newest_ns; /* the time of the entry before it */
+    uint64_t monotonic_ns;
+};
+
 struct walrus_topic {
     struct walrus_log *log;
     uint64_t id;
@@ -164,9 +171,10 @@ struct walrus_topic {
     struct topic_first first;
     struct topic_end_of_stream visible; /* readers see the entries below */
     struct topic_dirty dirty;
-    uint64_t due_offset;               /* retention looks when the end of what readers see reaches it */
-    uint64_t slow_from_ns;             /* the topic's time when it began to go slowly (topic_now_locked()), */
-    _Atomic uint64_t slow_since_ns;    /* and the monotonic clock's; 0: it does not. Read anywhere */
+    uint64_t due_offset;            /* retention looks when the end of what readers see reaches it */
+    uint64_t slow_from_ns;          /* the topic's time when it began to go slowly (topic_now_locked()), */
+    _Atomic uint64_t slow_since_ns; /* and the monotonic clock's; 0: it does not. Read anywhere */
+    struct topic_sighting sighting;
     _Atomic uint64_t durable_sequence; /* changed under the lock, read anywhere; entries below survive power loss */
     uint64_t blotted_from;             /* entries from here on were overwritten after a failed sync; UINT64_MAX: none */
     uint64_t damages;                  /* that recovery met */

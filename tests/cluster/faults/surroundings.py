@@ -4,6 +4,7 @@ import contextlib
 import errno
 import json
 import os
+import re
 import shutil
 import signal
 import subprocess
@@ -13,6 +14,7 @@ import unittest
 
 from damage import await_sound
 from nodes import Client, Cluster, can_unshare, faketime_library, numbered, run, run_tests, wait_until
+from sharded import convert, name_on_each_shard
 
 FLAGS = ["--election-timeout", "300ms", "--write-timeout", "60s"]
 DAY_SECONDS = 86_400
@@ -76,6 +78,104 @@ class Clocks(unittest.TestCase):
 
     def test_a_node_starts_with_its_clock_behind(self):
         self.check(-3, restart=True)
+
+
+@unittest.skipUnless(faketime_library(), "needs faketime")
+class AllClocks(unittest.TestCase):
+    """All clocks move together."""
+
+    def found(self, *flags):
+        self.cluster = self.enterContext(Cluster(*FLAGS, *flags, WALRUS_MONITOR_CHECK_MS="100"))
+        for node in self.cluster.prepare_peers(1, 2, 3):
+            node.set_clock(0)
+        return self.cluster.found()
+
+    def append_after_a_suspend(self, topics, offset_seconds, real_seconds=0):
+        """The leader resumes first, and has the entries before it can ask a peer for the time."""
+        leader = self.cluster.leader()
+        clients = {topic: Client(leader) for topic in topics}
+        for topic, client in clients.items():
+            client.ask(f"STATE {topic}")
+        for node in self.cluster.nodes:
+            node.process.send_signal(signal.SIGSTOP)
+        for node in self.cluster.nodes:
+            node.set_clock(offset_seconds)
+        time.sleep(real_seconds)
+        earliest = time.time() + offset_seconds
+        for topic, client in clients.items():
+            client.submit(f"PUT {topic} new")
+        for node in sorted(self.cluster.nodes, key=lambda node: node is not leader):
+            node.process.send_signal(signal.SIGCONT)
+        for topic, client in clients.items():
+            self.assertEqual(client.reply(), "OK")
+            entry = json.loads(leader.walrus("tail", "-n", 1, "--json", topic))
+            self.assertGreater(entry["time_ns"] / 1e9, earliest - 1, topic)
+
+    def test_an_entry_after_a_suspend_is_new(self):
+        one, *_ = self.found()
+        for days in (2, 4, 6):
+            one.walrus("topic", "create", f"t{days}", "--retention", "age:1d")
+            self.append_after_a_suspend([f"t{days}"], days * DAY_SECONDS)
+        wait_until(lambda: one.walrus("cat", "t2") + one.walrus("cat", "t4") == "", "the older entries expire")
+        self.assertEqual(one.walrus("cat", "t6"), "new\n")
+        for node in self.cluster.nodes:
+            self.assertNotIn("this node's clock", node.messages())
+
+    def test_an_entry_after_a_suspend_is_new_on_idle_shards(self):
+        one, *_ = self.found()
+        convert(self.cluster, 3)
+        topics = name_on_each_shard(one, "t").values()
+        time.sleep(2)  # the shards become idle, which nothing shows
+        self.append_after_a_suspend(topics, 2 * DAY_SECONDS)
+
+    def test_an_entry_is_new_if_the_monotonic_clock_went_on(self):
+        one, *_ = self.found()
+        one.walrus("topic", "create", "t")
+        self.append_after_a_suspend(["t"], 0, real_seconds=9)
+
+    def test_things_age_as_on_a_single_daemon_after_the_clocks_are_set_back(self):
+        one, two, _ = self.found("-o", "undo=1s")
+        single = self.cluster.prepare(4)
+        single.set_clock(0)
+        with open(single.log, "w") as log:
+            single.log_start = 0
+            single.process = subprocess.Popen([single.program, "serve", "-D", single.data, "--mount", single.mount,
+                                               "--port", str(single.port), "-o", "undo=1s"], stderr=log,
+                                              env=os.environ | single.environment)
+        single.await_mount()
+        for node in (single, one):
+            node.walrus("topic", "create", "aged", "--retention", "age:1s")
+            node.walrus("topic", "create", "kept", "--retention", "age:1h")
+            for topic in ("aged", "kept", "deleted"):
+                node.walrus("produce", topic, input="before\n")
+        for node in (single, *self.cluster.nodes):
+            node.set_clock(-2 * DAY_SECONDS)
+        for node in (single, one):
+            node.walrus("produce", "kept", input="after\n")
+            (node.mount / "deleted").unlink()
+        for _ in range(2):
+            began = time.monotonic()
+            for node in (single, one):
+                node.walrus("produce", "aged", input="after\n")
+            for node in (two, single):
+                wait_until(lambda: node.walrus("cat", "aged") == "", f"the entries expire on node {node.id}")
+                self.assertGreater(time.monotonic() - began, 1)
+        for node in (single, two):
+            self.assertEqual(node.walrus("cat", "kept"), "before\nafter\n")
+            wait_until(lambda: "deleted" not in node.walrus("topic", "ls", "--deleted"), "the undo time ends")
+
+    def test_a_job_times_out_in_an_idle_cluster_after_the_clocks_are_set_back(self):
+        one, *_ = self.found()
+        one.walrus("group", "config", "default", "--job-timeout", "15s")
+        one.walrus("produce", "jobs", input="job\n")
+        with open(one.mount / ".consume" / "jobs", "r+b", buffering=0) as hung:
+            self.assertEqual(hung.read(100), b"job\n")
+            taken_index = one.own_status()["last_index"]
+            wait_until(lambda: one.own_status()["digest_index"] > taken_index, "the digest is the last Raft entry")
+            for node in self.cluster.nodes:
+                node.set_clock(-2 * DAY_SECONDS)
+            wait_until(lambda: re.search(r'"taken": ?0', one.walrus("group", "describe", "--json", "default")),
+                       "the job times out")
 
 
 @unittest.skipUnless(os.geteuid() == 0 and can_unshare("--mount"), "needs to mount file systems")

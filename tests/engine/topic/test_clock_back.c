@@ -9,6 +9,8 @@
 #include <stdatomic.h>
 #include <sys/syscall.h>
 
+#include <walrus/walrus_replica.h>
+
 #include "base/clock.h"
 
 #define MINUTE_NS INT64_C(60000000000)
@@ -124,10 +126,45 @@ static void nobody_has_to_look(void **state)
     temp_log_close(temp);
 }
 
+static int trim_expired(const struct walrus_expiry *expiry, void *topic)
+{
+    OK(walrus_topic_trim(topic, expiry->sequence, &failure));
+    return 0;
+}
+
+/* One entry every ten minutes, with a life of an hour: none goes early, and none stays much over two hours. */
+static void on_a_replica(void **state)
+{
+    struct temp_log *temp = *state;
+    atomic_store(&set_ns, 0);
+    temp->options.retention = (struct walrus_retention){WALRUS_RETAIN_AGE, 3600000};
+    if (temp->disk)
+        OK(log_open_replica_on(memory_disk_open(temp->disk), &temp->options, &temp->log, &failure));
+    else
+        OK(walrus_open_replica(&temp->options, &temp->log, &failure));
+    struct walrus_topic *topic = line_topic(temp, "t");
+    for (uint64_t count = 1; count <= 130; count++) {
+        /* The clocks go back twice, and then forward a part of the way. */
+        atomic_fetch_add(&set_ns, count == 3 || count == 50 ? -DAY_NS : 0);
+        atomic_fetch_add(&set_ns, count == 100 ? DAY_NS : 0);
+        const struct walrus_stamp stamp = {.time_ns = clock_realtime_ns()};
+        (void)walrus_stamp_use(&stamp);
+        append_keyed(topic, ENTRY_BYTES, 1);
+        (void)walrus_stamp_use(NULL);
+        OK(walrus_expiry_list(temp->log, clock_realtime_ns(), trim_expired, topic, &failure));
+        uint64_t kept = count - info_of(topic).first_sequence;
+        assert_in_range(kept, count < 6 ? count : 6, 14);
+        atomic_fetch_add(&passed_ns, 10 * MINUTE_NS);
+    }
+    walrus_topic_close(topic);
+    temp_log_close(temp);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         LOG_TEST(while_the_log_is_open),
+        LOG_TEST(on_a_replica),
         LOG_TEST(while_it_is_closed),
         LOG_TEST(nobody_has_to_look),
     };
