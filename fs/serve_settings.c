@@ -100,9 +100,13 @@ static enum walrus_code read_seeds(const struct fs_options *options, struct clus
             return code;
         bool is_self = strcmp(extra->value, cluster->address) == 0;
         cluster->lists_self |= is_self;
-        cluster->must_join |= !is_self && strcmp(extra->name, "join") == 0;
-        if (!is_self && cluster->seed_count < CLUSTER_SEEDS_MAX)
+        cluster->must_join |= strcmp(extra->name, "join") == 0;
+        if (is_self)
+            continue;
+        if (cluster->seed_count < CLUSTER_SEEDS_MAX)
             cluster->seeds[cluster->seed_count++] = extra->value;
+        else
+            cluster->must_join = true; /* a peer that is never asked may have a cluster */
     }
     return WALRUS_OK;
 }

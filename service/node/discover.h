@@ -3,7 +3,8 @@
  *
  * The node asks all its seeds, and joins as soon as one belongs to a cluster. So it does if a member calls it by its
  * id. It founds a cluster only if all seeds say that they are empty too, and it is the first among them: a node with a
- * log comes first, and then the lowest id. After a while, a majority is enough for node 1.
+ * log comes first, and then the lowest id. A node calls itself empty only once it knows that it will not be the
+ * founder. After a while, a majority is enough for node 1, if nothing has ever listened at the other addresses.
  */
 #ifndef WALRUS_NODE_DISCOVER_H
 #define WALRUS_NODE_DISCOVER_H
@@ -24,5 +25,8 @@ struct discovery {
 /* Fails with the errno EXDEV if the cluster has shards, and the node does not know that yet. */
 enum walrus_code discover_cluster(struct shard *shard, bool may_found, struct discovery *found,
                                   struct walrus_error *error);
+
+/* For a node that must found a cluster on a backup. Fails if a seed belongs to one, and waits for a slow seed. */
+enum walrus_code discover_none(struct shard *shard, struct walrus_error *error);
 
 #endif

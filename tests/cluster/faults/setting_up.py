@@ -1,11 +1,13 @@
 #!/usr/bin/env python3
 """An operator founds, moves, removes and recovers nodes, and makes mistakes on the way."""
 import shutil
+import signal
 import subprocess
 import unittest
 
 from damage import await_sound, damage_text
 from nodes import PATIENCE_SECONDS, WALRUS, Client, Cluster, numbered, run_tests, wait_until
+from sharded import convert
 
 FLAGS = ["--election-timeout", "300ms", "--write-timeout", "60s"]
 
@@ -85,6 +87,75 @@ class OneCluster(unittest.TestCase):
         asked.kill()
         node.walrus("produce", "moved", input="the moved node counts\n")
         self.assertEqual(node.own_status()["address"], node.address)
+
+
+class Founding(unittest.TestCase):
+    """An empty node must not found a cluster beside one that it was told of."""
+
+    def setUp(self):
+        self.cluster = self.enterContext(Cluster(*FLAGS))
+
+    def prepare(self, number, *peers):
+        node = self.cluster.prepare(number)
+        node.join, node.flags = None, [word for peer in peers for word in ("--initial-peer", peer.address)]
+        return node
+
+    def assert_one_cluster(self, *nodes):
+        for node in nodes:
+            node.await_mount()
+        self.assertEqual(len({node.status()["cluster"] for node in nodes}), 1)
+
+    def test_a_node_that_joins_itself_founds_nothing(self):
+        node = self.prepare(1)
+        node.launch("--join", node.address)
+        wait_until(lambda: "own address" in node.messages() or "serving" in node.messages(), "the node decides")
+        self.assertNotIn("serving", node.messages())
+        node.kill()
+        node.start()
+        node.stop()
+        node.start("--join", node.address)  # a member stays one
+
+    def test_a_peer_that_is_about_to_found_is_not_empty(self):
+        alone = self.prepare(2)
+        first = self.prepare(1, alone)
+        first.launch()
+        alone.launch("--election-timeout", "2s")
+        self.assert_one_cluster(first, alone)
+
+    def test_two_empty_nodes_with_one_id_do_not_both_found(self):
+        twins = [self.prepare(1), self.prepare(1)]
+        for node in twins:
+            node.launch(*[word for twin in twins for word in ("--initial-peer", twin.address)])
+        wait_until(lambda: any(not node.is_running() or "serving" in node.messages() for node in twins),
+                   "a node decides")
+        self.assertIn("duplicate node id", "".join(node.messages() for node in twins))
+
+    def test_a_majority_suffices_beside_an_absent_peer_but_not_a_slow_one(self):
+        slow = self.prepare(3)
+        slow.start()
+        slow.process.send_signal(signal.SIGSTOP)
+        firsts, seconds = [], []
+        for third in (slow, self.prepare(3)):
+            seconds.append(self.prepare(2))
+            firsts.append(self.prepare(1, seconds[-1], third))
+            seconds[-1].launch("--join", firsts[-1].address)
+        firsts[0].launch()
+        wait_until(lambda: "waiting for" in firsts[0].messages(), "a call to the slow peer has timed out")
+        firsts[1].launch()
+        self.assert_one_cluster(firsts[1], seconds[1])
+        slow.process.send_signal(signal.SIGCONT)
+        self.assert_one_cluster(firsts[0], seconds[0], slow)
+
+    def test_a_backup_is_not_restored_beside_its_cluster(self):
+        live, *_ = self.cluster.add(1, 2, 3)
+        convert(self.cluster, 2, "--copies", 1)
+        live.walrus("backup", self.cluster.root / "backup")
+        for number in (2, 4):
+            node = self.prepare(number, live)
+            node.walrus("cluster", "restore", self.cluster.root / "backup")
+            self.assertIn("belongs to a running cluster", node.refusal())
+        live.stop()
+        node.start()
 
 
 class Mistakes(unittest.TestCase):
