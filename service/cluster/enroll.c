@@ -159,8 +159,10 @@ static enum walrus_code begin(struct shard *shard, struct walrus_error *error)
     struct discovery cluster;
     struct walrus_error own;
     const struct replica_order *order = &shard->config.order;
-    if (order->founds && !shard->has_lost_identity)
-        return found(shard, error);
+    if (order->founds && !shard->has_lost_identity) {
+        enum walrus_code code = discover_none(shard, error);
+        return code == WALRUS_OK ? found(shard, error) : code;
+    }
     if (shard->has_single_log && shard->config.must_join)
         return refuse_log(shard, error);
     bool may_found = !shard->config.must_join && !shard->has_lost_identity && !order->is_placed;

@@ -68,12 +68,15 @@ static void on_proposed(struct raft_apply *request, int status, void *result)
 
 static void propose(struct raft_node *node, const struct buffer *chunk)
 {
+    uint64_t stamp_ns = clocks_next_stamp(node->shard);
+    if (stamp_ns == 0)
+        return; /* the node was suspended just now; the sender repeats the chunk */
     struct raft_apply *request = malloc(sizeof *request);
     struct raft_buffer buffer = {.base = raft_malloc(chunk->length), .len = chunk->length};
     int status = RAFT_NOMEM;
     if (request != NULL && buffer.base != NULL) {
         memcpy(buffer.base, chunk->bytes, chunk->length);
-        chunk_stamp(buffer.base, node->raft.id, clocks_next_stamp(node->shard));
+        chunk_stamp(buffer.base, node->raft.id, stamp_ns);
         status = raft_apply(&node->raft, request, &buffer, 1, on_proposed);
     }
     if (status == 0)
@@ -88,8 +91,7 @@ static void propose(struct raft_node *node, const struct buffer *chunk)
 static void propose_all(struct raft_node *node, uint64_t now_ms)
 {
     struct leadership *leadership = &node->leadership;
-    leadership->knows_time = leadership->knows_time || clocks_next_stamp(node->shard) != 0;
-    if (!leadership->knows_time || raft_hooks_congested(node))
+    if (clocks_next_stamp(node->shard) == 0 || raft_hooks_congested(node))
         return;
     while (shard_next_chunk(node->shard, &leadership->chunk))
         propose(node, &leadership->chunk);
@@ -326,7 +328,6 @@ static void begin_term(struct raft_node *node, uint64_t term, uint64_t now_ms)
     leadership->settled = false;
     leadership->successor = 0;
     leadership->forgetful = 0;
-    leadership->knows_time = false;
     leadership->settle_at_ms = 0;
     pthread_mutex_lock(&node->shard->mutex);
     node->shard->wishes = (struct wishes){0};

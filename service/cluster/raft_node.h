@@ -55,7 +55,6 @@ struct leadership {
     uint64_t step_down_ms;
     uint64_t successor; /* writes are held for a transfer to this node */
     uint64_t drain_until_ms;
-    bool knows_time;
     bool transferring;
     bool changing;
     struct raft_transfer transfer;

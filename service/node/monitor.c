@@ -113,12 +113,14 @@ static void probe(struct prober *prober, uint64_t id, const char *address)
     }
     if (code != WALRUS_OK && error.system_errno == PEER_REPLACED)
         generation_give_way(shard);
+    const struct clock_pair asked_at = clocks_own();
     if (code == WALRUS_OK && status_ask(&prober->peer, &status, NULL) == WALRUS_OK)
         status_read(status, &report, &roster);
     else
         disconnect(prober);
     json_decref(status);
     report.id = id;
+    report.asked_at = asked_at;
     report.our_free_bytes = shard->space.free_bytes;
     report.answers = report.answers && generation_compare(shard, &report);
     if (report.answers)
@@ -126,6 +128,7 @@ static void probe(struct prober *prober, uint64_t id, const char *address)
     pthread_mutex_lock(&shard->mutex);
     struct report *kept = &shard->reports[prober->slot];
     bool is_news = kept->answers != report.answers || kept->in_doubt != report.in_doubt || !kept->is_asked;
+    is_news |= clocks_await(shard, kept);
     if (kept->id == id && strcmp(prober->address, address) == 0) {
         *kept = report.answers ? report : *kept;
         kept->is_asked = true;
@@ -168,7 +171,7 @@ static void *run_prober(void *argument)
         uint64_t interval_ms = is_joining ? (shard_has_siblings(shard) ? 4 : 1) * JOINING_INTERVAL_MS
                                           : shard->config.election_timeout_ms / HEARTBEATS_PER_ELECTION;
         uint64_t asked_ms = monotonic_ms();
-        while (!shard->stopping && (report->id == 0 || report->is_asked) &&
+        while (!shard->stopping && (report->id == 0 || report->is_asked) && !clocks_await(shard, report) &&
                wait_until_ms(&shard->changed, &shard->mutex, asked_ms + pause_ms(shard, interval_ms)) == 0) {
         }
     }

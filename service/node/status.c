@@ -83,10 +83,11 @@ static json_t *describe_for_peers(struct shard *shard, const struct shard_view *
     for (unsigned i = 0; i < roster.count; i++)
         (void)json_array_append_new(members, json_pack("[I, s, b]", (json_int_t)roster.members[i].id,
                                                        roster.members[i].address, roster.members[i].is_voter));
-    return json_pack("{s:I, s:I, s:o, s:I, s:b, s:b, s:b, s:b, s:b}", "id", (json_int_t)shard->config.node_id,
+    return json_pack("{s:I, s:I, s:o, s:I, s:b, s:b, s:b, s:b, s:b, s:I}", "id", (json_int_t)shard->config.node_id,
                      "clock_ns", (json_int_t)realtime_ns(), "members", members, "members_index",
                      (json_int_t)roster.index, "settled", view->membership_settled, "unfit", health_is_unfit(shard),
-                     "starting", !shard->is_running, "empty", shard->cluster_id == 0, "has_log", shard->has_single_log);
+                     "starting", !shard->is_running, "empty", shard->cluster_id == 0 && shard->awaits_founder,
+                     "has_log", shard->has_single_log, "run", (json_int_t)shard->first_epoch);
 }
 
 json_t *status_describe(struct shard *shard, uint64_t asker)
@@ -196,6 +197,7 @@ void status_read(const json_t *status, struct report *report, struct roster *ros
                         .is_sound = health != NULL && strcmp(health, health_name(HEALTH_OK)) == 0,
                         .is_empty = flag_of(peer, "empty"),
                         .has_log = flag_of(peer, "has_log"),
+                        .run = number_of(peer, "run"),
                         .term = number_of(status, "term"),
                         .last_index = number_of(status, "last_index"),
                         .last_term = number_of(status, "last_term"),
