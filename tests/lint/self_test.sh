@@ -1,6 +1,8 @@
 #!/bin/bash
 # tests/lint/run fails on a fault that each linter must find, and its list of exempt files follows moves and cannot grow.
+# Its sample has every new or changed file.
 set -eu
+unset WALRUS_TEST_SAMPLE
 top=$(cd "$(dirname "$0")/../.." && pwd)
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
@@ -56,3 +58,38 @@ cp old-moved.sh new.sh
 echo new.sh >>tests/lint/exempt.txt
 finds 'new.sh:2:1'
 finds 'may only shrink'
+
+# Each C file has a fault, so the findings tell which files clang-tidy read.
+rm new.sh
+tests/lint/run --update
+mkdir old-c
+for name in same moved edited; do
+    printf '#include "stddef.h"\n\nint %s(void)\n{\n    int *p = 0;\n    return *p;\n}\n' $name >old-c/$name.c
+done
+git add .clang-tidy
+commit
+sed -i "s/^LAST_TIDY_COMMIT = .*/LAST_TIDY_COMMIT = \"$(git rev-parse HEAD)\"/" tests/lint/run
+git mv old-c old-d
+sed -i s/stddef/stdint/ old-d/moved.c
+sed -i 's/return /return 1 + /' old-d/edited.c
+commit
+printf 'int f(void)\n{\n    int *q = 0;\n    return *q;\n}\n' | tee added.c >untracked.c
+git add added.c
+commit
+
+# reads SEED NAMES
+reads() {
+    local names
+    names=$(WALRUS_TEST_SAMPLE=$1 tests/lint/run | sed -n 's,.*/\(.*\)\.c:.* error: .*NullDereference.*,\1,p' | sort | xargs)
+    [ "$names" = "$2" ] || { echo "FAIL: with the seed '$1', clang-tidy read '$names' and not '$2'"; exit 1; }
+}
+everything='added edited moved same untracked'
+reads '' "$everything"
+reads 2 'added edited untracked'
+reads 4 'added edited same untracked'
+WALRUS_TEST_SAMPLE=2 finds NullDereference old-d/same.c
+echo '# new rules' >>.clang-tidy
+reads 2 "$everything"
+git checkout -q .clang-tidy
+sed -i 's/^LAST_TIDY_COMMIT = .*/LAST_TIDY_COMMIT = "0000000"/' tests/lint/run
+reads 2 "$everything"
