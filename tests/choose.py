@@ -32,6 +32,8 @@ NOT_QUICK_TESTS = {"mount waiting", "mount writers", "tools locked", "tools rand
 
 # A sample has this share of each family of twins and controls, and at least one test of it.
 SHARE = 1 / 4
+# Of the tests that both sanitizers would run in the same form, TSan repeats this share.
+REPEATED_SHARE = 1 / 2
 TWIN = re.compile(r" on (fd-no-uring|mmap)$")
 CONTROL = re.compile(r"^(.*), control, ")
 VARIANT = re.compile(r" (on (fd|fd-no-uring|mmap|memory)|through io_uring)$")
@@ -63,6 +65,13 @@ def body_under_both_sanitizers(test):
     return suites & SUITES["asan"] and suites & SUITES["tsan"] and VARIANT.sub("", test["name"])
 
 
+def repeats(tests, seed):
+    """The tests with one form that run under both sanitizers, as two families: those of clusters, and the others."""
+    alone = {family[0] for family in shuffled_families(tests, body_under_both_sanitizers, seed) if len(family) == 1}
+    return shuffled_families([test for test in tests if test["name"] in alone],
+                             lambda test: "cluster" if test["name"].startswith("cluster ") else "other", seed)
+
+
 def left_out(tests, build, seed):
     """The names that a sample does not run in this build."""
     names = set()
@@ -74,6 +83,9 @@ def left_out(tests, build, seed):
         for family in shuffled_families(tests, body_under_both_sanitizers, seed):
             if len(family) > 1:
                 names.update(family[build == "asan"::2])
+    if build == "tsan":
+        for family in repeats(tests, seed):
+            names.update(family[math.ceil(len(family) * REPEATED_SHARE):])
     return names
 
 

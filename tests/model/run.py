@@ -1,9 +1,13 @@
 #!/usr/bin/env python3
 """run.py [--long] SPIN CC - checks the models in Promela of this directory: none has an error, and each finds every one of
 its planted bugs (the places marked BUG_... in it). Exits 1 otherwise. --long takes larger instances: minutes, and some GiB
-of memory. Exits 77 where SPIN is not installed."""
+of memory. Exits 77 where SPIN is not installed. If WALRUS_TEST_SAMPLE holds a seed, only a quarter of each model's
+planted bugs are tried."""
 import argparse
+import math
+import os
 import pathlib
+import random
 import re
 import shutil
 import subprocess
@@ -77,6 +81,8 @@ def main():
             report(model, options, not wrong, f'{states:,} states, {wrong or "no error"}')
         bugs = sorted(set(re.findall(r'\bBUG_\w+', model.read_text())))
         assert bugs, model
+        if seed := os.environ.get('WALRUS_TEST_SAMPLE'):
+            bugs = random.Random(f'{seed} {name}').sample(bugs, math.ceil(len(bugs) / 4))
         for bug in bugs:
             options = f'{wanted["bugs"]} -D{bug}'.strip()
             states, wrong = check(arguments.spin, arguments.compiler, model, options, memory_mib)

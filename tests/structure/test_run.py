@@ -45,6 +45,12 @@ class Run(unittest.TestCase):
         self.expect(0, (5, 0, 0))
         self.expect(0, (5, 0, 0), "release")
 
+    def test_only_the_default_gives_tests_a_seed_for_their_own_sample(self):
+        say = 'echo "sample=$WALRUS_TEST_SAMPLE."; exit 1'
+        variables = {"LINT": say, "WALRUS_TEST_SEED": "7", "WALRUS_TEST_SAMPLE": "8"}
+        self.assertIn("sample=7.", self.expect(1, (4, 1, 0), **variables))
+        self.assertIn("sample=.", self.expect(1, (0, 1, 0), "checks", **variables))
+
     def test_each_build_can_fail_the_run(self):
         scripts = {name: f"echo {name} is wrong; exit 1" for name in ("FORMAT", "UNIT", "THREADS", "LINT")}
         end = self.expect(1, (4, 4, 0), "--all", **scripts)
@@ -82,15 +88,21 @@ class Sample(unittest.TestCase):
     def names(self, build, seed=None):
         return {test["name"] for test in self.choose.choose(self.tests, build, seed)}
 
-    def test_each_test_meets_its_sanitizers_and_each_variant_runs(self):
+    def test_each_variant_runs_and_each_test_meets_asan(self):
         def bodies(build, seed=None):
             return {self.choose.VARIANT.sub("", name) for name in self.names(build, seed)}
 
         for seed in range(10):
             self.assertEqual(self.names("asan", seed) | self.names("tsan", seed),
                              self.names("asan") | self.names("tsan"))
-            for build in ("asan", "tsan"):
-                self.assertEqual(bodies(build, seed), bodies(build))
+            self.assertEqual(bodies("asan", seed), bodies("asan"))
+
+    def test_each_test_has_its_turn_under_tsan(self):
+        samples = [self.names("tsan", seed) for seed in range(100)]
+        for sample in samples:
+            self.assertGreaterEqual(sample, self.names("tsan") - self.names("asan"))
+            self.assertTrue(any(name.startswith("cluster ") for name in sample))
+        self.assertEqual(set().union(*samples), self.names("tsan"))
 
     def test_each_family_stays_and_each_member_has_its_turn(self):
         def families(names):
