@@ -3,9 +3,11 @@
 import itertools
 import os
 import random
+import re
 import shutil
 import unittest
 
+import sharded
 from damage import await_sound, copy_directory
 from nodes import WALRUS, Client, Cluster, numbered, run, run_tests, wait_until
 from released import require_release
@@ -198,6 +200,57 @@ class Chores(OneCluster):
         self.assert_whole()
         leaders = [node for node in self.nodes if "has the best Raft log" in node.messages_of_this_run()]
         self.assertTrue(leaders, "the first leader kept its doubt")
+
+    def test_a_copy_with_the_longest_log_leaves_the_election_to_the_others(self):
+        node = self.three
+        self.assert_whole()
+        node.lead()
+        client = Client(node)
+        self.assertEqual(client.ask("REGISTER other"), "OK")
+        self.one.kill()
+        self.two.kill()
+        client.submit("PUT other uncommitted")
+        wait_until(lambda: node.own_status()["role"] != "leader", "the leader steps down")
+        node.kill()
+        copy_directory(node.data, self.copy)
+        self.replace_by_copy()
+        self.cluster.start_all()
+        self.assert_whole()
+        self.assertRegex(re.search(r"node \d is the leader", node.messages_of_this_run())[0], "node [12]")
+
+
+class Shards(unittest.TestCase):
+    def test_chores_and_a_move_in_two_passes(self):
+        with Cluster(*sharded.FLAGS) as cluster:
+            one, _, three = cluster.found()
+            sharded.convert(cluster, 2)
+            topics = sharded.name_on_each_shard(one, "topic").values()
+            copy = three.disk / "copy"
+
+            def produce(text):
+                for topic in topics:
+                    one.walrus("produce", topic, input=text)
+
+            produce("first\n")
+            three.stop()
+            for chore in CHORES:
+                shell(chore, three.data, three.disk / "links")
+            three.start()
+            produce("second\n")
+            sharded.await_sound(cluster)
+            self.assertNotIn(DOUBT, three.messages_of_this_run())
+            shell('rsync -aSI "$0/" "$1"', three.data, copy, is_live=True)
+            three.stop()
+            shell('rsync -aSI "$0/" "$1"', three.data, copy)
+            shutil.rmtree(three.data)
+            copy.rename(three.data)
+            produce("third\n")
+            three.start()
+            sharded.await_sound(cluster)
+            for topic in topics:
+                self.assertEqual(sharded.read_when_possible(three.mount / topic), b"first\nsecond\nthird\n")
+            one.walrus("cluster", "verify")
+            self.assertNotIn("differs", three.messages())
 
 
 class Ballast(unittest.TestCase):

@@ -8,6 +8,7 @@ import shutil
 import subprocess
 import unittest
 
+import sharded
 from damage import (KINDS, await_healed, await_sound, copy_directory, damage_anywhere, damage_file, damage_text,
                     files_of, flip_bit, truncate, zero_page)
 from nodes import Client, Cluster, can_unshare, numbered, run_tests, wait_until
@@ -34,9 +35,9 @@ def crc64(data):
     return crc ^ (1 << 64) - 1
 
 
-def falsify_image(node, bit=0):
+def falsify_image(node, bit=0, shard=1):
     """Changes the version of the settings in the image, as a bug might. The checksum stays valid."""
-    path = node.data / ".shard-1" / "image"
+    path = node.data / f".shard-{shard}" / "image"
     image = bytearray(path.read_bytes()[8:])
     manifest_bytes = int.from_bytes(image[16:24], "little")
     image[24 + manifest_bytes + 8 + 4] ^= 1 << bit
@@ -243,6 +244,29 @@ class Differences(unittest.TestCase):
             self.assertIn("differs from the majority", three.messages_of_this_run())
             wait_until(lambda: not any(metric(node, "walrus_cluster_replicas_differ") for node in nodes),
                        "the alert ends")
+
+
+class ShardDifferences(unittest.TestCase):
+    def test_the_copies_of_a_shard_report_that_they_differ(self):
+        with Cluster(*sharded.FLAGS) as cluster:
+            for node in cluster.prepare_peers(1, 2, 3):
+                node.serve_metrics()
+            one, two, three = nodes = cluster.found()
+            sharded.convert(cluster, 2)
+            for node in nodes:
+                node.stop()
+            falsify_image(two, 0, shard=2)
+            falsify_image(three, 1, shard=2)
+            cluster.start_all()
+            sharded.await_status(one, lambda status: all(copy.get("health") == "differs"
+                                                         for copy in sharded.shard_in(status, 2)["nodes"]),
+                                 "the status shows the difference")
+            self.assertIn("differs", one.walrus("cluster", "status"))
+            self.assertEqual(metric(one, "walrus_cluster_replicas_differ"), 1)
+            self.assertIn("shard 2 differs", one.http("/healthz")[1])
+            verify = one.attempt("cluster", "verify")
+            self.assertEqual(verify.returncode, 65)
+            self.assertIn("shard 2: node 1 differs, node 2 differs, node 3 differs", verify.stdout)
 
 
 class Votes(unittest.TestCase):
