@@ -2,9 +2,9 @@
 
 #include <errno.h>
 #include <inttypes.h>
-#include <sys/random.h>
 
 #include "service/base/clock.h"
+#include "service/base/random_id.h"
 #include "service/base/say.h"
 #include "service/node/discover.h"
 #include "service/node/generation.h"
@@ -14,14 +14,6 @@
 #include "service/node/replica_files.h"
 #include "service/node/status.h"
 #include "service/router/directory_calls.h"
-
-static uint64_t random_id(void)
-{
-    uint64_t id = 0;
-    while (getrandom(&id, sizeof id, 0) != sizeof id || id == 0) {
-    }
-    return id;
-}
 
 enum walrus_code enroll_identify(struct shard *shard, struct origin *origin, struct walrus_error *error)
 {
@@ -206,8 +198,13 @@ static enum walrus_code check_address(struct shard *shard, struct walrus_error *
     if (!identity->joined || strcmp(identity->address, config->address) == 0 ||
         config->recover_from == shard->cluster_id)
         return WALRUS_OK;
-    if (identity->roster.count == 1 && identity->roster.members[0].id == config->node_id)
+    if (identity->roster.count == 1 && identity->roster.members[0].id == config->node_id) {
+        /* libraft stores the new address in an entry of term 1, which must not disqualify this log. */
+        pthread_mutex_lock(&shard->mutex);
+        shard->identity.generation.term = 0;
+        pthread_mutex_unlock(&shard->mutex);
         return WALRUS_OK;
+    }
     shard_peer_addresses(shard, false, &peers);
     for (unsigned i = 0; i < peers.count; i++) {
         struct report report;
@@ -248,9 +245,9 @@ static enum walrus_code check_peer_is_stuck(struct shard *shard, const char *add
         return service_fail(error, WALRUS_E_INVALID, EINVAL,
                             "cannot recover: %s is starting with --recover too; give the flag to one node only",
                             address);
-    if (report.generation.number > shard->identity.generation.number)
+    if (report.generation.number > shard->identity.generation.number || report.promised > report.generation.number)
         return service_fail(error, WALRUS_E_INVALID, EINVAL,
-                            "cannot recover: 'walrus cluster recover' has already run on %s; start this node without "
+                            "cannot recover: 'walrus cluster recover' has begun on %s; start this node without "
                             "--recover",
                             address);
     return WALRUS_OK;

@@ -14,7 +14,8 @@ struct level_change {
     uint64_t after;
 };
 
-/* Raises the group to the highest level up to `wanted` that all members support. Fails if it stays below, unchanged. */
+/* Raises the group to the highest level up to `wanted` that all members support. Fails if a member prevents any rise.
+ */
 enum walrus_code overview_upgrade(struct shard *shard, uint64_t wanted, struct level_change *change,
                                   struct walrus_error *error);
 json_t *overview_level_change(const struct level_change *change);

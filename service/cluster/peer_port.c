@@ -74,7 +74,7 @@ static enum walrus_code check_greeting(struct peer_port *port, struct shard *sha
         return peer_server_check(shard, greeting, error);
     if (shard == NULL)
         return service_fail(error, WALRUS_E_WOULD_BLOCK, EAGAIN, "%s is starting", address);
-    return service_fail(error, WALRUS_E_WOULD_BLOCK, EAGAIN, "%s has no shard %" PRIu64, address, greeting->shard_id);
+    return service_fail(error, WALRUS_E_WOULD_BLOCK, ENXIO, "%s has no shard %" PRIu64, address, greeting->shard_id);
 }
 
 static void complain(const struct peer_visit *visit, const char *reason)

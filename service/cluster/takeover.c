@@ -12,6 +12,8 @@ bool takeover_is_frozen(const struct raft_node *node)
 
 bool takeover_accepts_log(const struct raft_node *node, uint64_t last_term)
 {
+    if (node->shard->recovery.sees_successor && !outbox_has_begun(node->shard->outbox))
+        return false;
     return !takeover_is_frozen(node) && last_term >= node->shard->recovery.generation_term;
 }
 
@@ -31,11 +33,18 @@ static void append_as_leader(struct raft_node *node, uint64_t term, struct raft_
     node->led_term = 0; /* the view must not name the sender as the leader */
 }
 
+/* A higher term deposes a leader and ends a candidacy. */
+static void step_down(struct raft_node *node)
+{
+    append_as_leader(node, raft_current_term(&node->raft) + 1, NULL, 0);
+    assert(raft_state(&node->raft) == RAFT_FOLLOWER);
+}
+
 /* ---- freezing ---- */
 
 /*
- * A higher term deposes a leader and ends a candidacy. The view shows the log's end after this turn, so the next one
- * confirms the freeze. No stream from before the recovery may outlast it, because its peer may be given up.
+ * The view shows the log's end after this turn, so the next one confirms the freeze. No stream from before the recovery
+ * may outlast it, because its peer may be given up.
  */
 static void freeze(struct raft_node *node, uint64_t number)
 {
@@ -45,8 +54,7 @@ static void freeze(struct raft_node *node, uint64_t number)
         node->shard->recovery.still_for = number;
         return;
     }
-    append_as_leader(node, raft_current_term(raft) + 1, NULL, 0);
-    assert(raft_state(raft) == RAFT_FOLLOWER);
+    step_down(node);
     node->frozen_for = number;
     shard_wake_loop(node->shard);
 }
@@ -88,12 +96,10 @@ static void append_members(struct raft_node *node, const struct identity *identi
     append_as_leader(node, entry->term, entry, raft_last_index(&node->raft) + 1);
 }
 
-/* This log now defines the group, so whatever the node may have lost no longer counts. */
 static void stand(struct raft_node *node, uint64_t generation_id)
 {
     struct raft *raft = &node->raft;
     assert(raft_commit_index(raft) == raft_last_index(raft) && raft_role(raft) == RAFT_VOTER);
-    node->shard->in_doubt = false;
     node->caution.has_caught_up = true;
     raft->election_timer_start = 0;
     (void)atomic_compare_exchange_strong(&node->shard->recovery.leads_in, &generation_id, 0);
@@ -127,6 +133,9 @@ void takeover_work(struct raft_node *node)
         freeze(node, frozen_for);
         return;
     }
+    /* libraft elects the only voter of a log at its start, even if a later recovery has chosen another log. */
+    if (raft_state(&node->raft) != RAFT_FOLLOWER && node->last_term < recovery->generation_term)
+        step_down(node);
     /* A survivor's earlier votes no longer matter: the generation's term is above all of them. */
     node->caution.knows_term |= node->frozen_for != 0;
     /* A later recovery may have overtaken this one, and chosen another log. */

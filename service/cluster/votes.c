@@ -219,6 +219,14 @@ static void note_log_id(struct raft_node *node)
     witness_note(&node->witness, said);
 }
 
+/* Stored at once, so that a kill does not take the vote away again. The monitor repeats a store that fails. */
+static void end_doubt(struct shard *shard, const char *why)
+{
+    shard->in_doubt = false;
+    (void)shard_store_identity(shard, NULL);
+    say(SAY_INFO, "this node %s, and can vote", why);
+}
+
 void votes_work(struct raft_node *node, uint64_t now_ms)
 {
     struct shard *shard = node->shard;
@@ -232,12 +240,8 @@ void votes_work(struct raft_node *node, uint64_t now_ms)
     if (shard->in_doubt && !node->caution.knows_term && !takeover_is_frozen(node))
         abstain(node);
     /* It has won only because all voters answered and none had a better log, so there is nothing to catch up with. */
-    if (shard->in_doubt && node->caution.knows_term && raft_state(&node->raft) == RAFT_LEADER) {
-        shard->in_doubt = false;
-        say(SAY_INFO, "this node has the best Raft log of all voters, and can vote");
-    }
-    if (shard->in_doubt && node->caution.has_caught_up) {
-        shard->in_doubt = false;
-        say(SAY_INFO, "this node has caught up, and can vote");
-    }
+    if (shard->in_doubt && node->caution.knows_term && raft_state(&node->raft) == RAFT_LEADER)
+        end_doubt(shard, "has the best Raft log of all voters");
+    if (shard->in_doubt && node->caution.has_caught_up)
+        end_doubt(shard, "has caught up");
 }

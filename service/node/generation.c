@@ -5,6 +5,7 @@
 
 #include "service/base/clock.h"
 #include "service/base/say.h"
+#include "service/node/space.h"
 
 #define AWAIT_STEP_MS 2
 
@@ -12,6 +13,12 @@ static enum walrus_code refuse_overtaken(const struct shard *shard, struct walru
 {
     return service_fail(error, WALRUS_E_WOULD_BLOCK, EAGAIN, "node %" PRIu64 " is taking part in another recovery",
                         shard->config.node_id);
+}
+
+static enum walrus_code store(struct shard *shard, struct walrus_error *error)
+{
+    enum walrus_code code = shard_store_identity(shard, error);
+    return code == WALRUS_E_NO_SPACE && space_release_ballast(shard) ? shard_store_identity(shard, error) : code;
 }
 
 enum walrus_code generation_freeze(struct shard *shard, uint64_t number, struct walrus_error *error)
@@ -24,7 +31,7 @@ enum walrus_code generation_freeze(struct shard *shard, uint64_t number, struct 
     pthread_mutex_unlock(&shard->mutex);
     if (!is_new)
         return refuse_overtaken(shard, error);
-    enum walrus_code code = shard_store_identity(shard, error);
+    enum walrus_code code = store(shard, error);
     if (code != WALRUS_OK)
         return code;
     shard_wake_loop(shard);
@@ -41,7 +48,7 @@ enum walrus_code generation_freeze(struct shard *shard, uint64_t number, struct 
 static enum walrus_code store_generation(struct shard *shard, const struct generation *generation, const char *whose,
                                          struct walrus_error *error)
 {
-    enum walrus_code code = shard_store_identity(shard, error);
+    enum walrus_code code = store(shard, error);
     if (code == WALRUS_OK)
         say(SAY_WARN, "recovery %" PRIu64 " goes on with %u of the nodes, and with %s Raft log", generation->number,
             generation->survivor_count, whose);
@@ -61,6 +68,7 @@ enum walrus_code generation_lead(struct shard *shard, const struct generation *g
     if (is_unchanged) {
         identity->generation = *generation;
         shard->recovery.leads_in = generation->id; /* before the store ends the freeze */
+        shard->in_doubt = false; /* this log now defines the group, so what the node may have lost no longer counts */
     }
     pthread_mutex_unlock(&shard->mutex);
     return is_unchanged ? store_generation(shard, generation, "this node's", error) : refuse_overtaken(shard, error);
@@ -112,9 +120,15 @@ static void give_up(struct shard *shard, uint64_t by)
         shard_fail(shard, &error);
 }
 
-void generation_give_way(struct shard *shard)
+void generation_give_way(struct shard *shard, uint64_t peer)
 {
-    give_up(shard, shard->cluster_id);
+    bool is_new = !outbox_has_begun(shard->outbox);
+    shard->recovery.sees_successor = is_new;
+    if (is_new && outbox_is_stalled(shard->outbox))
+        give_up(shard, shard->cluster_id);
+    else
+        shard_complain(shard, "node %" PRIu64 " has replaced this directory with --recover, and is another cluster now",
+                       peer);
 }
 
 bool generation_compare(struct shard *shard, const struct report *report)

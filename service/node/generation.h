@@ -30,8 +30,12 @@ enum walrus_code generation_follow(struct shard *shard, const struct generation 
 /* Acts on the generation in a peer's report. Returns true if the two replicas now have the same. */
 bool generation_compare(struct shard *shard, const struct report *report);
 
-/* Gives up a replica of a directory that --recover has replaced. */
-void generation_give_way(struct shard *shard);
+/*
+ * For a replica of a directory that a peer has replaced with --recover. That peer may only have been cut off from a
+ * majority that works. So a replica that has just started takes part in no election, and is given up if it finds no
+ * leader either.
+ */
+void generation_give_way(struct shard *shard, uint64_t peer);
 
 /* Fails with the reason if the replica was given up. */
 enum walrus_code generation_check_kept(struct shard *shard, struct walrus_error *error);

@@ -112,7 +112,7 @@ static void probe(struct prober *prober, uint64_t id, const char *address)
         code = peer_dial(shard, address, id, PURPOSE_CALLS, &prober->peer, &error);
     }
     if (code != WALRUS_OK && error.system_errno == PEER_REPLACED)
-        generation_give_way(shard);
+        generation_give_way(shard, id);
     const struct clock_pair asked_at = clocks_own();
     if (code == WALRUS_OK && status_ask(&prober->peer, &status, NULL) == WALRUS_OK)
         status_read(status, &report, &roster);

@@ -79,13 +79,14 @@ struct scrub {
     _Atomic uint64_t drops_raft_until;  /* remove the closed segments up to this index */
 };
 
-/* See generation.h. The first three follow the stored identity. */
+/* See generation.h. The first three fields follow the stored identity. */
 struct recovery_state {
     _Atomic uint64_t generation_id;
     _Atomic uint64_t generation_term;
     _Atomic uint64_t frozen_for; /* the number of the recovery that the replica waits for, or 0 */
     _Atomic uint64_t still_for;  /* the same, once the loop has stopped and has published its log's end */
     _Atomic uint64_t leads_in;   /* the id of a generation that the loop must begin with this replica's log, or 0 */
+    atomic_bool sees_successor;  /* see generation_give_way() */
 };
 
 struct addresses {

@@ -3,9 +3,9 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
-#include <sys/random.h>
 
 #include "service/base/clock.h"
+#include "service/base/random_id.h"
 #include "service/base/say.h"
 #include "service/recovery/survey.h"
 #include "service/report/json_value.h"
@@ -20,19 +20,12 @@ struct recovery {
     struct walrus_error *error;
     unsigned allowed_count;
     uint64_t allowed[MEMBERS_MAX]; /* the nodes that the operator has agreed to give up */
+    bool has_frozen;               /* some replica, perhaps */
     uint64_t frozen_for[SHARDS_MAX + 1];
     struct survey survey;
     struct layout layout;
     struct recovery_plan plan;
 };
-
-static uint64_t random_id(void)
-{
-    uint64_t id = 0;
-    while (getrandom(&id, sizeof id, 0) != sizeof id || id == 0) {
-    }
-    return id;
-}
 
 /* ---- looking ---- */
 
@@ -41,8 +34,6 @@ static enum walrus_code make_plan(struct recovery *recovery, bool is_current)
 {
     const struct recovery_host *host = recovery->host;
     struct peer_visit visit;
-    if (recovery->survey.widest_shard != DIRECTORY_SHARD)
-        return recovery_plan_make(&recovery->survey, NULL, &recovery->plan, recovery->error);
     struct shard *directory = recovery_borrow_widest(host, &visit);
     enum walrus_code code = directory != NULL
                                 ? layout_read(directory->service, is_current, &recovery->layout, recovery->error)
@@ -121,6 +112,7 @@ static enum walrus_code freeze(struct recovery *recovery, const struct group_pla
 {
     const struct peer_call call = {CALL_RECOVERY, {RECOVERY_FREEZE, group->shard, group->group_id, group->next.number}};
     enum walrus_code code = WALRUS_OK;
+    recovery->has_frozen = true;
     for (unsigned i = 0; code == WALRUS_OK && i < group->copy_count; i++)
         code = tell(recovery, group->copies[i], &call);
     recovery->frozen_for[group->shard] = code == WALRUS_OK ? group->next.number : 0;
@@ -139,8 +131,10 @@ static enum walrus_code conclude(struct recovery *recovery, const struct group_p
     call.generation.id = random_id();
     enum walrus_code code = tell(recovery, winner->id, &call);
     call.arguments[0] = RECOVERY_FOLLOW;
-    for (unsigned i = 0; code == WALRUS_OK && i < group->next.survivor_count; i++)
-        (void)tell(recovery, group->next.survivors[i], &call);
+    for (unsigned i = 0; code == WALRUS_OK && i < group->next.survivor_count; i++) {
+        if (group->next.survivors[i] != winner->id)
+            (void)tell(recovery, group->next.survivors[i], &call);
+    }
     return code;
 }
 
@@ -199,12 +193,18 @@ static enum walrus_code mark_lost(struct layout *layout, void *context, struct w
     return code;
 }
 
+/* The survey must be newer than the layout, or a shard that was founded in between would look lost. */
 static enum walrus_code give_up_lost_shards(struct recovery *recovery)
 {
     struct peer_visit visit;
+    enum walrus_code code = survey_take(recovery->host, &recovery->survey, recovery->error);
+    if (code == WALRUS_OK)
+        code = recovery_plan_make(&recovery->survey, &recovery->layout, &recovery->plan, recovery->error);
+    if (code != WALRUS_OK || recovery->plan.given_up_count > 0)
+        return code;
     struct shard *directory = recovery_borrow_widest(recovery->host, &visit);
-    enum walrus_code code =
-        directory != NULL ? layout_update(directory->service, mark_lost, &recovery->plan, recovery->error) : WALRUS_OK;
+    if (directory != NULL)
+        code = layout_update(directory->service, mark_lost, &recovery->plan, recovery->error);
     peer_port_return(*recovery->host->port, &visit);
     return code == WALRUS_E_TIMED_OUT ? WALRUS_E_WOULD_BLOCK : code;
 }
@@ -317,6 +317,11 @@ static enum walrus_code answer(const struct recovery_host *host, const struct wa
     enum walrus_code code = allowed != NULL ? parse_allowed(recovery, allowed) : look_after_elections(recovery);
     if (code == WALRUS_OK && allowed != NULL)
         code = carry_out(recovery);
+    if (code != WALRUS_OK && recovery->has_frozen) {
+        const struct walrus_error cause = *error;
+        (void)service_fail(error, code, cause.system_errno, "%s; writes may fail until this command succeeds",
+                           cause.message);
+    }
     if (code == WALRUS_OK)
         json_add(&text, describe_plan(recovery));
     if (code == WALRUS_OK && allowed != NULL)

@@ -68,6 +68,7 @@ enum walrus_code recovery_answer(const struct recovery_host *host, const struct 
     if (call->arguments[0] == RECOVERY_SURVEY) {
         json_t *node = host->describe(host->context);
         (void)json_object_set_new(node, "stored", list_stored(host));
+        (void)json_object_set_new(node, "sharded", json_boolean(*host->is_sharded));
         json_add(reply, node);
         return WALRUS_OK;
     }

@@ -9,6 +9,7 @@ struct copies {
     unsigned count;
     const struct surveyed_copy *items[MEMBERS_MAX];
     uint64_t waiting_node; /* one whose copy is not running, or 0 */
+    bool has_leader;       /* one calls itself that */
     struct generation newest;
 };
 
@@ -60,6 +61,7 @@ static enum walrus_code gather(const struct survey *survey, const struct group_p
         if (copy == NULL || !copy->is_running)
             continue;
         running[count++] = copy;
+        copies->has_leader |= copy->report.is_leader;
         if (copy->report.generation.number > copies->newest.number)
             copies->newest = copy->report.generation;
     }
@@ -108,9 +110,23 @@ static void judge(const struct copies *copies, struct group_plan *group)
     group->is_settled = group->need == GROUP_WORKS && is_settled;
 }
 
+/* While a leader works, a report's state can be newer than its log only because it was read later. */
+static bool has_state_beyond(const struct copies *copies, const struct report *copy, uint64_t index)
+{
+    return !copies->has_leader && copy->state_index > index;
+}
+
+/* Of two equal logs, the one that makes its node the only voter wins. That node would elect itself at a restart. */
+static bool beats(const struct surveyed_copy *a, const struct surveyed_copy *b)
+{
+    if (has_better_log(&a->report, &b->report))
+        return true;
+    return !has_better_log(&b->report, &a->report) && a->voter_count == 1 && a->voters[0] == a->report.id;
+}
+
 /*
  * The best Raft log has every acknowledged entry that any log has. A copy that has lost its Raft log can still have a
- * state beyond that, and then wins instead. A copy without a state cannot win. NULL if none has one.
+ * state beyond that, and then wins instead. NULL if no copy has anything.
  */
 static const struct surveyed_copy *choose_winner(const struct copies *copies)
 {
@@ -118,20 +134,25 @@ static const struct surveyed_copy *choose_winner(const struct copies *copies)
     const struct surveyed_copy *furthest = NULL;
     for (unsigned i = 0; i < copies->count; i++) {
         const struct surveyed_copy *copy = copies->items[i];
-        if (!copy->report.is_loaded)
+        if (!copy->report.is_loaded && copy->report.last_index == 0)
             continue;
-        if (best == NULL || has_better_log(&copy->report, &best->report))
+        if (best == NULL || beats(copy, best) || (!best->report.is_loaded && !beats(best, copy)))
             best = copy;
         if (furthest == NULL || copy->report.state_index > furthest->report.state_index)
             furthest = copy;
     }
-    return best != NULL && furthest->report.state_index > best->report.last_index ? furthest : best;
+    return best != NULL && has_state_beyond(copies, &furthest->report, best->report.last_index) ? furthest : best;
 }
 
-/* The winner's log must contain all that this copy may have committed, and must lead to the winner's state. */
-static bool can_follow(const struct report *copy, const struct report *winner)
+/*
+ * A copy follows by the winner's log, so that log must lead to the winner's state. And the copy's own state must be on
+ * the way. Its log shows that, or else the winner has applied as much, which it did only after a commit.
+ */
+static bool can_follow(const struct copies *copies, const struct report *copy, const struct report *winner)
 {
-    return !has_better_log(copy, winner) && winner->state_index <= winner->last_index;
+    if (has_state_beyond(copies, winner, winner->last_index) || has_better_log(copy, winner))
+        return false;
+    return !has_state_beyond(copies, copy, copy->last_index) || copy->state_index <= winner->state_index;
 }
 
 static uint64_t higher(uint64_t a, uint64_t b)
@@ -148,7 +169,7 @@ static void plan_recovery(const struct copies *copies, struct group_plan *group)
     for (unsigned i = 0; i < copies->count; i++) {
         const struct report *report = &copies->items[i]->report;
         group->copies[group->copy_count++] = report->id;
-        if (report == winner || can_follow(report, winner))
+        if (report == winner || can_follow(copies, report, winner))
             next->survivors[next->survivor_count++] = report->id;
         if (!is_frozen(report) || report->promised != winner->promised)
             group->frozen_for = 0;
@@ -177,6 +198,11 @@ static enum walrus_code plan_group(const struct survey *survey, bool is_forced, 
                             "or stop that node to give it up",
                             copies.waiting_node, group->shard);
     group->winner = choose_winner(&copies);
+    if (group->winner != NULL && !group->winner->report.is_loaded)
+        return service_fail(error, WALRUS_E_WOULD_BLOCK, EAGAIN,
+                            "node %" PRIu64 " has the newest copy of shard %" PRIu64 ", but it is damaged or its disk "
+                            "is full; see its messages, or stop that node to give it up",
+                            group->winner->report.id, group->shard);
     group->need = group->winner != NULL ? GROUP_NEEDS_RECOVERY : GROUP_IS_LOST;
     if (group->winner != NULL)
         plan_recovery(&copies, group);

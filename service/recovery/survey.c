@@ -13,6 +13,7 @@ struct question {
     const struct survey *survey;
     struct surveyed_node *node;
     struct roster roster; /* of the node's copy of the group that has all nodes */
+    bool is_sharded;
     enum walrus_code code;
     struct walrus_error error;
     pthread_t thread;
@@ -56,6 +57,7 @@ static void *ask(void *argument)
     const json_t *stored = json_object_get(answer, "stored");
     node->answers = question->code == WALRUS_OK;
     node->copies = calloc(json_array_size(open) + json_array_size(stored) + 1, sizeof *node->copies);
+    question->is_sharded = json_is_true(json_object_get(answer, "sharded"));
     if (node->copies == NULL)
         question->code = service_fail_memory(&question->error, "plan a recovery");
     for (size_t i = 0; node->copies != NULL && i < json_array_size(open); i++)
@@ -77,8 +79,19 @@ static bool is_silent(const struct question *question)
 static enum walrus_code check_answer(const struct question *question, struct walrus_error *error)
 {
     uint64_t id = question->node->member.id;
-    if (question->code == WALRUS_OK || is_silent(question))
+    bool is_refused = question->code != WALRUS_OK && !is_silent(question);
+    /* A node that has left the first shard refuses this node's greeting. */
+    if (question->survey->widest_shard != DIRECTORY_SHARD &&
+        (question->is_sharded || (is_refused && question->error.system_errno == ENXIO)))
+        return service_fail(error, WALRUS_E_WOULD_BLOCK, EAGAIN,
+                            "this node has missed the conversion to shards; run the command on node %" PRIu64, id);
+    if (!is_refused)
         return WALRUS_OK;
+    if (question->error.system_errno == PEER_REPLACED)
+        return service_fail(error, WALRUS_E_INVALID, EINVAL,
+                            "node %" PRIu64 " has replaced the directory with --recover; stop this node, delete its "
+                            "folder .shard-0 and nothing else, and start it with --join",
+                            id);
     if (question->code == WALRUS_E_VERSION)
         return service_fail(error, WALRUS_E_INVALID, EINVAL,
                             "node %" PRIu64 " has a version without recoveries; restart it with the new version", id);

@@ -16,7 +16,7 @@
 static void on_ended(void *context, const struct walrus_error *error)
 {
     struct cluster_node *node = context;
-    if (node->is_marked)
+    if (node->is_marked || node->resumes_directory)
         node->config.failed(node->config.context, error);
 }
 
@@ -115,6 +115,7 @@ enum walrus_code conversion_resume(struct cluster_node *node, struct walrus_erro
     if (files.identity.cluster_id != 0 && files.identity.cluster_id == node->config.recover_from)
         config.recover_from = node->config.recover_from;
     config.segment_entries = config.order.founds ? node->config.segment_entries : 0;
+    node->resumes_directory = true;
     enum walrus_code code = open_directory(node, &config, error);
     return code == WALRUS_OK ? put_to_use(node, error) : code;
 }

@@ -11,6 +11,7 @@
 #include "service/shards/levels.h"
 
 #define SETTINGS_PAUSE_MS 500
+#define LEVELS_PAUSE_MS 5000
 #define ELECTIONS_PER_SEARCH 3
 #define RETENTION_INTERVALS_PER_CHECK 3
 
@@ -185,8 +186,10 @@ bool duties_perform(struct cluster_node *node, struct shard *shard, const struct
         tend_members(node, shard, &view, place);
     if (leads && node->is_ready)
         courier_send(node, shard, &duties->courier);
-    if (leads && levels_align(node->directory, shard, &error) != WALRUS_OK)
+    if (leads && monotonic_ms() >= duties->levels_at_ms && levels_align(node->directory, shard, &error) != WALRUS_OK) {
         shard_complain(shard, "the shard and the directory still differ in their level: %s", error.message);
+        duties->levels_at_ms = monotonic_ms() + LEVELS_PAUSE_MS;
+    }
     if (leads && !outbox_is_stalled(node->directory->outbox))
         code = node->is_ready ? follow_directory(node, shard, place, duties, &error)
                               : complete_conversion(node, shard, duties, &error);

@@ -11,6 +11,7 @@ struct duties {
     uint64_t settings_at_ms;   /* when each is due */
     uint64_t names_at_ms;
     uint64_t search_at_ms;
+    uint64_t levels_at_ms;
     uint64_t old_ticket;
     struct courier *courier; /* end it before the replica closes */
 };

@@ -46,9 +46,10 @@ struct cluster_node {
     struct neighbors directory_seeds;
     uint64_t joining_directory; /* the id that it is joining before the fence has closed, or 0 */
     atomic_bool has_directory;
-    atomic_bool is_marked; /* the node has stored that its cluster has shards */
-    atomic_bool is_ready;  /* as the layout says */
-    atomic_bool converts;  /* a request is waiting to begin a conversion */
+    atomic_bool is_marked;         /* the node has stored that its cluster has shards */
+    atomic_bool resumes_directory; /* it had stored that before this start, so it stops if that replica does */
+    atomic_bool is_ready;          /* as the layout says */
+    atomic_bool converts;          /* a request is waiting to begin a conversion */
 
     atomic_bool stopping;
     atomic_bool gives_up; /* its requests, because its stop takes too long */

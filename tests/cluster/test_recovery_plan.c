@@ -113,7 +113,7 @@ static void a_copy_that_was_given_up_never_wins(void **state)
 static void a_state_beyond_every_log_wins_alone(void **state)
 {
     (void)state;
-    add(1, 0, 1, 90);
+    add(1, 0, 1, 90)->state_index = 90;
     struct report *image = add(2, 0, 0, 0);
     image->state_index = 90;
     assert_int_equal(make(NULL), WALRUS_OK);
@@ -123,14 +123,37 @@ static void a_state_beyond_every_log_wins_alone(void **state)
     assert_winner(0, 2, 1);
 }
 
-static void a_copy_without_a_state_does_not_win(void **state)
+static void a_state_that_the_winner_may_contradict_does_not_follow(void **state)
+{
+    (void)state;
+    struct report *deposed = add(1, 0, 4, 120);
+    deposed->state_index = 80;
+    add(2, 0, 0, 0)->state_index = 100;
+    assert_int_equal(make(NULL), WALRUS_OK);
+    assert_winner(0, 1, 1);
+}
+
+static void the_newest_copy_is_not_dropped_for_a_full_disk(void **state)
 {
     (void)state;
     add(1, 0, 1, 90)->is_loaded = false;
     assert_int_equal(make(NULL), WALRUS_E_WOULD_BLOCK);
-    add(2, 0, 1, 80);
+    struct report *other = add(2, 0, 1, 80);
+    assert_int_equal(make(NULL), WALRUS_E_WOULD_BLOCK);
+    other->last_index = 90;
     assert_int_equal(make(NULL), WALRUS_OK);
-    assert_winner(0, 2, 1);
+    assert_winner(0, 2, 2);
+}
+
+static void the_only_voter_wins_a_tie(void **state)
+{
+    (void)state;
+    add(1, 0, 1, 9);
+    add(2, 0, 1, 9);
+    copies[2][0].voter_count = 1;
+    copies[2][0].voters[0] = 2;
+    assert_int_equal(make(NULL), WALRUS_OK);
+    assert_winner(0, 2, 2);
 }
 
 static void a_node_that_a_survivor_hears_is_not_given_up(void **state)
@@ -167,7 +190,9 @@ int main(void)
         cmocka_unit_test_setup(a_frozen_copy_needs_a_recovery_with_a_higher_number, reset),
         cmocka_unit_test_setup(a_copy_that_was_given_up_never_wins, reset),
         cmocka_unit_test_setup(a_state_beyond_every_log_wins_alone, reset),
-        cmocka_unit_test_setup(a_copy_without_a_state_does_not_win, reset),
+        cmocka_unit_test_setup(a_state_that_the_winner_may_contradict_does_not_follow, reset),
+        cmocka_unit_test_setup(the_newest_copy_is_not_dropped_for_a_full_disk, reset),
+        cmocka_unit_test_setup(the_only_voter_wins_a_tie, reset),
         cmocka_unit_test_setup(a_node_that_a_survivor_hears_is_not_given_up, reset),
         cmocka_unit_test_setup(a_shard_is_lost_only_if_no_survivor_has_its_files, reset),
     };

@@ -219,6 +219,24 @@ class Flag(Case):
             first.start()
             self.assert_one_cluster(cluster)
 
+    def test_the_flag_on_one_node_stops_no_majority(self):
+        with Cluster(*FLAGS) as cluster:
+            *majority, mistaken = cluster.found(3)
+            self.fill(cluster, shards=1)
+            directory = mistaken.status()["directory"]
+            lose(cluster, mistaken)
+            for node in majority:
+                node.process.send_signal(signal.SIGSTOP)
+            mistaken.launch("--recover", directory)
+            wait_until(lambda: "founds a new one" in mistaken.messages_of_this_run(), "the node recovers")
+            for node in majority:
+                node.process.send_signal(signal.SIGCONT)
+            for node in majority:
+                wait_until(lambda: "has replaced this directory" in node.messages(), "the majority warns")
+            mistaken.kill()
+            insist(majority[0], "cluster", "remove", mistaken.id)
+            self.assert_one_cluster(cluster)
+
 
 def is_stopped(node):
     return pathlib.Path(f"/proc/{node.process.pid}/stat").read_text().rpartition(") ")[2].startswith("T")
