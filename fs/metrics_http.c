@@ -31,7 +31,7 @@ void metrics_http_finish(struct metrics_http *metrics)
 #include "service/base/clock.h"
 #include "service/net/address.h"
 #include "service/report/prometheus.h"
-#include "service/router/router.h"
+#include "service/remote/router/router.h"
 
 #define CONNECTIONS_MAX 64U
 #define IDLE_SECONDS 10U

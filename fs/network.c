@@ -16,9 +16,9 @@
 #include "fs/serve_settings.h"
 #include "service/base/clock.h"
 #include "service/base/say.h"
-#include "service/replica/segments.h"
-#include "service/cluster_node/cluster_node.h"
-#include "service/cluster_node/shard_metrics.h"
+#include "service/cluster/machine/segments.h"
+#include "service/cluster/node/cluster_node.h"
+#include "service/cluster/node/shard_metrics.h"
 
 /* A daemon serves one log, so it has one of these. */
 static struct network {

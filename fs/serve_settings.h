@@ -3,7 +3,7 @@
 #define WALRUSFS_SERVE_SETTINGS_H
 
 #include "fs/process/options.h"
-#include "service/node/cluster_config.h"
+#include "service/cluster/replica/cluster_config.h"
 #include "service/tcp/text_server.h"
 
 /* Ends with NULL. */

@@ -18,7 +18,7 @@
 #include "fs/transport/request.h"
 #include "fs/views/file_append.h"
 #include "fs/views/view.h"
-#include "service/router/router.h"
+#include "service/remote/router/router.h"
 
 #define TOPIC_BYTES_MIN 4096 /* disk space of a topic with one small entry */
 

@@ -19,7 +19,7 @@
 #include "fs/transport/request.h"
 #include "fs/views/kinds.h"
 #include "fs/views/view.h"
-#include "service/router/router.h"
+#include "service/remote/router/router.h"
 
 static int choose_kind(const struct request *request, const struct node *node, const struct walrus_topic_info *info,
                        const struct file_kind **kind)

@@ -5,7 +5,7 @@
 
 #include "fs/state/fs_state.h"
 #include "fs/transport/request.h"
-#include "service/router/router.h"
+#include "service/remote/router/router.h"
 
 static void op_init(void *userdata, struct fuse_conn_info *connection)
 {

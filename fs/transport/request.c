@@ -2,7 +2,7 @@
 
 #include <linux/fuse.h>
 
-#include "service/client/client.h"
+#include "service/remote/client/client.h"
 
 static _Thread_local struct request *current;
 

@@ -23,7 +23,7 @@
 #include "service/base/clock.h"
 #include "service/base/say.h"
 #include "service/core/handover.h"
-#include "service/router/router.h"
+#include "service/remote/router/router.h"
 
 /* The file's mutex guards it. */
 struct appending {

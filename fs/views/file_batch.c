@@ -22,7 +22,7 @@
 #include "fs/transport/request.h"
 #include "fs/views/kinds.h"
 #include "service/core/handover.h"
-#include "service/router/router.h"
+#include "service/remote/router/router.h"
 
 /* Replies that nobody reads: the oldest go first. */
 #define REPLY_BYTES_MAX ((size_t)64 << 10)

@@ -15,7 +15,7 @@
 #include "fs/transport/request.h"
 #include "fs/views/kinds.h"
 #include "service/base/clock.h"
-#include "service/router/router.h"
+#include "service/remote/router/router.h"
 
 /* So much before the end of a topic that was appended to within this time is in the page cache, or little is missing.
  */

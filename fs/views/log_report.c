@@ -9,7 +9,7 @@
 #include "service/report/json_value.h"
 #include "service/report/prometheus.h"
 #include "service/base/buffer.h"
-#include "service/router/router.h"
+#include "service/remote/router/router.h"
 
 int log_report_json(struct fs *fs, struct buffer *text)
 {

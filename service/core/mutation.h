@@ -123,7 +123,7 @@ struct mutation {
     bool has_producer;
     struct service_producer producer;
     uint32_t partitions; /* of a namespace; 0: none */
-    uint64_t ticket;     /* from the directory of a sharded cluster; see service/replica/fence.h */
+    uint64_t ticket;     /* from the directory of a sharded cluster; see service/cluster/machine/fence.h */
     uint32_t max_deliveries;
     bool has_queue; /* the queue settings are lease_ms, max_deliveries and other_name */
     bool has_settings;

@@ -5,7 +5,8 @@
  * here state only what differs. Each call builds one mutation or query; operation.h has the table of them.
  *
  * Back ends: local (service_open_local) and remote (service/control/remote.h). The local one is thread-safe. The remote
- * one serves one thread at a time. service/client/client.h reaches other machines. See docs/internals/service.md.
+ * one serves one thread at a time. service/remote/client/client.h reaches other machines. See
+ * docs/internals/service.md.
  */
 #ifndef WALRUS_SERVICE_H
 #define WALRUS_SERVICE_H

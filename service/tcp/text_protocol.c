@@ -15,7 +15,7 @@
 #include <stdlib.h>
 
 #include "service/consumer/consumer.h"
-#include "service/gateway/access.h"
+#include "service/remote/gateway/access.h"
 #include "service/tcp/utf8.h"
 
 #define KEPT_TOPICS 16

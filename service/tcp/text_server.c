@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <sys/socket.h>
 
-#include "service/gateway/protocol.h"
+#include "service/remote/protocol/protocol.h"
 #include "service/net/address.h"
 #include "service/base/clock.h"
 #include "service/net/listener.h"

@@ -2,7 +2,7 @@
 #ifndef WALRUS_TCP_TEXT_SERVER_H
 #define WALRUS_TCP_TEXT_SERVER_H
 
-#include "service/gateway/gateway.h"
+#include "service/remote/gateway/gateway.h"
 #include "service/net/link.h"
 #include "service/tcp/text_protocol.h"
 

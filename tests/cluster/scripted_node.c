@@ -11,8 +11,8 @@
 #include <sanitizer/lsan_interface.h>
 #endif
 
-#include "service/cluster/raft_files.h"
-#include "service/cluster/raft_hooks.h"
+#include "service/cluster/raft/raft_files.h"
+#include "service/cluster/raft/raft_hooks.h"
 
 #define ENTRIES_MAX 64
 #define ENTRY_BYTES_MAX 256

@@ -9,9 +9,9 @@
 #include <cmocka.h>
 #include <isa-l/crc.h>
 
-#include "service/cluster/raft_check.h"
-#include "service/cluster/raft_files.h"
-#include "service/replica/chunk.h"
+#include "service/cluster/raft/raft_check.h"
+#include "service/cluster/raft/raft_files.h"
+#include "service/cluster/machine/chunk.h"
 
 #define FILES_MAX 6
 #define TERM 3

@@ -9,8 +9,8 @@
 #include <cmocka.h>
 
 #include "service/base/clock.h"
-#include "service/cluster/leader.h"
-#include "service/cluster/raft_files.h"
+#include "service/cluster/raft/leader.h"
+#include "service/cluster/raft/raft_files.h"
 #include "tests/cluster/scripted_node.h"
 #include "tests/support/test_seed.h"
 

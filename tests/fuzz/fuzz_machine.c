@@ -8,7 +8,7 @@
 #include <ftw.h>
 
 #include "fuzz.h"
-#include "service/replica/image.h"
+#include "service/cluster/machine/image.h"
 
 static struct outbox *outbox;
 static struct service *service;

@@ -2,7 +2,7 @@
 #ifndef WALRUS_TOOLS_REMOTE_LOG_H
 #define WALRUS_TOOLS_REMOTE_LOG_H
 
-#include "service/client/client.h"
+#include "service/remote/client/client.h"
 
 /* Take the values of --credential and --remote-timeout. The texts must outlive the process's use of the log. */
 void remote_log_set_credential(const char *path);

@@ -10,7 +10,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "service/router/router.h"
+#include "service/remote/router/router.h"
 #include "tools/cli/child.h"
 #include "tools/cmd/commands.h"
 #include "tools/cli/output.h"

@@ -6,7 +6,7 @@
 #include <unistd.h>
 
 #include "service/parse/topic_config.h"
-#include "service/router/router.h"
+#include "service/remote/router/router.h"
 #include "tools/cmd/commands.h"
 #include "tools/cli/output.h"
 #include "tools/cli/shared_options.h"

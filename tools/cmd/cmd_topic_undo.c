@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "service/consumer/partitions.h"
-#include "service/router/router.h"
+#include "service/remote/router/router.h"
 #include "tools/cmd/commands.h"
 #include "tools/report/topics.h"
 

@@ -10,7 +10,7 @@
 
 #include "service/consumer/partitions.h"
 #include "service/parse/topic_config.h"
-#include "service/router/router.h"
+#include "service/remote/router/router.h"
 
 #define REPORTS_AT_ONCE 500u /* topics that a daemon is asked for in one request */
 

@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "service/client/client.h"
+#include "service/remote/client/client.h"
 #include "service/control/remote.h"
 #include "tools/server/local_nodes.h"
 

@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "service/client/client.h"
+#include "service/remote/client/client.h"
 #include "service/core/backup.h"
 #include "tools/cli/output.h"
 #include "tools/cli/progress.h"

@@ -5,7 +5,7 @@
 #include "service/core/broker.h"
 #include "service/kafka/groups/calls.h"
 #include "service/kafka/wire/topics.h"
-#include "service/router/router.h"
+#include "service/remote/router/router.h"
 
 struct partition {
     struct walrus_slice topic;

@@ -7,7 +7,7 @@
 #include "service/core/broker.h"
 #include "service/kafka/groups/calls.h"
 #include "service/kafka/wire/topics.h"
-#include "service/router/router.h"
+#include "service/remote/router/router.h"
 
 struct row {
     int64_t offset;

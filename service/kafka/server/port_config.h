@@ -4,7 +4,7 @@
 
 #include <stdatomic.h>
 
-#include "service/gateway/gateway.h"
+#include "service/remote/gateway/gateway.h"
 #include "service/kafka/wire/request.h"
 
 /* What the pointers refer to must outlive the port. */

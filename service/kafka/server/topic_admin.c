@@ -5,7 +5,7 @@
 
 #include "service/consumer/partitions.h"
 #include "service/core/broker.h"
-#include "service/gateway/access.h"
+#include "service/remote/gateway/access.h"
 
 #define BY_DEFAULT (-1) /* as a number of partitions or replicas */
 #define TO_THE_END (-1)

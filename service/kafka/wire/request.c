@@ -9,7 +9,7 @@
 
 #include "service/base/clock.h"
 #include "service/base/say.h"
-#include "service/gateway/access.h"
+#include "service/remote/gateway/access.h"
 
 #define REFUSALS_PER_SECOND 10
 

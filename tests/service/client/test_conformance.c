@@ -6,11 +6,11 @@
 #include <unistd.h>
 
 #include "service/base/clock.h"
-#include "service/gateway/gateway.h"
-#include "service/gateway/protocol.h"
+#include "service/remote/gateway/gateway.h"
+#include "service/remote/protocol/protocol.h"
 #include "service/net/listener.h"
 #include "service/net/tls.h"
-#include "service/router/remote_router.h"
+#include "service/remote/router/remote_router.h"
 #include "tests/service/conformance/conformance.h"
 
 #include "tests/service/conformance/cases.h"

@@ -2,8 +2,8 @@
  * simulation.h - three nodes in one thread, on libraft's fixture and its simulated time.
  *
  * Each node has the real outbox, state machine and images, and a log on disk. The simulation stands in for the threads
- * and sockets of service/cluster: it forwards chunks, applies committed entries at a random pace, and copies images.
- * As on a real node, a Raft snapshot is a ticket that stands for a stored image.
+ * and sockets of service/cluster/raft: it forwards chunks, applies committed entries at a random pace, and copies
+ * images. As on a real node, a Raft snapshot is a ticket that stands for a stored image.
  */
 #ifndef WALRUS_TESTS_SIMULATION_H
 #define WALRUS_TESTS_SIMULATION_H
@@ -11,7 +11,7 @@
 #include <raft.h>
 #include <raft/fixture.h>
 
-#include "service/replica/image.h"
+#include "service/cluster/machine/image.h"
 #include "support/random.h"
 
 #define NODES 3

@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "service/replica/outbox.h"
+#include "service/cluster/machine/outbox.h"
 
 #define TIMEOUT_MS 1000
 #define RESEND_MS 100

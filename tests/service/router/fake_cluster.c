@@ -9,9 +9,9 @@
 #include <unistd.h>
 
 #include "service/base/clock.h"
-#include "service/client/client.h"
+#include "service/remote/client/client.h"
 #include "service/core/local.h"
-#include "service/gateway/gateway.h"
+#include "service/remote/gateway/gateway.h"
 
 #define UNITS_MAX 256
 #define PATIENCE_MS 60000

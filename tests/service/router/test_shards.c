@@ -7,7 +7,7 @@
 #include "service/base/clock.h"
 #include "service/consumer/consumer.h"
 #include "service/consumer/partitions.h"
-#include "service/router/router_state.h"
+#include "service/remote/router/router_state.h"
 
 #include "tests/service/conformance/cases.h"
 

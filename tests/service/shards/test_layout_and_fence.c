@@ -12,9 +12,9 @@
 #include <cmocka.h>
 
 #include "service/core/backend.h"
-#include "service/replica/fence.h"
-#include "service/layout/layout.h"
-#include "service/node/replica_files.h"
+#include "service/cluster/machine/fence.h"
+#include "service/cluster/placement/layout.h"
+#include "service/cluster/replica/replica_files.h"
 
 #define OK(call) assert_int_equal(call, WALRUS_OK)
 #define WRITERS 4

@@ -1,0 +1,19 @@
+/* digest.h - a checksum of a log's logical state. It is the same on all replicas, however their blocks lie. */
+#ifndef WALRUS_MACHINE_DIGEST_H
+#define WALRUS_MACHINE_DIGEST_H
+
+#include <walrus/walrus.h>
+
+/*
+ * Covers the names, settings and bounds of the topics, the groups, and the cursors. It reads no entry. What it covers
+ * may change only with a new cluster level.
+ */
+enum walrus_code digest_log(struct walrus_log *log, uint64_t *digest, struct walrus_error *error);
+
+/* Continues a digest with numbers. */
+uint64_t digest_numbers(uint64_t digest, const uint64_t *numbers, size_t count);
+
+#define DIGEST_OF(digest, ...)                                                                                         \
+    digest_numbers(digest, (const uint64_t[]){__VA_ARGS__}, sizeof((const uint64_t[]){__VA_ARGS__}) / sizeof(uint64_t))
+
+#endif

@@ -1,0 +1,345 @@
+#include "service/cluster/node/cluster_node.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+
+#include "service/base/clock.h"
+#include "service/base/say.h"
+#include "service/cluster/recovery/recovery.h"
+#include "service/report/json_value.h"
+#include "service/remote/router/router.h"
+#include "service/cluster/shards/backup_cut.h"
+#include "service/cluster/shards/balancer.h"
+#include "service/cluster/shards/census.h"
+#include "service/cluster/shards/conversion.h"
+#include "service/cluster/shards/steward.h"
+#include "service/cluster/shards/manager.h"
+#include "service/cluster/shards/node_calls.h"
+#include "service/cluster/node/node_requests.h"
+#include "service/cluster/replica/replica_files.h"
+
+#define AWAIT_STEP_MS 10
+#define STOP_ELECTIONS 3 /* timeouts after which a stopping node gives its requests up */
+
+/* ---- peers ---- */
+
+static void serve_peer(void *context, struct link *link)
+{
+    const struct cluster_node *node = context;
+    const struct credential all = {.rights = RIGHT_ANY, .uid = CREDENTIAL_NO_ID, .gid = CREDENTIAL_NO_ID};
+    gateway_serve(node->gateway, link, &all);
+}
+
+static enum walrus_code answer_peer(void *context, const uint64_t arguments[4], struct buffer *reply,
+                                    struct walrus_error *error)
+{
+    if (arguments[0] != NODE_DESCRIBE)
+        return node_answer_for_replica(context, arguments, reply, error);
+    json_add(reply, census_describe_node(context));
+    return WALRUS_OK;
+}
+
+static json_t *describe_node(void *context)
+{
+    return census_describe_node(context);
+}
+
+static enum walrus_code answer_recovery(void *context, const struct peer_call *call, struct buffer *reply,
+                                        struct walrus_error *error)
+{
+    return recovery_answer(&((struct cluster_node *)context)->recovery, call, reply, error);
+}
+
+/* ---- stopping ---- */
+
+/* Without a majority, each thread that is stopping would wait for the write timeout, one after another. */
+static void *limit_stop(void *argument)
+{
+    struct cluster_node *node = argument;
+    uint64_t end_ms = monotonic_ms() + STOP_ELECTIONS * node->config.election_timeout_ms;
+    pthread_mutex_lock(&node->mutex);
+    while (!node->has_stopped && wait_until_ms(&node->changed, &node->mutex, end_ms) == 0) {
+    }
+    pthread_mutex_unlock(&node->mutex);
+    node->gives_up = true;
+    for (uint64_t id = 0; id <= SHARDS_MAX; id++) {
+        struct peer_visit visit;
+        struct shard *shard = peer_port_borrow(node->port, id, &visit);
+        if (shard != NULL) {
+            outbox_stop(shard->outbox);
+            outbox_stall(shard->outbox);
+        }
+        peer_port_return(node->port, &visit);
+    }
+    return NULL;
+}
+
+void cluster_node_begin_stop(struct cluster_node *node)
+{
+    if (node != NULL && node->port != NULL && !node->has_stop_limit)
+        node->has_stop_limit =
+            shard_start_thread(&node->stop_limit, "walrus-stop", limit_stop, node, NULL) == WALRUS_OK;
+}
+
+static enum walrus_code stop(void *context, struct walrus_error *error)
+{
+    struct cluster_node *node = context;
+    enum walrus_code code = WALRUS_OK;
+    cluster_node_begin_stop(node);
+    node->stopping = true;
+    node_tell(node);
+    node_wake_manager(node);
+    while (node->thread_count > 0)
+        pthread_join(node->threads[--node->thread_count], NULL);
+    gateway_stop(node->gateway);
+    for (unsigned id = FIRST_SHARD; id <= SHARDS_MAX; id++) {
+        enum walrus_code closed = steward_free(node->stewards[id], code == WALRUS_OK ? error : NULL);
+        code = code != WALRUS_OK ? code : closed;
+        node->stewards[id] = NULL;
+    }
+    conversion_close_directory(node);
+    node->has_stopped = true;
+    node_tell(node);
+    if (node->has_stop_limit)
+        pthread_join(node->stop_limit, NULL);
+    return code;
+}
+
+/* The router's clients dial through the port until they are closed. */
+static void close_port(void *context)
+{
+    struct cluster_node *node = context;
+    peer_port_stop(node->port);
+    node->port = NULL;
+}
+
+void cluster_node_free(struct cluster_node *node)
+{
+    if (node == NULL)
+        return;
+    gateway_free(node->gateway);
+    free(node);
+}
+
+/* ---- starting ---- */
+
+/* Only the start may recover, so that a later pause of the shard's leader cannot cause it. */
+static enum walrus_code recover_shard(struct cluster_node *node, struct walrus_error *error)
+{
+    uint64_t wanted = node->config.recover_from;
+    for (uint64_t id = DIRECTORY_SHARD; wanted != 0 && id <= SHARDS_MAX; id++) {
+        struct replica_files files;
+        replica_files_examine(node->dir, id, &files);
+        if (files.identity.former_id == wanted)
+            return WALRUS_OK;
+        if (files.identity.cluster_id != wanted)
+            continue;
+        enum walrus_code code = steward_create(node, id, error);
+        return code == WALRUS_OK ? steward_recover(node->stewards[id], error) : code;
+    }
+    if (wanted != 0)
+        say(SAY_WARN, "ignoring --recover: this node has no replica in the Raft group %016" PRIx64, wanted);
+    return WALRUS_OK;
+}
+
+static bool has_other_shards(const char *dir)
+{
+    for (uint64_t id = FIRST_SHARD; id <= SHARDS_MAX; id++) {
+        struct replica_files files;
+        char log_dir[PATH_MAX];
+        replica_files_examine(dir, id, &files);
+        replica_files_log_dir(dir, id, log_dir);
+        if (files.has_folder && strcmp(log_dir, dir) != 0)
+            return true;
+    }
+    return false;
+}
+
+/* Returns with `*is_sharded` if the node must begin with the directory instead. */
+static enum walrus_code open_first(struct cluster_node *node, bool *is_sharded, struct walrus_error *error)
+{
+    struct replica_files files;
+    replica_files_examine(node->dir, DIRECTORY_SHARD, &files);
+    node->has_directory = files.identity.cluster_id != 0;
+    bool has_only_directory = files.has_log;
+    replica_files_examine(node->dir, FIRST_SHARD, &files);
+    has_only_directory &= !files.has_folder;
+    *is_sharded = replica_files_are_marked(node->dir) || has_only_directory || has_other_shards(node->dir);
+    if (*is_sharded)
+        return WALRUS_OK;
+    enum walrus_code code = steward_create(node, FIRST_SHARD, error);
+    if (code == WALRUS_OK)
+        code = steward_open_first(node->stewards[FIRST_SHARD], error);
+    if (code == WALRUS_OK || error->system_errno != EXDEV)
+        return code;
+    replica_files_examine(node->dir, FIRST_SHARD, &files);
+    if (files.has_log && !files.was_member)
+        return service_fail(error, WALRUS_E_NOT_EMPTY, ENOTEMPTY,
+                            "cannot join a cluster: '%s' already holds a log; use an empty directory", node->dir);
+    *is_sharded = true;
+    code = replica_files_mark(node->dir, error);
+    return code == WALRUS_OK && !files.has_log ? replica_files_delete(node->dir, FIRST_SHARD, error) : code;
+}
+
+/* A node that was down during the conversion would show only the names of the first shard. */
+static void await_conversion(struct cluster_node *node)
+{
+    uint64_t end_ms = monotonic_ms() + node->config.write_timeout_ms;
+    for (bool is_current = false; !is_current && node->has_directory && !node->is_marked && monotonic_ms() < end_ms;
+         sleep_ms(AWAIT_STEP_MS)) {
+        struct peer_visit visit;
+        struct shard *first = peer_port_borrow(node->port, FIRST_SHARD, &visit);
+        is_current = first == NULL || outbox_has_begun(first->outbox);
+        peer_port_return(node->port, &visit);
+    }
+}
+
+static enum walrus_code add_thread(struct cluster_node *node, const char *name, void *(*run)(void *),
+                                   struct walrus_error *error)
+{
+    enum walrus_code code = shard_start_thread(&node->threads[node->thread_count], name, run, node, error);
+    node->thread_count += code == WALRUS_OK;
+    return code;
+}
+
+static enum walrus_code open_replicas(struct cluster_node *node, struct walrus_error *error)
+{
+    bool is_sharded = false;
+    enum walrus_code code = open_first(node, &is_sharded, error);
+    if (code == WALRUS_OK && is_sharded)
+        code = replica_files_mark(node->dir, error);
+    if (code == WALRUS_OK && is_sharded)
+        code = conversion_resume(node, error);
+    if (code == WALRUS_OK && is_sharded)
+        code = replica_files_tidy(node->dir, error); /* under the directory's lock */
+    if (code == WALRUS_OK && is_sharded)
+        code = recover_shard(node, error);
+    if (code == WALRUS_OK)
+        code = manager_prepare(node, error);
+    if (code == WALRUS_OK)
+        code = add_thread(node, "walrus-manager", manager_run, error);
+    if (code == WALRUS_OK)
+        code = add_thread(node, "walrus-balancer", balancer_run, error);
+    if (code == WALRUS_OK)
+        await_conversion(node);
+    return code;
+}
+
+static enum walrus_code start(struct cluster_node *node, struct gateway_config gateway, struct walrus_error *error)
+{
+    const struct peer_guests guests = {serve_peer, answer_peer, answer_recovery, node_is_sharded, node};
+    gateway.service = node->router;
+    gateway.locate = node_locate;
+    gateway.is_sharded = node_is_sharded;
+    gateway.context = node;
+    gateway.lacks_key = node->config.key == NULL;
+    enum walrus_code code = gateway_start(&gateway, &node->gateway, error);
+    if (code == WALRUS_OK)
+        code = node_requests_offer(node, error);
+    if (code == WALRUS_OK)
+        code = backup_cut_offer(node, error);
+    if (code == WALRUS_OK)
+        code = recovery_offer(&node->recovery, node->router, error);
+    if (code == WALRUS_OK)
+        code = peer_port_start(&node->config, &guests, &node->port, error);
+    return code == WALRUS_OK ? open_replicas(node, error) : code;
+}
+
+enum walrus_code cluster_node_open(const struct cluster_config *config, const struct gateway_config *gateway,
+                                   struct service **service, struct cluster_node **result, struct walrus_error *error)
+{
+    struct cluster_node *node = malloc(sizeof *node);
+    if (node == NULL)
+        return service_fail_memory(error, "start the node");
+    *node = (struct cluster_node){.config = *config,
+                                  .dir = config->log.data_dir,
+                                  .conversion_mutex = PTHREAD_MUTEX_INITIALIZER,
+                                  .names.mutex = PTHREAD_MUTEX_INITIALIZER,
+                                  .mutex = PTHREAD_MUTEX_INITIALIZER,
+                                  .changed = PTHREAD_COND_INITIALIZER,
+                                  .manager_due = PTHREAD_COND_INITIALIZER};
+    node->recovery = (struct recovery_host){.config = &node->config,
+                                            .port = &node->port,
+                                            .is_sharded = &node->is_marked,
+                                            .stopping = &node->gives_up,
+                                            .describe = describe_node,
+                                            .context = node};
+    *result = node;
+    const struct router_config router = {.connect = node_connect,
+                                         .is_sharded = node_is_sharded,
+                                         .close = stop,
+                                         .closed = close_port,
+                                         .context = node,
+                                         .timeout_ms = config->write_timeout_ms};
+    enum walrus_code code = router_open(&router, &node->router, error);
+    if (code != WALRUS_OK)
+        return code;
+    code = start(node, *gateway, error);
+    if (code == WALRUS_OK)
+        *service = node->router;
+    else
+        (void)service_close(node->router, NULL);
+    return code;
+}
+
+/* ---- reports ---- */
+
+struct gateway *cluster_node_gateway(struct cluster_node *node)
+{
+    return node->gateway;
+}
+
+static struct shard *borrow_widest(struct cluster_node *node, struct peer_visit *visit)
+{
+    struct shard *first = peer_port_borrow(node->port, FIRST_SHARD, visit);
+    if (!node->is_marked)
+        return first;
+    peer_port_return(node->port, visit);
+    return peer_port_borrow(node->port, DIRECTORY_SHARD, visit);
+}
+
+uint64_t cluster_node_cluster_id(struct cluster_node *node)
+{
+    struct peer_visit visit;
+    const struct shard *shard = borrow_widest(node, &visit);
+    uint64_t id = shard != NULL ? shard->cluster_id : 0;
+    peer_port_return(node->port, &visit);
+    pthread_mutex_lock(&node->mutex);
+    id = node->layout.version != 0 ? node->layout.cluster_id : id;
+    pthread_mutex_unlock(&node->mutex);
+    return id;
+}
+
+void cluster_node_view(struct cluster_node *node, struct shard_view *view)
+{
+    struct peer_visit visit;
+    struct shard *shard = borrow_widest(node, &visit);
+    *view = (struct shard_view){0};
+    if (shard != NULL)
+        shard_view(shard, view);
+    peer_port_return(node->port, &visit);
+}
+
+void cluster_node_replicas(struct cluster_node *node,
+                           void (*visit)(uint64_t shard, const struct shard_view *view, void *context), void *context)
+{
+    for (uint64_t id = node->is_marked ? DIRECTORY_SHARD : FIRST_SHARD; id <= SHARDS_MAX; id++) {
+        struct peer_visit loan;
+        struct shard_view view;
+        struct shard *shard = peer_port_borrow(node->port, id, &loan);
+        if (shard != NULL) {
+            shard_view(shard, &view);
+            visit(id, &view, context);
+        }
+        peer_port_return(node->port, &loan);
+    }
+}
+
+void cluster_node_describe_topic(struct cluster_node *node, uint64_t topic_id, uint64_t next_sequence,
+                                 struct buffer *json)
+{
+    uint64_t shard = node_is_sharded(node) ? FIRST_SHARD + (topic_id >> SHARD_ID_BITS) : FIRST_SHARD;
+    json->failed |=
+        node_call_shard(node, (uint64_t[4]){NODE_STATE, shard, topic_id, next_sequence}, json, NULL) != WALRUS_OK;
+}

@@ -1,0 +1,314 @@
+#include "service/cluster/raft/enroll.h"
+
+#include <errno.h>
+#include <inttypes.h>
+
+#include "service/base/clock.h"
+#include "service/base/random_id.h"
+#include "service/base/say.h"
+#include "service/cluster/replica/discover.h"
+#include "service/cluster/replica/generation.h"
+#include "service/cluster/replica/health.h"
+#include "service/cluster/replica/known_hosts.h"
+#include "service/cluster/raft/raft_files.h"
+#include "service/cluster/replica/replica_files.h"
+#include "service/cluster/replica/status.h"
+#include "service/remote/router/directory_calls.h"
+
+enum walrus_code enroll_identify(struct shard *shard, struct origin *origin, struct walrus_error *error)
+{
+    const struct cluster_config *config = &shard->config;
+    struct identity *identity = &shard->identity;
+    bool is_damaged = false;
+    enum walrus_code code = node_files_read_identity(&shard->files, identity, &is_damaged, error);
+    if (code != WALRUS_OK)
+        return code;
+    if (identity->cluster_id != 0 && identity->node_id != config->node_id)
+        return service_fail(error, WALRUS_E_INVALID, EINVAL,
+                            "'%s' belongs to node %" PRIu64 ", not to node %" PRIu64
+                            "; correct --node-id or --data-dir",
+                            config->log.data_dir, identity->node_id, config->node_id);
+    if (is_damaged && identity->cluster_id != 0)
+        health_count_repair(shard, "one copy of the cluster node's 'identity' is damaged");
+    shard->has_lost_identity = identity->cluster_id == 0 && (is_damaged || node_files_were_member(&shard->files));
+    shard->has_single_log =
+        identity->cluster_id == 0 && !shard->has_lost_identity && node_files_have_log(&shard->files);
+    shard->cluster_id = identity->cluster_id;
+    shard->stored_identity = *identity;
+    code = generation_check_kept(shard, error);
+    if (code != WALRUS_OK)
+        return code;
+    shard->in_doubt = identity->in_doubt;
+    for (unsigned i = 0; i < identity->roster.count; i++)
+        known_hosts_put(identity->roster.members[i].address, identity->roster.members[i].resolved);
+    /* The clock orders the runs of a node that has lost its files. The stored epoch covers a clock error. */
+    shard->previous_epoch = identity->epoch;
+    shard->first_epoch = realtime_ns() > identity->epoch ? realtime_ns() : identity->epoch + 1;
+    identity->epoch = shard->first_epoch;
+    identity->node_id = config->node_id;
+    *origin = (struct origin){.node = config->node_id, .epoch = identity->epoch, .session = random_id()};
+    return WALRUS_OK;
+}
+
+/* ---- founding ---- */
+
+static enum walrus_code check_undamaged(struct shard *shard, struct walrus_error *error)
+{
+    struct walrus_log_info info;
+    enum walrus_code code = walrus_log_info(shard->service->log, &info, error);
+    if (code == WALRUS_OK && (info.recovered_damages > 0 || info.damaged_cursors > 0))
+        return service_fail(error, WALRUS_E_DAMAGED, EBADMSG,
+                            "cannot found a cluster on the damaged log in '%s'; run 'walrus check --repair' first",
+                            shard->config.log.data_dir);
+    return code;
+}
+
+static void stand_alone_locked(struct shard *shard)
+{
+    struct identity *identity = &shard->identity;
+    identity->cluster_id = random_id();
+    identity->joined = true;
+    identity->generation = (struct generation){0};
+    identity->promised = 0;
+    identity->roster = (struct roster){.count = 1, .members = {{.id = identity->node_id, .is_voter = true}}};
+    memcpy(identity->roster.members[0].address, shard->config.address, ADDRESS_MAX);
+    shard->in_doubt = false;
+}
+
+/* The log becomes the first image. The node then loads that like any other, so it starts exactly as its peers will. */
+static enum walrus_code found(struct shard *shard, struct walrus_error *error)
+{
+    const struct cluster_config *config = &shard->config;
+    const struct replica_rules rules = {config->log.consistency, config->log.batch_entries_max};
+    struct image *image = NULL;
+    uint64_t segment_entries = config->segment_entries != 0 ? config->segment_entries : SEGMENT_ENTRIES_DEFAULT;
+    shard->machine.fence.floor = config->order.is_placed && shard->id != 0;
+    uint64_t level = config->level != 0 ? config->level : LEVEL_NEWEST;
+    enum walrus_code code = machine_found(&shard->machine, &rules, segment_entries, level, error);
+    if (code == WALRUS_OK)
+        code = check_undamaged(shard, error);
+    if (code == WALRUS_OK)
+        code = machine_save(&shard->machine, 0, &image, error);
+    if (code == WALRUS_OK)
+        code = walrus_sync(shard->service->log, error);
+    if (code == WALRUS_OK)
+        code = node_files_write_image(&shard->files, &image->bytes, error);
+    image_release(image);
+    pthread_mutex_lock(&shard->mutex);
+    shard->identity.is_founder = true;
+    stand_alone_locked(shard);
+    pthread_mutex_unlock(&shard->mutex);
+    return code;
+}
+
+enum walrus_code enroll_refound(struct shard *shard, struct walrus_error *error)
+{
+    say(SAY_WARN, "recovering: this node leaves cluster %016" PRIx64 " and founds a new one with its data",
+        shard->cluster_id);
+    pthread_mutex_lock(&shard->mutex);
+    shard->identity.former_id = shard->cluster_id;
+    if (shard->id == DIRECTORY_SHARD)
+        shard->identity.replaced_id = shard->cluster_id;
+    stand_alone_locked(shard);
+    pthread_mutex_unlock(&shard->mutex);
+    return shard_store_identity(shard, error);
+}
+
+/* ---- joining ---- */
+
+static bool is_listed_here(const struct shard *shard, const struct roster *roster)
+{
+    const struct roster_member *self = roster_find(roster, shard->config.node_id);
+    return self != NULL && strcmp(self->address, shard->config.address) == 0;
+}
+
+static enum walrus_code refuse_log(const struct shard *shard, struct walrus_error *error)
+{
+    return service_fail(error, WALRUS_E_NOT_EMPTY, ENOTEMPTY,
+                        "cannot join a cluster: '%s' already holds a log; use an empty directory, or leave out "
+                        "--join to found a cluster on this log",
+                        shard->config.log.data_dir);
+}
+
+/* The copies of a node that was given up could form a majority among themselves, with the old members. */
+static enum walrus_code check_no_old_copies(const struct shard *shard, struct walrus_error *error)
+{
+    for (uint64_t id = FIRST_SHARD; id <= SHARDS_MAX; id++) {
+        struct replica_files files;
+        replica_files_examine(shard->config.order.node_dir, id, &files);
+        if (files.identity.joined)
+            return service_fail(error, WALRUS_E_PERMISSION, EPERM,
+                                "node %" PRIu64 " was given up by 'walrus cluster recover', and still has an old copy "
+                                "of shard %" PRIu64 "; to add it again, start it with an empty data directory",
+                                shard->config.node_id, id);
+    }
+    return WALRUS_OK;
+}
+
+/* Without its identity, the node cannot tell that its files are of this cluster, and so keeps none of them. */
+static enum walrus_code begin(struct shard *shard, struct walrus_error *error)
+{
+    struct discovery cluster;
+    struct walrus_error own;
+    const struct replica_order *order = &shard->config.order;
+    if (order->founds && !shard->has_lost_identity) {
+        enum walrus_code code = discover_none(shard, error);
+        return code == WALRUS_OK ? found(shard, error) : code;
+    }
+    if (shard->has_single_log && shard->config.must_join)
+        return refuse_log(shard, error);
+    bool may_found = !shard->config.must_join && !shard->has_lost_identity && !order->is_placed;
+    enum walrus_code code = discover_cluster(shard, may_found, &cluster, &own);
+    if (shard->has_lost_identity && !order->is_placed &&
+        (code != WALRUS_OK ? own.system_errno != EXDEV : !is_listed_here(shard, &cluster.roster)))
+        return service_fail(error, WALRUS_E_DAMAGED, EBADMSG,
+                            "the cluster node's 'identity' in '%s' is damaged or missing, and no running cluster lists "
+                            "this node; start it with --join and a member's address",
+                            shard->config.log.data_dir);
+    if (code != WALRUS_OK)
+        return service_fail(error, code, own.system_errno, "%s", own.message);
+    if (cluster.cluster_id == 0)
+        return found(shard, error);
+    if (shard->has_single_log)
+        return refuse_log(shard, error);
+    if (shard->id == DIRECTORY_SHARD && cluster.generation.number != 0 && !is_listed_here(shard, &cluster.roster) &&
+        (code = check_no_old_copies(shard, error)) != WALRUS_OK)
+        return code;
+    if (is_listed_here(shard, &cluster.roster))
+        say(SAY_WARN,
+            "this node has lost its files; it copies them from its peers, and does not vote until it has caught up");
+    pthread_mutex_lock(&shard->mutex);
+    shard->identity.cluster_id = cluster.cluster_id;
+    shard->identity.roster = cluster.roster;
+    shard->identity.generation = cluster.generation;
+    shard->identity.replaced_id = cluster.replaced_id;
+    shard->identity.keeps_nothing = true;
+    shard->in_doubt = true;
+    pthread_mutex_unlock(&shard->mutex);
+    errno = raft_files_remove_all(shard->files.raft_path);
+    return errno == 0 ? WALRUS_OK : node_files_failed("empty", "raft", error);
+}
+
+/* The only member may move by itself. Any other needs the cluster's word, or a copy of a node could take its place. */
+static enum walrus_code check_address(struct shard *shard, struct walrus_error *error)
+{
+    const struct cluster_config *config = &shard->config;
+    const struct identity *identity = &shard->identity;
+    struct addresses peers;
+    if (!identity->joined || strcmp(identity->address, config->address) == 0 ||
+        config->recover_from == shard->cluster_id)
+        return WALRUS_OK;
+    if (identity->roster.count == 1 && identity->roster.members[0].id == config->node_id) {
+        /* libraft stores the new address in an entry of term 1, which must not disqualify this log. */
+        pthread_mutex_lock(&shard->mutex);
+        shard->identity.generation.term = 0;
+        pthread_mutex_unlock(&shard->mutex);
+        return WALRUS_OK;
+    }
+    shard_peer_addresses(shard, false, &peers);
+    for (unsigned i = 0; i < peers.count; i++) {
+        struct report report;
+        struct roster roster;
+        if (status_fetch(shard, peers.items[i], 0, &report, &roster, NULL, NULL) != WALRUS_OK ||
+            !is_listed_here(shard, &roster))
+            continue;
+        pthread_mutex_lock(&shard->mutex);
+        shard->identity.roster = roster;
+        pthread_mutex_unlock(&shard->mutex);
+        return WALRUS_OK;
+    }
+    return service_fail(error, WALRUS_E_INVALID, EINVAL,
+                        "the cluster knows node %" PRIu64 " as %s, not as %s; keep that address, or first run 'walrus "
+                        "cluster move %" PRIu64 " %s' on another node",
+                        config->node_id, identity->address, config->address, config->node_id, config->address);
+}
+
+/* Fails if this peer shows that the Raft group goes on, or has a successor. --recover would then split it in two. */
+static enum walrus_code check_peer_is_stuck(struct shard *shard, const char *address, struct walrus_error *error)
+{
+    struct report report;
+    struct walrus_error own;
+    enum walrus_code code = status_fetch(shard, address, 0, &report, NULL, NULL, &own);
+    if (code != WALRUS_OK && own.system_errno == PEER_REPLACED)
+        return service_fail(error, WALRUS_E_INVALID, EINVAL,
+                            "cannot recover: %s already belongs to a recovered directory; delete this node's folder "
+                            ".shard-0 and nothing else, and start it with --join %s",
+                            address, address);
+    if (code != WALRUS_OK)
+        return WALRUS_OK;
+    if (report.is_leader)
+        return service_fail(error, WALRUS_E_INVALID, EINVAL,
+                            "cannot recover: the cluster still has a leader at %s; start this node without "
+                            "--recover, or first stop all other nodes",
+                            address);
+    if (report.refounds)
+        return service_fail(error, WALRUS_E_INVALID, EINVAL,
+                            "cannot recover: %s is starting with --recover too; give the flag to one node only",
+                            address);
+    if (report.generation.number > shard->identity.generation.number || report.promised > report.generation.number)
+        return service_fail(error, WALRUS_E_INVALID, EINVAL,
+                            "cannot recover: 'walrus cluster recover' has begun on %s; start this node without "
+                            "--recover",
+                            address);
+    return WALRUS_OK;
+}
+
+static enum walrus_code check_leaderless(struct shard *shard, struct walrus_error *error)
+{
+    struct addresses peers;
+    enum walrus_code code = WALRUS_OK;
+    shard_peer_addresses(shard, false, &peers);
+    for (unsigned i = 0; code == WALRUS_OK && i < peers.count; i++)
+        code = check_peer_is_stuck(shard, peers.items[i], error);
+    return code;
+}
+
+enum walrus_code enroll_settle(struct shard *shard, struct walrus_error *error)
+{
+    const struct cluster_config *config = &shard->config;
+    if (config->recover_from != 0 && shard->cluster_id == 0)
+        return service_fail(error, WALRUS_E_NOT_FOUND, ENOENT, "cannot recover: '%s' holds no cluster node",
+                            config->log.data_dir);
+    if (config->recover_from != 0 && config->recover_from != shard->cluster_id)
+        say(SAY_WARN, "ignoring --recover: this node belongs to cluster %016" PRIx64, shard->cluster_id);
+    enum walrus_code code = shard->cluster_id == 0 ? begin(shard, error) : check_address(shard, error);
+    if (code == WALRUS_OK && config->recover_from != 0 && config->recover_from == shard->cluster_id)
+        code = check_leaderless(shard, error);
+    if (code != WALRUS_OK)
+        return code;
+    pthread_mutex_lock(&shard->mutex);
+    memcpy(shard->identity.address, config->address, ADDRESS_MAX);
+    bool has_log = !shard->identity.keeps_nothing;
+    pthread_mutex_unlock(&shard->mutex);
+    /* In this order, a log never takes offline writes once there is an image to go back to. */
+    code = has_log ? node_files_mark_replica(&shard->files, error) : WALRUS_OK;
+    if (code == WALRUS_OK)
+        code = shard_store_identity(shard, error);
+    return code == WALRUS_OK && !has_log ? node_files_mark_replica(&shard->files, error) : code;
+}
+
+enum walrus_code enroll_join(struct shard *shard, struct walrus_error *error)
+{
+    struct addresses peers;
+    struct walrus_error own;
+    uint64_t deadline_ms = monotonic_ms() + JOIN_PATIENCE_MS;
+    for (unsigned i = 0; !shard->identity.joined; i++) {
+        shard_peer_addresses(shard, false, &peers);
+        if (peers.count == 0)
+            return service_fail(error, WALRUS_E_INVALID, EINVAL,
+                                "this node has not finished joining; use --join again");
+        const char *peer = peers.items[i % peers.count];
+        enum walrus_code code = peer_call_leader(shard, peer, &(struct peer_call){.operation = CALL_JOIN}, &own);
+        if (code == WALRUS_OK) {
+            pthread_mutex_lock(&shard->mutex);
+            shard->identity.joined = true;
+            pthread_mutex_unlock(&shard->mutex);
+            return shard_store_identity(shard, error);
+        }
+        if (!peer_may_recover(code) || monotonic_ms() >= deadline_ms || shard_is_cancelled(shard))
+            return service_fail(error, code, own.system_errno, "cannot join through %s: %s", peer, own.message);
+        shard_complain(shard, "cannot join through %s yet: %s", peer, own.message);
+        sleep_ms(JOIN_RETRY_MS);
+    }
+    return WALRUS_OK;
+}

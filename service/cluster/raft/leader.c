@@ -1,0 +1,366 @@
+#include "service/cluster/raft/leader.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+
+#include "service/cluster/replica/clocks.h"
+#include "service/cluster/replica/health.h"
+#include "service/cluster/raft/raft_hooks.h"
+#include "service/base/clock.h"
+#include "service/base/say.h"
+
+/* Busy topics must not cause a storm of elections. */
+#define ROTATION_INTERVAL_MS 300
+#define PROMOTION_LAG_ENTRIES 64
+#define CATCH_UP_ELECTIONS 10 /* timeouts for which a rotation waits for a member */
+
+uint64_t leader_of_term(struct raft_node *node)
+{
+    const char *address = NULL;
+    raft_id leader = 0;
+    /* While it hands over, libraft names no leader, though this node still is one. */
+    if (raft_state(&node->raft) == RAFT_LEADER)
+        return node->raft.id;
+    /* Guard: libraft still names the leader of an earlier term. */
+    if (node->led_term == raft_current_term(&node->raft))
+        raft_leader(&node->raft, &leader, &address);
+    return leader;
+}
+
+uint64_t leader_silence_ms(const struct raft_node *node, uint64_t id)
+{
+    for (unsigned i = 0; i < MEMBERS_MAX; i++) {
+        if (node->silences[i].id == id)
+            return node->silences[i].ms;
+    }
+    return 0;
+}
+
+static uint64_t match_index(struct raft_node *node, uint64_t id)
+{
+    raft_index index = 0;
+    return raft_match_index(&node->raft, id, &index) == 0 ? index : 0;
+}
+
+static bool keeps_up(struct raft_node *node, uint64_t id)
+{
+    uint64_t match = match_index(node, id);
+    return match > 0 && match + PROMOTION_LAG_ENTRIES >= raft_last_index(&node->raft) &&
+           leader_silence_ms(node, id) < node->raft.election_timeout / 2;
+}
+
+static struct report report_of(struct raft_node *node, uint64_t id)
+{
+    pthread_mutex_lock(&node->shard->mutex);
+    struct report report = *shard_report_locked(node->shard, id);
+    pthread_mutex_unlock(&node->shard->mutex);
+    return report;
+}
+
+/* ---- proposing ---- */
+
+/* The outcome does not matter here: the sender repeats a chunk until it has seen it applied. */
+static void on_proposed(struct raft_apply *request, int status, void *result)
+{
+    (void)status, (void)result;
+    free(request);
+}
+
+static void propose(struct raft_node *node, const struct buffer *chunk)
+{
+    uint64_t stamp_ns = clocks_next_stamp(node->shard);
+    if (stamp_ns == 0)
+        return; /* the node was suspended just now; the sender repeats the chunk */
+    struct raft_apply *request = malloc(sizeof *request);
+    struct raft_buffer buffer = {.base = raft_malloc(chunk->length), .len = chunk->length};
+    int status = RAFT_NOMEM;
+    if (request != NULL && buffer.base != NULL) {
+        memcpy(buffer.base, chunk->bytes, chunk->length);
+        chunk_stamp(buffer.base, node->raft.id, stamp_ns);
+        status = raft_apply(&node->raft, request, &buffer, 1, on_proposed);
+    }
+    if (status == 0)
+        return;
+    if (request == NULL || status == RAFT_NOTLEADER || status == RAFT_NOSPACE)
+        raft_free(buffer.base);
+    if (status == RAFT_NOSPACE)
+        shard_complain(node->shard, "cannot commit changes: a majority of the nodes has no disk space");
+    free(request);
+}
+
+static void propose_all(struct raft_node *node, uint64_t now_ms)
+{
+    struct leadership *leadership = &node->leadership;
+    if (clocks_next_stamp(node->shard) == 0 || raft_hooks_congested(node))
+        return;
+    while (shard_next_chunk(node->shard, &leadership->chunk))
+        propose(node, &leadership->chunk);
+    while (outbox_next(node->shard->outbox, leadership->term, now_ms, &leadership->chunk))
+        propose(node, &leadership->chunk);
+}
+
+static void on_barrier(struct raft_barrier *request, int status)
+{
+    struct raft_node *node = request->data;
+    node->leadership.settled |= status == 0;
+    free(request);
+}
+
+static void submit_barrier(struct raft_node *node)
+{
+    struct raft_barrier *request = malloc(sizeof *request);
+    if (request == NULL)
+        return;
+    request->data = node;
+    if (raft_barrier(&node->raft, request, on_barrier) != 0)
+        free(request);
+}
+
+/*
+ * Followers learn of a commit with the next entry or heartbeat. An empty entry tells them at once. It is needed unless
+ * an entry was proposed after the commit, or one that is still on its way will need its own.
+ */
+static void announce_commit(struct raft_node *node, uint64_t index_before, uint64_t now_ms)
+{
+    struct leadership *leadership = &node->leadership;
+    bool urgent = leadership->announce_at_ms == 1;
+    if (raft_last_index(&node->raft) > index_before || node->raft.configuration.n == 1)
+        leadership->announce_at_ms = 0;
+    if (leadership->announce_at_ms == 0 || now_ms < leadership->announce_at_ms)
+        return;
+    leadership->announce_at_ms = 0;
+    if (urgent || raft_last_index(&node->raft) == raft_commit_index(&node->raft) ||
+        raft_last_index(&node->raft) <= leadership->announce_index + 1)
+        submit_barrier(node);
+}
+
+/* ---- members ---- */
+
+static void on_changed(struct raft_change *request, int status)
+{
+    struct raft_node *node = request->data;
+    node->leadership.changing = false;
+    if (status != 0)
+        say(SAY_DEBUG, "a change of the members failed: %s", raft_strerror(status));
+}
+
+static const struct raft_server *find_server(const struct raft_node *node, uint64_t id)
+{
+    for (unsigned i = 0; i < node->raft.configuration.n; i++) {
+        if (node->raft.configuration.servers[i].id == id)
+            return &node->raft.configuration.servers[i];
+    }
+    return NULL;
+}
+
+static unsigned count_other_voters(const struct raft_node *node, uint64_t id)
+{
+    unsigned count = 0;
+    for (unsigned i = 0; i < node->raft.configuration.n; i++)
+        count += node->raft.configuration.servers[i].id != id && node->raft.configuration.servers[i].role == RAFT_VOTER;
+    return count;
+}
+
+/* A new member first receives the log as a standby, and votes once it keeps up. Returns libraft's status, or -1. */
+static int promote_one(struct raft_node *node)
+{
+    struct raft_change *change = &node->leadership.change;
+    for (unsigned i = 0; i < node->raft.configuration.n; i++) {
+        const struct raft_server *server = &node->raft.configuration.servers[i];
+        if (server->role == RAFT_SPARE)
+            return raft_assign(&node->raft, change, server->id, RAFT_STANDBY, on_changed);
+        if (server->role == RAFT_STANDBY && keeps_up(node, server->id) && report_of(node, server->id).answers &&
+            !report_of(node, server->id).in_doubt)
+            return raft_assign(&node->raft, change, server->id, RAFT_VOTER, on_changed);
+    }
+    return -1;
+}
+
+/*
+ * libraft has no call for a new address, but a change of role sends its whole configuration. The node votes again once
+ * it answers at that address.
+ */
+static int move_member(struct raft_node *node, uint64_t id, const char *address)
+{
+    struct raft_server *server = (struct raft_server *)find_server(node, id);
+    char *before = server->address;
+    server->address = raft_malloc(strlen(address) + 1);
+    int status = server->address != NULL ? 0 : RAFT_NOMEM;
+    if (status == 0) {
+        memcpy(server->address, address, strlen(address) + 1);
+        status = raft_assign(&node->raft, &node->leadership.change, id,
+                             server->role == RAFT_STANDBY ? RAFT_SPARE : RAFT_STANDBY, on_changed);
+    }
+    if (status != 0) {
+        raft_free(server->address);
+        server->address = before;
+    } else {
+        raft_free(before);
+    }
+    return status;
+}
+
+/* If libraft lacks space for a promotion after its catch-up, it keeps the request for ever and never calls back. */
+static void forget_lost_change(struct raft_node *node)
+{
+    struct raft *raft = &node->raft;
+    if (raft->legacy.change != NULL && raft->leader_state.promotee_id == 0 &&
+        raft->configuration_uncommitted_index == 0) {
+        raft->legacy.change = NULL;
+        node->leadership.changing = false;
+    }
+}
+
+/* Raft allows one change at a time, and only after the leader has committed an entry of its own term. */
+static void change_members(struct raft_node *node)
+{
+    struct leadership *leadership = &node->leadership;
+    struct shard *shard = node->shard;
+    forget_lost_change(node);
+    if (leadership->changing || !leadership->settled || node->raft.configuration_uncommitted_index != 0)
+        return;
+    pthread_mutex_lock(&shard->mutex);
+    struct wishes wishes = shard->wishes;
+    shard->wishes.remove_id = 0;
+    shard->wishes.add_id = 0;
+    pthread_mutex_unlock(&shard->mutex);
+    leadership->change.data = node;
+    const struct raft_server *added = find_server(node, wishes.add_id);
+    int status;
+    if (wishes.remove_id != node->raft.id && find_server(node, wishes.remove_id) != NULL &&
+        count_other_voters(node, wishes.remove_id) >= wishes.remove_keeps)
+        status = raft_remove(&node->raft, &leadership->change, wishes.remove_id, on_changed);
+    else if (added != NULL && added->id != node->raft.id && strcmp(added->address, wishes.add_address) != 0 &&
+             wishes.moves)
+        status = move_member(node, wishes.add_id, wishes.add_address);
+    else if (wishes.add_id != 0 && added == NULL && !wishes.moves && node->raft.configuration.n < MEMBERS_MAX)
+        status = raft_add(&node->raft, &leadership->change, wishes.add_id, wishes.add_address, on_changed);
+    else
+        status = promote_one(node);
+    leadership->changing = status == 0;
+}
+
+/* ---- handing over ---- */
+
+/* The live and fit voter with the next higher id, or else the lowest. 0 if there is none. */
+static uint64_t next_voter(struct raft_node *node)
+{
+    uint64_t best = 0;
+    for (unsigned i = 0; i < node->raft.configuration.n; i++) {
+        const struct raft_server *server = &node->raft.configuration.servers[i];
+        const struct report report = report_of(node, server->id);
+        if (server->id == node->raft.id || server->role != RAFT_VOTER || !keeps_up(node, server->id) ||
+            server->id == node->leadership.forgetful || report.is_unfit || report.in_doubt)
+            continue;
+        if (best == 0 || server->id - node->raft.id < best - node->raft.id) /* unsigned: lower ids come last */
+            best = server->id;
+    }
+    return best;
+}
+
+/* A member that copies a snapshot can use it only in the term of the offer, so a quick rotation would starve it. */
+static bool awaits_member(struct raft_node *node, uint64_t now_ms)
+{
+    if (now_ms >= node->leadership.since_ms + CATCH_UP_ELECTIONS * (uint64_t)node->raft.election_timeout)
+        return false;
+    for (unsigned i = 0; i < node->raft.configuration.n; i++) {
+        uint64_t id = node->raft.configuration.servers[i].id;
+        if (id != node->raft.id && match_index(node, id) == 0 && report_of(node, id).answers)
+            return true;
+    }
+    return false;
+}
+
+static void choose_successor(struct raft_node *node, uint64_t now_ms)
+{
+    struct leadership *leadership = &node->leadership;
+    struct shard *shard = node->shard;
+    if (leadership->changing || !leadership->settled)
+        return;
+    bool should_go = leadership->forgetful != 0 || health_is_unfit(shard);
+    bool may_rotate = !awaits_member(node, now_ms);
+    pthread_mutex_lock(&shard->mutex);
+    uint64_t wanted = shard->wishes.transfer_id;
+    if (wanted == 0 && ((shard->wishes.rotate && may_rotate) || should_go) &&
+        now_ms >= leadership->since_ms + ROTATION_INTERVAL_MS)
+        wanted = ANY_VOTER;
+    if (wanted != 0) {
+        shard->wishes.transfer_id = 0;
+        shard->wishes.rotate = false;
+    }
+    pthread_mutex_unlock(&shard->mutex);
+    leadership->successor = wanted == ANY_VOTER ? next_voter(node) : wanted;
+    leadership->drain_until_ms = now_ms + node->raft.election_timeout / 2;
+}
+
+static void on_transferred(struct raft_transfer *request)
+{
+    struct raft_node *node = request->data;
+    node->leadership.transferring = false;
+    node->leadership.since_ms = monotonic_ms();
+}
+
+/* A transfer with writes in flight mostly fails, so they are held until the successor has every entry. */
+static void hand_over(struct raft_node *node, uint64_t now_ms)
+{
+    struct leadership *leadership = &node->leadership;
+    uint64_t last = raft_last_index(&node->raft);
+    bool drained = match_index(node, leadership->successor) == last && raft_commit_index(&node->raft) == last;
+    if (drained) {
+        say(SAY_DEBUG, "handing the leadership to node %" PRIu64, leadership->successor);
+        leadership->transfer.data = node;
+        leadership->transferring =
+            raft_transfer(&node->raft, &leadership->transfer, leadership->successor, on_transferred) == 0;
+    }
+    if (drained || now_ms >= leadership->drain_until_ms) {
+        leadership->successor = 0;
+        leadership->since_ms = now_ms;
+    }
+}
+
+/* ---- each turn ---- */
+
+static void begin_term(struct raft_node *node, uint64_t term, uint64_t now_ms)
+{
+    struct leadership *leadership = &node->leadership;
+    leadership->term = term;
+    leadership->since_ms = now_ms;
+    leadership->settled = false;
+    leadership->successor = 0;
+    leadership->forgetful = 0;
+    leadership->settle_at_ms = 0;
+    pthread_mutex_lock(&node->shard->mutex);
+    node->shard->wishes = (struct wishes){0};
+    pthread_mutex_unlock(&node->shard->mutex);
+}
+
+uint64_t leader_work(struct raft_node *node, uint64_t now_ms)
+{
+    struct leadership *leadership = &node->leadership;
+    uint64_t term = raft_state(&node->raft) == RAFT_LEADER ? raft_current_term(&node->raft) : 0;
+    if (term != leadership->term)
+        begin_term(node, term, now_ms);
+    if (term == 0) {
+        while (shard_next_chunk(node->shard, &leadership->chunk)) {
+        }
+        return UINT64_MAX;
+    }
+    if (leadership->successor == 0 && !leadership->transferring)
+        choose_successor(node, now_ms);
+    if (leadership->successor != 0)
+        hand_over(node, now_ms);
+    if (leadership->successor != 0 || leadership->transferring)
+        return UINT64_MAX;
+    uint64_t index_before = raft_last_index(&node->raft);
+    /* After a recovery the image can be ahead of the Raft log, and the state machine would skip those indexes. */
+    for (uint64_t index = index_before; index < node->shard->stored_index; index++)
+        submit_barrier(node);
+    if (!leadership->settled && now_ms >= leadership->settle_at_ms) {
+        leadership->settle_at_ms = now_ms + node->raft.election_timeout;
+        submit_barrier(node);
+    }
+    propose_all(node, now_ms);
+    change_members(node);
+    announce_commit(node, index_before, now_ms);
+    return leadership->announce_at_ms != 0 ? leadership->announce_at_ms - now_ms : UINT64_MAX;
+}

@@ -1,0 +1,457 @@
+#include "service/cluster/raft/raft_hooks.h"
+
+#include <errno.h>
+#include <stdio.h>
+
+#include "service/cluster/replica/clocks.h"
+#include "service/cluster/replica/health.h"
+#include "service/cluster/raft/raft_check.h"
+#include "service/cluster/raft/raft_files.h"
+#include "service/cluster/raft/raft_receive.h"
+#include "service/cluster/raft/takeover.h"
+#include "service/cluster/raft/votes.h"
+#include "service/base/clock.h"
+
+#define TRAILING_SPARE 16U
+/* The space of freed entries returns with the next snapshot, so a quiet node takes one, too. */
+#define SNAPSHOT_INTERVAL_MS 10000
+#define FULL_SNAPSHOT_INTERVAL_MS 300
+
+static struct raft_node *node_of(const struct raft_io *io)
+{
+    return ((struct raft *)io->data)->data;
+}
+
+/* Guard: libraft goes on after a failed write, although its memory is then ahead of its files. Returns `status`. */
+static int stop_on_error(struct raft_node *node, int status)
+{
+    struct walrus_error error;
+    if (status != 0 && !node->shard->stopping) {
+        (void)service_fail(&error, WALRUS_E_IO, EIO, "cannot write the Raft log: %s", raft_strerror(status));
+        shard_fail(node->shard, &error);
+    }
+    return status;
+}
+
+/* ---- the state machine ---- */
+
+static int on_apply(struct raft_fsm *fsm, const struct raft_buffer *buffer, void **result)
+{
+    struct raft_node *node = fsm->data;
+    struct leadership *leadership = &node->leadership;
+    struct chunk chunk = {0};
+    uint64_t index = raft_last_applied(&node->raft) + 1;
+    *result = NULL;
+    votes_testify(node);
+    applier_apply(node->shard->applier, index, buffer->base, buffer->len);
+    node->entry_bytes[node->log_entries++ % RAFT_ENTRIES_MAX] = (uint32_t)buffer->len;
+    node->log_bytes += buffer->len;
+    (void)chunk_decode(buffer->base, buffer->len, &chunk);
+    node->applied_leader = chunk.leader;
+    node->applied_term = raft_current_term(&node->raft);
+    /* A follower that sent the chunk is waiting. Otherwise the next write will probably carry the news. */
+    bool urgent = chunk.origin.node != node->shard->config.node_id;
+    if (urgent || leadership->announce_at_ms != 1) {
+        leadership->announce_at_ms = urgent ? 1 : monotonic_ms() + 2;
+        leadership->announce_index = index;
+    }
+    return 0;
+}
+
+/* So many of the last entries fit into the budget for slow peers. */
+static unsigned trailing_entries(const struct raft_node *node)
+{
+    uint64_t bytes = 0;
+    unsigned count = 0;
+    while (count < node->log_entries && count < RAFT_ENTRIES_MAX && bytes < node->shard->config.raft_log_bytes)
+        bytes += node->entry_bytes[(node->log_entries - ++count) % RAFT_ENTRIES_MAX];
+    /* libraft also counts the barrier that may follow each entry. */
+    return (bytes < node->shard->config.raft_log_bytes ? 2 * count : count) + TRAILING_SPARE;
+}
+
+static int on_snapshot(struct raft_fsm *fsm, struct raft_buffer *buffers[], unsigned *count)
+{
+    struct raft_node *node = fsm->data;
+    struct raft_buffer *ticket = raft_malloc(sizeof *ticket + TICKET_BYTES);
+    if (ticket == NULL)
+        return RAFT_NOMEM;
+    *ticket = (struct raft_buffer){.base = ticket + 1, .len = TICKET_BYTES};
+    *buffers = ticket;
+    *count = 1;
+    node->own_snapshot.taking = true;
+    node->own_snapshot.bytes_before = node->log_bytes;
+    raft_set_snapshot_threshold(&node->raft, RAFT_ENTRIES_MAX);
+    raft_set_snapshot_trailing(&node->raft, trailing_entries(node));
+    return 0;
+}
+
+static int on_snapshot_finalize(struct raft_fsm *fsm, struct raft_buffer *buffers[], unsigned *count)
+{
+    struct raft_node *node = fsm->data;
+    raft_free(*buffers);
+    *buffers = NULL;
+    *count = 0;
+    raft_configuration_close(&node->own_snapshot.snapshot.configuration);
+    raft_configuration_init(&node->own_snapshot.snapshot.configuration);
+    node->own_snapshot.taking = false;
+    node->snapshot_log_bytes = node->own_snapshot.bytes_before;
+    node->snapshot_ms = monotonic_ms();
+    return 0;
+}
+
+static int on_restore(struct raft_fsm *fsm, struct raft_buffer *ticket)
+{
+    struct raft_node *node = fsm->data;
+    uint64_t index = ticket->len == TICKET_BYTES ? wire_load64(ticket->base) : UINT64_MAX;
+    if (index == UINT64_MAX)
+        return RAFT_CORRUPT;
+    if (index > node->shard->stored_index && index > node->shard->machine.applied_index)
+        health_lose_state(node->shard, index,
+                          node->shard->is_loaded ? "its image is older than its Raft snapshot" : NULL);
+    node->snapshot_index = index;
+    node->snapshot_log_bytes = node->log_bytes;
+    raft_free(ticket->base);
+    return 0;
+}
+
+/* With no trailing entries it is the leader's ticket, whose image is stored already. */
+static int put_snapshot(struct raft_io *io, unsigned trailing, struct raft_io_snapshot_put *request,
+                        const struct raft_snapshot *snapshot, raft_io_snapshot_put_cb stored)
+{
+    struct raft_node *node = node_of(io);
+    struct own_snapshot *own = &node->own_snapshot;
+    votes_before_snapshot(node, snapshot->index, trailing == 0);
+    if (trailing == 0) {
+        node->last_term = snapshot->term;
+        node->append_index = snapshot->index + 1;
+        node->shard->last_change_index = snapshot->index;
+        (void)stop_on_error(node, raft_members_restore(&node->members, snapshot));
+        return node->unguarded.snapshot_put(io, trailing, request, snapshot, stored);
+    }
+    /* Guard: the members that libraft has chosen can be those of an earlier or a later index. */
+    own->snapshot = *snapshot;
+    raft_configuration_init(&own->snapshot.configuration);
+    int status = raft_members_at(&node->members, snapshot->index, &own->snapshot.configuration,
+                                 &own->snapshot.configuration_index);
+    if (status != 0)
+        return status;
+    wire_store64(snapshot->bufs[0].base, snapshot->index);
+    wire_store64((uint8_t *)snapshot->bufs[0].base + 8, snapshot->term);
+    own->request = request;
+    own->stored = stored;
+    own->trailing = trailing;
+    applier_save(node->shard->applier, snapshot->index);
+    return 0;
+}
+
+static void pass_own_snapshot(struct raft_node *node)
+{
+    struct own_snapshot *own = &node->own_snapshot;
+    if (own->request == NULL || node->shard->stored_index < own->snapshot.index)
+        return;
+    node->snapshot_index = own->snapshot.index;
+    if (node->unguarded.snapshot_put(&node->io, own->trailing, own->request, &own->snapshot, own->stored) == 0)
+        own->request = NULL;
+}
+
+/* A snapshot contains the beginning of a large command, so the budget grows with that. */
+static uint64_t log_budget(const struct raft_node *node)
+{
+    return node->shard->config.raft_log_bytes + node->shard->machine.partial_bytes;
+}
+
+bool raft_hooks_congested(struct raft_node *node)
+{
+    return applier_backlog_bytes(node->shard->applier) > node->shard->config.raft_log_bytes ||
+           node->log_bytes - node->snapshot_log_bytes > 2 * log_budget(node) + 4 * CHUNK_BYTES_MAX;
+}
+
+/* ---- messages ---- */
+
+static void on_receive(struct raft_io *io, struct raft_message *message)
+{
+    struct raft_node *node = node_of(io);
+    for (unsigned i = 0; i < MEMBERS_MAX; i++) {
+        if (node->silences[i].id == message->server_id)
+            node->silences[i].ms = 0;
+    }
+    if (!node->shard->failed && votes_admit(node, message))
+        raft_receive(node, message, raft_hooks_congested(node));
+    else
+        raft_receive_drop(message);
+}
+
+static void on_tick(struct raft_io *io)
+{
+    struct raft_node *node = node_of(io);
+    votes_before_tick(node);
+    node->tick(io);
+}
+
+static int start_io(struct raft_io *io, unsigned tick_ms, raft_io_tick_cb tick, raft_io_recv_cb receive)
+{
+    struct raft_node *node = node_of(io);
+    node->receive = receive;
+    node->tick = tick;
+    int status = raft_members_correct(&node->members, &node->raft);
+    if (status != 0)
+        return status;
+    return node->unguarded.start(io, tick_ms, on_tick, on_receive);
+}
+
+static int send_message(struct raft_io *io, struct raft_io_send *request, const struct raft_message *message,
+                        raft_io_send_cb sent)
+{
+    struct raft_node *node = node_of(io);
+    votes_testify(node);
+    if (node->answers_old_term && message->type == RAFT_APPEND_ENTRIES_RESULT) {
+        /* Guard: libraft has not set the index, and the receiver may lead again by now. So tell it only the term. */
+        struct raft_append_entries_result *result = &((struct raft_message *)message)->append_entries_result;
+        result->rejected = 0;
+        result->last_log_index = 0;
+    }
+    if (message->server_id == TAKEOVER_SENDER) {
+        sent(request, 0);
+        return 0;
+    }
+    return node->unguarded.send(io, request, message, sent);
+}
+
+/* ---- the files ---- */
+
+static int set_term(struct raft_io *io, raft_term term)
+{
+    struct raft_node *node = node_of(io);
+    node->shard->term = term;
+    return stop_on_error(node, node->unguarded.set_term(io, term));
+}
+
+static int set_vote(struct raft_io *io, raft_id vote)
+{
+    struct raft_node *node = node_of(io);
+    return stop_on_error(node, node->unguarded.set_vote(io, vote));
+}
+
+static void note_entries(struct raft_node *node, const struct raft_entry entries[], size_t count)
+{
+    for (size_t i = 0; i < count; i++, node->append_index++) {
+        struct chunk chunk;
+        node->last_term = entries[i].term;
+        if (entries[i].type != RAFT_COMMAND)
+            continue;
+        node->shard->last_change_index = node->append_index;
+        if (node->append_index > node->shard->stored_index &&
+            chunk_decode(entries[i].buf.base, entries[i].buf.len, &chunk))
+            clocks_note_stamp(node->shard, chunk.time_ns);
+    }
+}
+
+/*
+ * Guard: a crash during a truncation fails every later load. The index is stored first, so that the next start can tell
+ * such a gap from a file that was lost. libraft calls this before every append, mostly with nothing to remove.
+ */
+static int truncate_log(struct raft_io *io, raft_index index)
+{
+    struct raft_node *node = node_of(io);
+    /* On a full disk the truncation must go on: it can only be left unguarded. */
+    if (index < node->append_index) {
+        votes_before_truncation(node, index);
+        (void)node_files_write_truncation(&node->shard->files, index, NULL);
+    }
+    if (node->shard->last_change_index >= index)
+        node->shard->last_change_index = index - 1;
+    node->append_index = index;
+    raft_members_truncate(&node->members, index);
+    return stop_on_error(node, node->unguarded.truncate(io, index));
+}
+
+static int append_entries(struct raft_io *io, struct raft_io_append *request, const struct raft_entry entries[],
+                          unsigned count, raft_io_append_cb appended)
+{
+    struct raft_node *node = node_of(io);
+    int status = raft_members_append(&node->members, node->append_index, entries, count);
+    if (status == 0)
+        status = raft_members_correct(&node->members, &node->raft);
+    votes_before_append(node, entries, count);
+    note_entries(node, entries, count);
+    if (status == 0)
+        status = node->unguarded.append(io, request, entries, count, appended);
+    return stop_on_error(node, status);
+}
+
+static void free_loaded(struct raft_snapshot *snapshot, struct raft_entry entries[], size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        if (i + 1 == count || entries[i].batch != entries[i + 1].batch)
+            raft_free(entries[i].batch);
+    }
+    if (entries != NULL)
+        raft_free(entries);
+    if (snapshot == NULL)
+        return;
+    raft_configuration_close(&snapshot->configuration);
+    raft_free(snapshot->bufs[0].base);
+    raft_free(snapshot->bufs);
+    raft_free(snapshot);
+}
+
+/* Whether the entries are those that the snapshot should have replaced: they end before it, or contradict it. */
+static bool is_replaced(const struct raft_snapshot *snapshot, raft_index start_index, const struct raft_entry entries[],
+                        size_t count)
+{
+    if (snapshot == NULL || (count > 0 && snapshot->index < start_index))
+        return false;
+    return start_index + count <= snapshot->index || count == 0 ||
+           entries[snapshot->index - start_index].term != snapshot->term;
+}
+
+/* Guard: libraft ignores an invalid change of members at its start, and runs with a part of its log. */
+static int load_members(struct raft_node *node, const struct raft_snapshot *snapshot, raft_index start_index,
+                        const struct raft_entry entries[], size_t count)
+{
+    int status = snapshot != NULL ? raft_members_restore(&node->members, snapshot) : 0;
+    if (status == 0)
+        status = raft_members_append(&node->members, start_index, entries, count);
+    if (status != RAFT_MALFORMED)
+        return status;
+    (void)snprintf(node->io.errmsg, sizeof node->io.errmsg, "a change of members is invalid");
+    return RAFT_CORRUPT;
+}
+
+/*
+ * Guard: the only voter elects itself without a new term. A standby may have entries of that term which the voter has
+ * lost in a crash, and would take the voter's next entries for the same.
+ */
+static int leave_own_term(struct raft_node *node, raft_term *term, raft_id *vote)
+{
+    struct raft_configuration members;
+    raft_index index = 0;
+    int status = raft_members_at(&node->members, UINT64_MAX, &members, &index);
+    if (status != 0)
+        return status == RAFT_NOTFOUND ? 0 : status;
+    bool leads_standbys = members.n > 1;
+    for (unsigned i = 0; i < members.n; i++)
+        leads_standbys &= (members.servers[i].role == RAFT_VOTER) == (members.servers[i].id == node->raft.id);
+    raft_configuration_close(&members);
+    if (!leads_standbys)
+        return 0;
+    *vote = 0;
+    return node->unguarded.set_term(&node->io, ++*term);
+}
+
+/*
+ * Guard: a crash between storing an installed snapshot and deleting the old log can fail the next load. The load after
+ * it works but leaves the old segments. A later crash would then number the entries wrongly, and a log that reaches
+ * beyond the snapshot would be taken for its continuation.
+ */
+static int load(struct raft_io *io, raft_term *term, raft_id *vote, struct raft_snapshot **snapshot,
+                raft_index *start_index, struct raft_entry *entries[], size_t *count)
+{
+    struct raft_node *node = node_of(io);
+    int status = node->unguarded.load(io, term, vote, snapshot, start_index, entries, count);
+    if (status == RAFT_CORRUPT && strstr(io->errmsg, "behind last snapshot") != NULL)
+        status = node->unguarded.load(io, term, vote, snapshot, start_index, entries, count);
+    if (status == 0 && is_replaced(*snapshot, *start_index, *entries, *count)) {
+        free_loaded(*snapshot, *entries, *count);
+        if (raft_files_remove_from(node->shard->files.raft_path, 0) != 0)
+            return RAFT_IOERR;
+        status = node->unguarded.load(io, term, vote, snapshot, start_index, entries, count);
+    }
+    if (status != 0)
+        return status;
+    status = load_members(node, *snapshot, *start_index, *entries, *count);
+    if (status == 0)
+        status = leave_own_term(node, term, vote);
+    if (status != 0) {
+        free_loaded(*snapshot, *entries, *count);
+        return status;
+    }
+    node->shard->term = *term;
+    node->last_term = *snapshot != NULL ? (*snapshot)->term : 0;
+    node->append_index = *start_index;
+    node->shard->last_change_index = *start_index - 1;
+    note_entries(node, *entries, *count);
+    node->shard->start_index = node->append_index - 1;
+    return 0;
+}
+
+void raft_hooks_install(struct raft_node *node)
+{
+    node->unguarded = node->io;
+    node->io.start = start_io;
+    node->io.send = send_message;
+    node->io.set_term = set_term;
+    node->io.set_vote = set_vote;
+    node->io.load = load;
+    node->io.truncate = truncate_log;
+    node->io.append = append_entries;
+    node->io.snapshot_put = put_snapshot;
+    node->fsm = (struct raft_fsm){.version = 2,
+                                  .data = node,
+                                  .apply = on_apply,
+                                  .snapshot = on_snapshot,
+                                  .restore = on_restore,
+                                  .snapshot_finalize = on_snapshot_finalize};
+    node->snapshot_ms = monotonic_ms();
+}
+
+static void renew_vote_and_witness(struct raft_node *node)
+{
+    struct shard *shard = node->shard;
+    struct testimony said;
+    raft_id vote = raft_voted_for(&node->raft);
+    /* libraft writes its two files in turn. */
+    if (!raft_check_vote(shard->files.raft_path, &node->witness.said) && node->io.set_vote(&node->io, vote) == 0 &&
+        node->io.set_vote(&node->io, vote) == 0)
+        health_count_repair(shard, "the stored term or vote is damaged");
+    if (witness_read(&shard->files, &said) != WITNESS_SOUND &&
+        witness_create(&node->witness, &shard->files, NULL) == WALRUS_OK)
+        health_count_repair(shard, "the cluster node's 'witness' is damaged");
+}
+
+/* Returns true if the scrub is waiting for a snapshot. */
+static bool serve_scrub(struct raft_node *node)
+{
+    struct scrub *scrub = &node->shard->scrub;
+    uint64_t until = scrub->drops_raft_until;
+    if (scrub->renews_raft_files != 0 && node->renewal_index == 0)
+        node->renewal_index = raft_commit_index(&node->raft);
+    if (scrub->renews_raft_files != 0 && node->snapshot_index >= node->renewal_index) {
+        renew_vote_and_witness(node);
+        node->renewal_index = 0;
+        scrub->renews_raft_files = 0;
+    }
+    if (until != 0 && node->snapshot_index >= until &&
+        raft_files_remove_until(node->shard->files.raft_path, until) == 0)
+        scrub->drops_raft_until = 0;
+    return scrub->renews_raft_files != 0 || scrub->drops_raft_until != 0;
+}
+
+void raft_hooks_work(struct raft_node *node, uint64_t now_ms)
+{
+    uint64_t unsaved_bytes = node->log_bytes - node->snapshot_log_bytes;
+    bool is_short = node->shard->space.own_room_bytes < node->shard->space.reserve_bytes;
+    pass_own_snapshot(node);
+    raft_receive_work(node);
+    if (node->own_snapshot.taking || node->raft.snapshot.installing)
+        return;
+    if (serve_scrub(node) || (unsaved_bytes > 0 && (unsaved_bytes >= log_budget(node) ||
+                                                    now_ms >= node->snapshot_ms + (is_short ? FULL_SNAPSHOT_INTERVAL_MS
+                                                                                            : SNAPSHOT_INTERVAL_MS))))
+        raft_set_snapshot_threshold(&node->raft, 1);
+}
+
+void raft_hooks_cancel(struct raft_node *node)
+{
+    struct raft_io_snapshot_put *request = node->own_snapshot.request;
+    node->own_snapshot.request = NULL;
+    if (request != NULL)
+        node->own_snapshot.stored(request, RAFT_CANCELED);
+}
+
+void raft_hooks_finish(struct raft_node *node)
+{
+    if (node->catch_up.running)
+        raft_receive_drop(&node->catch_up.message);
+    raft_members_free(&node->members);
+}

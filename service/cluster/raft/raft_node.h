@@ -1,0 +1,103 @@
+/* raft_node.h - what the loop's thread works with. No other thread touches it while the loop runs. */
+#ifndef WALRUS_RAFT_RAFT_NODE_H
+#define WALRUS_RAFT_RAFT_NODE_H
+
+#include "service/cluster/replica/applier.h"
+#include "service/cluster/raft/raft_members.h"
+#include "service/cluster/raft/raft_transport.h"
+#include "service/cluster/replica/witness.h"
+
+/* A snapshot is taken after so many entries at the latest, and no more are kept behind one. */
+#define RAFT_ENTRIES_MAX 65536U
+/* The content of a Raft snapshot: its index and its term. */
+#define TICKET_BYTES 16
+
+struct peer_silence {
+    uint64_t id;
+    uint64_t ms; /* counted only while this node leads */
+};
+
+/* The snapshot of this node that libraft is waiting for. */
+struct own_snapshot {
+    bool taking;
+    uint64_t bytes_before;         /* log_bytes when it began */
+    struct raft_snapshot snapshot; /* libraft's, but with the members of raft_members.h */
+    /* The request, until the image is durable and it is passed on. */
+    struct raft_io_snapshot_put *request;
+    raft_io_snapshot_put_cb stored;
+    unsigned trailing;
+};
+
+/* An InstallSnapshot that is held back while the state is fetched. */
+struct catch_up {
+    bool running;
+    struct raft_message message;
+    char address[ADDRESS_MAX];
+};
+
+/* See votes.h. */
+struct caution {
+    uint64_t started_ms;
+    uint64_t led_ms; /* when this node last knew of a leader */
+    bool knows_term;
+    uint64_t begun_index; /* at or after this run's first command */
+    bool has_caught_up;
+};
+
+struct leadership {
+    uint64_t term; /* 0: this node does not lead */
+    uint64_t since_ms;
+    bool settled;            /* an entry of this term is committed */
+    uint64_t settle_at_ms;   /* when to try such an entry next */
+    uint64_t announce_at_ms; /* when followers must hear of the commit of `announce_index`; 0: they need not */
+    uint64_t announce_index;
+    uint64_t forgetful; /* a follower that lacks entries which it has acknowledged */
+    uint64_t step_down_ms;
+    uint64_t successor; /* writes are held for a transfer to this node */
+    uint64_t drain_until_ms;
+    bool transferring;
+    bool changing;
+    struct raft_transfer transfer;
+    struct raft_change change;
+    struct buffer chunk;
+};
+
+struct raft_node {
+    struct shard *shard;
+    bool has_io;
+    bool has_raft;
+    bool is_new; /* the Raft log is empty, and has lost nothing */
+    struct witness witness;
+    struct caution caution;
+    uv_loop_t loop;
+    struct raft_transport transport;
+    struct raft_io io;
+    struct raft_io unguarded; /* the functions that the guards have replaced */
+    raft_io_recv_cb receive;
+    raft_io_tick_cb tick;
+    struct raft_fsm fsm;
+    struct raft raft;
+
+    uint64_t append_index;       /* of the next entry on disk */
+    uint64_t last_term;          /* of the last entry */
+    uint64_t log_bytes;          /* of all entries applied in this run */
+    uint64_t log_entries;        /* likewise */
+    uint32_t *entry_bytes;       /* of the last RAFT_ENTRIES_MAX of them */
+    uint64_t snapshot_log_bytes; /* log_bytes at the last snapshot */
+    uint64_t snapshot_ms;
+    uint64_t snapshot_index;
+    uint64_t renewal_index; /* that a snapshot must reach for the scrub */
+    uint64_t applied_term;
+    uint64_t applied_leader;
+    uint64_t throttled_ms;
+    uint64_t led_term;     /* of the last message from a leader */
+    bool answers_old_term; /* libraft is handling entries of an earlier term */
+    struct raft_members members;
+    uint64_t frozen_for; /* the last recovery for which the loop has frozen */
+    struct own_snapshot own_snapshot;
+    struct catch_up catch_up;
+    struct leadership leadership;
+    struct peer_silence silences[MEMBERS_MAX];
+};
+
+#endif

@@ -1,0 +1,247 @@
+#include "service/cluster/raft/votes.h"
+
+#include "service/base/clock.h"
+#include "service/base/say.h"
+#include "service/cluster/raft/takeover.h"
+#include "service/cluster/replica/health.h"
+
+/* In election timeouts. */
+#define CAUTION_TIMEOUTS 5
+#define UNFIT_TIMEOUTS 4
+
+void votes_testify(struct raft_node *node)
+{
+    const struct raft *raft = &node->raft;
+    struct witness *witness = &node->witness;
+    struct testimony said = witness->said;
+    said.last_index = raft->last_stored;
+    said.term = raft->current_term;
+    said.vote = raft->voted_for;
+    said.cluster_id = node->shard->cluster_id;
+    memcpy(said.landmarks, witness->landmarks, sizeof said.landmarks);
+    witness->is_current = true;
+    witness_note(witness, said);
+}
+
+void votes_before_append(struct raft_node *node, const struct raft_entry entries[], unsigned count)
+{
+    struct witness *witness = &node->witness;
+    for (unsigned i = 0; i < count; i++) {
+        struct chunk chunk;
+        if (entries[i].type != RAFT_COMMAND || !chunk_decode(entries[i].buf.base, entries[i].buf.len, &chunk))
+            continue;
+        /* A segment that begins with a stamp that goes back looks like a leftover, unless a landmark is in it. */
+        bool goes_back = chunk.time_ns < witness->landmarks[LANDMARK_LAST].stamp_ns;
+        witness->landmarks[LANDMARK_LAST] = (struct landmark){node->append_index + i, chunk.time_ns};
+        if (goes_back || witness->renews_landmarks || witness->landmarks[LANDMARK_FIRST].index == 0)
+            witness->landmarks[LANDMARK_FIRST] = witness->landmarks[LANDMARK_LAST];
+        witness->renews_landmarks = false;
+        if (goes_back)
+            votes_testify(node);
+    }
+}
+
+void votes_before_truncation(struct raft_node *node, uint64_t index)
+{
+    for (size_t i = 0; i < LANDMARKS; i++) {
+        if (node->witness.landmarks[i].index >= index)
+            node->witness.landmarks[i] = (struct landmark){0};
+    }
+    votes_testify(node);
+}
+
+void votes_before_snapshot(struct raft_node *node, uint64_t index, bool replaces_log)
+{
+    struct witness *witness = &node->witness;
+    /* The stamps stay, because they show that a segment of the replaced log is old. */
+    for (size_t i = 0; replaces_log && i < LANDMARKS; i++)
+        witness->landmarks[i].index = 0;
+    witness->renews_landmarks = true;
+    votes_testify(node);
+    struct testimony said = witness->said;
+    said.snapshot_limit = index >= said.snapshot_limit ? index + 1 : said.snapshot_limit;
+    witness_note(witness, said);
+}
+
+static bool may_support(struct raft_node *node, uint64_t candidate, uint64_t last_term, uint64_t last_index)
+{
+    struct shard *shard = node->shard;
+    const struct roster *roster = &shard->identity.roster;
+    uint64_t running_ms = monotonic_ms() - node->caution.started_ms;
+    bool in_doubt = shard->in_doubt;
+    bool supports = true;
+    if (!takeover_accepts_log(node, last_term))
+        return false;
+    if (!in_doubt && (node->caution.has_caught_up || running_ms > CAUTION_TIMEOUTS * shard->config.election_timeout_ms))
+        return true;
+    pthread_mutex_lock(&shard->mutex);
+    for (unsigned i = 0; i < roster->count; i++) {
+        const struct roster_member *member = &roster->members[i];
+        const struct report *report = shard_report_locked(shard, member->id);
+        if (!member->is_voter || member->id == candidate || member->id == shard->config.node_id)
+            continue;
+        if (report->answers && report->level >= LEVEL_DIGESTS)
+            supports &=
+                report->last_term < last_term || (report->last_term == last_term && report->last_index <= last_index);
+        else
+            supports &= !in_doubt && (report->is_asked || running_ms > shard->config.election_timeout_ms);
+    }
+    pthread_mutex_unlock(&shard->mutex);
+    return supports;
+}
+
+/* A node in doubt leaves the election to the others if they are a majority, or if one of them has as good a log. */
+static bool is_needed(struct raft_node *node)
+{
+    struct shard *shard = node->shard;
+    const struct roster *roster = &shard->identity.roster;
+    unsigned sound = 0;
+    bool has_equal = false;
+    pthread_mutex_lock(&shard->mutex);
+    for (unsigned i = 0; i < roster->count; i++) {
+        const struct report *report = shard_report_locked(shard, roster->members[i].id);
+        if (!roster->members[i].is_voter || !report->answers || report->in_doubt)
+            continue;
+        sound++;
+        has_equal |= report->last_term == node->last_term && report->last_index == raft_last_index(&node->raft);
+    }
+    bool is_minority = 2 * sound <= roster_voters(roster);
+    pthread_mutex_unlock(&shard->mutex);
+    return is_minority && !has_equal;
+}
+
+/* An unfit node stands only if no other has won for long, as when it alone has the newest entries. */
+static bool may_stand(struct raft_node *node)
+{
+    struct shard *shard = node->shard;
+    if (health_is_unfit(shard) &&
+        monotonic_ms() < node->caution.led_ms + UNFIT_TIMEOUTS * shard->config.election_timeout_ms)
+        return false;
+    if (shard->in_doubt && !is_needed(node))
+        return false;
+    return may_support(node, shard->config.node_id, node->last_term, raft_last_index(&node->raft));
+}
+
+bool votes_admit(struct raft_node *node, const struct raft_message *message)
+{
+    const struct raft_request_vote *request = &message->request_vote;
+    if (takeover_is_frozen(node) || (node->shard->in_doubt && !node->caution.knows_term))
+        return false;
+    if (message->type == RAFT_REQUEST_VOTE)
+        return may_support(node, request->candidate_id, request->last_log_term, request->last_log_index);
+    /* Without the results, a candidate never gets past its pre-vote. */
+    if (message->type == RAFT_REQUEST_VOTE_RESULT || message->type == RAFT_TIMEOUT_NOW)
+        return may_stand(node);
+    if (message->type == RAFT_APPEND_ENTRIES)
+        node->caution.led_ms = monotonic_ms();
+    return true;
+}
+
+static unsigned count_voters(const struct raft *raft)
+{
+    unsigned voters = 0;
+    for (unsigned i = 0; i < raft->configuration.n; i++)
+        voters += raft->configuration.servers[i].role == RAFT_VOTER;
+    return voters;
+}
+
+/* A founder that receives the log again is at first its only member, and could elect itself without a message. */
+void votes_before_tick(struct raft_node *node)
+{
+    struct shard *shard = node->shard;
+    struct raft *raft = &node->raft;
+    if (raft_state(raft) == RAFT_FOLLOWER && !takeover_accepts_log(node, node->last_term))
+        raft->election_timer_start = node->io.time(&node->io);
+    if (!shard->in_doubt || raft_state(raft) != RAFT_FOLLOWER)
+        return;
+    pthread_mutex_lock(&shard->mutex);
+    if (count_voters(raft) == 1 && roster_voters(&shard->identity.roster) > 1)
+        raft->election_timer_start = node->io.time(&node->io);
+    pthread_mutex_unlock(&shard->mutex);
+}
+
+/* Every majority that this node was part of shares a member with the voters that have answered. */
+static bool find_highest_term(struct shard *shard, uint64_t *term)
+{
+    const struct roster *roster = &shard->identity.roster;
+    unsigned sound = 0;
+    bool all_answer = true;
+    pthread_mutex_lock(&shard->mutex);
+    for (unsigned i = 0; i < roster->count; i++) {
+        const struct report *report = shard_report_locked(shard, roster->members[i].id);
+        if (!roster->members[i].is_voter || roster->members[i].id == shard->config.node_id)
+            continue;
+        all_answer &= report->answers;
+        sound += report->answers && !report->in_doubt;
+        *term = report->term > *term ? report->term : *term;
+    }
+    unsigned voters = roster_voters(roster);
+    pthread_mutex_unlock(&shard->mutex);
+    return all_answer || sound > voters - (voters / 2 + 1);
+}
+
+/*
+ * A vote for itself is how a node abstains for good. A leader that falls into doubt hears no follower until then, so it
+ * commits nothing and steps down.
+ */
+static void abstain(struct raft_node *node)
+{
+    struct raft *raft = &node->raft;
+    uint64_t term = raft->current_term;
+    if ((raft_state(raft) == RAFT_LEADER && count_voters(raft) > 1) || !find_highest_term(node->shard, &term))
+        return;
+    if (raft_state(raft) != RAFT_LEADER && term > 0 && (term > raft->current_term || raft->voted_for == 0)) {
+        if (node->io.set_term(&node->io, term) != 0 || node->io.set_vote(&node->io, raft->id) != 0)
+            return;
+        raft->current_term = term;
+        raft->voted_for = raft->id;
+    }
+    node->caution.knows_term = true;
+}
+
+/* This run's first command came after everything that the node can have acknowledged before. */
+static void note_catching_up(struct raft_node *node)
+{
+    struct shard *shard = node->shard;
+    struct caution *caution = &node->caution;
+    if (caution->begun_index == 0 && outbox_has_begun(shard->outbox))
+        caution->begun_index =
+            raft_last_applied(&node->raft) > shard->stored_index ? raft_last_applied(&node->raft) : shard->stored_index;
+    caution->has_caught_up = caution->begun_index != 0 && node->raft.last_stored >= caution->begun_index &&
+                             raft_commit_index(&node->raft) >= caution->begun_index;
+}
+
+/* A new node learns the id with its first image. */
+static void note_log_id(struct raft_node *node)
+{
+    struct testimony said = node->witness.said;
+    said.log_id = shard_log_id(node->shard);
+    witness_note(&node->witness, said);
+}
+
+/* Stored at once, so that a kill does not take the vote away again. The monitor repeats a store that fails. */
+static void end_doubt(struct shard *shard, const char *why)
+{
+    shard->in_doubt = false;
+    (void)shard_store_identity(shard, NULL);
+    say(SAY_INFO, "this node %s, and can vote", why);
+}
+
+void votes_work(struct raft_node *node, uint64_t now_ms)
+{
+    struct shard *shard = node->shard;
+    votes_testify(node);
+    if (node->witness.said.log_id == 0)
+        note_log_id(node);
+    if (raft_state(&node->raft) == RAFT_LEADER)
+        node->caution.led_ms = now_ms;
+    if (!node->caution.has_caught_up)
+        note_catching_up(node);
+    if (shard->in_doubt && !node->caution.knows_term && !takeover_is_frozen(node))
+        abstain(node);
+    /* It has won only because all voters answered and none had a better log, so there is nothing to catch up with. */
+    if (shard->in_doubt && node->caution.knows_term && raft_state(&node->raft) == RAFT_LEADER)
+        end_doubt(shard, "has the best Raft log of all voters");
+    if (shard->in_doubt && node->caution.has_caught_up)
+        end_doubt(shard, "has caught up");
+}

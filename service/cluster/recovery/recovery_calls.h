@@ -1,0 +1,37 @@
+/* recovery_calls.h - the calls between nodes during a recovery. They greet as the Raft group that has all nodes. */
+#ifndef WALRUS_RECOVERY_RECOVERY_CALLS_H
+#define WALRUS_RECOVERY_RECOVERY_CALLS_H
+
+#include <jansson.h>
+
+#include "service/cluster/raft/peer_port.h"
+
+/* What a recovery needs of the node that it runs on. */
+struct recovery_host {
+    const struct cluster_config *config;
+    struct peer_port *const *port;
+    const atomic_bool *is_sharded;
+    const atomic_bool *stopping;
+    json_t *(*describe)(void *context); /* the status of each open replica, in "replicas" */
+    void *context;
+};
+
+/* The first number of CALL_RECOVERY. The next two are a shard and the id of its Raft group. The numbers are sent. */
+enum recovery_verb {
+    RECOVERY_SURVEY = 1, /* replies with JSON: the open replicas, and in "stored" all that have files */
+    RECOVERY_FREEZE,     /* the recovery's number */
+    RECOVERY_LEAD,       /* the last index of the chosen log, and the generation */
+    RECOVERY_FOLLOW      /* the generation */
+};
+
+/* The directory, or else the only shard. peer_port_return() must follow. NULL while the node is starting. */
+struct shard *recovery_borrow_widest(const struct recovery_host *host, struct peer_visit *visit);
+
+/* `reply` may be NULL. WALRUS_E_IO if the node is silent. */
+enum walrus_code recovery_call(const struct recovery_host *host, const struct roster_member *member,
+                               const struct peer_call *call, json_t **reply, struct walrus_error *error);
+
+enum walrus_code recovery_answer(const struct recovery_host *host, const struct peer_call *call, struct buffer *reply,
+                                 struct walrus_error *error);
+
+#endif

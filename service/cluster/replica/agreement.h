@@ -1,0 +1,15 @@
+/*
+ * agreement.h - compares this node's digests with those that its peers report.
+ *
+ * A node that a majority outvotes copies the log again. Without such a majority nobody knows which state is right, so
+ * the nodes keep theirs and tell the operator.
+ */
+#ifndef WALRUS_REPLICA_AGREEMENT_H
+#define WALRUS_REPLICA_AGREEMENT_H
+
+#include "service/cluster/replica/shard.h"
+
+/* For the monitor's thread. */
+void agreement_check(struct shard *shard);
+
+#endif

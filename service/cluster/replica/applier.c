@@ -1,0 +1,148 @@
+#include "service/cluster/replica/applier.h"
+
+#include <stdlib.h>
+
+#include <utlist.h>
+
+#include "service/base/clock.h"
+#include "service/cluster/replica/heal.h"
+
+#define CARE_INTERVAL_MS 20
+
+struct task {
+    struct task *prev, *next;
+    uint64_t index;
+    size_t size; /* 0: store an image */
+    uint8_t bytes[];
+};
+
+struct applier {
+    struct shard *shard;
+    struct healer healer;
+    pthread_t thread;
+    bool is_running;
+    _Atomic uint64_t backlog_bytes;
+
+    pthread_mutex_t mutex; /* guards the queue */
+    pthread_cond_t queued;
+    struct task *tasks;
+};
+
+static void apply(struct applier *applier, const struct task *task)
+{
+    struct shard *shard = applier->shard;
+    struct machine *machine = &shard->machine;
+    struct walrus_error error;
+    uint64_t now_ms = monotonic_ms();
+    uint64_t level = machine->level;
+    applier->healer.applying_index = task->index;
+    enum walrus_code code = machine_apply(machine, task->index, task->bytes, task->size, now_ms, &error);
+    heal_after_apply(&applier->healer, code, &error);
+    if (machine->level > level) /* only an image keeps an older version from starting */
+        saver_owe(&applier->healer.saver, task->index);
+    shard->applied_ms = now_ms;
+    shard_set_quiet(shard, false);
+    /* A seal that is replayed after a restart, or that an earlier leader made, is no reason to rotate. */
+    bool rotates = machine->sealed_by == shard->config.node_id && task->index > shard->start_index && shard->leads;
+    if (rotates || shard->reader_count > 0) {
+        pthread_mutex_lock(&shard->mutex);
+        shard->wishes.rotate |= rotates;
+        pthread_mutex_unlock(&shard->mutex);
+        pthread_cond_broadcast(&shard->applied);
+    }
+    uint64_t backlog = atomic_fetch_sub(&applier->backlog_bytes, task->size);
+    if (rotates || backlog > shard->config.raft_log_bytes / 2)
+        shard_wake_loop(shard); /* it may be holding proposals back */
+}
+
+static struct task *next_task(struct applier *applier)
+{
+    pthread_mutex_lock(&applier->mutex);
+    if (applier->tasks == NULL && !applier->shard->stopping)
+        wait_ms(&applier->queued, &applier->mutex, shard_pace_ms(applier->shard, CARE_INTERVAL_MS));
+    struct task *task = applier->tasks;
+    if (task != NULL)
+        DL_DELETE(applier->tasks, task);
+    pthread_mutex_unlock(&applier->mutex);
+    return task;
+}
+
+static void *run(void *argument)
+{
+    struct applier *applier = argument;
+    (void)service_thread_may_wait(false);
+    while (!applier->shard->stopping) {
+        struct task *task = next_task(applier);
+        heal_work(&applier->healer);
+        if (task != NULL && task->size == 0)
+            saver_owe(&applier->healer.saver, task->index);
+        else if (task != NULL && !applier->shard->stopping)
+            apply(applier, task);
+        free(task);
+        heal_work(&applier->healer);
+    }
+    return NULL;
+}
+
+void applier_apply(struct applier *applier, uint64_t index, const void *bytes, size_t size)
+{
+    struct task *task = malloc(sizeof *task + size);
+    if (task == NULL) {
+        struct walrus_error error;
+        (void)service_fail_memory(&error, "apply a Raft entry");
+        shard_fail(applier->shard, &error);
+        return;
+    }
+    *task = (struct task){.index = index, .size = size};
+    if (size > 0)
+        memcpy(task->bytes, bytes, size);
+    applier->backlog_bytes += size;
+    pthread_mutex_lock(&applier->mutex);
+    DL_APPEND(applier->tasks, task);
+    pthread_mutex_unlock(&applier->mutex);
+    pthread_cond_signal(&applier->queued);
+}
+
+void applier_save(struct applier *applier, uint64_t index)
+{
+    applier_apply(applier, index, NULL, 0);
+}
+
+uint64_t applier_backlog_bytes(struct applier *applier)
+{
+    return applier->backlog_bytes;
+}
+
+enum walrus_code applier_create(struct shard *shard, struct walrus_error *error)
+{
+    struct applier *made = malloc(sizeof *made);
+    if (made == NULL)
+        return service_fail_memory(error, "start the node");
+    *made = (struct applier){.shard = shard, .mutex = PTHREAD_MUTEX_INITIALIZER, .queued = PTHREAD_COND_INITIALIZER};
+    shard->applier = made;
+    return heal_begin(&made->healer, shard, error);
+}
+
+enum walrus_code applier_start(struct applier *applier, struct walrus_error *error)
+{
+    enum walrus_code code = shard_start_thread(&applier->thread, "walrus-apply", run, applier, error);
+    applier->is_running = code == WALRUS_OK;
+    return code;
+}
+
+void applier_stop(struct applier *applier)
+{
+    if (applier == NULL)
+        return;
+    pthread_mutex_lock(&applier->mutex);
+    pthread_cond_signal(&applier->queued);
+    pthread_mutex_unlock(&applier->mutex);
+    if (applier->is_running)
+        pthread_join(applier->thread, NULL);
+    heal_end(&applier->healer);
+    for (struct task *task = applier->tasks, *next = NULL; task != NULL; task = next) {
+        next = task->next;
+        free(task);
+    }
+    free(applier);
+}

@@ -1,0 +1,166 @@
+#include "service/cluster/replica/clocks.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+
+#include "service/base/clock.h"
+#include "service/base/say.h"
+
+#define SECOND_NS INT64_C(1000000000)
+/* Reports arrive a little late, so the node's own clock serves when it is this close to the agreed time. */
+#define NEAR_NS (SECOND_NS / 4)
+#define WRONG_NS (5 * SECOND_NS)
+/* Stamps that are ahead run this much slower than the clocks, until those catch up. */
+#define SLEW_SHARE 64
+/* Even an idle shard asks its peers more often than once in so many election timeouts. */
+#define OUTDATED_ELECTIONS 10
+
+struct readings {
+    int64_t own_ns;
+    int64_t times_ns[MEMBERS_MAX + 1]; /* the latest first */
+    unsigned count;
+    unsigned majority;
+    unsigned without_clock; /* voters of level 1 */
+    unsigned unasked;
+    unsigned outdated; /* among `count` */
+    unsigned awaited;  /* outdated, and the voter has not failed to answer since */
+};
+
+static void add_reading(struct readings *readings, int64_t time_ns)
+{
+    unsigned at = readings->count++;
+    for (; at > 0 && readings->times_ns[at - 1] < time_ns; at--)
+        readings->times_ns[at] = readings->times_ns[at - 1];
+    readings->times_ns[at] = time_ns;
+}
+
+struct clock_pair clocks_own(void)
+{
+    return (struct clock_pair){.monotonic_ns = (int64_t)monotonic_ns(), .wall_ns = (int64_t)realtime_ns()};
+}
+
+/* A suspend shows as a step of the wall clock if the monotonic clock stood still, and otherwise as a long silence. */
+static bool is_outdated(const struct shard *shard, const struct report *report, struct clock_pair now)
+{
+    int64_t passed_ns = now.monotonic_ns - report->asked_at.monotonic_ns;
+    int64_t step_ns = now.wall_ns - report->asked_at.wall_ns - passed_ns;
+    int64_t passed_max_ns = WRONG_NS + OUTDATED_ELECTIONS * (int64_t)shard->config.election_timeout_ms * 1000000;
+    return report->level >= LEVEL_DIGESTS && (llabs(step_ns) > NEAR_NS || passed_ns > passed_max_ns);
+}
+
+bool clocks_await(const struct shard *shard, const struct report *report)
+{
+    return report->answers && is_outdated(shard, report, clocks_own());
+}
+
+/* The last report of a voter counts also while that voter is down. */
+static void read_clocks(struct shard *shard, struct readings *readings)
+{
+    const struct roster *roster = &shard->identity.roster;
+    pthread_mutex_lock(&shard->mutex);
+    const struct clock_pair now = clocks_own();
+    *readings = (struct readings){.own_ns = now.wall_ns};
+    for (unsigned i = 0; i < roster->count; i++) {
+        const struct roster_member *member = &roster->members[i];
+        const struct report *report = shard_report_locked(shard, member->id);
+        if (!member->is_voter)
+            continue;
+        if (member->id == shard->config.node_id)
+            add_reading(readings, readings->own_ns);
+        else if (report->level >= LEVEL_DIGESTS)
+            add_reading(readings, now.monotonic_ns + report->clock_ns);
+        else if (report->level == LEVEL_FIRST)
+            readings->without_clock++;
+        else
+            readings->unasked += !report->is_asked;
+        if (is_outdated(shard, report, now)) {
+            readings->outdated++;
+            readings->awaited += report->answers;
+        }
+    }
+    readings->majority = roster_voters(roster) / 2 + 1;
+    readings->unasked += roster->count == 0;
+    pthread_mutex_unlock(&shard->mutex);
+}
+
+static int64_t agreed_ns(const struct readings *readings)
+{
+    if (readings->count == 0 || readings->count + readings->without_clock < readings->majority)
+        return 0;
+    int64_t time_ns =
+        readings->times_ns[(readings->count < readings->majority ? readings->count : readings->majority) - 1];
+    return llabs(readings->own_ns - time_ns) <= NEAR_NS ? readings->own_ns : time_ns > 0 ? time_ns : 1;
+}
+
+/*
+ * This node cannot tell a jump of its own clock from a suspend of all nodes. Only new reports can. If the clocks agree
+ * and the peers do not answer, nothing is left to wait for.
+ */
+static bool needs_new_reports(const struct readings *readings)
+{
+    if (readings->outdated == 0)
+        return false;
+    bool lacks_majority = readings->count - readings->outdated + readings->without_clock < readings->majority;
+    if (agreed_ns(readings) == readings->own_ns)
+        return lacks_majority && readings->awaited > 0;
+    return lacks_majority || readings->awaited > 0;
+}
+
+uint64_t clocks_agreed_ns(struct shard *shard)
+{
+    struct readings readings;
+    read_clocks(shard, &readings);
+    return needs_new_reports(&readings) ? 0 : (uint64_t)agreed_ns(&readings);
+}
+
+void clocks_note_stamp(struct shard *shard, uint64_t time_ns)
+{
+    shard->stamp_noted_ns = monotonic_ns();
+    shard->stamp_ns = time_ns;
+}
+
+uint64_t clocks_next_stamp(struct shard *shard)
+{
+    struct readings readings;
+    read_clocks(shard, &readings);
+    int64_t time_ns = agreed_ns(&readings);
+    if (readings.awaited > 0)
+        pthread_cond_broadcast(&shard->changed); /* the probers of an idle shard would sleep for seconds */
+    if ((time_ns == 0 && readings.unasked > 0) || needs_new_reports(&readings))
+        return 0;
+    time_ns = time_ns != 0 ? time_ns : readings.own_ns;
+    uint64_t last_ns = shard->stamp_ns;
+    uint64_t noted_ns = shard->stamp_noted_ns;
+    uint64_t passed_ns = monotonic_ns() - noted_ns;
+    int64_t running_ns = last_ns != 0 ? (int64_t)(last_ns + passed_ns - passed_ns / SLEW_SHARE) : 0;
+    if (shard->machine.level >= LEVEL_DIGESTS && readings.count >= readings.majority) {
+        /* A majority's clocks are at or before this time. */
+        int64_t latest_ns = readings.times_ns[readings.count - readings.majority];
+        if (latest_ns > 0 && (int64_t)last_ns - latest_ns > 2 * (int64_t)TIME_STEP_NS)
+            return (uint64_t)latest_ns;
+    }
+    return (uint64_t)(running_ns > time_ns ? running_ns : time_ns);
+}
+
+void clocks_check(struct shard *shard)
+{
+    struct readings readings;
+    bool is_wrong = false;
+    read_clocks(shard, &readings);
+    if (needs_new_reports(&readings))
+        return;
+    int64_t offset_ns = agreed_ns(&readings) != 0 ? readings.own_ns - agreed_ns(&readings) : 0;
+    /* Only a majority whose clocks agree with each other can call this one wrong. */
+    for (unsigned i = 0; i + readings.majority <= readings.count; i++)
+        is_wrong |= readings.times_ns[i] - readings.times_ns[i + readings.majority - 1] <= WRONG_NS &&
+                    llabs(offset_ns) > WRONG_NS;
+    shard->clock_offset_ns = offset_ns;
+    if (atomic_exchange(&shard->has_wrong_clock, is_wrong) == is_wrong)
+        return;
+    if (is_wrong)
+        say(SAY_WARN,
+            "this node's clock is %lld s %s those of the majority; the node does not lead until that is corrected",
+            llabs(offset_ns) / SECOND_NS, offset_ns > 0 ? "ahead of" : "behind");
+    else
+        say(SAY_INFO, "this node's clock agrees with the majority again");
+}

@@ -1,0 +1,272 @@
+#include "service/cluster/replica/current.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+
+#include "service/base/clock.h"
+
+#define RETRY_MS 5
+
+struct position {
+    uint64_t term;
+    bool leads;
+    bool confirms; /* it remembers its votes */
+    uint64_t change_index;
+    uint64_t members_index;
+};
+
+enum outcome { ROUND_FAILED, ROUND_CONFIRMED, ROUND_UNSUPPORTED };
+
+struct round {
+    enum outcome outcome;
+    uint64_t term;
+    uint64_t index;
+};
+
+struct line {
+    uint64_t id; /* 0: not connected */
+    struct peer peer;
+};
+
+struct current {
+    struct line lines[MEMBERS_MAX]; /* for the thread that runs the round */
+    pthread_mutex_t mutex;          /* guards the rest */
+    pthread_cond_t ended;
+    uint64_t begun_count;
+    uint64_t ended_count;
+    struct round last;
+};
+
+enum walrus_code current_create(struct shard *shard, struct walrus_error *error)
+{
+    shard->current = malloc(sizeof *shard->current);
+    if (shard->current == NULL)
+        return service_fail_memory(error, "start the node");
+    *shard->current = (struct current){.mutex = PTHREAD_MUTEX_INITIALIZER, .ended = PTHREAD_COND_INITIALIZER};
+    return WALRUS_OK;
+}
+
+static void hang_up(struct line *line)
+{
+    if (line->id != 0)
+        peer_close(&line->peer);
+    line->id = 0;
+}
+
+void current_destroy(struct current *current)
+{
+    for (unsigned i = 0; current != NULL && i < MEMBERS_MAX; i++)
+        hang_up(&current->lines[i]);
+    free(current);
+}
+
+/* The term comes last: if it is still the leader's, so was the index. */
+static struct position own_position(struct shard *shard)
+{
+    uint64_t leading_term = shard->leading_term;
+    struct position position = {.change_index = shard->last_change_index, .members_index = shard->members_index};
+    position.term = shard->term;
+    position.leads = leading_term != 0 && leading_term == position.term;
+    position.confirms = shard->is_running && !shard->in_doubt;
+    return position;
+}
+
+void current_answer(struct shard *shard, struct buffer *reply)
+{
+    const struct position position = own_position(shard);
+    wire_put_number(reply, position.term);
+    wire_put_number(reply, position.leads);
+    wire_put_number(reply, position.confirms);
+    wire_put_number(reply, position.change_index);
+    wire_put_number(reply, position.members_index);
+}
+
+/* ---- one round ---- */
+
+/* Whom a round asks. */
+struct quorum {
+    uint64_t leader;
+    uint64_t members_index;
+    bool includes_self;
+    unsigned count;
+    struct line *lines[MEMBERS_MAX];
+    uint64_t ids[MEMBERS_MAX];
+    char addresses[MEMBERS_MAX][ADDRESS_MAX];
+};
+
+static void add_member(struct current *current, struct quorum *quorum, const struct shard_view *view, unsigned at)
+{
+    quorum->lines[quorum->count] = &current->lines[at];
+    quorum->ids[quorum->count] = view->members[at].id;
+    memcpy(quorum->addresses[quorum->count++], view->members[at].address, ADDRESS_MAX);
+}
+
+/* The leader, and as few other voters as make a majority. It takes only those that answered their last status call. */
+static enum outcome choose(struct shard *shard, struct quorum *quorum)
+{
+    const struct shard_view *view = &shard->view;
+    unsigned voters = 0;
+    bool has_old = false;
+    pthread_mutex_lock(&shard->mutex);
+    const struct member *self = view_member(view, view->id);
+    const struct member *leader = view_member(view, view->leader);
+    quorum->leader = view->leader;
+    quorum->members_index = view->members_index;
+    quorum->includes_self = self != NULL && self->is_voter && (self == leader || !shard->in_doubt);
+    quorum->count = 0;
+    if (leader != NULL && leader != self)
+        add_member(shard->current, quorum, view, (unsigned)(leader - view->members));
+    for (unsigned i = 0; i < view->member_count; i++) {
+        voters += view->members[i].is_voter;
+        has_old |= shard_report_locked(shard, view->members[i].id)->level == LEVEL_FIRST;
+    }
+    for (unsigned i = 0; i < view->member_count && 2 * (quorum->count + quorum->includes_self) <= voters; i++) {
+        const struct member *member = &view->members[i];
+        const struct report *report = shard_report_locked(shard, member->id);
+        if (member->is_voter && member != self && member != leader && report->answers && !report->in_doubt &&
+            !report->is_slow)
+            add_member(shard->current, quorum, view, i);
+    }
+    bool is_majority = 2 * (quorum->count + quorum->includes_self) > voters;
+    pthread_mutex_unlock(&shard->mutex);
+    /* A barrier command also finds a majority that the status calls have not found. */
+    return leader == NULL ? ROUND_FAILED : has_old || !is_majority ? ROUND_UNSUPPORTED : ROUND_CONFIRMED;
+}
+
+static bool send_call(struct shard *shard, struct line *line, uint64_t id, const char *address)
+{
+    enum walrus_code code = WALRUS_OK;
+    if (line->id != id || strcmp(line->peer.address, address) != 0) {
+        hang_up(line);
+        line->id = id;
+        code = peer_dial(shard, address, id, PURPOSE_CALLS, &line->peer, NULL);
+    }
+    return code == WALRUS_OK &&
+           peer_send(&line->peer, &(struct peer_call){.operation = CALL_POSITION}, PEER_TIMEOUT_MS, NULL) == WALRUS_OK;
+}
+
+static enum walrus_code receive_position(struct shard *shard, struct line *line, struct position *position)
+{
+    struct walrus_slice got = {0};
+    enum walrus_code code = peer_receive(&line->peer, shard->config.election_timeout_ms / 2, &got, NULL);
+    struct wire_reader from = {.at = got.data, .left = code == WALRUS_OK ? got.length : 0};
+    position->term = wire_number(&from);
+    position->leads = wire_number(&from) != 0;
+    position->confirms = wire_number(&from) != 0;
+    position->change_index = wire_number(&from);
+    position->members_index = wire_number(&from);
+    return code == WALRUS_OK && from.failed ? WALRUS_E_IO : code;
+}
+
+static void give_up_on(struct shard *shard, struct line *line)
+{
+    pthread_mutex_lock(&shard->mutex);
+    for (unsigned i = 0; i < MEMBERS_MAX; i++)
+        shard->reports[i].is_slow |= shard->reports[i].id == line->id;
+    pthread_mutex_unlock(&shard->mutex);
+    hang_up(line);
+}
+
+static struct round run_round(struct shard *shard)
+{
+    struct quorum quorum;
+    struct round round = {.outcome = choose(shard, &quorum)};
+    if (round.outcome != ROUND_CONFIRMED)
+        return round;
+    struct position leader = own_position(shard);
+    uint64_t highest_term = quorum.includes_self ? leader.term : 0;
+    for (unsigned i = 0; i < quorum.count; i++) {
+        if (!send_call(shard, quorum.lines[i], quorum.ids[i], quorum.addresses[i]))
+            give_up_on(shard, quorum.lines[i]);
+    }
+    for (unsigned i = 0; i < quorum.count; i++) {
+        struct position position = {0};
+        enum walrus_code code =
+            quorum.lines[i]->id != 0 ? receive_position(shard, quorum.lines[i], &position) : WALRUS_E_IO;
+        if (code != WALRUS_OK && quorum.lines[i]->id != 0)
+            give_up_on(shard, quorum.lines[i]);
+        if (code != WALRUS_OK || (!position.confirms && !position.leads))
+            round.outcome = code == WALRUS_E_VERSION ? ROUND_UNSUPPORTED : ROUND_FAILED;
+        if (quorum.ids[i] == quorum.leader)
+            leader = position;
+        highest_term = position.term > highest_term ? position.term : highest_term;
+    }
+    if (round.outcome == ROUND_CONFIRMED && (!leader.leads || highest_term > leader.term))
+        round.outcome = ROUND_FAILED;
+    else if (round.outcome == ROUND_CONFIRMED && leader.members_index != quorum.members_index)
+        round.outcome = ROUND_UNSUPPORTED; /* this node does not know who makes a majority */
+    round.term = leader.term;
+    round.index = leader.change_index;
+    return round;
+}
+
+/* Only a round that begins after the read counts for it. */
+static struct round share_round(struct shard *shard)
+{
+    struct current *current = shard->current;
+    pthread_mutex_lock(&current->mutex);
+    for (uint64_t wanted = current->begun_count + 1; current->ended_count < wanted;) {
+        if (current->begun_count > current->ended_count) {
+            pthread_cond_wait(&current->ended, &current->mutex);
+            continue;
+        }
+        current->begun_count++;
+        pthread_mutex_unlock(&current->mutex);
+        struct round round = run_round(shard);
+        pthread_mutex_lock(&current->mutex);
+        current->last = round;
+        current->ended_count++;
+        pthread_cond_broadcast(&current->ended);
+    }
+    struct round round = current->last;
+    pthread_mutex_unlock(&current->mutex);
+    return round;
+}
+
+/* A later leader may not have the entry, so a new term needs a new round. */
+static bool await_applied(struct shard *shard, const struct round *round, uint64_t deadline_ms)
+{
+    bool applied = shard->machine.applied_index >= round->index;
+    if (applied)
+        return true;
+    shard->reader_count++;
+    pthread_mutex_lock(&shard->mutex);
+    while (!(applied = shard->machine.applied_index >= round->index || shard->view.applied_index >= round->index) &&
+           shard->term <= round->term && !shard->stopping && monotonic_ms() < deadline_ms)
+        wait_ms(&shard->applied, &shard->mutex, RETRY_MS);
+    pthread_mutex_unlock(&shard->mutex);
+    shard->reader_count--;
+    return applied;
+}
+
+bool current_await(void *context)
+{
+    struct shard *shard = context;
+    uint64_t deadline_ms = monotonic_ms() + shard->config.write_timeout_ms;
+    do {
+        const struct round round = share_round(shard);
+        if (round.outcome == ROUND_UNSUPPORTED)
+            return false;
+        if (round.outcome == ROUND_CONFIRMED && await_applied(shard, &round, deadline_ms))
+            return true;
+    } while (monotonic_ms() < deadline_ms && !outbox_is_stalled(shard->outbox) && shard_wait(shard, RETRY_MS));
+    outbox_stall(shard->outbox);
+    return true;
+}
+
+enum walrus_code current_check_stale(void *context, struct walrus_error *error)
+{
+    struct shard *shard = context;
+    pthread_mutex_lock(&shard->mutex);
+    const struct report *leader = shard_report_locked(shard, shard->view.leader);
+    bool others_go_on = leader->answers && leader->is_leader && leader->room_bytes > 0;
+    pthread_mutex_unlock(&shard->mutex);
+    if (others_go_on && (shard->is_full || shard->space.is_starved || shard->is_blocked))
+        return service_fail(error, WALRUS_E_TIMED_OUT, ETIMEDOUT,
+                            "this node has fallen behind, because its disk is full or it is healing; use another node");
+    if (shard_has_siblings(shard))
+        return service_fail(error, WALRUS_E_TIMED_OUT, EIO,
+                            "shard %" PRIu64 " has no majority; see 'walrus cluster status'", shard->id);
+    return WALRUS_OK;
+}

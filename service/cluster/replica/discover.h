@@ -1,0 +1,32 @@
+/*
+ * discover.h - decides whether a node without a cluster joins one or founds one.
+ *
+ * The node asks all its seeds, and joins as soon as one belongs to a cluster. So it does if a member calls it by its
+ * id. It founds a cluster only if all seeds say that they are empty too, and it is the first among them: a node with a
+ * log comes first, and then the lowest id. A node calls itself empty only once it knows that it will not be the
+ * founder. After a while, a majority is enough for node 1, if nothing has ever listened at the other addresses.
+ */
+#ifndef WALRUS_REPLICA_DISCOVER_H
+#define WALRUS_REPLICA_DISCOVER_H
+
+#include "service/cluster/replica/shard.h"
+
+#define JOIN_PATIENCE_MS 60000
+#define JOIN_RETRY_MS 100
+
+struct discovery {
+    uint64_t cluster_id; /* 0: this node founds one */
+    struct roster roster;
+    struct generation generation;
+    uint64_t replaced_id;
+    char address[ADDRESS_MAX]; /* of the member that answered */
+};
+
+/* Fails with the errno EXDEV if the cluster has shards, and the node does not know that yet. */
+enum walrus_code discover_cluster(struct shard *shard, bool may_found, struct discovery *found,
+                                  struct walrus_error *error);
+
+/* For a node that must found a cluster on a backup. Fails if a seed belongs to one, and waits for a slow seed. */
+enum walrus_code discover_none(struct shard *shard, struct walrus_error *error);
+
+#endif

@@ -1,0 +1,384 @@
+#include "service/cluster/replica/heal.h"
+
+#include <errno.h>
+#include <inttypes.h>
+
+#include "service/base/clock.h"
+#include "service/base/say.h"
+#include "service/cluster/replica/clocks.h"
+#include "service/cluster/replica/fetch.h"
+#include "service/cluster/replica/health.h"
+#include "service/cluster/replica/space.h"
+
+#define PAUSE_MIN_MS 100
+#define PAUSE_MAX_MS 5000
+#define REPAIRS_PER_MUTATION 3
+
+static uint64_t next_pause_ms(struct healer *healer)
+{
+    uint64_t pause_ms = healer->pause_ms < PAUSE_MIN_MS ? PAUSE_MIN_MS : healer->pause_ms + healer->pause_ms / 2;
+    healer->pause_ms = pause_ms < PAUSE_MAX_MS ? pause_ms : PAUSE_MAX_MS;
+    return healer->pause_ms;
+}
+
+/* Other threads also wake shard_wait(). */
+static void pause_for(struct shard *shard, uint64_t ms)
+{
+    uint64_t end_ms = monotonic_ms() + ms;
+    for (uint64_t now_ms = monotonic_ms(); now_ms < end_ms && shard_wait(shard, end_ms - now_ms);)
+        now_ms = monotonic_ms();
+}
+
+/* ---- fetching ---- */
+
+static struct fetch_order order_for(struct healer *healer)
+{
+    struct shard *shard = healer->shard;
+    pthread_mutex_lock(&shard->mutex);
+    struct fetch_order order = {
+        .suspects = shard->trouble.suspects, .keeps_nothing = shard->identity.keeps_nothing, .context = healer};
+    pthread_mutex_unlock(&shard->mutex);
+    return order;
+}
+
+/*
+ * Tries the peers, beginning with another one each time. For a repair, a peer's stored image comes first, because it
+ * still holds what the peer has just trimmed.
+ */
+static struct image *fetch_from_any(struct healer *healer, struct fetch_order order)
+{
+    struct shard *shard = healer->shard;
+    struct addresses peers;
+    struct walrus_error error;
+    struct image *image = NULL;
+    saver_await(&healer->saver);
+    shard_peer_addresses(shard, true, &peers);
+    for (unsigned i = 0; image == NULL && i < peers.count && !shard->stopping; i++) {
+        order.address = peers.items[healer->first_peer % peers.count];
+        enum walrus_code code = fetch_image(shard, &order, &image, &error);
+        if (code == WALRUS_E_RANGE && order.state != NULL) {
+            struct fetch_order fresh = order;
+            fresh.least_index = order.state->index;
+            code = fetch_image(shard, &fresh, &image, &error);
+        }
+        if (code == WALRUS_E_NO_SPACE)
+            (void)space_release_ballast(shard);
+        if (code == WALRUS_E_VERSION)
+            shard_fail(shard, &error);
+        else if (code != WALRUS_OK)
+            shard_complain(shard, "cannot copy from %s, and will try again: %s", order.address, error.message);
+        healer->first_peer += code != WALRUS_OK;
+    }
+    order.address = NULL;
+    if (image == NULL && order.state != NULL)
+        (void)fetch_image(shard, &order, &image, &error);
+    return image;
+}
+
+/* ---- loading ---- */
+
+static void drop_image(struct shard *shard)
+{
+    if (shard->service->log != NULL)
+        walrus_point_preserve(shard->service->log);
+    shard_set_image(shard, NULL);
+    (void)node_files_remove_image(&shard->files, NULL);
+}
+
+static bool give_up_state(void *context)
+{
+    struct shard *shard = ((struct healer *)context)->shard;
+    health_lose_state(shard, shard->machine.applied_index, NULL);
+    drop_image(shard);
+    replica_unload(shard->service);
+    return true;
+}
+
+/* The open reads the ends of the topics, and so may find damage that changes no number. */
+static void report_findings(struct shard *shard)
+{
+    struct walrus_log_info info;
+    struct walrus_error error;
+    if (walrus_log_info(shard->service->log, &info, NULL) != WALRUS_OK || info.recovered_damages == 0)
+        return;
+    (void)service_fail(&error, WALRUS_E_DAMAGED, EBADMSG, "%s", info.recovery_note);
+    health_report_damage(shard, &error);
+}
+
+static void note_healed(struct healer *healer, const struct fetch_order *order)
+{
+    struct shard *shard = healer->shard;
+    struct trouble *trouble = &shard->trouble;
+    bool was_damaged = false;
+    healer->pause_ms = 0;
+    pthread_mutex_lock(&shard->mutex);
+    /* What was reported meanwhile in other files is still to do. */
+    if (order->suspects.all || (!trouble->suspects.all && trouble->suspects.count == order->suspects.count)) {
+        was_damaged = trouble->repairs < trouble->damages;
+        trouble->suspects = (struct suspects){0};
+        trouble->repairs = trouble->damages;
+    }
+    if (order->keeps_nothing)
+        trouble->has_diverged = shard->identity.keeps_nothing = false;
+    trouble->retry_at_ms = 0;
+    shard->is_loaded = true;
+    pthread_cond_broadcast(&shard->changed);
+    pthread_mutex_unlock(&shard->mutex);
+    health_set_full(shard, false);
+    if (was_damaged)
+        say(SAY_INFO, "this node's copy is healed");
+    if (!order->suspects.all)
+        report_findings(shard);
+}
+
+enum load_kind { LOAD_ALL, LOAD_LOG, LOAD_LOG_IN_CHUNK };
+
+static enum walrus_code load(struct shard *shard, struct image *image, enum load_kind kind, struct walrus_error *error)
+{
+    enum walrus_code code;
+    do
+        code = kind == LOAD_ALL ? machine_load(&shard->machine, image, monotonic_ms(), error)
+                                : machine_load_log(&shard->machine, image, error);
+    while (code == WALRUS_E_NO_SPACE && space_release_ballast(shard));
+    if (code == WALRUS_OK && shard->machine.time_ns > shard->stamp_ns)
+        clocks_note_stamp(shard, shard->machine.time_ns);
+    return code;
+}
+
+/* Puts a staged image into effect, and takes its reference over. An image from within a chunk cannot be stored. */
+static bool install(struct healer *healer, struct image *image, enum load_kind kind, const struct fetch_order *order)
+{
+    struct shard *shard = healer->shard;
+    struct walrus_error error;
+    if (image == NULL)
+        return false;
+    if (shard->service->log != NULL)
+        walrus_point_preserve(shard->service->log);
+    if (kind == LOAD_LOG_IN_CHUNK || saver_write(shard, image, &error) != WALRUS_OK) {
+        drop_image(shard);
+        saver_owe(&healer->saver, image->index);
+        kind = kind == LOAD_LOG ? LOAD_LOG_IN_CHUNK : kind;
+    } else {
+        shard_set_image(shard, NULL);
+        healer->saver.is_owed &= healer->saver.owed_index > image->index;
+    }
+    enum walrus_code code = load(shard, image, kind, &error);
+    if (code == WALRUS_OK && !healer->saver.is_owed)
+        shard_set_image(shard, image_share(image));
+    if (code == WALRUS_OK) {
+        note_healed(healer, order);
+    } else {
+        healer->first_peer++;
+        health_lose_state(shard, shard->machine.applied_index, error.message);
+    }
+    image_release(image);
+    return code == WALRUS_OK;
+}
+
+/* ---- the two ways ---- */
+
+static bool repair(struct healer *healer, enum load_kind kind)
+{
+    struct shard *shard = healer->shard;
+    struct fetch_order order = order_for(healer);
+    struct walrus_error error;
+    struct image *present = NULL;
+    if (order.keeps_nothing)
+        return false;
+    saver_await(&healer->saver);
+    if (machine_save(&shard->machine, shard->stored_index, &present, &error) != WALRUS_OK) {
+        shard_complain(shard, "cannot repair this node's copy: %s", error.message);
+        return false;
+    }
+    order.state = present;
+    bool healed = install(healer, fetch_from_any(healer, order), kind, &order);
+    image_release(present);
+    return healed;
+}
+
+static struct fetch_order order_replacement(struct healer *healer, uint64_t index)
+{
+    struct shard *shard = healer->shard;
+    struct fetch_order order = order_for(healer);
+    pthread_mutex_lock(&shard->mutex);
+    order.least_index = index > shard->trouble.required_index ? index : shard->trouble.required_index;
+    pthread_mutex_unlock(&shard->mutex);
+    order.gives_up = give_up_state;
+    return order;
+}
+
+static bool replace(struct healer *healer, uint64_t index)
+{
+    const struct fetch_order order = order_replacement(healer, index);
+    struct image *image = healer->staged != NULL ? healer->staged : fetch_from_any(healer, order);
+    healer->staged = NULL;
+    return install(healer, image, LOAD_ALL, &order);
+}
+
+/* The node's own image may be the newest that any running node has. */
+static bool restore_own(struct healer *healer)
+{
+    struct fetch_order order = order_replacement(healer, 0);
+    if (healer->own == NULL || healer->own->index < order.least_index)
+        return false;
+    order = order_for(healer);
+    order.state = healer->own;
+    struct image *image = fetch_from_any(healer, order);
+    if (image == NULL)
+        return false;
+    image_release(healer->own);
+    healer->own = NULL;
+    return install(healer, image, LOAD_ALL, &order);
+}
+
+static void recover_state(struct healer *healer)
+{
+    struct shard *shard = healer->shard;
+    struct addresses peers;
+    struct walrus_error error;
+    while (!shard->is_loaded && !shard->stopping && !restore_own(healer) && !replace(healer, 0)) {
+        shard_peer_addresses(shard, false, &peers);
+        (void)service_fail(&error, WALRUS_E_DAMAGED, EBADMSG,
+                           "this node's copy of the log is damaged, and it has no peer to heal it; restore a backup");
+        if (peers.count == 0)
+            shard_fail(shard, &error);
+        pause_for(shard, next_pause_ms(healer) / 4);
+    }
+    image_release(healer->own);
+    healer->own = NULL;
+}
+
+static void set_healing(struct shard *shard, bool is_healing, uint64_t retry_at_ms)
+{
+    pthread_mutex_lock(&shard->mutex);
+    shard->trouble.is_healing = is_healing;
+    shard->trouble.retry_at_ms = retry_at_ms;
+    pthread_cond_broadcast(&shard->changed);
+    pthread_mutex_unlock(&shard->mutex);
+}
+
+static void take_care(struct healer *healer)
+{
+    struct shard *shard = healer->shard;
+    pthread_mutex_lock(&shard->mutex);
+    const struct trouble trouble = shard->trouble;
+    shard->needs_care = trouble.has_diverged || suspects_exist(&trouble.suspects);
+    pthread_mutex_unlock(&shard->mutex);
+    if (trouble.has_diverged) {
+        saver_await(&healer->saver);
+        (void)shard_store_identity(shard, NULL);
+        (void)give_up_state(healer);
+    }
+    if (shard->is_loaded && trouble.offered_index > shard->machine.applied_index)
+        (void)replace(healer, trouble.offered_index);
+    else if (shard->is_loaded && trouble.offered_index > 0)
+        saver_owe(&healer->saver, 0);
+    else if (shard->is_loaded && suspects_exist(&trouble.suspects) && monotonic_ms() >= trouble.retry_at_ms) {
+        set_healing(shard, true, 0);
+        set_healing(shard, false, repair(healer, LOAD_LOG) ? 0 : monotonic_ms() + 4 * next_pause_ms(healer));
+    }
+    /* A peer's newer state may need less space. */
+    if (shard->is_loaded && shard->space.is_starved && monotonic_ms() >= healer->fetch_at_ms) {
+        (void)replace(healer, shard->machine.applied_index + 1);
+        healer->fetch_at_ms = monotonic_ms() + next_pause_ms(healer);
+    }
+    recover_state(healer);
+    pthread_mutex_lock(&shard->mutex);
+    if (trouble.offered_index > 0)
+        shard->trouble.offered_index = 0;
+    pthread_mutex_unlock(&shard->mutex);
+    if (trouble.offered_index > 0)
+        shard_wake_loop(shard);
+}
+
+void heal_work(struct healer *healer)
+{
+    if (healer->shard->needs_care)
+        take_care(healer);
+    if (!healer->shard->stopping)
+        saver_work(&healer->saver);
+}
+
+/* ---- within a chunk ---- */
+
+/* The chunk cannot be left and taken up again, so the node gives it up only once it has a peer's state beyond it. */
+static enum mend_outcome mend(void *context, const struct walrus_error *error, unsigned attempt)
+{
+    struct healer *healer = context;
+    struct shard *shard = healer->shard;
+    bool lacks_space = error->code == WALRUS_E_NO_SPACE;
+    if (attempt == 0) {
+        healer->stuck_since_ms = monotonic_ms();
+        healer->fetch_at_ms = healer->stuck_since_ms + (lacks_space ? shard->config.election_timeout_ms : 0);
+    }
+    if (lacks_space && space_release_ballast(shard))
+        return MEND_AGAIN;
+    shard->is_blocked = true;
+    health_set_full(shard, lacks_space);
+    if (!lacks_space && error->code != WALRUS_E_NO_MEMORY) {
+        struct walrus_error suspected = *error;
+        suspected.segment = attempt == 0 ? error->segment : WALRUS_NOWHERE;
+        health_report_damage(shard, &suspected);
+    }
+    if (monotonic_ms() >= healer->fetch_at_ms) {
+        if (!lacks_space && attempt < REPAIRS_PER_MUTATION && repair(healer, LOAD_LOG_IN_CHUNK))
+            return MEND_AGAIN;
+        healer->staged = fetch_from_any(healer, order_replacement(healer, healer->applying_index));
+        healer->fetch_at_ms = monotonic_ms() + next_pause_ms(healer);
+    }
+    if (healer->staged != NULL || !shard->is_loaded || !shard_wait(shard, PAUSE_MIN_MS))
+        return MEND_FAILED;
+    return monotonic_ms() < healer->stuck_since_ms + shard->config.write_timeout_ms ? MEND_AGAIN : MEND_AGAIN_LATE;
+}
+
+void heal_after_apply(struct healer *healer, enum walrus_code code, const struct walrus_error *error)
+{
+    struct shard *shard = healer->shard;
+    if (code == WALRUS_E_VERSION)
+        shard_fail(shard, error);
+    else if (code != WALRUS_OK && !shard->stopping)
+        health_lose_state(shard, healer->applying_index, shard->is_blocked ? NULL : error->message);
+    else if (shard->is_blocked)
+        health_set_full(shard, false);
+    shard->is_blocked = false;
+}
+
+/* ---- the start ---- */
+
+enum walrus_code heal_begin(struct healer *healer, struct shard *shard, struct walrus_error *error)
+{
+    struct buffer bytes = {0};
+    struct walrus_error own;
+    *healer = (struct healer){.shard = shard, .saver.shard = shard};
+    shard->machine.mend = mend;
+    shard->machine.context = healer;
+    if (order_for(healer).keeps_nothing) {
+        health_lose_state(shard, 0, NULL);
+        return node_files_remove_image(&shard->files, error);
+    }
+    enum walrus_code code = node_files_read_image(&shard->files, &bytes, &own);
+    if (code == WALRUS_OK)
+        code = image_wrap(&bytes, &healer->own, &own);
+    buffer_free(&bytes);
+    if (code == WALRUS_OK)
+        code = load(shard, healer->own, LOAD_ALL, &own);
+    if (code == WALRUS_OK) {
+        shard_set_image(shard, healer->own);
+        healer->own = NULL;
+        shard->is_loaded = true;
+        report_findings(shard);
+    } else if (code == WALRUS_E_DAMAGED || code == WALRUS_E_NOT_FOUND || code == WALRUS_E_IO ||
+               code == WALRUS_E_RANGE || code == WALRUS_E_NO_SPACE) {
+        health_lose_state(shard, 0, own.message);
+    } else {
+        return service_fail(error, code, own.system_errno, "%s", own.message);
+    }
+    return WALRUS_OK;
+}
+
+void heal_end(struct healer *healer)
+{
+    saver_await(&healer->saver);
+    image_release(healer->own);
+    image_release(healer->staged);
+}

@@ -1,0 +1,137 @@
+#include "service/cluster/replica/peer.h"
+
+#include <errno.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
+#include <stdio.h>
+
+#include "service/base/clock.h"
+#include "service/cluster/replica/known_hosts.h"
+
+#define REDIRECTS_MAX 3
+
+static enum walrus_code no_answer(const struct peer *peer, int status, struct walrus_error *error)
+{
+    /* A TLS alert does not look like a frame. */
+    if (status == EMSGSIZE && peer->link.tls == NULL)
+        return service_fail(error, WALRUS_E_PERMISSION, EACCES, "%s requires a cluster key; use --cluster-key",
+                            peer->address);
+    return service_fail(error, WALRUS_E_IO, status, "no answer from %s: %s", peer->address,
+                        status == EPIPE ? "it closed the connection" : strerror(status));
+}
+
+static enum walrus_code send_message(struct peer *peer, struct buffer *message, uint64_t timeout_ms,
+                                     struct walrus_error *error)
+{
+    int status = message->failed
+                     ? ENOMEM
+                     : link_write_frame(&peer->link, message->bytes, message->length, monotonic_ms() + timeout_ms);
+    buffer_free(message);
+    return status != 0 ? no_answer(peer, status, error) : WALRUS_OK;
+}
+
+static enum walrus_code receive_reply(struct peer *peer, size_t reply_max, uint64_t timeout_ms,
+                                      struct walrus_slice *result, struct walrus_error *error)
+{
+    int status = link_read_frame(&peer->link, &peer->reply, reply_max, monotonic_ms() + timeout_ms);
+    return status != 0 ? no_answer(peer, status, error) : peer_reply_decode(&peer->reply, result, error);
+}
+
+static enum walrus_code greet(struct shard *shard, const char *address, uint64_t id, enum peer_purpose purpose,
+                              struct peer *peer, struct walrus_error *error)
+{
+    struct greeting greeting = {.shard_id = shard->id,
+                                .purpose = purpose,
+                                .cluster_id = shard->cluster_id != 0 ? shard->cluster_id : shard->config.order.group_id,
+                                .from_id = shard->config.node_id,
+                                .to_id = id,
+                                .generation_id = shard->recovery.generation_id};
+    const unsigned patience_ms = 2 * PEER_TIMEOUT_MS;
+    struct buffer message = {0};
+    struct walrus_slice result = {0};
+    memcpy(greeting.address, shard->config.address, sizeof greeting.address);
+    enum walrus_code code = link_connect(&peer->link, address, shard->config.key, PEER_TIMEOUT_MS, error);
+    if (code != WALRUS_OK)
+        return code;
+    /* After a partition, a new connection works long before TCP would retransmit on the old one. */
+    (void)setsockopt(peer->link.fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &patience_ms, sizeof patience_ms);
+    greeting_encode(&greeting, &message);
+    code = send_message(peer, &message, PEER_TIMEOUT_MS, error);
+    if (code == WALRUS_OK)
+        code = receive_reply(peer, (size_t)2 * PEER_MESSAGE_MAX, PEER_TIMEOUT_MS, &result, error);
+    if (code == WALRUS_OK && result.length >= 8)
+        peer->cluster_id = wire_load64(result.data);
+    return code;
+}
+
+enum walrus_code peer_dial(struct shard *shard, const char *address, uint64_t id, enum peer_purpose purpose,
+                           struct peer *peer, struct walrus_error *error)
+{
+    char resolved[ADDRESS_MAX];
+    *peer = (struct peer){0};
+    (void)snprintf(peer->address, sizeof peer->address, "%s", address);
+    known_hosts_get(address, resolved);
+    bool is_known = resolved[0] != '\0';
+    enum walrus_code code = greet(shard, is_known ? resolved : address, id, purpose, peer, error);
+    if (code != WALRUS_OK && is_known)
+        known_hosts_refresh(address);
+    if (code == WALRUS_OK && !is_known) {
+        address_of(peer->link.fd, true, resolved);
+        known_hosts_put(address, resolved);
+    }
+    return code;
+}
+
+void peer_close(struct peer *peer)
+{
+    link_close(&peer->link);
+    buffer_free(&peer->reply);
+}
+
+enum walrus_code peer_send(struct peer *peer, const struct peer_call *call, uint64_t timeout_ms,
+                           struct walrus_error *error)
+{
+    struct buffer message = {0};
+    peer_call_encode(call, &message);
+    return send_message(peer, &message, timeout_ms, error);
+}
+
+enum walrus_code peer_receive(struct peer *peer, uint64_t timeout_ms, struct walrus_slice *result,
+                              struct walrus_error *error)
+{
+    return receive_reply(peer, UINT32_MAX, timeout_ms, result, error);
+}
+
+enum walrus_code peer_call(struct peer *peer, const struct peer_call *call, uint64_t timeout_ms,
+                           struct walrus_slice *result, struct walrus_error *error)
+{
+    enum walrus_code code = peer_send(peer, call, timeout_ms, error);
+    return code == WALRUS_OK ? peer_receive(peer, timeout_ms, result, error) : code;
+}
+
+/* A member that does not lead replies with the leader's address. The leader's reply is empty. */
+enum walrus_code peer_call_leader(struct shard *shard, const char *address, const struct peer_call *call,
+                                  struct walrus_error *error)
+{
+    char next[ADDRESS_MAX];
+    (void)snprintf(next, sizeof next, "%s", address);
+    for (unsigned i = 0; i < REDIRECTS_MAX; i++) {
+        struct peer peer;
+        struct walrus_slice result = {0};
+        enum walrus_code code = peer_dial(shard, next, 0, PURPOSE_CALLS, &peer, error);
+        if (code == WALRUS_OK)
+            code = peer_call(&peer, call, shard->config.write_timeout_ms + PEER_TIMEOUT_MS, &result, error);
+        bool redirected = code == WALRUS_OK && result.length > 0 && result.length < sizeof next;
+        if (redirected)
+            (void)snprintf(next, sizeof next, "%.*s", (int)result.length, (const char *)result.data);
+        peer_close(&peer);
+        if (!redirected)
+            return code;
+    }
+    return service_fail(error, WALRUS_E_WOULD_BLOCK, EAGAIN, "the cluster is electing a leader");
+}
+
+bool peer_may_recover(enum walrus_code code)
+{
+    return code == WALRUS_E_IO || code == WALRUS_E_WOULD_BLOCK || code == WALRUS_E_DELETED;
+}

@@ -1,0 +1,48 @@
+/* peer.h - a connection from this node to another one. */
+#ifndef WALRUS_REPLICA_PEER_H
+#define WALRUS_REPLICA_PEER_H
+
+#include <errno.h>
+
+#include "service/cluster/replica/peer_message.h"
+#include "service/cluster/replica/shard.h"
+
+/* How long a peer may take to accept a connection, or to take bytes from one. */
+#define PEER_TIMEOUT_MS 3000
+
+/* The errno of a refused greeting, if --recover has replaced the caller's directory by the peer's. */
+#define PEER_REPLACED EOWNERDEAD
+
+struct peer {
+    struct link link;
+    char address[ADDRESS_MAX];
+    uint64_t cluster_id; /* as the peer said */
+    struct buffer reply;
+};
+
+/* Connects and greets. `id` may be 0 for any member. Call peer_close() in any case. */
+enum walrus_code peer_dial(struct shard *shard, const char *address, uint64_t id, enum peer_purpose purpose,
+                           struct peer *peer, struct walrus_error *error);
+void peer_close(struct peer *peer);
+
+/* `result` is valid until the next call. */
+enum walrus_code peer_call(struct peer *peer, const struct peer_call *call, uint64_t timeout_ms,
+                           struct walrus_slice *result, struct walrus_error *error);
+
+/* The two halves of peer_call(), to ask several peers at once. */
+enum walrus_code peer_send(struct peer *peer, const struct peer_call *call, uint64_t timeout_ms,
+                           struct walrus_error *error);
+enum walrus_code peer_receive(struct peer *peer, uint64_t timeout_ms, struct walrus_slice *result,
+                              struct walrus_error *error);
+
+/*
+ * Makes a call that needs the leader, starting at the member at `address`. WALRUS_E_WOULD_BLOCK if there is no leader
+ * or it is busy with another change; the call may then be repeated.
+ */
+enum walrus_code peer_call_leader(struct shard *shard, const char *address, const struct peer_call *call,
+                                  struct walrus_error *error);
+
+/* Whether a failure may pass by itself, unlike a refusal. */
+bool peer_may_recover(enum walrus_code code);
+
+#endif

@@ -1,0 +1,37 @@
+/*
+ * replica_files.h - the folders of a node's replicas.
+ *
+ * The replica of shard N is the folder `.shard-N`, with its log in `.shard-N/log`. Only a first shard that is older
+ * than the conversion has its log in the data directory itself.
+ */
+#ifndef WALRUS_REPLICA_REPLICA_FILES_H
+#define WALRUS_REPLICA_REPLICA_FILES_H
+
+#include "service/cluster/replica/node_files.h"
+
+struct replica_files {
+    bool has_folder;
+    bool has_log;
+    bool was_member;          /* a replica has run on that log; otherwise it is a restored backup, or new */
+    struct identity identity; /* all zero if there is none */
+};
+
+void replica_files_log_dir(const char *dir, uint64_t id, char log_dir[PATH_MAX]);
+
+/* Changes nothing. */
+void replica_files_examine(const char *dir, uint64_t id, struct replica_files *files);
+
+/* Both take the folder away in one step, and replica_files_tidy() completes them after a crash. */
+enum walrus_code replica_files_delete(const char *dir, uint64_t id, struct walrus_error *error);
+
+/* Keeps the replica as `.shard-N.GROUP`. */
+enum walrus_code replica_files_set_aside(const char *dir, uint64_t id, uint64_t group_id, struct walrus_error *error);
+
+/* For the start, before any replica runs. */
+enum walrus_code replica_files_tidy(const char *dir, struct walrus_error *error);
+
+/* The mark says that the data directory belongs to a cluster with shards. */
+bool replica_files_are_marked(const char *dir);
+enum walrus_code replica_files_mark(const char *dir, struct walrus_error *error);
+
+#endif

@@ -1,0 +1,34 @@
+/*
+ * saver.h - stores images. The applier's thread captures one, and a second thread syncs the log and writes it.
+ *
+ * A save that fails stays owed, and the node goes on with its earlier image. All calls are for the applier's thread.
+ */
+#ifndef WALRUS_REPLICA_SAVER_H
+#define WALRUS_REPLICA_SAVER_H
+
+#include "service/cluster/replica/shard.h"
+
+struct saver {
+    struct shard *shard;
+    pthread_t thread;
+    bool is_running;
+    atomic_bool has_ended;
+    struct image *image; /* that the thread is storing */
+    bool is_owed;
+    uint64_t owed_index;
+    uint64_t retry_at_ms;
+};
+
+/* Asks for an image of the present state, which is that at `index`. */
+void saver_owe(struct saver *saver, uint64_t index);
+
+/* Between two Raft entries: begins the save that is owed, if any. */
+void saver_work(struct saver *saver);
+
+/* Waits for a save that has begun. */
+void saver_await(struct saver *saver);
+
+/* Writes an image whose entries are durable. The ballast makes room for it if need be. */
+enum walrus_code saver_write(struct shard *shard, const struct image *image, struct walrus_error *error);
+
+#endif

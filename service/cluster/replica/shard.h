@@ -1,0 +1,246 @@
+/*
+ * shard.h - the state that the threads of one shard share.
+ *
+ * Only the loop's thread calls libraft. Other threads read the view that it publishes, and leave it wishes and chunks.
+ */
+#ifndef WALRUS_REPLICA_SHARD_H
+#define WALRUS_REPLICA_SHARD_H
+
+#include "service/cluster/replica/cluster_config.h"
+#include "service/cluster/replica/node_files.h"
+#include "service/cluster/machine/image.h"
+#include "service/cluster/machine/view.h"
+
+#define COMPLAINTS_KEPT 16
+#define SUSPECTS_MAX 16
+#define HEARTBEATS_PER_ELECTION 5
+#define ANY_VOTER UINT64_MAX
+
+/* A chunk that a follower has forwarded. */
+struct forwarded {
+    struct forwarded *prev, *next;
+    struct buffer bytes;
+};
+
+/* What the leader should do. It clears a wish when it takes it up or stops leading, and the wisher repeats it. */
+struct wishes {
+    uint64_t add_id;
+    bool moves; /* that node is a member, and gets the address */
+    char add_address[ADDRESS_MAX];
+    uint64_t remove_id;
+    uint64_t remove_keeps; /* so many other voters must remain */
+    uint64_t transfer_id;  /* or ANY_VOTER */
+    bool rotate;           /* a topic segment was sealed */
+};
+
+/* The segment files whose entries a repair must verify. */
+struct suspects {
+    bool all;
+    unsigned count;
+    uint64_t segments[SUSPECTS_MAX];
+};
+
+struct trouble {
+    struct suspects suspects;
+    bool is_healing;
+    bool has_diverged;
+    bool sees_difference;    /* see struct shard_view */
+    bool is_disputed;        /* besides, no majority has this node's digest */
+    uint64_t diverged_index; /* digests up to here have been acted on */
+    uint64_t required_index; /* no older image may be loaded */
+    uint64_t offered_index;  /* of a leader's snapshot, until the applier has tried to reach it */
+    uint64_t retry_at_ms;    /* of a repair that has failed */
+    uint64_t damages;
+    uint64_t repairs;
+};
+
+struct space {
+    uint64_t segment_bytes; /* of the Raft log; these three are constant */
+    uint64_t reserve_bytes;
+    uint64_t ballast_bytes;
+    atomic_bool has_ballast;
+    _Atomic uint64_t released_ms; /* when the ballast was last needed */
+    _Atomic uint64_t free_bytes;
+    _Atomic uint64_t own_room_bytes; /* free beyond the reserve */
+    _Atomic uint64_t room_bytes;     /* that a majority has too */
+    atomic_bool is_starved;          /* the Raft log has no space, and the leader's log goes on */
+    uint64_t seen_index;             /* the commit index at `seen_ms`; both are the monitor's */
+    uint64_t seen_ms;
+};
+
+struct scrub {
+    uint64_t begun_count; /* these three are guarded by the shard's mutex */
+    uint64_t ended_count;
+    uint64_t wanted_count;
+    _Atomic uint64_t done_bytes;
+    _Atomic uint64_t total_bytes;
+    /* Wishes for the loop, which sets each to 0 when it is done. */
+    _Atomic uint64_t renews_raft_files; /* take a snapshot, and check the vote and the witness */
+    _Atomic uint64_t drops_raft_until;  /* remove the closed segments up to this index */
+};
+
+/* See generation.h. The first three fields follow the stored identity. */
+struct recovery_state {
+    _Atomic uint64_t generation_id;
+    _Atomic uint64_t generation_term;
+    _Atomic uint64_t frozen_for; /* the number of the recovery that the replica waits for, or 0 */
+    _Atomic uint64_t still_for;  /* the same, once the loop has stopped and has published its log's end */
+    _Atomic uint64_t leads_in;   /* the id of a generation that the loop must begin with this replica's log, or 0 */
+    atomic_bool sees_successor;  /* see generation_give_way() */
+};
+
+struct addresses {
+    unsigned count;
+    char items[MEMBERS_MAX + CLUSTER_SEEDS_MAX + 1][ADDRESS_MAX];
+};
+
+struct applier;
+struct current;
+
+struct shard {
+    /* Constant while threads run. */
+    uint64_t id;
+    struct cluster_config config;
+    struct node_files files;
+    uint64_t previous_epoch; /* of the last run that the identity remembers */
+    uint64_t first_epoch;    /* with which this run began */
+    bool has_lost_identity;
+    bool has_single_log; /* the directory holds a log, but no cluster node */
+    struct current *current;
+    struct outbox *outbox;
+    struct service *service;
+    int wake_fd; /* an eventfd that the loop watches */
+
+    /* Set during the start, before `is_running`. */
+    struct applier *applier;
+    uint64_t start_index; /* where the Raft log ended */
+
+    struct machine machine;
+    struct space space;
+    struct scrub scrub;
+    struct recovery_state recovery;
+    _Atomic uint64_t cluster_id; /* of the stored identity */
+    atomic_bool is_running;      /* Raft is */
+    atomic_bool is_loaded;       /* the state machine is usable */
+    atomic_bool is_blocked;      /* it is waiting within a chunk */
+    atomic_bool is_full;
+    atomic_bool needs_care; /* the applier should look at `trouble` */
+    atomic_bool in_doubt;   /* see votes.h */
+    atomic_bool has_unseated;
+    atomic_bool awaits_founder; /* see discover.h */
+    atomic_bool has_wrong_clock;
+    _Atomic int64_t clock_offset_ns;
+    _Atomic uint64_t stamp_ns; /* the newest, and the monotonic time at which it arrived */
+    _Atomic uint64_t stamp_noted_ns;
+    /* For current reads. The loop sets the first two before any other node can learn of them. */
+    _Atomic uint64_t term;
+    _Atomic uint64_t last_change_index; /* no entry after it, in the Raft log, is for the state machine */
+    _Atomic uint64_t leading_term;
+    _Atomic uint64_t members_index;
+    atomic_uint reader_count;    /* that wait for `applied` */
+    _Atomic uint64_t applied_ms; /* when the last entry was, or the leader or the members changed */
+    atomic_bool is_quiet;        /* see shard_pace_ms() */
+    atomic_bool wake_pending;
+    atomic_bool leads;
+    atomic_bool stopping;
+    atomic_bool failed;
+    _Atomic uint64_t stored_index; /* of the stored image */
+    _Atomic uint64_t fetch_done_bytes;
+    _Atomic uint64_t fetch_total_bytes;
+
+    pthread_mutex_t identity_mutex;  /* held to store the identity; taken before `mutex` */
+    struct identity stored_identity; /* changed under both mutexes */
+
+    pthread_mutex_t mutex;  /* guards the rest */
+    pthread_cond_t changed; /* leader, term, members or health have changed, or the shard is stopping */
+    pthread_cond_t to_forward;
+    pthread_cond_t applied;
+    bool forward_due;
+    struct identity identity;           /* apart from `in_doubt` */
+    char caller_address[ADDRESS_MAX];   /* of a member that has called this node while it had no cluster */
+    struct report reports[MEMBERS_MAX]; /* of the other members, in any order */
+    struct trouble trouble;
+    struct walrus_error failure;
+    struct shard_view view;
+    struct image *image; /* the stored one */
+    struct wishes wishes;
+    struct forwarded *inbox;
+    unsigned inbox_count;
+    struct {
+        uint64_t hash;
+        uint64_t time_ms;
+    } complaints[COMPLAINTS_KEPT];
+    unsigned next_complaint;
+};
+
+void shard_wake_loop(struct shard *shard);
+
+/* For outbox_config.wake. */
+void shard_wake_sender(void *shard);
+
+void shard_view(struct shard *shard, struct shard_view *view);
+
+/* The leader's id and address, and the term. The id is 0 if no leader is known. */
+uint64_t shard_leader(struct shard *shard, uint64_t *term, char address[ADDRESS_MAX]);
+
+/* Waits for a change of the view, or for `ms`. False once the shard is stopping. */
+bool shard_wait(struct shard *shard, uint64_t ms);
+
+/*
+ * How long a thread that looks for work every `ms` should wait. A node has many replicas, so those that are sound and
+ * idle look less often. The end of such a time wakes shard_wait().
+ */
+uint64_t shard_pace_ms(const struct shard *shard, uint64_t ms);
+void shard_set_quiet(struct shard *shard, bool is_quiet);
+
+/* Whether the shard is one of several, or their directory. */
+bool shard_has_siblings(const struct shard *shard);
+
+/* Sets `stopping` and wakes all who wait. */
+void shard_begin_stop(struct shard *shard);
+
+/* Whether the start should give up: the shard is stopping, or its owner says so. For the thread that starts it. */
+bool shard_is_cancelled(struct shard *shard);
+
+/* Never NULL. It is all zero for a node that is not asked, such as this one. */
+const struct report *shard_report_locked(const struct shard *shard, uint64_t id);
+
+/* The other members, or else the seeds. With `answering`, not the members whose last status call failed. */
+void shard_peer_addresses(struct shard *shard, bool answering, struct addresses *addresses);
+
+enum walrus_code shard_store_identity(struct shard *shard, struct walrus_error *error);
+void shard_stored_identity(struct shard *shard, struct identity *identity);
+bool shard_identity_is_stored(struct shard *shard);
+
+bool suspects_exist(const struct suspects *suspects);
+bool suspects_include(const struct suspects *suspects, uint64_t segment);
+
+/* A reference to the stored image. NULL while the node has none that fits its files. */
+struct image *shard_image(struct shard *shard);
+
+/* The id of the walrus log that the stored image names, which is the same on all replicas. 0 without an image. */
+uint64_t shard_log_id(struct shard *shard);
+
+/* Makes `image` the stored one, and takes its reference over. NULL is allowed. */
+void shard_set_image(struct shard *shard, struct image *image);
+
+/* Takes the bytes of a forwarded chunk over. Drops it if too many are waiting. */
+void shard_receive_chunk(struct shard *shard, struct buffer *bytes);
+
+/* The oldest forwarded chunk, in place of `bytes`. False if there is none. */
+bool shard_next_chunk(struct shard *shard, struct buffer *bytes);
+
+/* Reports that the node cannot go on, and fails all requests. */
+void shard_fail(struct shard *shard, const struct walrus_error *error);
+
+/* Likewise, for a node that is no member any more. */
+void shard_leave(struct shard *shard);
+
+/* Warns, unless the same text was printed in the last half minute. */
+__attribute__((format(printf, 2, 3))) void shard_complain(struct shard *shard, const char *format, ...);
+
+/* pthread_create() with an error for users. The thread's events name the same shard as the caller's. */
+enum walrus_code shard_start_thread(pthread_t *thread, const char *name, void *(*run)(void *), void *argument,
+                                    struct walrus_error *error);
+
+#endif

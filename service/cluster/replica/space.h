@@ -1,0 +1,25 @@
+/*
+ * space.h - keeps the disks from filling.
+ *
+ * A committed append must be applied, so the node that is asked refuses it first, unless that node and a majority have
+ * room beyond a reserve. The reserve is for the Raft log, images and cursors, so that consuming, trimming and deleting
+ * go on. Another program can take the reserve too. The node then deletes its ballast, a file that only holds space.
+ */
+#ifndef WALRUS_REPLICA_SPACE_H
+#define WALRUS_REPLICA_SPACE_H
+
+#include "service/cluster/replica/shard.h"
+
+/* Sizes the reserve and the Raft log for this disk. Before any thread runs. */
+void space_init(struct shard *shard);
+
+/* Measures the free space, and creates or deletes the ballast. */
+void space_check(struct shard *shard);
+
+/* Returns false if there was none. Thread-safe. */
+bool space_release_ballast(struct shard *shard);
+
+/* For replica_config.check_space. */
+enum walrus_code space_admit(void *shard, uint64_t bytes, struct walrus_error *error);
+
+#endif

@@ -1,0 +1,151 @@
+#include "service/cluster/replica/upkeep.h"
+
+#include <inttypes.h>
+
+#include <walrus/walrus_replica.h>
+
+#include "service/cluster/replica/clocks.h"
+#include "service/core/mutation_codec.h"
+#include "service/base/clock.h"
+#include "service/base/say.h"
+
+#define LOOK_INTERVAL_MS 50
+#define DIGEST_INTERVAL_MS 10000
+#define FULL_RETENTION_INTERVAL_MS 500
+
+struct expiries {
+    struct shard *shard;
+    uint64_t policy_version;
+    bool sent;
+};
+
+static int send_expiry(const struct walrus_expiry *expiry, void *context)
+{
+    struct expiries *expiries = context;
+    struct service_topic topic = {.id = expiry->topic_id, .name = expiry->topic};
+    struct mutation mutation = {.kind = MUTATION_TOPIC_PURGE, .id = expiry->topic_id};
+    if (expiry->kind == WALRUS_EXPIRY_TRIM)
+        mutation = (struct mutation){.kind = MUTATION_TOPIC_TRIM, .topic = &topic, .sequence = expiry->sequence};
+    struct proposal *proposal = proposal_create(COMMAND_EXPIRY, 8 + mutation_encoded_size(&mutation));
+    if (proposal == NULL)
+        return 1;
+    wire_store64(proposal_body(proposal), expiries->policy_version);
+    (void)mutation_encode(&mutation, proposal_body(proposal) + 8);
+    outbox_add(expiries->shard->outbox, proposal, NULL, false, monotonic_ms());
+    expiries->sent = true;
+    return 0;
+}
+
+static void apply_retention(struct shard *shard)
+{
+    struct service *service = shard->service;
+    struct expiries expiries = {.shard = shard, .policy_version = shard->machine.policy_version};
+    uint64_t now_ns = clocks_agreed_ns(shard);
+    points_use_log(service->points);
+    if (service->log != NULL && now_ns != 0)
+        (void)walrus_expiry_list(service->log, now_ns, send_expiry, &expiries, NULL);
+    points_leave_log(service->points);
+    if (expiries.sent)
+        (void)replica_command(service, COMMAND_BARRIER, NULL, 0, NULL);
+}
+
+/* Returns true if a lease ends soon. */
+static bool end_leases(struct shard *shard)
+{
+    struct service *service = shard->service;
+    uint64_t now_ns = clocks_next_stamp(shard);
+    points_use_log(service->points);
+    uint64_t due_ns = service->log != NULL ? walrus_consumers_next_deadline(service->log) : UINT64_MAX;
+    points_leave_log(service->points);
+    /* Leases learn from a Raft entry that the clocks were set back, and an idle cluster writes none. */
+    if (now_ns != 0 && due_ns != UINT64_MAX && now_ns + 2 * TIME_STEP_NS < shard->stamp_ns)
+        (void)replica_command(service, COMMAND_BARRIER, NULL, 0, NULL);
+    else if (due_ns <= now_ns)
+        (void)service_submit(service, &(struct mutation){.kind = MUTATION_EXPIRE}, NULL);
+    return due_ns <= now_ns + 2 * shard_pace_ms(shard, LOOK_INTERVAL_MS) * 1000000;
+}
+
+/* Ends one session whose node is silent or has been removed. */
+static void end_session(struct shard *shard)
+{
+    struct machine *machine = &shard->machine;
+    struct shard_view view;
+    struct origin origin = {0};
+    enum command_type type = COMMAND_RELEASE;
+    uint8_t body[8];
+    shard_view(shard, &view);
+    pthread_mutex_lock(&machine->mutex);
+    for (size_t i = 0; i < machine->session_count && origin.node == 0; i++) {
+        const struct session *session = &machine->sessions[i];
+        const struct member *member = view_member(&view, session->origin.node);
+        type = member != NULL ? COMMAND_RELEASE : COMMAND_FORGET;
+        if (member != NULL ? member->silent_ms >= shard->config.claim_timeout_ms && session->state == SESSION_ACTIVE
+                           : view.membership_settled && session->state != SESSION_FORGOTTEN)
+            origin = session->origin;
+    }
+    pthread_mutex_unlock(&machine->mutex);
+    if (origin.node == 0 || view.role != ROLE_LEADER)
+        return;
+    say(SAY_INFO, "node %" PRIu64 " %s; giving back the entries that its consumers hold", origin.node,
+        type == COMMAND_RELEASE ? "is silent" : "was removed");
+    wire_store64(body, origin.session);
+    (void)replica_command(shard->service, type, body, sizeof body, NULL);
+}
+
+/* A digest is a change too, but none follows it, so an idle cluster writes nothing. */
+static void request_digest(struct shard *shard)
+{
+    struct machine *machine = &shard->machine;
+    pthread_mutex_lock(&machine->mutex);
+    bool is_due = machine->level >= LEVEL_DIGESTS && machine->applied_index > machine->digests[0].index;
+    pthread_mutex_unlock(&machine->mutex);
+    if (is_due)
+        (void)replica_command(shard->service, COMMAND_DIGEST, NULL, 0, NULL);
+}
+
+/* Repeats a barrier until one gets through. The first one also ends the session of this node's previous run. */
+static void await_majority(struct shard *shard)
+{
+    bool warned = false;
+    while (!shard->stopping) {
+        if (!warned && outbox_is_stalled(shard->outbox)) {
+            say(SAY_WARN, "a majority of the cluster does not answer: writes fail, and reads may be out of date");
+            warned = true;
+        }
+        if (replica_command(shard->service, COMMAND_BARRIER, NULL, 0, NULL) == WALRUS_OK) {
+            if (warned)
+                say(SAY_INFO, "a majority of the cluster answers again");
+            return;
+        }
+    }
+}
+
+void *upkeep_run(void *argument)
+{
+    struct shard *shard = argument;
+    uint64_t retention_ms = monotonic_ms();
+    uint64_t digest_ms = retention_ms;
+    bool hurries = false;
+    await_majority(shard);
+    while (shard_wait(shard, hurries ? LOOK_INTERVAL_MS : shard_pace_ms(shard, LOOK_INTERVAL_MS))) {
+        hurries = false;
+        if (outbox_is_stalled(shard->outbox))
+            await_majority(shard);
+        /* A leader that is behind would decide by an old state. */
+        if (!shard->leads || !shard->is_loaded || shard->is_blocked)
+            continue;
+        hurries = end_leases(shard);
+        end_session(shard);
+        if (monotonic_ms() >= digest_ms + DIGEST_INTERVAL_MS) {
+            request_digest(shard);
+            digest_ms = monotonic_ms();
+        }
+        uint64_t waited_ms = monotonic_ms() - retention_ms;
+        if (waited_ms >= shard->config.retention_interval_ms ||
+            (shard->space.room_bytes < shard->space.reserve_bytes && waited_ms >= FULL_RETENTION_INTERVAL_MS)) {
+            apply_retention(shard);
+            retention_ms = monotonic_ms();
+        }
+    }
+    return NULL;
+}

@@ -1,0 +1,11 @@
+/*
+ * upkeep.h - the changes that nobody asks for. The leader turns retention, leases and silent nodes into commands. Every
+ * node finds out when it has a majority again.
+ */
+#ifndef WALRUS_REPLICA_UPKEEP_H
+#define WALRUS_REPLICA_UPKEEP_H
+
+/* The body of a thread, whose argument is the shard. It returns when the shard and its outbox stop. */
+void *upkeep_run(void *shard);
+
+#endif

@@ -1,0 +1,27 @@
+/* census.h - asks the nodes of a sharded cluster about themselves and their replicas. */
+#ifndef WALRUS_SHARDS_CENSUS_H
+#define WALRUS_SHARDS_CENSUS_H
+
+#include <jansson.h>
+
+#include "service/cluster/shards/node_state.h"
+#include "service/cluster/placement/placement.h"
+
+struct census {
+    struct roster roster;         /* of the directory, by id */
+    json_t *answers[MEMBERS_MAX]; /* of each; NULL if there was none */
+    struct facts facts;
+    uint64_t levels[SHARDS_MAX + 1]; /* the highest that a copy of each shard has applied; 0 if none answers */
+};
+
+/* This node's zone and disk, in "replicas" each open replica's status with its "shard", and the shards "stored". */
+json_t *census_describe_node(struct cluster_node *node);
+
+/* NULL without memory. For a marked node. */
+struct census *census_take(struct cluster_node *node, const struct layout *layout);
+void census_free(struct census *census);
+
+/* The status of a node's replica in the Raft group that the layout names, or NULL. */
+json_t *census_find_replica(const json_t *answer, uint64_t id, uint64_t group_id);
+
+#endif

@@ -1,0 +1,324 @@
+#include "service/cluster/shards/conversion.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+
+#include "service/base/say.h"
+#include "service/cluster/placement/backup_part.h"
+#include "service/remote/router/router.h"
+#include "service/cluster/shards/backup_points.h"
+#include "service/cluster/shards/directory_requests.h"
+#include "service/cluster/replica/replica_files.h"
+
+/* ---- the directory's replica ---- */
+
+static void on_ended(void *context, const struct walrus_error *error)
+{
+    struct cluster_node *node = context;
+    if (node->is_marked || node->resumes_directory)
+        node->config.failed(node->config.context, error);
+}
+
+static uint64_t chosen_directory(struct cluster_node *node)
+{
+    struct peer_visit visit;
+    struct shard *first = peer_port_borrow(node->port, FIRST_SHARD, &visit);
+    uint64_t id = first != NULL ? first->machine.fence.directory_id : 0;
+    peer_port_return(node->port, &visit);
+    return id;
+}
+
+static bool is_cancelled(void *context)
+{
+    struct cluster_node *node = context;
+    if (node->joining_directory != 0 && (node->converts || chosen_directory(node) != node->joining_directory))
+        return true;
+    return node->stopping || (node->config.is_cancelled != NULL && node->config.is_cancelled(node->config.context));
+}
+
+static void hear_layout(const struct mutation *mutation, void *context)
+{
+    struct cluster_node *node = context;
+    (void)mutation;
+    node->has_new_layout = true;
+    node_wake_manager(node);
+}
+
+static enum walrus_code open_directory(struct cluster_node *node, struct cluster_config *config,
+                                       struct walrus_error *error)
+{
+    config->failed = on_ended;
+    config->is_cancelled = is_cancelled;
+    config->context = node;
+    int before = say_of_shard(DIRECTORY_SHARD);
+    enum walrus_code code = cluster_open(config, node->port, &node->directory, error);
+    (void)say_of_shard(before);
+    node->joining_directory = 0;
+    if (code != WALRUS_OK)
+        return code;
+    node->has_directory = true;
+    node->replica_count++;
+    code = service_listen(node->directory->service, MUTATION_BIT(MUTATION_APPEND) | MUTATION_BIT(MUTATION_RELOADED),
+                          hear_layout, node, error);
+    if (code == WALRUS_OK)
+        code = directory_offer(node, node->directory->service, error);
+    if (code == WALRUS_OK)
+        code = backup_points_offer(node->directory, error);
+    if (code == WALRUS_OK)
+        code = backup_points_revoke_again(node->directory, node->dir, error);
+    if (code != WALRUS_OK)
+        conversion_close_directory(node);
+    return code;
+}
+
+void conversion_close_directory(struct cluster_node *node)
+{
+    if (node->directory == NULL)
+        return;
+    gateway_remove_shard(node->gateway, DIRECTORY_SHARD);
+    router_detach(node->router, DIRECTORY_SHARD);
+    (void)service_close(node->directory->service, NULL);
+    node->directory = NULL;
+    node->replica_count--;
+}
+
+static enum walrus_code put_to_use(struct cluster_node *node, struct walrus_error *error)
+{
+    struct shard *directory = node->directory;
+    node->is_marked = true;
+    say_shards_exist();
+    node->has_new_layout = true;
+    enum walrus_code code =
+        gateway_add_shard(node->gateway, DIRECTORY_SHARD, directory->service, cluster_for_gateway(directory), error);
+    if (code == WALRUS_OK)
+        code = router_attach(node->router, DIRECTORY_SHARD, directory->service, error);
+    node_tell(node);
+    return code;
+}
+
+enum walrus_code conversion_resume(struct cluster_node *node, struct walrus_error *error)
+{
+    struct cluster_config config;
+    struct replica_files files;
+    replica_files_examine(node->dir, DIRECTORY_SHARD, &files);
+    node_configure_replica(node, DIRECTORY_SHARD, node->directory_log, &config);
+    config.order.founds = files.has_log && !files.was_member; /* a restored backup */
+    if (config.order.founds && node->config.must_join)
+        return service_fail(error, WALRUS_E_NOT_EMPTY, ENOTEMPTY,
+                            "cannot join a cluster: '%s' holds a backup of shard 0, which only the first node of a "
+                            "restored cluster may have",
+                            node->dir);
+    struct backup_part part;
+    if (config.order.founds && backup_part_check(node->directory_log, DIRECTORY_SHARD, &part, error) != WALRUS_OK)
+        return error->code;
+    if (files.identity.cluster_id != 0 && files.identity.cluster_id == node->config.recover_from)
+        config.recover_from = node->config.recover_from;
+    config.segment_entries = config.order.founds ? node->config.segment_entries : 0;
+    node->resumes_directory = true;
+    enum walrus_code code = open_directory(node, &config, error);
+    return code == WALRUS_OK ? put_to_use(node, error) : code;
+}
+
+static enum walrus_code discard_directory(struct cluster_node *node, struct walrus_error *error)
+{
+    struct replica_files files;
+    conversion_close_directory(node);
+    node->has_directory = false;
+    replica_files_examine(node->dir, DIRECTORY_SHARD, &files);
+    return files.has_folder ? replica_files_delete(node->dir, DIRECTORY_SHARD, error) : WALRUS_OK;
+}
+
+static enum walrus_code send_fence(struct shard *first, enum fence_verb verb, uint64_t directory_id,
+                                   struct walrus_error *error)
+{
+    uint8_t body[16];
+    wire_store64(body, verb);
+    wire_store64(body + 8, directory_id);
+    return replica_command(first->service, COMMAND_FENCE, body, sizeof body, error);
+}
+
+/* ---- steps 2 and 3 ---- */
+
+/* Behind the fence, the directory may have been recovered under another id. */
+static enum walrus_code join_directory(struct cluster_node *node, struct shard *first, bool is_member,
+                                       struct walrus_error *error)
+{
+    struct cluster_config config;
+    node_configure_replica(node, DIRECTORY_SHARD, node->directory_log, &config);
+    node_neighbors(node, &node->directory_seeds);
+    if (!is_member && first->machine.fence.floor == 0)
+        node->joining_directory = config.order.group_id = first->machine.fence.directory_id;
+    for (unsigned i = 0; !is_member && i < node->directory_seeds.roster.count && config.seed_count < CLUSTER_SEEDS_MAX;
+         i++) {
+        if (node->directory_seeds.roster.members[i].id != config.node_id)
+            config.seeds[config.seed_count++] = node->directory_seeds.roster.members[i].address;
+    }
+    return open_directory(node, &config, error);
+}
+
+static bool has_all_members(struct shard *directory, struct shard *first)
+{
+    struct shard_view members;
+    struct shard_view voters;
+    shard_view(first, &members);
+    shard_view(directory, &voters);
+    bool has_all = voters.membership_settled && members.member_count > 0;
+    for (unsigned i = 0; i < members.member_count; i++) {
+        const struct member *voter = view_member(&voters, members.members[i].id);
+        has_all &= voter != NULL && voter->is_voter;
+    }
+    return has_all;
+}
+
+static bool has_ready_layout(struct shard *directory)
+{
+    struct layout *layout = malloc(sizeof *layout);
+    bool is_ready =
+        layout != NULL && layout_read(directory->service, false, layout, NULL) == WALRUS_OK && layout->is_ready;
+    free(layout);
+    return is_ready;
+}
+
+static enum walrus_code advance(struct cluster_node *node, struct shard *first, struct walrus_error *error)
+{
+    struct replica_files files = {0};
+    /* In this order, so that the id is at least as new as this run of the node. */
+    bool is_current = outbox_has_begun(first->outbox);
+    uint64_t chosen = first->machine.fence.directory_id;
+    bool is_fenced = first->machine.fence.floor != 0;
+    enum walrus_code code = WALRUS_OK;
+    if (node->directory == NULL && (chosen != 0 || node->has_directory))
+        replica_files_examine(node->dir, DIRECTORY_SHARD, &files);
+    uint64_t own = node->directory != NULL ? node->directory->cluster_id : files.identity.cluster_id;
+    bool is_unfinished = files.has_log && !files.was_member;
+    /* A replica that has failed is opened again in the next step. */
+    if (node->directory != NULL && node->directory->failed) {
+        conversion_close_directory(node);
+        return WALRUS_OK;
+    }
+    if (is_unfinished || (is_current && !is_fenced && own != 0 && own != chosen))
+        return discard_directory(node, error);
+    if (node->directory == NULL && (own != 0 || (chosen != 0 && is_current) || is_fenced))
+        code = join_directory(node, first, files.identity.joined, error);
+    if (code != WALRUS_OK || node->directory == NULL)
+        return code;
+    if (!is_fenced && own == chosen && node->directory->leads && has_all_members(node->directory, first))
+        return send_fence(first, FENCE_CLOSE, chosen, error);
+    if (!is_fenced && !has_ready_layout(node->directory))
+        return WALRUS_OK;
+    code = replica_files_mark(node->dir, error);
+    return code == WALRUS_OK ? put_to_use(node, error) : code;
+}
+
+/* The first shard's replica stays open until the node is marked. */
+static struct shard *first_shard(struct cluster_node *node)
+{
+    struct peer_visit visit;
+    struct shard *first = peer_port_borrow(node->port, FIRST_SHARD, &visit);
+    peer_port_return(node->port, &visit);
+    return first;
+}
+
+void conversion_step(struct cluster_node *node)
+{
+    struct walrus_error error;
+    pthread_mutex_lock(&node->conversion_mutex);
+    struct shard *first = node->is_marked ? NULL : first_shard(node);
+    if (first != NULL && advance(node, first, &error) != WALRUS_OK && !node->stopping && !node->is_marked)
+        shard_complain(first, "the conversion to shards is waiting: %s", error.message);
+    pthread_mutex_unlock(&node->conversion_mutex);
+}
+
+/* ---- step 1 ---- */
+
+struct wish {
+    struct cluster_node *node;
+    struct shard *first;
+    unsigned shard_count;
+    unsigned copies;
+};
+
+static enum walrus_code make_layout(struct layout *layout, void *context, struct walrus_error *error)
+{
+    const struct wish *wish = context;
+    (void)error;
+    *layout = (struct layout){.directory_id = wish->node->directory->cluster_id,
+                              .cluster_id = wish->first->cluster_id,
+                              .copies = wish->copies,
+                              .shard_count = wish->shard_count};
+    layout->shards[FIRST_SHARD] = (struct layout_shard){.group_id = wish->first->cluster_id, .takes_names = true};
+    return WALRUS_OK;
+}
+
+/* WALRUS_E_BUSY once shards may exist. */
+static enum walrus_code change_wish(struct layout *layout, void *context, struct walrus_error *error)
+{
+    const struct wish *wish = context;
+    if (layout->is_ready)
+        return service_fail(error, WALRUS_E_BUSY, EBUSY, "the cluster has shards already");
+    layout->shard_count = wish->shard_count;
+    layout->copies = wish->copies;
+    return WALRUS_OK;
+}
+
+static enum walrus_code check_members(struct cluster_node *node, struct shard *first, struct walrus_error *error)
+{
+    struct neighbors neighbors;
+    if (first->machine.level < LEVEL_DIGESTS)
+        return service_fail(error, WALRUS_E_VERSION, EOPNOTSUPP,
+                            "cannot add shards before cluster level %d; run 'walrus cluster upgrade'", LEVEL_DIGESTS);
+    node_neighbors(node, &neighbors);
+    for (unsigned i = 0; i < neighbors.roster.count; i++) {
+        if (!neighbors.answers[i])
+            return service_fail(error, WALRUS_E_WOULD_BLOCK, EAGAIN,
+                                "cannot add shards: node %" PRIu64 " does not answer; start it or remove it",
+                                neighbors.roster.members[i].id);
+    }
+    return WALRUS_OK;
+}
+
+static enum walrus_code begin_locked(struct cluster_node *node, struct wish *wish, struct walrus_error *error)
+{
+    struct cluster_config config;
+    enum walrus_code code = replica_command(wish->first->service, COMMAND_BARRIER, NULL, 0, error);
+    if (code == WALRUS_OK && wish->first->machine.fence.floor == 0)
+        code = check_members(node, wish->first, error);
+    /* A conversion that is under way goes on, unless its directory has no majority. */
+    if (code == WALRUS_OK && node->directory != NULL &&
+        node->directory->cluster_id == wish->first->machine.fence.directory_id) {
+        enum walrus_code changed = layout_update(node->directory->service, change_wish, wish, error);
+        if (changed == WALRUS_OK || changed == WALRUS_E_BUSY)
+            return changed == WALRUS_OK ? changed : WALRUS_E_EXISTS;
+    }
+    /* No fence can close for an earlier directory after this. */
+    if (code == WALRUS_OK)
+        code = send_fence(wish->first, FENCE_CHOOSE, 0, error);
+    if (code == WALRUS_OK)
+        code = discard_directory(node, error);
+    if (code != WALRUS_OK)
+        return code;
+    node_configure_replica(node, DIRECTORY_SHARD, node->directory_log, &config);
+    node_copy_rules(wish->first, &config);
+    config.order.founds = true;
+    config.seed_count = 0;
+    code = open_directory(node, &config, error);
+    if (code == WALRUS_OK)
+        code = layout_update(node->directory->service, make_layout, wish, error);
+    return code == WALRUS_OK ? send_fence(wish->first, FENCE_CHOOSE, node->directory->cluster_id, error) : code;
+}
+
+enum walrus_code conversion_begin(struct cluster_node *node, unsigned shard_count, unsigned copies,
+                                  struct walrus_error *error)
+{
+    node->converts = true;
+    pthread_mutex_lock(&node->conversion_mutex);
+    node->converts = false;
+    struct wish wish = {node, node->is_marked ? NULL : first_shard(node), shard_count, copies};
+    enum walrus_code code = wish.first != NULL
+                                ? begin_locked(node, &wish, error)
+                                : service_fail(error, WALRUS_E_EXISTS, EEXIST, "the cluster has shards already");
+    pthread_mutex_unlock(&node->conversion_mutex);
+    node_wake_manager(node);
+    return code;
+}

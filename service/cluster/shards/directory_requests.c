@@ -1,0 +1,154 @@
+#include "service/cluster/shards/directory_requests.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "service/core/rows.h"
+#include "service/cluster/shards/directory.h"
+
+struct request {
+    struct cluster_node *node;
+    struct wire_reader from;
+    struct buffer reply;
+    struct walrus_error *error;
+};
+
+/* Sets whether this thread's reads are current. */
+static enum walrus_code check_ready(struct request *request, bool is_current)
+{
+    struct cluster_node *node = request->node;
+    bool is_ready = node->is_ready && node->is_marked;
+    enum walrus_code code = WALRUS_OK;
+    (void)service_thread_may_wait(is_current);
+    if (request->from.failed)
+        return service_fail(request->error, WALRUS_E_INVALID, EPROTO, "the directory received a malformed request");
+    struct layout *layout = is_ready || !node->is_marked ? NULL : malloc(sizeof *layout);
+    if (layout != NULL &&
+        (code = layout_read(node->directory->service, is_current, layout, request->error)) == WALRUS_OK)
+        is_ready = layout->is_ready;
+    free(layout);
+    if (code == WALRUS_OK && !is_ready)
+        return service_fail(request->error, WALRUS_E_WOULD_BLOCK, EAGAIN,
+                            "the cluster is being converted to shards; see 'walrus cluster status'");
+    return code;
+}
+
+/* The log has the right words for a bad name. */
+static enum walrus_code check_name(const struct request *request, const char *name)
+{
+    struct walrus_node unused;
+    if (walrus_name_is_valid(name))
+        return WALRUS_OK;
+    enum walrus_code code = service_lookup(request->node->directory->service, name, &unused, request->error);
+    return code != WALRUS_OK ? code : service_fail(request->error, WALRUS_E_INVALID, EINVAL, "the name is empty");
+}
+
+static size_t unit_length(const char *name)
+{
+    size_t length = strcspn(name, "/");
+    return name[length] != '\0' ? length + 1 + strcspn(name + length + 1, "/") : length;
+}
+
+static enum walrus_code answer_find(struct request *request)
+{
+    char unit[UNIT_BYTES];
+    struct assignment assignment = {0};
+    const char *name = row_get_text(&request->from);
+    enum walrus_code code = check_ready(request, wire_number(&request->from) != 0);
+    if (code != WALRUS_OK || (code = check_name(request, name)) != WALRUS_OK)
+        return code;
+    (void)snprintf(unit, sizeof unit, "%.*s", (int)unit_length(name), name);
+    code = directory_get(request->node->directory->service, unit, &assignment, request->error);
+    if (code == WALRUS_E_NOT_FOUND && strchr(unit, '/') != NULL) {
+        *strchr(unit, '/') = '\0';
+        (void)service_thread_may_wait(false);
+        code = directory_get(request->node->directory->service, unit, &assignment, request->error);
+    }
+    directory_put_row(&request->reply, &assignment);
+    return code;
+}
+
+static enum walrus_code answer_assign(struct request *request)
+{
+    struct assignment assignment = {0};
+    struct assignment_wish wish = {.unit = row_get_text(&request->from)};
+    struct layout_shard place;
+    wish.shard = wire_number(&request->from);
+    wish.old_ticket = wire_number(&request->from);
+    request->from.failed |= wish.unit[unit_length(wish.unit)] != '\0';
+    enum walrus_code code = check_ready(request, true);
+    if (code != WALRUS_OK || (code = check_name(request, wish.unit)) != WALRUS_OK)
+        return code;
+    if (wish.shard > FIRST_SHARD && !node_place(request->node, wish.shard, &place))
+        return service_fail(request->error, WALRUS_E_WOULD_BLOCK, EAGAIN, "this node does not know that shard");
+    code = directory_settle(request->node, &wish, &assignment, request->error);
+    directory_put_row(&request->reply, &assignment);
+    return code;
+}
+
+static enum walrus_code answer_list(struct request *request)
+{
+    const char *topic = row_get_text(&request->from);
+    request->from.failed |= strlen(topic) > WALRUS_NAME_COMPONENT_MAX || strchr(topic, '/') != NULL;
+    enum walrus_code code = check_ready(request, wire_number(&request->from) != 0);
+    return code == WALRUS_OK
+               ? directory_list_rows(request->node->directory->service, topic, &request->reply, request->error)
+               : code;
+}
+
+/* A shard that takes no names yet may have no node, so it is left out until a later one takes names. */
+static enum walrus_code answer_shards(struct request *request)
+{
+    bool is_current = wire_number(&request->from) != 0;
+    struct layout *layout = malloc(sizeof *layout);
+    if (layout == NULL)
+        return service_fail_memory(request->error, "list the shards");
+    enum walrus_code code = check_ready(request, is_current);
+    if (code == WALRUS_OK)
+        code = layout_read(request->node->directory->service, is_current, layout, request->error);
+    if (code == WALRUS_OK) {
+        while (layout->shard_count > FIRST_SHARD && !layout->shards[layout->shard_count].takes_names)
+            layout->shard_count--;
+        wire_put_number(&request->reply, layout->shard_count);
+    }
+    free(layout);
+    return code;
+}
+
+static enum walrus_code answer_with(enum walrus_code (*answer)(struct request *), const struct walrus_slice *argument,
+                                    struct service_reply *reply, void *node, struct walrus_error *error)
+{
+    struct request request = {node, {argument->data, argument->length}, .error = error};
+    bool might_wait = service_thread_may_wait(true);
+    enum walrus_code code = answer(&request);
+    (void)service_thread_may_wait(might_wait);
+    reply->data = request.reply.bytes;
+    reply->length = request.reply.length;
+    return code == WALRUS_OK && request.reply.failed ? service_fail_memory(error, "answer for the directory") : code;
+}
+
+#define HANDLER(name)                                                                                                  \
+    static enum walrus_code on_##name(const struct walrus_slice *argument, struct service_reply *reply, void *node,    \
+                                      struct walrus_error *error)                                                      \
+    {                                                                                                                  \
+        return answer_with(answer_##name, argument, reply, node, error);                                               \
+    }
+HANDLER(find)
+HANDLER(assign)
+HANDLER(list)
+HANDLER(shards)
+
+enum walrus_code directory_offer(struct cluster_node *node, struct service *directory, struct walrus_error *error)
+{
+    const struct service_offer offers[] = {
+        {.name = DIRECTORY_FIND_REQUEST, .handle = on_find, .context = node},
+        {.name = DIRECTORY_ASSIGN_REQUEST, .changes = true, .handle = on_assign, .context = node},
+        {.name = DIRECTORY_LIST_REQUEST, .handle = on_list, .context = node},
+        {.name = DIRECTORY_SHARDS_REQUEST, .handle = on_shards, .context = node},
+    };
+    enum walrus_code code = directory_count_names(node, directory, error);
+    for (size_t i = 0; code == WALRUS_OK && i < sizeof offers / sizeof offers[0]; i++)
+        code = service_offer(directory, &offers[i], error);
+    return code;
+}

@@ -1,0 +1,160 @@
+#include "service/cluster/shards/letter_courier.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+
+#include <utlist.h>
+
+#include "service/base/clock.h"
+#include "service/base/say.h"
+#include "service/cluster/shards/letters.h"
+
+#define POLL_MS 50
+#define PAUSE_MIN_MS 100
+#define PAUSE_MAX_MS 5000
+
+struct line {
+    struct line *next;
+    uint64_t topic_id;
+    struct letter_line state;
+    uint64_t active_ms; /* when it last had letters */
+    uint64_t pause_ms;  /* after the last failure, or 0 */
+    uint64_t retry_at_ms;
+    bool is_listed;
+    bool has_complained;
+};
+
+struct courier {
+    struct cluster_node *node;
+    struct shard *shard;
+    pthread_t thread;
+    atomic_bool must_end;
+    atomic_bool has_ended;
+    struct line *lines;
+    bool has_forwarded; /* in this turn */
+};
+
+static bool may_work(const struct courier *courier)
+{
+    return !courier->must_end && !courier->node->stopping && courier->shard->leads;
+}
+
+static struct line *find_line(struct courier *courier, uint64_t topic_id)
+{
+    struct line *line = NULL;
+    LL_SEARCH_SCALAR(courier->lines, line, topic_id, topic_id);
+    if (line == NULL && (line = calloc(1, sizeof *line)) != NULL) {
+        line->topic_id = topic_id;
+        line->active_ms = monotonic_ms();
+        LL_PREPEND(courier->lines, line);
+    }
+    return line;
+}
+
+/* A target that does not answer takes the thread's time, so its pause is longer than the attempt was. */
+static void put_off(struct courier *courier, struct line *line, uint64_t waiting, const struct walrus_error *error)
+{
+    uint64_t now_ms = monotonic_ms();
+    line->has_complained = line->pause_ms != 0 && may_work(courier);
+    if (line->has_complained)
+        shard_complain(courier->shard, "cannot forward dead letters to '%s' (%" PRIu64 " waiting, none is lost): %s",
+                       line->state.target, waiting, error->message);
+    line->pause_ms = line->pause_ms == 0 ? PAUSE_MIN_MS : 2 * line->pause_ms;
+    line->pause_ms = line->pause_ms < PAUSE_MAX_MS ? line->pause_ms : PAUSE_MAX_MS;
+    line->retry_at_ms = now_ms + line->pause_ms + (now_ms - line->active_ms);
+}
+
+static void serve_line(struct service_topic *transit, const struct walrus_topic_info *info, void *context)
+{
+    struct courier *courier = context;
+    struct line *line = find_line(courier, info->id);
+    struct walrus_error error;
+    uint64_t waiting = info->next_sequence - info->first_sequence;
+    if (line == NULL)
+        return;
+    line->is_listed = true;
+    if (!may_work(courier) || monotonic_ms() < line->retry_at_ms)
+        return;
+    if (waiting == 0) {
+        /* The shard refuses this if a letter has come meanwhile. */
+        if (monotonic_ms() - line->active_ms >= courier->node->config.retention_interval_ms)
+            (void)service_topic_delete(courier->shard->service, service_topic_name(transit), NULL);
+        return;
+    }
+    line->active_ms = monotonic_ms();
+    if (letters_forward(transit, courier->node->router, &line->state, &error) != WALRUS_OK) {
+        put_off(courier, line, waiting, &error);
+        return;
+    }
+    if (line->has_complained)
+        say(SAY_INFO, "dead letters reach '%s' again", line->state.target);
+    line->has_complained = false;
+    line->pause_ms = 0;
+    courier->has_forwarded = true;
+}
+
+static void drop_unlisted(struct courier *courier)
+{
+    for (struct line **at = &courier->lines; *at != NULL;) {
+        struct line *line = *at;
+        if (line->is_listed) {
+            line->is_listed = false;
+            at = &line->next;
+        } else {
+            *at = line->next;
+            free(line);
+        }
+    }
+}
+
+static void *run(void *argument)
+{
+    struct courier *courier = argument;
+    do {
+        courier->has_forwarded = false;
+        letters_walk(courier->shard->service, serve_line, courier);
+        drop_unlisted(courier);
+        if (!courier->has_forwarded)
+            sleep_ms(POLL_MS);
+    } while (courier->lines != NULL && may_work(courier));
+    drop_unlisted(courier); /* now all are */
+    courier->has_ended = true;
+    return NULL;
+}
+
+static void note_transit(struct service_topic *transit, const struct walrus_topic_info *info, void *exists)
+{
+    (void)transit, (void)info;
+    *(bool *)exists = true;
+}
+
+void courier_send(struct cluster_node *node, struct shard *shard, struct courier **courier)
+{
+    struct walrus_error error;
+    bool is_needed = false;
+    if (*courier != NULL && !(*courier)->has_ended)
+        return;
+    courier_end(courier);
+    letters_walk(shard->service, note_transit, &is_needed);
+    struct courier *made = is_needed ? calloc(1, sizeof *made) : NULL;
+    if (made == NULL)
+        return;
+    made->node = node;
+    made->shard = shard;
+    if (shard_start_thread(&made->thread, "walrus-letters", run, made, &error) == WALRUS_OK) {
+        *courier = made;
+    } else {
+        shard_complain(shard, "cannot forward dead letters: %s", error.message);
+        free(made);
+    }
+}
+
+void courier_end(struct courier **courier)
+{
+    if (*courier == NULL)
+        return;
+    (*courier)->must_end = true;
+    pthread_join((*courier)->thread, NULL);
+    free(*courier);
+    *courier = NULL;
+}

@@ -1,0 +1,230 @@
+#include "service/cluster/shards/letters.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+
+#include <isa-l/crc64.h>
+#include <walrus/walrus_metadata.h>
+#include <walrus/walrus_replica.h>
+
+#include "service/base/clock.h"
+#include "service/base/wire.h"
+#include "service/core/broker.h"
+
+#define WINDOW 5 /* the batches of a producer that a topic remembers */
+#define NUMBER_MASK UINT32_C(0x7fffffff)
+#define READ_BYTES ((size_t)1 << 20)
+#define HOUR_NS (UINT64_C(3600) * 1000 * 1000 * 1000)
+#define OLD_NS (12 * HOUR_NS)  /* well below the day for which a producer is remembered */
+#define CLOCK_SLACK_NS HOUR_NS /* between the clocks of two shards */
+
+/* ---- the target ---- */
+
+struct target {
+    struct service_topic *topic;
+    struct walrus_attributes path[WALRUS_NAME_MAX / 2];
+    size_t depth;
+};
+
+static enum walrus_code find_path(struct service *router, const char *name, struct target *target,
+                                  struct walrus_error *error)
+{
+    char above[WALRUS_NAME_MAX + 1];
+    target->depth = 0;
+    for (const char *slash = strchr(name, '/'); slash != NULL; slash = strchr(slash + 1, '/')) {
+        struct walrus_node node;
+        (void)snprintf(above, sizeof above, "%.*s", (int)(slash - name), name);
+        enum walrus_code code = service_lookup_current(router, above, &node, error);
+        if (code != WALRUS_OK)
+            return code == WALRUS_E_NOT_FOUND ? WALRUS_OK : code;
+        target->path[target->depth++] = node.attributes;
+    }
+    return WALRUS_OK;
+}
+
+static enum walrus_code open_target(struct service *router, const struct walrus_letter *letter, struct target *target,
+                                    struct walrus_error *error)
+{
+    struct walrus_topic_settings settings = {.framing = letter->framing};
+    if (target->topic != NULL && strcmp(service_topic_name(target->topic), letter->target) == 0)
+        return WALRUS_OK;
+    service_topic_close(target->topic);
+    target->topic = NULL;
+    enum walrus_code code = find_path(router, letter->target, target, error);
+    if (code == WALRUS_OK)
+        code = walrus_letter_admit(letter, target->path, target->depth, true, &settings.attributes, error);
+    if (code == WALRUS_OK)
+        code = service_topic_open(router, letter->target, WALRUS_CREATE | WALRUS_CREATE_PARENTS, &settings,
+                                  &target->topic, error);
+    return code;
+}
+
+static bool are_equal(struct walrus_slice a, struct walrus_slice b)
+{
+    return a.length == b.length && (a.length == 0 || memcmp(a.data, b.data, a.length) == 0);
+}
+
+/* The headers of a dead letter name its topic, group and sequence, so an equal entry is its copy. */
+static enum walrus_code find_copy(struct service_topic *target, const struct walrus_entry *entry,
+                                  const struct walrus_letter *letter, bool *is_found, struct walrus_error *error)
+{
+    const struct walrus_read_limits limits = {.max_bytes = READ_BYTES};
+    struct walrus_entries read = {0};
+    struct walrus_position position;
+    enum walrus_code code = service_seek_time(target, entry->time_ns - CLOCK_SLACK_NS, &position, error);
+    while (code == WALRUS_OK && !*is_found &&
+           (code = service_read_entries(target, &position, &limits, &read, error)) == WALRUS_OK && read.count > 0) {
+        for (const struct walrus_entry *other = read.items; other < read.items + read.count; other++)
+            *is_found |= are_equal(walrus_entry_metadata(other), letter->metadata) &&
+                         are_equal((struct walrus_slice){other->data, other->length},
+                                   (struct walrus_slice){entry->data, entry->length});
+    }
+    walrus_entries_free(&read);
+    return code;
+}
+
+/* ---- forwarding ---- */
+
+struct round {
+    struct service_topic *transit;
+    struct service *router;
+    struct letter_line *line;
+    struct walrus_topic_info info; /* of `transit`, at the beginning */
+    struct target target;
+};
+
+static enum walrus_code append_once(struct round *round, const struct walrus_entry *entry,
+                                    const struct walrus_letter *letter, struct walrus_error *error)
+{
+    uint8_t identity[24];
+    wire_store64(identity, round->info.id);
+    wire_store64(identity + 8, round->info.created_ns);
+    wire_store64(identity + 16, round->line->generation);
+    struct service_batch batch = {.topic = round->target.topic,
+                                  .entries = &(struct walrus_slice){entry->data, entry->length},
+                                  .metadata = &letter->metadata,
+                                  .count = 1,
+                                  .flags = WALRUS_DURABLE,
+                                  .has_producer = true,
+                                  .producer = {.id = crc64_ecma_refl(0, identity, sizeof identity) >> 1,
+                                               .first_number = (uint32_t)entry->sequence & NUMBER_MASK}};
+    enum walrus_code code = service_batch_start(&batch, error);
+    return code == WALRUS_OK ? service_batch_complete(&batch, error) : code;
+}
+
+static enum walrus_code deliver(struct round *round, const struct walrus_entry *entry, struct walrus_error *error)
+{
+    struct target *target = &round->target;
+    struct walrus_letter letter;
+    struct walrus_topic_info info;
+    bool is_there = false;
+    if (!walrus_letter_read(entry, &letter))
+        return service_fail(error, WALRUS_E_VERSION, EPROTO, "letter %" PRIu64 " has an unknown form", entry->sequence);
+    memcpy(round->line->target, letter.target, sizeof letter.target);
+    enum walrus_code code = open_target(round->router, &letter, target, error);
+    if (code == WALRUS_OK)
+        code = service_topic_info_current(target->topic, &info, error);
+    if (code == WALRUS_OK)
+        code = walrus_letter_admit(&letter, target->path, target->depth, false, &info.settings.attributes, error);
+    bool is_in_doubt = round->line->sure_sequence == 0 || round->line->sure_sequence != entry->sequence;
+    if (code == WALRUS_OK && is_in_doubt && entry->time_ns + OLD_NS < realtime_ns())
+        code = find_copy(target->topic, entry, &letter, &is_there, error);
+    round->line->sure_sequence = 0;
+    if (code != WALRUS_OK || is_there)
+        return code;
+    /* A target that had forgotten the producer and lacked this letter lacks the later ones too. */
+    code = append_once(round, entry, &letter, error);
+    round->line->sure_sequence = code == WALRUS_OK && entry->time_ns + OLD_NS < realtime_ns() ? entry->sequence + 1 : 0;
+    return code;
+}
+
+/* A refused number means that another node has gone on meanwhile, or else that the target has lost earlier letters. */
+static void note_refusal(struct round *round)
+{
+    struct walrus_topic_info now;
+    if (service_topic_info_current(round->transit, &now, NULL) == WALRUS_OK &&
+        now.first_sequence == round->info.first_sequence)
+        round->line->generation++;
+}
+
+enum walrus_code letters_forward(struct service_topic *transit, struct service *router, struct letter_line *line,
+                                 struct walrus_error *error)
+{
+    const struct walrus_read_limits limits = {.max_bytes = READ_BYTES, .max_entries = WINDOW};
+    struct round round = {transit, router, line};
+    struct walrus_entries letters = {0};
+    struct walrus_position position;
+    struct walrus_error trim_error;
+    size_t sent = 0;
+    enum walrus_code code = service_topic_info_current(transit, &round.info, error);
+    if (code == WALRUS_OK)
+        code = service_seek_sequence(transit, round.info.first_sequence, &position, error);
+    if (code == WALRUS_OK)
+        code = service_read_entries(transit, &position, &limits, &letters, error);
+    while (code == WALRUS_OK && sent < letters.count &&
+           (code = deliver(&round, &letters.items[sent], error)) == WALRUS_OK)
+        sent++;
+    if (code == SERVICE_E_OUT_OF_ORDER && sent == 0 && round.target.topic != NULL)
+        note_refusal(&round);
+    enum walrus_code trimmed =
+        sent > 0 ? service_topic_trim(transit, letters.items[sent - 1].sequence + 1, &trim_error) : WALRUS_OK;
+    if (code == WALRUS_OK && trimmed != WALRUS_OK) {
+        code = trimmed;
+        *error = trim_error;
+    }
+    service_topic_close(round.target.topic);
+    walrus_entries_free(&letters);
+    return code;
+}
+
+/* ---- what waits ---- */
+
+static int keep_name(const struct walrus_node *node, void *names)
+{
+    buffer_append(names, WALRUS_TRANSIT_NAMESPACE "/", sizeof WALRUS_TRANSIT_NAMESPACE);
+    buffer_append(names, node->name, strlen(node->name) + 1);
+    return 0;
+}
+
+void letters_walk(struct service *replica, transit_visitor *visit, void *context)
+{
+    struct buffer names = {0};
+    bool may_wait = service_thread_may_wait(false);
+    (void)service_list(replica, WALRUS_TRANSIT_NAMESPACE, keep_name, &names, NULL);
+    for (size_t at = 0; !names.failed && at < names.length; at += strlen((const char *)names.bytes + at) + 1) {
+        struct service_topic *transit = NULL;
+        struct walrus_topic_info info;
+        if (service_topic_open(replica, (const char *)names.bytes + at, 0, NULL, &transit, NULL) == WALRUS_OK &&
+            service_topic_info(transit, &info, NULL) == WALRUS_OK) {
+            (void)service_thread_may_wait(may_wait);
+            visit(transit, &info, context);
+            (void)service_thread_may_wait(false);
+        }
+        service_topic_close(transit);
+    }
+    (void)service_thread_may_wait(may_wait);
+    buffer_free(&names);
+}
+
+static void add_backlog(struct service_topic *transit, const struct walrus_topic_info *info, void *context)
+{
+    struct letter_backlog *backlog = context;
+    struct walrus_entries first = {0};
+    struct walrus_position position;
+    backlog->count += info->next_sequence - info->first_sequence;
+    if (service_seek_sequence(transit, info->first_sequence, &position, NULL) == WALRUS_OK &&
+        service_read_entries(transit, &position, &(struct walrus_read_limits){0}, &first, NULL) == WALRUS_OK &&
+        first.count > 0 && (backlog->oldest_ns == 0 || first.items[0].time_ns < backlog->oldest_ns))
+        backlog->oldest_ns = first.items[0].time_ns;
+    walrus_entries_free(&first);
+}
+
+struct letter_backlog letters_backlog(struct service *replica)
+{
+    struct letter_backlog backlog = {0};
+    bool may_wait = service_thread_may_wait(false);
+    letters_walk(replica, add_backlog, &backlog);
+    (void)service_thread_may_wait(may_wait);
+    return backlog;
+}

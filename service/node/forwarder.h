@@ -1,8 +1,0 @@
-/* forwarder.h - sends a follower's chunks to the leader. */
-#ifndef WALRUS_NODE_FORWARDER_H
-#define WALRUS_NODE_FORWARDER_H
-
-/* The body of a thread, whose argument is the shard. It returns when the shard stops. */
-void *forwarder_run(void *shard);
-
-#endif

@@ -1,0 +1,287 @@
+/*
+ * client_calls.c - the calls that wait to be sent or answered.
+ *
+ * A change gets its serial when it is first sent, and keeps it on every later connection, so the session applies it
+ * once. A change without a serial has reached no node, and its caller may give it up without any effect.
+ */
+#include "service/remote/client/client_state.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <sys/eventfd.h>
+
+#include <utlist.h>
+
+#include "service/base/clock.h"
+
+#define LOOK_MS 100
+#define UNAVAILABLE_MS 15000U /* longer than any election */
+
+static _Thread_local bool never_stalls;
+static _Thread_local uint64_t hurry_ms;
+
+void client_thread_hurries(uint64_t ms)
+{
+    hurry_ms = ms;
+}
+
+void calls_never_stall_this_thread(void)
+{
+    never_stalls = true;
+}
+
+struct call *call_create(enum gateway_call kind)
+{
+    struct call *call = malloc(sizeof *call);
+    if (call == NULL)
+        return NULL;
+    *call = (struct call){.kind = kind, .done = PTHREAD_COND_INITIALIZER};
+    (void)buffer_extend(&call->message, GATEWAY_HEADER_BYTES);
+    return call;
+}
+
+void call_free(struct call *call)
+{
+    buffer_free(&call->message);
+    buffer_free(&call->reply);
+    pthread_cond_destroy(&call->done);
+    free(call);
+}
+
+static void unlist_locked(struct client *client, struct call *call)
+{
+    struct call **list = call->is_sent ? &client->sent : &client->queue;
+    DL_DELETE(*list, call);
+    if (call->serial != 0)
+        client->used_slots &= ~((uint64_t)1 << call->serial % GATEWAY_SLOTS);
+}
+
+static void finish_locked(struct client *client, struct call *call)
+{
+    call->is_done = true;
+    if (!call->is_orphan) {
+        pthread_cond_signal(&call->done);
+        return;
+    }
+    if (call->answered_locked != NULL)
+        call->answered_locked(client, call);
+    call_free(call);
+}
+
+static void fail_locked(struct client *client, struct call *call, const struct walrus_error *error)
+{
+    call->code = error->code;
+    row_put(&call->reply, &row_error, error);
+    finish_locked(client, call);
+}
+
+static bool is_unavailable_locked(const struct client *client)
+{
+    uint64_t limit_ms = client->config.dial != NULL ? client->config.timeout_ms : UNAVAILABLE_MS;
+    if (hurry_ms != 0 && hurry_ms < limit_ms)
+        limit_ms = hurry_ms;
+    return client->doubted_ms != 0 && monotonic_ms() >= client->doubted_ms + limit_ms;
+}
+
+static enum walrus_code check_locked(const struct client *client, const struct call *call, struct walrus_error *error)
+{
+    if (client->end.code != WALRUS_OK) {
+        *error = client->end;
+        return error->code;
+    }
+    if (call->message.failed)
+        return service_fail_memory(error, "send a request");
+    if (call->message.length - GATEWAY_HEADER_BYTES > GATEWAY_BODY_MAX)
+        return service_fail(error, WALRUS_E_TOO_LARGE, EFBIG, "cannot send more than 1 GiB at once; split the batch");
+    if (call->session != 0 && call->session != client->session)
+        return service_fail(error, WALRUS_E_IO, ECONNRESET, "the session has just expired; try again");
+    return WALRUS_OK;
+}
+
+void call_start_locked(struct client *client, struct call *call)
+{
+    struct walrus_error error = {0};
+    call->queued_ns = monotonic_ns();
+    if (check_locked(client, call, &error) != WALRUS_OK) {
+        fail_locked(client, call, &error);
+        return;
+    }
+    if (++client->last_number == 0)
+        client->last_number = 1;
+    call->number = client->last_number;
+    gateway_header_store(
+        call->message.bytes,
+        (struct gateway_header){(uint32_t)(call->message.length - GATEWAY_HEADER_BYTES), call->kind, 0, call->number});
+    DL_APPEND(client->queue, call);
+    (void)eventfd_write(client->wake_fd, 1);
+}
+
+void call_post_locked(struct client *client, struct call *call)
+{
+    if (call != NULL) {
+        call->is_orphan = true;
+        call_start_locked(client, call);
+    }
+}
+
+/* A handle that a node may have opened must be closed, so its opening is sent again. */
+static bool is_still_needed(const struct call *call)
+{
+    return !call->is_orphan || call->persists || (call->serial != 0 && call->answered_locked != NULL);
+}
+
+void call_abandon_locked(struct client *client, struct call *call)
+{
+    call->is_orphan = true;
+    if (call->is_done) {
+        call_free(call);
+    } else if (!call->is_sent && !is_still_needed(call)) {
+        unlist_locked(client, call);
+        call_free(call);
+    }
+}
+
+/* Returns 0, or the errno with which the wait ends. Unlocks the mutex for a moment. */
+static int reason_to_stop_locked(struct client *client, uint64_t waited_ms)
+{
+    const struct client_config *config = &client->config;
+    bool is_connected = client->status.node[0] != '\0';
+    if (config->timeout_ms != 0 && waited_ms >= config->timeout_ms)
+        return ETIMEDOUT;
+    if (hurry_ms != 0 && !is_connected && waited_ms >= hurry_ms)
+        return ETIMEDOUT;
+    if (never_stalls)
+        return is_connected && !client->is_closing ? 0 : EINTR;
+    pthread_mutex_unlock(&client->mutex);
+    int reason = config->gives_up != NULL ? config->gives_up(config->context, waited_ms, is_connected) : 0;
+    pthread_mutex_lock(&client->mutex);
+    return reason;
+}
+
+static enum walrus_code await_locked(struct client *client, struct call *call, struct walrus_error *error)
+{
+    uint64_t began_ms = monotonic_ms();
+    int reason = 0;
+    client->status.requests++;
+    if (client->config.family != NULL)
+        client->config.family->requests++;
+    while (!call->is_done && reason == 0 && !is_unavailable_locked(client)) {
+        if (wait_until_ms(&call->done, &client->mutex, monotonic_ms() + LOOK_MS) != 0 && !call->is_done)
+            reason = reason_to_stop_locked(client, monotonic_ms() - began_ms);
+    }
+    if (call->is_done)
+        return WALRUS_OK;
+    bool is_unknown = call->serial != 0;
+    call_abandon_locked(client, call);
+    if (!is_unknown && (reason == 0 || (reason == ETIMEDOUT && client->doubted_ms != 0)))
+        return service_fail(error, WALRUS_E_IO, EIO, "shard %u is unavailable; see 'walrus cluster status'",
+                            (unsigned)client->config.shard);
+    /* Programs repeat a call after EINTR, which could apply a change twice. */
+    return service_fail(error, WALRUS_E_TIMED_OUT, is_unknown ? ETIMEDOUT : reason, "no node has answered%s",
+                        is_unknown ? "; the change may have been applied" : "");
+}
+
+enum walrus_code call_await(struct client *client, struct call *call, struct walrus_error *error)
+{
+    pthread_mutex_lock(&client->mutex);
+    enum walrus_code code = await_locked(client, call, error);
+    pthread_mutex_unlock(&client->mutex);
+    return code;
+}
+
+enum walrus_code call_start_and_await(struct client *client, struct call *call, struct walrus_error *error)
+{
+    pthread_mutex_lock(&client->mutex);
+    call_start_locked(client, call);
+    /* NOLINTNEXTLINE(clang-analyzer-unix.Malloc): only an orphan is freed when it fails at once */
+    enum walrus_code code = await_locked(client, call, error);
+    pthread_mutex_unlock(&client->mutex);
+    return code;
+}
+
+enum walrus_code call_outcome(uint32_t code, const struct buffer *reply, struct walrus_error *error)
+{
+    struct wire_reader reader = {.at = reply->bytes, .left = reply->length};
+    struct walrus_error reported;
+    if (code == WALRUS_OK)
+        return WALRUS_OK;
+    row_get(&reader, &row_error, &reported);
+    if (reader.failed || reported.code == WALRUS_OK)
+        return service_fail(error, WALRUS_E_IO, EPROTO, "the node sent a malformed reply");
+    if (error != NULL)
+        *error = reported;
+    return reported.code;
+}
+
+/* ---- for the link thread ----------------------------------------------------------------------------------------- */
+
+/* False if all slots are in use. */
+static bool give_serial_locked(struct client *client, struct call *call)
+{
+    if (client->used_slots == UINT64_MAX)
+        return false;
+    unsigned slot = (unsigned)__builtin_ctzll(~client->used_slots);
+    client->used_slots |= (uint64_t)1 << slot;
+    call->serial = ++client->last_change * GATEWAY_SLOTS + slot;
+    call->session = client->session;
+    wire_store64(call->message.bytes + GATEWAY_HEADER_BYTES, call->serial);
+    return true;
+}
+
+struct call *calls_take_next_locked(struct client *client)
+{
+    struct call *call = client->queue;
+    while (call != NULL && call->is_change && call->serial == 0 && !give_serial_locked(client, call))
+        call = call->next;
+    if (call != NULL) {
+        DL_DELETE(client->queue, call);
+        DL_APPEND(client->sent, call);
+        call->is_sent = true;
+    }
+    return call;
+}
+
+bool calls_answer_locked(struct client *client, struct gateway_header header, struct buffer *body)
+{
+    struct call *call;
+    DL_SEARCH_SCALAR(client->sent, call, number, header.number);
+    if (call == NULL)
+        return false;
+    unlist_locked(client, call);
+    call->code = header.kind;
+    call->connection = client->status.connections;
+    call->reply = *body;
+    *body = (struct buffer){0};
+    finish_locked(client, call);
+    return true;
+}
+
+void calls_rewind_locked(struct client *client)
+{
+    struct call *call;
+    struct call *next;
+    DL_CONCAT(client->sent, client->queue);
+    client->queue = client->sent;
+    client->sent = NULL;
+    DL_FOREACH_SAFE(client->queue, call, next)
+    {
+        call->is_sent = false;
+        if (!is_still_needed(call)) {
+            unlist_locked(client, call);
+            call_free(call);
+        }
+    }
+}
+
+void calls_fail_locked(struct client *client, bool all, const struct walrus_error *error)
+{
+    struct call *call;
+    struct call *next;
+    DL_FOREACH_SAFE(client->queue, call, next)
+    {
+        if (all || call->session != 0) {
+            unlist_locked(client, call);
+            fail_locked(client, call, error);
+        }
+    }
+}

@@ -1,0 +1,134 @@
+/*
+ * client_cursors.c - the cursor handles of the client.
+ *
+ * A handle belongs to the session, so it survives a failover. If the session has expired, the handle's next use opens
+ * it again in the new one. The entries that it held have gone back to the group by then.
+ */
+#include "service/remote/client/client_state.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+#define HASH_NONFATAL_OOM 1
+#include <uthash.h>
+
+#include "service/control/remote_calls.h"
+
+struct known_cursor {
+    uint64_t holder;
+    uint64_t session; /* this and the next are guarded by the client's mutex */
+    uint64_t number;
+    struct service_topic topic;
+    struct mutation open;
+    UT_hash_handle hh;
+    char names[]; /* of the topic and the group */
+};
+
+static struct known_cursor *find_locked(struct client *client, uint64_t holder)
+{
+    struct known_cursor *known;
+    HASH_FIND(hh, client->cursors, &holder, sizeof holder, known);
+    return known;
+}
+
+/* Several threads may open one handle again at once. The first answer counts. */
+static enum walrus_code open_in_session(struct client *client, struct known_cursor *known, struct walrus_error *error)
+{
+    struct service_cursor opened = {0};
+    struct mutation open = known->open;
+    struct exchange exchange;
+    open.cursor = &opened;
+    open.result.error = error;
+    exchange_begin(&exchange, client, &open);
+    enum walrus_code code = remote_change(&exchange.connection, client->service, &open);
+    pthread_mutex_lock(&client->mutex);
+    if (code == WALRUS_OK && known->session == client->session) {
+        client_close_cursor_locked(client, exchange.session, opened.number);
+    } else if (code == WALRUS_OK) {
+        known->session = exchange.session;
+        known->number = opened.number;
+    }
+    pthread_mutex_unlock(&client->mutex);
+    exchange_end(&exchange);
+    return code;
+}
+
+enum walrus_code cursors_open(struct client *client, struct mutation *open)
+{
+    size_t topic_bytes = strlen(open->topic->name) + 1;
+    size_t group_bytes = strlen(open->name) + 1;
+    struct known_cursor *known = calloc(1, sizeof *known + topic_bytes + group_bytes);
+    if (known == NULL)
+        return service_fail_memory(open->result.error, "open a cursor");
+    known->holder = open->holder.number;
+    known->topic = *open->topic;
+    known->topic.name = memcpy(known->names, open->topic->name, topic_bytes);
+    known->open = *open;
+    known->open.topic = &known->topic;
+    known->open.name = memcpy(known->names + topic_bytes, open->name, group_bytes);
+    enum walrus_code code = open_in_session(client, known, open->result.error);
+    if (code == WALRUS_OK) {
+        pthread_mutex_lock(&client->mutex);
+        HASH_ADD(hh, client->cursors, holder, sizeof known->holder, known);
+        if (known->hh.tbl == NULL) {
+            client_close_cursor_locked(client, known->session, known->number);
+            code = service_fail_memory(open->result.error, "open a cursor");
+        }
+        pthread_mutex_unlock(&client->mutex);
+    }
+    if (code != WALRUS_OK)
+        free(known);
+    return code;
+}
+
+enum walrus_code cursors_close(struct client *client, const struct mutation *close)
+{
+    struct service_cursor current = *close->cursor;
+    struct mutation own = *close;
+    struct exchange exchange;
+    own.cursor = &current;
+    exchange_begin(&exchange, client, &own);
+    pthread_mutex_lock(&client->mutex);
+    struct known_cursor *known = find_locked(client, close->holder.number);
+    bool is_open = known != NULL && known->session == client->session;
+    if (known != NULL) {
+        exchange.session = known->session;
+        current.number = known->number;
+        HASH_DELETE(hh, client->cursors, known);
+    }
+    pthread_mutex_unlock(&client->mutex);
+    free(known);
+    enum walrus_code code = is_open ? remote_change(&exchange.connection, client->service, &own) : WALRUS_OK;
+    exchange_end(&exchange);
+    return code;
+}
+
+enum walrus_code cursors_resolve(struct exchange *exchange, const struct service_cursor *cursor,
+                                 struct service_cursor *current, struct walrus_error *error)
+{
+    struct client *client = exchange->client;
+    enum walrus_code code = WALRUS_OK;
+    *current = *cursor;
+    pthread_mutex_lock(&client->mutex);
+    struct known_cursor *known = find_locked(client, cursor->holder.number);
+    if (known->session != client->session) {
+        pthread_mutex_unlock(&client->mutex);
+        code = open_in_session(client, known, error);
+        pthread_mutex_lock(&client->mutex);
+    }
+    exchange->session = known->session;
+    current->number = known->number;
+    pthread_mutex_unlock(&client->mutex);
+    return code;
+}
+
+void cursors_free(struct client *client)
+{
+    struct known_cursor *known = client->cursors;
+    HASH_CLEAR(hh, client->cursors);
+    while (known != NULL) {
+        struct known_cursor *next = known->hh.next;
+        free(known);
+        known = next;
+    }
+}

@@ -1,0 +1,618 @@
+/*
+ * client_link.c - the link thread: connects to a node, carries messages both ways, and moves on when the node fails.
+ *
+ * A node has failed if the connection ends, if it says that it cannot answer, or if it stays silent despite pings. The
+ * thread then resumes the session on the next node. It goes on until the client closes or the credential is refused.
+ */
+#include "service/remote/client/client_state.h"
+
+#include <errno.h>
+#include <poll.h>
+#include <stdio.h>
+#include <sys/eventfd.h>
+#include <sys/param.h>
+#include <sys/random.h>
+#include <sys/socket.h>
+
+#include "service/base/clock.h"
+
+#define PATIENCE_MS 3000U /* doubles while nodes stay silent, because they may only be slow */
+#define PATIENCE_MS_MAX 12000U
+#define STEADY_MS 30000U /* a connection that lasts this long restores the first patience */
+#define PING_MS_MAX 1000U
+#define PING_MS_MIN 10U
+#define ROUND_PAUSE_MS 100U
+#define ROUND_PAUSE_MS_MAX 500U /* for a shard that stays unavailable */
+#define DIALS_PER_ROUND 3U
+#define FIRST_CONTACT_MS 15000U /* for nodes that accept connections and are still electing a leader */
+#define FAREWELL_MS 2000U
+#define TIDY_MS 1000U
+#define HELLO_REPLY_BYTES_MAX 65536U
+#define RECEIVE_STEP_BYTES ((size_t)2 << 20)
+#define MESSAGES_PER_TURN 64
+
+static void tell(const struct client *client, const char *first, const char *second, const char *third)
+{
+    char text[ADDRESS_MAX + sizeof client->end.message + 64];
+    (void)snprintf(text, sizeof text, "%s%s%s", first, second, third);
+    if (client->config.tell != NULL)
+        client->config.tell(client->config.context, text);
+}
+
+static bool is_closing(struct client *client)
+{
+    pthread_mutex_lock(&client->mutex);
+    bool closing = client->is_closing;
+    pthread_mutex_unlock(&client->mutex);
+    return closing;
+}
+
+/* ---- sessions ---------------------------------------------------------------------------------------------------- */
+
+static void choose_session_locked(struct client *client)
+{
+    uint64_t session = 0;
+    while (getrandom(&session, sizeof session, 0) != sizeof session || session == 0) {
+    }
+    client->session = session;
+    client->has_session = client->has_predecessor = false;
+    if (client->config.identity != NULL)
+        client->config.identity->sessions[client->config.shard] = session;
+}
+
+_Static_assert(sizeof(((struct client_identity *)NULL)->sessions) / sizeof(uint64_t) > GATEWAY_SHARD_MAX, "all shards");
+
+/* No other thread runs yet. */
+static void begin_identity(struct client *client)
+{
+    const struct client_identity *identity = client->config.identity;
+    client->session = identity != NULL ? identity->sessions[client->config.shard] : 0;
+    client->has_session = client->has_predecessor = client->session != 0;
+    if (!client->has_predecessor)
+        choose_session_locked(client);
+    if (identity != NULL && client->config.shard == GATEWAY_FIRST_SHARD) {
+        const struct client_node_list *known = &identity->nodes[identity->current != 0];
+        client_nodes_learn(&client->nodes, &(struct wire_reader){.at = known->bytes, .left = known->length});
+    }
+}
+
+/* Every node has the directory, so the list of its client is complete. */
+static void share_nodes(struct client *client, bool is_complete)
+{
+    struct client_family *family = client->config.family;
+    if (family == NULL)
+        return;
+    pthread_mutex_lock(&family->mutex);
+    family->nodes.count = is_complete ? 0 : family->nodes.count;
+    client_nodes_merge(&family->nodes, &client->nodes);
+    if (client->is_sharded)
+        client_nodes_merge(&client->nodes, &family->nodes);
+    pthread_mutex_unlock(&family->mutex);
+}
+
+static void learn_nodes(struct client *client, const uint8_t *list, size_t length)
+{
+    struct client_identity *identity = client->config.identity;
+    client_nodes_learn(&client->nodes, &(struct wire_reader){.at = list, .left = length});
+    share_nodes(client, length > 0 && (client->config.shard == GATEWAY_DIRECTORY_SHARD || !client->is_sharded));
+    if (identity != NULL && client->config.shard == GATEWAY_FIRST_SHARD && length > 0) {
+        struct client_node_list *spare = &identity->nodes[!identity->current];
+        spare->length = (uint32_t)MIN(length, sizeof spare->bytes);
+        memcpy(spare->bytes, list, spare->length);
+        identity->current = !identity->current;
+    }
+}
+
+static void end_for_good(struct client *client, const struct walrus_error *error)
+{
+    tell(client, error->message, "", "");
+    pthread_mutex_lock(&client->mutex);
+    client->end = *error;
+    client->face.broken = true;
+    calls_fail_locked(client, true, error);
+    topics_wake_all_locked(client);
+    pthread_mutex_unlock(&client->mutex);
+    (void)shutdown(client->face.fd, SHUT_RDWR);
+    if (client->config.ended != NULL)
+        client->config.ended(client->config.context);
+}
+
+static void note_expiry(struct client *client)
+{
+    struct walrus_error error = {0};
+    (void)service_fail(&error, WALRUS_E_IO, ECONNRESET,
+                       "the session has expired; changes that had no answer may have been applied");
+    if (!client->config.renews_session) {
+        end_for_good(client, &error);
+        return;
+    }
+    tell(client, error.message, "", "");
+    pthread_mutex_lock(&client->mutex);
+    choose_session_locked(client);
+    calls_fail_locked(client, false, &error);
+    pthread_mutex_unlock(&client->mutex);
+}
+
+/* ---- connecting -------------------------------------------------------------------------------------------------- */
+
+enum contact {
+    CONTACT_MADE,
+    CONTACT_NONE,      /* nothing listens there */
+    CONTACT_NOT_READY, /* the node is there, and cannot answer now */
+    CONTACT_WRONG_KEY,
+    CONTACT_REFUSED,
+    CONTACT_EXPIRED
+};
+
+static void note_flags(struct client *client, uint32_t flags)
+{
+    if ((flags & GATEWAY_SHARDED) == 0 || client->is_sharded)
+        return;
+    client->is_sharded = true;
+    if (client->config.found_shards != NULL)
+        client->config.found_shards(client->config.context);
+}
+
+static void set_doubt(struct client *client, bool is_doubted)
+{
+    pthread_mutex_lock(&client->mutex);
+    if (!is_doubted || client->doubted_ms == 0)
+        client->doubted_ms = is_doubted ? monotonic_ms() : 0;
+    pthread_mutex_unlock(&client->mutex);
+}
+
+static uint64_t wishes_of(const struct client *client)
+{
+    uint64_t heard = client->is_lazy ? client->service->heard_kinds : UINT64_MAX;
+    heard = client->config.hears_changes && !client->has_predecessor ? heard : 0;
+    return (heard != 0 ? GATEWAY_HEAR_CHANGES : 0) |
+           ((heard & MUTATION_BIT(MUTATION_APPEND)) != 0 ? GATEWAY_HEAR_APPENDS : 0) |
+           (client->is_sharded || client->status.connections > 0 ? 0 : GATEWAY_UNLESS_SHARDED);
+}
+
+/* Returns 0 or an errno. */
+static int say_hello(struct client *client, struct gateway_header *header, struct buffer *body)
+{
+    const uint64_t deadline_ms = monotonic_ms() + client->patience_ms;
+    uint8_t head[GATEWAY_HEADER_BYTES] = {0};
+    if (client->config.dial == NULL)
+        buffer_append(body, GATEWAY_MAGIC, GATEWAY_MAGIC_BYTES);
+    gateway_header_store(head, (struct gateway_header){5 * sizeof(uint64_t), GATEWAY_HELLO, 0, 1});
+    buffer_append(body, head, sizeof head);
+    wire_put_number(body, GATEWAY_VERSION);
+    wire_put_number(body, client->session);
+    wire_put_number(body, client->has_session);
+    wire_put_number(body, wishes_of(client));
+    wire_put_number(body, client->config.shard);
+    int status = body->failed ? ENOMEM : link_write(&client->link, body->bytes, body->length, deadline_ms);
+    if (status == 0)
+        status = link_read(&client->link, head, sizeof head, deadline_ms);
+    *header = gateway_header_load(head);
+    if (status != 0 || header->body_bytes > HELLO_REPLY_BYTES_MAX)
+        return status != 0 ? status : EPROTO;
+    buffer_clear(body);
+    uint8_t *room = buffer_extend(body, header->body_bytes);
+    return room != NULL ? link_read(&client->link, room, header->body_bytes, deadline_ms) : ENOMEM;
+}
+
+static enum contact judge_hello(struct client *client, const char *address, struct gateway_header header,
+                                const struct buffer *body, struct walrus_error *error)
+{
+    struct wire_reader reply = {.at = body->bytes, .left = body->length};
+    enum walrus_code code = call_outcome(header.number == 0 ? WALRUS_E_IO : header.kind, body, error);
+    note_flags(client, header.flags);
+    if (code != WALRUS_OK && (header.flags & GATEWAY_ELSEWHERE) != 0) {
+        (void)wire_block(&reply); /* the error */
+        client_nodes_redirect(&client->nodes, &reply);
+        share_nodes(client, false);
+    }
+    if (code != WALRUS_OK && (header.flags & GATEWAY_RETRY) != 0)
+        return CONTACT_NOT_READY;
+    if (code != WALRUS_OK)
+        return code == WALRUS_E_DELETED && client->has_session ? CONTACT_EXPIRED : CONTACT_REFUSED;
+    uint64_t version = wire_number(&reply);
+    (void)row_get_text(&reply);                    /* the library's version */
+    (void)wire_take(&reply, 3 * sizeof(uint64_t)); /* rights, uid and gid, which the node enforces */
+    uint64_t ping_ms = wire_number(&reply);
+    (void)wire_number(&reply); /* whether it is a cluster */
+    if (reply.failed || version != GATEWAY_VERSION) {
+        (void)service_fail(error, WALRUS_E_VERSION, EPROTO, "%s uses another version of the protocol", address);
+        return CONTACT_REFUSED;
+    }
+    client->ping_ms = MAX(MIN(ping_ms, PING_MS_MAX), PING_MS_MIN);
+    client->has_session = true;
+    learn_nodes(client, reply.at, reply.left);
+    return CONTACT_MADE;
+}
+
+static enum contact greet(struct client *client, const char *address, struct walrus_error *error)
+{
+    struct gateway_header header = {0};
+    struct buffer body = {0};
+    const struct client_config *config = &client->config;
+    enum walrus_code code =
+        config->dial != NULL ? config->dial(config->context, config->shard, client->dial_count++, &client->link, error)
+                             : link_connect(&client->link, address, config->key, (uint32_t)client->patience_ms, error);
+    if (code != WALRUS_OK)
+        return code == WALRUS_E_PERMISSION ? CONTACT_WRONG_KEY : CONTACT_NONE;
+    int status = say_hello(client, &header, &body);
+    enum contact contact = status == 0 ? judge_hello(client, address, header, &body, error) : CONTACT_NOT_READY;
+    buffer_free(&body);
+    if (status != 0)
+        (void)service_fail(error, WALRUS_E_IO, status, "%s did not answer: %s", address, strerror(status));
+    if (contact != CONTACT_MADE) {
+        link_close(&client->link);
+        if (client->is_sharded)
+            set_doubt(client, true);
+    }
+    return contact;
+}
+
+/* Returns 0 or an errno. The connection has asked for no pushes, so the next message is the answer. */
+static int say_bye(struct client *client)
+{
+    const uint64_t deadline_ms = monotonic_ms() + client->patience_ms;
+    uint8_t head[GATEWAY_HEADER_BYTES];
+    gateway_header_store(head, (struct gateway_header){0, GATEWAY_BYE, 0, 2});
+    int status = link_write(&client->link, head, sizeof head, deadline_ms);
+    if (status == 0)
+        status = link_read(&client->link, head, sizeof head, deadline_ms);
+    struct gateway_header header = gateway_header_load(head);
+    return status == 0 && (header.number != 2 || header.kind != WALRUS_OK) ? EAGAIN : status;
+}
+
+/* Resumes the session of a dead client, which shuts its connections out, and ends it. CONTACT_MADE: it is gone. */
+static enum contact end_predecessor(struct client *client, const char *address, struct walrus_error *error)
+{
+    enum contact contact = greet(client, address, error);
+    /* The session of another credential is out of reach, and the claim timeout ends it. */
+    bool is_foreign = contact == CONTACT_REFUSED && error->code == WALRUS_E_INVALID && error->system_errno == EACCES;
+    if (contact != CONTACT_MADE && contact != CONTACT_EXPIRED && !is_foreign)
+        return contact;
+    int status = contact == CONTACT_MADE ? say_bye(client) : 0;
+    link_close(&client->link);
+    if (status != 0) {
+        (void)service_fail(error, WALRUS_E_IO, status, "cannot end the previous session: %s", strerror(status));
+        return CONTACT_NOT_READY;
+    }
+    pthread_mutex_lock(&client->mutex);
+    choose_session_locked(client);
+    pthread_mutex_unlock(&client->mutex);
+    return CONTACT_MADE;
+}
+
+static enum contact contact_next(struct client *client, struct walrus_error *error)
+{
+    char address[ADDRESS_MAX];
+    const struct client_config *config = &client->config;
+    (void)snprintf(address, sizeof address, "%s", config->dial != NULL ? "a peer" : client_nodes_next(&client->nodes));
+    enum contact contact = client->has_predecessor ? end_predecessor(client, address, error) : CONTACT_MADE;
+    if (contact == CONTACT_MADE)
+        contact = greet(client, address, error);
+    if (contact != CONTACT_MADE)
+        return contact;
+    pthread_mutex_lock(&client->mutex);
+    client->doubted_ms = 0;
+    if (config->family != NULL)
+        config->family->connections++;
+    memcpy(client->status.node, address, sizeof address);
+    if (client->status.connections++ > 0) {
+        topics_watch_again_locked(client);
+        events_add_locked(client, NULL);
+    }
+    pthread_mutex_unlock(&client->mutex);
+    return CONTACT_MADE;
+}
+
+static void grow_patience(struct client *client)
+{
+    client->patience_ms = MIN(2 * client->patience_ms, PATIENCE_MS_MAX);
+}
+
+/* Tries each address once. Returns the most telling outcome, with its error. */
+static enum contact contact_any(struct client *client, struct walrus_error *error)
+{
+    enum contact best = CONTACT_NONE;
+    bool was_slow = false;
+    const bool was_sharded = client->is_sharded;
+    const bool dials = client->config.dial != NULL;
+    if (dials)
+        set_doubt(client, true);
+    share_nodes(client, false);
+    for (unsigned tried = 0; tried < (dials ? DIALS_PER_ROUND : client->nodes.count) && !is_closing(client); tried++) {
+        struct walrus_error own = {0};
+        enum contact contact = contact_next(client, &own);
+        bool is_final = contact == CONTACT_MADE || contact == CONTACT_EXPIRED || client->is_sharded != was_sharded ||
+                        (contact == CONTACT_REFUSED && own.code == WALRUS_E_PERMISSION);
+        was_slow = was_slow || own.system_errno == ETIMEDOUT;
+        if (is_final || best == CONTACT_NONE || contact == CONTACT_NOT_READY) {
+            best = contact;
+            *error = own;
+        }
+        if (is_final)
+            return best;
+    }
+    if (was_slow)
+        grow_patience(client);
+    if (best == CONTACT_NONE && !dials) /* the network is to blame, so calls wait */
+        set_doubt(client, false);
+    return best;
+}
+
+enum walrus_code client_link_open(struct client *client, struct walrus_error *error)
+{
+    const struct client_config *config = &client->config;
+    const uint64_t began_ms = monotonic_ms();
+    enum contact contact;
+    client->patience_ms = PATIENCE_MS;
+    begin_identity(client);
+    client->nodes.redirect_count = (unsigned)client->session; /* spreads the clients over a shard's nodes */
+    if (client->is_lazy)
+        return WALRUS_OK;
+    while ((contact = contact_any(client, error)) == CONTACT_NOT_READY) {
+        if (client->is_sharded) {
+            client->is_lazy = true;
+            client->doubted_ms = 0;
+            return WALRUS_OK;
+        }
+        uint64_t waited_ms = monotonic_ms() - began_ms;
+        if (waited_ms >= (config->timeout_ms != 0 ? config->timeout_ms : FIRST_CONTACT_MS))
+            break;
+        sleep_ms(ROUND_PAUSE_MS);
+    }
+    if (contact == CONTACT_NOT_READY)
+        error->code = WALRUS_E_IO;
+    return contact == CONTACT_MADE ? WALRUS_OK : error->code;
+}
+
+/* False if the client has ended. */
+static bool reconnect(struct client *client)
+{
+    struct walrus_error error = {0};
+    bool has_told = false;
+    uint64_t pause_ms = ROUND_PAUSE_MS;
+    while (!is_closing(client) && client->end.code == WALRUS_OK) {
+        enum contact contact = contact_any(client, &error);
+        if (contact == CONTACT_MADE) {
+            if (has_told || client->status.connections > 1)
+                tell(client, "connected to ", client->status.node, "");
+            return true;
+        }
+        if (contact == CONTACT_EXPIRED) {
+            note_expiry(client);
+        } else if (contact == CONTACT_REFUSED && error.code == WALRUS_E_PERMISSION) {
+            end_for_good(client, &error);
+        } else {
+            if (!has_told && contact != CONTACT_NONE)
+                tell(client, "still waiting for a node: ", error.message, "");
+            has_told = has_told || contact != CONTACT_NONE;
+            sleep_ms(pause_ms);
+            pause_ms += client->is_sharded && pause_ms < ROUND_PAUSE_MS_MAX ? ROUND_PAUSE_MS / 10 : 0;
+        }
+    }
+    return false;
+}
+
+/* ---- one connection ---------------------------------------------------------------------------------------------- */
+
+struct traffic {
+    struct call *writing;
+    size_t written;
+    uint8_t head[GATEWAY_HEADER_BYTES];
+    size_t head_bytes;
+    struct buffer body;
+    uint64_t heard_ms; /* when the node last showed that it is alive */
+    uint64_t pinged_ms;
+    uint64_t tidied_ms;
+    uint64_t farewell_ms;
+    bool has_more; /* the turn ended before the socket would have blocked */
+    bool is_refused;
+    struct walrus_error error; /* why the connection ends */
+};
+
+static bool fail(struct traffic *traffic, int status)
+{
+    (void)service_fail(&traffic->error, WALRUS_E_IO, status, "%s",
+                       status == EPIPE ? "it closed the connection" : strerror(status));
+    return false;
+}
+
+/* These return false when the connection is over. */
+
+static bool send_some(struct client *client, struct traffic *traffic)
+{
+    for (int messages = 0; messages < MESSAGES_PER_TURN;) {
+        if (traffic->writing == NULL) {
+            pthread_mutex_lock(&client->mutex);
+            traffic->writing = calls_take_next_locked(client);
+            pthread_mutex_unlock(&client->mutex);
+            traffic->written = 0;
+        }
+        if (traffic->writing == NULL)
+            return true;
+        const struct buffer *message = &traffic->writing->message;
+        size_t done = 0;
+        int status = link_write_some(&client->link, message->bytes + traffic->written,
+                                     message->length - traffic->written, &done, 0);
+        if (status != 0)
+            return status == ETIMEDOUT || fail(traffic, status);
+        traffic->written += done;
+        if (traffic->written == message->length) {
+            traffic->writing = NULL;
+            messages++;
+        } else {
+            traffic->heard_ms = monotonic_ms(); /* a ping cannot pass a long request */
+        }
+    }
+    traffic->has_more = true;
+    return true;
+}
+
+static bool take_push_locked(struct client *client, struct traffic *traffic, struct gateway_header header)
+{
+    struct wire_reader reader = {.at = traffic->body.bytes, .left = traffic->body.length};
+    struct walrus_topic_info info;
+    if (header.kind == GATEWAY_PUSH_END) {
+        traffic->is_refused = call_outcome(WALRUS_E_IO, &traffic->body, &traffic->error) == WALRUS_E_PERMISSION &&
+                              (header.flags & GATEWAY_RETRY) == 0;
+        return false;
+    }
+    if (header.kind == GATEWAY_PUSH_CHANGE)
+        events_add_locked(client, &traffic->body);
+    if (header.kind == GATEWAY_PUSH_TOPIC) {
+        row_get(&reader, &row_topic_info, &info);
+        if (reader.failed)
+            return fail(traffic, EPROTO);
+        topics_note_pushed_locked(client, &info);
+    }
+    return true;
+}
+
+static bool take_message(struct client *client, struct traffic *traffic, struct gateway_header header)
+{
+    bool goes_on;
+    note_flags(client, header.flags);
+    if (header.number != 0 && header.kind != WALRUS_OK && (header.flags & GATEWAY_RETRY) != 0) {
+        (void)call_outcome(header.kind, &traffic->body, &traffic->error);
+        return false;
+    }
+    /* A node may refuse a request before it has all of it. The rest of it would be read as the next one. */
+    bool is_early = traffic->writing != NULL && traffic->writing->number == header.number;
+    pthread_mutex_lock(&client->mutex);
+    if (header.number == 0)
+        goes_on = take_push_locked(client, traffic, header);
+    else
+        goes_on = (calls_answer_locked(client, header, &traffic->body) && !is_early) || fail(traffic, EPROTO);
+    pthread_mutex_unlock(&client->mutex);
+    buffer_free(&traffic->body);
+    traffic->head_bytes = 0;
+    return goes_on;
+}
+
+/* Memory grows with the bytes that have arrived. Returns 0 or an errno. */
+static int receive_part(struct client *client, struct traffic *traffic)
+{
+    size_t got = 0;
+    if (traffic->head_bytes < GATEWAY_HEADER_BYTES) {
+        int status = link_read_some(&client->link, traffic->head + traffic->head_bytes,
+                                    GATEWAY_HEADER_BYTES - traffic->head_bytes, &got, 0);
+        traffic->head_bytes += status == 0 ? got : 0;
+        return status;
+    }
+    size_t step = MIN(gateway_header_load(traffic->head).body_bytes - traffic->body.length, RECEIVE_STEP_BYTES);
+    void *room = buffer_reserve(&traffic->body, step);
+    int status = room != NULL ? link_read_some(&client->link, room, step, &got, 0) : ENOMEM;
+    traffic->body.length += status == 0 ? got : 0;
+    return status;
+}
+
+static bool receive_some(struct client *client, struct traffic *traffic)
+{
+    for (int parts = 0; parts < 4 * MESSAGES_PER_TURN; parts++) {
+        int status = receive_part(client, traffic);
+        if (status != 0)
+            return status == ETIMEDOUT || fail(traffic, status);
+        traffic->heard_ms = monotonic_ms();
+        if (traffic->head_bytes < GATEWAY_HEADER_BYTES)
+            continue;
+        struct gateway_header header = gateway_header_load(traffic->head);
+        if (header.body_bytes > GATEWAY_BODY_MAX)
+            return fail(traffic, EPROTO);
+        if (traffic->body.length == header.body_bytes && !take_message(client, traffic, header))
+            return false;
+    }
+    traffic->has_more = true;
+    return true;
+}
+
+static void learn_nodes_locked(struct client *client, struct call *call)
+{
+    if (call->code == WALRUS_OK)
+        learn_nodes(client, call->reply.bytes, call->reply.length);
+}
+
+/* Pings, and says goodbye once the calls that nobody waits for are answered. */
+static bool do_chores(struct client *client, struct traffic *traffic, uint64_t now)
+{
+    pthread_mutex_lock(&client->mutex);
+    bool is_quiet = client->queue == NULL && client->sent == NULL;
+    if (client->is_closing && traffic->farewell_ms == 0)
+        traffic->farewell_ms = now;
+    if (client->is_closing && client->has_session && is_quiet) {
+        call_post_locked(client, call_create(GATEWAY_BYE));
+        client->has_session = is_quiet = false;
+    } else if (!client->is_closing && now >= traffic->pinged_ms + client->ping_ms) {
+        struct call *ping = call_create(GATEWAY_PING);
+        if (ping != NULL)
+            ping->answered_locked = learn_nodes_locked;
+        call_post_locked(client, ping);
+        traffic->pinged_ms = now;
+    }
+    if (!client->is_closing && now >= traffic->tidied_ms + TIDY_MS) {
+        topics_tidy_locked(client);
+        stream_forget_locked(client, NULL);
+        traffic->tidied_ms = now;
+    }
+    pthread_mutex_unlock(&client->mutex);
+    return traffic->farewell_ms == 0 || (!is_quiet && now < traffic->farewell_ms + FAREWELL_MS);
+}
+
+static void carry(struct client *client, struct traffic *traffic)
+{
+    struct pollfd wanted[] = {{.fd = client->link.fd}, {.fd = client->wake_fd, .events = POLLIN}};
+    uint64_t turn_ms = monotonic_ms();
+    traffic->heard_ms = traffic->pinged_ms = traffic->tidied_ms = turn_ms;
+    while (receive_some(client, traffic)) {
+        uint64_t now = monotonic_ms();
+        if (now > turn_ms + 2 * PING_MS_MAX) /* this process was stopped, and has sent no ping */
+            traffic->heard_ms = now;
+        turn_ms = now;
+        if (now > traffic->heard_ms + client->patience_ms) {
+            grow_patience(client);
+            (void)fail(traffic, ETIMEDOUT);
+            return;
+        }
+        if (!do_chores(client, traffic, now) || !send_some(client, traffic))
+            return;
+        eventfd_t wakes;
+        wanted[0].events = traffic->writing != NULL ? POLLIN | POLLOUT : POLLIN;
+        if (poll(wanted, 2, traffic->has_more ? 0 : (int)client->ping_ms) > 0 && wanted[1].revents != 0)
+            (void)eventfd_read(client->wake_fd, &wakes);
+        traffic->has_more = false;
+    }
+}
+
+void *client_link_main(void *argument)
+{
+    struct client *client = argument;
+    struct pollfd first_call = {.fd = client->wake_fd, .events = POLLIN};
+    pthread_setname_np(pthread_self(), "walrus-link");
+    while (client->is_lazy && poll(&first_call, 1, -1) < 0) {
+    }
+    if (client->is_lazy && !reconnect(client))
+        return NULL;
+    do {
+        struct traffic traffic = {0};
+        char node[ADDRESS_MAX + 16];
+        const uint64_t began_ms = monotonic_ms();
+        carry(client, &traffic);
+        link_close(&client->link);
+        buffer_free(&traffic.body);
+        (void)snprintf(node, sizeof node, "lost %s", client->status.node);
+        pthread_mutex_lock(&client->mutex);
+        client->status.node[0] = '\0';
+        calls_rewind_locked(client);
+        pthread_mutex_unlock(&client->mutex);
+        if (is_closing(client))
+            break;
+        if (traffic.is_refused)
+            end_for_good(client, &traffic.error);
+        else
+            tell(client, node, ": ", traffic.error.message);
+        if (monotonic_ms() > began_ms + STEADY_MS)
+            client->patience_ms = PATIENCE_MS;
+        else if (monotonic_ms() < began_ms + ROUND_PAUSE_MS)
+            sleep_ms(ROUND_PAUSE_MS);
+    } while (reconnect(client));
+    return NULL;
+}

@@ -1,0 +1,211 @@
+/*
+ * client_state.h - what the files of the client share.
+ *
+ * A caller queues a call and waits for it. The link thread alone uses the connection: it sends what is queued, hands
+ * out replies, and after a failure queues the unanswered calls again. The event thread tells listeners of changes.
+ * One mutex guards everything shared, and is never held during I/O. Functions that end in _locked need it.
+ */
+#ifndef WALRUS_CLIENT_CLIENT_STATE_H
+#define WALRUS_CLIENT_CLIENT_STATE_H
+
+#include "service/remote/client/client.h"
+#include "service/remote/client/client_nodes.h"
+#include "service/control/client_connection.h"
+#include "service/core/request.h"
+#include "service/remote/protocol/protocol.h"
+#include "service/net/link.h"
+
+struct client;
+
+struct call {
+    struct buffer message; /* the header and the body */
+    struct buffer reply;   /* the body; of a failure, the row of an error */
+    uint32_t kind;         /* enum gateway_call */
+    uint32_t number;
+    uint32_t code;    /* of the reply */
+    uint64_t serial;  /* of a change, from the moment at which it is first sent */
+    uint64_t session; /* that owns the cursor which it uses, or 0 */
+    uint64_t topic_id;
+    uint64_t queued_ns;
+    uint64_t connection; /* the number of the one that brought the reply */
+    bool is_change;
+    bool persists;  /* it is sent again even if nobody waits for it */
+    bool is_sent;   /* it is in client->sent, not in client->queue */
+    bool is_done;   /* it is in neither */
+    bool is_orphan; /* nobody waits, and whoever ends it frees it */
+    /* Gets the reply of an orphan. May be NULL. */
+    void (*answered_locked)(struct client *client, struct call *call);
+    pthread_cond_t done;
+    struct call *prev;
+    struct call *next;
+};
+
+struct client {
+    struct connection face; /* first: remote.h reads `fd` and `broken` */
+    struct client_config config;
+    struct service *service;
+    int wake_fd;
+    pthread_t link_thread;
+    pthread_t event_thread;
+    bool has_link_thread;
+    bool has_event_thread;
+
+    pthread_mutex_t mutex;
+    struct call *queue;
+    struct call *sent;
+    uint32_t last_number;
+    uint64_t last_change;
+    uint64_t used_slots; /* a bit for each slot whose change is unanswered */
+    uint64_t session;
+    bool is_closing;
+    uint64_t doubted_ms;     /* since when the shard has been unavailable; or 0 */
+    struct walrus_error end; /* why no call can succeed any more; WALRUS_OK until then */
+    struct client_status status;
+
+    struct known_topic *topics; /* by id */
+    struct known_topic *names;  /* by name */
+    struct known_topic *idle;   /* those without a handle, oldest first */
+    unsigned idle_count;
+    pthread_cond_t topic_changed;
+    struct known_cursor *cursors; /* by holder number */
+    struct read_ahead *read_aheads;
+    unsigned read_ahead_count;
+    struct client_event *events;
+    unsigned event_count;
+    pthread_cond_t event_added;
+
+    /* The link thread's own. */
+    struct client_nodes nodes;
+    struct link link;
+    bool has_session;
+    bool has_predecessor; /* `session` is a dead client's, and must end first */
+    bool is_sharded;
+    bool is_lazy;
+    uint64_t dial_count;
+    uint64_t ping_ms;
+    uint64_t patience_ms; /* a node that is silent for this long has failed */
+};
+
+/* ---- client_calls.c ---- */
+
+/* NULL without memory. The caller adds the body to `message`. */
+struct call *call_create(enum gateway_call kind);
+void call_free(struct call *call);
+
+/* Queues a call. It may be done at once, with a failure. */
+void call_start_locked(struct client *client, struct call *call);
+
+/* Queues a call that nobody waits for. NULL is allowed. */
+void call_post_locked(struct client *client, struct call *call);
+
+/* Waits for the reply, which may be a failure. If the wait itself fails, the call is no longer the caller's. */
+enum walrus_code call_await(struct client *client, struct call *call, struct walrus_error *error);
+
+/* call_start_locked() and call_await(). */
+enum walrus_code call_start_and_await(struct client *client, struct call *call, struct walrus_error *error);
+
+/* The failure that a reply reports, or WALRUS_OK. */
+enum walrus_code call_outcome(uint32_t code, const struct buffer *reply, struct walrus_error *error);
+
+/* Ends the caller's hold on a call that was started. */
+void call_abandon_locked(struct client *client, struct call *call);
+
+/* For the link thread: the next call to write, now among those sent; NULL if there is none. */
+struct call *calls_take_next_locked(struct client *client);
+
+/* Ends the sent call with this number, and takes `body` over. False if there is none. */
+bool calls_answer_locked(struct client *client, struct gateway_header header, struct buffer *body);
+
+/* The connection is lost: queues the sent calls again, in their order. */
+void calls_rewind_locked(struct client *client);
+
+/* Fails the queued calls: all, or those that depend on the session. */
+void calls_fail_locked(struct client *client, bool all, const struct walrus_error *error);
+
+/* Keeps this thread from waiting while no node is connected, and from calling config.gives_up. */
+void calls_never_stall_this_thread(void);
+
+/* ---- client_link.c ---- */
+
+/* Makes the first connection, before the link thread starts. */
+enum walrus_code client_link_open(struct client *client, struct walrus_error *error);
+void *client_link_main(void *client);
+
+/* ---- client_operate.c ---- */
+
+/* One operation and its reply. The control socket's client encodes the one and decodes the other. */
+struct exchange {
+    struct connection connection; /* first */
+    struct client *client;
+    const struct mutation *arguments; /* only its kind and its topics count */
+    uint64_t session;
+    uint64_t asked_ns;
+    uint64_t answered_by; /* the number of the connection */
+};
+
+void exchange_begin(struct exchange *exchange, struct client *client, const struct mutation *arguments);
+void exchange_end(struct exchange *exchange);
+
+/* A call for a request without payloads. NULL without memory. */
+struct call *client_operation_call(const struct operation_request *request);
+
+/* Queues the closing of a cursor handle of the session. */
+void client_close_cursor_locked(struct client *client, uint64_t session, uint64_t number);
+
+/* ---- client_topics.c ---- */
+
+/* Completes a handle that was just opened. The rest of the reply is the topic's info. Frees it on failure. */
+enum walrus_code topics_adopt(struct exchange *exchange, struct service_topic *topic, struct walrus_error *error);
+
+/* Opens a handle without asking. False if the name is not known. */
+bool topics_open_known(struct client *client, const char *name, struct service_topic **topic);
+void topics_close(struct service_topic *topic);
+
+/* Notes the infos in the rest of a reply. */
+void topics_note_rest(struct exchange *exchange);
+void topics_note_pushed_locked(struct client *client, const struct walrus_topic_info *info);
+
+enum walrus_code topics_info(struct service_topic *topic, bool is_fresh, struct walrus_topic_info *info,
+                             struct walrus_error *error);
+
+/* False if the topic is known to have no bytes that a repair gave up. */
+bool topics_has_gaps(struct service_topic *topic);
+enum walrus_code topics_wait(const struct query *query, struct walrus_error *error);
+enum walrus_code topics_watch(struct service_topic *topic, void (*wake)(void *context), void *context, void **own,
+                              struct walrus_error *error);
+void topics_unwatch(void *own);
+
+/* This thread makes or has made a change, so it must not rely on earlier answers. */
+void topics_outdate_for_thread(void);
+
+/* After a new connection; and once a second. */
+void topics_watch_again_locked(struct client *client);
+void topics_tidy_locked(struct client *client);
+void topics_wake_all_locked(struct client *client);
+void topics_free(struct client *client);
+
+/* ---- client_cursors.c ---- */
+
+enum walrus_code cursors_open(struct client *client, struct mutation *open);
+enum walrus_code cursors_close(struct client *client, const struct mutation *close);
+
+/* Fills `current` for a request on `cursor`, and opens the handle again if its session has expired. */
+enum walrus_code cursors_resolve(struct exchange *exchange, const struct service_cursor *cursor,
+                                 struct service_cursor *current, struct walrus_error *error);
+void cursors_free(struct client *client);
+
+/* ---- client_stream.c ---- */
+
+enum walrus_code stream_read(const struct query *query, struct walrus_error *error);
+
+/* Drops what was read ahead for a handle; NULL: what nobody has come for. */
+void stream_forget_locked(struct client *client, const struct service_topic *topic);
+
+/* ---- client_events.c ---- */
+
+/* Queues a pushed change and takes `body` over. NULL means that anything may have changed. */
+void events_add_locked(struct client *client, struct buffer *body);
+void *events_main(void *client);
+void events_free(struct client *client);
+
+#endif

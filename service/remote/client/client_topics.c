@@ -1,0 +1,441 @@
+/*
+ * client_topics.c - what the client knows of the topics that are open, and their watches.
+ *
+ * The node pushes the info of each such topic, however many handles and watches it has here. Being watched also keeps a
+ * deleted topic readable. A topic stays known for a second after its last close, because a lookup is usually followed
+ * by an open. Replies and pushes can overtake each other, so an info counts only if it is not older than the last one.
+ */
+#include "service/remote/client/client_state.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <sys/param.h>
+
+#define HASH_NONFATAL_OOM 1
+#include <uthash.h>
+#include <utlist.h>
+
+#include "service/base/clock.h"
+#include "service/control/remote_calls.h"
+
+#define IDLE_TOPICS_MAX 256U
+#define IDLE_MS 1000U
+
+struct topic_watch {
+    struct client *client;
+    struct known_topic *topic;
+    void (*wake)(void *context);
+    void *context;
+    struct topic_watch *prev;
+    struct topic_watch *next;
+};
+
+struct known_topic {
+    uint64_t id;
+    char *name;
+    unsigned user_count; /* handles and watches */
+    bool is_named;       /* it is in client->names */
+    bool needs_watch;    /* the node has refused to watch it */
+    bool has_gaps;
+    struct walrus_topic_info info;
+    uint64_t connection; /* that brought `info` */
+    uint64_t noted_ns;   /* when it came */
+    uint64_t asked_ns;   /* it includes every change that was answered before this time */
+    uint64_t closed_ms;
+    struct topic_watch *watches;
+    struct known_topic *prev; /* among the idle ones */
+    struct known_topic *next;
+    UT_hash_handle hh;
+    UT_hash_handle by_name;
+};
+
+/* Answers that were asked for after this time are good enough for this thread. 0: none is. */
+static _Thread_local uint64_t thread_began_ns;
+
+void client_thread_answers(bool has_begun)
+{
+    thread_began_ns = has_begun ? monotonic_ns() : 0;
+}
+
+void topics_outdate_for_thread(void)
+{
+    client_thread_answers(thread_began_ns != 0);
+}
+
+/* ---- the tables -------------------------------------------------------------------------------------------------- */
+
+static struct known_topic *find_locked(struct client *client, uint64_t id)
+{
+    struct known_topic *known;
+    HASH_FIND(hh, client->topics, &id, sizeof id, known);
+    return known;
+}
+
+static struct known_topic *known_locked(const struct service_topic *topic)
+{
+    struct known_topic *known = find_locked(topic->service->own, topic->id);
+    assert(known != NULL); /* a handle is a user */
+    return known;
+}
+
+static struct known_topic *find_name_locked(struct client *client, const char *name)
+{
+    struct known_topic *known;
+    HASH_FIND(by_name, client->names, name, strlen(name), known);
+    return known;
+}
+
+static void unname_locked(struct client *client, struct known_topic *known)
+{
+    if (known != NULL && known->is_named) {
+        HASH_DELETE(by_name, client->names, known);
+        known->is_named = false;
+    }
+}
+
+/* A restored topic may have another name. False without memory. */
+static bool name_locked(struct client *client, struct known_topic *known, const char *name)
+{
+    struct known_topic *holder = find_name_locked(client, name);
+    if (holder == known)
+        return true;
+    char *copy = strdup(name);
+    if (copy == NULL)
+        return false;
+    unname_locked(client, holder);
+    unname_locked(client, known);
+    free(known->name);
+    known->name = copy;
+    HASH_ADD_KEYPTR(by_name, client->names, copy, strlen(copy), known);
+    known->is_named = known->by_name.tbl != NULL;
+    return true;
+}
+
+static void remove_locked(struct client *client, struct known_topic *known)
+{
+    unname_locked(client, known);
+    HASH_DELETE(hh, client->topics, known);
+    free(known->name);
+    free(known);
+}
+
+static void forget_oldest_locked(struct client *client)
+{
+    struct known_topic *known = client->idle;
+    struct call *call = client->status.node[0] != '\0' ? call_create(GATEWAY_UNWATCH) : NULL;
+    if (call != NULL)
+        wire_put_number(&call->message, known->id);
+    call_post_locked(client, call);
+    DL_DELETE(client->idle, known);
+    client->idle_count--;
+    remove_locked(client, known);
+}
+
+static void use_locked(struct client *client, struct known_topic *known)
+{
+    if (known->user_count++ == 0) {
+        DL_DELETE(client->idle, known);
+        client->idle_count--;
+    }
+}
+
+static void leave_locked(struct client *client, struct known_topic *known)
+{
+    if (--known->user_count > 0)
+        return;
+    known->closed_ms = monotonic_ms();
+    DL_APPEND(client->idle, known);
+    if (++client->idle_count > IDLE_TOPICS_MAX)
+        forget_oldest_locked(client);
+}
+
+void topics_free(struct client *client)
+{
+    while (client->topics != NULL)
+        remove_locked(client, client->topics);
+}
+
+/* ---- new infos --------------------------------------------------------------------------------------------------- */
+
+static void wake_locked(struct client *client, const struct known_topic *known)
+{
+    for (const struct topic_watch *watch = known->watches; watch != NULL; watch = watch->next)
+        watch->wake(watch->context);
+    pthread_cond_broadcast(&client->topic_changed);
+}
+
+void topics_wake_all_locked(struct client *client)
+{
+    for (const struct known_topic *known = client->topics; known != NULL; known = known->hh.next)
+        wake_locked(client, known);
+}
+
+/* `asked_ns` is 0 for a push. An overtaken push does no harm, because another one follows it. */
+static void note_locked(struct known_topic *known, const struct walrus_topic_info *info, uint64_t connection,
+                        uint64_t asked_ns)
+{
+    uint64_t end = known->info.next_sequence;
+    bool is_newer = connection != known->connection ? connection > known->connection
+                    : info->next_sequence != end    ? info->next_sequence > end
+                                                    : asked_ns == 0 || asked_ns > known->noted_ns;
+    known->has_gaps = known->has_gaps || info->gone_entries > 0;
+    if (!is_newer)
+        return;
+    known->info = *info;
+    known->connection = connection;
+    known->noted_ns = monotonic_ns();
+    known->asked_ns = MAX(known->asked_ns, asked_ns);
+}
+
+void topics_note_pushed_locked(struct client *client, const struct walrus_topic_info *info)
+{
+    struct known_topic *known = find_locked(client, info->id);
+    if (known != NULL) {
+        note_locked(known, info, client->status.connections, 0);
+        wake_locked(client, known);
+    }
+}
+
+void topics_note_rest(struct exchange *exchange)
+{
+    struct wire_reader *reply = &exchange->connection.reply;
+    struct client *client = exchange->client;
+    struct walrus_topic_info info;
+    pthread_mutex_lock(&client->mutex);
+    while (reply->left > 0 && !reply->failed) {
+        row_get(reply, &row_topic_info, &info);
+        struct known_topic *known = !reply->failed ? find_locked(client, info.id) : NULL;
+        if (known != NULL)
+            note_locked(known, &info, exchange->answered_by, exchange->asked_ns);
+    }
+    pthread_mutex_unlock(&client->mutex);
+}
+
+/* The topic may have changed while the node did not watch it, so its watches are woken in any case. */
+static void watch_answered_locked(struct client *client, struct call *call)
+{
+    struct known_topic *known = find_locked(client, call->topic_id);
+    struct wire_reader reply = {.at = call->reply.bytes, .left = call->reply.length};
+    struct walrus_topic_info info;
+    if (known == NULL)
+        return;
+    if (call->code == WALRUS_OK)
+        row_get(&reply, &row_topic_info, &info);
+    if (call->code == WALRUS_OK && !reply.failed)
+        note_locked(known, &info, call->connection, call->queued_ns);
+    known->info.deleted = known->info.deleted || call->code == WALRUS_E_DELETED;
+    known->needs_watch = call->code != WALRUS_OK;
+    wake_locked(client, known);
+}
+
+static void watch_locked(struct client *client, struct known_topic *known)
+{
+    struct call *call = call_create(GATEWAY_WATCH);
+    known->needs_watch = call == NULL;
+    if (call == NULL)
+        return;
+    wire_put_number(&call->message, known->id);
+    row_put_text(&call->message, known->name);
+    call->topic_id = known->id;
+    call->answered_locked = watch_answered_locked;
+    call_post_locked(client, call);
+}
+
+void topics_watch_again_locked(struct client *client)
+{
+    for (struct known_topic *known = client->topics; known != NULL; known = known->hh.next)
+        watch_locked(client, known);
+}
+
+/* Asking again for a refused watch also wakes its readers, so they fall back to polling. */
+void topics_tidy_locked(struct client *client)
+{
+    uint64_t now = monotonic_ms();
+    while (client->idle != NULL && now >= client->idle->closed_ms + IDLE_MS)
+        forget_oldest_locked(client);
+    for (struct known_topic *known = client->topics; known != NULL; known = known->hh.next) {
+        if (known->needs_watch && !known->info.deleted)
+            watch_locked(client, known);
+    }
+}
+
+/* ---- handles ----------------------------------------------------------------------------------------------------- */
+
+/* Adds a user. NULL without memory. */
+static struct known_topic *join_locked(struct client *client, const struct service_topic *topic)
+{
+    struct known_topic *known = find_locked(client, topic->id);
+    if (known != NULL) {
+        if (!name_locked(client, known, topic->name))
+            return NULL;
+        use_locked(client, known);
+        return known;
+    }
+    known = calloc(1, sizeof *known);
+    if (known == NULL)
+        return NULL;
+    *known = (struct known_topic){.id = topic->id, .user_count = 1, .needs_watch = true};
+    HASH_ADD(hh, client->topics, id, sizeof known->id, known);
+    if (known->hh.tbl == NULL) {
+        free(known);
+        return NULL;
+    }
+    if (name_locked(client, known, topic->name))
+        return known;
+    remove_locked(client, known);
+    return NULL;
+}
+
+enum walrus_code topics_adopt(struct exchange *exchange, struct service_topic *topic, struct walrus_error *error)
+{
+    struct client *client = exchange->client;
+    struct walrus_topic_info info;
+    topic->id = topic->number;
+    row_get(&exchange->connection.reply, &row_topic_info, &info);
+    if (exchange->connection.reply.failed || (info.id != topic->id && info.id != 0)) {
+        free(topic);
+        return service_fail(error, WALRUS_E_IO, EPROTO, "the node sent a malformed reply");
+    }
+    if (info.id == 0) /* it was created, and deleted before the reply */
+        info = (struct walrus_topic_info){.id = topic->id, .deleted = true};
+    pthread_mutex_lock(&client->mutex);
+    struct known_topic *known = join_locked(client, topic);
+    if (known != NULL)
+        note_locked(known, &info, exchange->answered_by, exchange->asked_ns);
+    if (known != NULL && known->needs_watch)
+        watch_locked(client, known);
+    pthread_mutex_unlock(&client->mutex);
+    if (known != NULL)
+        return WALRUS_OK;
+    free(topic);
+    return service_fail_memory(error, "open a topic");
+}
+
+bool topics_open_known(struct client *client, const char *name, struct service_topic **topic)
+{
+    size_t name_bytes = strlen(name) + 1;
+    pthread_mutex_lock(&client->mutex);
+    struct known_topic *known = find_name_locked(client, name);
+    bool is_usable = known != NULL && !known->info.deleted && !known->needs_watch && client->end.code == WALRUS_OK;
+    struct service_topic *made = is_usable ? malloc(sizeof *made + name_bytes) : NULL;
+    if (made != NULL) {
+        use_locked(client, known);
+        *made = (struct service_topic){.service = client->service,
+                                       .id = known->id,
+                                       .name = memcpy(made + 1, name, name_bytes),
+                                       .number = known->id};
+        *topic = made;
+    }
+    pthread_mutex_unlock(&client->mutex);
+    return made != NULL;
+}
+
+void topics_close(struct service_topic *topic)
+{
+    struct client *client = topic->service->own;
+    pthread_mutex_lock(&client->mutex);
+    stream_forget_locked(client, topic);
+    leave_locked(client, known_locked(topic));
+    pthread_mutex_unlock(&client->mutex);
+    free(topic);
+}
+
+static enum walrus_code ask_info(struct service_topic *topic, struct walrus_topic_info *info,
+                                 struct walrus_error *error)
+{
+    struct client *client = topic->service->own;
+    const struct mutation arguments = {.topic = topic};
+    struct exchange exchange;
+    exchange_begin(&exchange, client, &arguments);
+    enum walrus_code code = remote_ask(&exchange.connection, topic->service,
+                                       &(struct query){QUERY_TOPIC_INFO, .topic = topic, .row = info}, error);
+    pthread_mutex_lock(&client->mutex);
+    struct known_topic *known = known_locked(topic);
+    if (code == WALRUS_OK)
+        note_locked(known, info, exchange.answered_by, exchange.asked_ns);
+    known->info.deleted = known->info.deleted || code == WALRUS_E_DELETED;
+    if (code == WALRUS_E_DELETED || (code == WALRUS_OK && known->info.next_sequence > info->next_sequence))
+        *info = known->info;
+    pthread_mutex_unlock(&client->mutex);
+    exchange_end(&exchange);
+    return code == WALRUS_E_DELETED ? WALRUS_OK : code;
+}
+
+enum walrus_code topics_info(struct service_topic *topic, bool is_fresh, struct walrus_topic_info *info,
+                             struct walrus_error *error)
+{
+    struct client *client = topic->service->own;
+    pthread_mutex_lock(&client->mutex);
+    const struct known_topic *known = known_locked(topic);
+    bool is_known =
+        client->end.code == WALRUS_OK && (!is_fresh || (thread_began_ns != 0 && known->asked_ns >= thread_began_ns));
+    *info = known->info;
+    pthread_mutex_unlock(&client->mutex);
+    return is_known ? WALRUS_OK : ask_info(topic, info, error);
+}
+
+bool topics_has_gaps(struct service_topic *topic)
+{
+    struct client *client = topic->service->own;
+    pthread_mutex_lock(&client->mutex);
+    bool has_gaps = known_locked(topic)->has_gaps;
+    pthread_mutex_unlock(&client->mutex);
+    return has_gaps;
+}
+
+/* ---- waiting ----------------------------------------------------------------------------------------------------- */
+
+enum walrus_code topics_wait(const struct query *query, struct walrus_error *error)
+{
+    struct client *client = query->topic->service->own;
+    const uint64_t end_ms = monotonic_ms() + (query->timeout_ms != UINT32_MAX ? query->timeout_ms : (uint64_t)1 << 40);
+    struct walrus_topic_info info = {0};
+    /* A caller that does not wait for a push needs an answer from the node. */
+    enum walrus_code code = query->timeout_ms == 0 ? ask_info(query->topic, &info, error) : WALRUS_OK;
+    if (code != WALRUS_OK)
+        return code;
+    pthread_mutex_lock(&client->mutex);
+    const struct walrus_topic_info *known = &known_locked(query->topic)->info;
+    while (known->next_sequence <= query->start && !known->deleted && client->end.code == WALRUS_OK &&
+           wait_until_ms(&client->topic_changed, &client->mutex, end_ms) == 0) {
+    }
+    if (known->next_sequence > query->start)
+        code = WALRUS_OK;
+    else if (client->end.code != WALRUS_OK)
+        code = service_fail(error, client->end.code, client->end.system_errno, "%s", client->end.message);
+    else if (known->deleted)
+        code = service_fail(error, WALRUS_E_DELETED, ESTALE, "topic '%s' was deleted", query->topic->name);
+    else
+        code = service_fail(error, WALRUS_E_TIMED_OUT, ETIMEDOUT, "topic '%s' has no entry %" PRIu64 " yet",
+                            query->topic->name, query->start);
+    pthread_mutex_unlock(&client->mutex);
+    return code;
+}
+
+enum walrus_code topics_watch(struct service_topic *topic, void (*wake)(void *context), void *context, void **own,
+                              struct walrus_error *error)
+{
+    struct client *client = topic->service->own;
+    struct topic_watch *watch = malloc(sizeof *watch);
+    if (watch == NULL)
+        return service_fail_memory(error, "watch a topic");
+    pthread_mutex_lock(&client->mutex);
+    *watch = (struct topic_watch){.client = client, .topic = known_locked(topic), .wake = wake, .context = context};
+    use_locked(client, watch->topic);
+    DL_APPEND(watch->topic->watches, watch);
+    pthread_mutex_unlock(&client->mutex);
+    *own = watch;
+    return WALRUS_OK;
+}
+
+void topics_unwatch(void *own)
+{
+    struct topic_watch *watch = own;
+    pthread_mutex_lock(&watch->client->mutex);
+    DL_DELETE(watch->topic->watches, watch);
+    leave_locked(watch->client, watch->topic);
+    pthread_mutex_unlock(&watch->client->mutex);
+    free(watch);
+}

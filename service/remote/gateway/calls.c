@@ -1,0 +1,497 @@
+/*
+ * calls.c - executes one request of a remote client.
+ *
+ * A request brings its topics by id and name, and they are open until its reply is complete. Reads then run as on the
+ * control socket. A change gets the session's token and its serial, and its reply always comes from the session's slot,
+ * so a repeat takes the same path as the first time. A refusal before the change is submitted is not kept.
+ */
+#include "service/remote/gateway/gateway_state.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <sys/random.h>
+#include <sys/param.h>
+
+#include "service/control/control_session.h"
+#include "service/core/holders.h"
+#include "service/remote/gateway/access.h"
+#include "service/remote/gateway/journal.h"
+
+#define CLIENT_SESSION_BIT (UINT64_C(1) << 63) /* keeps a client from naming the local session */
+#define ENTRIES_MAX ((size_t)1 << 20)          /* of an append, as for a write to a mount */
+#define PING_MS_MAX 2000U
+#define CURSORS_MAX 16384U                   /* of one session */
+#define KEPT_BYTES_MAX ((uint64_t)256 << 20) /* of one credential's results */
+
+static struct service *service_of(const struct job *job)
+{
+    return job->client->shard->service;
+}
+
+static enum walrus_code malformed(struct job *job)
+{
+    return service_fail(&job->error, WALRUS_E_INVALID, EPROTO, "the server received a malformed request");
+}
+
+static enum walrus_code ask_to_retry(struct job *job)
+{
+    job->flags = GATEWAY_RETRY;
+    return service_fail(&job->error, WALRUS_E_TIMED_OUT, ECONNRESET, "the session has left this connection");
+}
+
+static enum walrus_code require_writable(struct job *job)
+{
+    if (!*job->client->gateway->config.read_only)
+        return WALRUS_OK;
+    return service_fail(&job->error, WALRUS_E_READ_ONLY, EROFS, "the server serves its log read-only");
+}
+
+/* ---- sessions ---- */
+
+static enum walrus_code send_elsewhere(struct job *job, uint64_t shard)
+{
+    const struct gateway_config *config = &job->client->gateway->config;
+    job->flags = GATEWAY_RETRY | GATEWAY_ELSEWHERE;
+    (void)service_fail(&job->error, WALRUS_E_NOT_FOUND, EREMOTE, "no node that has shard %u answers", (unsigned)shard);
+    row_put(&job->reply, &row_error, &job->error);
+    if (config->locate != NULL)
+        config->locate(config->context, shard, &job->reply);
+    return WALRUS_E_NOT_FOUND;
+}
+
+static enum walrus_code greet(struct job *job, struct wire_reader *body)
+{
+    struct remote_client *client = job->client;
+    struct gateway *gateway = client->gateway;
+    const struct credential *credential = &client->credential;
+    struct session_command attach = {.text = credential->name};
+    uint64_t version = wire_number(body);
+    if (!body->failed && version != GATEWAY_VERSION)
+        return service_fail(&job->error, WALRUS_E_VERSION, EPROTONOSUPPORT,
+                            "the server uses another version of the protocol; use the walrus that came with it");
+    attach.id = wire_number(body) | CLIENT_SESSION_BIT;
+    attach.verb = row_get_bounded(body, 1) != 0 ? SESSION_RESUME : SESSION_CREATE;
+    uint64_t wishes = wire_number(body);
+    uint64_t kinds = notices_kinds(wishes);
+    uint64_t shard = body->left > 0 ? row_get_bounded(body, GATEWAY_SHARD_MAX) : GATEWAY_FIRST_SHARD;
+    if (body->failed || client->shard != NULL)
+        return malformed(job);
+    if (((wishes & GATEWAY_UNLESS_SHARDED) != 0 && gateway_is_sharded(gateway)) || !gateway_join(client, shard))
+        return send_elsewhere(job, shard);
+    if (getrandom(&attach.number, sizeof attach.number, 0) != sizeof attach.number)
+        return service_fail(&job->error, WALRUS_E_IO, errno, "the server has no random numbers");
+    attach.number = (attach.number | CLIENT_SESSION_BIT) & ~SESSION_COUNT_MASK;
+    if (client->shard->standing == NODE_CUT_OFF)
+        return service_fail(&job->error, WALRUS_E_TIMED_OUT, ETIMEDOUT, "this node cannot reach a majority");
+    enum walrus_code code = served_shard_command(client->shard, &attach, &job->error);
+    if (gateway_check(gateway, credential, &job->error) != WALRUS_OK) /* this node may just have caught up */
+        return WALRUS_E_PERMISSION;
+    if (code != WALRUS_OK)
+        return code;
+    client->token = attach.number;
+    client->session = attach.id;
+    client->heard_kinds = kinds;
+    client->shard->hearing += kinds != 0;
+    wire_put_number(&job->reply, GATEWAY_VERSION);
+    row_put_text(&job->reply, walrus_version());
+    wire_put_number(&job->reply, credential->rights);
+    wire_put_number(&job->reply, credential->uid);
+    wire_put_number(&job->reply, credential->gid);
+    wire_put_number(&job->reply, MIN(gateway->config.claim_timeout_ms / 4, PING_MS_MAX));
+    wire_put_number(&job->reply, client->shard->journal == NULL);
+    served_shard_put_addresses(client->shard, &job->reply);
+    return WALRUS_OK;
+}
+
+static enum walrus_code leave(struct job *job)
+{
+    struct remote_client *client = job->client;
+    client->has_left = true;
+    return served_shard_command(client->shard, &(struct session_command){SESSION_END, client->session}, &job->error);
+}
+
+/* ---- handles ---- */
+
+/* A topic that cannot be opened stands in the list anyway, because a repeat needs none. Returns the last failure. */
+static enum walrus_code open_topics(struct job *job, struct wire_reader *body)
+{
+    enum walrus_code failure = WALRUS_OK;
+    size_t count =
+        (size_t)row_get_bounded(body, job->client->shard->id != GATEWAY_DIRECTORY_SHARD ? WALRUS_BATCH_ENTRIES_MAX : 0);
+    job->topics = count > 0 && !body->failed ? calloc(count, sizeof *job->topics) : NULL;
+    body->failed |= count > 0 && job->topics == NULL;
+    while (job->topics != NULL && job->topic_count < count && !body->failed) {
+        struct listed_topic *listed = &job->topics[job->topic_count++];
+        struct walrus_error error;
+        listed->absent.id = wire_number(body);
+        listed->absent.name = row_get_text(body);
+        listed->topic = &listed->absent;
+        listed->watched = watch_borrow(job->client, listed->absent.id, &listed->topic);
+        enum walrus_code code = listed->watched != NULL ? WALRUS_OK
+                                                        : topic_open_exact(service_of(job), listed->absent.id,
+                                                                           listed->absent.name, &listed->topic, &error);
+        if (code != WALRUS_OK) {
+            failure = code;
+            job->error = error;
+        }
+    }
+    return failure;
+}
+
+static struct service_topic *find_topic(void *context, uint64_t id)
+{
+    const struct job *job = context;
+    for (size_t i = 0; i < job->topic_count; i++) {
+        if (job->topics[i].topic->id == id)
+            return job->topics[i].topic;
+    }
+    return NULL;
+}
+
+static struct service_cursor *find_cursor(void *context, uint64_t number)
+{
+    struct job *job = context;
+    job->cursor = (struct service_cursor){.service = service_of(job), .holder = {job->client->session, number}};
+    return number != 0 ? &job->cursor : NULL;
+}
+
+void call_release(struct job *job)
+{
+    for (size_t i = 0; i < job->topic_count; i++) {
+        if (job->topics[i].watched != NULL)
+            watch_return(job->topics[i].watched);
+        else if (job->topics[i].topic != &job->topics[i].absent)
+            service_topic_close(job->topics[i].topic);
+    }
+    free(job->topics);
+    free(job->request.storage);
+    job->topics = NULL;
+    job->topic_count = 0;
+    job->request.storage = NULL;
+}
+
+/* ---- reads ---- */
+
+static enum walrus_code open_topic(struct job *job)
+{
+    const struct mutation *open = &job->request.arguments;
+    struct service_topic *topic = NULL;
+    if ((open->flags & WALRUS_CREATE) != 0)
+        return malformed(job);
+    enum walrus_code code = service_topic_open(service_of(job), open->name, open->flags,
+                                               open->has_settings ? &open->settings : NULL, &topic, &job->error);
+    if (code != WALRUS_OK)
+        return code;
+    wire_put_number(&job->reply, topic->id);
+    topic_put_info(topic, &job->reply);
+    service_topic_close(topic);
+    return WALRUS_OK;
+}
+
+static enum walrus_code peek(void *context, struct mutation *read)
+{
+    struct job *job = context;
+    return service_cursor_read(&job->cursor, &read->limits, read->flags | WALRUS_PEEK, read->result.entries,
+                               read->result.error);
+}
+
+static enum walrus_code peek_entries(struct job *job)
+{
+    struct mutation read = job->request.arguments;
+    struct buffer entries;
+    read.kind = MUTATION_CURSOR_READ;
+    enum walrus_code code = results_of_change(&read, peek, job, &entries, &job->error);
+    if (code == WALRUS_OK)
+        buffer_append(&job->reply, entries.bytes, entries.length);
+    buffer_free(&entries);
+    return code;
+}
+
+static enum walrus_code read_as_on_socket(struct job *job)
+{
+    struct operation_request *request = &job->request;
+    struct control_server server = {.service = service_of(job)};
+    struct control_handle handle = {.topic = request->arguments.topic};
+    bool has_position = request->number == READ_OPERATION(QUERY_STREAM);
+    struct kept_position *kept = NULL;
+    if (has_position) {
+        (void)buffer_extend(&job->reply, 3 * sizeof(uint64_t));
+        kept = positions_begin(&job->client->positions, handle.topic->id, request->arguments.sequence,
+                               request->arguments.count, &handle.stream_position);
+    }
+    const size_t whole_length = job->reply.length + request->arguments.count;
+    struct control_session session = {
+        .server = &server, .fd = -1, .rights = RIGHT_ANY, .handles = &handle, .handle_count = 1, .reply = job->reply};
+    request->topic_number = handle.topic != NULL;
+    request->cursor_number = 0;
+    enum walrus_code code = control_operate(&session, request, &job->error);
+    job->reply = session.reply;
+    if (kept != NULL)
+        positions_end(&job->client->positions, kept,
+                      code == WALRUS_OK && job->reply.length == whole_length ? &handle.stream_position : NULL);
+    if (session.payload.length > 0)
+        buffer_append(&job->reply, session.payload.data, session.payload.length);
+    walrus_entries_free(&session.entries);
+    if (has_position && !job->reply.failed) {
+        wire_store64(job->reply.bytes + GATEWAY_HEADER_BYTES, handle.stream_position.sequence);
+        wire_store64(job->reply.bytes + GATEWAY_HEADER_BYTES + 8, handle.stream_position.offset);
+        wire_store64(job->reply.bytes + GATEWAY_HEADER_BYTES + 16, handle.stream_position.entry_end);
+    }
+    return code;
+}
+
+static enum walrus_code answer_read(struct job *job)
+{
+    switch (job->request.number) {
+    case READ_OPERATION(QUERY_TOPIC_OPEN):
+        return open_topic(job);
+    case READ_OPERATION(QUERY_CURSOR_PEEK):
+        return peek_entries(job);
+    case READ_OPERATION(QUERY_TOPIC_CLOSE):
+    case READ_OPERATION(QUERY_TOPIC_WAIT):
+    case READ_OPERATION(QUERY_TOPIC_WATCH):
+        return service_fail(&job->error, WALRUS_E_INVALID, EINVAL, "a remote client cannot %s with this request",
+                            operation_of(job->request.number)->name);
+    default:
+        return read_as_on_socket(job);
+    }
+}
+
+/* ---- changes ---- */
+
+struct cursor_count {
+    uint64_t session;
+    unsigned count;
+};
+
+static int count_cursor(const struct mutation *open, struct walrus_cursor *cursor, void *context)
+{
+    struct cursor_count *counted = context;
+    (void)cursor;
+    counted->count += open->holder.session == counted->session;
+    return counted->count >= CURSORS_MAX;
+}
+
+static enum walrus_code check_limits(struct job *job)
+{
+    struct remote_client *client = job->client;
+    if (job->change.kind == MUTATION_CURSOR_OPEN &&
+        holders_list(service_of(job)->holders, count_cursor, &(struct cursor_count){client->session}) != 0)
+        return service_fail(&job->error, WALRUS_E_TOO_MANY, EMFILE, "a client may have %u cursors open at most",
+                            CURSORS_MAX);
+    if ((job->request.results & RESULT_ENTRIES) != 0 &&
+        sessions_kept_bytes(client->shard->sessions, client->token, job->serial) > KEPT_BYTES_MAX)
+        return service_fail(&job->error, WALRUS_E_NO_MEMORY, ENOMEM,
+                            "the clients of the credential '%s' have too many unconfirmed entries; try again later",
+                            client->credential.name);
+    return (operation_of(job->change.kind)->rights & RIGHT_READ) == 0 ? require_writable(job) : WALRUS_OK;
+}
+
+/* Sets `*is_pending` if the cluster completes the job later. */
+static enum walrus_code submit(struct job *job, bool *is_pending)
+{
+    struct remote_client *client = job->client;
+    struct service *service = service_of(job);
+    struct mutation *change = &job->change;
+    *change = job->request.arguments;
+    change->flags &= ~mutation_haste_flags(change);
+    change->cursor = NULL;
+    change->session = client->token | (client->change_count & SESSION_COUNT_MASK);
+    change->serial = job->serial;
+    change->result.error = &job->error;
+    change->complete = client_complete;
+    if (change->kind == MUTATION_CURSOR_OPEN)
+        change->holder = (struct holder_id){client->session, job->serial};
+    enum walrus_code code = mutation_check(change, &job->error);
+    if (code == WALRUS_OK)
+        code = check_limits(job);
+    if (code == WALRUS_OK && change->kind == MUTATION_TOPIC_CREATE && (change->flags & WALRUS_CREATE_PARENTS) != 0)
+        code = access_create_parents(service, &client->credential, change->name, &job->error);
+    if (code != WALRUS_OK)
+        return code;
+    job->awaits_result = true;
+    if (client->shard->journal != NULL) {
+        code = journal_change(client->shard->journal, change, &job->error);
+    } else {
+        *is_pending = service->backend->submit(service, change) == SUBMIT_PENDING;
+        code = *is_pending ? WALRUS_OK : change->result.code;
+    }
+    client->change_count += code == WALRUS_OK;
+    return code;
+}
+
+static enum walrus_code check_access(struct job *job, unsigned number, struct mutation *arguments)
+{
+    const struct remote_client *client = job->client;
+    if (client->shard->id == GATEWAY_DIRECTORY_SHARD && !access_is_for_directory(number, arguments))
+        return service_fail(&job->error, WALRUS_E_PERMISSION, EACCES, "a client cannot %s in the directory of shards",
+                            operation_of(number)->name);
+    return access_check(service_of(job), &client->credential, number, arguments, &job->error);
+}
+
+static enum walrus_code operate(struct job *job, struct wire_reader *body, bool *is_pending)
+{
+    struct remote_client *client = job->client;
+    struct operation_request *request = &job->request;
+    struct walrus_error error;
+    job->serial = wire_number(body);
+    enum walrus_code opened = open_topics(job, body);
+    struct operation_source source = {*body, find_topic, find_cursor, job, ENTRIES_MAX};
+    enum walrus_code code = request_decode(&source, request, &error);
+    if (code != WALRUS_OK)
+        job->error = error;
+    if (code == WALRUS_OK ? request_is_read(request) != (job->serial == 0)
+                          : code == WALRUS_E_INVALID && error.system_errno == EPROTO)
+        return malformed(job);
+    if (code != WALRUS_OK)
+        return code;
+    job->awaits_result = job->serial != 0 &&
+                         sessions_recall(client->shard->sessions, client->token, job->serial, NULL, NULL) != RECALL_NEW;
+    if (job->awaits_result || opened != WALRUS_OK)
+        return job->awaits_result ? WALRUS_OK : opened;
+    code = check_access(job, request->number, &request->arguments);
+    if (code != WALRUS_OK)
+        return code;
+    return job->serial == 0 ? answer_read(job) : submit(job, is_pending);
+}
+
+/* The slot has the results that every node agrees on. The topics' info is this node's, as it is now. */
+static enum walrus_code recall(struct job *job)
+{
+    struct remote_client *client = job->client;
+    enum walrus_code code = WALRUS_OK;
+    enum recollection found = sessions_recall(client->shard->sessions, client->token, job->serial, &code, &job->reply);
+    if (found == RECALL_CONFIRMED)
+        return service_fail(&job->error, WALRUS_E_INVALID, EALREADY, "a later change has replaced this one");
+    if (found != RECALL_KEPT || job->reply.failed)
+        return ask_to_retry(job);
+    job->header.kind = code;
+    for (size_t i = 0; code == WALRUS_OK && (job->request.results & RESULT_RECEIPTS) != 0 && i < job->topic_count; i++)
+        topic_put_info(job->topics[i].topic, &job->reply);
+    if (code == WALRUS_OK && (job->request.results & RESULT_TOPIC) != 0 &&
+        job->reply.length == GATEWAY_HEADER_BYTES + 8) {
+        struct service_topic absent = {.id = wire_load64(job->reply.bytes + GATEWAY_HEADER_BYTES)};
+        struct service_topic *topic = &absent;
+        (void)topic_open_exact(service_of(job), absent.id, job->request.arguments.name, &topic, NULL);
+        topic_put_info(topic, &job->reply);
+        if (topic != &absent)
+            service_topic_close(topic);
+    }
+    return WALRUS_OK;
+}
+
+/* ---- the other calls ---- */
+
+static enum walrus_code answer_named(struct job *job, struct wire_reader *body)
+{
+    struct remote_client *client = job->client;
+    struct service_reply reply = {0};
+    const char *name = row_get_text(body);
+    struct service *service = client->gateway->config.service;
+    if (service_find_offer(service, name) == NULL)
+        service = service_of(job);
+    const struct service_offer *offer = service_find_offer(service, name);
+    bool keeps_state = offer != NULL && offer->release != NULL;
+    enum walrus_code code =
+        body->failed ? malformed(job) : access_check_request(&client->credential, name, &job->error);
+    if (code == WALRUS_OK && offer != NULL && offer->changes)
+        code = require_writable(job);
+    if (code != WALRUS_OK)
+        return code;
+    if (keeps_state)
+        pthread_mutex_lock(&client->asking);
+    code = service_answer(service, &client->caller, name, &(struct walrus_slice){body->at, body->left}, &reply,
+                          &job->error);
+    if (keeps_state)
+        pthread_mutex_unlock(&client->asking);
+    if (code == WALRUS_OK && reply.length > 0)
+        buffer_append(&job->reply, reply.data, reply.length);
+    free(reply.data);
+    return code;
+}
+
+static enum walrus_code watch(struct job *job, struct wire_reader *body)
+{
+    uint64_t id = wire_number(body);
+    const char *name = job->header.kind == GATEWAY_WATCH ? row_get_text(body) : NULL;
+    if (body->failed || body->left != 0)
+        return malformed(job);
+    if (name == NULL) {
+        watch_end(job->client, id);
+        return WALRUS_OK;
+    }
+    enum walrus_code code = check_access(job, READ_OPERATION(QUERY_TOPIC_OPEN), &(struct mutation){.name = name});
+    return code == WALRUS_OK ? watch_begin(job->client, id, name, &job->reply, &job->error) : code;
+}
+
+struct lane *call_lane(const struct job *job)
+{
+    bool is_change = job->header.kind == GATEWAY_OPERATE && job->body.length >= 8 && wire_load64(job->body.bytes) != 0;
+    if (job->client->token == 0)
+        return NULL;
+    if (is_change || job->header.kind == GATEWAY_BYE)
+        return &job->client->changes;
+    return job->header.kind == GATEWAY_OPERATE || job->header.kind == GATEWAY_REQUEST ? &job->client->reads : NULL;
+}
+
+static enum walrus_code run(struct job *job, bool *is_pending)
+{
+    struct wire_reader body = {.at = job->body.bytes, .left = job->body.length};
+    if (job->header.kind == GATEWAY_HELLO)
+        return greet(job, &body);
+    if (job->client->token == 0)
+        return service_fail(&job->error, WALRUS_E_INVALID, EPROTO, "the first request must be HELLO");
+    switch (job->header.kind) {
+    case GATEWAY_OPERATE:
+        return operate(job, &body, is_pending);
+    case GATEWAY_REQUEST:
+        return answer_named(job, &body);
+    case GATEWAY_WATCH:
+    case GATEWAY_UNWATCH:
+        return watch(job, &body);
+    case GATEWAY_PING:
+        served_shard_put_addresses(job->client->shard, &job->reply);
+        return WALRUS_OK;
+    case GATEWAY_BYE:
+        return leave(job);
+    default:
+        return service_fail(&job->error, WALRUS_E_VERSION, ENOSYS, "the server is too old for this request");
+    }
+}
+
+bool call_run(struct job *job)
+{
+    bool is_pending = false;
+    (void)buffer_extend(&job->reply, GATEWAY_HEADER_BYTES);
+    enum walrus_code code = job->reply.failed ? request_fail_memory(&job->error) : run(job, &is_pending);
+    if (!is_pending)
+        job->code = code;
+    return !is_pending;
+}
+
+void call_finish(struct job *job)
+{
+    bool may_repeat = job->header.kind == GATEWAY_HELLO || job->header.kind == GATEWAY_OPERATE;
+    job->header.kind = WALRUS_OK;
+    if (job->code == WALRUS_OK && job->awaits_result)
+        job->code = recall(job);
+    if (job->code == WALRUS_OK && job->reply.length > GATEWAY_BODY_MAX)
+        job->code = service_fail(&job->error, WALRUS_E_TOO_LARGE, EMSGSIZE, "the reply is too large to send");
+    if (job->code == WALRUS_OK && job->reply.failed)
+        job->code = job->awaits_result ? ask_to_retry(job) : request_fail_memory(&job->error);
+    if (job->code == WALRUS_E_TIMED_OUT && may_repeat)
+        job->flags = GATEWAY_RETRY;
+    if ((job->flags & GATEWAY_ELSEWHERE) != 0) {
+        job->header.kind = job->code;
+    } else if (job->code != WALRUS_OK) {
+        buffer_free(&job->reply);
+        (void)buffer_extend(&job->reply, GATEWAY_HEADER_BYTES);
+        job->header.kind = job->error.code = job->code;
+        row_put(&job->reply, &row_error, &job->error);
+    }
+    job->header.body_bytes = (uint32_t)(job->reply.length - GATEWAY_HEADER_BYTES);
+    job->header.flags = job->flags | (gateway_is_sharded(job->client->gateway) ? GATEWAY_SHARDED : 0);
+    if (!job->reply.failed)
+        gateway_header_store(job->reply.bytes, job->header);
+    call_release(job);
+}

@@ -1,0 +1,477 @@
+/*
+ * journal.c - the file starts with the whole table, which is synced. Records follow for each command, and before and
+ * after each change. These are not synced: they outlive a crash of the process, as the log's own writes do. After a
+ * restart of the machine they prove nothing, so all sessions have then expired and only the revocations remain.
+ *
+ * Changes share the lock. A command or a new file takes it alone, so no change is between its two records then.
+ */
+#include "service/remote/gateway/journal.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/param.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <isa-l/crc64.h>
+
+#include "service/base/clock.h"
+#include "service/core/holders.h"
+#include "service/core/mutation_codec.h"
+#include "service/remote/gateway/evidence.h"
+
+#define NEW_NAME JOURNAL_NAME ".new"
+#define VERSION 1
+#define RECORDS_BYTES_MAX ((uint64_t)16 << 20)
+#define RECORD_HEADER_BYTES 16 /* the length and the CRC-64 of what follows */
+#define BOOT_ID_BYTES 36
+
+/* The numbers are stored. */
+enum record_kind {
+    RECORD_TABLE = 1,   /* version, boot id, the table, and a block for each cursor handle */
+    RECORD_COMMAND = 2, /* a session command */
+    RECORD_INTENT = 3,  /* token, serial, and the description of evidence.h */
+    RECORD_RESULT = 4   /* token, serial, code, the reply; and the change if it opens or closes a cursor */
+};
+
+struct journal {
+    struct service *service;
+    struct client_sessions sessions;
+    struct session_effects effects;
+    char boot_id[BOOT_ID_BYTES + 1];
+    int directory_fd;
+    _Atomic uint64_t stamp_ns;
+    pthread_rwlock_t lock;
+    pthread_mutex_t mutex; /* for writing a record */
+    int fd;                /* -1 before the first command */
+    uint64_t table_bytes;
+    _Atomic uint64_t end;
+};
+
+struct client_sessions *journal_sessions(struct journal *journal)
+{
+    return &journal->sessions;
+}
+
+/* ---- the log ---- */
+
+static enum walrus_code apply(void *context, struct mutation *mutation)
+{
+    return service_submit(((struct journal *)context)->service, mutation, mutation->result.error);
+}
+
+static void put_mutation(struct buffer *to, const struct mutation *mutation)
+{
+    size_t size = mutation_encoded_size(mutation);
+    wire_put_number(to, size);
+    uint8_t *bytes = buffer_extend(to, size);
+    if (bytes != NULL)
+        (void)mutation_encode(mutation, bytes);
+}
+
+struct handles {
+    uint64_t session; /* 0: all clients */
+    uint64_t local_session;
+    struct buffer *to;
+};
+
+static int put_handle(const struct mutation *open, struct walrus_cursor *cursor, void *context)
+{
+    const struct handles *handles = context;
+    uint64_t sequence = 0;
+    if (open->holder.session != handles->local_session &&
+        (handles->session == 0 || open->holder.session == handles->session) &&
+        walrus_cursor_get(cursor, &sequence, NULL) != WALRUS_E_DELETED)
+        put_mutation(handles->to, open);
+    return 0;
+}
+
+static void put_handles(struct journal *journal, uint64_t session, struct buffer *to)
+{
+    (void)holders_list(journal->service->holders, put_handle,
+                       &(struct handles){session, journal->service->session, to});
+}
+
+/* A handle whose topic or group is gone stays closed, and its client gets WALRUS_E_DELETED. */
+static void submit_all(struct journal *journal, struct wire_reader mutations)
+{
+    while (mutations.left > 0 && !mutations.failed) {
+        struct decoded_mutation decoded;
+        struct walrus_slice bytes = wire_block(&mutations);
+        if (mutation_decode(bytes.data, bytes.length, &decoded, NULL) != WALRUS_OK)
+            continue;
+        (void)service_submit(journal->service, &decoded.mutation, NULL);
+        decoded_mutation_free(&decoded);
+    }
+}
+
+static enum walrus_code let_go(void *context, uint64_t id, bool keeps_handles, struct walrus_error *error)
+{
+    struct journal *journal = context;
+    struct buffer opens = {0};
+    if (keeps_handles)
+        put_handles(journal, id, &opens);
+    enum walrus_code code =
+        service_submit(journal->service, &(struct mutation){.kind = MUTATION_END_SESSION, .holder.session = id}, error);
+    submit_all(journal, (struct wire_reader){.at = opens.bytes, .left = opens.length});
+    buffer_free(&opens);
+    return code;
+}
+
+/* ---- writing ---- */
+
+static enum walrus_code fail(int number, struct walrus_error *error)
+{
+    return service_fail(error, number == ENOSPC || number == EDQUOT ? WALRUS_E_NO_SPACE : WALRUS_E_IO, number,
+                        "the server cannot use its file '" JOURNAL_NAME "': %s", strerror(number));
+}
+
+static struct buffer begin_record(enum record_kind kind)
+{
+    struct buffer record = {0};
+    (void)buffer_extend(&record, RECORD_HEADER_BYTES);
+    wire_put_number(&record, kind);
+    return record;
+}
+
+/* Returns 0 or an errno. */
+static int write_record(int fd, struct buffer *record, uint64_t at)
+{
+    if (record->failed)
+        return ENOMEM;
+    size_t size = record->length - RECORD_HEADER_BYTES;
+    wire_store64(record->bytes, size);
+    wire_store64(record->bytes + 8, crc64_ecma_refl(0, record->bytes + RECORD_HEADER_BYTES, size));
+    for (size_t done = 0; done < record->length;) {
+        ssize_t count = pwrite(fd, record->bytes + done, record->length - done, (off_t)(at + done));
+        if (count <= 0)
+            return count < 0 ? errno : EIO;
+        done += (size_t)count;
+    }
+    return 0;
+}
+
+/* Frees the record. The next one overwrites what a failure leaves. */
+static enum walrus_code add_record(struct journal *journal, struct buffer *record, struct walrus_error *error)
+{
+    pthread_mutex_lock(&journal->mutex);
+    int status = write_record(journal->fd, record, journal->end);
+    journal->end += status == 0 ? record->length : 0;
+    pthread_mutex_unlock(&journal->mutex);
+    buffer_free(record);
+    return status == 0 ? WALRUS_OK : fail(status, error);
+}
+
+/* Needs the lock alone. The file gets the directory's owner, who may run the next server. */
+static enum walrus_code start_file(struct journal *journal, struct walrus_error *error)
+{
+    struct stat directory;
+    struct buffer record = begin_record(RECORD_TABLE);
+    wire_put_number(&record, VERSION);
+    row_put_text(&record, journal->boot_id);
+    sessions_save(&journal->sessions, &record);
+    put_handles(journal, 0, &record);
+    (void)unlinkat(journal->directory_fd, NEW_NAME, 0);
+    int fd = openat(journal->directory_fd, NEW_NAME, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    int status = fd >= 0 ? write_record(fd, &record, 0) : errno;
+    if (status == 0 && geteuid() == 0 && fstat(journal->directory_fd, &directory) == 0 && directory.st_uid != 0 &&
+        fchown(fd, directory.st_uid, directory.st_gid) != 0)
+        status = errno;
+    if (status == 0 &&
+        (fdatasync(fd) != 0 || renameat(journal->directory_fd, NEW_NAME, journal->directory_fd, JOURNAL_NAME) != 0))
+        status = errno;
+    int unused = status == 0 ? journal->fd : fd;
+    if (status == 0) {
+        journal->fd = fd;
+        journal->end = journal->table_bytes = record.length;
+        status = fsync(journal->directory_fd) == 0 ? 0 : errno;
+    }
+    if (unused >= 0)
+        close(unused);
+    buffer_free(&record);
+    return status == 0 ? WALRUS_OK : fail(status, error);
+}
+
+enum walrus_code journal_command(struct journal *journal, const struct session_command *command,
+                                 struct walrus_error *error)
+{
+    struct session_command stored = *command;
+    bool is_touch = command->verb == SESSION_TOUCH;
+    if (is_touch) /* it has no effect and adds no session, so it need not wait for changes */
+        return sessions_command(&journal->sessions, command, &journal->effects, error);
+    if (command->verb == SESSION_RELEASE || command->verb == SESSION_END)
+        stored.number = 0; /* beats are not recorded */
+    pthread_rwlock_wrlock(&journal->lock);
+    enum walrus_code code = sessions_command(&journal->sessions, command, &journal->effects, error);
+    if (code == WALRUS_OK && (journal->fd < 0 || command->verb == SESSION_REVOKE ||
+                              journal->end - journal->table_bytes > RECORDS_BYTES_MAX)) {
+        code = start_file(journal, error);
+    } else if (code == WALRUS_OK) {
+        struct buffer record = begin_record(RECORD_COMMAND);
+        session_command_encode(&stored, &record);
+        code = add_record(journal, &record, error);
+    }
+    pthread_rwlock_unlock(&journal->lock);
+    return code;
+}
+
+static struct buffer begin_change_record(enum record_kind kind, const struct mutation *change)
+{
+    struct buffer record = begin_record(kind);
+    wire_put_number(&record, change->session & ~SESSION_COUNT_MASK);
+    wire_put_number(&record, change->serial);
+    return record;
+}
+
+static uint64_t next_stamp(struct journal *journal)
+{
+    uint64_t last = journal->stamp_ns;
+    uint64_t next;
+    do
+        next = realtime_ns();
+    while (next == last || !atomic_compare_exchange_weak(&journal->stamp_ns, &last, next));
+    return next;
+}
+
+static enum walrus_code add_intent(struct journal *journal, struct mutation *change, struct walrus_error *error)
+{
+    struct buffer record = begin_change_record(RECORD_INTENT, change);
+    size_t length = record.length;
+    if ((operation_of(change->kind)->results & RESULT_RECEIPTS) != 0)
+        change->stamp.time_ns = next_stamp(journal);
+    evidence_describe(journal->service, change, &record);
+    if (record.length > length || record.failed)
+        return add_record(journal, &record, error);
+    buffer_free(&record);
+    return WALRUS_OK;
+}
+
+/* A failure here does not undo the change, so the client gets its result anyway. */
+static void add_result(struct journal *journal, const struct mutation *change)
+{
+    struct buffer reply = {0};
+    enum walrus_code code = WALRUS_OK;
+    if (change->kind == MUTATION_CURSOR_TAKE || change->kind == MUTATION_TAKE_JOBS || /* claims end with the process */
+        sessions_recall(&journal->sessions, change->session, change->serial, &code, &reply) != RECALL_KEPT)
+        return;
+    struct buffer record = begin_change_record(RECORD_RESULT, change);
+    wire_put_number(&record, code);
+    wire_put_block(&record, reply.bytes, reply.length);
+    record.failed |= reply.failed;
+    if (code == WALRUS_OK && (change->kind == MUTATION_CURSOR_OPEN || change->kind == MUTATION_CURSOR_CLOSE))
+        put_mutation(&record, change);
+    (void)add_record(journal, &record, NULL);
+    buffer_free(&reply);
+}
+
+enum walrus_code journal_change(struct journal *journal, struct mutation *change, struct walrus_error *error)
+{
+    pthread_rwlock_rdlock(&journal->lock);
+    bool is_new = sessions_recall(&journal->sessions, change->session, change->serial, NULL, NULL) == RECALL_NEW;
+    enum walrus_code code = is_new ? add_intent(journal, change, error) : WALRUS_OK;
+    if (code == WALRUS_OK)
+        code = sessions_change(&journal->sessions, change, &journal->effects, error);
+    if (code == WALRUS_OK && is_new)
+        add_result(journal, change);
+    bool is_long = journal->end - journal->table_bytes > MAX(RECORDS_BYTES_MAX, journal->table_bytes);
+    pthread_rwlock_unlock(&journal->lock);
+    if (is_long) {
+        pthread_rwlock_wrlock(&journal->lock);
+        if (journal->end - journal->table_bytes > RECORDS_BYTES_MAX)
+            (void)start_file(journal, NULL);
+        pthread_rwlock_unlock(&journal->lock);
+    }
+    return code;
+}
+
+/* ---- reading ---- */
+
+/* False at the end, which may be a record that a crash has cut short. */
+static bool next_record(struct wire_reader *file, struct wire_reader *record)
+{
+    uint64_t size = wire_number(file);
+    uint64_t crc = wire_number(file);
+    *record = (struct wire_reader){.at = wire_take(file, size), .left = size};
+    return !file->failed && size > 0 && crc64_ecma_refl(0, record->at, size) == crc;
+}
+
+/* A handle that was open when the records ended. Opening a closed one could bring a deleted cursor back. */
+struct open_handle {
+    struct holder_id holder;
+    struct wire_reader open; /* one block */
+};
+
+static void note_handles(struct buffer *handles, struct wire_reader mutations)
+{
+    while (mutations.left > 0 && !mutations.failed) {
+        struct decoded_mutation decoded;
+        struct open_handle handle = {.open = mutations};
+        struct walrus_slice bytes = wire_block(&mutations);
+        if (mutation_decode(bytes.data, bytes.length, &decoded, NULL) != WALRUS_OK)
+            continue;
+        handle.holder = decoded.mutation.holder;
+        handle.open.left -= mutations.left;
+        if (decoded.mutation.kind == MUTATION_CURSOR_OPEN)
+            buffer_append(handles, &handle, sizeof handle);
+        for (size_t at = handles->length; decoded.mutation.kind == MUTATION_CURSOR_CLOSE && at > 0;
+             at -= sizeof handle) {
+            uint8_t *place = handles->bytes + at - sizeof handle;
+            if (memcmp(place, &handle.holder, sizeof handle.holder) == 0) {
+                handles->length -= sizeof handle;
+                memmove(place, handles->bytes + handles->length, sizeof handle);
+                break;
+            }
+        }
+        decoded_mutation_free(&decoded);
+    }
+}
+
+static void replay_result(struct journal *journal, struct wire_reader record, struct buffer *handles)
+{
+    struct buffer reply = {0};
+    uint64_t token = wire_number(&record);
+    uint64_t serial = wire_number(&record);
+    enum walrus_code code = (enum walrus_code)wire_number(&record);
+    struct walrus_slice bytes = wire_block(&record);
+    if (bytes.length > 0)
+        buffer_append(&reply, bytes.data, bytes.length);
+    sessions_keep(&journal->sessions, token, serial, code, &reply);
+    note_handles(handles, record);
+}
+
+static void settle_intent(struct journal *journal, struct wire_reader record)
+{
+    struct buffer reply = {0};
+    enum walrus_code code = WALRUS_OK;
+    uint64_t token = wire_number(&record);
+    uint64_t serial = wire_number(&record);
+    if (sessions_recall(&journal->sessions, token, serial, NULL, NULL) == RECALL_NEW &&
+        evidence_find(journal->service, record, &code, &reply))
+        sessions_keep(&journal->sessions, token, serial, code, &reply);
+    buffer_free(&reply);
+}
+
+/* Intents are settled before each command, because that may replace their token. */
+static void settle_intents(struct journal *journal, struct wire_reader *records, const uint8_t *end)
+{
+    struct wire_reader record;
+    while (records->at < end && next_record(records, &record)) {
+        if (wire_number(&record) == RECORD_INTENT)
+            settle_intent(journal, record);
+    }
+}
+
+static void replay(struct journal *journal, struct wire_reader opens, struct wire_reader file)
+{
+    struct buffer handles = {0};
+    struct wire_reader unsettled = file;
+    struct wire_reader record;
+    struct session_command command;
+    struct walrus_error error;
+    const uint8_t *end = file.at;
+    note_handles(&handles, opens);
+    for (; next_record(&file, &record); end = file.at) {
+        uint64_t kind = wire_number(&record);
+        if (kind == RECORD_RESULT)
+            replay_result(journal, record, &handles);
+        if (kind == RECORD_COMMAND && session_command_decode(record.at, record.left, &command)) {
+            settle_intents(journal, &unsettled, end);
+            (void)sessions_command(&journal->sessions, &command, &journal->effects, &error);
+        }
+    }
+    settle_intents(journal, &unsettled, end);
+    for (size_t at = 0; at < handles.length; at += sizeof(struct open_handle)) {
+        struct open_handle handle;
+        memcpy(&handle, handles.bytes + at, sizeof handle);
+        if (sessions_has(&journal->sessions, handle.holder.session))
+            submit_all(journal, handle.open);
+    }
+    buffer_free(&handles);
+}
+
+static enum walrus_code load(struct journal *journal, struct wire_reader file, struct walrus_error *error)
+{
+    struct wire_reader table;
+    bool is_whole = next_record(&file, &table) && wire_number(&table) == RECORD_TABLE;
+    if (is_whole && wire_number(&table) != VERSION)
+        return service_fail(error, WALRUS_E_VERSION, EPROTONOSUPPORT,
+                            "the file '" JOURNAL_NAME "' needs a newer version of walrus");
+    const char *boot_id = is_whole ? row_get_text(&table) : "";
+    if (!is_whole || !sessions_load(&journal->sessions, &table))
+        return service_fail(error, WALRUS_E_DAMAGED, EBADMSG,
+                            "the file '" JOURNAL_NAME "' in the data directory is damaged; delete it, and revoke the "
+                            "revoked credentials again");
+    if (boot_id[0] != '\0' && strcmp(boot_id, journal->boot_id) == 0) {
+        sessions_drop_takes(&journal->sessions);
+        replay(journal, table, file);
+    } else {
+        sessions_drop_all(&journal->sessions);
+    }
+    /* If this fails, the first command tries again, and no change runs before that. */
+    (void)start_file(journal, NULL);
+    return WALRUS_OK;
+}
+
+/* Returns 0 or an errno. */
+static int read_file(int directory_fd, const char *name, struct buffer *bytes)
+{
+    const size_t step = 65536;
+    ssize_t got = 0;
+    int fd = openat(directory_fd, name, O_RDONLY | O_CLOEXEC | O_NOFOLLOW);
+    if (fd < 0)
+        return errno;
+    do {
+        void *room = buffer_reserve(bytes, step);
+        got = room != NULL ? read(fd, room, step) : 0;
+        bytes->length += got > 0 ? (size_t)got : 0;
+    } while (got > 0);
+    int status = got < 0 ? errno : bytes->failed ? ENOMEM : 0;
+    close(fd);
+    return status;
+}
+
+enum walrus_code journal_open(struct service *service, int directory_fd, struct journal **journal,
+                              struct walrus_error *error)
+{
+    struct buffer bytes = {0};
+    pthread_rwlockattr_t fair;
+    struct journal *made = malloc(sizeof *made);
+    if (made == NULL)
+        return service_fail_memory(error, "start the server");
+    *made = (struct journal){.service = service,
+                             .effects = {.apply = apply, .let_go = let_go, .context = made},
+                             .directory_fd = directory_fd,
+                             .fd = -1};
+    sessions_init(&made->sessions);
+    pthread_mutex_init(&made->mutex, NULL);
+    pthread_rwlockattr_init(&fair);
+    pthread_rwlockattr_setkind_np(&fair, PTHREAD_RWLOCK_PREFER_WRITER_NONRECURSIVE_NP);
+    pthread_rwlock_init(&made->lock, &fair);
+    if (read_file(AT_FDCWD, "/proc/sys/kernel/random/boot_id", &bytes) == 0 && bytes.length >= BOOT_ID_BYTES)
+        memcpy(made->boot_id, bytes.bytes, BOOT_ID_BYTES);
+    buffer_clear(&bytes);
+    int status = read_file(directory_fd, JOURNAL_NAME, &bytes);
+    enum walrus_code code = status == ENOENT ? WALRUS_OK
+                            : status != 0    ? fail(status, error)
+                                             : load(made, (struct wire_reader){bytes.bytes, bytes.length}, error);
+    buffer_free(&bytes);
+    if (code == WALRUS_OK)
+        *journal = made;
+    else
+        journal_close(made);
+    return code;
+}
+
+void journal_close(struct journal *journal)
+{
+    if (journal == NULL)
+        return;
+    if (journal->fd >= 0)
+        close(journal->fd);
+    sessions_fini(&journal->sessions);
+    pthread_rwlock_destroy(&journal->lock);
+    pthread_mutex_destroy(&journal->mutex);
+    free(journal);
+}

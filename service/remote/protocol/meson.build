@@ -1,0 +1,1 @@
+service_sources += files('results.c', 'sessions.c')

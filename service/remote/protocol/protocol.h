@@ -1,0 +1,69 @@
+/* protocol.h - the messages between a remote client and the client port. docs/internals/network.md has the bytes. */
+#ifndef WALRUS_PROTOCOL_PROTOCOL_H
+#define WALRUS_PROTOCOL_PROTOCOL_H
+
+#include "service/base/wire.h"
+
+/* A client's first bytes inside TLS. As a length they are invalid in the text protocol. */
+#define GATEWAY_MAGIC "WOPS"
+#define GATEWAY_MAGIC_BYTES 4U
+#define GATEWAY_VERSION 1U
+#define GATEWAY_HEADER_BYTES 16U
+#define GATEWAY_BODY_MAX (WALRUS_ENTRY_MAX + ((uint64_t)8 << 20))
+
+/* A change with the serial s uses the slot s % GATEWAY_SLOTS, which confirms the slot's previous result. */
+#define GATEWAY_SLOTS 64U
+
+enum gateway_call {
+    GATEWAY_HELLO = 1,
+    GATEWAY_OPERATE = 2,
+    GATEWAY_REQUEST = 3,
+    GATEWAY_WATCH = 4,
+    GATEWAY_UNWATCH = 5,
+    GATEWAY_PING = 6,
+    GATEWAY_BYE = 7,
+    GATEWAY_CALL_END
+};
+
+/* What a client wants to hear of, in HELLO. */
+#define GATEWAY_HEAR_CHANGES 1U /* every change other than appending, syncing and consuming */
+#define GATEWAY_HEAR_APPENDS 2U
+/* A sharded cluster makes no session, and answers as for a shard that is elsewhere. */
+#define GATEWAY_UNLESS_SHARDED 4U
+
+#define GATEWAY_DIRECTORY_SHARD 0U
+#define GATEWAY_FIRST_SHARD 1U /* the only one of a single server, and of a cluster that is not sharded */
+#define GATEWAY_SHARD_MAX 128U
+
+/* A flag of a failed reply: this node cannot answer. The client sends the same request on a new connection. */
+#define GATEWAY_RETRY 1U
+/* A flag of any reply: the cluster is sharded. */
+#define GATEWAY_SHARDED 2U
+/* With GATEWAY_RETRY, for HELLO: the shard is not on this node. Client addresses follow the error. */
+#define GATEWAY_ELSEWHERE 4U
+
+/* The kinds of the messages with the request number 0, which the server sends by itself. */
+enum gateway_push { GATEWAY_PUSH_TOPIC = 1, GATEWAY_PUSH_CHANGE = 2, GATEWAY_PUSH_END = 3 };
+
+struct gateway_header {
+    uint32_t body_bytes;
+    uint32_t kind; /* enum gateway_call; of a reply, enum walrus_code; of a push, enum gateway_push */
+    uint32_t flags;
+    uint32_t number; /* chosen by the client, not 0, and repeated in the reply */
+};
+
+static inline void gateway_header_store(uint8_t *bytes, struct gateway_header header)
+{
+    wire_store32(bytes, header.body_bytes);
+    wire_store32(bytes + 4, header.kind);
+    wire_store32(bytes + 8, header.flags);
+    wire_store32(bytes + 12, header.number);
+}
+
+static inline struct gateway_header gateway_header_load(const uint8_t *bytes)
+{
+    return (struct gateway_header){wire_load32(bytes), wire_load32(bytes + 4), wire_load32(bytes + 8),
+                                   wire_load32(bytes + 12)};
+}
+
+#endif

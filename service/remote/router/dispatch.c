@@ -1,0 +1,259 @@
+/*
+ * dispatch.c - chooses the shards for an operation without a handle.
+ *
+ * Before the conversion everything goes to the first shard. Its answer may be the first to come after the conversion,
+ * so the router looks again before it passes on one that the other shards could change. During the conversion all names
+ * are still on the first shard. Reads go there, and changes wait.
+ */
+#include "service/remote/router/router_state.h"
+
+#include "service/base/clock.h"
+
+#define CONVERSION_POLL_MS 20U
+
+/* ---- reads ---- */
+
+static enum walrus_code ask_root(struct router *router, const struct query *query, enum barrier_reason reason,
+                                 struct walrus_error *error)
+{
+    enum walrus_code code = shard_ask(router, DIRECTORY_SHARD, query, reason, error);
+    /* Every path begins here, also those of the control files that say what is wrong. */
+    if (is_silence(code) && query->kind == QUERY_LOOKUP && shard_is_local(&router->shards[DIRECTORY_SHARD]))
+        code = shard_ask(router, DIRECTORY_SHARD, query, BARRIER_NONE, error);
+    return code;
+}
+
+static enum walrus_code release_memory(struct router *router, const struct query *query, struct walrus_error *error)
+{
+    for (uint64_t shard = 0; shard <= SHARDS_MAX; shard++) {
+        if (shard_is_local(&router->shards[shard]))
+            (void)shard_ask(router, shard, query, BARRIER_NONE, error);
+    }
+    return WALRUS_OK;
+}
+
+static enum walrus_code ask_sharded(struct router *router, const struct query *query, enum barrier_reason reason,
+                                    struct walrus_error *error)
+{
+    switch (query->kind) {
+    case QUERY_LOOKUP:
+    case QUERY_LOOKUP_CURRENT:
+    case QUERY_TOPIC_OPEN:
+        if (query->name == NULL)
+            return service_fail(error, WALRUS_E_INVALID, EINVAL, "cannot look a name up: no name given");
+        return query->name[0] == '\0' && query->kind != QUERY_TOPIC_OPEN
+                   ? ask_root(router, query, reason, error)
+                   : names_ask(router, query, reason, NULL, error);
+    case QUERY_LIST:
+        return (query->name != NULL ? listings_of_namespace : listings_of_all)(router, query, reason, error);
+    case QUERY_DELETED:
+    case QUERY_CURSOR_REPORTS:
+    case QUERY_OFFSETS:
+        return listings_of_all(router, query, reason, error);
+    case QUERY_TOPIC_REPORTS:
+        return listings_of_reports(router, query, reason, error);
+    case QUERY_LOG_INFO:
+    case QUERY_SPACE:
+        return listings_sum(router, query, reason, error);
+    case QUERY_GROUP_FIND:
+    case QUERY_GROUP_QUEUE:
+    case QUERY_GROUP_BACKOFF:
+        return settings_ask_group(router, query, reason, error);
+    case QUERY_GROUP_LIST:
+        return settings_list_groups(router, query, reason, error);
+    case QUERY_BROKERS:
+        return shard_ask(router, DIRECTORY_SHARD, query, reason, error);
+    default:
+        return service_fail(error, WALRUS_E_INVALID, EINVAL, "query %d is unknown", (int)query->kind);
+    }
+}
+
+/* Passes the rows of the first shard on, unless the cluster has turned out to be sharded before the first of them. */
+struct guard {
+    struct router *router;
+    const struct query *query;
+    bool has_begun;
+};
+
+static bool lets_pass(struct guard *guard)
+{
+    guard->has_begun = guard->has_begun || !router_has_shards(guard->router);
+    return guard->has_begun;
+}
+
+static int guard_row(const void *row, void *context)
+{
+    struct guard *guard = context;
+    return lets_pass(guard) ? guard->query->visit(row, guard->query->context) : 1;
+}
+
+static void guard_topic(const char *name, const struct walrus_topic_info *info, void *context)
+{
+    struct guard *guard = context;
+    if (lets_pass(guard) && guard->query->reader->topic != NULL)
+        guard->query->reader->topic(name, info, guard->query->reader->context);
+}
+
+static int guard_report(const struct service_cursor_report *report, void *context)
+{
+    struct guard *guard = context;
+    return lets_pass(guard) ? service_give_report(guard->query->reader, report) : 1;
+}
+
+/* False if the answer does not count. */
+static bool ask_unsharded(struct router *router, const struct query *query, enum barrier_reason reason,
+                          enum walrus_code *code, struct walrus_error *error)
+{
+    struct guard guard = {router, query};
+    const struct service_report_reader reader = {.topic = guard_topic, .report = guard_report, .context = &guard};
+    unsigned results = operation_of(READ_OPERATION(query->kind))->results;
+    struct query own = *query;
+    if ((results & RESULT_ROWS) != 0) {
+        own.visit = guard_row;
+        own.context = &guard;
+    } else if ((results & RESULT_REPORTS) != 0) {
+        own.reader = &reader;
+    }
+    *code = shard_ask(router, FIRST_SHARD, &own, reason, error);
+    return (*code == WALRUS_OK && query->kind == QUERY_TOPIC_OPEN) || lets_pass(&guard);
+}
+
+/* WALRUS_E_WOULD_BLOCK during the conversion. */
+static enum walrus_code check_converted(struct router *router, bool is_current, struct walrus_error *error)
+{
+    unsigned count;
+    if (router->is_converted)
+        return WALRUS_OK;
+    enum walrus_code code = units_count_shards(router, false, &count, error);
+    return code == WALRUS_E_WOULD_BLOCK && is_current ? units_count_shards(router, true, &count, error) : code;
+}
+
+enum walrus_code dispatch_query(struct router *router, const struct query *query, enum barrier_reason reason,
+                                struct walrus_error *error)
+{
+    enum walrus_code code = WALRUS_OK;
+    if (query->kind == QUERY_RELEASE_MEMORY)
+        return release_memory(router, query, error);
+    if (!router_has_shards(router) && ask_unsharded(router, query, reason, &code, error))
+        return code;
+    if (gather_is_local(router))
+        reason = BARRIER_NONE;
+    code = check_converted(router, reason == BARRIER_NAMES || reason == BARRIER_STRICT, error);
+    if (code == WALRUS_E_WOULD_BLOCK)
+        return shard_ask(router, FIRST_SHARD, query, reason, error);
+    return code == WALRUS_OK ? ask_sharded(router, query, reason, error) : code;
+}
+
+/* ---- changes ---- */
+
+/* With `is_hasty`, an unavailable shard is no failure. */
+static enum walrus_code change_all(struct router *router, const struct mutation *mutation, bool is_hasty,
+                                   struct walrus_error *error)
+{
+    struct gathering shards = {router, .mutation = mutation, .is_hasty = is_hasty};
+    uint64_t sum = 0;
+    enum walrus_code code = gather_all(&shards, error);
+    for (size_t i = 0; i < shards.count; i++) {
+        const struct shard_answer *answer = &shards.answers[i];
+        sum += answer->code == WALRUS_OK ? answer->row.number : 0;
+        if (answer->code != WALRUS_OK && !(is_hasty && is_silence(answer->code)))
+            code = answer_failure(answer, error);
+    }
+    if (mutation->result.number != NULL)
+        *mutation->result.number = sum;
+    gather_free(&shards);
+    return code;
+}
+
+/* For a batch without entries. */
+static enum walrus_code change_any(struct router *router, const struct mutation *mutation, struct walrus_error *error)
+{
+    unsigned count = 0;
+    enum walrus_code code = units_count_shards(router, false, &count, error);
+    for (unsigned shard = FIRST_SHARD; shard <= count; shard++) {
+        code = shard_submit(router, shard, mutation, 0, error);
+        if (!is_silence(code))
+            break;
+    }
+    return code;
+}
+
+static enum walrus_code change_sharded(struct router *router, const struct mutation *mutation,
+                                       struct walrus_error *error)
+{
+    switch (mutation->kind) {
+    case MUTATION_TOPIC_CREATE:
+    case MUTATION_NAMESPACE_CREATE:
+    case MUTATION_TOPIC_RESTORE:
+        return creation_submit(router, mutation, error);
+    case MUTATION_SET_ATTRIBUTES:
+        return (mutation->name[0] == '\0' ? settings_change : names_change)(router, mutation, error);
+    case MUTATION_NAMESPACE_REMOVE:
+    case MUTATION_PARTITIONS_GROW:
+    case MUTATION_TOPIC_DELETE:
+    case MUTATION_TOPIC_UNLINK:
+        return names_change(router, mutation, error);
+    case MUTATION_TOPIC_PURGE:
+        return names_purge(router, mutation, error);
+    case MUTATION_LOG_CONFIGURE:
+    case MUTATION_UNDO_CONFIGURE:
+    case MUTATION_GROUP_CREATE:
+    case MUTATION_GROUP_CONFIGURE:
+    case MUTATION_GROUP_SET_QUEUE:
+    case MUTATION_GROUP_SET_BACKOFF:
+        return settings_change(router, mutation, error);
+    case MUTATION_GROUP_DELETE:
+        return settings_delete_group(router, mutation, error);
+    case MUTATION_GROUP_RESERVE:
+        return settings_reserve_group(router, mutation, error);
+    case MUTATION_BROKER_ANNOUNCE:
+        return settings_announce_broker(router, mutation, error);
+    case MUTATION_SYNC: /* what a shard has acknowledged is durable already */
+    case MUTATION_EXPIRE:
+    case MUTATION_GROUPS_EXPIRE:
+        return change_all(router, mutation, true, error);
+    case MUTATION_FORGET_DAMAGED:
+        return change_all(router, mutation, false, error);
+    case MUTATION_APPEND_TOPICS:
+    case MUTATION_OFFSETS_COMMIT:
+        return change_any(router, mutation, error);
+    default:
+        return service_fail(error, WALRUS_E_INVALID, EINVAL, "cannot %s on all shards", mutation_name(mutation->kind));
+    }
+}
+
+static enum walrus_code await_conversion(struct router *router, struct walrus_error *error)
+{
+    const uint64_t began_ms = monotonic_ms();
+    enum walrus_code code;
+    while ((code = check_converted(router, true, error)) == WALRUS_E_WOULD_BLOCK) {
+        if (monotonic_ms() - began_ms >= router->config.timeout_ms)
+            return service_fail(error, WALRUS_E_TIMED_OUT, ETIMEDOUT,
+                                "the cluster is being converted to shards, and nothing was changed; try again");
+        sleep_ms(CONVERSION_POLL_MS);
+    }
+    return code;
+}
+
+enum walrus_code dispatch_mutation(struct router *router, const struct mutation *mutation, struct walrus_error *error)
+{
+    enum walrus_code code;
+    if (!router_has_shards(router)) {
+        code = shard_submit(router, FIRST_SHARD, mutation, 0, error);
+        if (code == WALRUS_E_DELETED && error->system_errno == EREMCHG)
+            router->is_sharded = true;
+        else if (code != WALRUS_E_NOT_FOUND || !router_has_shards(router))
+            return code;
+    }
+    code = await_conversion(router, error);
+    return code == WALRUS_OK ? change_sharded(router, mutation, error) : code;
+}
+
+enum walrus_code dispatch_keep_together(struct router *router, char *const *names, size_t count,
+                                        struct walrus_error *error)
+{
+    if (!router_has_shards(router))
+        return WALRUS_OK;
+    enum walrus_code code = await_conversion(router, error);
+    return code == WALRUS_OK ? creation_keep_together(router, names, count, error) : code;
+}

@@ -1,0 +1,199 @@
+/*
+ * routed_cursors.c - the router's cursor handles.
+ *
+ * A switch closes each handle on the old route, opens it on the new one, and claims what it held. Another consumer may
+ * get such an entry in between. The handle then does not hold it, so it cannot acknowledge it.
+ */
+#include "service/remote/router/router_state.h"
+
+#include <stdlib.h>
+
+#include <utlist.h>
+
+struct routed_cursor {
+    struct service_topic *topic;          /* a handle of its own */
+    struct service_cursor *_Atomic inner; /* on the current route; NULL until the next call if a switch failed */
+    bool has_consistency;
+    struct walrus_consistency consistency;
+    _Atomic uint32_t lease_ms; /* of its last take */
+    atomic_bool has_groups_lease;
+    struct buffer held; /* of struct walrus_run, during a switch */
+    struct routed_cursor *prev, *next;
+    char group[];
+};
+
+static struct routed_cursor *cursor_of(const struct service_cursor *cursor)
+{
+    return (struct routed_cursor *)(uintptr_t)cursor->number; // NOLINT(performance-no-int-to-ptr): set by open_cursor()
+}
+
+/* `topic` is any handle of the cursor's topic. */
+static enum walrus_code cursor_on_route(struct routed_cursor *cursor, struct service_topic *topic, struct route *route,
+                                        struct service_cursor **inner, struct walrus_error *error)
+{
+    struct service_cursor *opened = NULL;
+    *inner = cursor->inner;
+    if (*inner != NULL)
+        return WALRUS_OK;
+    enum walrus_code code = routed_topic_on_route(topic, route, &topic, error);
+    if (code == WALRUS_OK)
+        code = service_cursor_open(topic, cursor->group, cursor->has_consistency ? &cursor->consistency : NULL, &opened,
+                                   error);
+    if (code == WALRUS_OK && atomic_compare_exchange_strong(&cursor->inner, inner, opened))
+        *inner = opened;
+    else if (code == WALRUS_OK)
+        (void)service_cursor_close(opened, NULL);
+    return code;
+}
+
+static void free_cursor(struct routed_cursor *cursor)
+{
+    routed_topic_close(cursor->topic);
+    buffer_free(&cursor->held);
+    free(cursor);
+}
+
+static enum walrus_code open_cursor(struct route *route, const struct mutation *open, struct walrus_error *error)
+{
+    struct service_cursor *inner;
+    size_t group_bytes = strlen(open->name) + 1;
+    struct routed_cursor *cursor = calloc(1, sizeof *cursor + group_bytes);
+    if (cursor == NULL || (cursor->topic = routed_topic_clone(open->topic)) == NULL) {
+        free(cursor);
+        return service_fail_memory(error, "open a cursor");
+    }
+    memcpy(cursor->group, open->name, group_bytes);
+    cursor->has_consistency = open->has_consistency;
+    cursor->consistency = open->consistency;
+    enum walrus_code code = cursor_on_route(cursor, open->topic, route, &inner, error);
+    if (code != WALRUS_OK) {
+        free_cursor(cursor);
+        return code;
+    }
+    pthread_mutex_lock(&route->shard->mutex);
+    DL_APPEND(route->shard->cursors, cursor);
+    pthread_mutex_unlock(&route->shard->mutex);
+    open->cursor->number = (uintptr_t)cursor;
+    return WALRUS_OK;
+}
+
+/* It needs no new client, so it cannot fail before the handle is gone. */
+static enum walrus_code close_cursor(struct routed_cursor *cursor, struct walrus_error *error)
+{
+    struct routed_shard *shard = routed(cursor->topic)->shard;
+    pthread_mutex_lock(&shard->mutex);
+    while (shard->holds_changes)
+        pthread_cond_wait(&shard->changed, &shard->mutex);
+    struct route *route = &shard->routes[shard->side];
+    route->user_count++;
+    route->change_count++;
+    DL_DELETE(shard->cursors, cursor);
+    pthread_mutex_unlock(&shard->mutex);
+    enum walrus_code code = service_cursor_close(cursor->inner, error);
+    route_leave(route, USE_CHANGE);
+    free_cursor(cursor);
+    return code;
+}
+
+static enum walrus_code change_cursor(struct route *route, struct mutation own, struct walrus_error *error)
+{
+    struct routed_cursor *cursor = cursor_of(own.cursor);
+    struct service_cursor *inner;
+    if (own.kind == MUTATION_CURSOR_TAKE || own.kind == MUTATION_TAKE_JOBS || own.kind == MUTATION_CLAIM) {
+        cursor->lease_ms = own.lease_ms;
+        cursor->has_groups_lease = own.kind == MUTATION_TAKE_JOBS && !own.has_queue;
+    }
+    enum walrus_code code = cursor_on_route(cursor, cursor->topic, route, &inner, error);
+    return code == WALRUS_OK ? service_submit_held(inner, &own, error) : code;
+}
+
+static enum walrus_code submit_on(struct routed_shard *shard, const struct mutation *mutation,
+                                  struct walrus_error *error)
+{
+    struct route *route;
+    enum walrus_code code = route_enter(shard, USE_CHANGE, &route, error);
+    if (code != WALRUS_OK)
+        return code;
+    code = mutation->kind == MUTATION_CURSOR_OPEN ? open_cursor(route, mutation, error)
+                                                  : change_cursor(route, *mutation, error);
+    route_leave(route, USE_CHANGE);
+    return code;
+}
+
+enum walrus_code routed_cursor_submit(const struct mutation *mutation, struct walrus_error *error)
+{
+    struct routed_cursor *cursor = cursor_of(mutation->cursor);
+    if (mutation->kind == MUTATION_CURSOR_CLOSE) /* also after an open that timed out */
+        return cursor != NULL ? close_cursor(cursor, error) : WALRUS_OK;
+    if (mutation->kind != MUTATION_CURSOR_OPEN)
+        return submit_on(routed(cursor->topic)->shard, mutation, error);
+    struct routed_shard *shard = routed(mutation->topic)->shard;
+    enum walrus_code code = submit_on(shard, mutation, error);
+    if (code == WALRUS_E_NOT_FOUND && router_has_shards(shard->router) &&
+        settings_spread_group(shard->router, mutation->name, shard->id))
+        code = submit_on(shard, mutation, error);
+    return code;
+}
+
+enum walrus_code routed_cursor_ask(const struct query *query, enum barrier_reason reason, struct walrus_error *error)
+{
+    struct routed_cursor *cursor = cursor_of(query->cursor);
+    struct query own = *query;
+    struct route *route;
+    enum walrus_code code = route_enter(routed(cursor->topic)->shard, USE_CHANGE, &route, error);
+    if (code != WALRUS_OK)
+        return code;
+    code = cursor_on_route(cursor, cursor->topic, route, &own.cursor, error);
+    if (code == WALRUS_OK)
+        code = route_ask(route, &own, reason, error);
+    route_leave(route, USE_CHANGE);
+    return code;
+}
+
+/* ---- switching ---- */
+
+void routed_cursors_leave_route(struct route *route)
+{
+    for (struct routed_cursor *cursor = route->shard->cursors; cursor != NULL; cursor = cursor->next) {
+        struct service_cursor *inner = atomic_exchange(&cursor->inner, NULL);
+        struct walrus_run run = {0};
+        while (inner != NULL && service_cursor_find_run(inner, WALRUS_RUN_HELD, run.end, &run, NULL) == WALRUS_OK &&
+               run.first < run.end)
+            buffer_append(&cursor->held, &run, sizeof run);
+        (void)service_cursor_close(inner, NULL);
+    }
+}
+
+static void claim_again(struct routed_cursor *cursor, struct service_cursor *inner)
+{
+    const struct walrus_run *runs = (const void *)cursor->held.bytes;
+    struct walrus_queue_settings queue = {.job_timeout_ms = cursor->lease_ms};
+    if (cursor->has_groups_lease)
+        (void)service_group_get_queue(inner->service, cursor->group, &queue, NULL);
+    for (size_t i = 0; i < cursor->held.length / sizeof *runs; i++) {
+        enum walrus_code code =
+            service_cursor_claim(inner, runs[i].first, runs[i].end - runs[i].first, queue.job_timeout_ms, NULL);
+        if (mutation_failed_locally(code))
+            break;
+    }
+}
+
+void routed_cursors_enter_route(struct route *route)
+{
+    for (struct routed_cursor *cursor = route->shard->cursors; cursor != NULL; cursor = cursor->next) {
+        struct service_cursor *inner;
+        if (cursor_on_route(cursor, cursor->topic, route, &inner, NULL) == WALRUS_OK && cursor->held.length > 0)
+            claim_again(cursor, inner);
+        buffer_free(&cursor->held);
+    }
+}
+
+void routed_cursors_free(struct routed_shard *shard)
+{
+    while (shard->cursors != NULL) {
+        struct routed_cursor *cursor = shard->cursors;
+        DL_DELETE(shard->cursors, cursor);
+        free(cursor->inner);
+        free_cursor(cursor);
+    }
+}

@@ -1,0 +1,78 @@
+/*
+ * router.h - the back end of the service that spreads a log over shards. docs/internals/shards.md has the design.
+ *
+ * Each shard is reached through a service in this process, or else through a client. Until the cluster is sharded,
+ * every call goes to the first shard. Handles, watches and cursors are the router's own, and outlast a change of the
+ * way to their shard. Thread-safe.
+ */
+#ifndef WALRUS_ROUTER_ROUTER_H
+#define WALRUS_ROUTER_ROUTER_H
+
+#include <errno.h>
+
+#include "service/remote/router/directory_calls.h"
+
+/* The errno of a WALRUS_E_IO from a report on all shards: its visitor got only the rows of those that answered. */
+#define ROUTER_INCOMPLETE EREMOTEIO
+
+struct router_config {
+    /* Opens a client for a shard, which the router then owns. It must not wait, and must not call the router. */
+    enum walrus_code (*connect)(void *context, uint64_t shard, struct service **client, struct walrus_error *error);
+    /* Must be true by the time that the first shard refuses a creation without a ticket. Called often. */
+    bool (*is_sharded)(void *context);
+    /* Called first by service_close(). It may detach and close the local services. May be NULL. */
+    enum walrus_code (*close)(void *context, struct walrus_error *error);
+    /* Called last by service_close(), when the router uses no service any more. May be NULL. */
+    void (*closed)(void *context);
+    void *context;
+    uint64_t timeout_ms; /* for a change that waits for the conversion */
+    uint64_t idle_ms;    /* a client without a handle ends after this time without a call; 0: 30 seconds */
+    bool is_remote;      /* for service_is_remote(); named requests then go to a node */
+};
+
+/* service_close() ends it. Offer named requests on the router itself; it offers those of a backup already. */
+enum walrus_code router_open(const struct router_config *config, struct service **router, struct walrus_error *error);
+
+/*
+ * From now on the shard is reached through `local`, which stays the caller's to close. Changes wait while the open
+ * cursors move. WALRUS_E_EXISTS if the shard has a local service already.
+ */
+enum walrus_code router_attach(struct service *router, uint64_t shard, struct service *local,
+                               struct walrus_error *error);
+
+/* Returns when the router no longer uses the shard's local service, if it has one. Later calls go through a client. */
+void router_detach(struct service *router, uint64_t shard);
+
+/*
+ * Lends the service of a shard, local or remote, until router_leave(). Close its handles before that. Attaching and
+ * detaching the shard wait meanwhile.
+ */
+enum walrus_code router_enter(struct service *router, uint64_t shard, struct service **service,
+                              struct walrus_error *error);
+void router_leave(struct service *router, uint64_t shard, struct service *service);
+
+/*
+ * For metrics; returns the previous setting. Meanwhile the listings, reports and figures that this thread gets from a
+ * sharded node cover only its own replicas, and wait for no other node.
+ */
+bool router_thread_stays_local(bool stays);
+
+/* Makes service_is_cut_off() true for a router with `is_remote`. */
+void router_cut_off(struct service *router);
+
+/* The calls below accept any service. One that is no router has only FIRST_SHARD. */
+
+/*
+ * Sees to it that those of the names that do not exist yet are created on the shard of the others, if that happens
+ * soon. WALRUS_E_INVALID with EXDEV if the names are on several shards already. Succeeds for a log without shards.
+ */
+enum walrus_code router_keep_together(struct service *service, char *const *names, size_t count,
+                                      struct walrus_error *error);
+
+uint64_t router_topic_shard(const struct service_topic *topic);
+bool router_is_sharded(struct service *service);
+
+/* True if the cluster is sharded, unless this process has the topic with this id. 0 stands for any topic. */
+bool router_is_far(struct service *service, uint64_t topic_id);
+
+#endif
