@@ -181,7 +181,7 @@ static void *configure_log(void *argument)
 {
     struct server *server = argument;
     const struct walrus_retention *retention = &network.settings.cluster.log.retention;
-    struct shard_view view;
+    struct replica_view view;
     for (; !network.stopping; sleep_ms(20)) {
         cluster_node_view(network.node, &view);
         if (view.leader == 0 || view.stale)
@@ -225,7 +225,7 @@ static void report_state(void *context, uint64_t topic_id, uint64_t next_sequenc
 /* A server without a cluster describes itself as the leader of one node. */
 static void report_metrics(void *context, struct buffer *json)
 {
-    struct shard_view view = {
+    struct replica_view view = {
         .id = 1, .role = ROLE_LEADER, .leader = 1, .member_count = 1, .members = {{.id = 1, .is_voter = true}}};
     (void)context;
     if (network.node != NULL)

@@ -36,8 +36,8 @@ uint64_t __wrap_applier_backlog_bytes(struct applier *applier);
 void __wrap_applier_save(struct applier *applier, uint64_t index)
 {
     (void)applier;
-    if (!script.holds_image && index > script.shard.stored_index)
-        script.shard.stored_index = index;
+    if (!script.holds_image && index > script.replica.stored_index)
+        script.replica.stored_index = index;
 }
 
 uint64_t __wrap_applier_backlog_bytes(struct applier *applier)
@@ -131,28 +131,28 @@ int script_tear_down(void **state)
     return raft_files_remove_all(script.path) == 0 ? rmdir(script.path) : -1;
 }
 
-static void init_shard(struct shard *shard)
+static void init_shard(struct replica *replica)
 {
-    uint64_t stored_index = shard->stored_index;
-    memset(shard, 0, sizeof *shard);
-    shard->config.node_id = 1;
-    shard->config.election_timeout_ms = SCRIPT_ELECTION_MS;
-    shard->config.raft_log_bytes = 1U << 20;
-    shard->config.failed = ignore_failure;
-    shard->files.data_fd = shard->files.shard_fd = shard->wake_fd = -1;
-    shard->outbox = outbox_create(&(struct outbox_config){0});
-    shard->is_loaded = true;
-    shard->stored_index = stored_index;
-    pthread_mutex_init(&shard->mutex, NULL);
-    assert_non_null(shard->outbox);
-    (void)snprintf(shard->files.raft_path, sizeof shard->files.raft_path, "%s", script.path);
+    uint64_t stored_index = replica->stored_index;
+    memset(replica, 0, sizeof *replica);
+    replica->config.node_id = 1;
+    replica->config.election_timeout_ms = SCRIPT_ELECTION_MS;
+    replica->config.raft_log_bytes = 1U << 20;
+    replica->config.failed = ignore_failure;
+    replica->files.data_fd = replica->files.shard_fd = replica->wake_fd = -1;
+    replica->outbox = outbox_create(&(struct outbox_config){0});
+    replica->is_loaded = true;
+    replica->stored_index = stored_index;
+    pthread_mutex_init(&replica->mutex, NULL);
+    assert_non_null(replica->outbox);
+    (void)snprintf(replica->files.raft_path, sizeof replica->files.raft_path, "%s", script.path);
 }
 
 int script_start(void)
 {
     struct raft_node *node = &script.node;
-    init_shard(&script.shard);
-    *node = (struct raft_node){.shard = &script.shard, .witness = {.fd = -1}, .caution = {.has_caught_up = true}};
+    init_shard(&script.replica);
+    *node = (struct raft_node){.replica = &script.replica, .witness = {.fd = -1}, .caution = {.has_caught_up = true}};
     transport = (struct raft_uv_transport){
         .version = 1, .init = init_transport, .listen = listen_nowhere, .close = close_transport};
     assert_int_equal(uv_loop_init(&node->loop), 0);
@@ -178,7 +178,7 @@ void script_stop(void)
     if (!node->has_raft)
         return;
     node->has_raft = false;
-    script.shard.stopping = true;
+    script.replica.stopping = true;
     raft_close(&node->raft, NULL);
     raft_hooks_cancel(node);
     (void)uv_run(&node->loop, UV_RUN_DEFAULT);
@@ -186,7 +186,7 @@ void script_stop(void)
     raft_uv_close(&node->io);
     assert_int_equal(uv_loop_close(&node->loop), 0);
     buffer_free(&node->leadership.chunk);
-    outbox_destroy(script.shard.outbox);
+    outbox_destroy(script.replica.outbox);
 }
 
 void script_restart(void)
@@ -207,7 +207,7 @@ void script_settle(void)
     do {
         raft_hooks_work(&script.node, 0);
         (void)uv_run(&script.node.loop, UV_RUN_ONCE);
-    } while (!script.shard.failed && is_writing(&script.node));
+    } while (!script.replica.failed && is_writing(&script.node));
 }
 
 void script_want_snapshot(void)
@@ -319,7 +319,7 @@ struct raft_message script_snapshot(raft_term term, raft_index index, const char
     assert_non_null(ticket);
     wire_store64(ticket, index);
     wire_store64(ticket + 8, term);
-    script.shard.stored_index = index; /* the node has fetched the image */
+    script.replica.stored_index = index; /* the node has fetched the image */
     return (struct raft_message){.type = RAFT_INSTALL_SNAPSHOT,
                                  .server_id = 2,
                                  .install_snapshot = {.term = term,

@@ -12,7 +12,7 @@
 
 struct script {
     struct raft_node node;
-    struct shard shard;
+    struct replica replica;
     char path[64];
     raft_time now_ms;
     bool holds_image;         /* the node's own snapshot waits for its image */

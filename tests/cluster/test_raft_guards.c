@@ -142,7 +142,7 @@ static void a_deposed_leader_drops_its_change(void **state)
     assert_members("1234s");
     lead();
     raft_index last = raft_last_index(raft);
-    script.shard.wishes = (struct wishes){.add_id = 3, .moves = true, .add_address = "elsewhere"};
+    script.replica.wishes = (struct wishes){.add_id = 3, .moves = true, .add_address = "elsewhere"};
     work_as_leader();
     assert_members("123s4s");
     assert_string_equal(raft->configuration.servers[2].address, "elsewhere");
@@ -230,7 +230,7 @@ static void the_log_corrects_a_snapshot_with_earlier_members(void **state)
     script.node.own_snapshot.snapshot.configuration.servers[3].role = RAFT_SPARE;
     script.node.own_snapshot.snapshot.configuration_index = 1;
     script.holds_image = false;
-    script.shard.stored_index = 3;
+    script.replica.stored_index = 3;
     script_settle();
     script_restart();
     assert_members("1234");
@@ -346,7 +346,7 @@ static void a_promotion_continues_after_a_lack_of_space(void **state)
     begin("1234s");
     lead();
     raft_index last = raft_last_index(raft);
-    script.shard.reports[0] = (struct report){.id = 4, .answers = true};
+    script.replica.reports[0] = (struct report){.id = 4, .answers = true};
     receive_result(4, 0, last - 1, UINT16_MAX);
     work_as_leader();
     receive_result(2, 0, last, 0);
@@ -388,13 +388,13 @@ static void a_contradicted_entry_stops_the_node(void **state)
     begin("123");
     APPEND(.term = 2, .after = 1, .after_term = 1, .commit = 3, .entries = "- -");
     APPEND(.term = 1, .after = 1, .after_term = 1, .entries = "-");
-    assert_false(script.shard.failed); /* that leader is deposed */
+    assert_false(script.replica.failed); /* that leader is deposed */
     APPEND(.term = 3, .after = 2, .after_term = 2, .entries = "-");
-    assert_non_null(strstr(script.shard.failure.message, "different Raft entries at index 3"));
+    assert_non_null(strstr(script.replica.failure.message, "different Raft entries at index 3"));
     script_restart();
     APPEND(.term = 3, .after = 3, .after_term = 2, .commit = 3);
     APPEND(.term = 4, .after = 2, .after_term = 4, .entries = "-");
-    assert_non_null(strstr(script.shard.failure.message, "different Raft entries at index 2"));
+    assert_non_null(strstr(script.replica.failure.message, "different Raft entries at index 2"));
 }
 
 static int refuse_entries(struct raft_io *io, struct raft_io_append *request, const struct raft_entry entries[],
@@ -432,20 +432,20 @@ static void a_failed_write_stops_the_node(void **state)
     begin("123");
     script.node.unguarded.set_term = refuse_number;
     APPEND(.term = 2, .after = 1, .after_term = 1, .entries = "-");
-    assert_true(script.shard.failed);
+    assert_true(script.replica.failed);
     unsigned sent_count = script.sent_count;
     APPEND(.term = 2, .after = 2, .after_term = 2);
     assert_int_equal(script.sent_count, sent_count);
     script_restart();
     script.node.unguarded.set_vote = refuse_number;
     APPEND(.term = 2, .after = 1, .after_term = 1, .entries = "-");
-    assert_true(script.shard.failed);
+    assert_true(script.replica.failed);
     script_restart();
     script.node.unguarded.append = refuse_entries;
     script_excuse_leaks(true);
     APPEND(.term = 2, .after = 1, .after_term = 1, .entries = "-");
     script_excuse_leaks(false);
-    assert_true(script.shard.failed);
+    assert_true(script.replica.failed);
 }
 
 /* ---- results ---- */
@@ -476,7 +476,7 @@ static void a_result_beyond_the_log_commits_nothing(void **state)
     (void)state;
     begin("123");
     lead();
-    script.shard.wishes.remove_id = 3;
+    script.replica.wishes.remove_id = 3;
     work_as_leader();
     receive_result(2, 0, UINT64_C(0x7ffd12345678), UINT16_MAX);
     assert_int_equal(raft_commit_index(raft), raft_last_index(raft) - 1);

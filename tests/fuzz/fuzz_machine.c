@@ -33,12 +33,12 @@ static void start(const char *directory)
     const struct replica_rules rules = {{WALRUS_AT_LEAST_ONCE, 100}, WALRUS_BATCH_ENTRIES_MAX};
     struct walrus_topic *topic = NULL;
     outbox = outbox_create(&(struct outbox_config){.origin = {9, 1, 9}});
-    struct replica_config config = {.outbox = outbox, .stop = on_stop};
+    struct replicated_config config = {.outbox = outbox, .stop = on_stop};
     walrus_options_defaults(&config.options);
     config.options.data_dir = directory;
     config.options.io_uring_disabled = true;
     (void)service_thread_may_wait(false);
-    MUST(outbox != NULL && replica_create(&config, &service, &error) == WALRUS_OK);
+    MUST(outbox != NULL && replicated_create(&config, &service, &error) == WALRUS_OK);
     machine_init(&machine, service, outbox);
     MUST(machine_found(&machine, &rules, 2, LEVEL_NEWEST, &error) == WALRUS_OK);
     MUST(walrus_topic_open(service->log, "t", WALRUS_CREATE, NULL, &topic, &error) == WALRUS_OK);

@@ -12,7 +12,7 @@
 
 #include "service/remote/protocol/sessions.h"
 #include "service/cluster/machine/fence.h"
-#include "service/cluster/machine/replica.h"
+#include "service/cluster/machine/replicated.h"
 #include "service/cluster/machine/segments.h"
 #include "service/cluster/machine/view.h"
 #include "service/core/points.h"
@@ -61,7 +61,7 @@ struct machine {
     size_t session_count;
 };
 
-/* `service` comes from replica_create() with the same outbox. */
+/* `service` comes from replicated_create() with the same outbox. */
 void machine_init(struct machine *machine, struct service *service, struct outbox *outbox);
 void machine_fini(struct machine *machine);
 

@@ -5,7 +5,7 @@ service_sources += files(
   'image.c',
   'machine.c',
   'outbox.c',
-  'replica.c',
+  'replicated.c',
   'replica_handles.c',
   'segments.c',
   'view.c',

@@ -6,7 +6,7 @@
 
 struct replica_watch;
 
-/* See replica_config.report_damage. */
+/* See replicated_config.report_damage. */
 typedef bool replica_damage_handler(void *context, const struct walrus_error *error, bool waits);
 
 /* Must be the first member of what service->own points to. */

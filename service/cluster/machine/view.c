@@ -18,7 +18,7 @@ const char *health_name(enum node_health health)
     return names[health];
 }
 
-const struct member *view_member(const struct shard_view *view, uint64_t id)
+const struct member *view_member(const struct replica_view *view, uint64_t id)
 {
     for (unsigned i = 0; i < view->member_count; i++) {
         if (view->members[i].id == id)
@@ -32,7 +32,7 @@ static json_t *leader_id(uint64_t term, uint64_t node)
     return json_pack("{s:I, s:I}", "term", (json_int_t)term, "node_id", (json_int_t)node);
 }
 
-static json_t *log_id(const struct shard_view *view, uint64_t index)
+static json_t *log_id(const struct replica_view *view, uint64_t index)
 {
     if (index == 0)
         return json_null();
@@ -41,7 +41,7 @@ static json_t *log_id(const struct shard_view *view, uint64_t index)
 }
 
 /* The time since a majority last answered the leader. */
-static json_t *quorum_silence(const struct shard_view *view)
+static json_t *quorum_silence(const struct replica_view *view)
 {
     uint64_t least = UINT64_MAX;
     for (unsigned i = 0; view->role == ROLE_LEADER && i < view->member_count; i++) {
@@ -57,7 +57,7 @@ static json_t *quorum_silence(const struct shard_view *view)
     return least == UINT64_MAX ? json_null() : json_integer((json_int_t)least);
 }
 
-void view_describe(const struct shard_view *view, struct buffer *json)
+void view_describe(const struct replica_view *view, struct buffer *json)
 {
     static const char *const states[] = {"Learner", "Follower", "Candidate", "Leader"};
     json_t *voters = json_array();

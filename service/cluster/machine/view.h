@@ -36,7 +36,7 @@ struct member {
     uint64_t silent_ms;   /* so long this node has led without hearing from the member */
 };
 
-struct shard_view {
+struct replica_view {
     uint64_t id;
     enum node_role role;
     uint64_t term;
@@ -78,9 +78,9 @@ const char *role_name(enum node_role role);
 const char *health_name(enum node_health health);
 
 /* NULL if there is no such member. */
-const struct member *view_member(const struct shard_view *view, uint64_t id);
+const struct member *view_member(const struct replica_view *view, uint64_t id);
 
 /* Appends the reply to METRICS. */
-void view_describe(const struct shard_view *view, struct buffer *json);
+void view_describe(const struct replica_view *view, struct buffer *json);
 
 #endif

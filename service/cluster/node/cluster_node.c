@@ -65,10 +65,10 @@ static void *limit_stop(void *argument)
     node->gives_up = true;
     for (uint64_t id = 0; id <= SHARDS_MAX; id++) {
         struct peer_visit visit;
-        struct shard *shard = peer_port_borrow(node->port, id, &visit);
-        if (shard != NULL) {
-            outbox_stop(shard->outbox);
-            outbox_stall(shard->outbox);
+        struct replica *replica = peer_port_borrow(node->port, id, &visit);
+        if (replica != NULL) {
+            outbox_stop(replica->outbox);
+            outbox_stall(replica->outbox);
         }
         peer_port_return(node->port, &visit);
     }
@@ -79,7 +79,7 @@ void cluster_node_begin_stop(struct cluster_node *node)
 {
     if (node != NULL && node->port != NULL && !node->has_stop_limit)
         node->has_stop_limit =
-            shard_start_thread(&node->stop_limit, "walrus-stop", limit_stop, node, NULL) == WALRUS_OK;
+            replica_start_thread(&node->stop_limit, "walrus-stop", limit_stop, node, NULL) == WALRUS_OK;
 }
 
 static enum walrus_code stop(void *context, struct walrus_error *error)
@@ -189,7 +189,7 @@ static void await_conversion(struct cluster_node *node)
     for (bool is_current = false; !is_current && node->has_directory && !node->is_marked && monotonic_ms() < end_ms;
          sleep_ms(AWAIT_STEP_MS)) {
         struct peer_visit visit;
-        struct shard *first = peer_port_borrow(node->port, FIRST_SHARD, &visit);
+        struct replica *first = peer_port_borrow(node->port, FIRST_SHARD, &visit);
         is_current = first == NULL || outbox_has_begun(first->outbox);
         peer_port_return(node->port, &visit);
     }
@@ -198,7 +198,7 @@ static void await_conversion(struct cluster_node *node)
 static enum walrus_code add_thread(struct cluster_node *node, const char *name, void *(*run)(void *),
                                    struct walrus_error *error)
 {
-    enum walrus_code code = shard_start_thread(&node->threads[node->thread_count], name, run, node, error);
+    enum walrus_code code = replica_start_thread(&node->threads[node->thread_count], name, run, node, error);
     node->thread_count += code == WALRUS_OK;
     return code;
 }
@@ -290,9 +290,9 @@ struct gateway *cluster_node_gateway(struct cluster_node *node)
     return node->gateway;
 }
 
-static struct shard *borrow_widest(struct cluster_node *node, struct peer_visit *visit)
+static struct replica *borrow_widest(struct cluster_node *node, struct peer_visit *visit)
 {
-    struct shard *first = peer_port_borrow(node->port, FIRST_SHARD, visit);
+    struct replica *first = peer_port_borrow(node->port, FIRST_SHARD, visit);
     if (!node->is_marked)
         return first;
     peer_port_return(node->port, visit);
@@ -302,8 +302,8 @@ static struct shard *borrow_widest(struct cluster_node *node, struct peer_visit 
 uint64_t cluster_node_cluster_id(struct cluster_node *node)
 {
     struct peer_visit visit;
-    const struct shard *shard = borrow_widest(node, &visit);
-    uint64_t id = shard != NULL ? shard->cluster_id : 0;
+    const struct replica *replica = borrow_widest(node, &visit);
+    uint64_t id = replica != NULL ? replica->cluster_id : 0;
     peer_port_return(node->port, &visit);
     pthread_mutex_lock(&node->mutex);
     id = node->layout.version != 0 ? node->layout.cluster_id : id;
@@ -311,25 +311,26 @@ uint64_t cluster_node_cluster_id(struct cluster_node *node)
     return id;
 }
 
-void cluster_node_view(struct cluster_node *node, struct shard_view *view)
+void cluster_node_view(struct cluster_node *node, struct replica_view *view)
 {
     struct peer_visit visit;
-    struct shard *shard = borrow_widest(node, &visit);
-    *view = (struct shard_view){0};
-    if (shard != NULL)
-        shard_view(shard, view);
+    struct replica *replica = borrow_widest(node, &visit);
+    *view = (struct replica_view){0};
+    if (replica != NULL)
+        replica_view(replica, view);
     peer_port_return(node->port, &visit);
 }
 
 void cluster_node_replicas(struct cluster_node *node,
-                           void (*visit)(uint64_t shard, const struct shard_view *view, void *context), void *context)
+                           void (*visit)(uint64_t replica, const struct replica_view *view, void *context),
+                           void *context)
 {
     for (uint64_t id = node->is_marked ? DIRECTORY_SHARD : FIRST_SHARD; id <= SHARDS_MAX; id++) {
         struct peer_visit loan;
-        struct shard_view view;
-        struct shard *shard = peer_port_borrow(node->port, id, &loan);
-        if (shard != NULL) {
-            shard_view(shard, &view);
+        struct replica_view view;
+        struct replica *replica = peer_port_borrow(node->port, id, &loan);
+        if (replica != NULL) {
+            replica_view(replica, &view);
             visit(id, &view, context);
         }
         peer_port_return(node->port, &loan);

@@ -27,11 +27,12 @@ struct gateway *cluster_node_gateway(struct cluster_node *node);
 uint64_t cluster_node_cluster_id(struct cluster_node *node);
 
 /* The Raft group that has all nodes: the directory, or else the only shard. */
-void cluster_node_view(struct cluster_node *node, struct shard_view *view);
+void cluster_node_view(struct cluster_node *node, struct replica_view *view);
 
 /* Visits each replica on the node, the directory's too. `visit` must not wait. */
 void cluster_node_replicas(struct cluster_node *node,
-                           void (*visit)(uint64_t shard, const struct shard_view *view, void *context), void *context);
+                           void (*visit)(uint64_t shard, const struct replica_view *view, void *context),
+                           void *context);
 
 /* Appends the reply to STATE. */
 void cluster_node_describe_topic(struct cluster_node *node, uint64_t topic_id, uint64_t next_sequence,

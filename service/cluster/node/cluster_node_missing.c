@@ -33,14 +33,14 @@ uint64_t cluster_node_cluster_id(struct cluster_node *node)
     return 0;
 }
 
-void cluster_node_view(struct cluster_node *node, struct shard_view *view)
+void cluster_node_view(struct cluster_node *node, struct replica_view *view)
 {
     (void)node;
-    *view = (struct shard_view){0};
+    *view = (struct replica_view){0};
 }
 
 void cluster_node_replicas(struct cluster_node *node,
-                           void (*visit)(uint64_t shard, const struct shard_view *view, void *context), void *context)
+                           void (*visit)(uint64_t shard, const struct replica_view *view, void *context), void *context)
 {
     (void)node, (void)visit, (void)context;
 }

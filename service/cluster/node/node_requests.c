@@ -45,10 +45,10 @@ static enum walrus_code pass_on(struct request *request)
     struct cluster_node *node = request->node;
     struct service_reply answer = {0};
     struct peer_visit visit;
-    struct shard *shard = peer_port_borrow(node->port, node->is_marked ? DIRECTORY_SHARD : FIRST_SHARD, &visit);
+    struct replica *replica = peer_port_borrow(node->port, node->is_marked ? DIRECTORY_SHARD : FIRST_SHARD, &visit);
     enum walrus_code code =
-        shard != NULL
-            ? service_request(shard->service, request->name,
+        replica != NULL
+            ? service_request(replica->service, request->name,
                               &(struct walrus_slice){request->text, strlen(request->text)}, &answer, request->error)
             : service_fail(request->error, WALRUS_E_WOULD_BLOCK, EAGAIN, "the node is starting");
     peer_port_return(node->port, &visit);

@@ -50,14 +50,14 @@ struct shard_state {
 };
 
 struct node_report {
-    struct shard_view view; /* of the Raft group that has all nodes */
-    unsigned shard_count;   /* 0 without shards */
+    struct replica_view view; /* of the Raft group that has all nodes */
+    unsigned shard_count;     /* 0 without shards */
     struct shard_state shards[SHARDS_MAX + 1];
 };
 
 /* ---- gathering ---- */
 
-static uint64_t lag_of(const struct shard_view *view, bool only_voters)
+static uint64_t lag_of(const struct replica_view *view, bool only_voters)
 {
     uint64_t slowest = view->applied_index;
     for (unsigned i = 0; view->role == ROLE_LEADER && i < view->member_count; i++) {
@@ -67,26 +67,26 @@ static uint64_t lag_of(const struct shard_view *view, bool only_voters)
     return view->commit_index > slowest ? view->commit_index - slowest : 0;
 }
 
-static uint64_t count_voting(struct shard *shard, const struct shard_view *view)
+static uint64_t count_voting(struct replica *replica, const struct replica_view *view)
 {
     uint64_t count = 0;
-    pthread_mutex_lock(&shard->mutex);
+    pthread_mutex_lock(&replica->mutex);
     for (const struct member *member = view->members; member < view->members + view->member_count; member++) {
-        const struct report *report = shard_report_locked(shard, member->id);
+        const struct report *report = replica_report_locked(replica, member->id);
         bool votes = member->id == view->id ? !view->in_doubt : report->answers && !report->in_doubt;
         count += member->is_voter && votes;
     }
-    pthread_mutex_unlock(&shard->mutex);
+    pthread_mutex_unlock(&replica->mutex);
     return count;
 }
 
-static void read_replica(struct shard *shard, struct shard_state *state)
+static void read_replica(struct replica *replica, struct shard_state *state)
 {
-    struct shard_view view;
-    shard_view(shard, &view);
+    struct replica_view view;
+    replica_view(replica, &view);
     const struct member *self = view_member(&view, view.id);
     state->is_here = true;
-    state->is_voter = shard->is_running && self != NULL && self->is_voter;
+    state->is_voter = replica->is_running && self != NULL && self->is_voter;
     state->in_doubt = view.in_doubt;
     state->sees_difference = view.sees_difference;
     state->health = view.health;
@@ -98,7 +98,7 @@ static void read_replica(struct shard *shard, struct shard_state *state)
     state->values[FIGURE_DAMAGES] = view.damages;
     state->values[FIGURE_REPAIRS] = view.repairs;
     if (state->is_voter)
-        state->values[FIGURE_COPIES] = count_voting(shard, &view);
+        state->values[FIGURE_COPIES] = count_voting(replica, &view);
 }
 
 static bool was_member(const struct cluster_node *node, uint64_t id, uint64_t group_id)
@@ -121,10 +121,10 @@ static void read_shard(struct cluster_node *node, uint64_t id, const struct neig
         int index = neighbors_find(neighbors, place.wanted[i]);
         state->values[FIGURE_COPIES] += index >= 0 && neighbors->answers[index];
     }
-    struct shard *shard = peer_port_borrow(node->port, id, &visit);
-    if (shard != NULL && shard->cluster_id == place.group_id)
-        read_replica(shard, state);
-    bool runs = shard != NULL && shard->is_running;
+    struct replica *replica = peer_port_borrow(node->port, id, &visit);
+    if (replica != NULL && replica->cluster_id == place.group_id)
+        read_replica(replica, state);
+    bool runs = replica != NULL && replica->is_running;
     peer_port_return(node->port, &visit);
     state->is_stopped = !runs && layout_wants(&place, node->config.node_id) && was_member(node, id, place.group_id);
     state->values[FIGURE_MISSING] = copies > state->values[FIGURE_COPIES] ? copies - state->values[FIGURE_COPIES] : 0;
@@ -155,7 +155,7 @@ static void add_value(struct buffer *text, const char *name, const char *help, u
 /* The gauges of the node show its worst replica. Counters stay apart, because a sum would fall when a shard leaves. */
 static void add_node(const struct node_report *report, struct buffer *text)
 {
-    const struct shard_view *view = &report->view;
+    const struct replica_view *view = &report->view;
     enum node_health worst = view->health;
     uint64_t lag = lag_of(view, false);
     bool votes = !view->in_doubt;
@@ -196,9 +196,9 @@ static void read_letters(struct cluster_node *node, uint64_t id, struct shard_st
 {
     struct peer_visit visit;
     struct letter_backlog backlog = {0};
-    struct shard *shard = peer_port_borrow(node->port, id, &visit);
-    if (shard != NULL && shard->is_loaded)
-        backlog = letters_backlog(shard->service);
+    struct replica *replica = peer_port_borrow(node->port, id, &visit);
+    if (replica != NULL && replica->is_loaded)
+        backlog = letters_backlog(replica->service);
     peer_port_return(node->port, &visit);
     uint64_t now_ns = realtime_ns();
     state->values[FIGURE_LETTERS] = backlog.count;
@@ -233,7 +233,7 @@ void shard_metrics_add(struct cluster_node *node, struct buffer *text)
 
 /* ---- health ---- */
 
-static bool is_group_healthy(const struct shard_view *view, struct buffer *problem)
+static bool is_group_healthy(const struct replica_view *view, struct buffer *problem)
 {
     if (view->health == HEALTH_FULL)
         buffer_printf(problem, "this node's disk is full");

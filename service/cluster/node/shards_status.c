@@ -185,7 +185,7 @@ static json_t *describe_topics(struct cluster_node *node, const struct layout *l
 
 static json_t *describe(struct cluster_node *node, const struct census *census, struct layout *layout, bool with_topics)
 {
-    struct shard *directory = node->directory;
+    struct replica *directory = node->directory;
     json_t *nodes = json_array();
     json_t *shards = json_array();
     for (unsigned i = 0; i < census->roster.count; i++)
@@ -206,11 +206,11 @@ static json_t *describe(struct cluster_node *node, const struct census *census, 
 
 json_t *shards_status(struct cluster_node *node, bool with_topics)
 {
-    struct shard_view view;
+    struct replica_view view;
     struct layout *layout = malloc(sizeof *layout);
     if (layout == NULL)
         return NULL;
-    shard_view(node->directory, &view);
+    replica_view(node->directory, &view);
     /* A drain that another node has just begun must not look finished. */
     if (view.leader == 0 || view.stale || layout_read(node->directory->service, true, layout, NULL) != WALRUS_OK) {
         pthread_mutex_lock(&node->mutex);

@@ -20,7 +20,7 @@ struct change {
     uint64_t keeps; /* of a removal: so many other voters must be alive */
 };
 
-static enum walrus_code check_join(const struct shard_view *view, const struct change *change,
+static enum walrus_code check_join(const struct replica_view *view, const struct change *change,
                                    struct walrus_error *error)
 {
     for (unsigned i = 0; i < view->member_count; i++) {
@@ -39,7 +39,7 @@ static enum walrus_code check_join(const struct shard_view *view, const struct c
 }
 
 /* The voters that remain must include a live majority, or the change could never be committed. */
-static enum walrus_code check_others(const struct shard *shard, const struct shard_view *view,
+static enum walrus_code check_others(const struct replica *replica, const struct replica_view *view,
                                      const struct change *change, const char *action, struct walrus_error *error)
 {
     uint64_t id = change->id;
@@ -48,7 +48,7 @@ static enum walrus_code check_others(const struct shard *shard, const struct sha
     for (unsigned i = 0; i < view->member_count; i++) {
         const struct member *member = &view->members[i];
         voters += member->id != id && member->is_voter;
-        live += member->id != id && member->is_voter && member->silent_ms < 2 * shard->config.election_timeout_ms;
+        live += member->id != id && member->is_voter && member->silent_ms < 2 * replica->config.election_timeout_ms;
     }
     if (live < change->keeps)
         return service_fail(error, WALRUS_E_WOULD_BLOCK, EAGAIN,
@@ -59,7 +59,7 @@ static enum walrus_code check_others(const struct shard *shard, const struct sha
                         "cannot %s node %" PRIu64 ": the remaining voters would have no live majority", action, id);
 }
 
-static enum walrus_code check_move(const struct shard *shard, const struct shard_view *view,
+static enum walrus_code check_move(const struct replica *replica, const struct replica_view *view,
                                    const struct change *change, struct walrus_error *error)
 {
     enum walrus_code code = address_check_reachable(change->address, error);
@@ -75,16 +75,16 @@ static enum walrus_code check_move(const struct shard *shard, const struct shard
     if (code == WALRUS_OK && view->member_count == 1)
         return service_fail(error, WALRUS_E_INVALID, EINVAL,
                             "the only node of a cluster needs no command to move; start it with its new address");
-    return code == WALRUS_OK ? check_others(shard, view, change, "move", error) : code;
+    return code == WALRUS_OK ? check_others(replica, view, change, "move", error) : code;
 }
 
-static enum walrus_code check_transfer(struct shard *shard, const struct member *member, uint64_t id,
+static enum walrus_code check_transfer(struct replica *replica, const struct member *member, uint64_t id,
                                        struct walrus_error *error)
 {
-    pthread_mutex_lock(&shard->mutex);
-    const struct report *report = shard_report_locked(shard, id);
+    pthread_mutex_lock(&replica->mutex);
+    const struct report *report = replica_report_locked(replica, id);
     bool is_unfit = report->answers && report->is_unfit;
-    pthread_mutex_unlock(&shard->mutex);
+    pthread_mutex_unlock(&replica->mutex);
     if (member == NULL || !member->is_voter)
         return service_fail(error, WALRUS_E_INVALID, EINVAL, "node %" PRIu64 " cannot lead: it is not a voter", id);
     if (is_unfit)
@@ -95,40 +95,40 @@ static enum walrus_code check_transfer(struct shard *shard, const struct member 
     return WALRUS_OK;
 }
 
-static enum walrus_code check_change(struct shard *shard, const struct shard_view *view, const struct change *change,
-                                     struct walrus_error *error)
+static enum walrus_code check_change(struct replica *replica, const struct replica_view *view,
+                                     const struct change *change, struct walrus_error *error)
 {
     const struct member *member = view_member(view, change->id);
     if (change->operation == CALL_JOIN)
         return check_join(view, change, error);
     if (change->operation == CALL_MOVE)
-        return check_move(shard, view, change, error);
+        return check_move(replica, view, change, error);
     if (change->operation == CALL_REMOVE)
-        return member != NULL ? check_others(shard, view, change, "remove", error) : WALRUS_OK;
-    return check_transfer(shard, member, change->id, error);
+        return member != NULL ? check_others(replica, view, change, "remove", error) : WALRUS_OK;
+    return check_transfer(replica, member, change->id, error);
 }
 
 /* An address is stored only if the new node answers there, and understands all that the cluster sends. */
-static enum walrus_code call_back(struct shard *shard, const struct change *change, struct walrus_error *error)
+static enum walrus_code call_back(struct replica *replica, const struct change *change, struct walrus_error *error)
 {
     struct report report;
     struct walrus_error own;
     enum walrus_code code = address_check_reachable(change->address, error);
     if (code != WALRUS_OK)
         return code;
-    code = status_fetch(shard, change->address, change->id, &report, NULL, NULL, &own);
+    code = status_fetch(replica, change->address, change->id, &report, NULL, NULL, &own);
     if (code != WALRUS_OK)
         return service_fail(error, peer_may_recover(code) ? WALRUS_E_WOULD_BLOCK : WALRUS_E_INVALID, own.system_errno,
                             "the leader cannot reach this node at %s (%s); check --raft-advertise-host",
                             change->address, own.message);
-    if (report.level < shard->machine.level)
+    if (report.level < replica->machine.level)
         return service_fail(error, WALRUS_E_VERSION, EPROTONOSUPPORT,
                             "the cluster has level %" PRIu64 ", which needs a newer version of walrus",
-                            shard->machine.level);
+                            replica->machine.level);
     return WALRUS_OK;
 }
 
-static bool is_done(const struct shard_view *view, const struct change *change)
+static bool is_done(const struct replica_view *view, const struct change *change)
 {
     if (change->operation == CALL_TRANSFER)
         return view->leader == change->id;
@@ -140,26 +140,26 @@ static bool is_done(const struct shard_view *view, const struct change *change)
            (member != NULL) == (change->operation == CALL_JOIN);
 }
 
-static void wish(struct shard *shard, const struct change *change)
+static void wish(struct replica *replica, const struct change *change)
 {
-    pthread_mutex_lock(&shard->mutex);
-    if (change->operation == CALL_JOIN || (change->operation == CALL_MOVE && change->id != shard->config.node_id)) {
-        shard->wishes.add_id = change->id;
-        shard->wishes.moves = change->operation == CALL_MOVE;
-        (void)snprintf(shard->wishes.add_address, ADDRESS_MAX, "%s", change->address);
+    pthread_mutex_lock(&replica->mutex);
+    if (change->operation == CALL_JOIN || (change->operation == CALL_MOVE && change->id != replica->config.node_id)) {
+        replica->wishes.add_id = change->id;
+        replica->wishes.moves = change->operation == CALL_MOVE;
+        (void)snprintf(replica->wishes.add_address, ADDRESS_MAX, "%s", change->address);
     } else if (change->operation == CALL_TRANSFER) {
-        shard->wishes.transfer_id = change->id;
-    } else if (change->id == shard->config.node_id) {
-        shard->wishes.transfer_id = ANY_VOTER; /* the next leader removes or moves this node */
+        replica->wishes.transfer_id = change->id;
+    } else if (change->id == replica->config.node_id) {
+        replica->wishes.transfer_id = ANY_VOTER; /* the next leader removes or moves this node */
     } else {
-        shard->wishes.remove_id = change->id;
-        shard->wishes.remove_keeps = change->keeps;
+        replica->wishes.remove_id = change->id;
+        replica->wishes.remove_keeps = change->keeps;
     }
-    pthread_mutex_unlock(&shard->mutex);
-    shard_wake_loop(shard);
+    pthread_mutex_unlock(&replica->mutex);
+    replica_wake_loop(replica);
 }
 
-enum walrus_code admin_change(struct shard *shard, const struct greeting *caller, const struct peer_call *call,
+enum walrus_code admin_change(struct replica *replica, const struct greeting *caller, const struct peer_call *call,
                               struct buffer *reply, struct walrus_error *error)
 {
     const struct change change = {.operation = (enum peer_operation)call->operation,
@@ -167,24 +167,24 @@ enum walrus_code admin_change(struct shard *shard, const struct greeting *caller
                                   .address = call->operation == CALL_JOIN ? caller->address : call->address,
                                   .keeps = call->operation == CALL_REMOVE ? call->arguments[1] : 0};
     bool has_called_back = call->operation != CALL_JOIN;
-    uint64_t deadline_ms = monotonic_ms() + shard->config.write_timeout_ms;
-    struct shard_view view;
+    uint64_t deadline_ms = monotonic_ms() + replica->config.write_timeout_ms;
+    struct replica_view view;
     do {
-        shard_view(shard, &view);
+        replica_view(replica, &view);
         const struct member *leader = view_member(&view, view.leader);
         if (view.role != ROLE_LEADER && leader != NULL) {
             buffer_append(reply, leader->address, strlen(leader->address));
             return WALRUS_OK;
         }
-        enum walrus_code code = view.role == ROLE_LEADER ? check_change(shard, &view, &change, error) : WALRUS_OK;
+        enum walrus_code code = view.role == ROLE_LEADER ? check_change(replica, &view, &change, error) : WALRUS_OK;
         if (code != WALRUS_OK || is_done(&view, &change))
             return code;
-        if (view.role == ROLE_LEADER && !has_called_back && (code = call_back(shard, &change, error)) != WALRUS_OK)
+        if (view.role == ROLE_LEADER && !has_called_back && (code = call_back(replica, &change, error)) != WALRUS_OK)
             return code;
         has_called_back |= view.role == ROLE_LEADER;
         if (view.role == ROLE_LEADER)
-            wish(shard, &change);
-    } while (monotonic_ms() < deadline_ms && shard_wait(shard, RETRY_MS));
+            wish(replica, &change);
+    } while (monotonic_ms() < deadline_ms && replica_wait(replica, RETRY_MS));
     return service_fail(error, WALRUS_E_WOULD_BLOCK, EAGAIN, "%s",
                         view.role == ROLE_LEADER ? "the change did not complete in time; see 'walrus cluster status'"
                                                  : "the cluster has no leader; see 'walrus cluster status'");
@@ -192,11 +192,11 @@ enum walrus_code admin_change(struct shard *shard, const struct greeting *caller
 
 /* ---- changes, on the node that was asked ---- */
 
-static enum walrus_code request_change(struct shard *shard, enum peer_operation operation,
+static enum walrus_code request_change(struct replica *replica, enum peer_operation operation,
                                        const struct walrus_slice *argument, struct walrus_error *error)
 {
     struct peer_call call = {.operation = operation};
-    struct shard_view view;
+    struct replica_view view;
     char text[ADDRESS_MAX + 24];
     (void)snprintf(text, sizeof text, "%.*s", (int)(argument->length < sizeof text ? argument->length : sizeof text),
                    (const char *)argument->data);
@@ -206,15 +206,15 @@ static enum walrus_code request_change(struct shard *shard, enum peer_operation 
         (void)snprintf(call.address, sizeof call.address, "%s", address + 1);
     }
     enum walrus_code code = walrus_count_parse(text, &call.arguments[0], error);
-    shard_view(shard, &view);
+    replica_view(replica, &view);
     if (code == WALRUS_OK && view_member(&view, call.arguments[0]) == NULL)
         code = service_fail(error, WALRUS_E_NOT_FOUND, ENOENT, "the cluster has no node %s", text);
     if (code != WALRUS_OK)
         return code;
-    uint64_t deadline_ms = monotonic_ms() + shard->config.write_timeout_ms;
+    uint64_t deadline_ms = monotonic_ms() + replica->config.write_timeout_ms;
     do
-        code = peer_call_leader(shard, shard->config.address, &call, error);
-    while (peer_may_recover(code) && monotonic_ms() < deadline_ms && shard_wait(shard, RETRY_MS));
+        code = peer_call_leader(replica, replica->config.address, &call, error);
+    while (peer_may_recover(code) && monotonic_ms() < deadline_ms && replica_wait(replica, RETRY_MS));
     return code;
 }
 
@@ -239,15 +239,15 @@ static enum walrus_code on_move(const struct walrus_slice *argument, struct serv
     return request_change(context, CALL_MOVE, argument, error);
 }
 
-enum walrus_code admin_offer(struct shard *shard, struct walrus_error *error)
+enum walrus_code admin_offer(struct replica *replica, struct walrus_error *error)
 {
     const struct service_offer offers[] = {
-        {.name = CLUSTER_MOVE_REQUEST, .changes = true, .handle = on_move, .context = shard},
-        {.name = CLUSTER_REMOVE_REQUEST, .changes = true, .handle = on_remove, .context = shard},
-        {.name = CLUSTER_TRANSFER_REQUEST, .changes = true, .handle = on_transfer, .context = shard},
+        {.name = CLUSTER_MOVE_REQUEST, .changes = true, .handle = on_move, .context = replica},
+        {.name = CLUSTER_REMOVE_REQUEST, .changes = true, .handle = on_remove, .context = replica},
+        {.name = CLUSTER_TRANSFER_REQUEST, .changes = true, .handle = on_transfer, .context = replica},
     };
     enum walrus_code code = WALRUS_OK;
     for (size_t i = 0; code == WALRUS_OK && i < sizeof offers / sizeof offers[0]; i++)
-        code = service_offer(shard->service, &offers[i], error);
+        code = service_offer(replica->service, &offers[i], error);
     return code;
 }

@@ -15,12 +15,12 @@
 #include "service/cluster/replica/status.h"
 #include "service/remote/router/directory_calls.h"
 
-enum walrus_code enroll_identify(struct shard *shard, struct origin *origin, struct walrus_error *error)
+enum walrus_code enroll_identify(struct replica *replica, struct origin *origin, struct walrus_error *error)
 {
-    const struct cluster_config *config = &shard->config;
-    struct identity *identity = &shard->identity;
+    const struct cluster_config *config = &replica->config;
+    struct identity *identity = &replica->identity;
     bool is_damaged = false;
-    enum walrus_code code = node_files_read_identity(&shard->files, identity, &is_damaged, error);
+    enum walrus_code code = node_files_read_identity(&replica->files, identity, &is_damaged, error);
     if (code != WALRUS_OK)
         return code;
     if (identity->cluster_id != 0 && identity->node_id != config->node_id)
@@ -29,22 +29,22 @@ enum walrus_code enroll_identify(struct shard *shard, struct origin *origin, str
                             "; correct --node-id or --data-dir",
                             config->log.data_dir, identity->node_id, config->node_id);
     if (is_damaged && identity->cluster_id != 0)
-        health_count_repair(shard, "one copy of the cluster node's 'identity' is damaged");
-    shard->has_lost_identity = identity->cluster_id == 0 && (is_damaged || node_files_were_member(&shard->files));
-    shard->has_single_log =
-        identity->cluster_id == 0 && !shard->has_lost_identity && node_files_have_log(&shard->files);
-    shard->cluster_id = identity->cluster_id;
-    shard->stored_identity = *identity;
-    code = generation_check_kept(shard, error);
+        health_count_repair(replica, "one copy of the cluster node's 'identity' is damaged");
+    replica->has_lost_identity = identity->cluster_id == 0 && (is_damaged || node_files_were_member(&replica->files));
+    replica->has_single_log =
+        identity->cluster_id == 0 && !replica->has_lost_identity && node_files_have_log(&replica->files);
+    replica->cluster_id = identity->cluster_id;
+    replica->stored_identity = *identity;
+    code = generation_check_kept(replica, error);
     if (code != WALRUS_OK)
         return code;
-    shard->in_doubt = identity->in_doubt;
+    replica->in_doubt = identity->in_doubt;
     for (unsigned i = 0; i < identity->roster.count; i++)
         known_hosts_put(identity->roster.members[i].address, identity->roster.members[i].resolved);
     /* The clock orders the runs of a node that has lost its files. The stored epoch covers a clock error. */
-    shard->previous_epoch = identity->epoch;
-    shard->first_epoch = realtime_ns() > identity->epoch ? realtime_ns() : identity->epoch + 1;
-    identity->epoch = shard->first_epoch;
+    replica->previous_epoch = identity->epoch;
+    replica->first_epoch = realtime_ns() > identity->epoch ? realtime_ns() : identity->epoch + 1;
+    identity->epoch = replica->first_epoch;
     identity->node_id = config->node_id;
     *origin = (struct origin){.node = config->node_id, .epoch = identity->epoch, .session = random_id()};
     return WALRUS_OK;
@@ -52,169 +52,169 @@ enum walrus_code enroll_identify(struct shard *shard, struct origin *origin, str
 
 /* ---- founding ---- */
 
-static enum walrus_code check_undamaged(struct shard *shard, struct walrus_error *error)
+static enum walrus_code check_undamaged(struct replica *replica, struct walrus_error *error)
 {
     struct walrus_log_info info;
-    enum walrus_code code = walrus_log_info(shard->service->log, &info, error);
+    enum walrus_code code = walrus_log_info(replica->service->log, &info, error);
     if (code == WALRUS_OK && (info.recovered_damages > 0 || info.damaged_cursors > 0))
         return service_fail(error, WALRUS_E_DAMAGED, EBADMSG,
                             "cannot found a cluster on the damaged log in '%s'; run 'walrus check --repair' first",
-                            shard->config.log.data_dir);
+                            replica->config.log.data_dir);
     return code;
 }
 
-static void stand_alone_locked(struct shard *shard)
+static void stand_alone_locked(struct replica *replica)
 {
-    struct identity *identity = &shard->identity;
+    struct identity *identity = &replica->identity;
     identity->cluster_id = random_id();
     identity->joined = true;
     identity->generation = (struct generation){0};
     identity->promised = 0;
     identity->roster = (struct roster){.count = 1, .members = {{.id = identity->node_id, .is_voter = true}}};
-    memcpy(identity->roster.members[0].address, shard->config.address, ADDRESS_MAX);
-    shard->in_doubt = false;
+    memcpy(identity->roster.members[0].address, replica->config.address, ADDRESS_MAX);
+    replica->in_doubt = false;
 }
 
 /* The log becomes the first image. The node then loads that like any other, so it starts exactly as its peers will. */
-static enum walrus_code found(struct shard *shard, struct walrus_error *error)
+static enum walrus_code found(struct replica *replica, struct walrus_error *error)
 {
-    const struct cluster_config *config = &shard->config;
+    const struct cluster_config *config = &replica->config;
     const struct replica_rules rules = {config->log.consistency, config->log.batch_entries_max};
     struct image *image = NULL;
     uint64_t segment_entries = config->segment_entries != 0 ? config->segment_entries : SEGMENT_ENTRIES_DEFAULT;
-    shard->machine.fence.floor = config->order.is_placed && shard->id != 0;
+    replica->machine.fence.floor = config->order.is_placed && replica->id != 0;
     uint64_t level = config->level != 0 ? config->level : LEVEL_NEWEST;
-    enum walrus_code code = machine_found(&shard->machine, &rules, segment_entries, level, error);
+    enum walrus_code code = machine_found(&replica->machine, &rules, segment_entries, level, error);
     if (code == WALRUS_OK)
-        code = check_undamaged(shard, error);
+        code = check_undamaged(replica, error);
     if (code == WALRUS_OK)
-        code = machine_save(&shard->machine, 0, &image, error);
+        code = machine_save(&replica->machine, 0, &image, error);
     if (code == WALRUS_OK)
-        code = walrus_sync(shard->service->log, error);
+        code = walrus_sync(replica->service->log, error);
     if (code == WALRUS_OK)
-        code = node_files_write_image(&shard->files, &image->bytes, error);
+        code = node_files_write_image(&replica->files, &image->bytes, error);
     image_release(image);
-    pthread_mutex_lock(&shard->mutex);
-    shard->identity.is_founder = true;
-    stand_alone_locked(shard);
-    pthread_mutex_unlock(&shard->mutex);
+    pthread_mutex_lock(&replica->mutex);
+    replica->identity.is_founder = true;
+    stand_alone_locked(replica);
+    pthread_mutex_unlock(&replica->mutex);
     return code;
 }
 
-enum walrus_code enroll_refound(struct shard *shard, struct walrus_error *error)
+enum walrus_code enroll_refound(struct replica *replica, struct walrus_error *error)
 {
     say(SAY_WARN, "recovering: this node leaves cluster %016" PRIx64 " and founds a new one with its data",
-        shard->cluster_id);
-    pthread_mutex_lock(&shard->mutex);
-    shard->identity.former_id = shard->cluster_id;
-    if (shard->id == DIRECTORY_SHARD)
-        shard->identity.replaced_id = shard->cluster_id;
-    stand_alone_locked(shard);
-    pthread_mutex_unlock(&shard->mutex);
-    return shard_store_identity(shard, error);
+        replica->cluster_id);
+    pthread_mutex_lock(&replica->mutex);
+    replica->identity.former_id = replica->cluster_id;
+    if (replica->id == DIRECTORY_SHARD)
+        replica->identity.replaced_id = replica->cluster_id;
+    stand_alone_locked(replica);
+    pthread_mutex_unlock(&replica->mutex);
+    return replica_store_identity(replica, error);
 }
 
 /* ---- joining ---- */
 
-static bool is_listed_here(const struct shard *shard, const struct roster *roster)
+static bool is_listed_here(const struct replica *replica, const struct roster *roster)
 {
-    const struct roster_member *self = roster_find(roster, shard->config.node_id);
-    return self != NULL && strcmp(self->address, shard->config.address) == 0;
+    const struct roster_member *self = roster_find(roster, replica->config.node_id);
+    return self != NULL && strcmp(self->address, replica->config.address) == 0;
 }
 
-static enum walrus_code refuse_log(const struct shard *shard, struct walrus_error *error)
+static enum walrus_code refuse_log(const struct replica *replica, struct walrus_error *error)
 {
     return service_fail(error, WALRUS_E_NOT_EMPTY, ENOTEMPTY,
                         "cannot join a cluster: '%s' already holds a log; use an empty directory, or leave out "
                         "--join to found a cluster on this log",
-                        shard->config.log.data_dir);
+                        replica->config.log.data_dir);
 }
 
 /* The copies of a node that was given up could form a majority among themselves, with the old members. */
-static enum walrus_code check_no_old_copies(const struct shard *shard, struct walrus_error *error)
+static enum walrus_code check_no_old_copies(const struct replica *replica, struct walrus_error *error)
 {
     for (uint64_t id = FIRST_SHARD; id <= SHARDS_MAX; id++) {
         struct replica_files files;
-        replica_files_examine(shard->config.order.node_dir, id, &files);
+        replica_files_examine(replica->config.order.node_dir, id, &files);
         if (files.identity.joined)
             return service_fail(error, WALRUS_E_PERMISSION, EPERM,
                                 "node %" PRIu64 " was given up by 'walrus cluster recover', and still has an old copy "
                                 "of shard %" PRIu64 "; to add it again, start it with an empty data directory",
-                                shard->config.node_id, id);
+                                replica->config.node_id, id);
     }
     return WALRUS_OK;
 }
 
 /* Without its identity, the node cannot tell that its files are of this cluster, and so keeps none of them. */
-static enum walrus_code begin(struct shard *shard, struct walrus_error *error)
+static enum walrus_code begin(struct replica *replica, struct walrus_error *error)
 {
     struct discovery cluster;
     struct walrus_error own;
-    const struct replica_order *order = &shard->config.order;
-    if (order->founds && !shard->has_lost_identity) {
-        enum walrus_code code = discover_none(shard, error);
-        return code == WALRUS_OK ? found(shard, error) : code;
+    const struct replica_order *order = &replica->config.order;
+    if (order->founds && !replica->has_lost_identity) {
+        enum walrus_code code = discover_none(replica, error);
+        return code == WALRUS_OK ? found(replica, error) : code;
     }
-    if (shard->has_single_log && shard->config.must_join)
-        return refuse_log(shard, error);
-    bool may_found = !shard->config.must_join && !shard->has_lost_identity && !order->is_placed;
-    enum walrus_code code = discover_cluster(shard, may_found, &cluster, &own);
-    if (shard->has_lost_identity && !order->is_placed &&
-        (code != WALRUS_OK ? own.system_errno != EXDEV : !is_listed_here(shard, &cluster.roster)))
+    if (replica->has_single_log && replica->config.must_join)
+        return refuse_log(replica, error);
+    bool may_found = !replica->config.must_join && !replica->has_lost_identity && !order->is_placed;
+    enum walrus_code code = discover_cluster(replica, may_found, &cluster, &own);
+    if (replica->has_lost_identity && !order->is_placed &&
+        (code != WALRUS_OK ? own.system_errno != EXDEV : !is_listed_here(replica, &cluster.roster)))
         return service_fail(error, WALRUS_E_DAMAGED, EBADMSG,
                             "the cluster node's 'identity' in '%s' is damaged or missing, and no running cluster lists "
                             "this node; start it with --join and a member's address",
-                            shard->config.log.data_dir);
+                            replica->config.log.data_dir);
     if (code != WALRUS_OK)
         return service_fail(error, code, own.system_errno, "%s", own.message);
     if (cluster.cluster_id == 0)
-        return found(shard, error);
-    if (shard->has_single_log)
-        return refuse_log(shard, error);
-    if (shard->id == DIRECTORY_SHARD && cluster.generation.number != 0 && !is_listed_here(shard, &cluster.roster) &&
-        (code = check_no_old_copies(shard, error)) != WALRUS_OK)
+        return found(replica, error);
+    if (replica->has_single_log)
+        return refuse_log(replica, error);
+    if (replica->id == DIRECTORY_SHARD && cluster.generation.number != 0 && !is_listed_here(replica, &cluster.roster) &&
+        (code = check_no_old_copies(replica, error)) != WALRUS_OK)
         return code;
-    if (is_listed_here(shard, &cluster.roster))
+    if (is_listed_here(replica, &cluster.roster))
         say(SAY_WARN,
             "this node has lost its files; it copies them from its peers, and does not vote until it has caught up");
-    pthread_mutex_lock(&shard->mutex);
-    shard->identity.cluster_id = cluster.cluster_id;
-    shard->identity.roster = cluster.roster;
-    shard->identity.generation = cluster.generation;
-    shard->identity.replaced_id = cluster.replaced_id;
-    shard->identity.keeps_nothing = true;
-    shard->in_doubt = true;
-    pthread_mutex_unlock(&shard->mutex);
-    errno = raft_files_remove_all(shard->files.raft_path);
+    pthread_mutex_lock(&replica->mutex);
+    replica->identity.cluster_id = cluster.cluster_id;
+    replica->identity.roster = cluster.roster;
+    replica->identity.generation = cluster.generation;
+    replica->identity.replaced_id = cluster.replaced_id;
+    replica->identity.keeps_nothing = true;
+    replica->in_doubt = true;
+    pthread_mutex_unlock(&replica->mutex);
+    errno = raft_files_remove_all(replica->files.raft_path);
     return errno == 0 ? WALRUS_OK : node_files_failed("empty", "raft", error);
 }
 
 /* The only member may move by itself. Any other needs the cluster's word, or a copy of a node could take its place. */
-static enum walrus_code check_address(struct shard *shard, struct walrus_error *error)
+static enum walrus_code check_address(struct replica *replica, struct walrus_error *error)
 {
-    const struct cluster_config *config = &shard->config;
-    const struct identity *identity = &shard->identity;
+    const struct cluster_config *config = &replica->config;
+    const struct identity *identity = &replica->identity;
     struct addresses peers;
     if (!identity->joined || strcmp(identity->address, config->address) == 0 ||
-        config->recover_from == shard->cluster_id)
+        config->recover_from == replica->cluster_id)
         return WALRUS_OK;
     if (identity->roster.count == 1 && identity->roster.members[0].id == config->node_id) {
         /* libraft stores the new address in an entry of term 1, which must not disqualify this log. */
-        pthread_mutex_lock(&shard->mutex);
-        shard->identity.generation.term = 0;
-        pthread_mutex_unlock(&shard->mutex);
+        pthread_mutex_lock(&replica->mutex);
+        replica->identity.generation.term = 0;
+        pthread_mutex_unlock(&replica->mutex);
         return WALRUS_OK;
     }
-    shard_peer_addresses(shard, false, &peers);
+    replica_peer_addresses(replica, false, &peers);
     for (unsigned i = 0; i < peers.count; i++) {
         struct report report;
         struct roster roster;
-        if (status_fetch(shard, peers.items[i], 0, &report, &roster, NULL, NULL) != WALRUS_OK ||
-            !is_listed_here(shard, &roster))
+        if (status_fetch(replica, peers.items[i], 0, &report, &roster, NULL, NULL) != WALRUS_OK ||
+            !is_listed_here(replica, &roster))
             continue;
-        pthread_mutex_lock(&shard->mutex);
-        shard->identity.roster = roster;
-        pthread_mutex_unlock(&shard->mutex);
+        pthread_mutex_lock(&replica->mutex);
+        replica->identity.roster = roster;
+        pthread_mutex_unlock(&replica->mutex);
         return WALRUS_OK;
     }
     return service_fail(error, WALRUS_E_INVALID, EINVAL,
@@ -224,11 +224,11 @@ static enum walrus_code check_address(struct shard *shard, struct walrus_error *
 }
 
 /* Fails if this peer shows that the Raft group goes on, or has a successor. --recover would then split it in two. */
-static enum walrus_code check_peer_is_stuck(struct shard *shard, const char *address, struct walrus_error *error)
+static enum walrus_code check_peer_is_stuck(struct replica *replica, const char *address, struct walrus_error *error)
 {
     struct report report;
     struct walrus_error own;
-    enum walrus_code code = status_fetch(shard, address, 0, &report, NULL, NULL, &own);
+    enum walrus_code code = status_fetch(replica, address, 0, &report, NULL, NULL, &own);
     if (code != WALRUS_OK && own.system_errno == PEER_REPLACED)
         return service_fail(error, WALRUS_E_INVALID, EINVAL,
                             "cannot recover: %s already belongs to a recovered directory; delete this node's folder "
@@ -245,7 +245,7 @@ static enum walrus_code check_peer_is_stuck(struct shard *shard, const char *add
         return service_fail(error, WALRUS_E_INVALID, EINVAL,
                             "cannot recover: %s is starting with --recover too; give the flag to one node only",
                             address);
-    if (report.generation.number > shard->identity.generation.number || report.promised > report.generation.number)
+    if (report.generation.number > replica->identity.generation.number || report.promised > report.generation.number)
         return service_fail(error, WALRUS_E_INVALID, EINVAL,
                             "cannot recover: 'walrus cluster recover' has begun on %s; start this node without "
                             "--recover",
@@ -253,61 +253,61 @@ static enum walrus_code check_peer_is_stuck(struct shard *shard, const char *add
     return WALRUS_OK;
 }
 
-static enum walrus_code check_leaderless(struct shard *shard, struct walrus_error *error)
+static enum walrus_code check_leaderless(struct replica *replica, struct walrus_error *error)
 {
     struct addresses peers;
     enum walrus_code code = WALRUS_OK;
-    shard_peer_addresses(shard, false, &peers);
+    replica_peer_addresses(replica, false, &peers);
     for (unsigned i = 0; code == WALRUS_OK && i < peers.count; i++)
-        code = check_peer_is_stuck(shard, peers.items[i], error);
+        code = check_peer_is_stuck(replica, peers.items[i], error);
     return code;
 }
 
-enum walrus_code enroll_settle(struct shard *shard, struct walrus_error *error)
+enum walrus_code enroll_settle(struct replica *replica, struct walrus_error *error)
 {
-    const struct cluster_config *config = &shard->config;
-    if (config->recover_from != 0 && shard->cluster_id == 0)
+    const struct cluster_config *config = &replica->config;
+    if (config->recover_from != 0 && replica->cluster_id == 0)
         return service_fail(error, WALRUS_E_NOT_FOUND, ENOENT, "cannot recover: '%s' holds no cluster node",
                             config->log.data_dir);
-    if (config->recover_from != 0 && config->recover_from != shard->cluster_id)
-        say(SAY_WARN, "ignoring --recover: this node belongs to cluster %016" PRIx64, shard->cluster_id);
-    enum walrus_code code = shard->cluster_id == 0 ? begin(shard, error) : check_address(shard, error);
-    if (code == WALRUS_OK && config->recover_from != 0 && config->recover_from == shard->cluster_id)
-        code = check_leaderless(shard, error);
+    if (config->recover_from != 0 && config->recover_from != replica->cluster_id)
+        say(SAY_WARN, "ignoring --recover: this node belongs to cluster %016" PRIx64, replica->cluster_id);
+    enum walrus_code code = replica->cluster_id == 0 ? begin(replica, error) : check_address(replica, error);
+    if (code == WALRUS_OK && config->recover_from != 0 && config->recover_from == replica->cluster_id)
+        code = check_leaderless(replica, error);
     if (code != WALRUS_OK)
         return code;
-    pthread_mutex_lock(&shard->mutex);
-    memcpy(shard->identity.address, config->address, ADDRESS_MAX);
-    bool has_log = !shard->identity.keeps_nothing;
-    pthread_mutex_unlock(&shard->mutex);
+    pthread_mutex_lock(&replica->mutex);
+    memcpy(replica->identity.address, config->address, ADDRESS_MAX);
+    bool has_log = !replica->identity.keeps_nothing;
+    pthread_mutex_unlock(&replica->mutex);
     /* In this order, a log never takes offline writes once there is an image to go back to. */
-    code = has_log ? node_files_mark_replica(&shard->files, error) : WALRUS_OK;
+    code = has_log ? node_files_mark_replica(&replica->files, error) : WALRUS_OK;
     if (code == WALRUS_OK)
-        code = shard_store_identity(shard, error);
-    return code == WALRUS_OK && !has_log ? node_files_mark_replica(&shard->files, error) : code;
+        code = replica_store_identity(replica, error);
+    return code == WALRUS_OK && !has_log ? node_files_mark_replica(&replica->files, error) : code;
 }
 
-enum walrus_code enroll_join(struct shard *shard, struct walrus_error *error)
+enum walrus_code enroll_join(struct replica *replica, struct walrus_error *error)
 {
     struct addresses peers;
     struct walrus_error own;
     uint64_t deadline_ms = monotonic_ms() + JOIN_PATIENCE_MS;
-    for (unsigned i = 0; !shard->identity.joined; i++) {
-        shard_peer_addresses(shard, false, &peers);
+    for (unsigned i = 0; !replica->identity.joined; i++) {
+        replica_peer_addresses(replica, false, &peers);
         if (peers.count == 0)
             return service_fail(error, WALRUS_E_INVALID, EINVAL,
                                 "this node has not finished joining; use --join again");
         const char *peer = peers.items[i % peers.count];
-        enum walrus_code code = peer_call_leader(shard, peer, &(struct peer_call){.operation = CALL_JOIN}, &own);
+        enum walrus_code code = peer_call_leader(replica, peer, &(struct peer_call){.operation = CALL_JOIN}, &own);
         if (code == WALRUS_OK) {
-            pthread_mutex_lock(&shard->mutex);
-            shard->identity.joined = true;
-            pthread_mutex_unlock(&shard->mutex);
-            return shard_store_identity(shard, error);
+            pthread_mutex_lock(&replica->mutex);
+            replica->identity.joined = true;
+            pthread_mutex_unlock(&replica->mutex);
+            return replica_store_identity(replica, error);
         }
-        if (!peer_may_recover(code) || monotonic_ms() >= deadline_ms || shard_is_cancelled(shard))
+        if (!peer_may_recover(code) || monotonic_ms() >= deadline_ms || replica_is_cancelled(replica))
             return service_fail(error, code, own.system_errno, "cannot join through %s: %s", peer, own.message);
-        shard_complain(shard, "cannot join through %s yet: %s", peer, own.message);
+        replica_complain(replica, "cannot join through %s yet: %s", peer, own.message);
         sleep_ms(JOIN_RETRY_MS);
     }
     return WALRUS_OK;

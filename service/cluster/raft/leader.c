@@ -51,9 +51,9 @@ static bool keeps_up(struct raft_node *node, uint64_t id)
 
 static struct report report_of(struct raft_node *node, uint64_t id)
 {
-    pthread_mutex_lock(&node->shard->mutex);
-    struct report report = *shard_report_locked(node->shard, id);
-    pthread_mutex_unlock(&node->shard->mutex);
+    pthread_mutex_lock(&node->replica->mutex);
+    struct report report = *replica_report_locked(node->replica, id);
+    pthread_mutex_unlock(&node->replica->mutex);
     return report;
 }
 
@@ -68,7 +68,7 @@ static void on_proposed(struct raft_apply *request, int status, void *result)
 
 static void propose(struct raft_node *node, const struct buffer *chunk)
 {
-    uint64_t stamp_ns = clocks_next_stamp(node->shard);
+    uint64_t stamp_ns = clocks_next_stamp(node->replica);
     if (stamp_ns == 0)
         return; /* the node was suspended just now; the sender repeats the chunk */
     struct raft_apply *request = malloc(sizeof *request);
@@ -84,18 +84,18 @@ static void propose(struct raft_node *node, const struct buffer *chunk)
     if (request == NULL || status == RAFT_NOTLEADER || status == RAFT_NOSPACE)
         raft_free(buffer.base);
     if (status == RAFT_NOSPACE)
-        shard_complain(node->shard, "cannot commit changes: a majority of the nodes has no disk space");
+        replica_complain(node->replica, "cannot commit changes: a majority of the nodes has no disk space");
     free(request);
 }
 
 static void propose_all(struct raft_node *node, uint64_t now_ms)
 {
     struct leadership *leadership = &node->leadership;
-    if (clocks_next_stamp(node->shard) == 0 || raft_hooks_congested(node))
+    if (clocks_next_stamp(node->replica) == 0 || raft_hooks_congested(node))
         return;
-    while (shard_next_chunk(node->shard, &leadership->chunk))
+    while (replica_next_chunk(node->replica, &leadership->chunk))
         propose(node, &leadership->chunk);
-    while (outbox_next(node->shard->outbox, leadership->term, now_ms, &leadership->chunk))
+    while (outbox_next(node->replica->outbox, leadership->term, now_ms, &leadership->chunk))
         propose(node, &leadership->chunk);
 }
 
@@ -215,15 +215,15 @@ static void forget_lost_change(struct raft_node *node)
 static void change_members(struct raft_node *node)
 {
     struct leadership *leadership = &node->leadership;
-    struct shard *shard = node->shard;
+    struct replica *replica = node->replica;
     forget_lost_change(node);
     if (leadership->changing || !leadership->settled || node->raft.configuration_uncommitted_index != 0)
         return;
-    pthread_mutex_lock(&shard->mutex);
-    struct wishes wishes = shard->wishes;
-    shard->wishes.remove_id = 0;
-    shard->wishes.add_id = 0;
-    pthread_mutex_unlock(&shard->mutex);
+    pthread_mutex_lock(&replica->mutex);
+    struct wishes wishes = replica->wishes;
+    replica->wishes.remove_id = 0;
+    replica->wishes.add_id = 0;
+    pthread_mutex_unlock(&replica->mutex);
     leadership->change.data = node;
     const struct raft_server *added = find_server(node, wishes.add_id);
     int status;
@@ -274,21 +274,21 @@ static bool awaits_member(struct raft_node *node, uint64_t now_ms)
 static void choose_successor(struct raft_node *node, uint64_t now_ms)
 {
     struct leadership *leadership = &node->leadership;
-    struct shard *shard = node->shard;
+    struct replica *replica = node->replica;
     if (leadership->changing || !leadership->settled)
         return;
-    bool should_go = leadership->forgetful != 0 || health_is_unfit(shard);
+    bool should_go = leadership->forgetful != 0 || health_is_unfit(replica);
     bool may_rotate = !awaits_member(node, now_ms);
-    pthread_mutex_lock(&shard->mutex);
-    uint64_t wanted = shard->wishes.transfer_id;
-    if (wanted == 0 && ((shard->wishes.rotate && may_rotate) || should_go) &&
+    pthread_mutex_lock(&replica->mutex);
+    uint64_t wanted = replica->wishes.transfer_id;
+    if (wanted == 0 && ((replica->wishes.rotate && may_rotate) || should_go) &&
         now_ms >= leadership->since_ms + ROTATION_INTERVAL_MS)
         wanted = ANY_VOTER;
     if (wanted != 0) {
-        shard->wishes.transfer_id = 0;
-        shard->wishes.rotate = false;
+        replica->wishes.transfer_id = 0;
+        replica->wishes.rotate = false;
     }
-    pthread_mutex_unlock(&shard->mutex);
+    pthread_mutex_unlock(&replica->mutex);
     leadership->successor = wanted == ANY_VOTER ? next_voter(node) : wanted;
     leadership->drain_until_ms = now_ms + node->raft.election_timeout / 2;
 }
@@ -329,9 +329,9 @@ static void begin_term(struct raft_node *node, uint64_t term, uint64_t now_ms)
     leadership->successor = 0;
     leadership->forgetful = 0;
     leadership->settle_at_ms = 0;
-    pthread_mutex_lock(&node->shard->mutex);
-    node->shard->wishes = (struct wishes){0};
-    pthread_mutex_unlock(&node->shard->mutex);
+    pthread_mutex_lock(&node->replica->mutex);
+    node->replica->wishes = (struct wishes){0};
+    pthread_mutex_unlock(&node->replica->mutex);
 }
 
 uint64_t leader_work(struct raft_node *node, uint64_t now_ms)
@@ -341,7 +341,7 @@ uint64_t leader_work(struct raft_node *node, uint64_t now_ms)
     if (term != leadership->term)
         begin_term(node, term, now_ms);
     if (term == 0) {
-        while (shard_next_chunk(node->shard, &leadership->chunk)) {
+        while (replica_next_chunk(node->replica, &leadership->chunk)) {
         }
         return UINT64_MAX;
     }
@@ -353,7 +353,7 @@ uint64_t leader_work(struct raft_node *node, uint64_t now_ms)
         return UINT64_MAX;
     uint64_t index_before = raft_last_index(&node->raft);
     /* After a recovery the image can be ahead of the Raft log, and the state machine would skip those indexes. */
-    for (uint64_t index = index_before; index < node->shard->stored_index; index++)
+    for (uint64_t index = index_before; index < node->replica->stored_index; index++)
         submit_barrier(node);
     if (!leadership->settled && now_ms >= leadership->settle_at_ms) {
         leadership->settle_at_ms = now_ms + node->raft.election_timeout;

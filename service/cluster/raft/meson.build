@@ -2,7 +2,7 @@ if have_cluster
   service_sources += files(
     'admin.c',
     'clients.c',
-    'cluster.c',
+    'replica_life.c',
     'enroll.c',
     'leader.c',
     'overview.c',

@@ -30,13 +30,13 @@ static int by_id(const void *a, const void *b)
     return (x > y) - (x < y);
 }
 
-static void list_members(struct shard *shard, struct roster *roster)
+static void list_members(struct replica *replica, struct roster *roster)
 {
-    pthread_mutex_lock(&shard->mutex);
-    roster_of_view(&shard->view, roster);
-    if (shard->in_doubt && shard->identity.roster.index > roster->index)
-        *roster = shard->identity.roster;
-    pthread_mutex_unlock(&shard->mutex);
+    pthread_mutex_lock(&replica->mutex);
+    roster_of_view(&replica->view, roster);
+    if (replica->in_doubt && replica->identity.roster.index > roster->index)
+        *roster = replica->identity.roster;
+    pthread_mutex_unlock(&replica->mutex);
     qsort(roster->members, roster->count, sizeof *roster->members, by_id);
 }
 
@@ -52,14 +52,14 @@ json_t *overview_member(const struct roster_member *member, json_t *status)
     return described;
 }
 
-static json_t *ask_member(struct shard *shard, const struct roster_member *member)
+static json_t *ask_member(struct replica *replica, const struct roster_member *member)
 {
     struct peer peer;
     json_t *node = NULL;
-    if (member->id == shard->config.node_id) {
-        node = status_describe(shard, 0);
+    if (member->id == replica->config.node_id) {
+        node = status_describe(replica, 0);
     } else {
-        if (peer_dial(shard, member->address, member->id, PURPOSE_CALLS, &peer, NULL) == WALRUS_OK)
+        if (peer_dial(replica, member->address, member->id, PURPOSE_CALLS, &peer, NULL) == WALRUS_OK)
             (void)status_ask(&peer, &node, NULL);
         peer_close(&peer);
     }
@@ -89,13 +89,13 @@ void overview_add_lags(json_t *nodes)
     }
 }
 
-static json_t *describe_members(struct shard *shard)
+static json_t *describe_members(struct replica *replica)
 {
     struct roster roster;
     json_t *nodes = json_array();
-    list_members(shard, &roster);
+    list_members(replica, &roster);
     for (unsigned i = 0; i < roster.count; i++)
-        (void)json_array_append_new(nodes, ask_member(shard, &roster.members[i]));
+        (void)json_array_append_new(nodes, ask_member(replica, &roster.members[i]));
     overview_add_lags(nodes);
     return nodes;
 }
@@ -140,25 +140,25 @@ static int describe_topic(const struct walrus_node *node, void *context)
     return 0;
 }
 
-static uint64_t segment_entries_of(struct shard *shard)
+static uint64_t segment_entries_of(struct replica *replica)
 {
-    pthread_mutex_lock(&shard->machine.mutex);
-    uint64_t size = shard->machine.segments.size;
-    pthread_mutex_unlock(&shard->machine.mutex);
+    pthread_mutex_lock(&replica->machine.mutex);
+    uint64_t size = replica->machine.segments.size;
+    pthread_mutex_unlock(&replica->machine.mutex);
     return size;
 }
 
-json_t *overview_of(struct shard *shard, json_t *nodes, json_t *topics)
+json_t *overview_of(struct replica *replica, json_t *nodes, json_t *topics)
 {
-    struct shard_view view;
+    struct replica_view view;
     char cluster_id[17];
-    shard_view(shard, &view);
-    (void)snprintf(cluster_id, sizeof cluster_id, "%016" PRIx64, shard->cluster_id);
+    replica_view(replica, &view);
+    (void)snprintf(cluster_id, sizeof cluster_id, "%016" PRIx64, replica->cluster_id);
     json_t *status =
         json_pack("{s:s, s:I, s:o, s:I, s:I, s:I, s:o, s:o}", "cluster", cluster_id, "node", (json_int_t)view.id,
                   "leader", view.leader != 0 ? json_integer((json_int_t)view.leader) : json_null(), "term",
                   (json_int_t)view.term, "level", (json_int_t)view.level, "segment_entries",
-                  (json_int_t)segment_entries_of(shard), "nodes", nodes, "topics", topics);
+                  (json_int_t)segment_entries_of(replica), "nodes", nodes, "topics", topics);
     if (status != NULL && view.leader == 0)
         (void)json_object_set_new(status, "recover_node", overview_best_survivor(nodes));
     return status;
@@ -167,33 +167,33 @@ json_t *overview_of(struct shard *shard, json_t *nodes, json_t *topics)
 static enum walrus_code on_status(const struct walrus_slice *argument, struct service_reply *reply, void *context,
                                   struct walrus_error *error)
 {
-    struct shard *shard = context;
-    struct topic_walk walk = {shard->service, segment_entries_of(shard), json_array()};
+    struct replica *replica = context;
+    struct topic_walk walk = {replica->service, segment_entries_of(replica), json_array()};
     /* The status must come at once, above all when there is no majority. */
     bool may_wait = service_thread_may_wait(false);
     if (!is_word(argument, CLUSTER_NODES_ONLY) && walk.segment_entries > 0)
-        (void)service_list_topics(shard->service, describe_topic, &walk, NULL);
+        (void)service_list_topics(replica->service, describe_topic, &walk, NULL);
     (void)service_thread_may_wait(may_wait);
     if (is_word(argument, CLUSTER_TOPICS_ONLY))
         return reply_with(walk.topics, reply, error);
-    return reply_with(overview_of(shard, describe_members(shard), walk.topics), reply, error);
+    return reply_with(overview_of(replica, describe_members(replica), walk.topics), reply, error);
 }
 
 /* ---- the verification ---- */
 
 /* A node that cannot be asked is left out. */
-static json_t *begin_scrubs(struct shard *shard)
+static json_t *begin_scrubs(struct replica *replica)
 {
     struct roster roster;
     json_t *counts = json_object();
-    list_members(shard, &roster);
+    list_members(replica, &roster);
     for (unsigned i = 0; i < roster.count; i++) {
         const struct roster_member *member = &roster.members[i];
         struct walrus_slice count = {0};
         struct peer peer;
         char id[24];
         (void)snprintf(id, sizeof id, "%" PRIu64, member->id);
-        if (peer_dial(shard, member->address, member->id, PURPOSE_CALLS, &peer, NULL) == WALRUS_OK &&
+        if (peer_dial(replica, member->address, member->id, PURPOSE_CALLS, &peer, NULL) == WALRUS_OK &&
             peer_call(&peer, &(struct peer_call){.operation = CALL_SCRUB}, PEER_TIMEOUT_MS, &count, NULL) ==
                 WALRUS_OK &&
             count.length == 8)
@@ -213,23 +213,23 @@ static enum walrus_code on_scrub(const struct walrus_slice *argument, struct ser
 static enum walrus_code on_digest(const struct walrus_slice *argument, struct service_reply *reply, void *context,
                                   struct walrus_error *error)
 {
-    struct shard *shard = context;
+    struct replica *replica = context;
     (void)argument, (void)reply;
-    if (shard->machine.level < LEVEL_DIGESTS)
+    if (replica->machine.level < LEVEL_DIGESTS)
         return service_fail(error, WALRUS_E_INVALID, EINVAL,
                             "comparing the nodes needs cluster level %d; run 'walrus cluster upgrade'", LEVEL_DIGESTS);
-    return replica_command(shard->service, COMMAND_DIGEST, NULL, 0, error);
+    return replicated_command(replica->service, COMMAND_DIGEST, NULL, 0, error);
 }
 
 /* ---- the upgrade ---- */
 
 /* Lowers the goal to what the member supports. */
-static enum walrus_code check_level(struct shard *shard, const struct roster_member *member,
+static enum walrus_code check_level(struct replica *replica, const struct roster_member *member,
                                     struct level_change *change, struct walrus_error *error)
 {
     struct report report;
     struct walrus_error own;
-    if (status_fetch(shard, member->address, member->id, &report, NULL, NULL, &own) != WALRUS_OK)
+    if (status_fetch(replica, member->address, member->id, &report, NULL, NULL, &own) != WALRUS_OK)
         return service_fail(error, WALRUS_E_WOULD_BLOCK, EAGAIN,
                             "cannot upgrade: node %" PRIu64 " does not answer (%s); start it or remove it", member->id,
                             own.message);
@@ -243,32 +243,32 @@ static enum walrus_code check_level(struct shard *shard, const struct roster_mem
     return WALRUS_OK;
 }
 
-enum walrus_code overview_commit_level(struct shard *shard, uint64_t level, struct walrus_error *error)
+enum walrus_code overview_commit_level(struct replica *replica, uint64_t level, struct walrus_error *error)
 {
     uint8_t body[8];
     wire_store64(body, level);
-    return replica_command(shard->service, COMMAND_LEVEL, body, sizeof body, error);
+    return replicated_command(replica->service, COMMAND_LEVEL, body, sizeof body, error);
 }
 
-enum walrus_code overview_upgrade(struct shard *shard, uint64_t wanted, struct level_change *change,
+enum walrus_code overview_upgrade(struct replica *replica, uint64_t wanted, struct level_change *change,
                                   struct walrus_error *error)
 {
     struct roster roster;
     /* After the barrier, this node knows every member. */
-    enum walrus_code code = replica_command(shard->service, COMMAND_BARRIER, NULL, 0, error);
-    change->before = change->after = shard->machine.level;
+    enum walrus_code code = replicated_command(replica->service, COMMAND_BARRIER, NULL, 0, error);
+    change->before = change->after = replica->machine.level;
     /* Behind its fence, the first shard may have only some of the nodes. */
-    if (code == WALRUS_OK && shard->machine.fence.floor != 0)
+    if (code == WALRUS_OK && replica->machine.fence.floor != 0)
         return service_fail(
             error, WALRUS_E_WOULD_BLOCK, EAGAIN,
             "the cluster has shards, but this node has not joined their directory yet; use another node");
     if (code != WALRUS_OK || change->before >= wanted)
         return code;
     change->after = wanted;
-    list_members(shard, &roster);
+    list_members(replica, &roster);
     for (unsigned i = 0; code == WALRUS_OK && i < roster.count; i++)
-        code = check_level(shard, &roster.members[i], change, error);
-    return code == WALRUS_OK ? overview_commit_level(shard, change->after, error) : code;
+        code = check_level(replica, &roster.members[i], change, error);
+    return code == WALRUS_OK ? overview_commit_level(replica, change->after, error) : code;
 }
 
 json_t *overview_level_change(const struct level_change *change)
@@ -285,16 +285,16 @@ static enum walrus_code on_upgrade(const struct walrus_slice *argument, struct s
     return code == WALRUS_OK ? reply_with(overview_level_change(&change), reply, error) : code;
 }
 
-enum walrus_code overview_offer(struct shard *shard, struct walrus_error *error)
+enum walrus_code overview_offer(struct replica *replica, struct walrus_error *error)
 {
     const struct service_offer offers[] = {
-        {.name = CLUSTER_STATUS_REQUEST, .handle = on_status, .context = shard},
-        {.name = CLUSTER_SCRUB_REQUEST, .changes = true, .handle = on_scrub, .context = shard},
-        {.name = CLUSTER_DIGEST_REQUEST, .changes = true, .handle = on_digest, .context = shard},
-        {.name = CLUSTER_UPGRADE_REQUEST, .changes = true, .handle = on_upgrade, .context = shard},
+        {.name = CLUSTER_STATUS_REQUEST, .handle = on_status, .context = replica},
+        {.name = CLUSTER_SCRUB_REQUEST, .changes = true, .handle = on_scrub, .context = replica},
+        {.name = CLUSTER_DIGEST_REQUEST, .changes = true, .handle = on_digest, .context = replica},
+        {.name = CLUSTER_UPGRADE_REQUEST, .changes = true, .handle = on_upgrade, .context = replica},
     };
     enum walrus_code code = WALRUS_OK;
     for (size_t i = 0; code == WALRUS_OK && i < sizeof offers / sizeof offers[0]; i++)
-        code = service_offer(shard->service, &offers[i], error);
+        code = service_offer(replica->service, &offers[i], error);
     return code;
 }

@@ -4,10 +4,10 @@
 
 #include <jansson.h>
 
-#include "service/cluster/replica/shard.h"
+#include "service/cluster/replica/replica.h"
 
 /* Offers them on the shard's service. */
-enum walrus_code overview_offer(struct shard *shard, struct walrus_error *error);
+enum walrus_code overview_offer(struct replica *replica, struct walrus_error *error);
 
 struct level_change {
     uint64_t before;
@@ -16,12 +16,12 @@ struct level_change {
 
 /* Raises the group to the highest level up to `wanted` that all members support. Fails if a member prevents any rise.
  */
-enum walrus_code overview_upgrade(struct shard *shard, uint64_t wanted, struct level_change *change,
+enum walrus_code overview_upgrade(struct replica *replica, uint64_t wanted, struct level_change *change,
                                   struct walrus_error *error);
 json_t *overview_level_change(const struct level_change *change);
 
 /* For a caller who knows that every member supports the level. */
-enum walrus_code overview_commit_level(struct shard *shard, uint64_t level, struct walrus_error *error);
+enum walrus_code overview_commit_level(struct replica *replica, uint64_t level, struct walrus_error *error);
 
 /* The parts of the status. A member is unreachable without `status`, which is that of status_describe(). */
 json_t *overview_member(const struct roster_member *member, json_t *status);
@@ -29,6 +29,6 @@ void overview_add_lags(json_t *nodes);
 json_t *overview_best_survivor(const json_t *nodes);
 
 /* Takes both arrays over. */
-json_t *overview_of(struct shard *shard, json_t *nodes, json_t *topics);
+json_t *overview_of(struct replica *replica, json_t *nodes, json_t *topics);
 
 #endif

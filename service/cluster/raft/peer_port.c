@@ -43,14 +43,14 @@ static void enter(struct peer_port *port, struct peer_visit *visit, uint64_t sha
     pthread_mutex_unlock(&port->mutex);
 }
 
-struct shard *peer_port_borrow(struct peer_port *port, uint64_t shard_id, struct peer_visit *visit)
+struct replica *peer_port_borrow(struct peer_port *port, uint64_t shard_id, struct peer_visit *visit)
 {
     pthread_mutex_lock(&port->mutex);
     *visit = (struct peer_visit){.fd = -1, .transport = shard_id <= SHARDS_MAX ? port->replicas[shard_id] : NULL};
     if (visit->transport != NULL)
         DL_APPEND(port->visits, visit);
     pthread_mutex_unlock(&port->mutex);
-    return visit->transport != NULL ? visit->transport->shard : NULL;
+    return visit->transport != NULL ? visit->transport->replica : NULL;
 }
 
 void peer_port_return(struct peer_port *port, struct peer_visit *visit)
@@ -63,16 +63,16 @@ void peer_port_return(struct peer_port *port, struct peer_visit *visit)
     pthread_mutex_unlock(&port->mutex);
 }
 
-static enum walrus_code check_greeting(struct peer_port *port, struct shard *shard, const struct greeting *greeting,
+static enum walrus_code check_greeting(struct peer_port *port, struct replica *replica, const struct greeting *greeting,
                                        struct walrus_error *error)
 {
     const char *address = port->config->address;
-    bool has_shard = shard != NULL && shard->id == greeting->shard_id;
+    bool has_shard = replica != NULL && replica->id == greeting->shard_id;
     if (greeting->cluster_id == 0 && greeting->shard_id == FIRST_SHARD && is_sharded(port))
         return service_fail(error, WALRUS_E_WOULD_BLOCK, EXDEV, "%s belongs to a cluster with shards", address);
-    if (has_shard || (shard != NULL && shard->cluster_id == 0 && greeting->cluster_id != 0))
-        return peer_server_check(shard, greeting, error);
-    if (shard == NULL)
+    if (has_shard || (replica != NULL && replica->cluster_id == 0 && greeting->cluster_id != 0))
+        return peer_server_check(replica, greeting, error);
+    if (replica == NULL)
         return service_fail(error, WALRUS_E_WOULD_BLOCK, EAGAIN, "%s is starting", address);
     return service_fail(error, WALRUS_E_WOULD_BLOCK, ENXIO, "%s has no shard %" PRIu64, address, greeting->shard_id);
 }
@@ -83,7 +83,7 @@ static void complain(const struct peer_visit *visit, const char *reason)
     address_of(visit->fd, true, host);
     host[strrchr(host, ':') != NULL ? (size_t)(strrchr(host, ':') - host) : strlen(host)] = '\0';
     if (visit->transport != NULL)
-        shard_complain(visit->transport->shard, "refused a peer at %s: %s", host, reason);
+        replica_complain(visit->transport->replica, "refused a peer at %s: %s", host, reason);
 }
 
 /* Enters a replica in any case. */
@@ -106,15 +106,15 @@ static bool greet(struct peer_port *port, struct peer_visit *visit, struct link 
         buffer_free(&bytes);
         return false;
     }
-    struct shard *shard = visit->transport != NULL ? visit->transport->shard : NULL;
-    if (shard != NULL)
-        (void)say_of_shard(shard->config.order.is_placed ? (int)shard->id : SAY_ONLY_SHARD);
+    struct replica *replica = visit->transport != NULL ? visit->transport->replica : NULL;
+    if (replica != NULL)
+        (void)say_of_shard(replica->config.order.is_placed ? (int)replica->id : SAY_ONLY_SHARD);
     if (code == WALRUS_OK)
-        code = check_greeting(port, shard, greeting, &error);
+        code = check_greeting(port, replica, greeting, &error);
     if (code != WALRUS_OK && code != WALRUS_E_WOULD_BLOCK)
         complain(visit, error.message);
     peer_reply_begin(&bytes);
-    wire_put_number(&bytes, shard != NULL ? shard->cluster_id : 0);
+    wire_put_number(&bytes, replica != NULL ? replica->cluster_id : 0);
     if (code != WALRUS_OK)
         peer_reply_failure(&error, &bytes);
     bool is_sent =
@@ -140,18 +140,18 @@ static void serve(int fd, void *context)
 void peer_port_add(struct peer_port *port, struct raft_transport *transport)
 {
     pthread_mutex_lock(&port->mutex);
-    port->replicas[transport->shard->id] = transport;
+    port->replicas[transport->replica->id] = transport;
     pthread_mutex_unlock(&port->mutex);
 }
 
-void peer_port_remove(struct peer_port *port, const struct shard *shard)
+void peer_port_remove(struct peer_port *port, const struct replica *replica)
 {
     pthread_mutex_lock(&port->mutex);
-    port->replicas[shard->id] = NULL;
+    port->replicas[replica->id] = NULL;
     for (bool has_visits = true; has_visits;) {
         has_visits = false;
         for (const struct peer_visit *visit = port->visits; visit != NULL; visit = visit->next) {
-            if (visit->transport->shard != shard)
+            if (visit->transport->replica != replica)
                 continue;
             has_visits = true;
             if (visit->fd >= 0)

@@ -16,7 +16,7 @@ void peer_port_stop(struct peer_port *port);
 void peer_port_add(struct peer_port *port, struct raft_transport *transport);
 
 /* Ends the replica's connections, and waits for their threads to let go of it. It need not have been added. */
-void peer_port_remove(struct peer_port *port, const struct shard *shard);
+void peer_port_remove(struct peer_port *port, const struct replica *replica);
 
 /* A use of a replica, by a connection or by a thread of this node. */
 struct peer_visit {
@@ -29,7 +29,7 @@ struct peer_visit {
  * The node's replica of a shard, which may still be starting, or NULL. It is not closed before peer_port_return(),
  * which must follow in either case.
  */
-struct shard *peer_port_borrow(struct peer_port *port, uint64_t shard_id, struct peer_visit *visit);
+struct replica *peer_port_borrow(struct peer_port *port, uint64_t shard_id, struct peer_visit *visit);
 void peer_port_return(struct peer_port *port, struct peer_visit *visit);
 
 #endif

@@ -16,7 +16,7 @@
 #define IMAGE_WAIT_MS 20000
 
 struct caller {
-    struct shard *shard;
+    struct replica *replica;
     const struct peer_guests *guests;
     struct link *link;
     struct greeting greeting;
@@ -36,10 +36,11 @@ static bool send_reply(struct caller *caller, enum walrus_code code, const struc
 
 /* ---- the greeting ---- */
 
-static enum walrus_code check_member(struct shard *shard, const struct greeting *greeting, struct walrus_error *error)
+static enum walrus_code check_member(struct replica *replica, const struct greeting *greeting,
+                                     struct walrus_error *error)
 {
-    struct shard_view view;
-    shard_view(shard, &view);
+    struct replica_view view;
+    replica_view(replica, &view);
     const struct member *member = view_member(&view, greeting->from_id);
     bool is_elsewhere = member != NULL && strcmp(member->address, greeting->address) != 0;
     /* An empty node at a member's address has lost its files. It returns in doubt. */
@@ -58,57 +59,58 @@ static enum walrus_code check_member(struct shard *shard, const struct greeting 
 }
 
 /* A member that calls an empty node by its id shows that this node has a cluster. */
-static enum walrus_code note_caller(struct shard *shard, const struct greeting *greeting, struct walrus_error *error)
+static enum walrus_code note_caller(struct replica *replica, const struct greeting *greeting,
+                                    struct walrus_error *error)
 {
-    pthread_mutex_lock(&shard->mutex);
-    if (greeting->to_id == shard->config.node_id)
-        memcpy(shard->caller_address, greeting->address, ADDRESS_MAX);
-    pthread_mutex_unlock(&shard->mutex);
-    return service_fail(error, WALRUS_E_WOULD_BLOCK, EAGAIN, "%s has no data yet", shard->config.address);
+    pthread_mutex_lock(&replica->mutex);
+    if (greeting->to_id == replica->config.node_id)
+        memcpy(replica->caller_address, greeting->address, ADDRESS_MAX);
+    pthread_mutex_unlock(&replica->mutex);
+    return service_fail(error, WALRUS_E_WOULD_BLOCK, EAGAIN, "%s has no data yet", replica->config.address);
 }
 
-static enum walrus_code check_generation(struct shard *shard, const struct greeting *greeting,
+static enum walrus_code check_generation(struct replica *replica, const struct greeting *greeting,
                                          struct walrus_error *error)
 {
-    if (greeting->generation_id == shard->recovery.generation_id)
+    if (greeting->generation_id == replica->recovery.generation_id)
         return WALRUS_OK;
     return service_fail(error, WALRUS_E_WOULD_BLOCK, EAGAIN,
                         "nodes %" PRIu64 " and %" PRIu64 " are of different recoveries: one was given up, or has a "
                         "version that knows no recoveries",
-                        greeting->from_id, shard->config.node_id);
+                        greeting->from_id, replica->config.node_id);
 }
 
-static enum walrus_code refuse_stranger(struct shard *shard, const struct greeting *greeting,
+static enum walrus_code refuse_stranger(struct replica *replica, const struct greeting *greeting,
                                         struct walrus_error *error)
 {
-    pthread_mutex_lock(&shard->mutex);
-    bool is_replaced = greeting->cluster_id != 0 && greeting->cluster_id == shard->identity.replaced_id;
-    pthread_mutex_unlock(&shard->mutex);
+    pthread_mutex_lock(&replica->mutex);
+    bool is_replaced = greeting->cluster_id != 0 && greeting->cluster_id == replica->identity.replaced_id;
+    pthread_mutex_unlock(&replica->mutex);
     return service_fail(error, WALRUS_E_PERMISSION, is_replaced ? PEER_REPLACED : EPERM,
                         "node %" PRIu64 " at %s has the data of cluster %016" PRIx64 ", but node %" PRIu64
                         " at %s belongs to another cluster, %016" PRIx64,
-                        greeting->from_id, greeting->address, greeting->cluster_id, shard->config.node_id,
-                        shard->config.address, shard->cluster_id);
+                        greeting->from_id, greeting->address, greeting->cluster_id, replica->config.node_id,
+                        replica->config.address, replica->cluster_id);
 }
 
-enum walrus_code peer_server_check(struct shard *shard, const struct greeting *greeting, struct walrus_error *error)
+enum walrus_code peer_server_check(struct replica *replica, const struct greeting *greeting, struct walrus_error *error)
 {
     bool is_new = greeting->cluster_id == 0 && greeting->purpose == PURPOSE_CALLS;
-    if (!is_new && shard->cluster_id == 0)
-        return note_caller(shard, greeting, error);
-    if (!is_new && greeting->cluster_id != shard->cluster_id)
-        return refuse_stranger(shard, greeting, error);
-    if (greeting->to_id != 0 && greeting->to_id != shard->config.node_id)
+    if (!is_new && replica->cluster_id == 0)
+        return note_caller(replica, greeting, error);
+    if (!is_new && greeting->cluster_id != replica->cluster_id)
+        return refuse_stranger(replica, greeting, error);
+    if (greeting->to_id != 0 && greeting->to_id != replica->config.node_id)
         return service_fail(error, WALRUS_E_NOT_FOUND, ENOENT, "%s is node %" PRIu64 ", not node %" PRIu64,
-                            shard->config.address, shard->config.node_id, greeting->to_id);
-    if (!shard->is_running && greeting->purpose != PURPOSE_CALLS)
-        return service_fail(error, WALRUS_E_WOULD_BLOCK, EAGAIN, "%s is starting", shard->config.address);
-    if (shard->recovery.frozen_for != 0 && greeting->purpose == PURPOSE_RAFT)
+                            replica->config.address, replica->config.node_id, greeting->to_id);
+    if (!replica->is_running && greeting->purpose != PURPOSE_CALLS)
+        return service_fail(error, WALRUS_E_WOULD_BLOCK, EAGAIN, "%s is starting", replica->config.address);
+    if (replica->recovery.frozen_for != 0 && greeting->purpose == PURPOSE_RAFT)
         return service_fail(error, WALRUS_E_WOULD_BLOCK, EAGAIN, "%s is waiting for 'walrus cluster recover' to end",
-                            shard->config.address);
+                            replica->config.address);
     /* Each call is checked by itself. */
-    enum walrus_code code = greeting->purpose != PURPOSE_CALLS ? check_generation(shard, greeting, error) : WALRUS_OK;
-    return code == WALRUS_OK ? check_member(shard, greeting, error) : code;
+    enum walrus_code code = greeting->purpose != PURPOSE_CALLS ? check_generation(replica, greeting, error) : WALRUS_OK;
+    return code == WALRUS_OK ? check_member(replica, greeting, error) : code;
 }
 
 /* ---- forwarded chunks ---- */
@@ -119,29 +121,29 @@ static void receive_chunks(struct caller *caller)
     while (link_read_frame(caller->link, &caller->request, CHUNK_BYTES_MAX, LINK_NEVER) == 0 &&
            chunk_decode(caller->request.bytes, caller->request.length, &chunk) &&
            chunk.origin.node == caller->greeting.from_id &&
-           check_generation(caller->shard, &caller->greeting, NULL) == WALRUS_OK)
-        shard_receive_chunk(caller->shard, &caller->request);
+           check_generation(caller->replica, &caller->greeting, NULL) == WALRUS_OK)
+        replica_receive_chunk(caller->replica, &caller->request);
 }
 
 /* ---- calls ---- */
 
 /* The stored image, or a new one if that is too old and this node has applied enough. NULL if there is none. */
-static struct image *image_from(struct shard *shard, uint64_t index)
+static struct image *image_from(struct replica *replica, uint64_t index)
 {
-    struct shard_view view;
+    struct replica_view view;
     uint64_t deadline_ms = monotonic_ms() + IMAGE_WAIT_MS;
     bool is_asked = false;
     do {
-        struct image *image = shard_image(shard);
-        shard_view(shard, &view);
+        struct image *image = replica_image(replica);
+        replica_view(replica, &view);
         if (image != NULL && image->index >= index && view.health != HEALTH_DIVERGED)
             return image;
         image_release(image);
         if (!is_asked && view.applied_index >= index)
-            applier_save(shard->applier, index);
+            applier_save(replica->applier, index);
         is_asked |= view.applied_index >= index;
     } while (view.health <= HEALTH_DAMAGED && view.commit_index >= index && monotonic_ms() < deadline_ms &&
-             shard_wait(shard, 10));
+             replica_wait(replica, 10));
     return NULL;
 }
 
@@ -149,11 +151,11 @@ static enum walrus_code send_image(struct caller *caller, uint64_t index, struct
 {
     image_release(caller->image);
     walrus_point_source_close(&caller->source);
-    caller->image = image_from(caller->shard, index);
+    caller->image = image_from(caller->replica, index);
     if (caller->image == NULL)
         return service_fail(error, WALRUS_E_WOULD_BLOCK, EAGAIN, "it is behind, or is healing itself");
     buffer_append(&caller->reply, caller->image->bytes.bytes, caller->image->bytes.length);
-    return walrus_point_source_open(caller->shard->config.log.data_dir, NULL, &caller->source, error);
+    return walrus_point_source_open(caller->replica->config.log.data_dir, NULL, &caller->source, error);
 }
 
 static void suspect(struct caller *caller, uint64_t segment)
@@ -164,7 +166,7 @@ static void suspect(struct caller *caller, uint64_t segment)
     (void)service_fail(&error, WALRUS_E_DAMAGED, EBADMSG, "node %" PRIu64 " could not copy entries from this node",
                        caller->greeting.from_id);
     error.segment = segment;
-    health_report_damage(caller->shard, &error);
+    health_report_damage(caller->replica, &error);
 }
 
 static enum walrus_code serve_copy(struct caller *caller, const struct peer_call *call, struct walrus_error *error)
@@ -191,22 +193,22 @@ static enum walrus_code serve_copy(struct caller *caller, const struct peer_call
 static enum walrus_code execute(struct caller *caller, const struct peer_call *call, struct walrus_error *error)
 {
     if (call->operation == CALL_STATUS) {
-        json_add(&caller->reply, status_describe(caller->shard, caller->greeting.from_id));
+        json_add(&caller->reply, status_describe(caller->replica, caller->greeting.from_id));
         return WALRUS_OK;
     }
-    if (!caller->shard->is_running)
-        return service_fail(error, WALRUS_E_WOULD_BLOCK, EAGAIN, "%s is starting", caller->shard->config.address);
+    if (!caller->replica->is_running)
+        return service_fail(error, WALRUS_E_WOULD_BLOCK, EAGAIN, "%s is starting", caller->replica->config.address);
     if (call->operation == CALL_RECOVERY && caller->guests->recover != NULL && caller->greeting.cluster_id != 0)
         return caller->guests->recover(caller->guests->context, call, &caller->reply, error);
-    enum walrus_code code = check_generation(caller->shard, &caller->greeting, error);
+    enum walrus_code code = check_generation(caller->replica, &caller->greeting, error);
     if (code != WALRUS_OK)
         return code;
     switch (call->operation) {
     case CALL_POSITION:
-        current_answer(caller->shard, &caller->reply);
+        current_answer(caller->replica, &caller->reply);
         return WALRUS_OK;
     case CALL_SCRUB:
-        wire_put_number(&caller->reply, scrub_request(caller->shard));
+        wire_put_number(&caller->reply, scrub_request(caller->replica));
         return WALRUS_OK;
     case CALL_SUSPECT:
         suspect(caller, call->arguments[0]);
@@ -221,12 +223,12 @@ static enum walrus_code execute(struct caller *caller, const struct peer_call *c
     case CALL_REMOVE:
     case CALL_TRANSFER:
     case CALL_MOVE:
-        return admin_change(caller->shard, &caller->greeting, call, &caller->reply, error);
+        return admin_change(caller->replica, &caller->greeting, call, &caller->reply, error);
     default:
         if (call->operation == CALL_NODE && caller->guests->answer != NULL && caller->greeting.cluster_id != 0)
             return caller->guests->answer(caller->guests->context, call->arguments, &caller->reply, error);
         return service_fail(error, WALRUS_E_VERSION, ENOSYS, "%s does not know call %" PRIu64,
-                            caller->shard->config.address, call->operation);
+                            caller->replica->config.address, call->operation);
     }
 }
 
@@ -248,7 +250,7 @@ static void serve_calls(struct caller *caller)
 bool peer_server_serve(struct raft_transport *transport, const struct peer_guests *guests, struct link *link,
                        const struct greeting *greeting)
 {
-    struct caller caller = {.shard = transport->shard, .guests = guests, .link = link, .greeting = *greeting};
+    struct caller caller = {.replica = transport->replica, .guests = guests, .link = link, .greeting = *greeting};
     if (greeting->purpose == PURPOSE_RAFT)
         return raft_transport_serve(transport, link, greeting);
     if (greeting->purpose == PURPOSE_FORWARD)

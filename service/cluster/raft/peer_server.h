@@ -16,7 +16,8 @@ struct peer_guests {
 };
 
 /* Decides whether the replica admits a peer. */
-enum walrus_code peer_server_check(struct shard *shard, const struct greeting *greeting, struct walrus_error *error);
+enum walrus_code peer_server_check(struct replica *replica, const struct greeting *greeting,
+                                   struct walrus_error *error);
 
 /* After the greeting. Returns true if libraft reads the socket from now on, or false when the connection has ended. */
 bool peer_server_serve(struct raft_transport *transport, const struct peer_guests *guests, struct link *link,

@@ -26,9 +26,9 @@ static struct raft_node *node_of(const struct raft_io *io)
 static int stop_on_error(struct raft_node *node, int status)
 {
     struct walrus_error error;
-    if (status != 0 && !node->shard->stopping) {
+    if (status != 0 && !node->replica->stopping) {
         (void)service_fail(&error, WALRUS_E_IO, EIO, "cannot write the Raft log: %s", raft_strerror(status));
-        shard_fail(node->shard, &error);
+        replica_fail(node->replica, &error);
     }
     return status;
 }
@@ -43,14 +43,14 @@ static int on_apply(struct raft_fsm *fsm, const struct raft_buffer *buffer, void
     uint64_t index = raft_last_applied(&node->raft) + 1;
     *result = NULL;
     votes_testify(node);
-    applier_apply(node->shard->applier, index, buffer->base, buffer->len);
+    applier_apply(node->replica->applier, index, buffer->base, buffer->len);
     node->entry_bytes[node->log_entries++ % RAFT_ENTRIES_MAX] = (uint32_t)buffer->len;
     node->log_bytes += buffer->len;
     (void)chunk_decode(buffer->base, buffer->len, &chunk);
     node->applied_leader = chunk.leader;
     node->applied_term = raft_current_term(&node->raft);
     /* A follower that sent the chunk is waiting. Otherwise the next write will probably carry the news. */
-    bool urgent = chunk.origin.node != node->shard->config.node_id;
+    bool urgent = chunk.origin.node != node->replica->config.node_id;
     if (urgent || leadership->announce_at_ms != 1) {
         leadership->announce_at_ms = urgent ? 1 : monotonic_ms() + 2;
         leadership->announce_index = index;
@@ -63,10 +63,10 @@ static unsigned trailing_entries(const struct raft_node *node)
 {
     uint64_t bytes = 0;
     unsigned count = 0;
-    while (count < node->log_entries && count < RAFT_ENTRIES_MAX && bytes < node->shard->config.raft_log_bytes)
+    while (count < node->log_entries && count < RAFT_ENTRIES_MAX && bytes < node->replica->config.raft_log_bytes)
         bytes += node->entry_bytes[(node->log_entries - ++count) % RAFT_ENTRIES_MAX];
     /* libraft also counts the barrier that may follow each entry. */
-    return (bytes < node->shard->config.raft_log_bytes ? 2 * count : count) + TRAILING_SPARE;
+    return (bytes < node->replica->config.raft_log_bytes ? 2 * count : count) + TRAILING_SPARE;
 }
 
 static int on_snapshot(struct raft_fsm *fsm, struct raft_buffer *buffers[], unsigned *count)
@@ -105,9 +105,9 @@ static int on_restore(struct raft_fsm *fsm, struct raft_buffer *ticket)
     uint64_t index = ticket->len == TICKET_BYTES ? wire_load64(ticket->base) : UINT64_MAX;
     if (index == UINT64_MAX)
         return RAFT_CORRUPT;
-    if (index > node->shard->stored_index && index > node->shard->machine.applied_index)
-        health_lose_state(node->shard, index,
-                          node->shard->is_loaded ? "its image is older than its Raft snapshot" : NULL);
+    if (index > node->replica->stored_index && index > node->replica->machine.applied_index)
+        health_lose_state(node->replica, index,
+                          node->replica->is_loaded ? "its image is older than its Raft snapshot" : NULL);
     node->snapshot_index = index;
     node->snapshot_log_bytes = node->log_bytes;
     raft_free(ticket->base);
@@ -124,7 +124,7 @@ static int put_snapshot(struct raft_io *io, unsigned trailing, struct raft_io_sn
     if (trailing == 0) {
         node->last_term = snapshot->term;
         node->append_index = snapshot->index + 1;
-        node->shard->last_change_index = snapshot->index;
+        node->replica->last_change_index = snapshot->index;
         (void)stop_on_error(node, raft_members_restore(&node->members, snapshot));
         return node->unguarded.snapshot_put(io, trailing, request, snapshot, stored);
     }
@@ -140,14 +140,14 @@ static int put_snapshot(struct raft_io *io, unsigned trailing, struct raft_io_sn
     own->request = request;
     own->stored = stored;
     own->trailing = trailing;
-    applier_save(node->shard->applier, snapshot->index);
+    applier_save(node->replica->applier, snapshot->index);
     return 0;
 }
 
 static void pass_own_snapshot(struct raft_node *node)
 {
     struct own_snapshot *own = &node->own_snapshot;
-    if (own->request == NULL || node->shard->stored_index < own->snapshot.index)
+    if (own->request == NULL || node->replica->stored_index < own->snapshot.index)
         return;
     node->snapshot_index = own->snapshot.index;
     if (node->unguarded.snapshot_put(&node->io, own->trailing, own->request, &own->snapshot, own->stored) == 0)
@@ -157,12 +157,12 @@ static void pass_own_snapshot(struct raft_node *node)
 /* A snapshot contains the beginning of a large command, so the budget grows with that. */
 static uint64_t log_budget(const struct raft_node *node)
 {
-    return node->shard->config.raft_log_bytes + node->shard->machine.partial_bytes;
+    return node->replica->config.raft_log_bytes + node->replica->machine.partial_bytes;
 }
 
 bool raft_hooks_congested(struct raft_node *node)
 {
-    return applier_backlog_bytes(node->shard->applier) > node->shard->config.raft_log_bytes ||
+    return applier_backlog_bytes(node->replica->applier) > node->replica->config.raft_log_bytes ||
            node->log_bytes - node->snapshot_log_bytes > 2 * log_budget(node) + 4 * CHUNK_BYTES_MAX;
 }
 
@@ -175,7 +175,7 @@ static void on_receive(struct raft_io *io, struct raft_message *message)
         if (node->silences[i].id == message->server_id)
             node->silences[i].ms = 0;
     }
-    if (!node->shard->failed && votes_admit(node, message))
+    if (!node->replica->failed && votes_admit(node, message))
         raft_receive(node, message, raft_hooks_congested(node));
     else
         raft_receive_drop(message);
@@ -222,7 +222,7 @@ static int send_message(struct raft_io *io, struct raft_io_send *request, const 
 static int set_term(struct raft_io *io, raft_term term)
 {
     struct raft_node *node = node_of(io);
-    node->shard->term = term;
+    node->replica->term = term;
     return stop_on_error(node, node->unguarded.set_term(io, term));
 }
 
@@ -239,10 +239,10 @@ static void note_entries(struct raft_node *node, const struct raft_entry entries
         node->last_term = entries[i].term;
         if (entries[i].type != RAFT_COMMAND)
             continue;
-        node->shard->last_change_index = node->append_index;
-        if (node->append_index > node->shard->stored_index &&
+        node->replica->last_change_index = node->append_index;
+        if (node->append_index > node->replica->stored_index &&
             chunk_decode(entries[i].buf.base, entries[i].buf.len, &chunk))
-            clocks_note_stamp(node->shard, chunk.time_ns);
+            clocks_note_stamp(node->replica, chunk.time_ns);
     }
 }
 
@@ -256,10 +256,10 @@ static int truncate_log(struct raft_io *io, raft_index index)
     /* On a full disk the truncation must go on: it can only be left unguarded. */
     if (index < node->append_index) {
         votes_before_truncation(node, index);
-        (void)node_files_write_truncation(&node->shard->files, index, NULL);
+        (void)node_files_write_truncation(&node->replica->files, index, NULL);
     }
-    if (node->shard->last_change_index >= index)
-        node->shard->last_change_index = index - 1;
+    if (node->replica->last_change_index >= index)
+        node->replica->last_change_index = index - 1;
     node->append_index = index;
     raft_members_truncate(&node->members, index);
     return stop_on_error(node, node->unguarded.truncate(io, index));
@@ -353,7 +353,7 @@ static int load(struct raft_io *io, raft_term *term, raft_id *vote, struct raft_
         status = node->unguarded.load(io, term, vote, snapshot, start_index, entries, count);
     if (status == 0 && is_replaced(*snapshot, *start_index, *entries, *count)) {
         free_loaded(*snapshot, *entries, *count);
-        if (raft_files_remove_from(node->shard->files.raft_path, 0) != 0)
+        if (raft_files_remove_from(node->replica->files.raft_path, 0) != 0)
             return RAFT_IOERR;
         status = node->unguarded.load(io, term, vote, snapshot, start_index, entries, count);
     }
@@ -366,12 +366,12 @@ static int load(struct raft_io *io, raft_term *term, raft_id *vote, struct raft_
         free_loaded(*snapshot, *entries, *count);
         return status;
     }
-    node->shard->term = *term;
+    node->replica->term = *term;
     node->last_term = *snapshot != NULL ? (*snapshot)->term : 0;
     node->append_index = *start_index;
-    node->shard->last_change_index = *start_index - 1;
+    node->replica->last_change_index = *start_index - 1;
     note_entries(node, *entries, *count);
-    node->shard->start_index = node->append_index - 1;
+    node->replica->start_index = node->append_index - 1;
     return 0;
 }
 
@@ -397,22 +397,22 @@ void raft_hooks_install(struct raft_node *node)
 
 static void renew_vote_and_witness(struct raft_node *node)
 {
-    struct shard *shard = node->shard;
+    struct replica *replica = node->replica;
     struct testimony said;
     raft_id vote = raft_voted_for(&node->raft);
     /* libraft writes its two files in turn. */
-    if (!raft_check_vote(shard->files.raft_path, &node->witness.said) && node->io.set_vote(&node->io, vote) == 0 &&
+    if (!raft_check_vote(replica->files.raft_path, &node->witness.said) && node->io.set_vote(&node->io, vote) == 0 &&
         node->io.set_vote(&node->io, vote) == 0)
-        health_count_repair(shard, "the stored term or vote is damaged");
-    if (witness_read(&shard->files, &said) != WITNESS_SOUND &&
-        witness_create(&node->witness, &shard->files, NULL) == WALRUS_OK)
-        health_count_repair(shard, "the cluster node's 'witness' is damaged");
+        health_count_repair(replica, "the stored term or vote is damaged");
+    if (witness_read(&replica->files, &said) != WITNESS_SOUND &&
+        witness_create(&node->witness, &replica->files, NULL) == WALRUS_OK)
+        health_count_repair(replica, "the cluster node's 'witness' is damaged");
 }
 
 /* Returns true if the scrub is waiting for a snapshot. */
 static bool serve_scrub(struct raft_node *node)
 {
-    struct scrub *scrub = &node->shard->scrub;
+    struct scrub *scrub = &node->replica->scrub;
     uint64_t until = scrub->drops_raft_until;
     if (scrub->renews_raft_files != 0 && node->renewal_index == 0)
         node->renewal_index = raft_commit_index(&node->raft);
@@ -422,7 +422,7 @@ static bool serve_scrub(struct raft_node *node)
         scrub->renews_raft_files = 0;
     }
     if (until != 0 && node->snapshot_index >= until &&
-        raft_files_remove_until(node->shard->files.raft_path, until) == 0)
+        raft_files_remove_until(node->replica->files.raft_path, until) == 0)
         scrub->drops_raft_until = 0;
     return scrub->renews_raft_files != 0 || scrub->drops_raft_until != 0;
 }
@@ -430,7 +430,7 @@ static bool serve_scrub(struct raft_node *node)
 void raft_hooks_work(struct raft_node *node, uint64_t now_ms)
 {
     uint64_t unsaved_bytes = node->log_bytes - node->snapshot_log_bytes;
-    bool is_short = node->shard->space.own_room_bytes < node->shard->space.reserve_bytes;
+    bool is_short = node->replica->space.own_room_bytes < node->replica->space.reserve_bytes;
     pass_own_snapshot(node);
     raft_receive_work(node);
     if (node->own_snapshot.taking || node->raft.snapshot.installing)

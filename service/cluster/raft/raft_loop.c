@@ -34,7 +34,7 @@ static void count_silences(struct raft_loop *loop, uint64_t now_ms)
     const struct raft_configuration *members = &node->raft.configuration;
     struct peer_silence silences[MEMBERS_MAX] = {0};
     /* If this node was suspended, the others were not silent. */
-    uint64_t most_ms = 2 * shard_pace_ms(node->shard, TICK_MS);
+    uint64_t most_ms = 2 * replica_pace_ms(node->replica, TICK_MS);
     uint64_t passed = now_ms - loop->turn_ms < most_ms ? now_ms - loop->turn_ms : most_ms;
     loop->turn_ms = now_ms;
     for (unsigned i = 0; i < members->n && i < MEMBERS_MAX; i++) {
@@ -47,7 +47,7 @@ static void count_silences(struct raft_loop *loop, uint64_t now_ms)
 }
 
 /* Returns true if the members have changed. */
-static bool publish_members_locked(struct raft_node *node, struct shard_view *view)
+static bool publish_members_locked(struct raft_node *node, struct replica_view *view)
 {
     const struct raft_configuration *members = &node->raft.configuration;
     unsigned count = members->n < MEMBERS_MAX ? members->n : MEMBERS_MAX;
@@ -72,7 +72,7 @@ static bool publish_members_locked(struct raft_node *node, struct shard_view *vi
     view->membership_settled = settled;
     view->membership_index = node->raft.configuration_committed_index;
     view->members_index = settled ? view->membership_index : node->raft.configuration_uncommitted_index;
-    node->shard->members_index = view->members_index;
+    node->replica->members_index = view->members_index;
     return changed;
 }
 
@@ -87,13 +87,13 @@ static enum node_role role_of(struct raft *raft)
 
 static void publish(struct raft_node *node)
 {
-    struct shard *shard = node->shard;
-    struct shard_view *view = &shard->view;
+    struct replica *replica = node->replica;
+    struct replica_view *view = &replica->view;
     struct raft *raft = &node->raft;
     raft_id leader = leader_of_term(node);
-    shard->leads = leader == raft->id;
-    shard->leading_term = shard->leads ? raft_current_term(raft) : 0;
-    pthread_mutex_lock(&shard->mutex);
+    replica->leads = leader == raft->id;
+    replica->leading_term = replica->leads ? raft_current_term(raft) : 0;
+    pthread_mutex_lock(&replica->mutex);
     bool new_leader = leader != view->leader || (leader != 0 && raft_current_term(raft) != view->term);
     bool new_members = publish_members_locked(node, view);
     view->id = raft->id;
@@ -104,19 +104,20 @@ static void publish(struct raft_node *node)
     view->last_index = raft_last_index(raft);
     view->last_term = node->last_term;
     view->commit_index = raft_commit_index(raft);
-    view->applied_index = applier_backlog_bytes(shard->applier) == 0 && shard->is_loaded ? raft_last_applied(raft)
-                                                                                         : shard->machine.applied_index;
+    view->applied_index = applier_backlog_bytes(replica->applier) == 0 && replica->is_loaded
+                              ? raft_last_applied(raft)
+                              : replica->machine.applied_index;
     view->applied_term = node->applied_term;
     view->applied_leader = node->applied_leader;
     view->snapshot_index = node->snapshot_index;
     if (new_leader || new_members) {
-        shard->is_quiet = false;
-        shard->applied_ms = monotonic_ms();
-        shard->forward_due = true;
-        pthread_cond_broadcast(&shard->changed);
-        pthread_cond_signal(&shard->to_forward);
+        replica->is_quiet = false;
+        replica->applied_ms = monotonic_ms();
+        replica->forward_due = true;
+        pthread_cond_broadcast(&replica->changed);
+        pthread_cond_signal(&replica->to_forward);
     }
-    pthread_mutex_unlock(&shard->mutex);
+    pthread_mutex_unlock(&replica->mutex);
     if (new_leader && leader != 0)
         say(SAY_INFO, "node %llu is the leader in term %llu", leader, raft_current_term(raft));
 }
@@ -128,8 +129,8 @@ static void close_all(struct raft_loop *loop)
     uv_close((uv_handle_t *)&loop->woken, NULL);
     uv_close((uv_handle_t *)&loop->turned, NULL);
     uv_close((uv_handle_t *)&loop->timer, NULL);
-    loop->node.shard->leads = false;
-    loop->node.shard->leading_term = 0;
+    loop->node.replica->leads = false;
+    loop->node.replica->leading_term = 0;
     if (loop->node.has_raft) {
         raft_close(&loop->node.raft, NULL);
         raft_hooks_cancel(&loop->node);
@@ -142,24 +143,24 @@ static void turn(struct raft_loop *loop)
 {
     struct raft_node *node = &loop->node;
     uint64_t now_ms = monotonic_ms();
-    if (node->shard->stopping) {
+    if (node->replica->stopping) {
         close_all(loop);
         return;
     }
     if (now_ms != loop->turn_ms) {
         count_silences(loop, now_ms);
-        outbox_expire(node->shard->outbox, now_ms);
+        outbox_expire(node->replica->outbox, now_ms);
     }
     /* libraft keeps the pace of its ticks, so a quiet leader sends a heartbeat at every other one. */
     unsigned heartbeat_ms = node->raft.election_timeout / HEARTBEATS_PER_ELECTION;
-    raft_set_heartbeat_timeout(&node->raft, heartbeat_ms + (node->shard->is_quiet ? heartbeat_ms / 2 : 0));
+    raft_set_heartbeat_timeout(&node->raft, heartbeat_ms + (node->replica->is_quiet ? heartbeat_ms / 2 : 0));
     raft_transport_deliver(&node->transport);
     takeover_work(node);
     votes_work(node, now_ms);
     raft_hooks_work(node, now_ms);
     uint64_t next_ms = leader_work(node, now_ms);
     publish(node);
-    uint64_t tick_ms = shard_pace_ms(node->shard, TICK_MS);
+    uint64_t tick_ms = replica_pace_ms(node->replica, TICK_MS);
     (void)uv_timer_start(&loop->timer, on_timer, next_ms < tick_ms ? next_ms + 1 : tick_ms, 0);
 }
 
@@ -176,11 +177,11 @@ static void on_turned(uv_check_t *check)
 /* The work follows in on_turned(). */
 static void on_woken(uv_poll_t *poll, int status, int events)
 {
-    struct shard *shard = ((struct raft_loop *)poll->data)->node.shard;
+    struct replica *replica = ((struct raft_loop *)poll->data)->node.replica;
     eventfd_t count = 0;
     (void)status, (void)events;
-    (void)eventfd_read(shard->wake_fd, &count);
-    shard->wake_pending = false;
+    (void)eventfd_read(replica->wake_fd, &count);
+    replica->wake_pending = false;
 }
 
 static void *run(void *argument)
@@ -190,20 +191,20 @@ static void *run(void *argument)
     return NULL;
 }
 
-enum walrus_code raft_loop_create(struct shard *shard, struct raft_loop **result, struct walrus_error *error)
+enum walrus_code raft_loop_create(struct replica *replica, struct raft_loop **result, struct walrus_error *error)
 {
     struct raft_loop *loop = calloc(1, sizeof *loop);
     if (loop == NULL)
         return service_fail_memory(error, "start Raft");
     struct raft_node *node = &loop->node;
     *result = loop;
-    node->shard = shard;
+    node->replica = replica;
     node->witness.fd = -1;
     node->entry_bytes = calloc(RAFT_ENTRIES_MAX, sizeof *node->entry_bytes);
-    raft_transport_init(&node->transport, shard, &node->loop);
+    raft_transport_init(&node->transport, replica, &node->loop);
     int status = node->entry_bytes != NULL ? uv_loop_init(&node->loop) : UV_ENOMEM;
     if (status == 0)
-        status = uv_poll_init(&node->loop, &loop->woken, shard->wake_fd);
+        status = uv_poll_init(&node->loop, &loop->woken, replica->wake_fd);
     if (status != 0)
         return service_fail(error, WALRUS_E_IO, -status, "cannot start Raft: %s", uv_strerror(status));
     loop->has_loop = true;
@@ -225,8 +226,8 @@ enum walrus_code raft_loop_start(struct raft_loop *loop, struct walrus_error *er
     (void)uv_timer_start(&loop->timer, on_timer, 0, 0);
     loop->turn_ms = monotonic_ms();
     publish(node);
-    node->shard->is_running = true;
-    code = shard_start_thread(&loop->thread, "walrus-raft", run, loop, error);
+    node->replica->is_running = true;
+    code = replica_start_thread(&loop->thread, "walrus-raft", run, loop, error);
     loop->running = code == WALRUS_OK;
     return code;
 }

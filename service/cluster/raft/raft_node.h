@@ -63,7 +63,7 @@ struct leadership {
 };
 
 struct raft_node {
-    struct shard *shard;
+    struct replica *replica;
     bool has_io;
     bool has_raft;
     bool is_new; /* the Raft log is empty, and has lost nothing */

@@ -18,17 +18,17 @@ static void drop_install(struct raft_message *message)
 static void begin_catch_up(struct raft_node *node, const struct raft_message *message)
 {
     struct catch_up *state = &node->catch_up;
-    struct shard *shard = node->shard;
+    struct replica *replica = node->replica;
     say(SAY_INFO, "this node is too far behind for the Raft log of node %llu; copying what it lacks",
         message->server_id);
     (void)snprintf(state->address, sizeof state->address, "%s", message->server_address);
     state->message = *message;
     state->message.server_address = state->address;
     state->running = true;
-    pthread_mutex_lock(&shard->mutex);
-    shard->trouble.offered_index = message->install_snapshot.last_index;
-    shard->needs_care = true;
-    pthread_mutex_unlock(&shard->mutex);
+    pthread_mutex_lock(&replica->mutex);
+    replica->trouble.offered_index = message->install_snapshot.last_index;
+    replica->needs_care = true;
+    pthread_mutex_unlock(&replica->mutex);
 }
 
 /* Guard: a leader of version 0.2.2 can send a snapshot that lacks a change of members which this node has applied. */
@@ -58,7 +58,7 @@ static void receive_install(struct raft_node *node, struct raft_message *message
     /* Guard: a snapshot that arrives while libraft stores its own crashes it. */
     bool busy = node->own_snapshot.taking || node->raft.snapshot.installing || node->catch_up.running;
     bool has_state =
-        install->last_index <= node->shard->stored_index || install->last_index <= raft_last_applied(&node->raft);
+        install->last_index <= node->replica->stored_index || install->last_index <= raft_last_applied(&node->raft);
     /* Guard: libraft answers a snapshot of an earlier term with a success, and with an index that it has not set. */
     bool usable = matches && !busy && install->term >= raft_current_term(&node->raft);
     if (usable && has_state) {
@@ -73,9 +73,9 @@ static void receive_install(struct raft_node *node, struct raft_message *message
 
 static bool catch_up_has_ended(struct raft_node *node)
 {
-    pthread_mutex_lock(&node->shard->mutex);
-    bool ended = node->shard->trouble.offered_index == 0;
-    pthread_mutex_unlock(&node->shard->mutex);
+    pthread_mutex_lock(&node->replica->mutex);
+    bool ended = node->replica->trouble.offered_index == 0;
+    pthread_mutex_unlock(&node->replica->mutex);
     return ended;
 }
 
@@ -134,7 +134,7 @@ static bool stop_if_contradicted(struct raft_node *node, const struct raft_messa
                        "this node and its leader, node %llu, have committed different Raft entries at index %llu; "
                        "move this node's data directory aside, and start the node again",
                        message->server_id, index);
-    shard_fail(node->shard, &error);
+    replica_fail(node->replica, &error);
     return true;
 }
 
@@ -246,7 +246,7 @@ void raft_receive(struct raft_node *node, struct raft_message *message, bool is_
     if (message->type == RAFT_APPEND_ENTRIES_RESULT)
         receive_result(node, message);
     else if (message->type == RAFT_INSTALL_SNAPSHOT)
-        receive_install(node, message, !node->shard->stopping);
+        receive_install(node, message, !node->replica->stopping);
     else if (message->type == RAFT_APPEND_ENTRIES)
         receive_entries(node, message, is_congested);
     else if (message->type == RAFT_REQUEST_VOTE)

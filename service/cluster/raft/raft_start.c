@@ -11,82 +11,83 @@
 #include "service/cluster/raft/raft_files.h"
 #include "service/cluster/raft/raft_hooks.h"
 
-static bool recovers(const struct shard *shard)
+static bool recovers(const struct replica *replica)
 {
-    return shard->config.recover_from == shard->cluster_id;
+    return replica->config.recover_from == replica->cluster_id;
 }
 
-static bool is_alone(struct shard *shard)
+static bool is_alone(struct replica *replica)
 {
-    pthread_mutex_lock(&shard->mutex);
-    const struct roster *roster = &shard->identity.roster;
-    bool alone = roster->count == 1 && roster->members[0].id == shard->config.node_id;
-    pthread_mutex_unlock(&shard->mutex);
+    pthread_mutex_lock(&replica->mutex);
+    const struct roster *roster = &replica->identity.roster;
+    bool alone = roster->count == 1 && roster->members[0].id == replica->config.node_id;
+    pthread_mutex_unlock(&replica->mutex);
     return alone;
 }
 
 /* The doubt is stored before the files are repaired, because nothing shows it afterwards. */
-static enum walrus_code fall_into_doubt(struct shard *shard, const char *why, bool has_lost, struct walrus_error *error)
+static enum walrus_code fall_into_doubt(struct replica *replica, const char *why, bool has_lost,
+                                        struct walrus_error *error)
 {
-    if (is_alone(shard) && has_lost && !recovers(shard))
+    if (is_alone(replica) && has_lost && !recovers(replica))
         return service_fail(error, WALRUS_E_DAMAGED, EBADMSG,
                             "the Raft log is damaged (%s), and the cluster has no other node; --recover %016llx starts "
                             "with what is left",
-                            why, (unsigned long long)shard->cluster_id);
-    if (is_alone(shard))
+                            why, (unsigned long long)replica->cluster_id);
+    if (is_alone(replica))
         return WALRUS_OK;
-    shard->in_doubt = true;
+    replica->in_doubt = true;
     if (has_lost)
-        health_count_repair(shard, why);
+        health_count_repair(replica, why);
     say(SAY_WARN, "%s; this node does not vote until it has caught up", why);
-    return shard_store_identity(shard, error);
+    return replica_store_identity(replica, error);
 }
 
 /* No file shows which part of such a mixture is the right one, so the node changes nothing. */
-static enum walrus_code check_owner(struct shard *shard, const struct testimony *said, struct walrus_error *error)
+static enum walrus_code check_owner(struct replica *replica, const struct testimony *said, struct walrus_error *error)
 {
-    uint64_t log_id = shard_log_id(shard);
-    bool is_same_cluster = said->cluster_id == shard->cluster_id || said->cluster_id == shard->identity.former_id;
+    uint64_t log_id = replica_log_id(replica);
+    bool is_same_cluster = said->cluster_id == replica->cluster_id || said->cluster_id == replica->identity.former_id;
     bool is_same_log = said->log_id == 0 || log_id == 0 || said->log_id == log_id;
-    if (said->node_id == 0 || (said->node_id == shard->config.node_id && is_same_cluster && is_same_log))
+    if (said->node_id == 0 || (said->node_id == replica->config.node_id && is_same_cluster && is_same_log))
         return WALRUS_OK;
     return service_fail(error, WALRUS_E_DAMAGED, EBADMSG,
                         "'%s' mixes the files of different nodes, shards or clusters; copy it again into an empty "
                         "directory, or empty it and start the node again",
-                        shard->config.log.data_dir);
+                        replica->config.log.data_dir);
 }
 
 static enum walrus_code check_files(struct raft_node *node, struct walrus_error *error)
 {
-    struct shard *shard = node->shard;
-    const char *path = shard->files.raft_path;
-    uint64_t id = shard->config.node_id;
+    struct replica *replica = node->replica;
+    const char *path = replica->files.raft_path;
+    uint64_t id = replica->config.node_id;
     struct raft_verdict verdict = {0};
     struct testimony said = {0};
     /* Version 0.2.1 leaves an old witness in place, and forgets that there is one. */
-    enum witness_state witness = shard->identity.has_witness ? witness_read(&shard->files, &said) : WITNESS_SOUND;
-    enum walrus_code code = check_owner(shard, &said, error);
+    enum witness_state witness = replica->identity.has_witness ? witness_read(&replica->files, &said) : WITNESS_SOUND;
+    enum walrus_code code = check_owner(replica, &said, error);
     if (code != WALRUS_OK)
         return code;
-    uint64_t truncation = node_files_read_truncation(&shard->files);
+    uint64_t truncation = node_files_read_truncation(&replica->files);
     int status = truncation != 0 ? raft_files_finish_truncation(path, truncation) : 0;
     if (status == 0)
         status = raft_check(path, id, &said, witness, false, &verdict);
     if (status == 0 && verdict.loss[0] != '\0')
-        code = fall_into_doubt(shard, verdict.loss, true, error);
+        code = fall_into_doubt(replica, verdict.loss, true, error);
     else if (status == 0 && witness != WITNESS_SOUND)
-        code = fall_into_doubt(shard, "the directory is a copy, or its 'witness' is damaged", false, error);
+        code = fall_into_doubt(replica, "the directory is a copy, or its 'witness' is damaged", false, error);
     if (status == 0 && code == WALRUS_OK && verdict.damage[0] != '\0')
-        health_count_repair(shard, verdict.damage);
-    if (status == 0 && code == WALRUS_OK && recovers(shard) && verdict.last_index == 0)
+        health_count_repair(replica, verdict.damage);
+    if (status == 0 && code == WALRUS_OK && recovers(replica) && verdict.last_index == 0)
         return service_fail(error, WALRUS_E_DAMAGED, EBADMSG,
                             "cannot recover: this node has lost its Raft log; choose another survivor");
     if (status == 0 && code == WALRUS_OK)
         status = raft_check(path, id, &said, witness, true, &verdict);
     node->witness.said = (struct testimony){.last_index = verdict.last_index,
-                                            .cluster_id = shard->cluster_id,
+                                            .cluster_id = replica->cluster_id,
                                             .node_id = id,
-                                            .log_id = shard_log_id(shard),
+                                            .log_id = replica_log_id(replica),
                                             .snapshot_limit = verdict.snapshot_index + 1};
     memcpy(node->witness.said.landmarks, verdict.landmarks, sizeof verdict.landmarks);
     memcpy(node->witness.landmarks, verdict.landmarks, sizeof verdict.landmarks);
@@ -97,14 +98,14 @@ static enum walrus_code check_files(struct raft_node *node, struct walrus_error 
 
 static enum walrus_code begin_witness(struct raft_node *node, struct walrus_error *error)
 {
-    struct shard *shard = node->shard;
-    enum walrus_code code = witness_create(&node->witness, &shard->files, error);
-    if (code != WALRUS_OK || shard->identity.has_witness)
+    struct replica *replica = node->replica;
+    enum walrus_code code = witness_create(&node->witness, &replica->files, error);
+    if (code != WALRUS_OK || replica->identity.has_witness)
         return code;
-    pthread_mutex_lock(&shard->mutex);
-    shard->identity.has_witness = true;
-    pthread_mutex_unlock(&shard->mutex);
-    return shard_store_identity(shard, error);
+    pthread_mutex_lock(&replica->mutex);
+    replica->identity.has_witness = true;
+    pthread_mutex_unlock(&replica->mutex);
+    return replica_store_identity(replica, error);
 }
 
 /* Makes this node the only member, with raft_bootstrap() or raft_recover(). */
@@ -112,7 +113,7 @@ static int stand_alone(struct raft_node *node, int (*configure)(struct raft *, c
 {
     struct raft_configuration members;
     raft_configuration_init(&members);
-    int status = raft_configuration_add(&members, node->raft.id, node->shard->config.address, RAFT_VOTER);
+    int status = raft_configuration_add(&members, node->raft.id, node->replica->config.address, RAFT_VOTER);
     if (status == 0)
         status = configure(&node->raft, &members);
     raft_configuration_close(&members);
@@ -121,30 +122,32 @@ static int stand_alone(struct raft_node *node, int (*configure)(struct raft *, c
 
 static int settle_members(struct raft_node *node)
 {
-    struct shard *shard = node->shard;
-    bool has_moved = is_alone(shard) && strcmp(shard->identity.roster.members[0].address, shard->config.address) != 0;
-    if (shard->identity.is_founder && node->is_new && shard->is_loaded && shard->stored_index == 0 && !shard->in_doubt)
+    struct replica *replica = node->replica;
+    bool has_moved =
+        is_alone(replica) && strcmp(replica->identity.roster.members[0].address, replica->config.address) != 0;
+    if (replica->identity.is_founder && node->is_new && replica->is_loaded && replica->stored_index == 0 &&
+        !replica->in_doubt)
         return stand_alone(node, raft_bootstrap);
-    int status = recovers(shard) || has_moved ? stand_alone(node, raft_recover) : 0;
-    return status == 0 && recovers(shard) && enroll_refound(shard, NULL) != WALRUS_OK ? RAFT_IOERR : status;
+    int status = recovers(replica) || has_moved ? stand_alone(node, raft_recover) : 0;
+    return status == 0 && recovers(replica) && enroll_refound(replica, NULL) != WALRUS_OK ? RAFT_IOERR : status;
 }
 
 static int start(struct raft_node *node)
 {
-    struct shard *shard = node->shard;
-    unsigned election_ms = (unsigned)shard->config.election_timeout_ms;
-    int status = raft_uv_init(&node->io, &node->loop, shard->files.raft_path, &node->transport.uv);
+    struct replica *replica = node->replica;
+    unsigned election_ms = (unsigned)replica->config.election_timeout_ms;
+    int status = raft_uv_init(&node->io, &node->loop, replica->files.raft_path, &node->transport.uv);
     node->has_io = status == 0;
     if (status != 0)
         return status;
-    raft_uv_set_segment_size(&node->io, shard->space.segment_bytes);
+    raft_uv_set_segment_size(&node->io, replica->space.segment_bytes);
     /* Recovery would discard acknowledged entries after one damaged byte, and let the node vote. */
     raft_uv_set_auto_recovery(&node->io, false);
     raft_uv_set_connect_retry_delay(&node->io, election_ms / HEARTBEATS_PER_ELECTION);
     raft_uv_set_disk_retry(&node->io, 500);
     raft_hooks_install(node);
     node->raft.data = node;
-    status = raft_init(&node->raft, &node->io, &node->fsm, shard->config.node_id, shard->config.address);
+    status = raft_init(&node->raft, &node->io, &node->fsm, replica->config.node_id, replica->config.address);
     node->has_raft = status == 0;
     if (status != 0)
         return status;
@@ -160,21 +163,21 @@ static int start(struct raft_node *node)
 /* libraft elects the only voter of a log at once. This log is from the time when the node had no peers. */
 static bool leads_by_mistake(struct raft_node *node)
 {
-    struct shard *shard = node->shard;
-    pthread_mutex_lock(&shard->mutex);
-    bool has_peers = roster_voters(&shard->identity.roster) > 1;
-    pthread_mutex_unlock(&shard->mutex);
-    return has_peers && shard->in_doubt && raft_state(&node->raft) == RAFT_LEADER;
+    struct replica *replica = node->replica;
+    pthread_mutex_lock(&replica->mutex);
+    bool has_peers = roster_voters(&replica->identity.roster) > 1;
+    pthread_mutex_unlock(&replica->mutex);
+    return has_peers && replica->in_doubt && raft_state(&node->raft) == RAFT_LEADER;
 }
 
 enum walrus_code raft_node_start(struct raft_node *node, struct walrus_error *error)
 {
-    struct shard *shard = node->shard;
-    if (recovers(shard) && !shard->is_loaded)
+    struct replica *replica = node->replica;
+    if (recovers(replica) && !replica->is_loaded)
         return service_fail(error, WALRUS_E_DAMAGED, EBADMSG,
                             "cannot recover: this node's copy of the log is damaged; start it without --recover beside "
                             "another survivor first, or choose that one");
-    bool stands_alone = recovers(shard);
+    bool stands_alone = recovers(replica);
     enum walrus_code code = check_files(node, error);
     if (code == WALRUS_OK)
         code = begin_witness(node, error);
@@ -184,11 +187,11 @@ enum walrus_code raft_node_start(struct raft_node *node, struct walrus_error *er
         return service_fail(error, WALRUS_E_DAMAGED, EBADMSG,
                             "the Raft log in '%s' is older than the cluster's other members; empty the data directory "
                             "and start the node again",
-                            shard->files.raft_path);
+                            replica->files.raft_path);
     if (status == 0)
         return code;
     return service_fail(error, status == RAFT_CORRUPT ? WALRUS_E_DAMAGED : WALRUS_E_IO, EIO,
-                        "cannot start Raft in '%s': %s (%s)%s", shard->files.raft_path, raft_strerror(status),
+                        "cannot start Raft in '%s': %s (%s)%s", replica->files.raft_path, raft_strerror(status),
                         node->raft.errmsg[0] != '\0' ? node->raft.errmsg : node->io.errmsg,
                         status == RAFT_CORRUPT ? "; empty the data directory and start the node again" : "");
 }

@@ -67,7 +67,7 @@ bool raft_transport_serve(struct raft_transport *transport, struct link *link, c
         free(stream);
         return false;
     }
-    shard_wake_loop(transport->shard);
+    replica_wake_loop(transport->replica);
     if (ours.fd < 0)
         return true;
     pump(link, &ours);
@@ -82,14 +82,14 @@ static void *dial(void *argument)
     struct walrus_error error;
     struct link ours = {.fd = -1};
     struct peer peer;
-    enum walrus_code code = peer_dial(transport->shard, stream->address, stream->id, PURPOSE_RAFT, &peer, &error);
+    enum walrus_code code = peer_dial(transport->replica, stream->address, stream->id, PURPOSE_RAFT, &peer, &error);
     if (code != WALRUS_OK)
-        shard_complain(transport->shard, "cannot reach node %" PRIu64 ": %s", stream->id, error.message);
+        replica_complain(transport->replica, "cannot reach node %" PRIu64 ": %s", stream->id, error.message);
     pthread_mutex_lock(&transport->mutex);
     stream->fd = code == WALRUS_OK && !transport->closing ? bridge(&peer.link, &ours) : -1;
     stream->finished = true;
     pthread_mutex_unlock(&transport->mutex);
-    shard_wake_loop(transport->shard);
+    replica_wake_loop(transport->replica);
     if (ours.fd >= 0)
         pump(&ours, &peer.link);
     link_close(&ours);
@@ -159,7 +159,7 @@ void raft_transport_deliver(struct raft_transport *transport)
     pthread_mutex_unlock(&transport->mutex);
     for (struct stream *stream = accepted; stream != NULL; stream = next) {
         next = stream->next;
-        bool is_wanted = !closing && stream->generation_id == transport->shard->recovery.generation_id;
+        bool is_wanted = !closing && stream->generation_id == transport->replica->recovery.generation_id;
         uv_stream_t *handle = is_wanted ? wrap(transport, stream->fd) : NULL;
         if (handle != NULL)
             transport->accept(&transport->uv, stream->id, stream->address, handle);
@@ -208,7 +208,7 @@ static int on_connect(struct raft_uv_transport *uv, struct raft_uv_connect *requ
     *stream = (struct stream){.transport = transport, .id = id, .fd = -1, .request = request};
     (void)snprintf(stream->address, sizeof stream->address, "%s", address);
     request->cb = connected;
-    if (shard_start_thread(&stream->thread, "walrus-dial", dial, stream, NULL) != WALRUS_OK) {
+    if (replica_start_thread(&stream->thread, "walrus-dial", dial, stream, NULL) != WALRUS_OK) {
         free(stream);
         return RAFT_NOMEM;
     }
@@ -237,7 +237,7 @@ static void on_close(struct raft_uv_transport *uv, raft_uv_transport_close_cb cl
     uv_close((uv_handle_t *)&transport->closer, finish_close);
 }
 
-void raft_transport_init(struct raft_transport *transport, struct shard *shard, uv_loop_t *loop)
+void raft_transport_init(struct raft_transport *transport, struct replica *replica, uv_loop_t *loop)
 {
     *transport = (struct raft_transport){.uv = {.version = 1,
                                                 .impl = transport,
@@ -245,7 +245,7 @@ void raft_transport_init(struct raft_transport *transport, struct shard *shard, 
                                                 .listen = on_listen,
                                                 .connect = on_connect,
                                                 .close = on_close},
-                                         .shard = shard,
+                                         .replica = replica,
                                          .loop = loop,
                                          .mutex = PTHREAD_MUTEX_INITIALIZER};
 }

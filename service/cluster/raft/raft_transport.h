@@ -15,7 +15,7 @@ struct stream;
 
 struct raft_transport {
     struct raft_uv_transport uv;
-    struct shard *shard;
+    struct replica *replica;
     uv_loop_t *loop;
     /* For the loop's thread. */
     raft_uv_accept_cb accept;
@@ -27,7 +27,7 @@ struct raft_transport {
     bool closing;
 };
 
-void raft_transport_init(struct raft_transport *transport, struct shard *shard, uv_loop_t *loop);
+void raft_transport_init(struct raft_transport *transport, struct replica *replica, uv_loop_t *loop);
 
 /* After the loop and the listener have ended. Waits for the threads. */
 void raft_transport_fini(struct raft_transport *transport);

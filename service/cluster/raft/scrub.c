@@ -10,84 +10,84 @@
 #define STEP_PAUSE_MS 1000 /* at most; a large log gets shorter pauses, so that a pass fits its interval */
 #define LOOK_INTERVAL_MS 10
 
-uint64_t scrub_request(struct shard *shard)
+uint64_t scrub_request(struct replica *replica)
 {
-    pthread_mutex_lock(&shard->mutex);
-    uint64_t count = shard->scrub.wanted_count = shard->scrub.begun_count + 1;
-    pthread_cond_broadcast(&shard->changed);
-    pthread_mutex_unlock(&shard->mutex);
+    pthread_mutex_lock(&replica->mutex);
+    uint64_t count = replica->scrub.wanted_count = replica->scrub.begun_count + 1;
+    pthread_cond_broadcast(&replica->changed);
+    pthread_mutex_unlock(&replica->mutex);
     return count;
 }
 
 /* Waits until `end_ms`, unless an operator is waiting for a pass. False once the shard is stopping. */
-static bool rest(struct shard *shard, uint64_t end_ms)
+static bool rest(struct replica *replica, uint64_t end_ms)
 {
-    pthread_mutex_lock(&shard->mutex);
-    while (!shard->stopping && shard->scrub.wanted_count <= shard->scrub.ended_count &&
-           wait_until_ms(&shard->changed, &shard->mutex, end_ms) == 0) {
+    pthread_mutex_lock(&replica->mutex);
+    while (!replica->stopping && replica->scrub.wanted_count <= replica->scrub.ended_count &&
+           wait_until_ms(&replica->changed, &replica->mutex, end_ms) == 0) {
     }
-    pthread_mutex_unlock(&shard->mutex);
-    return !shard->stopping;
+    pthread_mutex_unlock(&replica->mutex);
+    return !replica->stopping;
 }
 
-static void await_loop(struct shard *shard, _Atomic uint64_t *wish)
+static void await_loop(struct replica *replica, _Atomic uint64_t *wish)
 {
-    uint64_t deadline_ms = monotonic_ms() + shard->config.write_timeout_ms;
-    shard_wake_loop(shard);
-    while (*wish != 0 && monotonic_ms() < deadline_ms && shard_wait(shard, LOOK_INTERVAL_MS)) {
+    uint64_t deadline_ms = monotonic_ms() + replica->config.write_timeout_ms;
+    replica_wake_loop(replica);
+    while (*wish != 0 && monotonic_ms() < deadline_ms && replica_wait(replica, LOOK_INTERVAL_MS)) {
     }
 }
 
 /* A snapshot closes the open segments, and makes the entries before it needless. So any damaged segment can go. */
-static void check_raft_files(struct shard *shard)
+static void check_raft_files(struct replica *replica)
 {
     char finding[RAFT_FINDING_MAX];
-    shard->scrub.renews_raft_files = 1;
-    await_loop(shard, &shard->scrub.renews_raft_files);
-    uint64_t index = raft_check_closed(shard->files.raft_path, finding);
+    replica->scrub.renews_raft_files = 1;
+    await_loop(replica, &replica->scrub.renews_raft_files);
+    uint64_t index = raft_check_closed(replica->files.raft_path, finding);
     if (index == 0)
         return;
-    shard->scrub.drops_raft_until = index;
-    (void)replica_command(shard->service, COMMAND_BARRIER, NULL, 0, NULL);
-    await_loop(shard, &shard->scrub.drops_raft_until);
-    if (shard->scrub.drops_raft_until == 0)
-        health_count_repair(shard, finding);
+    replica->scrub.drops_raft_until = index;
+    (void)replicated_command(replica->service, COMMAND_BARRIER, NULL, 0, NULL);
+    await_loop(replica, &replica->scrub.drops_raft_until);
+    if (replica->scrub.drops_raft_until == 0)
+        health_count_repair(replica, finding);
     else
-        shard_complain(shard, "the Raft log is damaged, and the next snapshot will repair it: %s", finding);
+        replica_complain(replica, "the Raft log is damaged, and the next snapshot will repair it: %s", finding);
 }
 
-static void check_node_files(struct shard *shard)
+static void check_node_files(struct replica *replica)
 {
     struct buffer bytes = {0};
     struct identity identity;
     struct walrus_error error;
     bool is_damaged = false;
-    uint64_t deadline_ms = monotonic_ms() + shard->config.write_timeout_ms;
-    (void)node_files_mark_replica(&shard->files, NULL);
-    if (node_files_read_identity(&shard->files, &identity, &is_damaged, NULL) == WALRUS_OK &&
-        (is_damaged || identity.cluster_id == 0) && shard_store_identity(shard, NULL) == WALRUS_OK)
-        health_count_repair(shard, "the cluster node's 'identity' is damaged");
-    struct image *before = shard_image(shard);
+    uint64_t deadline_ms = monotonic_ms() + replica->config.write_timeout_ms;
+    (void)node_files_mark_replica(&replica->files, NULL);
+    if (node_files_read_identity(&replica->files, &identity, &is_damaged, NULL) == WALRUS_OK &&
+        (is_damaged || identity.cluster_id == 0) && replica_store_identity(replica, NULL) == WALRUS_OK)
+        health_count_repair(replica, "the cluster node's 'identity' is damaged");
+    struct image *before = replica_image(replica);
     struct image *now = NULL;
-    if (before != NULL && node_files_read_image(&shard->files, &bytes, &error) != WALRUS_OK) {
-        applier_save(shard->applier, 0);
+    if (before != NULL && node_files_read_image(&replica->files, &bytes, &error) != WALRUS_OK) {
+        applier_save(replica->applier, 0);
         do {
             image_release(now);
-            now = shard_image(shard);
-        } while (now == before && monotonic_ms() < deadline_ms && shard_wait(shard, LOOK_INTERVAL_MS));
-        health_count_repair(shard, error.message);
+            now = replica_image(replica);
+        } while (now == before && monotonic_ms() < deadline_ms && replica_wait(replica, LOOK_INTERVAL_MS));
+        health_count_repair(replica, error.message);
     }
     image_release(now);
     image_release(before);
     buffer_free(&bytes);
 }
 
-static void check_log(struct shard *shard)
+static void check_log(struct replica *replica)
 {
-    struct service *service = shard->service;
+    struct service *service = replica->service;
     struct walrus_scrub scrub = {0};
     uint64_t pause_ms = 0;
-    while (!scrub.complete && rest(shard, monotonic_ms() + pause_ms)) {
+    while (!scrub.complete && rest(replica, monotonic_ms() + pause_ms)) {
         struct walrus_log_info info = {0};
         struct walrus_error error;
         uint64_t before = scrub.done_bytes;
@@ -95,35 +95,35 @@ static void check_log(struct shard *shard)
         /* Reported before the log can be replaced, so that no finding outlives its repair. */
         if (service->log != NULL && walrus_log_info(service->log, &info, NULL) == WALRUS_OK &&
             walrus_scrub_step(service->log, &scrub, STEP_BYTES, &error) == WALRUS_E_DAMAGED)
-            health_report_damage(shard, &error);
+            health_report_damage(replica, &error);
         bool has_log = service->log != NULL;
         points_leave_log(service->points);
-        shard->scrub.total_bytes = (info.block_bytes > scrub.done_bytes ? info.block_bytes : scrub.done_bytes) + 1;
-        shard->scrub.done_bytes = scrub.done_bytes;
-        pause_ms = shard->config.scrub_interval_ms / 2 / (info.block_bytes / STEP_BYTES + 1);
+        replica->scrub.total_bytes = (info.block_bytes > scrub.done_bytes ? info.block_bytes : scrub.done_bytes) + 1;
+        replica->scrub.done_bytes = scrub.done_bytes;
+        pause_ms = replica->config.scrub_interval_ms / 2 / (info.block_bytes / STEP_BYTES + 1);
         pause_ms = scrub.done_bytes == before ? 0 : pause_ms < STEP_PAUSE_MS ? pause_ms : STEP_PAUSE_MS;
         if (!has_log)
-            (void)shard_wait(shard, STEP_PAUSE_MS / 10);
+            (void)replica_wait(replica, STEP_PAUSE_MS / 10);
     }
-    shard->scrub.total_bytes = 0;
+    replica->scrub.total_bytes = 0;
 }
 
 void *scrub_run(void *argument)
 {
-    struct shard *shard = argument;
-    uint64_t interval_ms = shard->config.scrub_interval_ms;
+    struct replica *replica = argument;
+    uint64_t interval_ms = replica->config.scrub_interval_ms;
     uint64_t due_ms = monotonic_ms() + (interval_ms < FIRST_PASS_MS ? interval_ms : FIRST_PASS_MS);
-    while (rest(shard, due_ms)) {
+    while (rest(replica, due_ms)) {
         due_ms = monotonic_ms() + interval_ms;
-        pthread_mutex_lock(&shard->mutex);
-        shard->scrub.begun_count++;
-        pthread_mutex_unlock(&shard->mutex);
-        check_log(shard);
-        check_node_files(shard); /* before the snapshot for the Raft files replaces the image */
-        check_raft_files(shard);
-        pthread_mutex_lock(&shard->mutex);
-        shard->scrub.ended_count++;
-        pthread_mutex_unlock(&shard->mutex);
+        pthread_mutex_lock(&replica->mutex);
+        replica->scrub.begun_count++;
+        pthread_mutex_unlock(&replica->mutex);
+        check_log(replica);
+        check_node_files(replica); /* before the snapshot for the Raft files replaces the image */
+        check_raft_files(replica);
+        pthread_mutex_lock(&replica->mutex);
+        replica->scrub.ended_count++;
+        pthread_mutex_unlock(&replica->mutex);
     }
     return NULL;
 }

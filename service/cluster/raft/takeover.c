@@ -7,14 +7,14 @@
 
 bool takeover_is_frozen(const struct raft_node *node)
 {
-    return node->shard->recovery.frozen_for != 0 || node->shard->recovery.leads_in != 0;
+    return node->replica->recovery.frozen_for != 0 || node->replica->recovery.leads_in != 0;
 }
 
 bool takeover_accepts_log(const struct raft_node *node, uint64_t last_term)
 {
-    if (node->shard->recovery.sees_successor && !outbox_has_begun(node->shard->outbox))
+    if (node->replica->recovery.sees_successor && !outbox_has_begun(node->replica->outbox))
         return false;
-    return !takeover_is_frozen(node) && last_term >= node->shard->recovery.generation_term;
+    return !takeover_is_frozen(node) && last_term >= node->replica->recovery.generation_term;
 }
 
 /* Takes the entry over, if there is one. */
@@ -51,12 +51,12 @@ static void freeze(struct raft_node *node, uint64_t number)
     struct raft *raft = &node->raft;
     raft_transport_cut(&node->transport);
     if (node->frozen_for == number && raft_state(raft) == RAFT_FOLLOWER) {
-        node->shard->recovery.still_for = number;
+        node->replica->recovery.still_for = number;
         return;
     }
     step_down(node);
     node->frozen_for = number;
-    shard_wake_loop(node->shard);
+    replica_wake_loop(node->replica);
 }
 
 /* ---- taking over ---- */
@@ -67,7 +67,7 @@ static int list_survivors(const struct raft_node *node, const struct identity *i
     const struct raft_configuration *known = &node->raft.configuration;
     struct raft_configuration members;
     raft_configuration_init(&members);
-    int status = raft_configuration_add(&members, node->raft.id, node->shard->config.address, RAFT_VOTER);
+    int status = raft_configuration_add(&members, node->raft.id, node->replica->config.address, RAFT_VOTER);
     for (unsigned i = 0; status == 0 && i < known->n; i++) {
         const struct raft_server *server = &known->servers[i];
         if (server->id != node->raft.id && generation_lists(&identity->generation, server->id))
@@ -88,7 +88,7 @@ static void append_members(struct raft_node *node, const struct identity *identi
     if (status != 0) {
         raft_free(entry);
         (void)service_fail(&error, WALRUS_E_IO, EIO, "cannot list the survivors: %s", raft_strerror(status));
-        shard_fail(node->shard, &error);
+        replica_fail(node->replica, &error);
         return;
     }
     *entry = (struct raft_entry){
@@ -102,7 +102,7 @@ static void stand(struct raft_node *node, uint64_t generation_id)
     assert(raft_commit_index(raft) == raft_last_index(raft) && raft_role(raft) == RAFT_VOTER);
     node->caution.has_caught_up = true;
     raft->election_timer_start = 0;
-    (void)atomic_compare_exchange_strong(&node->shard->recovery.leads_in, &generation_id, 0);
+    (void)atomic_compare_exchange_strong(&node->replica->recovery.leads_in, &generation_id, 0);
 }
 
 /* One step in each turn. The loop turns again when libraft has stored what the step has begun. */
@@ -111,7 +111,7 @@ static void take_over(struct raft_node *node, uint64_t generation_id)
     struct raft *raft = &node->raft;
     struct identity identity;
     uint64_t last_index = raft_last_index(raft);
-    shard_stored_identity(node->shard, &identity);
+    replica_stored_identity(node->replica, &identity);
     if (identity.generation.id != generation_id || raft->last_stored < last_index || raft->snapshot.installing)
         return;
     assert(raft_state(raft) == RAFT_FOLLOWER && raft_current_term(raft) <= identity.generation.term);
@@ -121,12 +121,12 @@ static void take_over(struct raft_node *node, uint64_t generation_id)
         append_as_leader(node, identity.generation.term, NULL, last_index);
     else
         append_members(node, &identity);
-    shard_wake_loop(node->shard);
+    replica_wake_loop(node->replica);
 }
 
 void takeover_work(struct raft_node *node)
 {
-    struct recovery_state *recovery = &node->shard->recovery;
+    struct recovery_state *recovery = &node->replica->recovery;
     uint64_t frozen_for = recovery->frozen_for;
     uint64_t leads_in = recovery->leads_in;
     if (frozen_for != 0) {

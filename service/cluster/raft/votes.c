@@ -17,7 +17,7 @@ void votes_testify(struct raft_node *node)
     said.last_index = raft->last_stored;
     said.term = raft->current_term;
     said.vote = raft->voted_for;
-    said.cluster_id = node->shard->cluster_id;
+    said.cluster_id = node->replica->cluster_id;
     memcpy(said.landmarks, witness->landmarks, sizeof said.landmarks);
     witness->is_current = true;
     witness_note(witness, said);
@@ -65,67 +65,68 @@ void votes_before_snapshot(struct raft_node *node, uint64_t index, bool replaces
 
 static bool may_support(struct raft_node *node, uint64_t candidate, uint64_t last_term, uint64_t last_index)
 {
-    struct shard *shard = node->shard;
-    const struct roster *roster = &shard->identity.roster;
+    struct replica *replica = node->replica;
+    const struct roster *roster = &replica->identity.roster;
     uint64_t running_ms = monotonic_ms() - node->caution.started_ms;
-    bool in_doubt = shard->in_doubt;
+    bool in_doubt = replica->in_doubt;
     bool supports = true;
     if (!takeover_accepts_log(node, last_term))
         return false;
-    if (!in_doubt && (node->caution.has_caught_up || running_ms > CAUTION_TIMEOUTS * shard->config.election_timeout_ms))
+    if (!in_doubt &&
+        (node->caution.has_caught_up || running_ms > CAUTION_TIMEOUTS * replica->config.election_timeout_ms))
         return true;
-    pthread_mutex_lock(&shard->mutex);
+    pthread_mutex_lock(&replica->mutex);
     for (unsigned i = 0; i < roster->count; i++) {
         const struct roster_member *member = &roster->members[i];
-        const struct report *report = shard_report_locked(shard, member->id);
-        if (!member->is_voter || member->id == candidate || member->id == shard->config.node_id)
+        const struct report *report = replica_report_locked(replica, member->id);
+        if (!member->is_voter || member->id == candidate || member->id == replica->config.node_id)
             continue;
         if (report->answers && report->level >= LEVEL_DIGESTS)
             supports &=
                 report->last_term < last_term || (report->last_term == last_term && report->last_index <= last_index);
         else
-            supports &= !in_doubt && (report->is_asked || running_ms > shard->config.election_timeout_ms);
+            supports &= !in_doubt && (report->is_asked || running_ms > replica->config.election_timeout_ms);
     }
-    pthread_mutex_unlock(&shard->mutex);
+    pthread_mutex_unlock(&replica->mutex);
     return supports;
 }
 
 /* A node in doubt leaves the election to the others if they are a majority, or if one of them has as good a log. */
 static bool is_needed(struct raft_node *node)
 {
-    struct shard *shard = node->shard;
-    const struct roster *roster = &shard->identity.roster;
+    struct replica *replica = node->replica;
+    const struct roster *roster = &replica->identity.roster;
     unsigned sound = 0;
     bool has_equal = false;
-    pthread_mutex_lock(&shard->mutex);
+    pthread_mutex_lock(&replica->mutex);
     for (unsigned i = 0; i < roster->count; i++) {
-        const struct report *report = shard_report_locked(shard, roster->members[i].id);
+        const struct report *report = replica_report_locked(replica, roster->members[i].id);
         if (!roster->members[i].is_voter || !report->answers || report->in_doubt)
             continue;
         sound++;
         has_equal |= report->last_term == node->last_term && report->last_index == raft_last_index(&node->raft);
     }
     bool is_minority = 2 * sound <= roster_voters(roster);
-    pthread_mutex_unlock(&shard->mutex);
+    pthread_mutex_unlock(&replica->mutex);
     return is_minority && !has_equal;
 }
 
 /* An unfit node stands only if no other has won for long, as when it alone has the newest entries. */
 static bool may_stand(struct raft_node *node)
 {
-    struct shard *shard = node->shard;
-    if (health_is_unfit(shard) &&
-        monotonic_ms() < node->caution.led_ms + UNFIT_TIMEOUTS * shard->config.election_timeout_ms)
+    struct replica *replica = node->replica;
+    if (health_is_unfit(replica) &&
+        monotonic_ms() < node->caution.led_ms + UNFIT_TIMEOUTS * replica->config.election_timeout_ms)
         return false;
-    if (shard->in_doubt && !is_needed(node))
+    if (replica->in_doubt && !is_needed(node))
         return false;
-    return may_support(node, shard->config.node_id, node->last_term, raft_last_index(&node->raft));
+    return may_support(node, replica->config.node_id, node->last_term, raft_last_index(&node->raft));
 }
 
 bool votes_admit(struct raft_node *node, const struct raft_message *message)
 {
     const struct raft_request_vote *request = &message->request_vote;
-    if (takeover_is_frozen(node) || (node->shard->in_doubt && !node->caution.knows_term))
+    if (takeover_is_frozen(node) || (node->replica->in_doubt && !node->caution.knows_term))
         return false;
     if (message->type == RAFT_REQUEST_VOTE)
         return may_support(node, request->candidate_id, request->last_log_term, request->last_log_index);
@@ -148,35 +149,35 @@ static unsigned count_voters(const struct raft *raft)
 /* A founder that receives the log again is at first its only member, and could elect itself without a message. */
 void votes_before_tick(struct raft_node *node)
 {
-    struct shard *shard = node->shard;
+    struct replica *replica = node->replica;
     struct raft *raft = &node->raft;
     if (raft_state(raft) == RAFT_FOLLOWER && !takeover_accepts_log(node, node->last_term))
         raft->election_timer_start = node->io.time(&node->io);
-    if (!shard->in_doubt || raft_state(raft) != RAFT_FOLLOWER)
+    if (!replica->in_doubt || raft_state(raft) != RAFT_FOLLOWER)
         return;
-    pthread_mutex_lock(&shard->mutex);
-    if (count_voters(raft) == 1 && roster_voters(&shard->identity.roster) > 1)
+    pthread_mutex_lock(&replica->mutex);
+    if (count_voters(raft) == 1 && roster_voters(&replica->identity.roster) > 1)
         raft->election_timer_start = node->io.time(&node->io);
-    pthread_mutex_unlock(&shard->mutex);
+    pthread_mutex_unlock(&replica->mutex);
 }
 
 /* Every majority that this node was part of shares a member with the voters that have answered. */
-static bool find_highest_term(struct shard *shard, uint64_t *term)
+static bool find_highest_term(struct replica *replica, uint64_t *term)
 {
-    const struct roster *roster = &shard->identity.roster;
+    const struct roster *roster = &replica->identity.roster;
     unsigned sound = 0;
     bool all_answer = true;
-    pthread_mutex_lock(&shard->mutex);
+    pthread_mutex_lock(&replica->mutex);
     for (unsigned i = 0; i < roster->count; i++) {
-        const struct report *report = shard_report_locked(shard, roster->members[i].id);
-        if (!roster->members[i].is_voter || roster->members[i].id == shard->config.node_id)
+        const struct report *report = replica_report_locked(replica, roster->members[i].id);
+        if (!roster->members[i].is_voter || roster->members[i].id == replica->config.node_id)
             continue;
         all_answer &= report->answers;
         sound += report->answers && !report->in_doubt;
         *term = report->term > *term ? report->term : *term;
     }
     unsigned voters = roster_voters(roster);
-    pthread_mutex_unlock(&shard->mutex);
+    pthread_mutex_unlock(&replica->mutex);
     return all_answer || sound > voters - (voters / 2 + 1);
 }
 
@@ -188,7 +189,7 @@ static void abstain(struct raft_node *node)
 {
     struct raft *raft = &node->raft;
     uint64_t term = raft->current_term;
-    if ((raft_state(raft) == RAFT_LEADER && count_voters(raft) > 1) || !find_highest_term(node->shard, &term))
+    if ((raft_state(raft) == RAFT_LEADER && count_voters(raft) > 1) || !find_highest_term(node->replica, &term))
         return;
     if (raft_state(raft) != RAFT_LEADER && term > 0 && (term > raft->current_term || raft->voted_for == 0)) {
         if (node->io.set_term(&node->io, term) != 0 || node->io.set_vote(&node->io, raft->id) != 0)
@@ -202,11 +203,11 @@ static void abstain(struct raft_node *node)
 /* This run's first command came after everything that the node can have acknowledged before. */
 static void note_catching_up(struct raft_node *node)
 {
-    struct shard *shard = node->shard;
+    struct replica *replica = node->replica;
     struct caution *caution = &node->caution;
-    if (caution->begun_index == 0 && outbox_has_begun(shard->outbox))
-        caution->begun_index =
-            raft_last_applied(&node->raft) > shard->stored_index ? raft_last_applied(&node->raft) : shard->stored_index;
+    if (caution->begun_index == 0 && outbox_has_begun(replica->outbox))
+        caution->begun_index = raft_last_applied(&node->raft) > replica->stored_index ? raft_last_applied(&node->raft)
+                                                                                      : replica->stored_index;
     caution->has_caught_up = caution->begun_index != 0 && node->raft.last_stored >= caution->begun_index &&
                              raft_commit_index(&node->raft) >= caution->begun_index;
 }
@@ -215,21 +216,21 @@ static void note_catching_up(struct raft_node *node)
 static void note_log_id(struct raft_node *node)
 {
     struct testimony said = node->witness.said;
-    said.log_id = shard_log_id(node->shard);
+    said.log_id = replica_log_id(node->replica);
     witness_note(&node->witness, said);
 }
 
 /* Stored at once, so that a kill does not take the vote away again. The monitor repeats a store that fails. */
-static void end_doubt(struct shard *shard, const char *why)
+static void end_doubt(struct replica *replica, const char *why)
 {
-    shard->in_doubt = false;
-    (void)shard_store_identity(shard, NULL);
+    replica->in_doubt = false;
+    (void)replica_store_identity(replica, NULL);
     say(SAY_INFO, "this node %s, and can vote", why);
 }
 
 void votes_work(struct raft_node *node, uint64_t now_ms)
 {
-    struct shard *shard = node->shard;
+    struct replica *replica = node->replica;
     votes_testify(node);
     if (node->witness.said.log_id == 0)
         note_log_id(node);
@@ -237,11 +238,11 @@ void votes_work(struct raft_node *node, uint64_t now_ms)
         node->caution.led_ms = now_ms;
     if (!node->caution.has_caught_up)
         note_catching_up(node);
-    if (shard->in_doubt && !node->caution.knows_term && !takeover_is_frozen(node))
+    if (replica->in_doubt && !node->caution.knows_term && !takeover_is_frozen(node))
         abstain(node);
     /* It has won only because all voters answered and none had a better log, so there is nothing to catch up with. */
-    if (shard->in_doubt && node->caution.knows_term && raft_state(&node->raft) == RAFT_LEADER)
-        end_doubt(shard, "has the best Raft log of all voters");
-    if (shard->in_doubt && node->caution.has_caught_up)
-        end_doubt(shard, "has caught up");
+    if (replica->in_doubt && node->caution.knows_term && raft_state(&node->raft) == RAFT_LEADER)
+        end_doubt(replica, "has the best Raft log of all voters");
+    if (replica->in_doubt && node->caution.has_caught_up)
+        end_doubt(replica, "has caught up");
 }

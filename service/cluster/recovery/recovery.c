@@ -34,7 +34,7 @@ static enum walrus_code make_plan(struct recovery *recovery, bool is_current)
 {
     const struct recovery_host *host = recovery->host;
     struct peer_visit visit;
-    struct shard *directory = recovery_borrow_widest(host, &visit);
+    struct replica *directory = recovery_borrow_widest(host, &visit);
     enum walrus_code code = directory != NULL
                                 ? layout_read(directory->service, is_current, &recovery->layout, recovery->error)
                                 : service_fail(recovery->error, WALRUS_E_WOULD_BLOCK, EAGAIN, "this node is stopping");
@@ -202,7 +202,7 @@ static enum walrus_code give_up_lost_shards(struct recovery *recovery)
         code = recovery_plan_make(&recovery->survey, &recovery->layout, &recovery->plan, recovery->error);
     if (code != WALRUS_OK || recovery->plan.given_up_count > 0)
         return code;
-    struct shard *directory = recovery_borrow_widest(recovery->host, &visit);
+    struct replica *directory = recovery_borrow_widest(recovery->host, &visit);
     if (directory != NULL)
         code = layout_update(directory->service, mark_lost, &recovery->plan, recovery->error);
     peer_port_return(*recovery->host->port, &visit);

@@ -9,7 +9,7 @@
 #include "service/report/json_value.h"
 #include "service/remote/router/directory_calls.h"
 
-struct shard *recovery_borrow_widest(const struct recovery_host *host, struct peer_visit *visit)
+struct replica *recovery_borrow_widest(const struct recovery_host *host, struct peer_visit *visit)
 {
     return peer_port_borrow(*host->port, *host->is_sharded ? DIRECTORY_SHARD : FIRST_SHARD, visit);
 }
@@ -20,7 +20,7 @@ enum walrus_code recovery_call(const struct recovery_host *host, const struct ro
     struct peer peer = {.link.fd = -1};
     struct walrus_slice result = {0};
     struct peer_visit visit;
-    struct shard *widest = recovery_borrow_widest(host, &visit);
+    struct replica *widest = recovery_borrow_widest(host, &visit);
     enum walrus_code code = widest != NULL ? peer_dial(widest, member->address, member->id, PURPOSE_CALLS, &peer, error)
                                            : service_fail(error, WALRUS_E_WOULD_BLOCK, EAGAIN, "this node is starting");
     peer_port_return(*host->port, &visit);
@@ -48,17 +48,17 @@ static json_t *list_stored(const struct recovery_host *host)
     return stored;
 }
 
-static enum walrus_code act(struct shard *shard, const struct peer_call *call, struct walrus_error *error)
+static enum walrus_code act(struct replica *replica, const struct peer_call *call, struct walrus_error *error)
 {
     switch (call->arguments[0]) {
     case RECOVERY_FREEZE:
-        return generation_freeze(shard, call->arguments[3], error);
+        return generation_freeze(replica, call->arguments[3], error);
     case RECOVERY_LEAD:
-        return generation_lead(shard, &call->generation, call->arguments[3], error);
+        return generation_lead(replica, &call->generation, call->arguments[3], error);
     case RECOVERY_FOLLOW:
-        return generation_follow(shard, &call->generation, error);
+        return generation_follow(replica, &call->generation, error);
     default:
-        return service_fail(error, WALRUS_E_VERSION, ENOSYS, "%s does not know that call", shard->config.address);
+        return service_fail(error, WALRUS_E_VERSION, ENOSYS, "%s does not know that call", replica->config.address);
     }
 }
 
@@ -73,11 +73,11 @@ enum walrus_code recovery_answer(const struct recovery_host *host, const struct 
         return WALRUS_OK;
     }
     struct peer_visit visit;
-    struct shard *shard = peer_port_borrow(*host->port, call->arguments[1], &visit);
+    struct replica *replica = peer_port_borrow(*host->port, call->arguments[1], &visit);
     enum walrus_code code = WALRUS_OK;
-    if (shard != NULL && shard->is_running && !shard->stopping && shard->cluster_id == call->arguments[2]) {
-        int before = say_of_shard(shard->config.order.is_placed ? (int)shard->id : SAY_ONLY_SHARD);
-        code = act(shard, call, error);
+    if (replica != NULL && replica->is_running && !replica->stopping && replica->cluster_id == call->arguments[2]) {
+        int before = say_of_shard(replica->config.order.is_placed ? (int)replica->id : SAY_ONLY_SHARD);
+        code = act(replica, call, error);
         (void)say_of_shard(before);
     } else {
         code =

@@ -25,7 +25,7 @@ enum recovery_verb {
 };
 
 /* The directory, or else the only shard. peer_port_return() must follow. NULL while the node is starting. */
-struct shard *recovery_borrow_widest(const struct recovery_host *host, struct peer_visit *visit);
+struct replica *recovery_borrow_widest(const struct recovery_host *host, struct peer_visit *visit);
 
 /* `reply` may be NULL. WALRUS_E_IO if the node is silent. */
 enum walrus_code recovery_call(const struct recovery_host *host, const struct roster_member *member,

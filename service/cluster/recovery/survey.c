@@ -116,7 +116,8 @@ static void ask_all(const struct recovery_host *host, const struct roster *roste
         struct question *question = &questions[i];
         survey->nodes[i] = (struct surveyed_node){.member = roster->members[i]};
         *question = (struct question){.host = host, .survey = survey, .node = &survey->nodes[i]};
-        question->has_thread = shard_start_thread(&question->thread, "walrus-survey", ask, question, NULL) == WALRUS_OK;
+        question->has_thread =
+            replica_start_thread(&question->thread, "walrus-survey", ask, question, NULL) == WALRUS_OK;
         if (!question->has_thread)
             (void)ask(question);
     }
@@ -152,7 +153,7 @@ static enum walrus_code begin(const struct recovery_host *host, struct survey *s
                               struct walrus_error *error)
 {
     struct peer_visit visit;
-    struct shard *widest = recovery_borrow_widest(host, &visit);
+    struct replica *widest = recovery_borrow_widest(host, &visit);
     roster->count = 0;
     if (widest != NULL) {
         survey->widest_shard = widest->id;

@@ -7,9 +7,9 @@
 #ifndef WALRUS_REPLICA_AGREEMENT_H
 #define WALRUS_REPLICA_AGREEMENT_H
 
-#include "service/cluster/replica/shard.h"
+#include "service/cluster/replica/replica.h"
 
 /* For the monitor's thread. */
-void agreement_check(struct shard *shard);
+void agreement_check(struct replica *replica);
 
 #endif

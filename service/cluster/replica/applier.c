@@ -17,7 +17,7 @@ struct task {
 };
 
 struct applier {
-    struct shard *shard;
+    struct replica *replica;
     struct healer healer;
     pthread_t thread;
     bool is_running;
@@ -30,8 +30,8 @@ struct applier {
 
 static void apply(struct applier *applier, const struct task *task)
 {
-    struct shard *shard = applier->shard;
-    struct machine *machine = &shard->machine;
+    struct replica *replica = applier->replica;
+    struct machine *machine = &replica->machine;
     struct walrus_error error;
     uint64_t now_ms = monotonic_ms();
     uint64_t level = machine->level;
@@ -40,26 +40,27 @@ static void apply(struct applier *applier, const struct task *task)
     heal_after_apply(&applier->healer, code, &error);
     if (machine->level > level) /* only an image keeps an older version from starting */
         saver_owe(&applier->healer.saver, task->index);
-    shard->applied_ms = now_ms;
-    shard_set_quiet(shard, false);
+    replica->applied_ms = now_ms;
+    replica_set_quiet(replica, false);
     /* A seal that is replayed after a restart, or that an earlier leader made, is no reason to rotate. */
-    bool rotates = machine->sealed_by == shard->config.node_id && task->index > shard->start_index && shard->leads;
-    if (rotates || shard->reader_count > 0) {
-        pthread_mutex_lock(&shard->mutex);
-        shard->wishes.rotate |= rotates;
-        pthread_mutex_unlock(&shard->mutex);
-        pthread_cond_broadcast(&shard->applied);
+    bool rotates =
+        machine->sealed_by == replica->config.node_id && task->index > replica->start_index && replica->leads;
+    if (rotates || replica->reader_count > 0) {
+        pthread_mutex_lock(&replica->mutex);
+        replica->wishes.rotate |= rotates;
+        pthread_mutex_unlock(&replica->mutex);
+        pthread_cond_broadcast(&replica->applied);
     }
     uint64_t backlog = atomic_fetch_sub(&applier->backlog_bytes, task->size);
-    if (rotates || backlog > shard->config.raft_log_bytes / 2)
-        shard_wake_loop(shard); /* it may be holding proposals back */
+    if (rotates || backlog > replica->config.raft_log_bytes / 2)
+        replica_wake_loop(replica); /* it may be holding proposals back */
 }
 
 static struct task *next_task(struct applier *applier)
 {
     pthread_mutex_lock(&applier->mutex);
-    if (applier->tasks == NULL && !applier->shard->stopping)
-        wait_ms(&applier->queued, &applier->mutex, shard_pace_ms(applier->shard, CARE_INTERVAL_MS));
+    if (applier->tasks == NULL && !applier->replica->stopping)
+        wait_ms(&applier->queued, &applier->mutex, replica_pace_ms(applier->replica, CARE_INTERVAL_MS));
     struct task *task = applier->tasks;
     if (task != NULL)
         DL_DELETE(applier->tasks, task);
@@ -71,12 +72,12 @@ static void *run(void *argument)
 {
     struct applier *applier = argument;
     (void)service_thread_may_wait(false);
-    while (!applier->shard->stopping) {
+    while (!applier->replica->stopping) {
         struct task *task = next_task(applier);
         heal_work(&applier->healer);
         if (task != NULL && task->size == 0)
             saver_owe(&applier->healer.saver, task->index);
-        else if (task != NULL && !applier->shard->stopping)
+        else if (task != NULL && !applier->replica->stopping)
             apply(applier, task);
         free(task);
         heal_work(&applier->healer);
@@ -90,7 +91,7 @@ void applier_apply(struct applier *applier, uint64_t index, const void *bytes, s
     if (task == NULL) {
         struct walrus_error error;
         (void)service_fail_memory(&error, "apply a Raft entry");
-        shard_fail(applier->shard, &error);
+        replica_fail(applier->replica, &error);
         return;
     }
     *task = (struct task){.index = index, .size = size};
@@ -113,19 +114,20 @@ uint64_t applier_backlog_bytes(struct applier *applier)
     return applier->backlog_bytes;
 }
 
-enum walrus_code applier_create(struct shard *shard, struct walrus_error *error)
+enum walrus_code applier_create(struct replica *replica, struct walrus_error *error)
 {
     struct applier *made = malloc(sizeof *made);
     if (made == NULL)
         return service_fail_memory(error, "start the node");
-    *made = (struct applier){.shard = shard, .mutex = PTHREAD_MUTEX_INITIALIZER, .queued = PTHREAD_COND_INITIALIZER};
-    shard->applier = made;
-    return heal_begin(&made->healer, shard, error);
+    *made =
+        (struct applier){.replica = replica, .mutex = PTHREAD_MUTEX_INITIALIZER, .queued = PTHREAD_COND_INITIALIZER};
+    replica->applier = made;
+    return heal_begin(&made->healer, replica, error);
 }
 
 enum walrus_code applier_start(struct applier *applier, struct walrus_error *error)
 {
-    enum walrus_code code = shard_start_thread(&applier->thread, "walrus-apply", run, applier, error);
+    enum walrus_code code = replica_start_thread(&applier->thread, "walrus-apply", run, applier, error);
     applier->is_running = code == WALRUS_OK;
     return code;
 }

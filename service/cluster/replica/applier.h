@@ -6,15 +6,15 @@
 #ifndef WALRUS_REPLICA_APPLIER_H
 #define WALRUS_REPLICA_APPLIER_H
 
-#include "service/cluster/replica/shard.h"
+#include "service/cluster/replica/replica.h"
 
 /* Loads the stored image, and sets shard->applier. Call applier_stop() in any case. */
-enum walrus_code applier_create(struct shard *shard, struct walrus_error *error);
+enum walrus_code applier_create(struct replica *replica, struct walrus_error *error);
 
 /* After the Raft log is loaded, which says how new the state must be. */
 enum walrus_code applier_start(struct applier *applier, struct walrus_error *error);
 
-/* After shard_begin_stop(). Drops what is still queued. NULL is allowed. */
+/* After replica_begin_stop(). Drops what is still queued. NULL is allowed. */
 void applier_stop(struct applier *applier);
 
 /* Queues a copy of a committed entry. */

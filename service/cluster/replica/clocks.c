@@ -40,32 +40,32 @@ struct clock_pair clocks_own(void)
 }
 
 /* A suspend shows as a step of the wall clock if the monotonic clock stood still, and otherwise as a long silence. */
-static bool is_outdated(const struct shard *shard, const struct report *report, struct clock_pair now)
+static bool is_outdated(const struct replica *replica, const struct report *report, struct clock_pair now)
 {
     int64_t passed_ns = now.monotonic_ns - report->asked_at.monotonic_ns;
     int64_t step_ns = now.wall_ns - report->asked_at.wall_ns - passed_ns;
-    int64_t passed_max_ns = WRONG_NS + OUTDATED_ELECTIONS * (int64_t)shard->config.election_timeout_ms * 1000000;
+    int64_t passed_max_ns = WRONG_NS + OUTDATED_ELECTIONS * (int64_t)replica->config.election_timeout_ms * 1000000;
     return report->level >= LEVEL_DIGESTS && (llabs(step_ns) > NEAR_NS || passed_ns > passed_max_ns);
 }
 
-bool clocks_await(const struct shard *shard, const struct report *report)
+bool clocks_await(const struct replica *replica, const struct report *report)
 {
-    return report->answers && is_outdated(shard, report, clocks_own());
+    return report->answers && is_outdated(replica, report, clocks_own());
 }
 
 /* The last report of a voter counts also while that voter is down. */
-static void read_clocks(struct shard *shard, struct readings *readings)
+static void read_clocks(struct replica *replica, struct readings *readings)
 {
-    const struct roster *roster = &shard->identity.roster;
-    pthread_mutex_lock(&shard->mutex);
+    const struct roster *roster = &replica->identity.roster;
+    pthread_mutex_lock(&replica->mutex);
     const struct clock_pair now = clocks_own();
     *readings = (struct readings){.own_ns = now.wall_ns};
     for (unsigned i = 0; i < roster->count; i++) {
         const struct roster_member *member = &roster->members[i];
-        const struct report *report = shard_report_locked(shard, member->id);
+        const struct report *report = replica_report_locked(replica, member->id);
         if (!member->is_voter)
             continue;
-        if (member->id == shard->config.node_id)
+        if (member->id == replica->config.node_id)
             add_reading(readings, readings->own_ns);
         else if (report->level >= LEVEL_DIGESTS)
             add_reading(readings, now.monotonic_ns + report->clock_ns);
@@ -73,14 +73,14 @@ static void read_clocks(struct shard *shard, struct readings *readings)
             readings->without_clock++;
         else
             readings->unasked += !report->is_asked;
-        if (is_outdated(shard, report, now)) {
+        if (is_outdated(replica, report, now)) {
             readings->outdated++;
             readings->awaited += report->answers;
         }
     }
     readings->majority = roster_voters(roster) / 2 + 1;
     readings->unasked += roster->count == 0;
-    pthread_mutex_unlock(&shard->mutex);
+    pthread_mutex_unlock(&replica->mutex);
 }
 
 static int64_t agreed_ns(const struct readings *readings)
@@ -106,34 +106,34 @@ static bool needs_new_reports(const struct readings *readings)
     return lacks_majority || readings->awaited > 0;
 }
 
-uint64_t clocks_agreed_ns(struct shard *shard)
+uint64_t clocks_agreed_ns(struct replica *replica)
 {
     struct readings readings;
-    read_clocks(shard, &readings);
+    read_clocks(replica, &readings);
     return needs_new_reports(&readings) ? 0 : (uint64_t)agreed_ns(&readings);
 }
 
-void clocks_note_stamp(struct shard *shard, uint64_t time_ns)
+void clocks_note_stamp(struct replica *replica, uint64_t time_ns)
 {
-    shard->stamp_noted_ns = monotonic_ns();
-    shard->stamp_ns = time_ns;
+    replica->stamp_noted_ns = monotonic_ns();
+    replica->stamp_ns = time_ns;
 }
 
-uint64_t clocks_next_stamp(struct shard *shard)
+uint64_t clocks_next_stamp(struct replica *replica)
 {
     struct readings readings;
-    read_clocks(shard, &readings);
+    read_clocks(replica, &readings);
     int64_t time_ns = agreed_ns(&readings);
     if (readings.awaited > 0)
-        pthread_cond_broadcast(&shard->changed); /* the probers of an idle shard would sleep for seconds */
+        pthread_cond_broadcast(&replica->changed); /* the probers of an idle shard would sleep for seconds */
     if ((time_ns == 0 && readings.unasked > 0) || needs_new_reports(&readings))
         return 0;
     time_ns = time_ns != 0 ? time_ns : readings.own_ns;
-    uint64_t last_ns = shard->stamp_ns;
-    uint64_t noted_ns = shard->stamp_noted_ns;
+    uint64_t last_ns = replica->stamp_ns;
+    uint64_t noted_ns = replica->stamp_noted_ns;
     uint64_t passed_ns = monotonic_ns() - noted_ns;
     int64_t running_ns = last_ns != 0 ? (int64_t)(last_ns + passed_ns - passed_ns / SLEW_SHARE) : 0;
-    if (shard->machine.level >= LEVEL_DIGESTS && readings.count >= readings.majority) {
+    if (replica->machine.level >= LEVEL_DIGESTS && readings.count >= readings.majority) {
         /* A majority's clocks are at or before this time. */
         int64_t latest_ns = readings.times_ns[readings.count - readings.majority];
         if (latest_ns > 0 && (int64_t)last_ns - latest_ns > 2 * (int64_t)TIME_STEP_NS)
@@ -142,11 +142,11 @@ uint64_t clocks_next_stamp(struct shard *shard)
     return (uint64_t)(running_ns > time_ns ? running_ns : time_ns);
 }
 
-void clocks_check(struct shard *shard)
+void clocks_check(struct replica *replica)
 {
     struct readings readings;
     bool is_wrong = false;
-    read_clocks(shard, &readings);
+    read_clocks(replica, &readings);
     if (needs_new_reports(&readings))
         return;
     int64_t offset_ns = agreed_ns(&readings) != 0 ? readings.own_ns - agreed_ns(&readings) : 0;
@@ -154,8 +154,8 @@ void clocks_check(struct shard *shard)
     for (unsigned i = 0; i + readings.majority <= readings.count; i++)
         is_wrong |= readings.times_ns[i] - readings.times_ns[i + readings.majority - 1] <= WRONG_NS &&
                     llabs(offset_ns) > WRONG_NS;
-    shard->clock_offset_ns = offset_ns;
-    if (atomic_exchange(&shard->has_wrong_clock, is_wrong) == is_wrong)
+    replica->clock_offset_ns = offset_ns;
+    if (atomic_exchange(&replica->has_wrong_clock, is_wrong) == is_wrong)
         return;
     if (is_wrong)
         say(SAY_WARN,

@@ -10,23 +10,23 @@
 #ifndef WALRUS_REPLICA_CLOCKS_H
 #define WALRUS_REPLICA_CLOCKS_H
 
-#include "service/cluster/replica/shard.h"
+#include "service/cluster/replica/replica.h"
 
 struct clock_pair clocks_own(void);
 
 /* Whether the peer must be asked again at once, because its report is outdated. */
-bool clocks_await(const struct shard *shard, const struct report *report);
+bool clocks_await(const struct replica *replica, const struct report *report);
 
 /* 0 until enough voters have reported their clocks. */
-uint64_t clocks_agreed_ns(struct shard *shard);
+uint64_t clocks_agreed_ns(struct replica *replica);
 
 /* The time for the next Raft entry. 0 while the reports that decide it are on their way. */
-uint64_t clocks_next_stamp(struct shard *shard);
+uint64_t clocks_next_stamp(struct replica *replica);
 
 /* The newest stamp of the Raft log or the image. */
-void clocks_note_stamp(struct shard *shard, uint64_t time_ns);
+void clocks_note_stamp(struct replica *replica, uint64_t time_ns);
 
 /* Compares this node's clock with the others, and warns if it is wrong. */
-void clocks_check(struct shard *shard);
+void clocks_check(struct replica *replica);
 
 #endif

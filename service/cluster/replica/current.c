@@ -38,12 +38,12 @@ struct current {
     struct round last;
 };
 
-enum walrus_code current_create(struct shard *shard, struct walrus_error *error)
+enum walrus_code current_create(struct replica *replica, struct walrus_error *error)
 {
-    shard->current = malloc(sizeof *shard->current);
-    if (shard->current == NULL)
+    replica->current = malloc(sizeof *replica->current);
+    if (replica->current == NULL)
         return service_fail_memory(error, "start the node");
-    *shard->current = (struct current){.mutex = PTHREAD_MUTEX_INITIALIZER, .ended = PTHREAD_COND_INITIALIZER};
+    *replica->current = (struct current){.mutex = PTHREAD_MUTEX_INITIALIZER, .ended = PTHREAD_COND_INITIALIZER};
     return WALRUS_OK;
 }
 
@@ -62,19 +62,19 @@ void current_destroy(struct current *current)
 }
 
 /* The term comes last: if it is still the leader's, so was the index. */
-static struct position own_position(struct shard *shard)
+static struct position own_position(struct replica *replica)
 {
-    uint64_t leading_term = shard->leading_term;
-    struct position position = {.change_index = shard->last_change_index, .members_index = shard->members_index};
-    position.term = shard->term;
+    uint64_t leading_term = replica->leading_term;
+    struct position position = {.change_index = replica->last_change_index, .members_index = replica->members_index};
+    position.term = replica->term;
     position.leads = leading_term != 0 && leading_term == position.term;
-    position.confirms = shard->is_running && !shard->in_doubt;
+    position.confirms = replica->is_running && !replica->in_doubt;
     return position;
 }
 
-void current_answer(struct shard *shard, struct buffer *reply)
+void current_answer(struct replica *replica, struct buffer *reply)
 {
-    const struct position position = own_position(shard);
+    const struct position position = own_position(replica);
     wire_put_number(reply, position.term);
     wire_put_number(reply, position.leads);
     wire_put_number(reply, position.confirms);
@@ -95,7 +95,7 @@ struct quorum {
     char addresses[MEMBERS_MAX][ADDRESS_MAX];
 };
 
-static void add_member(struct current *current, struct quorum *quorum, const struct shard_view *view, unsigned at)
+static void add_member(struct current *current, struct quorum *quorum, const struct replica_view *view, unsigned at)
 {
     quorum->lines[quorum->count] = &current->lines[at];
     quorum->ids[quorum->count] = view->members[at].id;
@@ -103,53 +103,53 @@ static void add_member(struct current *current, struct quorum *quorum, const str
 }
 
 /* The leader, and as few other voters as make a majority. It takes only those that answered their last status call. */
-static enum outcome choose(struct shard *shard, struct quorum *quorum)
+static enum outcome choose(struct replica *replica, struct quorum *quorum)
 {
-    const struct shard_view *view = &shard->view;
+    const struct replica_view *view = &replica->view;
     unsigned voters = 0;
     bool has_old = false;
-    pthread_mutex_lock(&shard->mutex);
+    pthread_mutex_lock(&replica->mutex);
     const struct member *self = view_member(view, view->id);
     const struct member *leader = view_member(view, view->leader);
     quorum->leader = view->leader;
     quorum->members_index = view->members_index;
-    quorum->includes_self = self != NULL && self->is_voter && (self == leader || !shard->in_doubt);
+    quorum->includes_self = self != NULL && self->is_voter && (self == leader || !replica->in_doubt);
     quorum->count = 0;
     if (leader != NULL && leader != self)
-        add_member(shard->current, quorum, view, (unsigned)(leader - view->members));
+        add_member(replica->current, quorum, view, (unsigned)(leader - view->members));
     for (unsigned i = 0; i < view->member_count; i++) {
         voters += view->members[i].is_voter;
-        has_old |= shard_report_locked(shard, view->members[i].id)->level == LEVEL_FIRST;
+        has_old |= replica_report_locked(replica, view->members[i].id)->level == LEVEL_FIRST;
     }
     for (unsigned i = 0; i < view->member_count && 2 * (quorum->count + quorum->includes_self) <= voters; i++) {
         const struct member *member = &view->members[i];
-        const struct report *report = shard_report_locked(shard, member->id);
+        const struct report *report = replica_report_locked(replica, member->id);
         if (member->is_voter && member != self && member != leader && report->answers && !report->in_doubt &&
             !report->is_slow)
-            add_member(shard->current, quorum, view, i);
+            add_member(replica->current, quorum, view, i);
     }
     bool is_majority = 2 * (quorum->count + quorum->includes_self) > voters;
-    pthread_mutex_unlock(&shard->mutex);
+    pthread_mutex_unlock(&replica->mutex);
     /* A barrier command also finds a majority that the status calls have not found. */
     return leader == NULL ? ROUND_FAILED : has_old || !is_majority ? ROUND_UNSUPPORTED : ROUND_CONFIRMED;
 }
 
-static bool send_call(struct shard *shard, struct line *line, uint64_t id, const char *address)
+static bool send_call(struct replica *replica, struct line *line, uint64_t id, const char *address)
 {
     enum walrus_code code = WALRUS_OK;
     if (line->id != id || strcmp(line->peer.address, address) != 0) {
         hang_up(line);
         line->id = id;
-        code = peer_dial(shard, address, id, PURPOSE_CALLS, &line->peer, NULL);
+        code = peer_dial(replica, address, id, PURPOSE_CALLS, &line->peer, NULL);
     }
     return code == WALRUS_OK &&
            peer_send(&line->peer, &(struct peer_call){.operation = CALL_POSITION}, PEER_TIMEOUT_MS, NULL) == WALRUS_OK;
 }
 
-static enum walrus_code receive_position(struct shard *shard, struct line *line, struct position *position)
+static enum walrus_code receive_position(struct replica *replica, struct line *line, struct position *position)
 {
     struct walrus_slice got = {0};
-    enum walrus_code code = peer_receive(&line->peer, shard->config.election_timeout_ms / 2, &got, NULL);
+    enum walrus_code code = peer_receive(&line->peer, replica->config.election_timeout_ms / 2, &got, NULL);
     struct wire_reader from = {.at = got.data, .left = code == WALRUS_OK ? got.length : 0};
     position->term = wire_number(&from);
     position->leads = wire_number(&from) != 0;
@@ -159,33 +159,33 @@ static enum walrus_code receive_position(struct shard *shard, struct line *line,
     return code == WALRUS_OK && from.failed ? WALRUS_E_IO : code;
 }
 
-static void give_up_on(struct shard *shard, struct line *line)
+static void give_up_on(struct replica *replica, struct line *line)
 {
-    pthread_mutex_lock(&shard->mutex);
+    pthread_mutex_lock(&replica->mutex);
     for (unsigned i = 0; i < MEMBERS_MAX; i++)
-        shard->reports[i].is_slow |= shard->reports[i].id == line->id;
-    pthread_mutex_unlock(&shard->mutex);
+        replica->reports[i].is_slow |= replica->reports[i].id == line->id;
+    pthread_mutex_unlock(&replica->mutex);
     hang_up(line);
 }
 
-static struct round run_round(struct shard *shard)
+static struct round run_round(struct replica *replica)
 {
     struct quorum quorum;
-    struct round round = {.outcome = choose(shard, &quorum)};
+    struct round round = {.outcome = choose(replica, &quorum)};
     if (round.outcome != ROUND_CONFIRMED)
         return round;
-    struct position leader = own_position(shard);
+    struct position leader = own_position(replica);
     uint64_t highest_term = quorum.includes_self ? leader.term : 0;
     for (unsigned i = 0; i < quorum.count; i++) {
-        if (!send_call(shard, quorum.lines[i], quorum.ids[i], quorum.addresses[i]))
-            give_up_on(shard, quorum.lines[i]);
+        if (!send_call(replica, quorum.lines[i], quorum.ids[i], quorum.addresses[i]))
+            give_up_on(replica, quorum.lines[i]);
     }
     for (unsigned i = 0; i < quorum.count; i++) {
         struct position position = {0};
         enum walrus_code code =
-            quorum.lines[i]->id != 0 ? receive_position(shard, quorum.lines[i], &position) : WALRUS_E_IO;
+            quorum.lines[i]->id != 0 ? receive_position(replica, quorum.lines[i], &position) : WALRUS_E_IO;
         if (code != WALRUS_OK && quorum.lines[i]->id != 0)
-            give_up_on(shard, quorum.lines[i]);
+            give_up_on(replica, quorum.lines[i]);
         if (code != WALRUS_OK || (!position.confirms && !position.leads))
             round.outcome = code == WALRUS_E_VERSION ? ROUND_UNSUPPORTED : ROUND_FAILED;
         if (quorum.ids[i] == quorum.leader)
@@ -202,9 +202,9 @@ static struct round run_round(struct shard *shard)
 }
 
 /* Only a round that begins after the read counts for it. */
-static struct round share_round(struct shard *shard)
+static struct round share_round(struct replica *replica)
 {
-    struct current *current = shard->current;
+    struct current *current = replica->current;
     pthread_mutex_lock(&current->mutex);
     for (uint64_t wanted = current->begun_count + 1; current->ended_count < wanted;) {
         if (current->begun_count > current->ended_count) {
@@ -213,7 +213,7 @@ static struct round share_round(struct shard *shard)
         }
         current->begun_count++;
         pthread_mutex_unlock(&current->mutex);
-        struct round round = run_round(shard);
+        struct round round = run_round(replica);
         pthread_mutex_lock(&current->mutex);
         current->last = round;
         current->ended_count++;
@@ -225,48 +225,48 @@ static struct round share_round(struct shard *shard)
 }
 
 /* A later leader may not have the entry, so a new term needs a new round. */
-static bool await_applied(struct shard *shard, const struct round *round, uint64_t deadline_ms)
+static bool await_applied(struct replica *replica, const struct round *round, uint64_t deadline_ms)
 {
-    bool applied = shard->machine.applied_index >= round->index;
+    bool applied = replica->machine.applied_index >= round->index;
     if (applied)
         return true;
-    shard->reader_count++;
-    pthread_mutex_lock(&shard->mutex);
-    while (!(applied = shard->machine.applied_index >= round->index || shard->view.applied_index >= round->index) &&
-           shard->term <= round->term && !shard->stopping && monotonic_ms() < deadline_ms)
-        wait_ms(&shard->applied, &shard->mutex, RETRY_MS);
-    pthread_mutex_unlock(&shard->mutex);
-    shard->reader_count--;
+    replica->reader_count++;
+    pthread_mutex_lock(&replica->mutex);
+    while (!(applied = replica->machine.applied_index >= round->index || replica->view.applied_index >= round->index) &&
+           replica->term <= round->term && !replica->stopping && monotonic_ms() < deadline_ms)
+        wait_ms(&replica->applied, &replica->mutex, RETRY_MS);
+    pthread_mutex_unlock(&replica->mutex);
+    replica->reader_count--;
     return applied;
 }
 
 bool current_await(void *context)
 {
-    struct shard *shard = context;
-    uint64_t deadline_ms = monotonic_ms() + shard->config.write_timeout_ms;
+    struct replica *replica = context;
+    uint64_t deadline_ms = monotonic_ms() + replica->config.write_timeout_ms;
     do {
-        const struct round round = share_round(shard);
+        const struct round round = share_round(replica);
         if (round.outcome == ROUND_UNSUPPORTED)
             return false;
-        if (round.outcome == ROUND_CONFIRMED && await_applied(shard, &round, deadline_ms))
+        if (round.outcome == ROUND_CONFIRMED && await_applied(replica, &round, deadline_ms))
             return true;
-    } while (monotonic_ms() < deadline_ms && !outbox_is_stalled(shard->outbox) && shard_wait(shard, RETRY_MS));
-    outbox_stall(shard->outbox);
+    } while (monotonic_ms() < deadline_ms && !outbox_is_stalled(replica->outbox) && replica_wait(replica, RETRY_MS));
+    outbox_stall(replica->outbox);
     return true;
 }
 
 enum walrus_code current_check_stale(void *context, struct walrus_error *error)
 {
-    struct shard *shard = context;
-    pthread_mutex_lock(&shard->mutex);
-    const struct report *leader = shard_report_locked(shard, shard->view.leader);
+    struct replica *replica = context;
+    pthread_mutex_lock(&replica->mutex);
+    const struct report *leader = replica_report_locked(replica, replica->view.leader);
     bool others_go_on = leader->answers && leader->is_leader && leader->room_bytes > 0;
-    pthread_mutex_unlock(&shard->mutex);
-    if (others_go_on && (shard->is_full || shard->space.is_starved || shard->is_blocked))
+    pthread_mutex_unlock(&replica->mutex);
+    if (others_go_on && (replica->is_full || replica->space.is_starved || replica->is_blocked))
         return service_fail(error, WALRUS_E_TIMED_OUT, ETIMEDOUT,
                             "this node has fallen behind, because its disk is full or it is healing; use another node");
-    if (shard_has_siblings(shard))
+    if (replica_has_siblings(replica))
         return service_fail(error, WALRUS_E_TIMED_OUT, EIO,
-                            "shard %" PRIu64 " has no majority; see 'walrus cluster status'", shard->id);
+                            "shard %" PRIu64 " has no majority; see 'walrus cluster status'", replica->id);
     return WALRUS_OK;
 }

@@ -11,16 +11,16 @@
 #include "service/cluster/replica/peer.h"
 
 /* Sets shard->current. */
-enum walrus_code current_create(struct shard *shard, struct walrus_error *error);
+enum walrus_code current_create(struct replica *replica, struct walrus_error *error);
 
 /* NULL is allowed. */
 void current_destroy(struct current *current);
 
-/* For replica_config.await_current. After the write timeout the node is stale, and the read goes on. */
+/* For replicated_config.await_current. After the write timeout the node is stale, and the read goes on. */
 bool current_await(void *shard);
 
 /* Appends this node's answer to CALL_POSITION. */
-void current_answer(struct shard *shard, struct buffer *reply);
+void current_answer(struct replica *replica, struct buffer *reply);
 
 /*
  * Refuses a read of an old copy if the cause is this node's own, and the other nodes could answer it. One of several

@@ -38,22 +38,23 @@ static bool is_new_answer(struct poll *poll, uint64_t id)
  * Returns true if the node at `address` belongs to a cluster. Sets *may_exist unless the connection is refused: a node
  * that is slow, starting or cut off may belong to one too.
  */
-static bool ask(struct shard *shard, const char *address, bool *may_exist, struct poll *poll, struct discovery *found)
+static bool ask(struct replica *replica, const char *address, bool *may_exist, struct poll *poll,
+                struct discovery *found)
 {
     struct report report = {0};
     struct walrus_error own;
-    uint64_t own_id = shard->config.node_id;
-    enum walrus_code code = status_fetch(shard, address, 0, &report, &found->roster, &found->cluster_id, &own);
+    uint64_t own_id = replica->config.node_id;
+    enum walrus_code code = status_fetch(replica, address, 0, &report, &found->roster, &found->cluster_id, &own);
     (void)snprintf(found->address, sizeof found->address, "%s", address);
     found->generation = report.generation;
     found->replaced_id = report.replaced_id;
     if (code == WALRUS_OK && found->cluster_id != 0)
         return true;
-    if (code != WALRUS_OK && own.system_errno == EXDEV && !shard->config.order.is_placed)
+    if (code != WALRUS_OK && own.system_errno == EXDEV && !replica->config.order.is_placed)
         code = WALRUS_E_EXISTS; /* the node must join the directory instead */
-    else if (code != WALRUS_OK && shard->config.order.group_id != 0)
+    else if (code != WALRUS_OK && replica->config.order.group_id != 0)
         code = WALRUS_E_IO; /* another node may have the group */
-    if (code == WALRUS_OK && report.id == own_id && report.run == shard->first_epoch) {
+    if (code == WALRUS_OK && report.id == own_id && report.run == replica->first_epoch) {
         poll->lists_self = true;
         return false;
     }
@@ -65,7 +66,7 @@ static bool ask(struct shard *shard, const char *address, bool *may_exist, struc
         if (!is_new_answer(poll, report.id))
             return false;
         poll->empty += report.is_empty;
-        poll->is_first &= report.has_log != shard->has_single_log ? shard->has_single_log : own_id < report.id;
+        poll->is_first &= report.has_log != replica->has_single_log ? replica->has_single_log : own_id < report.id;
     } else {
         *may_exist |= own.system_errno != ECONNREFUSED;
         poll->absent += !*may_exist;
@@ -78,26 +79,26 @@ static bool ask(struct shard *shard, const char *address, bool *may_exist, struc
 }
 
 /* Whether this node is the founder if no cluster exists. */
-static bool is_founder(const struct shard *shard, const struct poll *poll)
+static bool is_founder(const struct replica *replica, const struct poll *poll)
 {
-    return poll->others == 0 || (poll->is_first && (shard->config.node_id == 1 || poll->lists_self));
+    return poll->others == 0 || (poll->is_first && (replica->config.node_id == 1 || poll->lists_self));
 }
 
-static bool knows_of_no_cluster(const struct shard *shard, const struct poll *poll, uint64_t waited_ms)
+static bool knows_of_no_cluster(const struct replica *replica, const struct poll *poll, uint64_t waited_ms)
 {
     /* The members of a cluster that has this node would have called it by now. */
     if (poll->others == 0)
-        return shard->has_single_log || waited_ms >= shard->config.election_timeout_ms / 2;
+        return replica->has_single_log || waited_ms >= replica->config.election_timeout_ms / 2;
     if (poll->empty == poll->others)
         return true;
-    return shard->config.node_id == 1 && poll->empty + poll->absent == poll->others && poll->empty >= poll->absent &&
+    return replica->config.node_id == 1 && poll->empty + poll->absent == poll->others && poll->empty >= poll->absent &&
            waited_ms >= MAJORITY_AFTER_MS;
 }
 
 /* Says why the node cannot go on, if every seed has answered. */
-static void explain(const struct shard *shard, struct poll *poll)
+static void explain(const struct replica *replica, struct poll *poll)
 {
-    if (poll->others == 0 && shard->config.must_join)
+    if (poll->others == 0 && replica->config.must_join)
         (void)service_fail(&poll->error, WALRUS_E_INVALID, EINVAL,
                            "--join names this node's own address; give the address of a member, or leave out --join "
                            "to found a new cluster");
@@ -105,58 +106,58 @@ static void explain(const struct shard *shard, struct poll *poll)
         (void)service_fail(&poll->error, WALRUS_E_IO, EAGAIN, "no peer belongs to a cluster");
 }
 
-enum walrus_code discover_cluster(struct shard *shard, bool may_found, struct discovery *found,
+enum walrus_code discover_cluster(struct replica *replica, bool may_found, struct discovery *found,
                                   struct walrus_error *error)
 {
-    const struct cluster_config *config = &shard->config;
+    const struct cluster_config *config = &replica->config;
     uint64_t began_ms = monotonic_ms();
     bool may_exist[CLUSTER_SEEDS_MAX + 1] = {false}; /* for each seed, and the caller */
     for (;;) {
         struct poll poll = {.lists_self = config->lists_self, .is_first = true};
         char caller[ADDRESS_MAX];
         for (unsigned i = 0; i < config->seed_count; i++) {
-            if (ask(shard, config->seeds[i], &may_exist[i], &poll, found))
+            if (ask(replica, config->seeds[i], &may_exist[i], &poll, found))
                 return WALRUS_OK;
         }
         uint64_t waited_ms = monotonic_ms() - began_ms;
-        pthread_mutex_lock(&shard->mutex);
-        memcpy(caller, shard->caller_address, sizeof caller);
-        pthread_mutex_unlock(&shard->mutex);
+        pthread_mutex_lock(&replica->mutex);
+        memcpy(caller, replica->caller_address, sizeof caller);
+        pthread_mutex_unlock(&replica->mutex);
         bool is_called = caller[0] != '\0';
-        if (is_called && ask(shard, caller, &may_exist[CLUSTER_SEEDS_MAX], &poll, found))
+        if (is_called && ask(replica, caller, &may_exist[CLUSTER_SEEDS_MAX], &poll, found))
             return WALRUS_OK;
         found->cluster_id = 0;
-        bool would_found = may_found && !is_called && is_founder(shard, &poll);
+        bool would_found = may_found && !is_called && is_founder(replica, &poll);
         /* A node that knows of a cluster must not let another node found one. */
-        shard->awaits_founder = !would_found && !is_called && !shard->has_lost_identity;
-        if (would_found && knows_of_no_cluster(shard, &poll, waited_ms))
+        replica->awaits_founder = !would_found && !is_called && !replica->has_lost_identity;
+        if (would_found && knows_of_no_cluster(replica, &poll, waited_ms))
             return WALRUS_OK;
         bool waits_for_all = may_found && (poll.lists_self || config->node_id == 1);
         bool gives_up = (!waits_for_all && waited_ms >= (poll.others > 0 ? JOIN_PATIENCE_MS : CALLER_PATIENCE_MS)) ||
                         !peer_may_recover(poll.code != WALRUS_OK ? poll.code : WALRUS_E_IO);
         if (poll.code == WALRUS_OK)
-            explain(shard, &poll);
-        if (gives_up || shard_is_cancelled(shard))
+            explain(replica, &poll);
+        if (gives_up || replica_is_cancelled(replica))
             return service_fail(error, poll.error.code, poll.error.system_errno, "%s", poll.error.message);
         if (poll.code != WALRUS_OK && (config->order.group_id == 0 || waited_ms >= MAJORITY_AFTER_MS))
-            shard_complain(shard, "%s; waiting for %s", poll.error.message,
-                           waits_for_all ? "the listed peers, which may belong to a cluster already" : "it");
+            replica_complain(replica, "%s; waiting for %s", poll.error.message,
+                             waits_for_all ? "the listed peers, which may belong to a cluster already" : "it");
         else if (poll.error.code == WALRUS_E_INVALID)
-            shard_complain(shard, "%s (waiting for a member to call)", poll.error.message);
+            replica_complain(replica, "%s (waiting for a member to call)", poll.error.message);
         else if (would_found && poll.others > 0 && waited_ms >= MAJORITY_AFTER_MS)
-            shard_complain(shard, "waiting for a listed peer that has lost its cluster, or may found one itself");
+            replica_complain(replica, "waiting for a listed peer that has lost its cluster, or may found one itself");
         sleep_ms(poll.others > 0 ? JOIN_RETRY_MS : JOIN_RETRY_MS / 4);
     }
 }
 
-enum walrus_code discover_none(struct shard *shard, struct walrus_error *error)
+enum walrus_code discover_none(struct replica *replica, struct walrus_error *error)
 {
-    const struct cluster_config *config = &shard->config;
+    const struct cluster_config *config = &replica->config;
     for (unsigned i = 0; i < config->seed_count;) {
         struct report report;
         struct walrus_error own;
         uint64_t cluster_id = 0;
-        enum walrus_code code = status_fetch(shard, config->seeds[i], 0, &report, NULL, &cluster_id, &own);
+        enum walrus_code code = status_fetch(replica, config->seeds[i], 0, &report, NULL, &cluster_id, &own);
         /* A member refuses the greeting of a new node that has another member's id. */
         if (cluster_id != 0 || code == WALRUS_E_EXISTS)
             return service_fail(error, WALRUS_E_NOT_EMPTY, ENOTEMPTY,
@@ -167,9 +168,9 @@ enum walrus_code discover_none(struct shard *shard, struct walrus_error *error)
             i++;
             continue;
         }
-        if (shard_is_cancelled(shard))
+        if (replica_is_cancelled(replica))
             return service_fail(error, code, own.system_errno, "%s", own.message);
-        shard_complain(shard, "%s; waiting for it, because it may belong to a cluster", own.message);
+        replica_complain(replica, "%s; waiting for it, because it may belong to a cluster", own.message);
     }
     return WALRUS_OK;
 }

@@ -9,7 +9,7 @@
 #ifndef WALRUS_REPLICA_DISCOVER_H
 #define WALRUS_REPLICA_DISCOVER_H
 
-#include "service/cluster/replica/shard.h"
+#include "service/cluster/replica/replica.h"
 
 #define JOIN_PATIENCE_MS 60000
 #define JOIN_RETRY_MS 100
@@ -23,10 +23,10 @@ struct discovery {
 };
 
 /* Fails with the errno EXDEV if the cluster has shards, and the node does not know that yet. */
-enum walrus_code discover_cluster(struct shard *shard, bool may_found, struct discovery *found,
+enum walrus_code discover_cluster(struct replica *replica, bool may_found, struct discovery *found,
                                   struct walrus_error *error);
 
 /* For a node that must found a cluster on a backup. Fails if a seed belongs to one, and waits for a slow seed. */
-enum walrus_code discover_none(struct shard *shard, struct walrus_error *error);
+enum walrus_code discover_none(struct replica *replica, struct walrus_error *error);
 
 #endif

@@ -11,7 +11,7 @@
 #define PROGRESS_INTERVAL_MS 2000
 
 struct fetch {
-    struct shard *shard;
+    struct replica *replica;
     const struct fetch_order *order;
     struct peer peer;
     uint64_t reported_ms;
@@ -36,7 +36,7 @@ static enum walrus_code read_range(void *context, uint64_t segment, uint64_t off
 {
     struct fetch *fetch = context;
     uint64_t now_ns = monotonic_ns();
-    for (; now_ns < fetch->free_at_ns && shard_wait(fetch->shard, (fetch->free_at_ns - now_ns) / 1000000 + 1);)
+    for (; now_ns < fetch->free_at_ns && replica_wait(fetch->replica, (fetch->free_at_ns - now_ns) / 1000000 + 1);)
         now_ns = monotonic_ns();
     if (fetch->bytes_per_s != 0)
         fetch->free_at_ns = now_ns + size * 1000000000 / fetch->bytes_per_s;
@@ -47,13 +47,13 @@ static enum walrus_code on_progress(void *context, const struct walrus_copy_prog
                                     struct walrus_error *error)
 {
     struct fetch *fetch = context;
-    struct shard *shard = fetch->shard;
-    if (shard->stopping)
+    struct replica *replica = fetch->replica;
+    if (replica->stopping)
         return service_fail(error, WALRUS_E_TIMED_OUT, EINTR, "the copy was interrupted");
     if (progress->copied_bytes == 0)
         return WALRUS_OK;
-    shard->fetch_done_bytes = progress->done_bytes;
-    shard->fetch_total_bytes = progress->total_bytes;
+    replica->fetch_done_bytes = progress->done_bytes;
+    replica->fetch_total_bytes = progress->total_bytes;
     if (progress->complete || monotonic_ms() >= fetch->reported_ms + PROGRESS_INTERVAL_MS) {
         fetch->reported_ms = monotonic_ms();
         say(SAY_INFO, "catching up from %s: %" PRIu64 " of %" PRIu64 " KiB, of which %" PRIu64 " were fetched",
@@ -78,7 +78,7 @@ static enum walrus_code get_image(struct fetch *fetch, struct image **image, str
     const struct fetch_order *order = fetch->order;
     struct walrus_slice got = {0};
     struct buffer bytes = {0};
-    enum walrus_code code = peer_dial(fetch->shard, order->address, 0, PURPOSE_CALLS, &fetch->peer, error);
+    enum walrus_code code = peer_dial(fetch->replica, order->address, 0, PURPOSE_CALLS, &fetch->peer, error);
     if (code == WALRUS_OK)
         code = peer_call(&fetch->peer, &(struct peer_call){CALL_IMAGE, {order->least_index}}, CALL_TIMEOUT_MS, &got,
                          error);
@@ -93,17 +93,17 @@ static enum walrus_code get_image(struct fetch *fetch, struct image **image, str
     return code;
 }
 
-enum walrus_code fetch_image(struct shard *shard, const struct fetch_order *order, struct image **image,
+enum walrus_code fetch_image(struct replica *replica, const struct fetch_order *order, struct image **image,
                              struct walrus_error *error)
 {
-    struct fetch fetch = {.shard = shard, .order = order, .peer.link.fd = -1, .reported_ms = monotonic_ms()};
+    struct fetch fetch = {.replica = replica, .order = order, .peer.link.fd = -1, .reported_ms = monotonic_ms()};
     struct image *theirs = NULL;
     void *manifest = NULL;
     size_t size = 0;
-    pthread_mutex_lock(&shard->mutex);
-    if (shard->config.order.is_placed && !shard->identity.joined)
-        fetch.bytes_per_s = shard->config.move_bytes_per_s;
-    pthread_mutex_unlock(&shard->mutex);
+    pthread_mutex_lock(&replica->mutex);
+    if (replica->config.order.is_placed && !replica->identity.joined)
+        fetch.bytes_per_s = replica->config.move_bytes_per_s;
+    pthread_mutex_unlock(&replica->mutex);
     enum walrus_code code = order->address != NULL ? get_image(&fetch, &theirs, error) : WALRUS_OK;
     const struct image *state = order->state != NULL ? order->state : theirs;
     if (code == WALRUS_OK && state != NULL) {
@@ -111,7 +111,7 @@ enum walrus_code fetch_image(struct shard *shard, const struct fetch_order *orde
             .state = state->manifest,
             .copy = {.manifest = theirs != NULL ? theirs->manifest : (struct walrus_slice){0},
                      .source = {.read = read_range, .context = &fetch},
-                     .destination = shard->config.log.data_dir,
+                     .destination = replica->config.log.data_dir,
                      .progress = on_progress,
                      .context = &fetch},
             .keeps_nothing = order->keeps_nothing,
@@ -123,7 +123,7 @@ enum walrus_code fetch_image(struct shard *shard, const struct fetch_order *orde
         if (code == WALRUS_OK)
             code = image_with_manifest(state, (struct walrus_slice){manifest, size}, image, error);
     }
-    shard->fetch_total_bytes = 0;
+    replica->fetch_total_bytes = 0;
     free(manifest);
     image_release(theirs);
     peer_close(&fetch.peer);

@@ -20,7 +20,7 @@ struct fetch_order {
  * Stages the files and returns their image, which machine_load() puts into effect. Memory use does not depend on the
  * size of the entries. If the peer's copy is damaged, the peer is told.
  */
-enum walrus_code fetch_image(struct shard *shard, const struct fetch_order *order, struct image **image,
+enum walrus_code fetch_image(struct replica *replica, const struct fetch_order *order, struct image **image,
                              struct walrus_error *error);
 
 #endif

@@ -21,7 +21,7 @@ static void disconnect(struct route *route)
     route->id = 0;
 }
 
-static bool connect_route(struct shard *shard, struct route *route, uint64_t leader, const char *address)
+static bool connect_route(struct replica *replica, struct route *route, uint64_t leader, const char *address)
 {
     struct walrus_error error;
     uint8_t byte = 0;
@@ -30,29 +30,29 @@ static bool connect_route(struct shard *shard, struct route *route, uint64_t lea
     if (route->id == leader && link_read_some(&route->peer.link, &byte, 1, &got, 0) == ETIMEDOUT)
         return true;
     disconnect(route);
-    outbox_rewind(shard->outbox);
+    outbox_rewind(replica->outbox);
     route->id = leader;
-    if (peer_dial(shard, address, leader, PURPOSE_FORWARD, &route->peer, &error) == WALRUS_OK)
+    if (peer_dial(replica, address, leader, PURPOSE_FORWARD, &route->peer, &error) == WALRUS_OK)
         return true;
-    shard_complain(shard, "cannot reach the leader, node %" PRIu64 ": %s", leader, error.message);
+    replica_complain(replica, "cannot reach the leader, node %" PRIu64 ": %s", leader, error.message);
     disconnect(route);
     return false;
 }
 
-static void forward(struct shard *shard, struct route routes[MEMBERS_MAX], struct buffer *chunk)
+static void forward(struct replica *replica, struct route routes[MEMBERS_MAX], struct buffer *chunk)
 {
     char address[ADDRESS_MAX];
     uint64_t term = 0;
-    uint64_t leader = shard_leader(shard, &term, address);
+    uint64_t leader = replica_leader(replica, &term, address);
     struct route *route = &routes[leader % MEMBERS_MAX];
-    if (leader == 0 || leader == shard->config.node_id)
+    if (leader == 0 || leader == replica->config.node_id)
         return;
-    if (!connect_route(shard, route, leader, address)) {
-        (void)shard_wait(shard, LOOK_INTERVAL_MS);
+    if (!connect_route(replica, route, leader, address)) {
+        (void)replica_wait(replica, LOOK_INTERVAL_MS);
         return;
     }
-    uint64_t patience_ms = 2 * shard->config.election_timeout_ms;
-    while (route->id != 0 && outbox_next(shard->outbox, term, monotonic_ms(), chunk)) {
+    uint64_t patience_ms = 2 * replica->config.election_timeout_ms;
+    while (route->id != 0 && outbox_next(replica->outbox, term, monotonic_ms(), chunk)) {
         if (link_write_frame(&route->peer.link, chunk->bytes, chunk->length, monotonic_ms() + patience_ms) != 0)
             disconnect(route);
     }
@@ -60,16 +60,16 @@ static void forward(struct shard *shard, struct route routes[MEMBERS_MAX], struc
 
 void *forwarder_run(void *argument)
 {
-    struct shard *shard = argument;
+    struct replica *replica = argument;
     struct route routes[MEMBERS_MAX] = {0};
     struct buffer chunk = {0};
-    while (!shard->stopping) {
-        forward(shard, routes, &chunk);
-        pthread_mutex_lock(&shard->mutex);
-        if (!shard->forward_due && !shard->stopping)
-            wait_ms(&shard->to_forward, &shard->mutex, shard_pace_ms(shard, LOOK_INTERVAL_MS));
-        shard->forward_due = false;
-        pthread_mutex_unlock(&shard->mutex);
+    while (!replica->stopping) {
+        forward(replica, routes, &chunk);
+        pthread_mutex_lock(&replica->mutex);
+        if (!replica->forward_due && !replica->stopping)
+            wait_ms(&replica->to_forward, &replica->mutex, replica_pace_ms(replica, LOOK_INTERVAL_MS));
+        replica->forward_due = false;
+        pthread_mutex_unlock(&replica->mutex);
     }
     for (unsigned i = 0; i < MEMBERS_MAX; i++)
         disconnect(&routes[i]);

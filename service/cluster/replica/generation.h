@@ -13,31 +13,31 @@
 #ifndef WALRUS_REPLICA_GENERATION_H
 #define WALRUS_REPLICA_GENERATION_H
 
-#include "service/cluster/replica/shard.h"
+#include "service/cluster/replica/replica.h"
 
 /* Returns once the replica's Raft log cannot change. WALRUS_E_WOULD_BLOCK if it has seen this number or a higher one.
  */
-enum walrus_code generation_freeze(struct shard *shard, uint64_t number, struct walrus_error *error);
+enum walrus_code generation_freeze(struct replica *replica, uint64_t number, struct walrus_error *error);
 
 /* Begins the generation with this replica's log. It must still be frozen for it, with a log of `last_index` entries. */
-enum walrus_code generation_lead(struct shard *shard, const struct generation *generation, uint64_t last_index,
+enum walrus_code generation_lead(struct replica *replica, const struct generation *generation, uint64_t last_index,
                                  struct walrus_error *error);
 
 /* Ends the recovery for another survivor. */
-enum walrus_code generation_follow(struct shard *shard, const struct generation *generation,
+enum walrus_code generation_follow(struct replica *replica, const struct generation *generation,
                                    struct walrus_error *error);
 
 /* Acts on the generation in a peer's report. Returns true if the two replicas now have the same. */
-bool generation_compare(struct shard *shard, const struct report *report);
+bool generation_compare(struct replica *replica, const struct report *report);
 
 /*
  * For a replica of a directory that a peer has replaced with --recover. That peer may only have been cut off from a
  * majority that works. So a replica that has just started takes part in no election, and is given up if it finds no
  * leader either.
  */
-void generation_give_way(struct shard *shard, uint64_t peer);
+void generation_give_way(struct replica *replica, uint64_t peer);
 
 /* Fails with the reason if the replica was given up. */
-enum walrus_code generation_check_kept(struct shard *shard, struct walrus_error *error);
+enum walrus_code generation_check_kept(struct replica *replica, struct walrus_error *error);
 
 #endif

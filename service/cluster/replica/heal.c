@@ -21,11 +21,11 @@ static uint64_t next_pause_ms(struct healer *healer)
     return healer->pause_ms;
 }
 
-/* Other threads also wake shard_wait(). */
-static void pause_for(struct shard *shard, uint64_t ms)
+/* Other threads also wake replica_wait(). */
+static void pause_for(struct replica *replica, uint64_t ms)
 {
     uint64_t end_ms = monotonic_ms() + ms;
-    for (uint64_t now_ms = monotonic_ms(); now_ms < end_ms && shard_wait(shard, end_ms - now_ms);)
+    for (uint64_t now_ms = monotonic_ms(); now_ms < end_ms && replica_wait(replica, end_ms - now_ms);)
         now_ms = monotonic_ms();
 }
 
@@ -33,11 +33,11 @@ static void pause_for(struct shard *shard, uint64_t ms)
 
 static struct fetch_order order_for(struct healer *healer)
 {
-    struct shard *shard = healer->shard;
-    pthread_mutex_lock(&shard->mutex);
+    struct replica *replica = healer->replica;
+    pthread_mutex_lock(&replica->mutex);
     struct fetch_order order = {
-        .suspects = shard->trouble.suspects, .keeps_nothing = shard->identity.keeps_nothing, .context = healer};
-    pthread_mutex_unlock(&shard->mutex);
+        .suspects = replica->trouble.suspects, .keeps_nothing = replica->identity.keeps_nothing, .context = healer};
+    pthread_mutex_unlock(&replica->mutex);
     return order;
 }
 
@@ -47,71 +47,71 @@ static struct fetch_order order_for(struct healer *healer)
  */
 static struct image *fetch_from_any(struct healer *healer, struct fetch_order order)
 {
-    struct shard *shard = healer->shard;
+    struct replica *replica = healer->replica;
     struct addresses peers;
     struct walrus_error error;
     struct image *image = NULL;
     saver_await(&healer->saver);
-    shard_peer_addresses(shard, true, &peers);
-    for (unsigned i = 0; image == NULL && i < peers.count && !shard->stopping; i++) {
+    replica_peer_addresses(replica, true, &peers);
+    for (unsigned i = 0; image == NULL && i < peers.count && !replica->stopping; i++) {
         order.address = peers.items[healer->first_peer % peers.count];
-        enum walrus_code code = fetch_image(shard, &order, &image, &error);
+        enum walrus_code code = fetch_image(replica, &order, &image, &error);
         if (code == WALRUS_E_RANGE && order.state != NULL) {
             struct fetch_order fresh = order;
             fresh.least_index = order.state->index;
-            code = fetch_image(shard, &fresh, &image, &error);
+            code = fetch_image(replica, &fresh, &image, &error);
         }
         if (code == WALRUS_E_NO_SPACE)
-            (void)space_release_ballast(shard);
+            (void)space_release_ballast(replica);
         if (code == WALRUS_E_VERSION)
-            shard_fail(shard, &error);
+            replica_fail(replica, &error);
         else if (code != WALRUS_OK)
-            shard_complain(shard, "cannot copy from %s, and will try again: %s", order.address, error.message);
+            replica_complain(replica, "cannot copy from %s, and will try again: %s", order.address, error.message);
         healer->first_peer += code != WALRUS_OK;
     }
     order.address = NULL;
     if (image == NULL && order.state != NULL)
-        (void)fetch_image(shard, &order, &image, &error);
+        (void)fetch_image(replica, &order, &image, &error);
     return image;
 }
 
 /* ---- loading ---- */
 
-static void drop_image(struct shard *shard)
+static void drop_image(struct replica *replica)
 {
-    if (shard->service->log != NULL)
-        walrus_point_preserve(shard->service->log);
-    shard_set_image(shard, NULL);
-    (void)node_files_remove_image(&shard->files, NULL);
+    if (replica->service->log != NULL)
+        walrus_point_preserve(replica->service->log);
+    replica_set_image(replica, NULL);
+    (void)node_files_remove_image(&replica->files, NULL);
 }
 
 static bool give_up_state(void *context)
 {
-    struct shard *shard = ((struct healer *)context)->shard;
-    health_lose_state(shard, shard->machine.applied_index, NULL);
-    drop_image(shard);
-    replica_unload(shard->service);
+    struct replica *replica = ((struct healer *)context)->replica;
+    health_lose_state(replica, replica->machine.applied_index, NULL);
+    drop_image(replica);
+    replica_unload(replica->service);
     return true;
 }
 
 /* The open reads the ends of the topics, and so may find damage that changes no number. */
-static void report_findings(struct shard *shard)
+static void report_findings(struct replica *replica)
 {
     struct walrus_log_info info;
     struct walrus_error error;
-    if (walrus_log_info(shard->service->log, &info, NULL) != WALRUS_OK || info.recovered_damages == 0)
+    if (walrus_log_info(replica->service->log, &info, NULL) != WALRUS_OK || info.recovered_damages == 0)
         return;
     (void)service_fail(&error, WALRUS_E_DAMAGED, EBADMSG, "%s", info.recovery_note);
-    health_report_damage(shard, &error);
+    health_report_damage(replica, &error);
 }
 
 static void note_healed(struct healer *healer, const struct fetch_order *order)
 {
-    struct shard *shard = healer->shard;
-    struct trouble *trouble = &shard->trouble;
+    struct replica *replica = healer->replica;
+    struct trouble *trouble = &replica->trouble;
     bool was_damaged = false;
     healer->pause_ms = 0;
-    pthread_mutex_lock(&shard->mutex);
+    pthread_mutex_lock(&replica->mutex);
     /* What was reported meanwhile in other files is still to do. */
     if (order->suspects.all || (!trouble->suspects.all && trouble->suspects.count == order->suspects.count)) {
         was_damaged = trouble->repairs < trouble->damages;
@@ -119,57 +119,58 @@ static void note_healed(struct healer *healer, const struct fetch_order *order)
         trouble->repairs = trouble->damages;
     }
     if (order->keeps_nothing)
-        trouble->has_diverged = shard->identity.keeps_nothing = false;
+        trouble->has_diverged = replica->identity.keeps_nothing = false;
     trouble->retry_at_ms = 0;
-    shard->is_loaded = true;
-    pthread_cond_broadcast(&shard->changed);
-    pthread_mutex_unlock(&shard->mutex);
-    health_set_full(shard, false);
+    replica->is_loaded = true;
+    pthread_cond_broadcast(&replica->changed);
+    pthread_mutex_unlock(&replica->mutex);
+    health_set_full(replica, false);
     if (was_damaged)
         say(SAY_INFO, "this node's copy is healed");
     if (!order->suspects.all)
-        report_findings(shard);
+        report_findings(replica);
 }
 
 enum load_kind { LOAD_ALL, LOAD_LOG, LOAD_LOG_IN_CHUNK };
 
-static enum walrus_code load(struct shard *shard, struct image *image, enum load_kind kind, struct walrus_error *error)
+static enum walrus_code load(struct replica *replica, struct image *image, enum load_kind kind,
+                             struct walrus_error *error)
 {
     enum walrus_code code;
     do
-        code = kind == LOAD_ALL ? machine_load(&shard->machine, image, monotonic_ms(), error)
-                                : machine_load_log(&shard->machine, image, error);
-    while (code == WALRUS_E_NO_SPACE && space_release_ballast(shard));
-    if (code == WALRUS_OK && shard->machine.time_ns > shard->stamp_ns)
-        clocks_note_stamp(shard, shard->machine.time_ns);
+        code = kind == LOAD_ALL ? machine_load(&replica->machine, image, monotonic_ms(), error)
+                                : machine_load_log(&replica->machine, image, error);
+    while (code == WALRUS_E_NO_SPACE && space_release_ballast(replica));
+    if (code == WALRUS_OK && replica->machine.time_ns > replica->stamp_ns)
+        clocks_note_stamp(replica, replica->machine.time_ns);
     return code;
 }
 
 /* Puts a staged image into effect, and takes its reference over. An image from within a chunk cannot be stored. */
 static bool install(struct healer *healer, struct image *image, enum load_kind kind, const struct fetch_order *order)
 {
-    struct shard *shard = healer->shard;
+    struct replica *replica = healer->replica;
     struct walrus_error error;
     if (image == NULL)
         return false;
-    if (shard->service->log != NULL)
-        walrus_point_preserve(shard->service->log);
-    if (kind == LOAD_LOG_IN_CHUNK || saver_write(shard, image, &error) != WALRUS_OK) {
-        drop_image(shard);
+    if (replica->service->log != NULL)
+        walrus_point_preserve(replica->service->log);
+    if (kind == LOAD_LOG_IN_CHUNK || saver_write(replica, image, &error) != WALRUS_OK) {
+        drop_image(replica);
         saver_owe(&healer->saver, image->index);
         kind = kind == LOAD_LOG ? LOAD_LOG_IN_CHUNK : kind;
     } else {
-        shard_set_image(shard, NULL);
+        replica_set_image(replica, NULL);
         healer->saver.is_owed &= healer->saver.owed_index > image->index;
     }
-    enum walrus_code code = load(shard, image, kind, &error);
+    enum walrus_code code = load(replica, image, kind, &error);
     if (code == WALRUS_OK && !healer->saver.is_owed)
-        shard_set_image(shard, image_share(image));
+        replica_set_image(replica, image_share(image));
     if (code == WALRUS_OK) {
         note_healed(healer, order);
     } else {
         healer->first_peer++;
-        health_lose_state(shard, shard->machine.applied_index, error.message);
+        health_lose_state(replica, replica->machine.applied_index, error.message);
     }
     image_release(image);
     return code == WALRUS_OK;
@@ -179,15 +180,15 @@ static bool install(struct healer *healer, struct image *image, enum load_kind k
 
 static bool repair(struct healer *healer, enum load_kind kind)
 {
-    struct shard *shard = healer->shard;
+    struct replica *replica = healer->replica;
     struct fetch_order order = order_for(healer);
     struct walrus_error error;
     struct image *present = NULL;
     if (order.keeps_nothing)
         return false;
     saver_await(&healer->saver);
-    if (machine_save(&shard->machine, shard->stored_index, &present, &error) != WALRUS_OK) {
-        shard_complain(shard, "cannot repair this node's copy: %s", error.message);
+    if (machine_save(&replica->machine, replica->stored_index, &present, &error) != WALRUS_OK) {
+        replica_complain(replica, "cannot repair this node's copy: %s", error.message);
         return false;
     }
     order.state = present;
@@ -198,11 +199,11 @@ static bool repair(struct healer *healer, enum load_kind kind)
 
 static struct fetch_order order_replacement(struct healer *healer, uint64_t index)
 {
-    struct shard *shard = healer->shard;
+    struct replica *replica = healer->replica;
     struct fetch_order order = order_for(healer);
-    pthread_mutex_lock(&shard->mutex);
-    order.least_index = index > shard->trouble.required_index ? index : shard->trouble.required_index;
-    pthread_mutex_unlock(&shard->mutex);
+    pthread_mutex_lock(&replica->mutex);
+    order.least_index = index > replica->trouble.required_index ? index : replica->trouble.required_index;
+    pthread_mutex_unlock(&replica->mutex);
     order.gives_up = give_up_state;
     return order;
 }
@@ -233,69 +234,69 @@ static bool restore_own(struct healer *healer)
 
 static void recover_state(struct healer *healer)
 {
-    struct shard *shard = healer->shard;
+    struct replica *replica = healer->replica;
     struct addresses peers;
     struct walrus_error error;
-    while (!shard->is_loaded && !shard->stopping && !restore_own(healer) && !replace(healer, 0)) {
-        shard_peer_addresses(shard, false, &peers);
+    while (!replica->is_loaded && !replica->stopping && !restore_own(healer) && !replace(healer, 0)) {
+        replica_peer_addresses(replica, false, &peers);
         (void)service_fail(&error, WALRUS_E_DAMAGED, EBADMSG,
                            "this node's copy of the log is damaged, and it has no peer to heal it; restore a backup");
         if (peers.count == 0)
-            shard_fail(shard, &error);
-        pause_for(shard, next_pause_ms(healer) / 4);
+            replica_fail(replica, &error);
+        pause_for(replica, next_pause_ms(healer) / 4);
     }
     image_release(healer->own);
     healer->own = NULL;
 }
 
-static void set_healing(struct shard *shard, bool is_healing, uint64_t retry_at_ms)
+static void set_healing(struct replica *replica, bool is_healing, uint64_t retry_at_ms)
 {
-    pthread_mutex_lock(&shard->mutex);
-    shard->trouble.is_healing = is_healing;
-    shard->trouble.retry_at_ms = retry_at_ms;
-    pthread_cond_broadcast(&shard->changed);
-    pthread_mutex_unlock(&shard->mutex);
+    pthread_mutex_lock(&replica->mutex);
+    replica->trouble.is_healing = is_healing;
+    replica->trouble.retry_at_ms = retry_at_ms;
+    pthread_cond_broadcast(&replica->changed);
+    pthread_mutex_unlock(&replica->mutex);
 }
 
 static void take_care(struct healer *healer)
 {
-    struct shard *shard = healer->shard;
-    pthread_mutex_lock(&shard->mutex);
-    const struct trouble trouble = shard->trouble;
-    shard->needs_care = trouble.has_diverged || suspects_exist(&trouble.suspects);
-    pthread_mutex_unlock(&shard->mutex);
+    struct replica *replica = healer->replica;
+    pthread_mutex_lock(&replica->mutex);
+    const struct trouble trouble = replica->trouble;
+    replica->needs_care = trouble.has_diverged || suspects_exist(&trouble.suspects);
+    pthread_mutex_unlock(&replica->mutex);
     if (trouble.has_diverged) {
         saver_await(&healer->saver);
-        (void)shard_store_identity(shard, NULL);
+        (void)replica_store_identity(replica, NULL);
         (void)give_up_state(healer);
     }
-    if (shard->is_loaded && trouble.offered_index > shard->machine.applied_index)
+    if (replica->is_loaded && trouble.offered_index > replica->machine.applied_index)
         (void)replace(healer, trouble.offered_index);
-    else if (shard->is_loaded && trouble.offered_index > 0)
+    else if (replica->is_loaded && trouble.offered_index > 0)
         saver_owe(&healer->saver, 0);
-    else if (shard->is_loaded && suspects_exist(&trouble.suspects) && monotonic_ms() >= trouble.retry_at_ms) {
-        set_healing(shard, true, 0);
-        set_healing(shard, false, repair(healer, LOAD_LOG) ? 0 : monotonic_ms() + 4 * next_pause_ms(healer));
+    else if (replica->is_loaded && suspects_exist(&trouble.suspects) && monotonic_ms() >= trouble.retry_at_ms) {
+        set_healing(replica, true, 0);
+        set_healing(replica, false, repair(healer, LOAD_LOG) ? 0 : monotonic_ms() + 4 * next_pause_ms(healer));
     }
     /* A peer's newer state may need less space. */
-    if (shard->is_loaded && shard->space.is_starved && monotonic_ms() >= healer->fetch_at_ms) {
-        (void)replace(healer, shard->machine.applied_index + 1);
+    if (replica->is_loaded && replica->space.is_starved && monotonic_ms() >= healer->fetch_at_ms) {
+        (void)replace(healer, replica->machine.applied_index + 1);
         healer->fetch_at_ms = monotonic_ms() + next_pause_ms(healer);
     }
     recover_state(healer);
-    pthread_mutex_lock(&shard->mutex);
+    pthread_mutex_lock(&replica->mutex);
     if (trouble.offered_index > 0)
-        shard->trouble.offered_index = 0;
-    pthread_mutex_unlock(&shard->mutex);
+        replica->trouble.offered_index = 0;
+    pthread_mutex_unlock(&replica->mutex);
     if (trouble.offered_index > 0)
-        shard_wake_loop(shard);
+        replica_wake_loop(replica);
 }
 
 void heal_work(struct healer *healer)
 {
-    if (healer->shard->needs_care)
+    if (healer->replica->needs_care)
         take_care(healer);
-    if (!healer->shard->stopping)
+    if (!healer->replica->stopping)
         saver_work(&healer->saver);
 }
 
@@ -305,20 +306,20 @@ void heal_work(struct healer *healer)
 static enum mend_outcome mend(void *context, const struct walrus_error *error, unsigned attempt)
 {
     struct healer *healer = context;
-    struct shard *shard = healer->shard;
+    struct replica *replica = healer->replica;
     bool lacks_space = error->code == WALRUS_E_NO_SPACE;
     if (attempt == 0) {
         healer->stuck_since_ms = monotonic_ms();
-        healer->fetch_at_ms = healer->stuck_since_ms + (lacks_space ? shard->config.election_timeout_ms : 0);
+        healer->fetch_at_ms = healer->stuck_since_ms + (lacks_space ? replica->config.election_timeout_ms : 0);
     }
-    if (lacks_space && space_release_ballast(shard))
+    if (lacks_space && space_release_ballast(replica))
         return MEND_AGAIN;
-    shard->is_blocked = true;
-    health_set_full(shard, lacks_space);
+    replica->is_blocked = true;
+    health_set_full(replica, lacks_space);
     if (!lacks_space && error->code != WALRUS_E_NO_MEMORY) {
         struct walrus_error suspected = *error;
         suspected.segment = attempt == 0 ? error->segment : WALRUS_NOWHERE;
-        health_report_damage(shard, &suspected);
+        health_report_damage(replica, &suspected);
     }
     if (monotonic_ms() >= healer->fetch_at_ms) {
         if (!lacks_space && attempt < REPAIRS_PER_MUTATION && repair(healer, LOAD_LOG_IN_CHUNK))
@@ -326,50 +327,50 @@ static enum mend_outcome mend(void *context, const struct walrus_error *error, u
         healer->staged = fetch_from_any(healer, order_replacement(healer, healer->applying_index));
         healer->fetch_at_ms = monotonic_ms() + next_pause_ms(healer);
     }
-    if (healer->staged != NULL || !shard->is_loaded || !shard_wait(shard, PAUSE_MIN_MS))
+    if (healer->staged != NULL || !replica->is_loaded || !replica_wait(replica, PAUSE_MIN_MS))
         return MEND_FAILED;
-    return monotonic_ms() < healer->stuck_since_ms + shard->config.write_timeout_ms ? MEND_AGAIN : MEND_AGAIN_LATE;
+    return monotonic_ms() < healer->stuck_since_ms + replica->config.write_timeout_ms ? MEND_AGAIN : MEND_AGAIN_LATE;
 }
 
 void heal_after_apply(struct healer *healer, enum walrus_code code, const struct walrus_error *error)
 {
-    struct shard *shard = healer->shard;
+    struct replica *replica = healer->replica;
     if (code == WALRUS_E_VERSION)
-        shard_fail(shard, error);
-    else if (code != WALRUS_OK && !shard->stopping)
-        health_lose_state(shard, healer->applying_index, shard->is_blocked ? NULL : error->message);
-    else if (shard->is_blocked)
-        health_set_full(shard, false);
-    shard->is_blocked = false;
+        replica_fail(replica, error);
+    else if (code != WALRUS_OK && !replica->stopping)
+        health_lose_state(replica, healer->applying_index, replica->is_blocked ? NULL : error->message);
+    else if (replica->is_blocked)
+        health_set_full(replica, false);
+    replica->is_blocked = false;
 }
 
 /* ---- the start ---- */
 
-enum walrus_code heal_begin(struct healer *healer, struct shard *shard, struct walrus_error *error)
+enum walrus_code heal_begin(struct healer *healer, struct replica *replica, struct walrus_error *error)
 {
     struct buffer bytes = {0};
     struct walrus_error own;
-    *healer = (struct healer){.shard = shard, .saver.shard = shard};
-    shard->machine.mend = mend;
-    shard->machine.context = healer;
+    *healer = (struct healer){.replica = replica, .saver.replica = replica};
+    replica->machine.mend = mend;
+    replica->machine.context = healer;
     if (order_for(healer).keeps_nothing) {
-        health_lose_state(shard, 0, NULL);
-        return node_files_remove_image(&shard->files, error);
+        health_lose_state(replica, 0, NULL);
+        return node_files_remove_image(&replica->files, error);
     }
-    enum walrus_code code = node_files_read_image(&shard->files, &bytes, &own);
+    enum walrus_code code = node_files_read_image(&replica->files, &bytes, &own);
     if (code == WALRUS_OK)
         code = image_wrap(&bytes, &healer->own, &own);
     buffer_free(&bytes);
     if (code == WALRUS_OK)
-        code = load(shard, healer->own, LOAD_ALL, &own);
+        code = load(replica, healer->own, LOAD_ALL, &own);
     if (code == WALRUS_OK) {
-        shard_set_image(shard, healer->own);
+        replica_set_image(replica, healer->own);
         healer->own = NULL;
-        shard->is_loaded = true;
-        report_findings(shard);
+        replica->is_loaded = true;
+        report_findings(replica);
     } else if (code == WALRUS_E_DAMAGED || code == WALRUS_E_NOT_FOUND || code == WALRUS_E_IO ||
                code == WALRUS_E_RANGE || code == WALRUS_E_NO_SPACE) {
-        health_lose_state(shard, 0, own.message);
+        health_lose_state(replica, 0, own.message);
     } else {
         return service_fail(error, code, own.system_errno, "%s", own.message);
     }

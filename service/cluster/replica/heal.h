@@ -16,7 +16,7 @@
 #include "service/cluster/replica/saver.h"
 
 struct healer {
-    struct shard *shard;
+    struct replica *replica;
     struct saver saver;
     struct image *own;    /* the stored image, if its entries were found damaged at the start */
     struct image *staged; /* a replacement that was fetched within a chunk */
@@ -28,7 +28,7 @@ struct healer {
 };
 
 /* Loads the stored image. Damage is no failure: heal_work() then gets the state. */
-enum walrus_code heal_begin(struct healer *healer, struct shard *shard, struct walrus_error *error);
+enum walrus_code heal_begin(struct healer *healer, struct replica *replica, struct walrus_error *error);
 
 /* Between two Raft entries. Returns when the state machine is usable, or the shard is stopping. */
 void heal_work(struct healer *healer);

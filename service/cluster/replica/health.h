@@ -2,26 +2,26 @@
 #ifndef WALRUS_REPLICA_HEALTH_H
 #define WALRUS_REPLICA_HEALTH_H
 
-#include "service/cluster/replica/shard.h"
+#include "service/cluster/replica/replica.h"
 
 /* Entries or files of the log are damaged. The state in memory is still right. */
-void health_report_damage(struct shard *shard, const struct walrus_error *error);
+void health_report_damage(struct replica *replica, const struct walrus_error *error);
 
-/* For replica_config.report_damage. */
+/* For replicated_config.report_damage. */
 bool health_await_repair(void *shard, const struct walrus_error *error, bool waits);
 
 /* The state machine is unusable until it has loaded a peer's image with at least this index. `why` may be NULL. */
-void health_lose_state(struct shard *shard, uint64_t index, const char *why);
+void health_lose_state(struct replica *replica, uint64_t index, const char *why);
 
 /* The state differs from the majority's, so nothing of it may be served or kept. */
-void health_report_divergence(struct shard *shard, uint64_t index);
+void health_report_divergence(struct replica *replica, uint64_t index);
 
 /* Counts damage that the caller has repaired by itself. */
-void health_count_repair(struct shard *shard, const char *what);
+void health_count_repair(struct replica *replica, const char *what);
 
-void health_set_full(struct shard *shard, bool is_full);
+void health_set_full(struct replica *replica, bool is_full);
 
 /* Whether another node should lead: this one is not applying, or its clock is wrong. */
-bool health_is_unfit(struct shard *shard);
+bool health_is_unfit(struct replica *replica);
 
 #endif

@@ -18,7 +18,7 @@ if have_cluster
     'replica_files.c',
     'roster.c',
     'saver.c',
-    'shard.c',
+    'replica.c',
     'space.c',
     'status.c',
     'upkeep.c',

@@ -21,7 +21,7 @@
 
 /* Asks the peer whose id is in shard->reports[slot]. */
 struct prober {
-    struct shard *shard;
+    struct replica *replica;
     unsigned slot;
     pthread_t thread;
     bool is_running;
@@ -31,7 +31,7 @@ struct prober {
 };
 
 struct monitor {
-    struct shard *shard;
+    struct replica *replica;
     pthread_t thread;
     struct prober probers[MEMBERS_MAX];
     uint64_t store_at_ms;
@@ -39,32 +39,32 @@ struct monitor {
 
 /* ---- one peer ---- */
 
-void monitor_check_membership(struct shard *shard, const struct report *report, const struct roster *roster)
+void monitor_check_membership(struct replica *replica, const struct report *report, const struct roster *roster)
 {
-    const struct roster_member *self = roster_find(roster, shard->config.node_id);
+    const struct roster_member *self = roster_find(roster, replica->config.node_id);
     struct walrus_error error;
-    if (!generation_compare(shard, report))
+    if (!generation_compare(replica, report))
         return;
-    pthread_mutex_lock(&shard->mutex);
-    bool counts = shard->identity.joined && report->is_leader && report->is_settled && report->term >= shard->term &&
-                  roster->count > 0 && roster->index >= shard->identity.roster.index;
-    if (shard->in_doubt && roster->index > shard->identity.roster.index)
-        shard->identity.roster = *roster;
-    pthread_mutex_unlock(&shard->mutex);
+    pthread_mutex_lock(&replica->mutex);
+    bool counts = replica->identity.joined && report->is_leader && report->is_settled &&
+                  report->term >= replica->term && roster->count > 0 && roster->index >= replica->identity.roster.index;
+    if (replica->in_doubt && roster->index > replica->identity.roster.index)
+        replica->identity.roster = *roster;
+    pthread_mutex_unlock(&replica->mutex);
     if (counts && self == NULL) {
-        shard_leave(shard);
-    } else if (counts && strcmp(self->address, shard->config.address) != 0) {
+        replica_leave(replica);
+    } else if (counts && strcmp(self->address, replica->config.address) != 0) {
         (void)service_fail(&error, WALRUS_E_INVALID, EINVAL,
                            "the cluster now expects node %" PRIu64 " at %s; start it with that address", self->id,
                            self->address);
-        shard_fail(shard, &error);
+        replica_fail(replica, &error);
     }
 }
 
-static void check_epoch(struct shard *shard, const struct report *report)
+static void check_epoch(struct replica *replica, const struct report *report)
 {
-    if (report->our_epoch <= shard->previous_epoch || report->our_epoch == shard->first_epoch ||
-        outbox_has_begun(shard->outbox) || atomic_exchange(&shard->in_doubt, true))
+    if (report->our_epoch <= replica->previous_epoch || report->our_epoch == replica->first_epoch ||
+        outbox_has_begun(replica->outbox) || atomic_exchange(&replica->in_doubt, true))
         return;
     say(SAY_WARN, "this node's directory is older than its last run; the node does not vote until it has caught up");
 }
@@ -72,20 +72,20 @@ static void check_epoch(struct shard *shard, const struct report *report)
 /* A leader of level 1 never sends again what this node had acknowledged. Any new leader does. */
 static void unseat_old_leader(struct prober *prober, const struct report *report)
 {
-    struct shard *shard = prober->shard;
-    const struct roster *roster = &shard->identity.roster;
+    struct replica *replica = prober->replica;
+    const struct roster *roster = &replica->identity.roster;
     struct peer_call call = {.operation = CALL_TRANSFER};
     struct walrus_slice result;
-    pthread_mutex_lock(&shard->mutex);
-    const struct roster_member *self = roster_find(roster, shard->config.node_id);
+    pthread_mutex_lock(&replica->mutex);
+    const struct roster_member *self = roster_find(roster, replica->config.node_id);
     for (unsigned i = 0; self != NULL && self->is_voter && i < roster->count; i++) {
         const struct roster_member *member = &roster->members[i];
-        if (member->is_voter && member->id != report->id && shard_report_locked(shard, member->id)->answers)
+        if (member->is_voter && member->id != report->id && replica_report_locked(replica, member->id)->answers)
             call.arguments[0] = member->id;
     }
-    pthread_mutex_unlock(&shard->mutex);
-    if (call.arguments[0] != 0 && !atomic_exchange(&shard->has_unseated, true))
-        (void)peer_call(&prober->peer, &call, shard->config.write_timeout_ms + PEER_TIMEOUT_MS, &result, NULL);
+    pthread_mutex_unlock(&replica->mutex);
+    if (call.arguments[0] != 0 && !atomic_exchange(&replica->has_unseated, true))
+        (void)peer_call(&prober->peer, &call, replica->config.write_timeout_ms + PEER_TIMEOUT_MS, &result, NULL);
 }
 
 static void disconnect(struct prober *prober)
@@ -97,22 +97,22 @@ static void disconnect(struct prober *prober)
 
 static void probe(struct prober *prober, uint64_t id, const char *address)
 {
-    struct shard *shard = prober->shard;
+    struct replica *replica = prober->replica;
     struct report report = {0};
     struct roster roster = {0};
     struct walrus_error error;
     json_t *status = NULL;
     enum walrus_code code = WALRUS_OK;
-    pthread_mutex_lock(&shard->mutex);
-    bool had_joined = shard->identity.joined; /* an answer from before the join would look like a removal */
-    pthread_mutex_unlock(&shard->mutex);
+    pthread_mutex_lock(&replica->mutex);
+    bool had_joined = replica->identity.joined; /* an answer from before the join would look like a removal */
+    pthread_mutex_unlock(&replica->mutex);
     if (prober->connected_id != id || strcmp(prober->peer.address, address) != 0) {
         disconnect(prober);
         prober->connected_id = id;
-        code = peer_dial(shard, address, id, PURPOSE_CALLS, &prober->peer, &error);
+        code = peer_dial(replica, address, id, PURPOSE_CALLS, &prober->peer, &error);
     }
     if (code != WALRUS_OK && error.system_errno == PEER_REPLACED)
-        generation_give_way(shard, id);
+        generation_give_way(replica, id);
     const struct clock_pair asked_at = clocks_own();
     if (code == WALRUS_OK && status_ask(&prober->peer, &status, NULL) == WALRUS_OK)
         status_read(status, &report, &roster);
@@ -121,61 +121,61 @@ static void probe(struct prober *prober, uint64_t id, const char *address)
     json_decref(status);
     report.id = id;
     report.asked_at = asked_at;
-    report.our_free_bytes = shard->space.free_bytes;
-    report.answers = report.answers && generation_compare(shard, &report);
+    report.our_free_bytes = replica->space.free_bytes;
+    report.answers = report.answers && generation_compare(replica, &report);
     if (report.answers)
-        check_epoch(shard, &report); /* before the report can let a vote pass */
-    pthread_mutex_lock(&shard->mutex);
-    struct report *kept = &shard->reports[prober->slot];
+        check_epoch(replica, &report); /* before the report can let a vote pass */
+    pthread_mutex_lock(&replica->mutex);
+    struct report *kept = &replica->reports[prober->slot];
     bool is_news = kept->answers != report.answers || kept->in_doubt != report.in_doubt || !kept->is_asked;
-    is_news |= clocks_await(shard, kept);
+    is_news |= clocks_await(replica, kept);
     if (kept->id == id && strcmp(prober->address, address) == 0) {
         *kept = report.answers ? report : *kept;
         kept->is_asked = true;
         kept->answers = report.answers;
     }
-    pthread_mutex_unlock(&shard->mutex);
+    pthread_mutex_unlock(&replica->mutex);
     if (is_news)
-        shard_wake_loop(shard);
+        replica_wake_loop(replica);
     if (report.answers && had_joined)
-        monitor_check_membership(shard, &report, &roster);
-    if (report.answers && report.is_leader && report.level == LEVEL_FIRST && shard->in_doubt)
+        monitor_check_membership(replica, &report, &roster);
+    if (report.answers && report.is_leader && report.level == LEVEL_FIRST && replica->in_doubt)
         unseat_old_leader(prober, &report);
 }
 
 /* The directory's reports tell a node which others are alive, so they stay fresh. */
-static uint64_t pause_ms(const struct shard *shard, uint64_t interval_ms)
+static uint64_t pause_ms(const struct replica *replica, uint64_t interval_ms)
 {
-    return interval_ms * (!shard->is_quiet ? 1 : shard->id == 0 ? 3 : QUIET_PROBE_FACTOR);
+    return interval_ms * (!replica->is_quiet ? 1 : replica->id == 0 ? 3 : QUIET_PROBE_FACTOR);
 }
 
 static void *run_prober(void *argument)
 {
     struct prober *prober = argument;
-    struct shard *shard = prober->shard;
-    const struct report *report = &shard->reports[prober->slot];
+    struct replica *replica = prober->replica;
+    const struct report *report = &replica->reports[prober->slot];
     char address[ADDRESS_MAX];
-    pthread_mutex_lock(&shard->mutex);
-    while (!shard->stopping) {
+    pthread_mutex_lock(&replica->mutex);
+    while (!replica->stopping) {
         uint64_t id = report->id;
         memcpy(address, prober->address, sizeof address);
-        pthread_mutex_unlock(&shard->mutex);
+        pthread_mutex_unlock(&replica->mutex);
         if (id != 0)
             probe(prober, id, address);
         else
             disconnect(prober);
-        pthread_mutex_lock(&shard->mutex);
+        pthread_mutex_lock(&replica->mutex);
         /* A new member votes as soon as the leader has heard that it is ready. */
-        const struct roster_member *member = roster_find(&shard->identity.roster, id);
+        const struct roster_member *member = roster_find(&replica->identity.roster, id);
         bool is_joining = member != NULL && !member->is_voter && report->answers;
-        uint64_t interval_ms = is_joining ? (shard_has_siblings(shard) ? 4 : 1) * JOINING_INTERVAL_MS
-                                          : shard->config.election_timeout_ms / HEARTBEATS_PER_ELECTION;
+        uint64_t interval_ms = is_joining ? (replica_has_siblings(replica) ? 4 : 1) * JOINING_INTERVAL_MS
+                                          : replica->config.election_timeout_ms / HEARTBEATS_PER_ELECTION;
         uint64_t asked_ms = monotonic_ms();
-        while (!shard->stopping && (report->id == 0 || report->is_asked) && !clocks_await(shard, report) &&
-               wait_until_ms(&shard->changed, &shard->mutex, asked_ms + pause_ms(shard, interval_ms)) == 0) {
+        while (!replica->stopping && (report->id == 0 || report->is_asked) && !clocks_await(replica, report) &&
+               wait_until_ms(&replica->changed, &replica->mutex, asked_ms + pause_ms(replica, interval_ms)) == 0) {
         }
     }
-    pthread_mutex_unlock(&shard->mutex);
+    pthread_mutex_unlock(&replica->mutex);
     disconnect(prober);
     return NULL;
 }
@@ -184,91 +184,91 @@ static void *run_prober(void *argument)
 
 static void assign_probers_locked(struct monitor *monitor)
 {
-    struct shard *shard = monitor->shard;
-    const struct roster *roster = &shard->identity.roster;
+    struct replica *replica = monitor->replica;
+    const struct roster *roster = &replica->identity.roster;
     for (unsigned slot = 0; slot < MEMBERS_MAX; slot++) {
-        const struct roster_member *member = roster_find(roster, shard->reports[slot].id);
+        const struct roster_member *member = roster_find(roster, replica->reports[slot].id);
         if (member == NULL || strcmp(member->address, monitor->probers[slot].address) != 0)
-            shard->reports[slot] = (struct report){0};
+            replica->reports[slot] = (struct report){0};
     }
     for (unsigned i = 0, slot = 0; i < roster->count; i++) {
         const struct roster_member *member = &roster->members[i];
-        if (member->id == shard->config.node_id || shard_report_locked(shard, member->id)->id != 0)
+        if (member->id == replica->config.node_id || replica_report_locked(replica, member->id)->id != 0)
             continue;
-        while (shard->reports[slot].id != 0)
+        while (replica->reports[slot].id != 0)
             slot++;
         struct prober *prober = &monitor->probers[slot];
-        prober->is_running = prober->is_running ||
-                             shard_start_thread(&prober->thread, "walrus-probe", run_prober, prober, NULL) == WALRUS_OK;
-        shard->reports[slot].id = prober->is_running ? member->id : 0;
+        prober->is_running = prober->is_running || replica_start_thread(&prober->thread, "walrus-probe", run_prober,
+                                                                        prober, NULL) == WALRUS_OK;
+        replica->reports[slot].id = prober->is_running ? member->id : 0;
         memcpy(prober->address, member->address, sizeof prober->address);
-        pthread_cond_broadcast(&shard->changed);
+        pthread_cond_broadcast(&replica->changed);
     }
 }
 
 /* While the node is in doubt, its Raft log may list members of long ago. */
 static void update_roster(struct monitor *monitor)
 {
-    struct shard *shard = monitor->shard;
-    struct roster *roster = &shard->identity.roster;
-    pthread_mutex_lock(&shard->mutex);
-    if (shard->view.member_count > 0 && (!shard->in_doubt || shard->view.members_index > roster->index))
-        roster_of_view(&shard->view, roster);
+    struct replica *replica = monitor->replica;
+    struct roster *roster = &replica->identity.roster;
+    pthread_mutex_lock(&replica->mutex);
+    if (replica->view.member_count > 0 && (!replica->in_doubt || replica->view.members_index > roster->index))
+        roster_of_view(&replica->view, roster);
     for (unsigned i = 0; i < roster->count; i++)
         known_hosts_get(roster->members[i].address, roster->members[i].resolved);
     assign_probers_locked(monitor);
-    pthread_mutex_unlock(&shard->mutex);
+    pthread_mutex_unlock(&replica->mutex);
 }
 
 static void update_identity(struct monitor *monitor)
 {
-    struct shard *shard = monitor->shard;
-    struct machine *machine = &shard->machine;
+    struct replica *replica = monitor->replica;
+    struct machine *machine = &replica->machine;
     struct walrus_error error;
     uint64_t epoch = 0;
     pthread_mutex_lock(&machine->mutex);
     for (size_t i = 0; i < machine->session_count; i++) {
-        if (machine->sessions[i].origin.session == outbox_origin(shard->outbox)->session)
+        if (machine->sessions[i].origin.session == outbox_origin(replica->outbox)->session)
             epoch = machine->sessions[i].origin.epoch;
     }
     pthread_mutex_unlock(&machine->mutex);
-    pthread_mutex_lock(&shard->mutex);
-    shard->identity.epoch = epoch > shard->identity.epoch ? epoch : shard->identity.epoch;
-    pthread_mutex_unlock(&shard->mutex);
-    if (monotonic_ms() < monitor->store_at_ms || shard_identity_is_stored(shard) ||
-        shard_store_identity(shard, &error) == WALRUS_OK)
+    pthread_mutex_lock(&replica->mutex);
+    replica->identity.epoch = epoch > replica->identity.epoch ? epoch : replica->identity.epoch;
+    pthread_mutex_unlock(&replica->mutex);
+    if (monotonic_ms() < monitor->store_at_ms || replica_identity_is_stored(replica) ||
+        replica_store_identity(replica, &error) == WALRUS_OK)
         return;
     monitor->store_at_ms = monotonic_ms() + STORE_RETRY_MS;
-    shard_complain(shard, "%s", error.message);
+    replica_complain(replica, "%s", error.message);
 }
 
-static void check_quiet(struct shard *shard)
+static void check_quiet(struct replica *replica)
 {
-    const struct roster *roster = &shard->identity.roster;
-    bool is_quiet = shard_has_siblings(shard) && shard->is_loaded && !shard->needs_care && !shard->in_doubt &&
-                    monotonic_ms() >= shard->applied_ms + QUIET_AFTER_MS;
-    pthread_mutex_lock(&shard->mutex);
-    is_quiet &= shard->view.leader != 0;
-    for (unsigned i = 0; i < shard->view.member_count; i++)
-        is_quiet &= shard->view.members[i].silent_ms < shard->config.election_timeout_ms;
+    const struct roster *roster = &replica->identity.roster;
+    bool is_quiet = replica_has_siblings(replica) && replica->is_loaded && !replica->needs_care && !replica->in_doubt &&
+                    monotonic_ms() >= replica->applied_ms + QUIET_AFTER_MS;
+    pthread_mutex_lock(&replica->mutex);
+    is_quiet &= replica->view.leader != 0;
+    for (unsigned i = 0; i < replica->view.member_count; i++)
+        is_quiet &= replica->view.members[i].silent_ms < replica->config.election_timeout_ms;
     for (unsigned i = 0; i < roster->count; i++) {
         const struct roster_member *member = &roster->members[i];
         is_quiet &= member->is_voter &&
-                    (member->id == shard->config.node_id || shard_report_locked(shard, member->id)->answers);
+                    (member->id == replica->config.node_id || replica_report_locked(replica, member->id)->answers);
     }
-    pthread_mutex_unlock(&shard->mutex);
-    shard_set_quiet(shard, is_quiet);
+    pthread_mutex_unlock(&replica->mutex);
+    replica_set_quiet(replica, is_quiet);
 }
 
 /* A member stays one whatever its seeds say, but the operator should know. */
-static void check_seeds(struct shard *shard)
+static void check_seeds(struct replica *replica)
 {
     struct walrus_error error;
     struct peer peer;
-    for (unsigned i = 0; i < shard->config.seed_count && !shard->stopping; i++) {
-        if (peer_dial(shard, shard->config.seeds[i], 0, PURPOSE_CALLS, &peer, &error) == WALRUS_E_PERMISSION &&
+    for (unsigned i = 0; i < replica->config.seed_count && !replica->stopping; i++) {
+        if (peer_dial(replica, replica->config.seeds[i], 0, PURPOSE_CALLS, &peer, &error) == WALRUS_E_PERMISSION &&
             error.system_errno == EPERM)
-            say(SAY_WARN, "ignoring the peer %s: %s", shard->config.seeds[i], error.message);
+            say(SAY_WARN, "ignoring the peer %s: %s", replica->config.seeds[i], error.message);
         peer_close(&peer);
     }
 }
@@ -282,41 +282,41 @@ static void *run_seed_check(void *shard)
 static void *run(void *argument)
 {
     struct monitor *monitor = argument;
-    struct shard *shard = monitor->shard;
+    struct replica *replica = monitor->replica;
     struct walrus_error error;
     pthread_t seed_check;
-    bool checks_seeds = shard->config.order.group_id == 0 &&
-                        shard_start_thread(&seed_check, "walrus-seeds", run_seed_check, shard, NULL) == WALRUS_OK;
+    bool checks_seeds = replica->config.order.group_id == 0 &&
+                        replica_start_thread(&seed_check, "walrus-seeds", run_seed_check, replica, NULL) == WALRUS_OK;
     do {
-        if (node_files_are_gone(&shard->files)) {
+        if (node_files_are_gone(&replica->files)) {
             (void)service_fail(
                 &error, WALRUS_E_IO, ENOENT,
                 "the files in '%s' were deleted; start the node again, and it copies them from its peers",
-                shard->config.log.data_dir);
-            shard_fail(shard, &error);
+                replica->config.log.data_dir);
+            replica_fail(replica, &error);
             break;
         }
         update_roster(monitor);
-        space_check(shard);
-        clocks_check(shard);
-        agreement_check(shard);
+        space_check(replica);
+        clocks_check(replica);
+        agreement_check(replica);
         update_identity(monitor);
-        check_quiet(shard);
-    } while (shard_wait(shard, shard_pace_ms(shard, TICK_MS)));
+        check_quiet(replica);
+    } while (replica_wait(replica, replica_pace_ms(replica, TICK_MS)));
     if (checks_seeds)
         pthread_join(seed_check, NULL);
     return NULL;
 }
 
-enum walrus_code monitor_start(struct shard *shard, struct monitor **monitor, struct walrus_error *error)
+enum walrus_code monitor_start(struct replica *replica, struct monitor **monitor, struct walrus_error *error)
 {
     struct monitor *made = calloc(1, sizeof *made);
     if (made == NULL)
         return service_fail_memory(error, "start the node");
-    made->shard = shard;
+    made->replica = replica;
     for (unsigned slot = 0; slot < MEMBERS_MAX; slot++)
-        made->probers[slot] = (struct prober){.shard = shard, .slot = slot};
-    enum walrus_code code = shard_start_thread(&made->thread, "walrus-monitor", run, made, error);
+        made->probers[slot] = (struct prober){.replica = replica, .slot = slot};
+    enum walrus_code code = replica_start_thread(&made->thread, "walrus-monitor", run, made, error);
     if (code == WALRUS_OK)
         *monitor = made;
     else
@@ -333,7 +333,7 @@ void monitor_stop(struct monitor *monitor)
         if (monitor->probers[slot].is_running)
             pthread_join(monitor->probers[slot].thread, NULL);
     }
-    if (!shard_identity_is_stored(monitor->shard))
-        (void)shard_store_identity(monitor->shard, NULL);
+    if (!replica_identity_is_stored(monitor->replica))
+        (void)replica_store_identity(monitor->replica, NULL);
     free(monitor);
 }

@@ -7,16 +7,16 @@
 #ifndef WALRUS_REPLICA_MONITOR_H
 #define WALRUS_REPLICA_MONITOR_H
 
-#include "service/cluster/replica/shard.h"
+#include "service/cluster/replica/replica.h"
 
 struct monitor;
 
-enum walrus_code monitor_start(struct shard *shard, struct monitor **monitor, struct walrus_error *error);
+enum walrus_code monitor_start(struct replica *replica, struct monitor **monitor, struct walrus_error *error);
 
-/* After shard_begin_stop(). NULL is allowed. */
+/* After replica_begin_stop(). NULL is allowed. */
 void monitor_stop(struct monitor *monitor);
 
 /* Takes another node's status. Only a leader's committed roster shows that this node has no place any more. */
-void monitor_check_membership(struct shard *shard, const struct report *report, const struct roster *roster);
+void monitor_check_membership(struct replica *replica, const struct report *report, const struct roster *roster);
 
 #endif

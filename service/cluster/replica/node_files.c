@@ -10,7 +10,7 @@
 
 #include <isa-l/crc64.h>
 
-#include "service/cluster/machine/replica.h"
+#include "service/cluster/machine/replicated.h"
 
 #define IDENTITY_VERSION 1
 #define IDENTITY_VERSION_RECOVERED 2 /* an older node would ignore the recovery, so it must not start */

@@ -37,20 +37,21 @@ static enum walrus_code receive_reply(struct peer *peer, size_t reply_max, uint6
     return status != 0 ? no_answer(peer, status, error) : peer_reply_decode(&peer->reply, result, error);
 }
 
-static enum walrus_code greet(struct shard *shard, const char *address, uint64_t id, enum peer_purpose purpose,
+static enum walrus_code greet(struct replica *replica, const char *address, uint64_t id, enum peer_purpose purpose,
                               struct peer *peer, struct walrus_error *error)
 {
-    struct greeting greeting = {.shard_id = shard->id,
+    struct greeting greeting = {.shard_id = replica->id,
                                 .purpose = purpose,
-                                .cluster_id = shard->cluster_id != 0 ? shard->cluster_id : shard->config.order.group_id,
-                                .from_id = shard->config.node_id,
+                                .cluster_id =
+                                    replica->cluster_id != 0 ? replica->cluster_id : replica->config.order.group_id,
+                                .from_id = replica->config.node_id,
                                 .to_id = id,
-                                .generation_id = shard->recovery.generation_id};
+                                .generation_id = replica->recovery.generation_id};
     const unsigned patience_ms = 2 * PEER_TIMEOUT_MS;
     struct buffer message = {0};
     struct walrus_slice result = {0};
-    memcpy(greeting.address, shard->config.address, sizeof greeting.address);
-    enum walrus_code code = link_connect(&peer->link, address, shard->config.key, PEER_TIMEOUT_MS, error);
+    memcpy(greeting.address, replica->config.address, sizeof greeting.address);
+    enum walrus_code code = link_connect(&peer->link, address, replica->config.key, PEER_TIMEOUT_MS, error);
     if (code != WALRUS_OK)
         return code;
     /* After a partition, a new connection works long before TCP would retransmit on the old one. */
@@ -64,7 +65,7 @@ static enum walrus_code greet(struct shard *shard, const char *address, uint64_t
     return code;
 }
 
-enum walrus_code peer_dial(struct shard *shard, const char *address, uint64_t id, enum peer_purpose purpose,
+enum walrus_code peer_dial(struct replica *replica, const char *address, uint64_t id, enum peer_purpose purpose,
                            struct peer *peer, struct walrus_error *error)
 {
     char resolved[ADDRESS_MAX];
@@ -72,7 +73,7 @@ enum walrus_code peer_dial(struct shard *shard, const char *address, uint64_t id
     (void)snprintf(peer->address, sizeof peer->address, "%s", address);
     known_hosts_get(address, resolved);
     bool is_known = resolved[0] != '\0';
-    enum walrus_code code = greet(shard, is_known ? resolved : address, id, purpose, peer, error);
+    enum walrus_code code = greet(replica, is_known ? resolved : address, id, purpose, peer, error);
     if (code != WALRUS_OK && is_known)
         known_hosts_refresh(address);
     if (code == WALRUS_OK && !is_known) {
@@ -110,7 +111,7 @@ enum walrus_code peer_call(struct peer *peer, const struct peer_call *call, uint
 }
 
 /* A member that does not lead replies with the leader's address. The leader's reply is empty. */
-enum walrus_code peer_call_leader(struct shard *shard, const char *address, const struct peer_call *call,
+enum walrus_code peer_call_leader(struct replica *replica, const char *address, const struct peer_call *call,
                                   struct walrus_error *error)
 {
     char next[ADDRESS_MAX];
@@ -118,9 +119,9 @@ enum walrus_code peer_call_leader(struct shard *shard, const char *address, cons
     for (unsigned i = 0; i < REDIRECTS_MAX; i++) {
         struct peer peer;
         struct walrus_slice result = {0};
-        enum walrus_code code = peer_dial(shard, next, 0, PURPOSE_CALLS, &peer, error);
+        enum walrus_code code = peer_dial(replica, next, 0, PURPOSE_CALLS, &peer, error);
         if (code == WALRUS_OK)
-            code = peer_call(&peer, call, shard->config.write_timeout_ms + PEER_TIMEOUT_MS, &result, error);
+            code = peer_call(&peer, call, replica->config.write_timeout_ms + PEER_TIMEOUT_MS, &result, error);
         bool redirected = code == WALRUS_OK && result.length > 0 && result.length < sizeof next;
         if (redirected)
             (void)snprintf(next, sizeof next, "%.*s", (int)result.length, (const char *)result.data);

@@ -5,7 +5,7 @@
 #include <errno.h>
 
 #include "service/cluster/replica/peer_message.h"
-#include "service/cluster/replica/shard.h"
+#include "service/cluster/replica/replica.h"
 
 /* How long a peer may take to accept a connection, or to take bytes from one. */
 #define PEER_TIMEOUT_MS 3000
@@ -21,7 +21,7 @@ struct peer {
 };
 
 /* Connects and greets. `id` may be 0 for any member. Call peer_close() in any case. */
-enum walrus_code peer_dial(struct shard *shard, const char *address, uint64_t id, enum peer_purpose purpose,
+enum walrus_code peer_dial(struct replica *replica, const char *address, uint64_t id, enum peer_purpose purpose,
                            struct peer *peer, struct walrus_error *error);
 void peer_close(struct peer *peer);
 
@@ -39,7 +39,7 @@ enum walrus_code peer_receive(struct peer *peer, uint64_t timeout_ms, struct wal
  * Makes a call that needs the leader, starting at the member at `address`. WALRUS_E_WOULD_BLOCK if there is no leader
  * or it is busy with another change; the call may then be repeated.
  */
-enum walrus_code peer_call_leader(struct shard *shard, const char *address, const struct peer_call *call,
+enum walrus_code peer_call_leader(struct replica *replica, const char *address, const struct peer_call *call,
                                   struct walrus_error *error);
 
 /* Whether a failure may pass by itself, unlike a refusal. */

@@ -17,7 +17,7 @@ unsigned roster_voters(const struct roster *roster)
     return voters;
 }
 
-void roster_of_view(const struct shard_view *view, struct roster *roster)
+void roster_of_view(const struct replica_view *view, struct roster *roster)
 {
     roster->index = view->members_index;
     roster->count = view->member_count;

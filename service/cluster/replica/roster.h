@@ -72,7 +72,7 @@ struct report {
 /* NULL if there is no such member. */
 const struct roster_member *roster_find(const struct roster *roster, uint64_t id);
 unsigned roster_voters(const struct roster *roster);
-void roster_of_view(const struct shard_view *view, struct roster *roster);
+void roster_of_view(const struct replica_view *view, struct roster *roster);
 bool roster_equals(const struct roster *a, const struct roster *b);
 
 void roster_save(const struct roster *roster, struct buffer *to);

@@ -9,40 +9,40 @@
 
 #define RETRY_MS 500
 
-enum walrus_code saver_write(struct shard *shard, const struct image *image, struct walrus_error *error)
+enum walrus_code saver_write(struct replica *replica, const struct image *image, struct walrus_error *error)
 {
-    enum walrus_code code = node_files_write_image(&shard->files, &image->bytes, error);
-    if (code == WALRUS_E_NO_SPACE && space_release_ballast(shard))
-        code = node_files_write_image(&shard->files, &image->bytes, error);
+    enum walrus_code code = node_files_write_image(&replica->files, &image->bytes, error);
+    if (code == WALRUS_E_NO_SPACE && space_release_ballast(replica))
+        code = node_files_write_image(&replica->files, &image->bytes, error);
     return code;
 }
 
-static void note_failure(struct shard *shard, const struct walrus_error *error)
+static void note_failure(struct replica *replica, const struct walrus_error *error)
 {
     if (error->code == WALRUS_E_NO_SPACE) {
-        health_set_full(shard, true);
+        health_set_full(replica, true);
     } else if (error->code == WALRUS_E_IO || error->code == WALRUS_E_REFUSED) {
         /* Either image may be the stored one now, so the blocks of both must stay. */
-        walrus_point_preserve(shard->service->log);
-        health_report_damage(shard, error);
+        walrus_point_preserve(replica->service->log);
+        health_report_damage(replica, error);
     } else {
-        shard_complain(shard, "cannot store a snapshot, and will try again: %s", error->message);
+        replica_complain(replica, "cannot store a snapshot, and will try again: %s", error->message);
     }
 }
 
 static void *store(void *argument)
 {
     struct saver *saver = argument;
-    struct shard *shard = saver->shard;
+    struct replica *replica = saver->replica;
     struct walrus_error error;
-    if (walrus_sync(shard->service->log, &error) == WALRUS_OK &&
-        saver_write(shard, saver->image, &error) == WALRUS_OK) {
+    if (walrus_sync(replica->service->log, &error) == WALRUS_OK &&
+        saver_write(replica, saver->image, &error) == WALRUS_OK) {
         say(SAY_DEBUG, "stored a snapshot at index %" PRIu64, saver->image->index);
-        health_set_full(shard, false);
-        shard_set_image(shard, saver->image);
+        health_set_full(replica, false);
+        replica_set_image(replica, saver->image);
         saver->image = NULL;
     } else {
-        note_failure(shard, &error);
+        note_failure(replica, &error);
     }
     saver->has_ended = true;
     return NULL;
@@ -80,10 +80,10 @@ void saver_work(struct saver *saver)
         return;
     saver->is_owed = false;
     saver->has_ended = false;
-    saver->is_running = machine_save(&saver->shard->machine, saver->owed_index, &saver->image, &error) == WALRUS_OK &&
-                        shard_start_thread(&saver->thread, "walrus-snapshot", store, saver, &error) == WALRUS_OK;
+    saver->is_running = machine_save(&saver->replica->machine, saver->owed_index, &saver->image, &error) == WALRUS_OK &&
+                        replica_start_thread(&saver->thread, "walrus-snapshot", store, saver, &error) == WALRUS_OK;
     if (!saver->is_running) {
-        note_failure(saver->shard, &error);
+        note_failure(saver->replica, &error);
         fail(saver);
     }
 }

@@ -6,10 +6,10 @@
 #ifndef WALRUS_REPLICA_SAVER_H
 #define WALRUS_REPLICA_SAVER_H
 
-#include "service/cluster/replica/shard.h"
+#include "service/cluster/replica/replica.h"
 
 struct saver {
-    struct shard *shard;
+    struct replica *replica;
     pthread_t thread;
     bool is_running;
     atomic_bool has_ended;
@@ -29,6 +29,6 @@ void saver_work(struct saver *saver);
 void saver_await(struct saver *saver);
 
 /* Writes an image whose entries are durable. The ballast makes room for it if need be. */
-enum walrus_code saver_write(struct shard *shard, const struct image *image, struct walrus_error *error);
+enum walrus_code saver_write(struct replica *replica, const struct image *image, struct walrus_error *error);
 
 #endif

@@ -25,20 +25,20 @@ static uint64_t less(uint64_t a, uint64_t b)
     return a > b ? a - b : 0;
 }
 
-static uint64_t measure_free(struct shard *shard)
+static uint64_t measure_free(struct replica *replica)
 {
     struct statvfs disk;
-    if (fstatvfs(shard->files.data_fd, &disk) == 0)
-        shard->space.free_bytes = (uint64_t)disk.f_bavail * disk.f_frsize;
-    return shard->space.free_bytes;
+    if (fstatvfs(replica->files.data_fd, &disk) == 0)
+        replica->space.free_bytes = (uint64_t)disk.f_bavail * disk.f_frsize;
+    return replica->space.free_bytes;
 }
 
 /* False if there was none. A hard link would keep the space, so the file is emptied too, unless it is a stranger's. */
-static bool remove_ballast(struct shard *shard)
+static bool remove_ballast(struct replica *replica)
 {
     struct stat file;
     struct stat folder;
-    int folder_fd = shard->files.shard_fd;
+    int folder_fd = replica->files.shard_fd;
     int fd = openat(folder_fd, BALLAST_NAME, O_WRONLY | O_NONBLOCK | O_NOFOLLOW | O_CLOEXEC);
     bool is_removed = unlinkat(folder_fd, BALLAST_NAME, 0) == 0;
     if (fd >= 0 && fstat(fd, &file) == 0 && fstat(folder_fd, &folder) == 0 && file.st_uid == folder.st_uid)
@@ -50,27 +50,27 @@ static bool remove_ballast(struct shard *shard)
     return is_removed;
 }
 
-static void create_ballast(struct shard *shard)
+static void create_ballast(struct replica *replica)
 {
-    int fd = openat(shard->files.shard_fd, BALLAST_NAME, O_WRONLY | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
+    int fd = openat(replica->files.shard_fd, BALLAST_NAME, O_WRONLY | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
     if (fd < 0)
         return;
-    shard->space.has_ballast = fallocate(fd, 0, 0, (off_t)shard->space.ballast_bytes) == 0;
-    if (!shard->space.has_ballast) {
-        (void)unlinkat(shard->files.shard_fd, BALLAST_NAME, 0);
-        shard->space.released_ms = monotonic_ms();
+    replica->space.has_ballast = fallocate(fd, 0, 0, (off_t)replica->space.ballast_bytes) == 0;
+    if (!replica->space.has_ballast) {
+        (void)unlinkat(replica->files.shard_fd, BALLAST_NAME, 0);
+        replica->space.released_ms = monotonic_ms();
     }
     close(fd);
 }
 
-void space_init(struct shard *shard)
+void space_init(struct replica *replica)
 {
-    struct space *space = &shard->space;
+    struct space *space = &replica->space;
     struct statvfs disk = {0};
-    uint64_t *log_bytes = &shard->config.raft_log_bytes;
-    (void)fstatvfs(shard->files.data_fd, &disk);
+    uint64_t *log_bytes = &replica->config.raft_log_bytes;
+    (void)fstatvfs(replica->files.data_fd, &disk);
     uint64_t total = disk.f_blocks > 0 ? (uint64_t)disk.f_blocks * disk.f_frsize : UINT64_MAX;
-    bool is_placed = shard->config.order.is_placed;
+    bool is_placed = replica->config.order.is_placed;
     uint64_t share = total / (is_placed ? PLACED_RAFT_LOG_SHARE : RAFT_LOG_SHARE);
     *log_bytes /= is_placed ? 2 : 1;
     *log_bytes = *log_bytes < share ? *log_bytes : share;
@@ -79,48 +79,48 @@ void space_init(struct shard *shard)
     space->reserve_bytes = 2 * *log_bytes + 2 * space->segment_bytes;
     space->ballast_bytes = *log_bytes + 2 * space->segment_bytes;
     space->ballast_bytes = space->ballast_bytes < BALLAST_MAX ? space->ballast_bytes : BALLAST_MAX;
-    if (is_placed && shard->id != 0) /* the directory's ballast serves all shards */
+    if (is_placed && replica->id != 0) /* the directory's ballast serves all shards */
         space->ballast_bytes = 0;
     /* A copy of the ballast may be sparse or share its blocks, so every start makes a new one. */
-    if (measure_free(shard) < 3 * space->segment_bytes)
-        (void)space_release_ballast(shard);
-    else if (remove_ballast(shard) && space->ballast_bytes > 0 &&
-             measure_free(shard) >= space->ballast_bytes + 2 * space->segment_bytes)
-        create_ballast(shard);
+    if (measure_free(replica) < 3 * space->segment_bytes)
+        (void)space_release_ballast(replica);
+    else if (remove_ballast(replica) && space->ballast_bytes > 0 &&
+             measure_free(replica) >= space->ballast_bytes + 2 * space->segment_bytes)
+        create_ballast(replica);
 }
 
-bool space_release_ballast(struct shard *shard)
+bool space_release_ballast(struct replica *replica)
 {
-    shard->space.released_ms = monotonic_ms();
-    shard->space.has_ballast = false;
-    if (!remove_ballast(shard))
+    replica->space.released_ms = monotonic_ms();
+    replica->space.has_ballast = false;
+    if (!remove_ballast(replica))
         return false;
     say(SAY_WARN, "the disk is nearly full; this node now uses the space of its ballast file");
     return true;
 }
 
 /* The Raft logs of the node's other replicas may grow too. Their open segments have their space already. */
-static uint64_t reserve_of_siblings(const struct shard *shard)
+static uint64_t reserve_of_siblings(const struct replica *replica)
 {
-    const _Atomic unsigned *count = shard->config.order.replica_count;
-    return count != NULL ? less(*count, 1) * (2 * shard->config.raft_log_bytes + 4 * MIB) : 0;
+    const _Atomic unsigned *count = replica->config.order.replica_count;
+    return count != NULL ? less(*count, 1) * (2 * replica->config.raft_log_bytes + 4 * MIB) : 0;
 }
 
 /* The least room of this node and of the best majority. A voter that has not reported its room has enough. */
-static uint64_t measure_room(struct shard *shard)
+static uint64_t measure_room(struct replica *replica)
 {
-    struct space *space = &shard->space;
-    const struct roster *roster = &shard->identity.roster;
+    struct space *space = &replica->space;
+    const struct roster *roster = &replica->identity.roster;
     uint64_t rooms[MEMBERS_MAX];
     unsigned count = 0;
-    uint64_t free_bytes = measure_free(shard);
-    pthread_mutex_lock(&shard->mutex);
-    uint64_t kept = space->reserve_bytes + reserve_of_siblings(shard) +
+    uint64_t free_bytes = measure_free(replica);
+    pthread_mutex_lock(&replica->mutex);
+    uint64_t kept = space->reserve_bytes + reserve_of_siblings(replica) +
                     (space->has_ballast ? 0 : space->ballast_bytes) +
-                    (shard->image != NULL ? 2 * shard->image->bytes.length : 0);
+                    (replica->image != NULL ? 2 * replica->image->bytes.length : 0);
     uint64_t own = less(free_bytes, kept);
     for (unsigned i = 0; i < roster->count; i++) {
-        const struct report *report = shard_report_locked(shard, roster->members[i].id);
+        const struct report *report = replica_report_locked(replica, roster->members[i].id);
         /* All nodes store the same, so a peer has probably used what this node has used since its report. */
         if (roster->members[i].is_voter)
             rooms[count++] =
@@ -128,7 +128,7 @@ static uint64_t measure_room(struct shard *shard)
                     ? own
                     : less(report->room_bytes, report->answers ? less(report->our_free_bytes, free_bytes) : 0);
     }
-    pthread_mutex_unlock(&shard->mutex);
+    pthread_mutex_unlock(&replica->mutex);
     uint64_t best = count == 0 ? own : 0;
     for (unsigned i = 0; i < count; i++) {
         unsigned with_as_much = 0;
@@ -142,52 +142,52 @@ static uint64_t measure_room(struct shard *shard)
 }
 
 /* libraft only waits for space. Meanwhile the node would never learn of the trim that frees it. */
-static void check_starving(struct shard *shard)
+static void check_starving(struct replica *replica)
 {
-    struct space *space = &shard->space;
+    struct space *space = &replica->space;
     uint64_t now_ms = monotonic_ms();
-    pthread_mutex_lock(&shard->mutex);
-    const struct report *leader = shard_report_locked(shard, shard->view.leader);
+    pthread_mutex_lock(&replica->mutex);
+    const struct report *leader = replica_report_locked(replica, replica->view.leader);
     bool is_stuck = !space->has_ballast && space->free_bytes < space->segment_bytes + MIB && leader->answers &&
-                    leader->last_index > space->seen_index && shard->view.commit_index == space->seen_index;
-    space->seen_index = shard->view.commit_index;
-    pthread_mutex_unlock(&shard->mutex);
+                    leader->last_index > space->seen_index && replica->view.commit_index == space->seen_index;
+    space->seen_index = replica->view.commit_index;
+    pthread_mutex_unlock(&replica->mutex);
     if (!is_stuck)
         space->seen_ms = now_ms;
-    bool is_starved = now_ms > space->seen_ms + 2 * shard->config.election_timeout_ms;
+    bool is_starved = now_ms > space->seen_ms + 2 * replica->config.election_timeout_ms;
     if (atomic_exchange(&space->is_starved, is_starved) != is_starved)
         say(is_starved ? SAY_WARN : SAY_INFO, "%s",
             is_starved ? "the disk is too full for the Raft log; this node waits for a trim or for free space"
                        : "the Raft log has room again");
     if (is_starved)
-        shard->needs_care = true;
+        replica->needs_care = true;
 }
 
-void space_check(struct shard *shard)
+void space_check(struct replica *replica)
 {
-    struct space *space = &shard->space;
-    (void)measure_room(shard);
-    check_starving(shard);
+    struct space *space = &replica->space;
+    (void)measure_room(replica);
+    check_starving(replica);
     if (space->has_ballast && space->free_bytes < space->segment_bytes + MIB)
-        (void)space_release_ballast(shard);
-    else if (!space->has_ballast && space->ballast_bytes > 0 && space->own_room_bytes > 0 && !shard->is_full &&
-             shard->is_loaded && shard->fetch_total_bytes == 0 &&
+        (void)space_release_ballast(replica);
+    else if (!space->has_ballast && space->ballast_bytes > 0 && space->own_room_bytes > 0 && !replica->is_full &&
+             replica->is_loaded && replica->fetch_total_bytes == 0 &&
              monotonic_ms() >= space->released_ms + BALLAST_PAUSE_MS)
-        create_ballast(shard);
+        create_ballast(replica);
 }
 
 /* An entry is written twice, to the Raft log and to its topic. A large one may also be in an image. */
 enum walrus_code space_admit(void *context, uint64_t bytes, struct walrus_error *error)
 {
-    struct shard *shard = context;
+    struct replica *replica = context;
     uint64_t needed = (bytes > CHUNK_PAYLOAD_MAX ? 3 : 2) * bytes;
     /* The directory's few bytes come out of the reserve, because a full cluster needs it to move shards away. */
-    if (shard->id == 0 || shard->space.room_bytes >= needed + PLENTY_BYTES)
+    if (replica->id == 0 || replica->space.room_bytes >= needed + PLENTY_BYTES)
         return WALRUS_OK;
-    needed += 2 * outbox_pending_bytes(shard->outbox);
-    if (measure_room(shard) >= needed)
+    needed += 2 * outbox_pending_bytes(replica->outbox);
+    if (measure_room(replica) >= needed)
         return WALRUS_OK;
     return service_fail(error, WALRUS_E_NO_SPACE, ENOSPC,
                         "%s full, apart from the cluster's reserve; free some disk space, or trim or remove topics",
-                        shard->space.own_room_bytes < needed ? "this node's disk is" : "the disks of most nodes are");
+                        replica->space.own_room_bytes < needed ? "this node's disk is" : "the disks of most nodes are");
 }

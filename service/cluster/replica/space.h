@@ -8,18 +8,18 @@
 #ifndef WALRUS_REPLICA_SPACE_H
 #define WALRUS_REPLICA_SPACE_H
 
-#include "service/cluster/replica/shard.h"
+#include "service/cluster/replica/replica.h"
 
 /* Sizes the reserve and the Raft log for this disk. Before any thread runs. */
-void space_init(struct shard *shard);
+void space_init(struct replica *replica);
 
 /* Measures the free space, and creates or deletes the ballast. */
-void space_check(struct shard *shard);
+void space_check(struct replica *replica);
 
 /* Returns false if there was none. Thread-safe. */
-bool space_release_ballast(struct shard *shard);
+bool space_release_ballast(struct replica *replica);
 
-/* For replica_config.check_space. */
+/* For replicated_config.check_space. */
 enum walrus_code space_admit(void *shard, uint64_t bytes, struct walrus_error *error);
 
 #endif

@@ -22,9 +22,9 @@ static void set_number(json_t *object, const char *name, uint64_t number)
     (void)json_object_set_new(object, name, json_integer((json_int_t)number));
 }
 
-static void describe_machine(struct shard *shard, uint64_t asker, json_t *status, json_t *peer)
+static void describe_machine(struct replica *replica, uint64_t asker, json_t *status, json_t *peer)
 {
-    struct machine *machine = &shard->machine;
+    struct machine *machine = &replica->machine;
     json_t *digests = json_array();
     char sum[17];
     pthread_mutex_lock(&machine->mutex);
@@ -43,62 +43,62 @@ static void describe_machine(struct shard *shard, uint64_t asker, json_t *status
     (void)json_object_set_new(status, "digest", newest.index != 0 ? json_string(sum) : json_null());
 }
 
-static void describe_recovery(struct shard *shard, json_t *peer)
+static void describe_recovery(struct replica *replica, json_t *peer)
 {
     json_t *survivors = json_array();
     json_t *heard = json_array();
     struct identity identity;
-    shard_stored_identity(shard, &identity);
+    replica_stored_identity(replica, &identity);
     for (unsigned i = 0; i < identity.generation.survivor_count; i++)
         (void)json_array_append_new(survivors, json_integer((json_int_t)identity.generation.survivors[i]));
-    pthread_mutex_lock(&shard->mutex);
+    pthread_mutex_lock(&replica->mutex);
     for (unsigned i = 0; i < MEMBERS_MAX; i++) {
-        if (shard->reports[i].answers)
-            (void)json_array_append_new(heard, json_integer((json_int_t)shard->reports[i].id));
+        if (replica->reports[i].answers)
+            (void)json_array_append_new(heard, json_integer((json_int_t)replica->reports[i].id));
     }
-    pthread_mutex_unlock(&shard->mutex);
+    pthread_mutex_unlock(&replica->mutex);
     set_number(peer, "generation", identity.generation.number);
     set_number(peer, "generation_id", identity.generation.id);
     set_number(peer, "generation_term", identity.generation.term);
     set_number(peer, "promised", identity.promised);
     set_number(peer, "replaced_id", identity.replaced_id);
-    set_number(peer, "state_index", shard->is_loaded ? shard->machine.applied_index : 0);
-    (void)json_object_set_new(peer, "loaded", json_boolean(shard->is_loaded));
+    set_number(peer, "state_index", replica->is_loaded ? replica->machine.applied_index : 0);
+    (void)json_object_set_new(peer, "loaded", json_boolean(replica->is_loaded));
     (void)json_object_set_new(
         peer, "refounds",
-        json_boolean(shard->config.recover_from != 0 && shard->config.recover_from == shard->cluster_id));
+        json_boolean(replica->config.recover_from != 0 && replica->config.recover_from == replica->cluster_id));
     (void)json_object_set_new(peer, "survivors", survivors);
     (void)json_object_set_new(peer, "hears", heard);
 }
 
-static json_t *describe_for_peers(struct shard *shard, const struct shard_view *view)
+static json_t *describe_for_peers(struct replica *replica, const struct replica_view *view)
 {
     struct roster roster;
     json_t *members = json_array();
     roster_of_view(view, &roster);
-    pthread_mutex_lock(&shard->mutex);
-    if (view->role != ROLE_LEADER && shard->identity.roster.index > roster.index)
-        roster = shard->identity.roster;
-    pthread_mutex_unlock(&shard->mutex);
+    pthread_mutex_lock(&replica->mutex);
+    if (view->role != ROLE_LEADER && replica->identity.roster.index > roster.index)
+        roster = replica->identity.roster;
+    pthread_mutex_unlock(&replica->mutex);
     for (unsigned i = 0; i < roster.count; i++)
         (void)json_array_append_new(members, json_pack("[I, s, b]", (json_int_t)roster.members[i].id,
                                                        roster.members[i].address, roster.members[i].is_voter));
-    return json_pack("{s:I, s:I, s:o, s:I, s:b, s:b, s:b, s:b, s:b, s:I}", "id", (json_int_t)shard->config.node_id,
+    return json_pack("{s:I, s:I, s:o, s:I, s:b, s:b, s:b, s:b, s:b, s:I}", "id", (json_int_t)replica->config.node_id,
                      "clock_ns", (json_int_t)realtime_ns(), "members", members, "members_index",
-                     (json_int_t)roster.index, "settled", view->membership_settled, "unfit", health_is_unfit(shard),
-                     "starting", !shard->is_running, "empty", shard->cluster_id == 0 && shard->awaits_founder,
-                     "has_log", shard->has_single_log, "run", (json_int_t)shard->first_epoch);
+                     (json_int_t)roster.index, "settled", view->membership_settled, "unfit", health_is_unfit(replica),
+                     "starting", !replica->is_running, "empty", replica->cluster_id == 0 && replica->awaits_founder,
+                     "has_log", replica->has_single_log, "run", (json_int_t)replica->first_epoch);
 }
 
-json_t *status_describe(struct shard *shard, uint64_t asker)
+json_t *status_describe(struct replica *replica, uint64_t asker)
 {
-    struct shard_view view;
-    bool is_running = shard->is_running;
-    shard_view(shard, &view);
-    json_t *peer = describe_for_peers(shard, &view);
+    struct replica_view view;
+    bool is_running = replica->is_running;
+    replica_view(replica, &view);
+    json_t *peer = describe_for_peers(replica, &view);
     json_t *status =
         json_pack("{s:s, s:b, s:s, s:b, s:s}", "role", role_name(view.role), "stale", view.stale, "health",
-                  health_name(view.health), "votes", !view.in_doubt, "client_address", shard->config.client_address);
+                  health_name(view.health), "votes", !view.in_doubt, "client_address", replica->config.client_address);
     const struct {
         const char *name;
         uint64_t value;
@@ -124,8 +124,8 @@ json_t *status_describe(struct shard *shard, uint64_t asker)
         set_number(status, numbers[i].name, numbers[i].value);
     if (!is_running) /* the view may be from before the Raft log was loaded */
         (void)json_object_set_new(peer, "starting", json_true());
-    describe_machine(shard, asker, status, peer);
-    describe_recovery(shard, peer);
+    describe_machine(replica, asker, status, peer);
+    describe_recovery(replica, peer);
     (void)json_object_set_new(status, "peer", peer);
     return status;
 }
@@ -215,12 +215,12 @@ void status_read(const json_t *status, struct report *report, struct roster *ros
         read_roster(peer, roster);
 }
 
-enum walrus_code status_fetch(struct shard *shard, const char *address, uint64_t id, struct report *report,
+enum walrus_code status_fetch(struct replica *replica, const char *address, uint64_t id, struct report *report,
                               struct roster *roster, uint64_t *cluster_id, struct walrus_error *error)
 {
     struct peer peer;
     json_t *status = NULL;
-    enum walrus_code code = peer_dial(shard, address, id, PURPOSE_CALLS, &peer, error);
+    enum walrus_code code = peer_dial(replica, address, id, PURPOSE_CALLS, &peer, error);
     if (code == WALRUS_OK)
         code = status_ask(&peer, &status, error);
     if (code == WALRUS_OK)

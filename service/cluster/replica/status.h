@@ -7,7 +7,7 @@
 #include "service/cluster/replica/peer.h"
 
 /* This node's status as the node `asker` gets it. NULL without memory. */
-json_t *status_describe(struct shard *shard, uint64_t asker);
+json_t *status_describe(struct replica *replica, uint64_t asker);
 
 /* Asks a connected peer. The caller frees the result. */
 enum walrus_code status_ask(struct peer *peer, json_t **status, struct walrus_error *error);
@@ -16,7 +16,7 @@ enum walrus_code status_ask(struct peer *peer, json_t **status, struct walrus_er
 void status_read(const json_t *status, struct report *report, struct roster *roster);
 
 /* Connects, asks and reads. `id` may be 0 for any node. `cluster_id` may be NULL. */
-enum walrus_code status_fetch(struct shard *shard, const char *address, uint64_t id, struct report *report,
+enum walrus_code status_fetch(struct replica *replica, const char *address, uint64_t id, struct report *report,
                               struct roster *roster, uint64_t *cluster_id, struct walrus_error *error);
 
 #endif

@@ -14,7 +14,7 @@
 #define FULL_RETENTION_INTERVAL_MS 500
 
 struct expiries {
-    struct shard *shard;
+    struct replica *replica;
     uint64_t policy_version;
     bool sent;
 };
@@ -31,55 +31,55 @@ static int send_expiry(const struct walrus_expiry *expiry, void *context)
         return 1;
     wire_store64(proposal_body(proposal), expiries->policy_version);
     (void)mutation_encode(&mutation, proposal_body(proposal) + 8);
-    outbox_add(expiries->shard->outbox, proposal, NULL, false, monotonic_ms());
+    outbox_add(expiries->replica->outbox, proposal, NULL, false, monotonic_ms());
     expiries->sent = true;
     return 0;
 }
 
-static void apply_retention(struct shard *shard)
+static void apply_retention(struct replica *replica)
 {
-    struct service *service = shard->service;
-    struct expiries expiries = {.shard = shard, .policy_version = shard->machine.policy_version};
-    uint64_t now_ns = clocks_agreed_ns(shard);
+    struct service *service = replica->service;
+    struct expiries expiries = {.replica = replica, .policy_version = replica->machine.policy_version};
+    uint64_t now_ns = clocks_agreed_ns(replica);
     points_use_log(service->points);
     if (service->log != NULL && now_ns != 0)
         (void)walrus_expiry_list(service->log, now_ns, send_expiry, &expiries, NULL);
     points_leave_log(service->points);
     if (expiries.sent)
-        (void)replica_command(service, COMMAND_BARRIER, NULL, 0, NULL);
+        (void)replicated_command(service, COMMAND_BARRIER, NULL, 0, NULL);
 }
 
 /* Returns true if a lease ends soon. */
-static bool end_leases(struct shard *shard)
+static bool end_leases(struct replica *replica)
 {
-    struct service *service = shard->service;
-    uint64_t now_ns = clocks_next_stamp(shard);
+    struct service *service = replica->service;
+    uint64_t now_ns = clocks_next_stamp(replica);
     points_use_log(service->points);
     uint64_t due_ns = service->log != NULL ? walrus_consumers_next_deadline(service->log) : UINT64_MAX;
     points_leave_log(service->points);
     /* Leases learn from a Raft entry that the clocks were set back, and an idle cluster writes none. */
-    if (now_ns != 0 && due_ns != UINT64_MAX && now_ns + 2 * TIME_STEP_NS < shard->stamp_ns)
-        (void)replica_command(service, COMMAND_BARRIER, NULL, 0, NULL);
+    if (now_ns != 0 && due_ns != UINT64_MAX && now_ns + 2 * TIME_STEP_NS < replica->stamp_ns)
+        (void)replicated_command(service, COMMAND_BARRIER, NULL, 0, NULL);
     else if (due_ns <= now_ns)
         (void)service_submit(service, &(struct mutation){.kind = MUTATION_EXPIRE}, NULL);
-    return due_ns <= now_ns + 2 * shard_pace_ms(shard, LOOK_INTERVAL_MS) * 1000000;
+    return due_ns <= now_ns + 2 * replica_pace_ms(replica, LOOK_INTERVAL_MS) * 1000000;
 }
 
 /* Ends one session whose node is silent or has been removed. */
-static void end_session(struct shard *shard)
+static void end_session(struct replica *replica)
 {
-    struct machine *machine = &shard->machine;
-    struct shard_view view;
+    struct machine *machine = &replica->machine;
+    struct replica_view view;
     struct origin origin = {0};
     enum command_type type = COMMAND_RELEASE;
     uint8_t body[8];
-    shard_view(shard, &view);
+    replica_view(replica, &view);
     pthread_mutex_lock(&machine->mutex);
     for (size_t i = 0; i < machine->session_count && origin.node == 0; i++) {
         const struct session *session = &machine->sessions[i];
         const struct member *member = view_member(&view, session->origin.node);
         type = member != NULL ? COMMAND_RELEASE : COMMAND_FORGET;
-        if (member != NULL ? member->silent_ms >= shard->config.claim_timeout_ms && session->state == SESSION_ACTIVE
+        if (member != NULL ? member->silent_ms >= replica->config.claim_timeout_ms && session->state == SESSION_ACTIVE
                            : view.membership_settled && session->state != SESSION_FORGOTTEN)
             origin = session->origin;
     }
@@ -89,30 +89,30 @@ static void end_session(struct shard *shard)
     say(SAY_INFO, "node %" PRIu64 " %s; giving back the entries that its consumers hold", origin.node,
         type == COMMAND_RELEASE ? "is silent" : "was removed");
     wire_store64(body, origin.session);
-    (void)replica_command(shard->service, type, body, sizeof body, NULL);
+    (void)replicated_command(replica->service, type, body, sizeof body, NULL);
 }
 
 /* A digest is a change too, but none follows it, so an idle cluster writes nothing. */
-static void request_digest(struct shard *shard)
+static void request_digest(struct replica *replica)
 {
-    struct machine *machine = &shard->machine;
+    struct machine *machine = &replica->machine;
     pthread_mutex_lock(&machine->mutex);
     bool is_due = machine->level >= LEVEL_DIGESTS && machine->applied_index > machine->digests[0].index;
     pthread_mutex_unlock(&machine->mutex);
     if (is_due)
-        (void)replica_command(shard->service, COMMAND_DIGEST, NULL, 0, NULL);
+        (void)replicated_command(replica->service, COMMAND_DIGEST, NULL, 0, NULL);
 }
 
 /* Repeats a barrier until one gets through. The first one also ends the session of this node's previous run. */
-static void await_majority(struct shard *shard)
+static void await_majority(struct replica *replica)
 {
     bool warned = false;
-    while (!shard->stopping) {
-        if (!warned && outbox_is_stalled(shard->outbox)) {
+    while (!replica->stopping) {
+        if (!warned && outbox_is_stalled(replica->outbox)) {
             say(SAY_WARN, "a majority of the cluster does not answer: writes fail, and reads may be out of date");
             warned = true;
         }
-        if (replica_command(shard->service, COMMAND_BARRIER, NULL, 0, NULL) == WALRUS_OK) {
+        if (replicated_command(replica->service, COMMAND_BARRIER, NULL, 0, NULL) == WALRUS_OK) {
             if (warned)
                 say(SAY_INFO, "a majority of the cluster answers again");
             return;
@@ -122,28 +122,28 @@ static void await_majority(struct shard *shard)
 
 void *upkeep_run(void *argument)
 {
-    struct shard *shard = argument;
+    struct replica *replica = argument;
     uint64_t retention_ms = monotonic_ms();
     uint64_t digest_ms = retention_ms;
     bool hurries = false;
-    await_majority(shard);
-    while (shard_wait(shard, hurries ? LOOK_INTERVAL_MS : shard_pace_ms(shard, LOOK_INTERVAL_MS))) {
+    await_majority(replica);
+    while (replica_wait(replica, hurries ? LOOK_INTERVAL_MS : replica_pace_ms(replica, LOOK_INTERVAL_MS))) {
         hurries = false;
-        if (outbox_is_stalled(shard->outbox))
-            await_majority(shard);
+        if (outbox_is_stalled(replica->outbox))
+            await_majority(replica);
         /* A leader that is behind would decide by an old state. */
-        if (!shard->leads || !shard->is_loaded || shard->is_blocked)
+        if (!replica->leads || !replica->is_loaded || replica->is_blocked)
             continue;
-        hurries = end_leases(shard);
-        end_session(shard);
+        hurries = end_leases(replica);
+        end_session(replica);
         if (monotonic_ms() >= digest_ms + DIGEST_INTERVAL_MS) {
-            request_digest(shard);
+            request_digest(replica);
             digest_ms = monotonic_ms();
         }
         uint64_t waited_ms = monotonic_ms() - retention_ms;
-        if (waited_ms >= shard->config.retention_interval_ms ||
-            (shard->space.room_bytes < shard->space.reserve_bytes && waited_ms >= FULL_RETENTION_INTERVAL_MS)) {
-            apply_retention(shard);
+        if (waited_ms >= replica->config.retention_interval_ms ||
+            (replica->space.room_bytes < replica->space.reserve_bytes && waited_ms >= FULL_RETENTION_INTERVAL_MS)) {
+            apply_retention(replica);
             retention_ms = monotonic_ms();
         }
     }

@@ -78,7 +78,7 @@ static enum walrus_code ask_all(struct cut *cut, const char *request, uint64_t n
         part->number = number;
         part->code = WALRUS_OK;
         part->has_thread =
-            is_needed && shard_start_thread(&part->thread, "walrus-cut", ask_part, part, NULL) == WALRUS_OK;
+            is_needed && replica_start_thread(&part->thread, "walrus-cut", ask_part, part, NULL) == WALRUS_OK;
         if (is_needed && !part->has_thread)
             (void)ask_part(part);
     }

@@ -21,10 +21,10 @@ static void release(void *held)
     free(taken);
 }
 
-static enum walrus_code await_current(struct shard *shard, struct walrus_error *error)
+static enum walrus_code await_current(struct replica *replica, struct walrus_error *error)
 {
     bool may_wait = service_thread_may_wait(true);
-    enum walrus_code code = service_barrier(shard->service, BARRIER_STRICT, error);
+    enum walrus_code code = service_barrier(replica->service, BARRIER_STRICT, error);
     (void)service_thread_may_wait(may_wait);
     return code;
 }
@@ -39,21 +39,21 @@ static enum walrus_code on_probe(const struct walrus_slice *argument, struct ser
 static enum walrus_code on_hold(const struct walrus_slice *argument, struct service_reply *reply, void *context,
                                 struct walrus_error *error)
 {
-    const struct shard *shard = context;
+    const struct replica *replica = context;
     (void)reply;
     if (argument->length != sizeof(uint64_t))
         return service_fail(error, WALRUS_E_INVALID, EINVAL, "the time of a hold is malformed");
-    return replica_command(shard->service, COMMAND_HOLD, argument->data, argument->length, error);
+    return replicated_command(replica->service, COMMAND_HOLD, argument->data, argument->length, error);
 }
 
 /* The point has only committed changes, so it needs no sync. */
-static enum walrus_code capture(struct shard *shard, struct taken *taken, struct service_reply *reply,
+static enum walrus_code capture(struct replica *replica, struct taken *taken, struct service_reply *reply,
                                 struct walrus_error *error)
 {
-    struct service *service = shard->service;
+    struct service *service = replica->service;
     if (service->log == NULL)
         return service_fail(error, WALRUS_E_IO, EIO, "this node is repairing its copy");
-    taken->mutation_count = shard->machine.mutation_count;
+    taken->mutation_count = replica->machine.mutation_count;
     service_pause(service);
     enum walrus_code code = points_hold_with_source(service->points, service->log, &taken->point, error);
     service_resume(service);
@@ -71,17 +71,17 @@ static enum walrus_code capture(struct shard *shard, struct taken *taken, struct
 static enum walrus_code on_take(const struct walrus_slice *argument, struct service_reply *reply, void *context,
                                 struct walrus_error *error)
 {
-    struct shard *shard = context;
+    struct replica *replica = context;
     (void)argument;
     release(reply->held);
     reply->held = calloc(1, sizeof(struct taken));
     if (reply->held == NULL)
         return service_fail_memory(error, "hold a point");
-    enum walrus_code code = await_current(shard, error);
-    points_use_log(shard->service->points);
+    enum walrus_code code = await_current(replica, error);
+    points_use_log(replica->service->points);
     if (code == WALRUS_OK)
-        code = capture(shard, reply->held, reply, error);
-    points_leave_log(shard->service->points);
+        code = capture(replica, reply->held, reply, error);
+    points_leave_log(replica->service->points);
     return code;
 }
 
@@ -102,10 +102,10 @@ static enum walrus_code on_confirm(const struct walrus_slice *argument, struct s
 static enum walrus_code on_compare(const struct walrus_slice *argument, struct service_reply *reply, void *context,
                                    struct walrus_error *error)
 {
-    struct shard *shard = context;
-    enum walrus_code code = await_current(shard, error);
-    if (code == WALRUS_OK && (on_confirm(argument, reply, shard, error) != WALRUS_OK ||
-                              ((const struct taken *)reply->held)->mutation_count != shard->machine.mutation_count))
+    struct replica *replica = context;
+    enum walrus_code code = await_current(replica, error);
+    if (code == WALRUS_OK && (on_confirm(argument, reply, replica, error) != WALRUS_OK ||
+                              ((const struct taken *)reply->held)->mutation_count != replica->machine.mutation_count))
         return service_fail(error, WALRUS_E_BUSY, EBUSY, "it has changed since its point");
     return code;
 }
@@ -113,16 +113,16 @@ static enum walrus_code on_compare(const struct walrus_slice *argument, struct s
 static enum walrus_code on_read(const struct walrus_slice *argument, struct service_reply *reply, void *shard,
                                 struct walrus_error *error)
 {
-    return backup_answer_range(((struct shard *)shard)->service, point_of(reply), argument, false, reply, error);
+    return backup_answer_range(((struct replica *)shard)->service, point_of(reply), argument, false, reply, error);
 }
 
 static enum walrus_code on_checksum(const struct walrus_slice *argument, struct service_reply *reply, void *shard,
                                     struct walrus_error *error)
 {
-    return backup_answer_range(((struct shard *)shard)->service, point_of(reply), argument, true, reply, error);
+    return backup_answer_range(((struct replica *)shard)->service, point_of(reply), argument, true, reply, error);
 }
 
-enum walrus_code backup_points_offer(struct shard *shard, struct walrus_error *error)
+enum walrus_code backup_points_offer(struct replica *replica, struct walrus_error *error)
 {
     static const struct service_offer offers[] = {
         {POINT_PROBE_REQUEST, .handle = on_probe},      {POINT_HOLD_REQUEST, .handle = on_hold},
@@ -132,17 +132,17 @@ enum walrus_code backup_points_offer(struct shard *shard, struct walrus_error *e
     enum walrus_code code = WALRUS_OK;
     for (size_t i = 0; code == WALRUS_OK && i < sizeof offers / sizeof *offers; i++) {
         struct service_offer offer = offers[i];
-        offer.context = shard;
+        offer.context = replica;
         offer.release = release;
-        if (service_find_offer(shard->service, offer.name) == NULL)
-            code = service_offer(shard->service, &offer, error);
+        if (service_find_offer(replica->service, offer.name) == NULL)
+            code = service_offer(replica->service, &offer, error);
     }
     return code;
 }
 
 /* ---- after a restore ---- */
 
-static enum walrus_code revoke_name(struct shard *directory, const char *name, struct walrus_error *error)
+static enum walrus_code revoke_name(struct replica *directory, const char *name, struct walrus_error *error)
 {
     struct buffer command = {0};
     if (sessions_is_revoked(&directory->machine.clients, name))
@@ -150,12 +150,12 @@ static enum walrus_code revoke_name(struct shard *directory, const char *name, s
     session_command_encode(&(struct session_command){SESSION_REVOKE, .text = name}, &command);
     enum walrus_code code =
         command.failed ? service_fail_memory(error, "revoke a credential")
-                       : replica_command(directory->service, COMMAND_CLIENTS, command.bytes, command.length, error);
+                       : replicated_command(directory->service, COMMAND_CLIENTS, command.bytes, command.length, error);
     buffer_free(&command);
     return code;
 }
 
-enum walrus_code backup_points_revoke_again(struct shard *directory, const char *dir, struct walrus_error *error)
+enum walrus_code backup_points_revoke_again(struct replica *directory, const char *dir, struct walrus_error *error)
 {
     char path[PATH_MAX];
     char *line = NULL;

@@ -2,7 +2,7 @@
 #ifndef WALRUS_SHARDS_BACKUP_POINTS_H
 #define WALRUS_SHARDS_BACKUP_POINTS_H
 
-#include "service/cluster/replica/shard.h"
+#include "service/cluster/replica/replica.h"
 
 /* Each connection can hold one point. Those marked "current" fail without a majority. */
 #define POINT_PROBE_REQUEST "point.probe"     /* current; does nothing else */
@@ -14,9 +14,9 @@
 #define POINT_CHECKSUM_REQUEST "point.checksum"
 
 /* Offers the requests on the replica's service, unless it has them already. */
-enum walrus_code backup_points_offer(struct shard *shard, struct walrus_error *error);
+enum walrus_code backup_points_offer(struct replica *replica, struct walrus_error *error);
 
 /* Revokes the names in BACKUP_REVOKED_FILE of `dir`, if that exists, and deletes it. */
-enum walrus_code backup_points_revoke_again(struct shard *directory, const char *dir, struct walrus_error *error);
+enum walrus_code backup_points_revoke_again(struct replica *directory, const char *dir, struct walrus_error *error);
 
 #endif

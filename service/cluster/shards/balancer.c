@@ -111,7 +111,7 @@ void *balancer_run(void *argument)
     uint64_t due_ms = 0;
     struct silence silence = {0};
     while (node_wait(node, &seen_news, node->is_marked ? LOOK_INTERVAL_MS : SETTLED_INTERVAL_MS)) {
-        struct shard *directory = node_directory(node);
+        struct replica *directory = node_directory(node);
         if (directory == NULL || !directory->leads || outbox_is_stalled(directory->outbox))
             continue;
         uint64_t state = seen_news + directory->members_index + directory->term;

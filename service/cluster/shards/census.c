@@ -13,20 +13,21 @@ static uint64_t number_of(const json_t *object, const char *name)
     return (uint64_t)json_integer_value(json_object_get(object, name));
 }
 
-static json_t *describe_replica(struct shard *shard)
+static json_t *describe_replica(struct replica *replica)
 {
     struct walrus_log_info info = {0};
-    json_t *status = status_describe(shard, 0);
+    json_t *status = status_describe(replica, 0);
     bool might_wait = service_thread_may_wait(false);
-    if (shard->is_loaded) {
-        (void)service_log_info(shard->service, &info, NULL);
+    if (replica->is_loaded) {
+        (void)service_log_info(replica->service, &info, NULL);
         (void)json_object_set_new(json_object_get(status, "peer"), "group_level",
-                                  json_integer((json_int_t)shard->machine.level));
+                                  json_integer((json_int_t)replica->machine.level));
     }
     (void)service_thread_may_wait(might_wait);
-    (void)json_object_update_new(status, json_pack("{s:I, s:I, s:I, s:I}", "shard", (json_int_t)shard->id, "group",
-                                                   (json_int_t)shard->cluster_id, "bytes", (json_int_t)info.block_bytes,
-                                                   "topics", (json_int_t)info.topic_count));
+    (void)json_object_update_new(status,
+                                 json_pack("{s:I, s:I, s:I, s:I}", "shard", (json_int_t)replica->id, "group",
+                                           (json_int_t)replica->cluster_id, "bytes", (json_int_t)info.block_bytes,
+                                           "topics", (json_int_t)info.topic_count));
     return status;
 }
 
@@ -51,9 +52,9 @@ json_t *census_describe_node(struct cluster_node *node)
     json_t *replicas = json_array();
     for (uint64_t id = 0; id <= SHARDS_MAX; id++) {
         struct peer_visit visit;
-        struct shard *shard = peer_port_borrow(node->port, id, &visit);
-        if (shard != NULL)
-            (void)json_array_append_new(replicas, describe_replica(shard));
+        struct replica *replica = peer_port_borrow(node->port, id, &visit);
+        if (replica != NULL)
+            (void)json_array_append_new(replicas, describe_replica(replica));
         peer_port_return(node->port, &visit);
     }
     (void)statvfs(node->dir, &disk);
@@ -166,7 +167,8 @@ struct census *census_take(struct cluster_node *node, const struct layout *layou
         *question = (struct question){node, &census->roster.members[i], &census->answers[i]};
         if (!neighbors.answers[neighbors_find(&neighbors, question->member->id)])
             continue;
-        question->has_thread = shard_start_thread(&question->thread, "walrus-census", ask, question, NULL) == WALRUS_OK;
+        question->has_thread =
+            replica_start_thread(&question->thread, "walrus-census", ask, question, NULL) == WALRUS_OK;
         if (!question->has_thread)
             (void)ask(question);
     }

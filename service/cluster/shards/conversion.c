@@ -23,7 +23,7 @@ static void on_ended(void *context, const struct walrus_error *error)
 static uint64_t chosen_directory(struct cluster_node *node)
 {
     struct peer_visit visit;
-    struct shard *first = peer_port_borrow(node->port, FIRST_SHARD, &visit);
+    struct replica *first = peer_port_borrow(node->port, FIRST_SHARD, &visit);
     uint64_t id = first != NULL ? first->machine.fence.directory_id : 0;
     peer_port_return(node->port, &visit);
     return id;
@@ -52,7 +52,7 @@ static enum walrus_code open_directory(struct cluster_node *node, struct cluster
     config->is_cancelled = is_cancelled;
     config->context = node;
     int before = say_of_shard(DIRECTORY_SHARD);
-    enum walrus_code code = cluster_open(config, node->port, &node->directory, error);
+    enum walrus_code code = replica_open(config, node->port, &node->directory, error);
     (void)say_of_shard(before);
     node->joining_directory = 0;
     if (code != WALRUS_OK)
@@ -85,12 +85,12 @@ void conversion_close_directory(struct cluster_node *node)
 
 static enum walrus_code put_to_use(struct cluster_node *node, struct walrus_error *error)
 {
-    struct shard *directory = node->directory;
+    struct replica *directory = node->directory;
     node->is_marked = true;
     say_shards_exist();
     node->has_new_layout = true;
     enum walrus_code code =
-        gateway_add_shard(node->gateway, DIRECTORY_SHARD, directory->service, cluster_for_gateway(directory), error);
+        gateway_add_shard(node->gateway, DIRECTORY_SHARD, directory->service, replica_for_gateway(directory), error);
     if (code == WALRUS_OK)
         code = router_attach(node->router, DIRECTORY_SHARD, directory->service, error);
     node_tell(node);
@@ -129,19 +129,19 @@ static enum walrus_code discard_directory(struct cluster_node *node, struct walr
     return files.has_folder ? replica_files_delete(node->dir, DIRECTORY_SHARD, error) : WALRUS_OK;
 }
 
-static enum walrus_code send_fence(struct shard *first, enum fence_verb verb, uint64_t directory_id,
+static enum walrus_code send_fence(struct replica *first, enum fence_verb verb, uint64_t directory_id,
                                    struct walrus_error *error)
 {
     uint8_t body[16];
     wire_store64(body, verb);
     wire_store64(body + 8, directory_id);
-    return replica_command(first->service, COMMAND_FENCE, body, sizeof body, error);
+    return replicated_command(first->service, COMMAND_FENCE, body, sizeof body, error);
 }
 
 /* ---- steps 2 and 3 ---- */
 
 /* Behind the fence, the directory may have been recovered under another id. */
-static enum walrus_code join_directory(struct cluster_node *node, struct shard *first, bool is_member,
+static enum walrus_code join_directory(struct cluster_node *node, struct replica *first, bool is_member,
                                        struct walrus_error *error)
 {
     struct cluster_config config;
@@ -157,12 +157,12 @@ static enum walrus_code join_directory(struct cluster_node *node, struct shard *
     return open_directory(node, &config, error);
 }
 
-static bool has_all_members(struct shard *directory, struct shard *first)
+static bool has_all_members(struct replica *directory, struct replica *first)
 {
-    struct shard_view members;
-    struct shard_view voters;
-    shard_view(first, &members);
-    shard_view(directory, &voters);
+    struct replica_view members;
+    struct replica_view voters;
+    replica_view(first, &members);
+    replica_view(directory, &voters);
     bool has_all = voters.membership_settled && members.member_count > 0;
     for (unsigned i = 0; i < members.member_count; i++) {
         const struct member *voter = view_member(&voters, members.members[i].id);
@@ -171,7 +171,7 @@ static bool has_all_members(struct shard *directory, struct shard *first)
     return has_all;
 }
 
-static bool has_ready_layout(struct shard *directory)
+static bool has_ready_layout(struct replica *directory)
 {
     struct layout *layout = malloc(sizeof *layout);
     bool is_ready =
@@ -180,7 +180,7 @@ static bool has_ready_layout(struct shard *directory)
     return is_ready;
 }
 
-static enum walrus_code advance(struct cluster_node *node, struct shard *first, struct walrus_error *error)
+static enum walrus_code advance(struct cluster_node *node, struct replica *first, struct walrus_error *error)
 {
     struct replica_files files = {0};
     /* In this order, so that the id is at least as new as this run of the node. */
@@ -212,10 +212,10 @@ static enum walrus_code advance(struct cluster_node *node, struct shard *first, 
 }
 
 /* The first shard's replica stays open until the node is marked. */
-static struct shard *first_shard(struct cluster_node *node)
+static struct replica *first_shard(struct cluster_node *node)
 {
     struct peer_visit visit;
-    struct shard *first = peer_port_borrow(node->port, FIRST_SHARD, &visit);
+    struct replica *first = peer_port_borrow(node->port, FIRST_SHARD, &visit);
     peer_port_return(node->port, &visit);
     return first;
 }
@@ -224,9 +224,9 @@ void conversion_step(struct cluster_node *node)
 {
     struct walrus_error error;
     pthread_mutex_lock(&node->conversion_mutex);
-    struct shard *first = node->is_marked ? NULL : first_shard(node);
+    struct replica *first = node->is_marked ? NULL : first_shard(node);
     if (first != NULL && advance(node, first, &error) != WALRUS_OK && !node->stopping && !node->is_marked)
-        shard_complain(first, "the conversion to shards is waiting: %s", error.message);
+        replica_complain(first, "the conversion to shards is waiting: %s", error.message);
     pthread_mutex_unlock(&node->conversion_mutex);
 }
 
@@ -234,7 +234,7 @@ void conversion_step(struct cluster_node *node)
 
 struct wish {
     struct cluster_node *node;
-    struct shard *first;
+    struct replica *first;
     unsigned shard_count;
     unsigned copies;
 };
@@ -262,7 +262,7 @@ static enum walrus_code change_wish(struct layout *layout, void *context, struct
     return WALRUS_OK;
 }
 
-static enum walrus_code check_members(struct cluster_node *node, struct shard *first, struct walrus_error *error)
+static enum walrus_code check_members(struct cluster_node *node, struct replica *first, struct walrus_error *error)
 {
     struct neighbors neighbors;
     if (first->machine.level < LEVEL_DIGESTS)
@@ -281,7 +281,7 @@ static enum walrus_code check_members(struct cluster_node *node, struct shard *f
 static enum walrus_code begin_locked(struct cluster_node *node, struct wish *wish, struct walrus_error *error)
 {
     struct cluster_config config;
-    enum walrus_code code = replica_command(wish->first->service, COMMAND_BARRIER, NULL, 0, error);
+    enum walrus_code code = replicated_command(wish->first->service, COMMAND_BARRIER, NULL, 0, error);
     if (code == WALRUS_OK && wish->first->machine.fence.floor == 0)
         code = check_members(node, wish->first, error);
     /* A conversion that is under way goes on, unless its directory has no majority. */

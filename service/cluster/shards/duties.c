@@ -17,17 +17,18 @@
 
 /* ---- members ---- */
 
-static bool has_all_wanted(struct shard *shard, const struct layout_shard *place)
+static bool has_all_wanted(struct replica *replica, const struct layout_shard *place)
 {
     bool has_all = place->wanted_count > 0;
-    pthread_mutex_lock(&shard->mutex);
+    pthread_mutex_lock(&replica->mutex);
     for (unsigned i = 0; i < place->wanted_count; i++) {
-        const struct member *member = view_member(&shard->view, place->wanted[i]);
-        const struct report *report = shard_report_locked(shard, place->wanted[i]);
-        has_all &= member != NULL && member->is_voter &&
-                   (member->id == shard->config.node_id || (report->answers && !report->in_doubt && report->is_sound));
+        const struct member *member = view_member(&replica->view, place->wanted[i]);
+        const struct report *report = replica_report_locked(replica, place->wanted[i]);
+        has_all &=
+            member != NULL && member->is_voter &&
+            (member->id == replica->config.node_id || (report->answers && !report->in_doubt && report->is_sound));
     }
-    pthread_mutex_unlock(&shard->mutex);
+    pthread_mutex_unlock(&replica->mutex);
     return has_all;
 }
 
@@ -40,35 +41,35 @@ static uint64_t count_copies_to_keep(struct cluster_node *node, const struct lay
     return place->wanted_count > most ? place->wanted_count : most;
 }
 
-static bool ask_leader(struct shard *shard, const struct peer_call *call)
+static bool ask_leader(struct replica *replica, const struct peer_call *call)
 {
     struct walrus_error error;
-    enum walrus_code code = peer_call_leader(shard, shard->config.address, call, &error);
+    enum walrus_code code = peer_call_leader(replica, replica->config.address, call, &error);
     if (code != WALRUS_OK)
         say(SAY_DEBUG, "%s", error.message);
     return code == WALRUS_OK;
 }
 
-bool duties_may_leave(struct cluster_node *node, struct shard *shard, const struct layout_shard *place)
+bool duties_may_leave(struct cluster_node *node, struct replica *replica, const struct layout_shard *place)
 {
-    struct shard_view view;
+    struct replica_view view;
     unsigned others = 0;
-    if (layout_wants(place, node->config.node_id) || !has_all_wanted(shard, place))
+    if (layout_wants(place, node->config.node_id) || !has_all_wanted(replica, place))
         return false;
-    shard_view(shard, &view);
+    replica_view(replica, &view);
     for (unsigned i = 0; i < view.member_count; i++)
         others += view.members[i].is_voter && view.members[i].id != view.id;
     return view.leader != 0 && others >= count_copies_to_keep(node, place);
 }
 
-bool duties_leave(struct cluster_node *node, struct shard *shard, const struct layout_shard *place)
+bool duties_leave(struct cluster_node *node, struct replica *replica, const struct layout_shard *place)
 {
-    return ask_leader(shard,
+    return ask_leader(replica,
                       &(struct peer_call){CALL_REMOVE, {node->config.node_id, count_copies_to_keep(node, place)}});
 }
 
 /* A member that runs removes itself, after its node has stopped using it. */
-static void tend_members(struct cluster_node *node, struct shard *shard, const struct shard_view *view,
+static void tend_members(struct cluster_node *node, struct replica *replica, const struct replica_view *view,
                          const struct layout_shard *place)
 {
     struct neighbors neighbors;
@@ -80,9 +81,9 @@ static void tend_members(struct cluster_node *node, struct shard *shard, const s
             member->silent_ms >= 2 * node->config.election_timeout_ms) {
             call.operation = CALL_MOVE;
             memcpy(call.address, known->address, sizeof call.address);
-            (void)ask_leader(shard, &call);
+            (void)ask_leader(replica, &call);
         } else if (!layout_wants(place, member->id) && member->silent_ms >= 2 * node->config.election_timeout_ms &&
-                   has_all_wanted(shard, place) && ask_leader(shard, &call)) {
+                   has_all_wanted(replica, place) && ask_leader(replica, &call)) {
             say(SAY_INFO, "removed node %" PRIu64 ", which does not answer; the wanted nodes have their copies",
                 member->id);
         }
@@ -90,7 +91,7 @@ static void tend_members(struct cluster_node *node, struct shard *shard, const s
 }
 
 /* While this node was down, the shard may have moved to nodes that it does not know as members. */
-static void search_leader(struct cluster_node *node, struct shard *shard, const struct layout_shard *place)
+static void search_leader(struct cluster_node *node, struct replica *replica, const struct layout_shard *place)
 {
     struct neighbors neighbors;
     node_neighbors(node, &neighbors);
@@ -99,10 +100,10 @@ static void search_leader(struct cluster_node *node, struct shard *shard, const 
         struct report report;
         struct roster roster;
         if (index >= 0 && neighbors.answers[index] && place->wanted[i] != node->config.node_id &&
-            status_fetch(shard, neighbors.roster.members[index].address, place->wanted[i], &report, &roster, NULL,
+            status_fetch(replica, neighbors.roster.members[index].address, place->wanted[i], &report, &roster, NULL,
                          NULL) == WALRUS_OK &&
             report.answers)
-            monitor_check_membership(shard, &report, &roster);
+            monitor_check_membership(replica, &report, &roster);
     }
 }
 
@@ -127,40 +128,40 @@ static enum walrus_code declare_open(struct layout *layout, void *id, struct wal
 }
 
 /* Behind its fence, the first shard changes none of what is copied here. A repeat after the end would undo changes. */
-static enum walrus_code complete_conversion(struct cluster_node *node, struct shard *shard, struct duties *duties,
+static enum walrus_code complete_conversion(struct cluster_node *node, struct replica *replica, struct duties *duties,
                                             struct walrus_error *error)
 {
-    struct shard *directory = node->directory;
+    struct replica *directory = node->directory;
     struct assignment unused;
     if (directory_find(directory->service, "x", true, &unused, error) != WALRUS_E_WOULD_BLOCK)
         return WALRUS_OK;
-    enum walrus_code code = janitor_copy_settings(shard->service, directory->service, error);
+    enum walrus_code code = janitor_copy_settings(replica->service, directory->service, error);
     if (code == WALRUS_OK)
-        code = janitor_copy_revocations(shard, directory, error);
+        code = janitor_copy_revocations(replica, directory, error);
     if (code == WALRUS_OK)
-        code = janitor_check_names(directory, shard, true, &duties->old_ticket, error);
+        code = janitor_check_names(directory, replica, true, &duties->old_ticket, error);
     return code == WALRUS_OK ? layout_update(directory->service, declare_ready, NULL, error) : code;
 }
 
-static enum walrus_code follow_directory(struct cluster_node *node, struct shard *shard,
+static enum walrus_code follow_directory(struct cluster_node *node, struct replica *replica,
                                          const struct layout_shard *place, struct duties *duties,
                                          struct walrus_error *error)
 {
-    struct shard *directory = node->directory;
+    struct replica *directory = node->directory;
     uint64_t version = directory->machine.policy_version + 1;
     uint64_t now_ms = monotonic_ms();
     enum walrus_code code = WALRUS_OK;
     if (now_ms >= duties->names_at_ms || (version != duties->settings_version && now_ms >= duties->settings_at_ms)) {
         duties->settings_at_ms = now_ms + SETTINGS_PAUSE_MS;
-        code = janitor_copy_settings(directory->service, shard->service, error);
+        code = janitor_copy_settings(directory->service, replica->service, error);
         duties->settings_version = code == WALRUS_OK ? version : 0;
     }
-    if (code == WALRUS_OK && !place->takes_names && duties->settings_version != 0 && has_all_wanted(shard, place))
-        code = layout_update(directory->service, declare_open, &shard->id, error);
+    if (code == WALRUS_OK && !place->takes_names && duties->settings_version != 0 && has_all_wanted(replica, place))
+        code = layout_update(directory->service, declare_open, &replica->id, error);
     if (code == WALRUS_OK && now_ms >= duties->names_at_ms) {
-        code = janitor_copy_revocations(shard, directory, error);
+        code = janitor_copy_revocations(replica, directory, error);
         if (code == WALRUS_OK)
-            code = janitor_check_names(directory, shard, false, &duties->old_ticket, error);
+            code = janitor_check_names(directory, replica, false, &duties->old_ticket, error);
     }
     if (now_ms >= duties->names_at_ms)
         duties->names_at_ms =
@@ -169,32 +170,33 @@ static enum walrus_code follow_directory(struct cluster_node *node, struct shard
     return code;
 }
 
-bool duties_perform(struct cluster_node *node, struct shard *shard, const struct layout_shard *place,
+bool duties_perform(struct cluster_node *node, struct replica *replica, const struct layout_shard *place,
                     struct duties *duties)
 {
-    struct shard_view view;
+    struct replica_view view;
     struct walrus_error error;
     enum walrus_code code = WALRUS_OK;
-    shard_view(shard, &view);
+    replica_view(replica, &view);
     bool is_due = duties->search_at_ms != 0 && monotonic_ms() >= duties->search_at_ms;
     if (is_due && (view.leader == 0 || view.stale))
-        search_leader(node, shard, place);
+        search_leader(node, replica, place);
     if (is_due || duties->search_at_ms == 0 || (view.leader != 0 && !view.stale))
         duties->search_at_ms = monotonic_ms() + ELECTIONS_PER_SEARCH * node->config.election_timeout_ms;
     bool leads = view.role == ROLE_LEADER && !view.stale && view.health == HEALTH_OK;
     if (leads)
-        tend_members(node, shard, &view, place);
+        tend_members(node, replica, &view, place);
     if (leads && node->is_ready)
-        courier_send(node, shard, &duties->courier);
-    if (leads && monotonic_ms() >= duties->levels_at_ms && levels_align(node->directory, shard, &error) != WALRUS_OK) {
-        shard_complain(shard, "the shard and the directory still differ in their level: %s", error.message);
+        courier_send(node, replica, &duties->courier);
+    if (leads && monotonic_ms() >= duties->levels_at_ms &&
+        levels_align(node->directory, replica, &error) != WALRUS_OK) {
+        replica_complain(replica, "the shard and the directory still differ in their level: %s", error.message);
         duties->levels_at_ms = monotonic_ms() + LEVELS_PAUSE_MS;
     }
     if (leads && !outbox_is_stalled(node->directory->outbox))
-        code = node->is_ready ? follow_directory(node, shard, place, duties, &error)
-                              : complete_conversion(node, shard, duties, &error);
+        code = node->is_ready ? follow_directory(node, replica, place, duties, &error)
+                              : complete_conversion(node, replica, duties, &error);
     if (code != WALRUS_OK)
-        shard_complain(shard, "cannot bring the shard in step with the directory yet: %s", error.message);
+        replica_complain(replica, "cannot bring the shard in step with the directory yet: %s", error.message);
     return view.leader == 0 || !place->takes_names || view.member_count != place->wanted_count ||
            !layout_wants(place, view.id);
 }

@@ -17,13 +17,13 @@ struct duties {
 };
 
 /* Whether the layout does not want this replica, and all wanted ones are sound voters. */
-bool duties_may_leave(struct cluster_node *node, struct shard *shard, const struct layout_shard *place);
+bool duties_may_leave(struct cluster_node *node, struct replica *replica, const struct layout_shard *place);
 
 /* Asks the leader to remove this node. Returns true once that is committed. */
-bool duties_leave(struct cluster_node *node, struct shard *shard, const struct layout_shard *place);
+bool duties_leave(struct cluster_node *node, struct replica *replica, const struct layout_shard *place);
 
 /* Returns true while the shard has no leader, or differs from the layout. */
-bool duties_perform(struct cluster_node *node, struct shard *shard, const struct layout_shard *place,
+bool duties_perform(struct cluster_node *node, struct replica *replica, const struct layout_shard *place,
                     struct duties *duties);
 
 #endif

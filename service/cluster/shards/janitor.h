@@ -8,13 +8,13 @@
 enum walrus_code janitor_copy_settings(struct service *from, struct service *to, struct walrus_error *error);
 
 /* Copies the names of revoked credentials. */
-enum walrus_code janitor_copy_revocations(struct shard *from, struct shard *to, struct walrus_error *error);
+enum walrus_code janitor_copy_revocations(struct replica *from, struct replica *to, struct walrus_error *error);
 
 /*
  * Assigns to the shard what it holds without an assignment, as after a conversion or a recovery of the directory. Ends
  * its assignments below the ticket `*old_ticket` of which it holds nothing, and sets that ticket for the next call.
  */
-enum walrus_code janitor_check_names(struct shard *directory, struct shard *shard, bool converts, uint64_t *old_ticket,
-                                     struct walrus_error *error);
+enum walrus_code janitor_check_names(struct replica *directory, struct replica *replica, bool converts,
+                                     uint64_t *old_ticket, struct walrus_error *error);
 
 #endif

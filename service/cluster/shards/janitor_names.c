@@ -29,8 +29,8 @@ struct unit {
 };
 
 struct check {
-    struct shard *directory;
-    struct shard *shard;
+    struct replica *directory;
+    struct replica *replica;
     struct unit *units;
     const char *parent; /* that is being listed */
     uint64_t old_ticket;
@@ -96,7 +96,7 @@ static void keep_failure(struct check *check, enum walrus_code code)
 /* A topic that is deleted or restored meanwhile is in one of the three listings. */
 static void list_shard(struct check *check)
 {
-    struct service *service = check->shard->service;
+    struct service *service = check->replica->service;
     keep_failure(check, service_deleted_list(service, add_deleted, check, check->error));
     (void)service_thread_may_wait(false);
     check->parent = "";
@@ -116,7 +116,7 @@ static void list_shard(struct check *check)
 
 static bool is_abandoned(const struct check *check, const char *name, const struct assignment *assignment)
 {
-    return assignment->shard == check->shard->id && assignment->ticket < check->old_ticket &&
+    return assignment->shard == check->replica->id && assignment->ticket < check->old_ticket &&
            find_unit(check, name, strlen(name)) == NULL;
 }
 
@@ -130,7 +130,7 @@ static int compare(const char *name, const struct assignment *assignment, void *
         unit->shard = assignment->shard;
     if (is_abandoned(check, name, assignment))
         check->has_abandoned = true;
-    else if (topic != NULL && assignment->shard == check->shard->id)
+    else if (topic != NULL && assignment->shard == check->replica->id)
         topic->has_partitions = true;
     return 0;
 }
@@ -140,8 +140,8 @@ static int retire_if_abandoned(const char *name, const struct assignment *assign
     struct check *check = context;
     if (!is_abandoned(check, name, assignment))
         return 0;
-    enum walrus_code code = directory_retire(check->directory->service, check->shard->service, name, assignment->ticket,
-                                             NULL, check->error);
+    enum walrus_code code = directory_retire(check->directory->service, check->replica->service, name,
+                                             assignment->ticket, NULL, check->error);
     keep_failure(check, code == WALRUS_E_BUSY ? WALRUS_OK : code);
     return check->code != WALRUS_OK;
 }
@@ -154,9 +154,9 @@ static void remove_copies(struct check *check, bool converts)
 {
     for (struct unit *unit = check->units; unit != NULL && check->code == WALRUS_OK; unit = unit->hh.next) {
         struct mutation remove = {.kind = MUTATION_NAMESPACE_REMOVE, .name = unit->name, .id = unit->id};
-        if (converts || unit->holding != HELD_PARTITIONED || unit->has_partitions || unit->shard == check->shard->id)
+        if (converts || unit->holding != HELD_PARTITIONED || unit->has_partitions || unit->shard == check->replica->id)
             continue;
-        enum walrus_code code = service_submit(check->shard->service, &remove, check->error);
+        enum walrus_code code = service_submit(check->replica->service, &remove, check->error);
         if (code == WALRUS_OK || code == WALRUS_E_NOT_FOUND || code == WALRUS_E_DELETED)
             unit->holding = HELD_DELETED_BELOW;
         else if (code != WALRUS_E_NOT_EMPTY)
@@ -179,7 +179,7 @@ static void *register_units(void *argument)
         if (!lacks_assignment(unit))
             continue;
         pthread_mutex_unlock(&check->mutex);
-        enum walrus_code code = directory_put(check->directory->service, unit->name, check->shard->id, 0, &error);
+        enum walrus_code code = directory_put(check->directory->service, unit->name, check->replica->id, 0, &error);
         pthread_mutex_lock(&check->mutex);
         if (code != WALRUS_OK && code != WALRUS_E_EXISTS) {
             check->code = code;
@@ -199,7 +199,7 @@ static void register_all(struct check *check)
         missing += lacks_assignment(unit);
     check->next = check->units;
     while (count < REGISTRARS && count + 1 < missing &&
-           shard_start_thread(&threads[count], "walrus-names", register_units, check, NULL) == WALRUS_OK)
+           replica_start_thread(&threads[count], "walrus-names", register_units, check, NULL) == WALRUS_OK)
         count++;
     (void)register_units(check);
     while (count > 0)
@@ -211,18 +211,18 @@ static void check_strays(struct check *check)
 {
     for (const struct unit *unit = check->units; unit != NULL; unit = unit->hh.next) {
         struct walrus_node node;
-        if (unit->shard != 0 && unit->shard != check->shard->id && unit->holding == HELD_LIVE &&
-            service_lookup(check->shard->service, unit->name, &node, NULL) == WALRUS_OK && node.id == unit->id)
-            shard_complain(check->shard,
-                           "'%s' is hidden by the same name on shard %" PRIu64 "; delete that one to see it",
-                           unit->name, unit->shard);
+        if (unit->shard != 0 && unit->shard != check->replica->id && unit->holding == HELD_LIVE &&
+            service_lookup(check->replica->service, unit->name, &node, NULL) == WALRUS_OK && node.id == unit->id)
+            replica_complain(check->replica,
+                             "'%s' is hidden by the same name on shard %" PRIu64 "; delete that one to see it",
+                             unit->name, unit->shard);
     }
 }
 
-enum walrus_code janitor_check_names(struct shard *directory, struct shard *shard, bool converts, uint64_t *old_ticket,
-                                     struct walrus_error *error)
+enum walrus_code janitor_check_names(struct replica *directory, struct replica *replica, bool converts,
+                                     uint64_t *old_ticket, struct walrus_error *error)
 {
-    struct check check = {directory, shard, .old_ticket = *old_ticket, .mutex = PTHREAD_MUTEX_INITIALIZER,
+    struct check check = {directory, replica, .old_ticket = *old_ticket, .mutex = PTHREAD_MUTEX_INITIALIZER,
                           .error = error};
     list_shard(&check);
     if (check.code == WALRUS_OK)

@@ -157,7 +157,7 @@ static void put_name(const char *name, void *names)
     row_put_text(names, name);
 }
 
-enum walrus_code janitor_copy_revocations(struct shard *from, struct shard *to, struct walrus_error *error)
+enum walrus_code janitor_copy_revocations(struct replica *from, struct replica *to, struct walrus_error *error)
 {
     struct buffer names = {0};
     sessions_list_revoked(&from->machine.clients, put_name, &names);
@@ -169,7 +169,7 @@ enum walrus_code janitor_copy_revocations(struct shard *from, struct shard *to, 
             continue;
         session_command_encode(&revoke, &command);
         code = command.failed ? service_fail_memory(error, "copy a revoked credential")
-                              : replica_command(to->service, COMMAND_CLIENTS, command.bytes, command.length, error);
+                              : replicated_command(to->service, COMMAND_CLIENTS, command.bytes, command.length, error);
         buffer_free(&command);
     }
     buffer_free(&names);

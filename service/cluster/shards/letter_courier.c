@@ -26,7 +26,7 @@ struct line {
 
 struct courier {
     struct cluster_node *node;
-    struct shard *shard;
+    struct replica *replica;
     pthread_t thread;
     atomic_bool must_end;
     atomic_bool has_ended;
@@ -36,7 +36,7 @@ struct courier {
 
 static bool may_work(const struct courier *courier)
 {
-    return !courier->must_end && !courier->node->stopping && courier->shard->leads;
+    return !courier->must_end && !courier->node->stopping && courier->replica->leads;
 }
 
 static struct line *find_line(struct courier *courier, uint64_t topic_id)
@@ -57,8 +57,9 @@ static void put_off(struct courier *courier, struct line *line, uint64_t waiting
     uint64_t now_ms = monotonic_ms();
     line->has_complained = line->pause_ms != 0 && may_work(courier);
     if (line->has_complained)
-        shard_complain(courier->shard, "cannot forward dead letters to '%s' (%" PRIu64 " waiting, none is lost): %s",
-                       line->state.target, waiting, error->message);
+        replica_complain(courier->replica,
+                         "cannot forward dead letters to '%s' (%" PRIu64 " waiting, none is lost): %s",
+                         line->state.target, waiting, error->message);
     line->pause_ms = line->pause_ms == 0 ? PAUSE_MIN_MS : 2 * line->pause_ms;
     line->pause_ms = line->pause_ms < PAUSE_MAX_MS ? line->pause_ms : PAUSE_MAX_MS;
     line->retry_at_ms = now_ms + line->pause_ms + (now_ms - line->active_ms);
@@ -78,7 +79,7 @@ static void serve_line(struct service_topic *transit, const struct walrus_topic_
     if (waiting == 0) {
         /* The shard refuses this if a letter has come meanwhile. */
         if (monotonic_ms() - line->active_ms >= courier->node->config.retention_interval_ms)
-            (void)service_topic_delete(courier->shard->service, service_topic_name(transit), NULL);
+            (void)service_topic_delete(courier->replica->service, service_topic_name(transit), NULL);
         return;
     }
     line->active_ms = monotonic_ms();
@@ -112,7 +113,7 @@ static void *run(void *argument)
     struct courier *courier = argument;
     do {
         courier->has_forwarded = false;
-        letters_walk(courier->shard->service, serve_line, courier);
+        letters_walk(courier->replica->service, serve_line, courier);
         drop_unlisted(courier);
         if (!courier->has_forwarded)
             sleep_ms(POLL_MS);
@@ -128,23 +129,23 @@ static void note_transit(struct service_topic *transit, const struct walrus_topi
     *(bool *)exists = true;
 }
 
-void courier_send(struct cluster_node *node, struct shard *shard, struct courier **courier)
+void courier_send(struct cluster_node *node, struct replica *replica, struct courier **courier)
 {
     struct walrus_error error;
     bool is_needed = false;
     if (*courier != NULL && !(*courier)->has_ended)
         return;
     courier_end(courier);
-    letters_walk(shard->service, note_transit, &is_needed);
+    letters_walk(replica->service, note_transit, &is_needed);
     struct courier *made = is_needed ? calloc(1, sizeof *made) : NULL;
     if (made == NULL)
         return;
     made->node = node;
-    made->shard = shard;
-    if (shard_start_thread(&made->thread, "walrus-letters", run, made, &error) == WALRUS_OK) {
+    made->replica = replica;
+    if (replica_start_thread(&made->thread, "walrus-letters", run, made, &error) == WALRUS_OK) {
         *courier = made;
     } else {
-        shard_complain(shard, "cannot forward dead letters: %s", error.message);
+        replica_complain(replica, "cannot forward dead letters: %s", error.message);
         free(made);
     }
 }

@@ -11,7 +11,7 @@
 struct courier;
 
 /* Starts the thread if it is needed and not running. It never waits. `*courier` starts as NULL. */
-void courier_send(struct cluster_node *node, struct shard *shard, struct courier **courier);
+void courier_send(struct cluster_node *node, struct replica *replica, struct courier **courier);
 
 /* Waits for the call that the thread is making, if there is a thread, and sets `*courier` to NULL. */
 void courier_end(struct courier **courier);

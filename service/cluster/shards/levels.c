@@ -13,14 +13,14 @@
  * The directory's level shows that every node supports it, so a shard asks nobody. A shard is ahead only after an
  * upgrade during the conversion, or after the directory was recovered from an old copy.
  */
-enum walrus_code levels_align(struct shard *directory, struct shard *shard, struct walrus_error *error)
+enum walrus_code levels_align(struct replica *directory, struct replica *replica, struct walrus_error *error)
 {
     uint64_t level = directory->machine.level;
     struct level_change change;
-    if (shard->machine.level < level)
-        return overview_commit_level(shard, level, error);
-    if (shard->machine.level > level && !outbox_is_stalled(directory->outbox))
-        return overview_upgrade(directory, shard->machine.level, &change, error);
+    if (replica->machine.level < level)
+        return overview_commit_level(replica, level, error);
+    if (replica->machine.level > level && !outbox_is_stalled(directory->outbox))
+        return overview_upgrade(directory, replica->machine.level, &change, error);
     return WALRUS_OK;
 }
 

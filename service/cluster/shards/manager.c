@@ -38,7 +38,7 @@ static enum walrus_code adopt_layout(struct layout *layout, void *context, struc
     return WALRUS_OK;
 }
 
-static void adopt_if_founder(struct shard *directory)
+static void adopt_if_founder(struct replica *directory)
 {
     struct adoption adoption = {0};
     struct walrus_error error;
@@ -47,7 +47,7 @@ static void adopt_if_founder(struct shard *directory)
     pthread_mutex_unlock(&directory->mutex);
     bool is_restored = adoption.identity.is_founder && adoption.identity.former_id == 0;
     if (is_restored && backup_part_read(directory->config.log.data_dir, &adoption.part, &error) != WALRUS_OK)
-        shard_complain(directory, "%s", error.message);
+        replica_complain(directory, "%s", error.message);
     else if (is_restored || adoption.identity.former_id != 0)
         (void)layout_update(directory->service, adopt_layout, &adoption, NULL);
 }
@@ -55,7 +55,7 @@ static void adopt_if_founder(struct shard *directory)
 /* Returns true once the layout is current. */
 static bool read_layout(struct cluster_node *node)
 {
-    struct shard *directory = node->directory;
+    struct replica *directory = node->directory;
     struct layout *layout = malloc(sizeof *layout);
     bool has_begun = outbox_has_begun(directory->outbox);
     bool is_read =
@@ -90,7 +90,7 @@ static bool start_wanted(struct cluster_node *node)
     struct walrus_error error;
     for (uint64_t id = FIRST_SHARD; node_place(node, id, &place); id++) {
         if (layout_wants(&place, node->config.node_id) && start_steward(node, id, &error) != WALRUS_OK) {
-            shard_complain(node->directory, "%s", error.message);
+            replica_complain(node->directory, "%s", error.message);
             return false;
         }
     }

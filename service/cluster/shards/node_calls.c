@@ -36,7 +36,7 @@ static enum walrus_code dial_member(struct cluster_node *node, const struct rost
                                     enum peer_purpose purpose, struct peer *peer, struct walrus_error *error)
 {
     struct peer_visit visit;
-    struct shard *directory = peer_port_borrow(node->port, DIRECTORY_SHARD, &visit);
+    struct replica *directory = peer_port_borrow(node->port, DIRECTORY_SHARD, &visit);
     *peer = (struct peer){.link.fd = -1};
     enum walrus_code code = directory != NULL
                                 ? peer_dial(directory, member->address, member->id, purpose, peer, error)
@@ -78,7 +78,7 @@ enum walrus_code node_call_shard(struct cluster_node *node, const uint64_t argum
     return code;
 }
 
-static enum walrus_code ask_replica(struct shard *shard, const uint64_t arguments[4], struct buffer *reply,
+static enum walrus_code ask_replica(struct replica *replica, const uint64_t arguments[4], struct buffer *reply,
                                     struct walrus_error *error)
 {
     static const char *const requests[][2] = {[NODE_STATUS] = {CLUSTER_STATUS_REQUEST, ""},
@@ -90,14 +90,14 @@ static enum walrus_code ask_replica(struct shard *shard, const uint64_t argument
     struct service_reply answer = {0};
     char number[24];
     if (arguments[0] == NODE_STATE) {
-        cluster_describe_topic(shard, arguments[2], arguments[3], reply);
+        replica_describe_topic(replica, arguments[2], arguments[3], reply);
         return WALRUS_OK;
     }
     if (arguments[0] < NODE_STATUS || arguments[0] > NODE_TRANSFER)
-        return service_fail(error, WALRUS_E_VERSION, ENOSYS, "%s does not know that call", shard->config.address);
+        return service_fail(error, WALRUS_E_VERSION, ENOSYS, "%s does not know that call", replica->config.address);
     (void)snprintf(number, sizeof number, "%" PRIu64, arguments[2]);
     const char *text = requests[arguments[0]][1] != NULL ? requests[arguments[0]][1] : number;
-    enum walrus_code code = service_request(shard->service, requests[arguments[0]][0],
+    enum walrus_code code = service_request(replica->service, requests[arguments[0]][0],
                                             &(struct walrus_slice){text, strlen(text)}, &answer, error);
     if (code == WALRUS_OK && answer.length > 0)
         buffer_append(reply, answer.data, answer.length);
@@ -110,12 +110,12 @@ enum walrus_code node_answer_for_replica(struct cluster_node *node, const uint64
 {
     struct peer_visit visit;
     struct layout_shard place;
-    struct shard *shard = peer_port_borrow(node->port, arguments[1], &visit);
-    bool is_stranger = shard != NULL && shard->id != DIRECTORY_SHARD && node_place(node, shard->id, &place) &&
-                       place.group_id != shard->cluster_id;
+    struct replica *replica = peer_port_borrow(node->port, arguments[1], &visit);
+    bool is_stranger = replica != NULL && replica->id != DIRECTORY_SHARD && node_place(node, replica->id, &place) &&
+                       place.group_id != replica->cluster_id;
     enum walrus_code code =
-        shard != NULL && shard->is_running && !is_stranger && (shard->is_loaded || !node->is_marked)
-            ? ask_replica(shard, arguments, reply, error)
+        replica != NULL && replica->is_running && !is_stranger && (replica->is_loaded || !node->is_marked)
+            ? ask_replica(replica, arguments, reply, error)
             : service_fail(error, WALRUS_E_DELETED, ESTALE, "node %" PRIu64 " has no shard %" PRIu64,
                            node->config.node_id, arguments[1]);
     peer_port_return(node->port, &visit);

@@ -29,7 +29,7 @@ bool node_wait(struct cluster_node *node, uint64_t *seen, uint64_t ms)
     return !node->stopping;
 }
 
-struct shard *node_directory(struct cluster_node *node)
+struct replica *node_directory(struct cluster_node *node)
 {
     return node->is_marked ? node->directory : NULL;
 }
@@ -49,7 +49,7 @@ bool node_is_sharded(void *context)
     struct peer_visit visit;
     if (node->is_marked)
         return true;
-    struct shard *first = peer_port_borrow(node->port, FIRST_SHARD, &visit);
+    struct replica *first = peer_port_borrow(node->port, FIRST_SHARD, &visit);
     bool is_fenced = first != NULL && first->machine.fence.floor != 0;
     peer_port_return(node->port, &visit);
     return is_fenced || node->is_marked;
@@ -58,20 +58,20 @@ bool node_is_sharded(void *context)
 void node_neighbors(struct cluster_node *node, struct neighbors *neighbors)
 {
     struct peer_visit visit;
-    struct shard *shard = peer_port_borrow(node->port, node->is_marked ? DIRECTORY_SHARD : FIRST_SHARD, &visit);
+    struct replica *replica = peer_port_borrow(node->port, node->is_marked ? DIRECTORY_SHARD : FIRST_SHARD, &visit);
     neighbors->roster.count = 0;
-    if (shard != NULL) {
-        pthread_mutex_lock(&shard->mutex);
-        roster_of_view(&shard->view, &neighbors->roster);
-        if (shard->identity.roster.index > neighbors->roster.index || neighbors->roster.count == 0)
-            neighbors->roster = shard->identity.roster;
+    if (replica != NULL) {
+        pthread_mutex_lock(&replica->mutex);
+        roster_of_view(&replica->view, &neighbors->roster);
+        if (replica->identity.roster.index > neighbors->roster.index || neighbors->roster.count == 0)
+            neighbors->roster = replica->identity.roster;
         for (unsigned i = 0; i < neighbors->roster.count; i++) {
             bool is_self = neighbors->roster.members[i].id == node->config.node_id;
-            const struct report *report = shard_report_locked(shard, neighbors->roster.members[i].id);
+            const struct report *report = replica_report_locked(replica, neighbors->roster.members[i].id);
             neighbors->answers[i] = is_self || report->answers || !report->is_asked;
-            neighbors->room_bytes[i] = is_self ? shard->space.own_room_bytes : report->room_bytes;
+            neighbors->room_bytes[i] = is_self ? replica->space.own_room_bytes : report->room_bytes;
         }
-        pthread_mutex_unlock(&shard->mutex);
+        pthread_mutex_unlock(&replica->mutex);
     }
     peer_port_return(node->port, &visit);
 }
@@ -97,7 +97,7 @@ void node_configure_replica(struct cluster_node *node, uint64_t id, char log_dir
     config->lists_self = false;
 }
 
-void node_copy_rules(struct shard *model, struct cluster_config *config)
+void node_copy_rules(struct replica *model, struct cluster_config *config)
 {
     config->level = model->machine.level;
     points_use_log(model->service->points);

@@ -7,7 +7,7 @@
 #ifndef WALRUS_SHARDS_NODE_STATE_H
 #define WALRUS_SHARDS_NODE_STATE_H
 
-#include "service/cluster/raft/cluster.h"
+#include "service/cluster/raft/replica_life.h"
 #include "service/cluster/raft/peer_port.h"
 #include "service/cluster/placement/layout.h"
 #include "service/cluster/recovery/recovery_calls.h"
@@ -41,7 +41,7 @@ struct cluster_node {
 
     /* Once `is_marked` is set, `directory` stays until the node stops. Before that, it needs `conversion_mutex`. */
     pthread_mutex_t conversion_mutex;
-    struct shard *directory;
+    struct replica *directory;
     char directory_log[PATH_MAX];
     struct neighbors directory_seeds;
     uint64_t joining_directory; /* the id that it is joining before the fence has closed, or 0 */
@@ -81,7 +81,7 @@ void node_wake_manager(struct cluster_node *node);
 bool node_wait(struct cluster_node *node, uint64_t *seen, uint64_t ms);
 
 /* The directory's replica, or NULL unless the node is marked. */
-struct shard *node_directory(struct cluster_node *node);
+struct replica *node_directory(struct cluster_node *node);
 
 /* Copies a shard's part of the layout. False unless the layout is current. */
 bool node_place(struct cluster_node *node, uint64_t id, struct layout_shard *place);
@@ -99,6 +99,6 @@ void node_configure_replica(struct cluster_node *node, uint64_t id, char log_dir
                             struct cluster_config *config);
 
 /* Gives a new shard the level of `model`, and its settings that must be the same on every node. */
-void node_copy_rules(struct shard *model, struct cluster_config *config);
+void node_copy_rules(struct replica *model, struct cluster_config *config);
 
 #endif

@@ -164,9 +164,10 @@ static int note_ticket(const char *unit, const struct assignment *assignment, vo
     return 0;
 }
 
-enum walrus_code restored_part_raise_floor(struct cluster_node *node, struct shard *shard, struct walrus_error *error)
+enum walrus_code restored_part_raise_floor(struct cluster_node *node, struct replica *replica,
+                                           struct walrus_error *error)
 {
     struct mutation retire = {.kind = MUTATION_RETIRE, .name = NO_UNIT, .ticket = TICKET_FOR_SETTINGS};
     enum walrus_code code = directory_walk(node->directory->service, note_ticket, &retire.ticket, error);
-    return code == WALRUS_OK ? service_submit(shard->service, &retire, error) : code;
+    return code == WALRUS_OK ? service_submit(replica->service, &retire, error) : code;
 }

@@ -23,6 +23,7 @@ enum walrus_code restored_part_prepare(struct cluster_node *node, const struct c
                                        struct walrus_error *error);
 
 /* For the new Raft group, before it serves: outdates all tickets, since the lost group may have retired any of them. */
-enum walrus_code restored_part_raise_floor(struct cluster_node *node, struct shard *shard, struct walrus_error *error);
+enum walrus_code restored_part_raise_floor(struct cluster_node *node, struct replica *replica,
+                                           struct walrus_error *error);
 
 #endif

@@ -28,9 +28,9 @@ struct steward {
     _Atomic enum fate fate;
     /* The rest is the thread's. */
     uint64_t seen_news;
-    struct shard *shard; /* NULL while it is closed */
-    uint64_t joining_id; /* of the group that it is joining; 0: it has its identity */
-    uint64_t member_id;  /* of the group whose member it is opening, or 0 */
+    struct replica *replica; /* NULL while it is closed */
+    uint64_t joining_id;     /* of the group that it is joining; 0: it has its identity */
+    uint64_t member_id;      /* of the group whose member it is opening, or 0 */
     bool is_attached;
     bool is_served;
     bool has_skipped_ids;    /* in the restored log that it is preparing */
@@ -78,7 +78,7 @@ static enum walrus_code open_with(struct steward *steward, struct cluster_config
     steward->fate = FATE_RUNNING;
     steward->duties = (struct duties){0};
     node->replica_count++;
-    enum walrus_code code = cluster_open(config, node->port, &steward->shard, error);
+    enum walrus_code code = replica_open(config, node->port, &steward->replica, error);
     node->replica_count -= code != WALRUS_OK;
     steward->joining_id = steward->member_id = 0;
     return code;
@@ -88,16 +88,16 @@ static enum walrus_code open_with(struct steward *steward, struct cluster_config
 static enum walrus_code lend(struct steward *steward, struct walrus_error *error)
 {
     struct cluster_node *node = steward->node;
-    struct shard *shard = steward->shard;
+    struct replica *replica = steward->replica;
     enum walrus_code code = WALRUS_OK;
     if (node_is_sharded(node))
-        code = backup_points_offer(shard, error);
+        code = backup_points_offer(replica, error);
     if (code == WALRUS_OK && !steward->is_served && (node->config.key != NULL || node_is_sharded(node))) {
-        code = gateway_add_shard(node->gateway, steward->id, shard->service, cluster_for_gateway(shard), error);
+        code = gateway_add_shard(node->gateway, steward->id, replica->service, replica_for_gateway(replica), error);
         steward->is_served = code == WALRUS_OK;
     }
     if (!steward->is_attached && code == WALRUS_OK) {
-        code = router_attach(node->router, steward->id, shard->service, error);
+        code = router_attach(node->router, steward->id, replica->service, error);
         steward->is_attached = code == WALRUS_OK;
     }
     return code;
@@ -114,12 +114,12 @@ static void take_back(struct steward *steward)
 
 static void close_replica(struct steward *steward)
 {
-    if (steward->shard == NULL)
+    if (steward->replica == NULL)
         return;
     courier_end(&steward->duties.courier);
     take_back(steward);
-    steward->close_code = service_close(steward->shard->service, &steward->close_error);
-    steward->shard = NULL;
+    steward->close_code = service_close(steward->replica->service, &steward->close_error);
+    steward->replica = NULL;
     steward->node->replica_count--;
 }
 
@@ -293,43 +293,45 @@ static void try_claim(struct steward *steward, const struct layout_shard *place,
 {
     struct walrus_error error;
     bool is_restored = place->awaits_restore && claim->identity.roster.count == 1;
-    if (is_restored && restored_part_raise_floor(steward->node, steward->shard, &error) != WALRUS_OK)
-        shard_complain(steward->shard, "cannot restore the shard yet: %s", error.message);
+    if (is_restored && restored_part_raise_floor(steward->node, steward->replica, &error) != WALRUS_OK)
+        replica_complain(steward->replica, "cannot restore the shard yet: %s", error.message);
     else
         (void)layout_update(steward->node->directory->service, claim_shard, claim, NULL);
 }
 
-static bool has_never_served(struct shard *shard)
+static bool has_never_served(struct replica *replica)
 {
-    pthread_mutex_lock(&shard->mutex);
-    bool is_alone = shard->identity.is_founder && shard->identity.roster.count == 1 && shard->identity.former_id == 0;
-    pthread_mutex_unlock(&shard->mutex);
+    pthread_mutex_lock(&replica->mutex);
+    bool is_alone =
+        replica->identity.is_founder && replica->identity.roster.count == 1 && replica->identity.former_id == 0;
+    pthread_mutex_unlock(&replica->mutex);
     struct walrus_log_info info;
     struct walrus_undo_info undo;
-    return is_alone && service_log_info(shard->service, &info, NULL) == WALRUS_OK && info.topic_count == 0 &&
-           service_undo_info(shard->service, &undo, NULL) == WALRUS_OK && undo.deleted_topics == 0;
+    return is_alone && service_log_info(replica->service, &info, NULL) == WALRUS_OK && info.topic_count == 0 &&
+           service_undo_info(replica->service, &undo, NULL) == WALRUS_OK && undo.deleted_topics == 0;
 }
 
 static void tend_stranger(struct steward *steward, const struct layout_shard *place)
 {
-    struct shard *shard = steward->shard;
+    struct replica *replica = steward->replica;
     struct claim claim = {.id = steward->id};
     take_back(steward);
-    pthread_mutex_lock(&shard->mutex);
-    claim.identity = shard->identity;
-    pthread_mutex_unlock(&shard->mutex);
+    pthread_mutex_lock(&replica->mutex);
+    claim.identity = replica->identity;
+    pthread_mutex_unlock(&replica->mutex);
     if (may_claim(place, &claim.identity))
         try_claim(steward, place, &claim);
     else if (place->former_id != 0 &&
              (place->former_id == claim.identity.cluster_id || place->former_id == claim.identity.former_id))
         steward->fate = FATE_REPLACED;
-    else if (has_never_served(shard))
+    else if (has_never_served(replica))
         steward->fate = FATE_REMOVED; /* another node has founded the shard first */
     else
-        shard_complain(shard,
-                       "this node's replica belongs to the Raft group %016" PRIx64 ", which the cluster does not use; "
-                       "stop the node and move the folder .shard-%" PRIu64 " away",
-                       claim.identity.cluster_id, steward->id);
+        replica_complain(replica,
+                         "this node's replica belongs to the Raft group %016" PRIx64
+                         ", which the cluster does not use; "
+                         "stop the node and move the folder .shard-%" PRIu64 " away",
+                         claim.identity.cluster_id, steward->id);
 }
 
 /* ---- each turn ---- */
@@ -338,25 +340,25 @@ static void tend_stranger(struct steward *steward, const struct layout_shard *pl
 static bool tend(struct steward *steward)
 {
     struct cluster_node *node = steward->node;
-    struct shard *shard = steward->shard;
+    struct replica *replica = steward->replica;
     struct layout_shard place;
     struct walrus_error error;
     if (!node_place(node, steward->id, &place))
         return node->has_directory;
-    if (place.group_id != shard->cluster_id) {
+    if (place.group_id != replica->cluster_id) {
         tend_stranger(steward, &place);
         return true;
     }
-    if (duties_may_leave(node, shard, &place)) {
+    if (duties_may_leave(node, replica, &place)) {
         take_back(steward);
-        if (duties_leave(node, shard, &place))
+        if (duties_leave(node, replica, &place))
             steward->fate = FATE_REMOVED;
         return true;
     }
     /* Until its first command is applied, the replica may have been removed without knowing it. */
-    if (outbox_has_begun(shard->outbox) && lend(steward, &error) != WALRUS_OK)
-        shard_complain(shard, "%s", error.message);
-    return duties_perform(node, shard, &place, &steward->duties) || !steward->is_attached;
+    if (outbox_has_begun(replica->outbox) && lend(steward, &error) != WALRUS_OK)
+        replica_complain(replica, "%s", error.message);
+    return duties_perform(node, replica, &place, &steward->duties) || !steward->is_attached;
 }
 
 /* A node that was down during the conversion hears that it has left the first shard before it hears why. */
@@ -376,7 +378,7 @@ static enum walrus_code meet_fate(struct steward *steward, struct walrus_error *
 {
     const char *dir = steward->node->dir;
     enum fate fate = steward->fate;
-    uint64_t group_id = steward->shard->cluster_id;
+    uint64_t group_id = steward->replica->cluster_id;
     close_replica(steward);
     steward->close_code = WALRUS_OK;
     if (fate == FATE_FAILED)
@@ -425,10 +427,10 @@ static void *run(void *argument)
         enum walrus_code code = WALRUS_OK;
         (void)node_place(node, steward->id, &place);
         steward->tried_group_id = place.group_id;
-        if (steward->shard == NULL)
+        if (steward->replica == NULL)
             code = open_if_due(steward, &error);
-        is_busy = steward->shard != NULL ? steward->fate == FATE_RUNNING && tend(steward) : is_wanted(steward);
-        if (steward->shard != NULL && steward->fate != FATE_RUNNING && !node->stopping && await_mark(steward)) {
+        is_busy = steward->replica != NULL ? steward->fate == FATE_RUNNING && tend(steward) : is_wanted(steward);
+        if (steward->replica != NULL && steward->fate != FATE_RUNNING && !node->stopping && await_mark(steward)) {
             code = meet_fate(steward, &error);
             is_busy = true;
         }
@@ -439,9 +441,9 @@ static void *run(void *argument)
             steward->pause_ms = 0;
         }
     } while (node_wait(node, &steward->seen_news,
-                       is_busy                  ? BUSY_TICK_MS
-                       : steward->shard != NULL ? IDLE_TICK_MS
-                                                : PAUSE_MAX_MS));
+                       is_busy                    ? BUSY_TICK_MS
+                       : steward->replica != NULL ? IDLE_TICK_MS
+                                                  : PAUSE_MAX_MS));
     close_replica(steward); /* here, so that all replicas hand over their leadership at once */
     return NULL;
 }
@@ -461,7 +463,7 @@ enum walrus_code steward_start(struct steward *steward, struct walrus_error *err
     if (steward->has_thread)
         return WALRUS_OK;
     steward->has_thread = true;
-    enum walrus_code code = shard_start_thread(&steward->thread, "walrus-steward", run, steward, error);
+    enum walrus_code code = replica_start_thread(&steward->thread, "walrus-steward", run, steward, error);
     if (code != WALRUS_OK)
         steward->has_thread = false;
     return code;

@@ -65,12 +65,12 @@ static void create_service(struct node *node)
         .origin = {.node = number_of(node) + 1, .epoch = ++node->epoch, .session = random_next(&simulation.random) | 1},
         .timeout_ms = TIMEOUT_MS,
         .resend_ms = RESEND_MS};
-    struct replica_config config = {.outbox = outbox_create(&outbox), .stop = on_stop, .context = node};
+    struct replicated_config config = {.outbox = outbox_create(&outbox), .stop = on_stop, .context = node};
     walrus_options_defaults(&config.options);
     config.options.data_dir = node->directory;
     config.options.block_bytes_max = 4096U << (4 * number_of(node));
     node->outbox = config.outbox;
-    OK(replica_create(&config, &node->service, &error));
+    OK(replicated_create(&config, &node->service, &error));
     machine_init(&node->machine, node->service, node->outbox);
 }
 

@@ -1,10 +1,10 @@
 /*
- * shard.h - the state that the threads of one shard share.
+ * replica.h - the state that the threads of one shard share.
  *
  * Only the loop's thread calls libraft. Other threads read the view that it publishes, and leave it wishes and chunks.
  */
-#ifndef WALRUS_REPLICA_SHARD_H
-#define WALRUS_REPLICA_SHARD_H
+#ifndef WALRUS_REPLICA_REPLICA_H
+#define WALRUS_REPLICA_REPLICA_H
 
 #include "service/cluster/replica/cluster_config.h"
 #include "service/cluster/replica/node_files.h"
@@ -44,7 +44,7 @@ struct trouble {
     struct suspects suspects;
     bool is_healing;
     bool has_diverged;
-    bool sees_difference;    /* see struct shard_view */
+    bool sees_difference;    /* see struct replica_view */
     bool is_disputed;        /* besides, no majority has this node's digest */
     uint64_t diverged_index; /* digests up to here have been acted on */
     uint64_t required_index; /* no older image may be loaded */
@@ -97,7 +97,7 @@ struct addresses {
 struct applier;
 struct current;
 
-struct shard {
+struct replica {
     /* Constant while threads run. */
     uint64_t id;
     struct cluster_config config;
@@ -139,7 +139,7 @@ struct shard {
     _Atomic uint64_t members_index;
     atomic_uint reader_count;    /* that wait for `applied` */
     _Atomic uint64_t applied_ms; /* when the last entry was, or the leader or the members changed */
-    atomic_bool is_quiet;        /* see shard_pace_ms() */
+    atomic_bool is_quiet;        /* see replica_pace_ms() */
     atomic_bool wake_pending;
     atomic_bool leads;
     atomic_bool stopping;
@@ -161,7 +161,7 @@ struct shard {
     struct report reports[MEMBERS_MAX]; /* of the other members, in any order */
     struct trouble trouble;
     struct walrus_error failure;
-    struct shard_view view;
+    struct replica_view view;
     struct image *image; /* the stored one */
     struct wishes wishes;
     struct forwarded *inbox;
@@ -173,74 +173,74 @@ struct shard {
     unsigned next_complaint;
 };
 
-void shard_wake_loop(struct shard *shard);
+void replica_wake_loop(struct replica *replica);
 
 /* For outbox_config.wake. */
-void shard_wake_sender(void *shard);
+void replica_wake_sender(void *shard);
 
-void shard_view(struct shard *shard, struct shard_view *view);
+void replica_view(struct replica *replica, struct replica_view *view);
 
 /* The leader's id and address, and the term. The id is 0 if no leader is known. */
-uint64_t shard_leader(struct shard *shard, uint64_t *term, char address[ADDRESS_MAX]);
+uint64_t replica_leader(struct replica *replica, uint64_t *term, char address[ADDRESS_MAX]);
 
 /* Waits for a change of the view, or for `ms`. False once the shard is stopping. */
-bool shard_wait(struct shard *shard, uint64_t ms);
+bool replica_wait(struct replica *replica, uint64_t ms);
 
 /*
  * How long a thread that looks for work every `ms` should wait. A node has many replicas, so those that are sound and
- * idle look less often. The end of such a time wakes shard_wait().
+ * idle look less often. The end of such a time wakes replica_wait().
  */
-uint64_t shard_pace_ms(const struct shard *shard, uint64_t ms);
-void shard_set_quiet(struct shard *shard, bool is_quiet);
+uint64_t replica_pace_ms(const struct replica *replica, uint64_t ms);
+void replica_set_quiet(struct replica *replica, bool is_quiet);
 
 /* Whether the shard is one of several, or their directory. */
-bool shard_has_siblings(const struct shard *shard);
+bool replica_has_siblings(const struct replica *replica);
 
 /* Sets `stopping` and wakes all who wait. */
-void shard_begin_stop(struct shard *shard);
+void replica_begin_stop(struct replica *replica);
 
 /* Whether the start should give up: the shard is stopping, or its owner says so. For the thread that starts it. */
-bool shard_is_cancelled(struct shard *shard);
+bool replica_is_cancelled(struct replica *replica);
 
 /* Never NULL. It is all zero for a node that is not asked, such as this one. */
-const struct report *shard_report_locked(const struct shard *shard, uint64_t id);
+const struct report *replica_report_locked(const struct replica *replica, uint64_t id);
 
 /* The other members, or else the seeds. With `answering`, not the members whose last status call failed. */
-void shard_peer_addresses(struct shard *shard, bool answering, struct addresses *addresses);
+void replica_peer_addresses(struct replica *replica, bool answering, struct addresses *addresses);
 
-enum walrus_code shard_store_identity(struct shard *shard, struct walrus_error *error);
-void shard_stored_identity(struct shard *shard, struct identity *identity);
-bool shard_identity_is_stored(struct shard *shard);
+enum walrus_code replica_store_identity(struct replica *replica, struct walrus_error *error);
+void replica_stored_identity(struct replica *replica, struct identity *identity);
+bool replica_identity_is_stored(struct replica *replica);
 
 bool suspects_exist(const struct suspects *suspects);
 bool suspects_include(const struct suspects *suspects, uint64_t segment);
 
 /* A reference to the stored image. NULL while the node has none that fits its files. */
-struct image *shard_image(struct shard *shard);
+struct image *replica_image(struct replica *replica);
 
 /* The id of the walrus log that the stored image names, which is the same on all replicas. 0 without an image. */
-uint64_t shard_log_id(struct shard *shard);
+uint64_t replica_log_id(struct replica *replica);
 
 /* Makes `image` the stored one, and takes its reference over. NULL is allowed. */
-void shard_set_image(struct shard *shard, struct image *image);
+void replica_set_image(struct replica *replica, struct image *image);
 
 /* Takes the bytes of a forwarded chunk over. Drops it if too many are waiting. */
-void shard_receive_chunk(struct shard *shard, struct buffer *bytes);
+void replica_receive_chunk(struct replica *replica, struct buffer *bytes);
 
 /* The oldest forwarded chunk, in place of `bytes`. False if there is none. */
-bool shard_next_chunk(struct shard *shard, struct buffer *bytes);
+bool replica_next_chunk(struct replica *replica, struct buffer *bytes);
 
 /* Reports that the node cannot go on, and fails all requests. */
-void shard_fail(struct shard *shard, const struct walrus_error *error);
+void replica_fail(struct replica *replica, const struct walrus_error *error);
 
 /* Likewise, for a node that is no member any more. */
-void shard_leave(struct shard *shard);
+void replica_leave(struct replica *replica);
 
 /* Warns, unless the same text was printed in the last half minute. */
-__attribute__((format(printf, 2, 3))) void shard_complain(struct shard *shard, const char *format, ...);
+__attribute__((format(printf, 2, 3))) void replica_complain(struct replica *replica, const char *format, ...);
 
 /* pthread_create() with an error for users. The thread's events name the same shard as the caller's. */
-enum walrus_code shard_start_thread(pthread_t *thread, const char *name, void *(*run)(void *), void *argument,
-                                    struct walrus_error *error);
+enum walrus_code replica_start_thread(pthread_t *thread, const char *name, void *(*run)(void *), void *argument,
+                                      struct walrus_error *error);
 
 #endif

@@ -1,4 +1,4 @@
-#include "service/cluster/machine/replica.h"
+#include "service/cluster/machine/replicated.h"
 
 #include <errno.h>
 #include <semaphore.h>
@@ -20,14 +20,14 @@
 #define NAME_BYTES 4096U
 #define HOLD_POLL_MS 2
 
-struct replica {
+struct replicated {
     struct replica_handles handles;
-    struct replica_config config;
+    struct replicated_config config;
 };
 
-static const struct replica_config *config_of(const struct service *service)
+static const struct replicated_config *config_of(const struct service *service)
 {
-    return &((const struct replica *)service->own)->config;
+    return &((const struct replicated *)service->own)->config;
 }
 
 static struct outbox *outbox_of(const struct service *service)
@@ -45,8 +45,8 @@ static void post(struct mutation *mutation)
     sem_post(&((struct command_waiter *)mutation)->completed);
 }
 
-enum walrus_code replica_command(struct service *service, enum command_type type, const void *body, size_t size,
-                                 struct walrus_error *error)
+enum walrus_code replicated_command(struct service *service, enum command_type type, const void *body, size_t size,
+                                    struct walrus_error *error)
 {
     struct command_waiter waiter = {.mutation = {.result.error = error, .complete = post}};
     struct proposal *proposal = proposal_create(type, size);
@@ -65,11 +65,11 @@ enum walrus_code replica_command(struct service *service, enum command_type type
 /* await_current() also returns true when it gives up, and then stalls the outbox. */
 static enum walrus_code strict_barrier(struct service *service, struct walrus_error *error)
 {
-    const struct replica_config *config = config_of(service);
+    const struct replicated_config *config = config_of(service);
     uint64_t stall_count = outbox_stall_count(config->outbox);
     if (!outbox_is_stalled(config->outbox)) {
         if (config->await_current == NULL || !config->await_current(config->context))
-            return replica_command(service, COMMAND_BARRIER, NULL, 0, error);
+            return replicated_command(service, COMMAND_BARRIER, NULL, 0, error);
         if (outbox_stall_count(config->outbox) == stall_count)
             return WALRUS_OK;
     }
@@ -80,14 +80,14 @@ static enum walrus_code strict_barrier(struct service *service, struct walrus_er
 /* A node without a majority serves its own copy, and reports that it is stale. */
 static enum walrus_code barrier(struct service *service, enum barrier_reason reason, struct walrus_error *error)
 {
-    const struct replica_config *config = config_of(service);
+    const struct replicated_config *config = config_of(service);
     if (reason == BARRIER_STRICT)
         return strict_barrier(service, error);
     if (reason != BARRIER_NAMES)
         return WALRUS_OK;
     if (!outbox_is_stalled(config->outbox) &&
         (config->await_current == NULL || !config->await_current(config->context))) {
-        enum walrus_code code = replica_command(service, COMMAND_BARRIER, NULL, 0, error);
+        enum walrus_code code = replicated_command(service, COMMAND_BARRIER, NULL, 0, error);
         if (code != WALRUS_E_TIMED_OUT)
             return code;
     }
@@ -141,7 +141,7 @@ static enum walrus_code check_quotas(struct service *service, const struct mutat
 /* Only what adds entries or names is refused, so that a user can always make room. */
 static enum walrus_code check_space(struct service *service, const struct mutation *mutation, size_t encoded_bytes)
 {
-    const struct replica_config *config = config_of(service);
+    const struct replicated_config *config = config_of(service);
     bool appends = mutation->kind == MUTATION_APPEND || mutation->kind == MUTATION_APPEND_TOPICS;
     bool creates = mutation->kind == MUTATION_TOPIC_CREATE || mutation->kind == MUTATION_NAMESPACE_CREATE;
     if (config->check_space == NULL || (!appends && !creates))
@@ -217,17 +217,17 @@ static enum submit_outcome submit(struct service *service, struct mutation *muta
 
 static enum walrus_code close_replica(struct service *service, struct walrus_error *error)
 {
-    struct replica *replica = service->own;
+    struct replicated *replicated = service->own;
     (void)error;
     /* The next start goes back to the stored point, so its blocks must stay. */
     points_use_log(service->points);
     if (service->log != NULL)
         walrus_point_preserve(service->log);
     points_leave_log(service->points);
-    if (replica->config.stop != NULL)
-        replica->config.stop(replica->config.context);
-    replica_handles_fini(&replica->handles);
-    free(replica);
+    if (replicated->config.stop != NULL)
+        replicated->config.stop(replicated->config.context);
+    replica_handles_fini(&replicated->handles);
+    free(replicated);
     return WALRUS_OK;
 }
 
@@ -237,19 +237,19 @@ static const struct service_backend backend = {.reads = &replica_reads,
                                                .topic_opened = replica_topic_opened,
                                                .close = close_replica};
 
-enum walrus_code replica_create(const struct replica_config *config, struct service **service,
-                                struct walrus_error *error)
+enum walrus_code replicated_create(const struct replicated_config *config, struct service **service,
+                                   struct walrus_error *error)
 {
-    struct replica *replica = calloc(1, sizeof *replica);
-    if (replica == NULL)
+    struct replicated *replicated = calloc(1, sizeof *replicated);
+    if (replicated == NULL)
         return service_fail_memory(error, "open the log");
-    replica_handles_init(&replica->handles, config->report_damage, config->context);
-    replica->config = *config;
+    replica_handles_init(&replicated->handles, config->report_damage, config->context);
+    replicated->config = *config;
     enum walrus_code code =
-        service_create(&backend, replica, NULL, outbox_origin(config->outbox)->session, service, error);
+        service_create(&backend, replicated, NULL, outbox_origin(config->outbox)->session, service, error);
     if (code != WALRUS_OK) {
-        replica_handles_fini(&replica->handles);
-        free(replica);
+        replica_handles_fini(&replicated->handles);
+        free(replicated);
         return code;
     }
     local_set_directory(*service, config->options.data_dir);
@@ -259,7 +259,7 @@ enum walrus_code replica_create(const struct replica_config *config, struct serv
 static enum walrus_code reopen(struct service *service, struct walrus_slice manifest, const struct replica_rules *rules,
                                struct walrus_error *error)
 {
-    const struct replica_config *config = config_of(service);
+    const struct replicated_config *config = config_of(service);
     struct walrus_options options = config->options;
     if (options.free_bytes_min < config->reserve_bytes)
         options.free_bytes_min = config->reserve_bytes;

@@ -1,10 +1,10 @@
 /*
- * replica.h - the service on one node's copy of the log.
+ * replicated.h - the service on one node's copy of the log.
  *
  * Reads go to the copy. Mutations and barriers go to the outbox. The copy can be replaced while handles are open.
  */
-#ifndef WALRUS_MACHINE_REPLICA_H
-#define WALRUS_MACHINE_REPLICA_H
+#ifndef WALRUS_MACHINE_REPLICATED_H
+#define WALRUS_MACHINE_REPLICATED_H
 
 #include "service/cluster/machine/outbox.h"
 #include "service/core/backend.h"
@@ -12,7 +12,7 @@
 /* A directory with this file refuses every open for writing except that of a replica. */
 #define REPLICA_MARKER "replica"
 
-struct replica_config {
+struct replicated_config {
     struct walrus_options options; /* data_dir must outlive the service; instance_key must be NULL */
     struct outbox *outbox;
     /* Called by service_close() to stop whatever applies mutations and to release its points. May be NULL. */
@@ -31,8 +31,8 @@ struct replica_config {
 };
 
 /* Makes a service that has no log until replica_load(). */
-enum walrus_code replica_create(const struct replica_config *config, struct service **service,
-                                struct walrus_error *error);
+enum walrus_code replicated_create(const struct replicated_config *config, struct service **service,
+                                   struct walrus_error *error);
 
 /* The engine's settings that change results, and so must be the same on every node. */
 struct replica_rules {
@@ -53,7 +53,7 @@ enum walrus_code replica_load(struct service *service, struct walrus_slice manif
 void replica_unload(struct service *service);
 
 /* Sends a command with this body and waits until it is applied here. */
-enum walrus_code replica_command(struct service *service, enum command_type type, const void *body, size_t size,
-                                 struct walrus_error *error);
+enum walrus_code replicated_command(struct service *service, enum command_type type, const void *body, size_t size,
+                                    struct walrus_error *error);
 
 #endif

@@ -1,0 +1,243 @@
+/* replica_life.c - starts and stops the parts of one replica. */
+#include "service/cluster/raft/replica_life.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <sys/eventfd.h>
+#include <unistd.h>
+
+#include "service/cluster/raft/admin.h"
+#include "service/cluster/replica/applier.h"
+#include "service/cluster/replica/current.h"
+#include "service/cluster/raft/enroll.h"
+#include "service/cluster/replica/health.h"
+#include "service/cluster/replica/monitor.h"
+#include "service/cluster/raft/overview.h"
+#include "service/cluster/raft/scrub.h"
+#include "service/cluster/replica/space.h"
+#include "service/cluster/replica/forwarder.h"
+#include "service/cluster/raft/peer_port.h"
+#include "service/cluster/raft/raft_loop.h"
+#include "service/cluster/replica/upkeep.h"
+#include "service/remote/router/directory_calls.h"
+#include "service/base/clock.h"
+#include "service/base/say.h"
+
+struct replica_parts {
+    struct replica replica; /* first, so that the node can stand for it */
+    struct raft_loop *loop;
+    struct peer_port *port;
+    struct monitor *monitor;
+    pthread_t threads[3];
+    unsigned thread_count;
+};
+
+/* Spares the others an election timeout. */
+static void resign(struct replica *replica)
+{
+    struct replica_view view;
+    uint64_t deadline_ms = monotonic_ms() + replica->config.election_timeout_ms;
+    replica_view(replica, &view);
+    if (!replica->leads || view.member_count < 2)
+        return;
+    pthread_mutex_lock(&replica->mutex);
+    replica->wishes.transfer_id = ANY_VOTER;
+    pthread_mutex_unlock(&replica->mutex);
+    replica_wake_loop(replica);
+    do
+        replica_view(replica, &view);
+    while ((view.leader == view.id || view.leader == 0) && monotonic_ms() < deadline_ms && replica_wait(replica, 10));
+}
+
+static void free_parts(struct replica_parts *parts)
+{
+    struct replica *replica = &parts->replica;
+    current_destroy(replica->current);
+    outbox_destroy(replica->outbox);
+    node_files_close(&replica->files);
+    if (replica->wake_fd >= 0)
+        close(replica->wake_fd);
+    free(parts);
+}
+
+static void stop(void *context)
+{
+    struct replica_parts *parts = context;
+    struct replica *replica = &parts->replica;
+    struct buffer chunk = {0};
+    resign(replica);
+    replica_begin_stop(replica);
+    outbox_stop(replica->outbox);
+    while (parts->thread_count > 0)
+        pthread_join(parts->threads[--parts->thread_count], NULL);
+    monitor_stop(parts->monitor);
+    raft_loop_join(parts->loop);
+    peer_port_remove(parts->port, replica);
+    raft_loop_free(parts->loop);
+    applier_stop(replica->applier);
+    while (replica_next_chunk(replica, &chunk)) {
+    }
+    buffer_free(&chunk);
+    /* A catch-up may have replaced the log since the service preserved it. */
+    if (replica->service->log != NULL)
+        walrus_point_preserve(replica->service->log);
+    replica_set_image(replica, NULL);
+    machine_fini(&replica->machine);
+    free_parts(parts);
+}
+
+static enum walrus_code create_service(struct replica_parts *parts, struct walrus_error *error)
+{
+    struct replica *replica = &parts->replica;
+    const struct cluster_config *config = &replica->config;
+    struct outbox_config outbox = {.timeout_ms = config->write_timeout_ms,
+                                   .resend_ms = 2 * config->election_timeout_ms,
+                                   .wake = replica_wake_sender,
+                                   .context = replica};
+    const char *node_dir = config->order.is_placed ? config->order.node_dir : config->log.data_dir;
+    enum walrus_code code = node_files_open(&replica->files, node_dir, replica->id, config->log.data_dir, error);
+    if (code == WALRUS_OK)
+        code = enroll_identify(replica, &outbox.origin, error);
+    if (code == WALRUS_OK)
+        code = current_create(replica, error);
+    if (code != WALRUS_OK)
+        return code;
+    space_init(replica);
+    replica->wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+    if (replica->wake_fd < 0)
+        return service_fail(error, WALRUS_E_IO, errno, "cannot start the node: %s", strerror(errno));
+    replica->outbox = outbox_create(&outbox);
+    if (replica->outbox == NULL)
+        return service_fail_memory(error, "start the node");
+    const struct replicated_config replicated = {.options = config->log,
+                                                 .outbox = replica->outbox,
+                                                 .stop = stop,
+                                                 .await_current = current_await,
+                                                 .check_stale = current_check_stale,
+                                                 .check_space = space_admit,
+                                                 .report_damage = health_await_repair,
+                                                 .context = parts,
+                                                 .reserve_bytes = replica->space.reserve_bytes,
+                                                 .level = &replica->machine.level};
+    return replicated_create(&replicated, &replica->service, error);
+}
+
+/* Up to here the node takes part in Raft and answers its peers, but may have no state yet. */
+static enum walrus_code start_member(struct replica_parts *parts, struct walrus_error *error)
+{
+    struct replica *replica = &parts->replica;
+    enum walrus_code code = raft_loop_create(replica, &parts->loop, error);
+    if (code == WALRUS_OK)
+        peer_port_add(parts->port, raft_loop_transport(parts->loop));
+    if (code == WALRUS_OK)
+        code = enroll_settle(replica, error);
+    if (code == WALRUS_OK)
+        code = applier_create(replica, error);
+    if (code == WALRUS_OK)
+        space_check(replica);
+    if (code == WALRUS_OK)
+        code = raft_loop_start(parts->loop, error);
+    if (code == WALRUS_OK)
+        code = applier_start(replica->applier, error);
+    return code == WALRUS_OK ? monitor_start(replica, &parts->monitor, error) : code;
+}
+
+static enum walrus_code await_state(struct replica *replica, struct walrus_error *error)
+{
+    while (!replica->is_loaded && !replica_is_cancelled(replica))
+        (void)replica_wait(replica, 100);
+    if (!replica->is_loaded && !replica->stopping)
+        return service_fail(error, WALRUS_E_TIMED_OUT, EINTR, "the copy from a peer was interrupted");
+    pthread_mutex_lock(&replica->mutex);
+    const struct walrus_error failure = replica->failure;
+    pthread_mutex_unlock(&replica->mutex);
+    if (!replica->is_loaded)
+        return service_fail(error, failure.code, failure.system_errno, "%s", failure.message);
+    pthread_mutex_lock(&replica->machine.mutex);
+    uint64_t size = replica->machine.segments.size;
+    pthread_mutex_unlock(&replica->machine.mutex);
+    if (replica->config.segment_entries != 0 && replica->config.segment_entries != size)
+        say(SAY_WARN, "ignoring the segment size %" PRIu64 ": the cluster was founded with %" PRIu64,
+            replica->config.segment_entries, size);
+    return WALRUS_OK;
+}
+
+static enum walrus_code add_thread(struct replica_parts *parts, const char *name, void *(*run)(void *),
+                                   struct walrus_error *error)
+{
+    enum walrus_code code =
+        replica_start_thread(&parts->threads[parts->thread_count], name, run, &parts->replica, error);
+    parts->thread_count += code == WALRUS_OK;
+    return code;
+}
+
+static enum walrus_code start(struct replica_parts *parts, struct walrus_error *error)
+{
+    struct replica *replica = &parts->replica;
+    enum walrus_code code = admin_offer(replica, error);
+    if (code == WALRUS_OK)
+        code = overview_offer(replica, error);
+    if (code == WALRUS_OK)
+        code = start_member(parts, error);
+    if (code == WALRUS_OK)
+        code = await_state(replica, error);
+    if (code == WALRUS_OK)
+        code = enroll_join(replica, error);
+    if (code == WALRUS_OK)
+        code = add_thread(parts, "walrus-forward", forwarder_run, error);
+    if (code == WALRUS_OK)
+        code = add_thread(parts, "walrus-upkeep", upkeep_run, error);
+    if (code == WALRUS_OK && replica->config.scrub_interval_ms != 0)
+        code = add_thread(parts, "walrus-scrub", scrub_run, error);
+    return code;
+}
+
+enum walrus_code replica_open(const struct cluster_config *config, struct peer_port *port, struct replica **shard,
+                              struct walrus_error *error)
+{
+    struct replica_parts *parts = calloc(1, sizeof *parts);
+    if (parts == NULL)
+        return service_fail_memory(error, "start the node");
+    struct replica *own = &parts->replica;
+    parts->port = port;
+    own->id = config->order.is_placed ? config->order.shard_id : FIRST_SHARD;
+    own->config = *config;
+    own->wake_fd = -1;
+    pthread_mutex_init(&own->mutex, NULL);
+    pthread_mutex_init(&own->identity_mutex, NULL);
+    pthread_cond_init(&own->changed, NULL);
+    pthread_cond_init(&own->applied, NULL);
+    pthread_cond_init(&own->to_forward, NULL);
+    enum walrus_code code = create_service(parts, error);
+    if (code != WALRUS_OK) {
+        free_parts(parts);
+        return code;
+    }
+    machine_init(&own->machine, own->service, own->outbox);
+    own->machine.first_id = own->id > FIRST_SHARD ? (own->id - 1) << SHARD_ID_BITS : 0;
+    code = start(parts, error);
+    if (code != WALRUS_OK) {
+        (void)service_close(own->service, NULL);
+        return code;
+    }
+    if (own->id == DIRECTORY_SHARD || !config->order.is_placed)
+        say(SAY_INFO, "node %" PRIu64 " of cluster %016" PRIx64 " is running; peers reach it at %s", config->node_id,
+            own->cluster_id, config->address);
+    *shard = own;
+    return WALRUS_OK;
+}
+
+void replica_describe_topic(struct replica *replica, uint64_t topic_id, uint64_t next_sequence, struct buffer *json)
+{
+    char address[ADDRESS_MAX];
+    uint64_t term = 0;
+    uint64_t deadline_ms = monotonic_ms() + replica->config.election_timeout_ms;
+    uint64_t leader = replica_leader(replica, &term, address);
+    /* A rotation leaves the shard without a leader for a moment. */
+    while (leader == 0 && monotonic_ms() < deadline_ms && replica_wait(replica, 10))
+        leader = replica_leader(replica, &term, address);
+    pthread_mutex_lock(&replica->machine.mutex);
+    segments_describe(&replica->machine.segments, topic_id, next_sequence, leader, json);
+    pthread_mutex_unlock(&replica->machine.mutex);
+}

@@ -1,0 +1,367 @@
+#include "service/cluster/replica/replica.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/eventfd.h>
+
+#include <isa-l/crc64.h>
+#include <utlist.h>
+
+#include "service/base/clock.h"
+#include "service/base/say.h"
+
+#define INBOX_MAX 128
+#define COMPLAINT_INTERVAL_MS 30000
+#define AT_LOG_ID 16 /* in a manifest; see docs/internals/format-point.md */
+#define QUIET_FACTOR 50
+#define QUIET_MS_MAX 2000
+
+void replica_wake_loop(struct replica *replica)
+{
+    if (!atomic_exchange(&replica->wake_pending, true))
+        (void)eventfd_write(replica->wake_fd, 1);
+}
+
+/* The loop takes the leader's own chunks straight from the outbox. */
+void replica_wake_sender(void *context)
+{
+    struct replica *replica = context;
+    if (replica->leads) {
+        replica_wake_loop(replica);
+        return;
+    }
+    pthread_mutex_lock(&replica->mutex);
+    replica->forward_due = true;
+    pthread_mutex_unlock(&replica->mutex);
+    pthread_cond_signal(&replica->to_forward);
+}
+
+static enum node_health health_locked(const struct replica *replica)
+{
+    if (replica->trouble.has_diverged)
+        return HEALTH_DIVERGED;
+    if (replica->is_full || replica->space.is_starved)
+        return HEALTH_FULL;
+    if (!replica->is_loaded || replica->is_blocked || replica->trouble.is_healing)
+        return HEALTH_HEALING;
+    if (suspects_exist(&replica->trouble.suspects))
+        return HEALTH_DAMAGED;
+    return replica->trouble.is_disputed ? HEALTH_DIFFERS : HEALTH_OK;
+}
+
+void replica_view(struct replica *replica, struct replica_view *view)
+{
+    pthread_mutex_lock(&replica->mutex);
+    *view = replica->view;
+    view->health = health_locked(replica);
+    view->sees_difference = replica->trouble.sees_difference;
+    view->damages = replica->trouble.damages;
+    view->repairs = replica->trouble.repairs;
+    view->scrubs = replica->scrub.ended_count;
+    pthread_mutex_unlock(&replica->mutex);
+    view->change_index = replica->machine.applied_index;
+    view->level = replica->machine.level;
+    view->stale = outbox_is_stalled(replica->outbox);
+    view->in_doubt = replica->in_doubt;
+    view->fetch_done_bytes = replica->fetch_done_bytes;
+    view->fetch_total_bytes = replica->fetch_total_bytes;
+    view->scrub_done_bytes = replica->scrub.done_bytes;
+    view->scrub_total_bytes = replica->scrub.total_bytes;
+    view->room_bytes = replica->space.own_room_bytes;
+    view->clock_offset_ns = replica->clock_offset_ns;
+}
+
+uint64_t replica_leader(struct replica *replica, uint64_t *term, char address[ADDRESS_MAX])
+{
+    pthread_mutex_lock(&replica->mutex);
+    const struct member *leader = view_member(&replica->view, replica->view.leader);
+    uint64_t id = leader != NULL ? leader->id : 0;
+    (void)snprintf(address, ADDRESS_MAX, "%s", leader != NULL ? leader->address : "");
+    *term = replica->view.term;
+    pthread_mutex_unlock(&replica->mutex);
+    return id;
+}
+
+bool replica_wait(struct replica *replica, uint64_t ms)
+{
+    pthread_mutex_lock(&replica->mutex);
+    if (!replica->stopping)
+        wait_ms(&replica->changed, &replica->mutex, ms);
+    pthread_mutex_unlock(&replica->mutex);
+    return !replica->stopping;
+}
+
+uint64_t replica_pace_ms(const struct replica *replica, uint64_t ms)
+{
+    if (!replica->is_quiet || ms >= QUIET_MS_MAX)
+        return ms;
+    return ms * QUIET_FACTOR < QUIET_MS_MAX ? ms * QUIET_FACTOR : QUIET_MS_MAX;
+}
+
+void replica_set_quiet(struct replica *replica, bool is_quiet)
+{
+    if (replica->is_quiet == is_quiet || !atomic_exchange(&replica->is_quiet, is_quiet))
+        return;
+    pthread_mutex_lock(&replica->mutex);
+    pthread_cond_broadcast(&replica->changed);
+    pthread_mutex_unlock(&replica->mutex);
+}
+
+bool replica_has_siblings(const struct replica *replica)
+{
+    return replica->config.order.is_placed || replica->machine.fence.floor != 0;
+}
+
+void replica_begin_stop(struct replica *replica)
+{
+    pthread_mutex_lock(&replica->mutex);
+    replica->stopping = true;
+    pthread_cond_broadcast(&replica->changed);
+    pthread_cond_broadcast(&replica->to_forward);
+    pthread_mutex_unlock(&replica->mutex);
+    replica_wake_loop(replica);
+}
+
+bool replica_is_cancelled(struct replica *replica)
+{
+    return replica->stopping ||
+           (replica->config.is_cancelled != NULL && replica->config.is_cancelled(replica->config.context));
+}
+
+const struct report *replica_report_locked(const struct replica *replica, uint64_t id)
+{
+    static const struct report none;
+    for (unsigned i = 0; id != 0 && i < MEMBERS_MAX; i++) {
+        if (replica->reports[i].id == id)
+            return &replica->reports[i];
+    }
+    return &none;
+}
+
+void replica_peer_addresses(struct replica *replica, bool answering, struct addresses *addresses)
+{
+    const struct roster *roster = &replica->identity.roster;
+    addresses->count = 0;
+    pthread_mutex_lock(&replica->mutex);
+    for (unsigned i = 0; i < roster->count; i++) {
+        const struct roster_member *member = &roster->members[i];
+        const struct report *report = replica_report_locked(replica, member->id);
+        if (member->id != replica->config.node_id && (!answering || report->answers || !report->is_asked))
+            memcpy(addresses->items[addresses->count++], member->address, ADDRESS_MAX);
+    }
+    /* A peer of level 1 sends no roster. A shard may have moved to other nodes altogether. */
+    bool uses_seeds =
+        roster->count == 0 || !replica->identity.joined || (replica->config.order.group_id != 0 && !replica->is_loaded);
+    for (unsigned i = 0; uses_seeds && i < replica->config.seed_count; i++)
+        (void)snprintf(addresses->items[addresses->count++], ADDRESS_MAX, "%s", replica->config.seeds[i]);
+    pthread_mutex_unlock(&replica->mutex);
+}
+
+enum walrus_code replica_store_identity(struct replica *replica, struct walrus_error *error)
+{
+    pthread_mutex_lock(&replica->identity_mutex);
+    pthread_mutex_lock(&replica->mutex);
+    struct identity identity = replica->identity;
+    identity.in_doubt = replica->in_doubt;
+    pthread_mutex_unlock(&replica->mutex);
+    enum walrus_code code = node_files_write_identity(&replica->files, &identity, error);
+    if (code == WALRUS_OK) {
+        pthread_mutex_lock(&replica->mutex);
+        replica->stored_identity = identity;
+        pthread_mutex_unlock(&replica->mutex);
+        replica->cluster_id = identity.cluster_id;
+        replica->recovery.generation_term = identity.generation.term;
+        replica->recovery.generation_id = identity.generation.id;
+        replica->recovery.frozen_for = identity.promised > identity.generation.number ? identity.promised : 0;
+    }
+    pthread_mutex_unlock(&replica->identity_mutex);
+    return code;
+}
+
+void replica_stored_identity(struct replica *replica, struct identity *identity)
+{
+    pthread_mutex_lock(&replica->mutex);
+    *identity = replica->stored_identity;
+    pthread_mutex_unlock(&replica->mutex);
+}
+
+bool replica_identity_is_stored(struct replica *replica)
+{
+    const struct identity *stored = &replica->stored_identity;
+    const struct identity *now = &replica->identity;
+    pthread_mutex_lock(&replica->identity_mutex);
+    pthread_mutex_lock(&replica->mutex);
+    bool same = stored->epoch == now->epoch && stored->in_doubt == replica->in_doubt &&
+                stored->keeps_nothing == now->keeps_nothing && stored->promised == now->promised &&
+                stored->generation.id == now->generation.id && roster_equals(&stored->roster, &now->roster);
+    pthread_mutex_unlock(&replica->mutex);
+    pthread_mutex_unlock(&replica->identity_mutex);
+    return same;
+}
+
+bool suspects_exist(const struct suspects *suspects)
+{
+    return suspects->all || suspects->count > 0;
+}
+
+bool suspects_include(const struct suspects *suspects, uint64_t segment)
+{
+    bool found = suspects->all;
+    for (unsigned i = 0; i < suspects->count; i++)
+        found |= suspects->segments[i] == segment;
+    return found;
+}
+
+struct image *replica_image(struct replica *replica)
+{
+    pthread_mutex_lock(&replica->mutex);
+    struct image *image = replica->image != NULL ? image_share(replica->image) : NULL;
+    pthread_mutex_unlock(&replica->mutex);
+    return image;
+}
+
+uint64_t replica_log_id(struct replica *replica)
+{
+    pthread_mutex_lock(&replica->mutex);
+    const struct walrus_slice manifest = replica->image != NULL ? replica->image->manifest : (struct walrus_slice){0};
+    uint64_t id = manifest.length >= AT_LOG_ID + 8 ? wire_load64((const uint8_t *)manifest.data + AT_LOG_ID) : 0;
+    pthread_mutex_unlock(&replica->mutex);
+    return id;
+}
+
+void replica_set_image(struct replica *replica, struct image *image)
+{
+    pthread_mutex_lock(&replica->mutex);
+    struct image *before = replica->image;
+    replica->image = image;
+    if (image != NULL)
+        replica->stored_index = image->index;
+    pthread_cond_broadcast(&replica->applied);
+    pthread_mutex_unlock(&replica->mutex);
+    image_release(before);
+    replica_wake_loop(replica);
+}
+
+void replica_receive_chunk(struct replica *replica, struct buffer *bytes)
+{
+    struct forwarded *chunk = malloc(sizeof *chunk);
+    pthread_mutex_lock(&replica->mutex);
+    bool wanted = chunk != NULL && replica->inbox_count < INBOX_MAX;
+    if (wanted) {
+        chunk->bytes = *bytes;
+        *bytes = (struct buffer){0};
+        DL_APPEND(replica->inbox, chunk);
+        replica->inbox_count++;
+    }
+    pthread_mutex_unlock(&replica->mutex);
+    if (wanted)
+        replica_wake_loop(replica);
+    else
+        free(chunk);
+}
+
+bool replica_next_chunk(struct replica *replica, struct buffer *bytes)
+{
+    pthread_mutex_lock(&replica->mutex);
+    struct forwarded *chunk = replica->inbox;
+    if (chunk != NULL) {
+        DL_DELETE(replica->inbox, chunk);
+        replica->inbox_count--;
+    }
+    pthread_mutex_unlock(&replica->mutex);
+    if (chunk == NULL)
+        return false;
+    buffer_free(bytes);
+    *bytes = chunk->bytes;
+    free(chunk);
+    return true;
+}
+
+static void end_run(struct replica *replica, const struct walrus_error *error, bool is_failure)
+{
+    if (atomic_exchange(&replica->failed, true))
+        return;
+    if (replica->id == 0 || !replica_has_siblings(replica))
+        say(is_failure ? SAY_ERROR : SAY_WARN, "this node must stop: %s", error->message);
+    else if (is_failure)
+        say(SAY_ERROR, "this node's replica must stop: %s", error->message);
+    pthread_mutex_lock(&replica->mutex);
+    replica->failure = *error;
+    pthread_mutex_unlock(&replica->mutex);
+    replica_begin_stop(replica);
+    outbox_stop(replica->outbox);
+    replica->config.failed(replica->config.context, is_failure ? error : NULL);
+}
+
+void replica_fail(struct replica *replica, const struct walrus_error *error)
+{
+    end_run(replica, error, true);
+}
+
+void replica_leave(struct replica *replica)
+{
+    struct walrus_error error;
+    (void)service_fail(&error, WALRUS_E_INVALID, EINVAL,
+                       "node %" PRIu64 " was removed from the cluster; to add it again, empty its data directory",
+                       replica->config.node_id);
+    end_run(replica, &error, false);
+}
+
+void replica_complain(struct replica *replica, const char *format, ...)
+{
+    char text[600];
+    va_list arguments;
+    va_start(arguments, format);
+    (void)vsnprintf(text, sizeof text, format, arguments);
+    va_end(arguments);
+    uint64_t hash = crc64_ecma_refl(0, (const unsigned char *)text, strlen(text));
+    uint64_t now = monotonic_ms();
+    bool repeated = replica->stopping;
+    pthread_mutex_lock(&replica->mutex);
+    for (unsigned i = 0; i < COMPLAINTS_KEPT; i++)
+        repeated |= replica->complaints[i].hash == hash && now < replica->complaints[i].time_ms + COMPLAINT_INTERVAL_MS;
+    if (!repeated) {
+        unsigned slot = replica->next_complaint++ % COMPLAINTS_KEPT;
+        replica->complaints[slot].hash = hash;
+        replica->complaints[slot].time_ms = now;
+    }
+    pthread_mutex_unlock(&replica->mutex);
+    if (!repeated)
+        say(SAY_WARN, "%s", text);
+}
+
+struct thread_start {
+    void *(*run)(void *);
+    void *argument;
+    const char *name;
+    int shard;
+};
+
+static void *begin_thread(void *argument)
+{
+    const struct thread_start start = *(struct thread_start *)argument;
+    free(argument);
+    (void)say_of_shard(start.shard);
+    (void)pthread_setname_np(pthread_self(), start.name); /* the sandbox lets a thread name only itself */
+    return start.run(start.argument);
+}
+
+enum walrus_code replica_start_thread(pthread_t *thread, const char *name, void *(*run)(void *), void *argument,
+                                      struct walrus_error *error)
+{
+    struct thread_start *start = malloc(sizeof *start);
+    int shard = say_of_shard(SAY_NO_SHARD);
+    (void)say_of_shard(shard);
+    if (start == NULL)
+        return service_fail_memory(error, "start a thread");
+    *start = (struct thread_start){run, argument, name, shard};
+    int status = pthread_create(thread, NULL, begin_thread, start);
+    if (status != 0)
+        free(start);
+    if (status != 0)
+        return service_fail(error, WALRUS_E_NO_MEMORY, status, "cannot start a thread: %s", strerror(status));
+    return WALRUS_OK;
+}
