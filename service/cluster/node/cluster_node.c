@@ -133,7 +133,7 @@ static enum walrus_code recover_shard(struct cluster_node *node, struct walrus_e
         replica_files_examine(node->dir, id, &files);
         if (files.identity.former_id == wanted)
             return WALRUS_OK;
-        if (files.identity.cluster_id != wanted)
+        if (files.identity.group_id != wanted)
             continue;
         enum walrus_code code = steward_create(node, id, error);
         return code == WALRUS_OK ? steward_recover(node->stewards[id], error) : code;
@@ -161,7 +161,7 @@ static enum walrus_code open_first(struct cluster_node *node, bool *is_sharded, 
 {
     struct replica_files files;
     replica_files_examine(node->dir, DIRECTORY_SHARD, &files);
-    node->has_directory = files.identity.cluster_id != 0;
+    node->has_directory = files.identity.group_id != 0;
     bool has_only_directory = files.has_log;
     replica_files_examine(node->dir, FIRST_SHARD, &files);
     has_only_directory &= !files.has_folder;
@@ -303,7 +303,7 @@ uint64_t cluster_node_cluster_id(struct cluster_node *node)
 {
     struct peer_visit visit;
     const struct replica *replica = borrow_widest(node, &visit);
-    uint64_t id = replica != NULL ? replica->cluster_id : 0;
+    uint64_t id = replica != NULL ? replica->group_id : 0;
     peer_port_return(node->port, &visit);
     pthread_mutex_lock(&node->mutex);
     id = node->layout.version != 0 ? node->layout.cluster_id : id;

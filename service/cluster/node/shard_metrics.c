@@ -105,7 +105,7 @@ static bool was_member(const struct cluster_node *node, uint64_t id, uint64_t gr
 {
     struct replica_files files;
     replica_files_examine(node->dir, id, &files);
-    return files.identity.joined && files.identity.cluster_id == group_id;
+    return files.identity.joined && files.identity.group_id == group_id;
 }
 
 /* Without a replica that votes, the node counts the shard's nodes that answer. */
@@ -122,7 +122,7 @@ static void read_shard(struct cluster_node *node, uint64_t id, const struct neig
         state->values[FIGURE_COPIES] += index >= 0 && neighbors->answers[index];
     }
     struct replica *replica = peer_port_borrow(node->port, id, &visit);
-    if (replica != NULL && replica->cluster_id == place.group_id)
+    if (replica != NULL && replica->group_id == place.group_id)
         read_replica(replica, state);
     bool runs = replica != NULL && replica->is_running;
     peer_port_return(node->port, &visit);

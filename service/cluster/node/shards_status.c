@@ -189,13 +189,13 @@ static json_t *describe(struct cluster_node *node, const struct census *census, 
     json_t *nodes = json_array();
     json_t *shards = json_array();
     for (unsigned i = 0; i < census->roster.count; i++)
-        (void)json_array_append_new(nodes, describe_node(census, i, layout, directory->cluster_id));
+        (void)json_array_append_new(nodes, describe_node(census, i, layout, directory->group_id));
     overview_add_lags(nodes);
     for (uint64_t id = FIRST_SHARD; id <= layout->shard_count; id++)
         (void)json_array_append_new(shards, describe_shard(census, layout, id));
     json_t *status = overview_of(directory, nodes, with_topics ? describe_topics(node, layout) : json_array());
     json_t *more = json_pack("{s:o, s:o, s:b, s:i, s:o}", "cluster", group_text(layout->cluster_id), "directory",
-                             group_text(directory->cluster_id), "converting", !layout->is_ready, "copies",
+                             group_text(directory->group_id), "converting", !layout->is_ready, "copies",
                              (int)layout->copies, "shards", shards);
     (void)json_object_set_new(more, "balanced", json_boolean(is_balanced(census, layout)));
     if (json_object_update_new(status, more) == 0)

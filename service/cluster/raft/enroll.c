@@ -23,17 +23,17 @@ enum walrus_code enroll_identify(struct replica *replica, struct origin *origin,
     enum walrus_code code = node_files_read_identity(&replica->files, identity, &is_damaged, error);
     if (code != WALRUS_OK)
         return code;
-    if (identity->cluster_id != 0 && identity->node_id != config->node_id)
+    if (identity->group_id != 0 && identity->node_id != config->node_id)
         return service_fail(error, WALRUS_E_INVALID, EINVAL,
                             "'%s' belongs to node %" PRIu64 ", not to node %" PRIu64
                             "; correct --node-id or --data-dir",
                             config->log.data_dir, identity->node_id, config->node_id);
-    if (is_damaged && identity->cluster_id != 0)
+    if (is_damaged && identity->group_id != 0)
         health_count_repair(replica, "one copy of the cluster node's 'identity' is damaged");
-    replica->has_lost_identity = identity->cluster_id == 0 && (is_damaged || node_files_were_member(&replica->files));
+    replica->has_lost_identity = identity->group_id == 0 && (is_damaged || node_files_were_member(&replica->files));
     replica->has_single_log =
-        identity->cluster_id == 0 && !replica->has_lost_identity && node_files_have_log(&replica->files);
-    replica->cluster_id = identity->cluster_id;
+        identity->group_id == 0 && !replica->has_lost_identity && node_files_have_log(&replica->files);
+    replica->group_id = identity->group_id;
     replica->stored_identity = *identity;
     code = generation_check_kept(replica, error);
     if (code != WALRUS_OK)
@@ -66,7 +66,7 @@ static enum walrus_code check_undamaged(struct replica *replica, struct walrus_e
 static void stand_alone_locked(struct replica *replica)
 {
     struct identity *identity = &replica->identity;
-    identity->cluster_id = random_id();
+    identity->group_id = random_id();
     identity->joined = true;
     identity->generation = (struct generation){0};
     identity->promised = 0;
@@ -104,11 +104,11 @@ static enum walrus_code found(struct replica *replica, struct walrus_error *erro
 enum walrus_code enroll_refound(struct replica *replica, struct walrus_error *error)
 {
     say(SAY_WARN, "recovering: this node leaves cluster %016" PRIx64 " and founds a new one with its data",
-        replica->cluster_id);
+        replica->group_id);
     pthread_mutex_lock(&replica->mutex);
-    replica->identity.former_id = replica->cluster_id;
+    replica->identity.former_id = replica->group_id;
     if (replica->id == DIRECTORY_SHARD)
-        replica->identity.replaced_id = replica->cluster_id;
+        replica->identity.replaced_id = replica->group_id;
     stand_alone_locked(replica);
     pthread_mutex_unlock(&replica->mutex);
     return replica_store_identity(replica, error);
@@ -167,7 +167,7 @@ static enum walrus_code begin(struct replica *replica, struct walrus_error *erro
                             replica->config.log.data_dir);
     if (code != WALRUS_OK)
         return service_fail(error, code, own.system_errno, "%s", own.message);
-    if (cluster.cluster_id == 0)
+    if (cluster.group_id == 0)
         return found(replica, error);
     if (replica->has_single_log)
         return refuse_log(replica, error);
@@ -178,7 +178,7 @@ static enum walrus_code begin(struct replica *replica, struct walrus_error *erro
         say(SAY_WARN,
             "this node has lost its files; it copies them from its peers, and does not vote until it has caught up");
     pthread_mutex_lock(&replica->mutex);
-    replica->identity.cluster_id = cluster.cluster_id;
+    replica->identity.group_id = cluster.group_id;
     replica->identity.roster = cluster.roster;
     replica->identity.generation = cluster.generation;
     replica->identity.replaced_id = cluster.replaced_id;
@@ -196,7 +196,7 @@ static enum walrus_code check_address(struct replica *replica, struct walrus_err
     const struct identity *identity = &replica->identity;
     struct addresses peers;
     if (!identity->joined || strcmp(identity->address, config->address) == 0 ||
-        config->recover_from == replica->cluster_id)
+        config->recover_from == replica->group_id)
         return WALRUS_OK;
     if (identity->roster.count == 1 && identity->roster.members[0].id == config->node_id) {
         /* libraft stores the new address in an entry of term 1, which must not disqualify this log. */
@@ -266,13 +266,13 @@ static enum walrus_code check_leaderless(struct replica *replica, struct walrus_
 enum walrus_code enroll_settle(struct replica *replica, struct walrus_error *error)
 {
     const struct cluster_config *config = &replica->config;
-    if (config->recover_from != 0 && replica->cluster_id == 0)
+    if (config->recover_from != 0 && replica->group_id == 0)
         return service_fail(error, WALRUS_E_NOT_FOUND, ENOENT, "cannot recover: '%s' holds no cluster node",
                             config->log.data_dir);
-    if (config->recover_from != 0 && config->recover_from != replica->cluster_id)
-        say(SAY_WARN, "ignoring --recover: this node belongs to cluster %016" PRIx64, replica->cluster_id);
-    enum walrus_code code = replica->cluster_id == 0 ? begin(replica, error) : check_address(replica, error);
-    if (code == WALRUS_OK && config->recover_from != 0 && config->recover_from == replica->cluster_id)
+    if (config->recover_from != 0 && config->recover_from != replica->group_id)
+        say(SAY_WARN, "ignoring --recover: this node belongs to cluster %016" PRIx64, replica->group_id);
+    enum walrus_code code = replica->group_id == 0 ? begin(replica, error) : check_address(replica, error);
+    if (code == WALRUS_OK && config->recover_from != 0 && config->recover_from == replica->group_id)
         code = check_leaderless(replica, error);
     if (code != WALRUS_OK)
         return code;

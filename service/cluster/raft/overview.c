@@ -153,7 +153,7 @@ json_t *overview_of(struct replica *replica, json_t *nodes, json_t *topics)
     struct replica_view view;
     char cluster_id[17];
     replica_view(replica, &view);
-    (void)snprintf(cluster_id, sizeof cluster_id, "%016" PRIx64, replica->cluster_id);
+    (void)snprintf(cluster_id, sizeof cluster_id, "%016" PRIx64, replica->group_id);
     json_t *status =
         json_pack("{s:s, s:I, s:o, s:I, s:I, s:I, s:o, s:o}", "cluster", cluster_id, "node", (json_int_t)view.id,
                   "leader", view.leader != 0 ? json_integer((json_int_t)view.leader) : json_null(), "term",

@@ -68,9 +68,9 @@ static enum walrus_code check_greeting(struct peer_port *port, struct replica *r
 {
     const char *address = port->config->address;
     bool has_shard = replica != NULL && replica->id == greeting->shard_id;
-    if (greeting->cluster_id == 0 && greeting->shard_id == FIRST_SHARD && is_sharded(port))
+    if (greeting->group_id == 0 && greeting->shard_id == FIRST_SHARD && is_sharded(port))
         return service_fail(error, WALRUS_E_WOULD_BLOCK, EXDEV, "%s belongs to a cluster with shards", address);
-    if (has_shard || (replica != NULL && replica->cluster_id == 0 && greeting->cluster_id != 0))
+    if (has_shard || (replica != NULL && replica->group_id == 0 && greeting->group_id != 0))
         return peer_server_check(replica, greeting, error);
     if (replica == NULL)
         return service_fail(error, WALRUS_E_WOULD_BLOCK, EAGAIN, "%s is starting", address);
@@ -114,7 +114,7 @@ static bool greet(struct peer_port *port, struct peer_visit *visit, struct link 
     if (code != WALRUS_OK && code != WALRUS_E_WOULD_BLOCK)
         complain(visit, error.message);
     peer_reply_begin(&bytes);
-    wire_put_number(&bytes, replica != NULL ? replica->cluster_id : 0);
+    wire_put_number(&bytes, replica != NULL ? replica->group_id : 0);
     if (code != WALRUS_OK)
         peer_reply_failure(&error, &bytes);
     bool is_sent =

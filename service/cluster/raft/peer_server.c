@@ -44,7 +44,7 @@ static enum walrus_code check_member(struct replica *replica, const struct greet
     const struct member *member = view_member(&view, greeting->from_id);
     bool is_elsewhere = member != NULL && strcmp(member->address, greeting->address) != 0;
     /* An empty node at a member's address has lost its files. It returns in doubt. */
-    if (is_elsewhere && greeting->cluster_id == 0)
+    if (is_elsewhere && greeting->group_id == 0)
         return service_fail(error, WALRUS_E_EXISTS, EEXIST,
                             "duplicate node id: the cluster already has node %" PRIu64 " at %s; choose another "
                             "--node-id, or first run 'walrus cluster remove %" PRIu64 "'",
@@ -84,21 +84,21 @@ static enum walrus_code refuse_stranger(struct replica *replica, const struct gr
                                         struct walrus_error *error)
 {
     pthread_mutex_lock(&replica->mutex);
-    bool is_replaced = greeting->cluster_id != 0 && greeting->cluster_id == replica->identity.replaced_id;
+    bool is_replaced = greeting->group_id != 0 && greeting->group_id == replica->identity.replaced_id;
     pthread_mutex_unlock(&replica->mutex);
     return service_fail(error, WALRUS_E_PERMISSION, is_replaced ? PEER_REPLACED : EPERM,
                         "node %" PRIu64 " at %s has the data of cluster %016" PRIx64 ", but node %" PRIu64
                         " at %s belongs to another cluster, %016" PRIx64,
-                        greeting->from_id, greeting->address, greeting->cluster_id, replica->config.node_id,
-                        replica->config.address, replica->cluster_id);
+                        greeting->from_id, greeting->address, greeting->group_id, replica->config.node_id,
+                        replica->config.address, replica->group_id);
 }
 
 enum walrus_code peer_server_check(struct replica *replica, const struct greeting *greeting, struct walrus_error *error)
 {
-    bool is_new = greeting->cluster_id == 0 && greeting->purpose == PURPOSE_CALLS;
-    if (!is_new && replica->cluster_id == 0)
+    bool is_new = greeting->group_id == 0 && greeting->purpose == PURPOSE_CALLS;
+    if (!is_new && replica->group_id == 0)
         return note_caller(replica, greeting, error);
-    if (!is_new && greeting->cluster_id != replica->cluster_id)
+    if (!is_new && greeting->group_id != replica->group_id)
         return refuse_stranger(replica, greeting, error);
     if (greeting->to_id != 0 && greeting->to_id != replica->config.node_id)
         return service_fail(error, WALRUS_E_NOT_FOUND, ENOENT, "%s is node %" PRIu64 ", not node %" PRIu64,
@@ -198,7 +198,7 @@ static enum walrus_code execute(struct caller *caller, const struct peer_call *c
     }
     if (!caller->replica->is_running)
         return service_fail(error, WALRUS_E_WOULD_BLOCK, EAGAIN, "%s is starting", caller->replica->config.address);
-    if (call->operation == CALL_RECOVERY && caller->guests->recover != NULL && caller->greeting.cluster_id != 0)
+    if (call->operation == CALL_RECOVERY && caller->guests->recover != NULL && caller->greeting.group_id != 0)
         return caller->guests->recover(caller->guests->context, call, &caller->reply, error);
     enum walrus_code code = check_generation(caller->replica, &caller->greeting, error);
     if (code != WALRUS_OK)
@@ -225,7 +225,7 @@ static enum walrus_code execute(struct caller *caller, const struct peer_call *c
     case CALL_MOVE:
         return admin_change(caller->replica, &caller->greeting, call, &caller->reply, error);
     default:
-        if (call->operation == CALL_NODE && caller->guests->answer != NULL && caller->greeting.cluster_id != 0)
+        if (call->operation == CALL_NODE && caller->guests->answer != NULL && caller->greeting.group_id != 0)
             return caller->guests->answer(caller->guests->context, call->arguments, &caller->reply, error);
         return service_fail(error, WALRUS_E_VERSION, ENOSYS, "%s does not know call %" PRIu64,
                             caller->replica->config.address, call->operation);

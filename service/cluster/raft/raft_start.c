@@ -13,7 +13,7 @@
 
 static bool recovers(const struct replica *replica)
 {
-    return replica->config.recover_from == replica->cluster_id;
+    return replica->config.recover_from == replica->group_id;
 }
 
 static bool is_alone(struct replica *replica)
@@ -33,7 +33,7 @@ static enum walrus_code fall_into_doubt(struct replica *replica, const char *why
         return service_fail(error, WALRUS_E_DAMAGED, EBADMSG,
                             "the Raft log is damaged (%s), and the cluster has no other node; --recover %016llx starts "
                             "with what is left",
-                            why, (unsigned long long)replica->cluster_id);
+                            why, (unsigned long long)replica->group_id);
     if (is_alone(replica))
         return WALRUS_OK;
     replica->in_doubt = true;
@@ -47,7 +47,7 @@ static enum walrus_code fall_into_doubt(struct replica *replica, const char *why
 static enum walrus_code check_owner(struct replica *replica, const struct testimony *said, struct walrus_error *error)
 {
     uint64_t log_id = replica_log_id(replica);
-    bool is_same_cluster = said->cluster_id == replica->cluster_id || said->cluster_id == replica->identity.former_id;
+    bool is_same_cluster = said->group_id == replica->group_id || said->group_id == replica->identity.former_id;
     bool is_same_log = said->log_id == 0 || log_id == 0 || said->log_id == log_id;
     if (said->node_id == 0 || (said->node_id == replica->config.node_id && is_same_cluster && is_same_log))
         return WALRUS_OK;
@@ -85,7 +85,7 @@ static enum walrus_code check_files(struct raft_node *node, struct walrus_error 
     if (status == 0 && code == WALRUS_OK)
         status = raft_check(path, id, &said, witness, true, &verdict);
     node->witness.said = (struct testimony){.last_index = verdict.last_index,
-                                            .cluster_id = replica->cluster_id,
+                                            .group_id = replica->group_id,
                                             .node_id = id,
                                             .log_id = replica_log_id(replica),
                                             .snapshot_limit = verdict.snapshot_index + 1};

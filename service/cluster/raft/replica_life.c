@@ -223,7 +223,7 @@ enum walrus_code replica_open(const struct cluster_config *config, struct peer_p
     }
     if (own->id == DIRECTORY_SHARD || !config->order.is_placed)
         say(SAY_INFO, "node %" PRIu64 " of cluster %016" PRIx64 " is running; peers reach it at %s", config->node_id,
-            own->cluster_id, config->address);
+            own->group_id, config->address);
     *shard = own;
     return WALRUS_OK;
 }

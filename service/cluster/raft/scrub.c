@@ -65,7 +65,7 @@ static void check_node_files(struct replica *replica)
     uint64_t deadline_ms = monotonic_ms() + replica->config.write_timeout_ms;
     (void)node_files_mark_replica(&replica->files, NULL);
     if (node_files_read_identity(&replica->files, &identity, &is_damaged, NULL) == WALRUS_OK &&
-        (is_damaged || identity.cluster_id == 0) && replica_store_identity(replica, NULL) == WALRUS_OK)
+        (is_damaged || identity.group_id == 0) && replica_store_identity(replica, NULL) == WALRUS_OK)
         health_count_repair(replica, "the cluster node's 'identity' is damaged");
     struct image *before = replica_image(replica);
     struct image *now = NULL;

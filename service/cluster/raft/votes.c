@@ -17,7 +17,7 @@ void votes_testify(struct raft_node *node)
     said.last_index = raft->last_stored;
     said.term = raft->current_term;
     said.vote = raft->voted_for;
-    said.cluster_id = node->replica->cluster_id;
+    said.group_id = node->replica->group_id;
     memcpy(said.landmarks, witness->landmarks, sizeof said.landmarks);
     witness->is_current = true;
     witness_note(witness, said);

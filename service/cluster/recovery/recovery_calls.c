@@ -41,9 +41,9 @@ static json_t *list_stored(const struct recovery_host *host)
     for (uint64_t id = FIRST_SHARD; *host->is_sharded && id <= SHARDS_MAX; id++) {
         struct replica_files files;
         replica_files_examine(host->config->log.data_dir, id, &files);
-        if (files.identity.cluster_id != 0 && files.identity.given_up_by == 0)
-            (void)json_array_append_new(stored, json_pack("{s:I, s:I}", "shard", (json_int_t)id, "group",
-                                                          (json_int_t)files.identity.cluster_id));
+        if (files.identity.group_id != 0 && files.identity.given_up_by == 0)
+            (void)json_array_append_new(
+                stored, json_pack("{s:I, s:I}", "shard", (json_int_t)id, "group", (json_int_t)files.identity.group_id));
     }
     return stored;
 }
@@ -75,7 +75,7 @@ enum walrus_code recovery_answer(const struct recovery_host *host, const struct 
     struct peer_visit visit;
     struct replica *replica = peer_port_borrow(*host->port, call->arguments[1], &visit);
     enum walrus_code code = WALRUS_OK;
-    if (replica != NULL && replica->is_running && !replica->stopping && replica->cluster_id == call->arguments[2]) {
+    if (replica != NULL && replica->is_running && !replica->stopping && replica->group_id == call->arguments[2]) {
         int before = say_of_shard(replica->config.order.is_placed ? (int)replica->id : SAY_ONLY_SHARD);
         code = act(replica, call, error);
         (void)say_of_shard(before);

@@ -157,7 +157,7 @@ static enum walrus_code begin(const struct recovery_host *host, struct survey *s
     roster->count = 0;
     if (widest != NULL) {
         survey->widest_shard = widest->id;
-        survey->widest_id = widest->cluster_id;
+        survey->widest_id = widest->group_id;
         pthread_mutex_lock(&widest->mutex);
         *roster = widest->identity.roster;
         pthread_mutex_unlock(&widest->mutex);

@@ -8,7 +8,7 @@
 
 #include "service/cluster/replica/replica.h"
 
-/* Loads the stored image, and sets shard->applier. Call applier_stop() in any case. */
+/* Loads the stored image, and sets replica->applier. Call applier_stop() in any case. */
 enum walrus_code applier_create(struct replica *replica, struct walrus_error *error);
 
 /* After the Raft log is loaded, which says how new the state must be. */
@@ -20,7 +20,7 @@ void applier_stop(struct applier *applier);
 /* Queues a copy of a committed entry. */
 void applier_apply(struct applier *applier, uint64_t index, const void *bytes, size_t size);
 
-/* Queues the storing of an image. shard->stored_index reaches `index` when it is durable. */
+/* Queues the storing of an image. replica->stored_index reaches `index` when it is durable. */
 void applier_save(struct applier *applier, uint64_t index);
 
 /* The bytes of the entries that are queued or being applied. */

@@ -10,7 +10,7 @@
 
 #include "service/cluster/replica/peer.h"
 
-/* Sets shard->current. */
+/* Sets replica->current. */
 enum walrus_code current_create(struct replica *replica, struct walrus_error *error);
 
 /* NULL is allowed. */

@@ -44,11 +44,11 @@ static bool ask(struct replica *replica, const char *address, bool *may_exist, s
     struct report report = {0};
     struct walrus_error own;
     uint64_t own_id = replica->config.node_id;
-    enum walrus_code code = status_fetch(replica, address, 0, &report, &found->roster, &found->cluster_id, &own);
+    enum walrus_code code = status_fetch(replica, address, 0, &report, &found->roster, &found->group_id, &own);
     (void)snprintf(found->address, sizeof found->address, "%s", address);
     found->generation = report.generation;
     found->replaced_id = report.replaced_id;
-    if (code == WALRUS_OK && found->cluster_id != 0)
+    if (code == WALRUS_OK && found->group_id != 0)
         return true;
     if (code != WALRUS_OK && own.system_errno == EXDEV && !replica->config.order.is_placed)
         code = WALRUS_E_EXISTS; /* the node must join the directory instead */
@@ -126,7 +126,7 @@ enum walrus_code discover_cluster(struct replica *replica, bool may_found, struc
         bool is_called = caller[0] != '\0';
         if (is_called && ask(replica, caller, &may_exist[CLUSTER_SEEDS_MAX], &poll, found))
             return WALRUS_OK;
-        found->cluster_id = 0;
+        found->group_id = 0;
         bool would_found = may_found && !is_called && is_founder(replica, &poll);
         /* A node that knows of a cluster must not let another node found one. */
         replica->awaits_founder = !would_found && !is_called && !replica->has_lost_identity;
@@ -156,10 +156,10 @@ enum walrus_code discover_none(struct replica *replica, struct walrus_error *err
     for (unsigned i = 0; i < config->seed_count;) {
         struct report report;
         struct walrus_error own;
-        uint64_t cluster_id = 0;
-        enum walrus_code code = status_fetch(replica, config->seeds[i], 0, &report, NULL, &cluster_id, &own);
+        uint64_t group_id = 0;
+        enum walrus_code code = status_fetch(replica, config->seeds[i], 0, &report, NULL, &group_id, &own);
         /* A member refuses the greeting of a new node that has another member's id. */
-        if (cluster_id != 0 || code == WALRUS_E_EXISTS)
+        if (group_id != 0 || code == WALRUS_E_EXISTS)
             return service_fail(error, WALRUS_E_NOT_EMPTY, ENOTEMPTY,
                                 "cannot found a cluster on the backup in '%s': the peer %s belongs to a running "
                                 "cluster; stop that cluster, or leave out --initial-peer",

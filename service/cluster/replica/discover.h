@@ -15,7 +15,7 @@
 #define JOIN_RETRY_MS 100
 
 struct discovery {
-    uint64_t cluster_id; /* 0: this node founds one */
+    uint64_t group_id; /* 0: this node founds one */
     struct roster roster;
     struct generation generation;
     uint64_t replaced_id;

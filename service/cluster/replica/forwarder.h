@@ -2,7 +2,7 @@
 #ifndef WALRUS_REPLICA_FORWARDER_H
 #define WALRUS_REPLICA_FORWARDER_H
 
-/* The body of a thread, whose argument is the shard. It returns when the shard stops. */
+/* The body of a thread, whose argument is the replica. It returns when the replica stops. */
 void *forwarder_run(void *shard);
 
 #endif

@@ -98,7 +98,7 @@ enum walrus_code generation_check_kept(struct replica *replica, struct walrus_er
     pthread_mutex_unlock(&replica->mutex);
     if (given_up_by == 0)
         return WALRUS_OK;
-    if (given_up_by == replica->cluster_id)
+    if (given_up_by == replica->group_id)
         return service_fail(error, WALRUS_E_PERMISSION, EPERM,
                             "this node's directory was given up, because another node has replaced it with --recover; "
                             "delete the folder .shard-0 and nothing else, and start this node with --join");
@@ -127,7 +127,7 @@ void generation_give_way(struct replica *replica, uint64_t peer)
     bool is_new = !outbox_has_begun(replica->outbox);
     replica->recovery.sees_successor = is_new;
     if (is_new && outbox_is_stalled(replica->outbox))
-        give_up(replica, replica->cluster_id);
+        give_up(replica, replica->group_id);
     else
         replica_complain(
             replica, "node %" PRIu64 " has replaced this directory with --recover, and is another cluster now", peer);

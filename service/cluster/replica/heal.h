@@ -30,7 +30,7 @@ struct healer {
 /* Loads the stored image. Damage is no failure: heal_work() then gets the state. */
 enum walrus_code heal_begin(struct healer *healer, struct replica *replica, struct walrus_error *error);
 
-/* Between two Raft entries. Returns when the state machine is usable, or the shard is stopping. */
+/* Between two Raft entries. Returns when the state machine is usable, or the replica is stopping. */
 void heal_work(struct healer *healer);
 
 /* After machine_apply() has returned. */

@@ -19,13 +19,13 @@
 #define QUIET_AFTER_MS 500
 #define QUIET_PROBE_FACTOR 40
 
-/* Asks the peer whose id is in shard->reports[slot]. */
+/* Asks the peer whose id is in replica->reports[slot]. */
 struct prober {
     struct replica *replica;
     unsigned slot;
     pthread_t thread;
     bool is_running;
-    char address[ADDRESS_MAX]; /* guarded by the shard's mutex */
+    char address[ADDRESS_MAX]; /* guarded by the replica's mutex */
     uint64_t connected_id;
     struct peer peer;
 };

@@ -1,7 +1,7 @@
 /*
  * monitor.h - watches the other nodes and this one. It never waits for a majority.
  *
- * One thread for each peer asks for its status at every heartbeat, and leaves the report in the shard. Another keeps
+ * One thread for each peer asks for its status at every heartbeat, and leaves the report in the replica. Another keeps
  * the roster and the identity file up to date, and judges this node's digests, clock and disk by those reports.
  */
 #ifndef WALRUS_REPLICA_MONITOR_H

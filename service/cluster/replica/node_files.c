@@ -147,7 +147,7 @@ static enum walrus_code read_identity(const struct node_files *files, const char
     if (code == WALRUS_OK) {
         struct wire_reader from = {.at = bytes.bytes, .left = bytes.length};
         uint64_t version = wire_number(&from);
-        identity->cluster_id = wire_number(&from);
+        identity->group_id = wire_number(&from);
         identity->node_id = wire_number(&from);
         identity->epoch = wire_number(&from);
         identity->is_founder = wire_number(&from) != 0;
@@ -192,7 +192,7 @@ enum walrus_code node_files_write_identity(const struct node_files *files, const
     struct buffer bytes = {0};
     bool is_recovered = identity->generation.number != 0 || identity->promised != 0 || identity->given_up_by != 0;
     wire_put_number(&bytes, is_recovered ? IDENTITY_VERSION_RECOVERED : IDENTITY_VERSION);
-    wire_put_number(&bytes, identity->cluster_id);
+    wire_put_number(&bytes, identity->group_id);
     wire_put_number(&bytes, identity->node_id);
     wire_put_number(&bytes, identity->epoch);
     wire_put_number(&bytes, identity->is_founder);

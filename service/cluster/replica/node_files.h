@@ -12,7 +12,7 @@
 #include "service/cluster/replica/roster.h"
 
 struct identity {
-    uint64_t cluster_id; /* random; 0: the node has not founded or joined a cluster yet */
+    uint64_t group_id; /* random; 0: the node has not founded or joined a cluster yet */
     uint64_t node_id;
     uint64_t epoch; /* of the latest run */
     bool is_founder;
@@ -27,7 +27,7 @@ struct identity {
     /* See generation.h. Version 0.2.2 refuses an identity in which one of the next three is set. */
     struct generation generation;
     uint64_t promised;    /* the number of the last recovery for which the replica froze */
-    uint64_t given_up_by; /* the generation that goes on without this replica; `cluster_id` for --recover; or 0 */
+    uint64_t given_up_by; /* the generation that goes on without this replica; `group_id` for --recover; or 0 */
     uint64_t replaced_id; /* of the directory that --recover has replaced, on this node or on one that it joined */
 };
 

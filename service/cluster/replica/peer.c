@@ -42,8 +42,7 @@ static enum walrus_code greet(struct replica *replica, const char *address, uint
 {
     struct greeting greeting = {.shard_id = replica->id,
                                 .purpose = purpose,
-                                .cluster_id =
-                                    replica->cluster_id != 0 ? replica->cluster_id : replica->config.order.group_id,
+                                .group_id = replica->group_id != 0 ? replica->group_id : replica->config.order.group_id,
                                 .from_id = replica->config.node_id,
                                 .to_id = id,
                                 .generation_id = replica->recovery.generation_id};
@@ -61,7 +60,7 @@ static enum walrus_code greet(struct replica *replica, const char *address, uint
     if (code == WALRUS_OK)
         code = receive_reply(peer, (size_t)2 * PEER_MESSAGE_MAX, PEER_TIMEOUT_MS, &result, error);
     if (code == WALRUS_OK && result.length >= 8)
-        peer->cluster_id = wire_load64(result.data);
+        peer->group_id = wire_load64(result.data);
     return code;
 }
 

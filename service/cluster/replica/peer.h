@@ -16,7 +16,7 @@
 struct peer {
     struct link link;
     char address[ADDRESS_MAX];
-    uint64_t cluster_id; /* as the peer said */
+    uint64_t group_id; /* as the peer said */
     struct buffer reply;
 };
 

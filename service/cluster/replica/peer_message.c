@@ -20,7 +20,7 @@ void greeting_encode(const struct greeting *greeting, struct buffer *to)
     wire_put_number(to, PEER_VERSION);
     wire_put_number(to, greeting->shard_id);
     wire_put_number(to, greeting->purpose);
-    wire_put_number(to, greeting->cluster_id);
+    wire_put_number(to, greeting->group_id);
     wire_put_number(to, greeting->from_id);
     wire_put_number(to, greeting->to_id);
     wire_put_block(to, greeting->address, strlen(greeting->address));
@@ -38,7 +38,7 @@ enum walrus_code greeting_decode(const struct buffer *bytes, struct greeting *gr
                             "peer protocol version %" PRIu64 " is not supported (expected %d)", version, PEER_VERSION);
     greeting->shard_id = wire_number(&from);
     greeting->purpose = wire_number(&from);
-    greeting->cluster_id = wire_number(&from);
+    greeting->group_id = wire_number(&from);
     greeting->from_id = wire_number(&from);
     greeting->to_id = wire_number(&from);
     wire_text(&from, greeting->address, sizeof greeting->address);

@@ -30,7 +30,7 @@ enum peer_operation {
 struct greeting {
     uint64_t shard_id;
     uint64_t purpose;
-    uint64_t cluster_id; /* 0 from a node that has no data yet */
+    uint64_t group_id; /* 0 from a node that has no data yet */
     uint64_t from_id;
     uint64_t to_id; /* 0: any member */
     char address[ADDRESS_MAX];

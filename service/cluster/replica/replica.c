@@ -172,7 +172,7 @@ enum walrus_code replica_store_identity(struct replica *replica, struct walrus_e
         pthread_mutex_lock(&replica->mutex);
         replica->stored_identity = identity;
         pthread_mutex_unlock(&replica->mutex);
-        replica->cluster_id = identity.cluster_id;
+        replica->group_id = identity.group_id;
         replica->recovery.generation_term = identity.generation.term;
         replica->recovery.generation_id = identity.generation.id;
         replica->recovery.frozen_for = identity.promised > identity.generation.number ? identity.promised : 0;

@@ -1,5 +1,5 @@
 /*
- * replica.h - the state that the threads of one shard share.
+ * replica.h - the state that the threads of one replica share.
  *
  * Only the loop's thread calls libraft. Other threads read the view that it publishes, and leave it wishes and chunks.
  */
@@ -69,7 +69,7 @@ struct space {
 };
 
 struct scrub {
-    uint64_t begun_count; /* these three are guarded by the shard's mutex */
+    uint64_t begun_count; /* these three are guarded by the replica's mutex */
     uint64_t ended_count;
     uint64_t wanted_count;
     _Atomic uint64_t done_bytes;
@@ -119,10 +119,10 @@ struct replica {
     struct space space;
     struct scrub scrub;
     struct recovery_state recovery;
-    _Atomic uint64_t cluster_id; /* of the stored identity */
-    atomic_bool is_running;      /* Raft is */
-    atomic_bool is_loaded;       /* the state machine is usable */
-    atomic_bool is_blocked;      /* it is waiting within a chunk */
+    _Atomic uint64_t group_id; /* of the stored identity */
+    atomic_bool is_running;    /* Raft is */
+    atomic_bool is_loaded;     /* the state machine is usable */
+    atomic_bool is_blocked;    /* it is waiting within a chunk */
     atomic_bool is_full;
     atomic_bool needs_care; /* the applier should look at `trouble` */
     atomic_bool in_doubt;   /* see votes.h */
@@ -152,7 +152,7 @@ struct replica {
     struct identity stored_identity; /* changed under both mutexes */
 
     pthread_mutex_t mutex;  /* guards the rest */
-    pthread_cond_t changed; /* leader, term, members or health have changed, or the shard is stopping */
+    pthread_cond_t changed; /* leader, term, members or health have changed, or the replica is stopping */
     pthread_cond_t to_forward;
     pthread_cond_t applied;
     bool forward_due;
@@ -183,7 +183,7 @@ void replica_view(struct replica *replica, struct replica_view *view);
 /* The leader's id and address, and the term. The id is 0 if no leader is known. */
 uint64_t replica_leader(struct replica *replica, uint64_t *term, char address[ADDRESS_MAX]);
 
-/* Waits for a change of the view, or for `ms`. False once the shard is stopping. */
+/* Waits for a change of the view, or for `ms`. False once the replica is stopping. */
 bool replica_wait(struct replica *replica, uint64_t ms);
 
 /*
@@ -199,7 +199,7 @@ bool replica_has_siblings(const struct replica *replica);
 /* Sets `stopping` and wakes all who wait. */
 void replica_begin_stop(struct replica *replica);
 
-/* Whether the start should give up: the shard is stopping, or its owner says so. For the thread that starts it. */
+/* Whether the start should give up: the replica is stopping, or its owner says so. For the thread that starts it. */
 bool replica_is_cancelled(struct replica *replica);
 
 /* Never NULL. It is all zero for a node that is not asked, such as this one. */

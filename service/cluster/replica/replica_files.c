@@ -56,7 +56,7 @@ void replica_files_examine(const char *dir, uint64_t id, struct replica_files *f
     (void)node_files_read_identity(&open_files, &files->identity, &is_damaged, NULL);
     files->has_folder = true;
     files->has_log = node_files_have_log(&open_files);
-    files->was_member = is_damaged || files->identity.cluster_id != 0 || node_files_were_member(&open_files);
+    files->was_member = is_damaged || files->identity.group_id != 0 || node_files_were_member(&open_files);
     node_files_close(&open_files);
 }
 

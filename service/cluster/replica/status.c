@@ -66,7 +66,7 @@ static void describe_recovery(struct replica *replica, json_t *peer)
     (void)json_object_set_new(peer, "loaded", json_boolean(replica->is_loaded));
     (void)json_object_set_new(
         peer, "refounds",
-        json_boolean(replica->config.recover_from != 0 && replica->config.recover_from == replica->cluster_id));
+        json_boolean(replica->config.recover_from != 0 && replica->config.recover_from == replica->group_id));
     (void)json_object_set_new(peer, "survivors", survivors);
     (void)json_object_set_new(peer, "hears", heard);
 }
@@ -86,7 +86,7 @@ static json_t *describe_for_peers(struct replica *replica, const struct replica_
     return json_pack("{s:I, s:I, s:o, s:I, s:b, s:b, s:b, s:b, s:b, s:I}", "id", (json_int_t)replica->config.node_id,
                      "clock_ns", (json_int_t)realtime_ns(), "members", members, "members_index",
                      (json_int_t)roster.index, "settled", view->membership_settled, "unfit", health_is_unfit(replica),
-                     "starting", !replica->is_running, "empty", replica->cluster_id == 0 && replica->awaits_founder,
+                     "starting", !replica->is_running, "empty", replica->group_id == 0 && replica->awaits_founder,
                      "has_log", replica->has_single_log, "run", (json_int_t)replica->first_epoch);
 }
 
@@ -216,7 +216,7 @@ void status_read(const json_t *status, struct report *report, struct roster *ros
 }
 
 enum walrus_code status_fetch(struct replica *replica, const char *address, uint64_t id, struct report *report,
-                              struct roster *roster, uint64_t *cluster_id, struct walrus_error *error)
+                              struct roster *roster, uint64_t *group_id, struct walrus_error *error)
 {
     struct peer peer;
     json_t *status = NULL;
@@ -225,8 +225,8 @@ enum walrus_code status_fetch(struct replica *replica, const char *address, uint
         code = status_ask(&peer, &status, error);
     if (code == WALRUS_OK)
         status_read(status, report, roster);
-    if (cluster_id != NULL)
-        *cluster_id = peer.cluster_id;
+    if (group_id != NULL)
+        *group_id = peer.group_id;
     json_decref(status);
     peer_close(&peer);
     return code;

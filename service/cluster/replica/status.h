@@ -15,8 +15,8 @@ enum walrus_code status_ask(struct peer *peer, json_t **status, struct walrus_er
 /* Reads what a node of any level has sent. `roster` may be NULL; it is empty unless the status has one. */
 void status_read(const json_t *status, struct report *report, struct roster *roster);
 
-/* Connects, asks and reads. `id` may be 0 for any node. `cluster_id` may be NULL. */
+/* Connects, asks and reads. `id` may be 0 for any node. `group_id` may be NULL. */
 enum walrus_code status_fetch(struct replica *replica, const char *address, uint64_t id, struct report *report,
-                              struct roster *roster, uint64_t *cluster_id, struct walrus_error *error);
+                              struct roster *roster, uint64_t *group_id, struct walrus_error *error);
 
 #endif

@@ -5,7 +5,7 @@
 #ifndef WALRUS_REPLICA_UPKEEP_H
 #define WALRUS_REPLICA_UPKEEP_H
 
-/* The body of a thread, whose argument is the shard. It returns when the shard and its outbox stop. */
+/* The body of a thread, whose argument is the replica. It returns when the replica and its outbox stop. */
 void *upkeep_run(void *shard);
 
 #endif

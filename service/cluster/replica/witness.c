@@ -89,7 +89,7 @@ enum witness_state witness_read(const struct node_files *files, struct testimony
     *said = (struct testimony){.last_index = wire_load64(bytes + AT_INDEX),
                                .term = wire_load64(bytes + AT_TERM),
                                .vote = wire_load64(bytes + AT_VOTE),
-                               .cluster_id = wire_load64(bytes + AT_CLUSTER),
+                               .group_id = wire_load64(bytes + AT_CLUSTER),
                                .node_id = wire_load64(bytes + AT_NODE),
                                .log_id = wire_load64(bytes + AT_LOG),
                                .snapshot_limit = wire_load64(bytes + AT_SNAPSHOT),
@@ -115,7 +115,7 @@ static bool write_out(const struct witness *witness)
     wire_store64(bytes + AT_BIRTH, witness->birth_ns);
     wire_store64(bytes + AT_SUM, sum_of(bytes, AT_SUM, FIRST_PART_BYTES));
     wire_store64(bytes + AT_SEALED, witness->is_sealed);
-    wire_store64(bytes + AT_CLUSTER, said->cluster_id);
+    wire_store64(bytes + AT_CLUSTER, said->group_id);
     wire_store64(bytes + AT_NODE, said->node_id);
     wire_store64(bytes + AT_LOG, said->log_id);
     wire_store64(bytes + AT_SNAPSHOT, said->snapshot_limit);
@@ -174,7 +174,7 @@ void witness_note(struct witness *witness, struct testimony said)
 {
     const struct testimony *before = &witness->said;
     bool revokes = said.last_index < before->last_index || said.snapshot_limit != before->snapshot_limit ||
-                   said.cluster_id != before->cluster_id || said.log_id != before->log_id;
+                   said.group_id != before->group_id || said.log_id != before->log_id;
     for (size_t i = 0; i < LANDMARKS; i++)
         revokes |= said.landmarks[i].index < before->landmarks[i].index ||
                    said.landmarks[i].stamp_ns < before->landmarks[i].stamp_ns;

@@ -28,7 +28,7 @@ struct testimony {
     uint64_t term;
     uint64_t vote;
     /* The rest is zero in a witness of version 0.2.2. */
-    uint64_t cluster_id;
+    uint64_t group_id;
     uint64_t node_id;
     uint64_t log_id;         /* of the walrus log, or 0 */
     uint64_t snapshot_limit; /* every snapshot has a lower index */

@@ -91,7 +91,7 @@ static bool balance(struct cluster_node *node, struct silence *silence)
     struct round round = {.seen = layout};
     bool hurries = true;
     if (layout != NULL && layout_read(directory, true, layout, NULL) == WALRUS_OK &&
-        layout->directory_id == node->directory->cluster_id)
+        layout->directory_id == node->directory->group_id)
         census = census_take(node, layout);
     if (census != NULL && !is_too_early(node, &census->facts, silence)) {
         round.facts = &census->facts;

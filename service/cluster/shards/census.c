@@ -24,10 +24,9 @@ static json_t *describe_replica(struct replica *replica)
                                   json_integer((json_int_t)replica->machine.level));
     }
     (void)service_thread_may_wait(might_wait);
-    (void)json_object_update_new(status,
-                                 json_pack("{s:I, s:I, s:I, s:I}", "shard", (json_int_t)replica->id, "group",
-                                           (json_int_t)replica->cluster_id, "bytes", (json_int_t)info.block_bytes,
-                                           "topics", (json_int_t)info.topic_count));
+    (void)json_object_update_new(status, json_pack("{s:I, s:I, s:I, s:I}", "shard", (json_int_t)replica->id, "group",
+                                                   (json_int_t)replica->group_id, "bytes", (json_int_t)info.block_bytes,
+                                                   "topics", (json_int_t)info.topic_count));
     return status;
 }
 
@@ -176,7 +175,7 @@ struct census *census_take(struct cluster_node *node, const struct layout *layou
         if (questions[i].has_thread)
             pthread_join(questions[i].thread, NULL);
         census->facts.nodes[i].id = census->roster.members[i].id;
-        read_node(census->answers[i], node->directory->cluster_id, &census->facts.nodes[i]);
+        read_node(census->answers[i], node->directory->group_id, &census->facts.nodes[i]);
     }
     for (uint64_t id = 1; id <= layout->shard_count; id++)
         read_shard(census, id, layout->shards[id].group_id);

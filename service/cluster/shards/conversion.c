@@ -112,7 +112,7 @@ enum walrus_code conversion_resume(struct cluster_node *node, struct walrus_erro
     struct backup_part part;
     if (config.order.founds && backup_part_check(node->directory_log, DIRECTORY_SHARD, &part, error) != WALRUS_OK)
         return error->code;
-    if (files.identity.cluster_id != 0 && files.identity.cluster_id == node->config.recover_from)
+    if (files.identity.group_id != 0 && files.identity.group_id == node->config.recover_from)
         config.recover_from = node->config.recover_from;
     config.segment_entries = config.order.founds ? node->config.segment_entries : 0;
     node->resumes_directory = true;
@@ -190,7 +190,7 @@ static enum walrus_code advance(struct cluster_node *node, struct replica *first
     enum walrus_code code = WALRUS_OK;
     if (node->directory == NULL && (chosen != 0 || node->has_directory))
         replica_files_examine(node->dir, DIRECTORY_SHARD, &files);
-    uint64_t own = node->directory != NULL ? node->directory->cluster_id : files.identity.cluster_id;
+    uint64_t own = node->directory != NULL ? node->directory->group_id : files.identity.group_id;
     bool is_unfinished = files.has_log && !files.was_member;
     /* A replica that has failed is opened again in the next step. */
     if (node->directory != NULL && node->directory->failed) {
@@ -243,11 +243,11 @@ static enum walrus_code make_layout(struct layout *layout, void *context, struct
 {
     const struct wish *wish = context;
     (void)error;
-    *layout = (struct layout){.directory_id = wish->node->directory->cluster_id,
-                              .cluster_id = wish->first->cluster_id,
+    *layout = (struct layout){.directory_id = wish->node->directory->group_id,
+                              .cluster_id = wish->first->group_id,
                               .copies = wish->copies,
                               .shard_count = wish->shard_count};
-    layout->shards[FIRST_SHARD] = (struct layout_shard){.group_id = wish->first->cluster_id, .takes_names = true};
+    layout->shards[FIRST_SHARD] = (struct layout_shard){.group_id = wish->first->group_id, .takes_names = true};
     return WALRUS_OK;
 }
 
@@ -286,7 +286,7 @@ static enum walrus_code begin_locked(struct cluster_node *node, struct wish *wis
         code = check_members(node, wish->first, error);
     /* A conversion that is under way goes on, unless its directory has no majority. */
     if (code == WALRUS_OK && node->directory != NULL &&
-        node->directory->cluster_id == wish->first->machine.fence.directory_id) {
+        node->directory->group_id == wish->first->machine.fence.directory_id) {
         enum walrus_code changed = layout_update(node->directory->service, change_wish, wish, error);
         if (changed == WALRUS_OK || changed == WALRUS_E_BUSY)
             return changed == WALRUS_OK ? changed : WALRUS_E_EXISTS;
@@ -305,7 +305,7 @@ static enum walrus_code begin_locked(struct cluster_node *node, struct wish *wis
     code = open_directory(node, &config, error);
     if (code == WALRUS_OK)
         code = layout_update(node->directory->service, make_layout, wish, error);
-    return code == WALRUS_OK ? send_fence(wish->first, FENCE_CHOOSE, node->directory->cluster_id, error) : code;
+    return code == WALRUS_OK ? send_fence(wish->first, FENCE_CHOOSE, node->directory->group_id, error) : code;
 }
 
 enum walrus_code conversion_begin(struct cluster_node *node, unsigned shard_count, unsigned copies,

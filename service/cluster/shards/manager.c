@@ -23,9 +23,9 @@ static enum walrus_code adopt_layout(struct layout *layout, void *context, struc
 {
     const struct adoption *adoption = context;
     (void)error;
-    if (layout->directory_id == adoption->identity.cluster_id)
+    if (layout->directory_id == adoption->identity.group_id)
         return WALRUS_E_EXISTS;
-    layout->directory_id = adoption->identity.cluster_id;
+    layout->directory_id = adoption->identity.group_id;
     if (adoption->identity.former_id != 0)
         return WALRUS_OK;
     layout->node_count = 0;
@@ -60,7 +60,7 @@ static bool read_layout(struct cluster_node *node)
     bool has_begun = outbox_has_begun(directory->outbox);
     bool is_read =
         layout != NULL && layout_read(directory->service, false, layout, NULL) == WALRUS_OK && layout->version != 0;
-    bool is_current = is_read && has_begun && layout->directory_id == directory->cluster_id;
+    bool is_current = is_read && has_begun && layout->directory_id == directory->group_id;
     if (is_read && has_begun && !is_current)
         adopt_if_founder(directory);
     pthread_mutex_lock(&node->mutex);

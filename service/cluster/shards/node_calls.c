@@ -112,7 +112,7 @@ enum walrus_code node_answer_for_replica(struct cluster_node *node, const uint64
     struct layout_shard place;
     struct replica *replica = peer_port_borrow(node->port, arguments[1], &visit);
     bool is_stranger = replica != NULL && replica->id != DIRECTORY_SHARD && node_place(node, replica->id, &place) &&
-                       place.group_id != replica->cluster_id;
+                       place.group_id != replica->group_id;
     enum walrus_code code =
         replica != NULL && replica->is_running && !is_stranger && (replica->is_loaded || !node->is_marked)
             ? ask_replica(replica, arguments, reply, error)

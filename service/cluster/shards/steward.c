@@ -235,12 +235,12 @@ static enum walrus_code open_if_due(struct steward *steward, struct walrus_error
     if (files.identity.given_up_by != 0)
         return set_aside(steward, files.identity.given_up_by, error);
     if (files.identity.joined)
-        return open_member(steward, &config, files.identity.cluster_id, error);
+        return open_member(steward, &config, files.identity.group_id, error);
     if (!node_place(node, steward->id, &place))
         return WALRUS_OK;
     bool wanted = layout_wants(&place, config.node_id);
     bool is_restored = files.has_log && !files.was_member;
-    if (files.identity.cluster_id != 0 && (!wanted || files.identity.cluster_id != place.group_id))
+    if (files.identity.group_id != 0 && (!wanted || files.identity.group_id != place.group_id))
         return replica_files_delete(node->dir, steward->id, error); /* an unfinished copy */
     if (place.group_id == 0)
         return found_if_due(steward, &config, &place, is_restored, error);
@@ -283,7 +283,7 @@ static enum walrus_code claim_shard(struct layout *layout, void *context, struct
         place->wanted[0] = claim->identity.node_id;
     }
     place->former_id = place->group_id;
-    place->group_id = claim->identity.cluster_id;
+    place->group_id = claim->identity.group_id;
     place->awaits_restore = false;
     place->backup_id = 0;
     return WALRUS_OK;
@@ -322,7 +322,7 @@ static void tend_stranger(struct steward *steward, const struct layout_shard *pl
     if (may_claim(place, &claim.identity))
         try_claim(steward, place, &claim);
     else if (place->former_id != 0 &&
-             (place->former_id == claim.identity.cluster_id || place->former_id == claim.identity.former_id))
+             (place->former_id == claim.identity.group_id || place->former_id == claim.identity.former_id))
         steward->fate = FATE_REPLACED;
     else if (has_never_served(replica))
         steward->fate = FATE_REMOVED; /* another node has founded the shard first */
@@ -331,7 +331,7 @@ static void tend_stranger(struct steward *steward, const struct layout_shard *pl
                          "this node's replica belongs to the Raft group %016" PRIx64
                          ", which the cluster does not use; "
                          "stop the node and move the folder .shard-%" PRIu64 " away",
-                         claim.identity.cluster_id, steward->id);
+                         claim.identity.group_id, steward->id);
 }
 
 /* ---- each turn ---- */
@@ -345,7 +345,7 @@ static bool tend(struct steward *steward)
     struct walrus_error error;
     if (!node_place(node, steward->id, &place))
         return node->has_directory;
-    if (place.group_id != replica->cluster_id) {
+    if (place.group_id != replica->group_id) {
         tend_stranger(steward, &place);
         return true;
     }
@@ -378,7 +378,7 @@ static enum walrus_code meet_fate(struct steward *steward, struct walrus_error *
 {
     const char *dir = steward->node->dir;
     enum fate fate = steward->fate;
-    uint64_t group_id = steward->replica->cluster_id;
+    uint64_t group_id = steward->replica->group_id;
     close_replica(steward);
     steward->close_code = WALRUS_OK;
     if (fate == FATE_FAILED)
