@@ -203,12 +203,12 @@ class Sharded(CampaignCluster):
 
 
 def draw_plan(arguments, count):
-    """Each kind comes once. The rest favours the quick kinds, which strike while shards move."""
-    kinds = 4 * COMMON + 3 * (ISOLATED if arguments.isolated else []) + DESTRUCTIVE + FILE_CHORES + SLIPS
-    kinds += CLOCK_CHORES if faketime_library() else []
-    kinds = [fault for fault in kinds if not arguments.only or fault.__name__ in arguments.only]
-    distinct = list(dict.fromkeys(kinds))
-    plan = random.sample(distinct, min(count, len(distinct))) + random.choices(kinds, k=max(0, count - len(distinct)))
+    """Each kind comes once. Chores and slips are slow, so only the other kinds fill the rest of the round."""
+    repeated = 4 * COMMON + 3 * (ISOLATED if arguments.isolated else []) + DESTRUCTIVE
+    kinds = [*dict.fromkeys(repeated), *FILE_CHORES, *(CLOCK_CHORES if faketime_library() else ()), *SLIPS]
+    if arguments.only:
+        repeated = kinds = [fault for fault in kinds if fault.__name__ in arguments.only]
+    plan = kinds + random.choices(repeated, k=max(0, count - len(kinds)))
     return random.sample(plan, count)
 
 
