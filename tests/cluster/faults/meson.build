@@ -13,11 +13,18 @@ foreach each : [
   ['healing.py', 'damage', ['Damage'], 'fs'],
   ['healing.py', 'votes', ['Votes'], 'cluster'],
   ['healing.py', 'catch-up', ['CatchUp'], 'cluster'],
-  ['setting_up.py', 'set-up', [], 'cluster'],
+  ['healing.py', 'differences', ['Differences'], 'cluster'],
+  ['healing.py', 'differences with shards', ['ShardDifferences'], 'campaign'],
+  ['members.py', 'overlapping changes', [], 'cluster'],
+  ['copies.py', 'copies', ['Moves', 'Shards'], 'cluster'],
+  ['copies.py', 'chores', ['Chores', 'Ballast'], 'cluster'],
+  ['setting_up.py', 'set-up', ['OneCluster', 'Mistakes'], 'cluster'],
+  ['setting_up.py', 'founding', ['Founding'], 'cluster'],
   ['surroundings.py', 'looking', ['Looking'], 'cluster'],
   ['surroundings.py', 'space', ['Space'], 'cluster'],
   ['surroundings.py', 'outages', ['Outages'], 'long'],
   ['surroundings.py', 'clocks', ['Clocks'], 'long'],
+  ['surroundings.py', 'all clocks', ['AllClocks'], 'long'],
 ]
   test('cluster ' + each[1], python, args: files(each[0]) + each[2], env: python_environment, depends: node_programs,
     suite: each[3], timeout: 200)
@@ -33,8 +40,23 @@ foreach each : [
     env: python_environment + {'WALRUS_TEST_PAUSE': pause_at_identity.full_path()},
     depends: node_programs + [pause_at_identity])
 endforeach
-test('cluster upgrade', python, args: files('upgrade.py'), depends: node_programs, suite: 'long', timeout: 600,
-  env: python_environment + {'WALRUS_TEST_BUILD': meson.project_build_root()})
+# These build released versions from the git history. CI builds only the last one.
+foreach each : [
+  ['upgrade.py', 'upgrade', ['From022'], 'long'],
+  ['upgrade.py', 'upgrade from 0.2.1', ['From021'], 'campaign'],
+  ['levels.py', 'levels with shards', ['Levels.test_a_mixed_cluster_gets_shards_at_its_level'], 'long'],
+  ['levels.py', 'levels', [], 'campaign'],
+  ['copies.py', 'witness of 0.2.2', ['Released'], 'long'],
+]
+  test('cluster ' + each[1], python, args: files(each[0]) + each[2], depends: node_programs, suite: each[3], timeout: 600,
+    env: python_environment + {'WALRUS_TEST_BUILD': meson.project_build_root()})
+endforeach
+if have_kafka
+  test('cluster stored with Kafka', python, args: files('stored_kafka.py'), env: python_environment,
+    depends: node_programs, suite: 'long', timeout: 200)
+endif
+test('mount page docs/recovery', python, args: [files('../../docs/pages.py', '../../../docs/recovery.md'), '2'],
+  env: soak_environment, depends: node_programs, suite: 'long', timeout: 200)
 test('cluster stored', python, args: files('stored.py'), env: python_environment, depends: node_programs, suite: 'cluster',
   timeout: 200)
 test('cluster faults', python, args: files('campaign.py'), depends: node_programs, suite: 'long', timeout: 400,

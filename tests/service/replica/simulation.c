@@ -227,7 +227,7 @@ static int put_snapshot(struct raft_io *io, unsigned trailing, struct raft_io_sn
     return node_of(io)->unguarded.snapshot_put(io, trailing, request, snapshot, stored);
 }
 
-/* The guards that a real node has against the defects of libraft; see service/cluster/raft/raft_hooks.c. */
+/* The guards that a real node has against the defects of libraft; see docs/internals/libraft.md. */
 static void on_receive(struct raft_io *io, struct raft_message *message)
 {
     struct node *node = node_of(io);
