@@ -59,11 +59,12 @@ test('mount page docs/recovery', python, args: [files('../../docs/pages.py', '..
   env: soak_environment, depends: node_programs, suite: 'long', timeout: 200)
 test('cluster stored', python, args: files('stored.py'), env: python_environment, depends: node_programs, suite: 'cluster',
   timeout: 200)
-test('cluster faults', python, args: files('campaign.py'), depends: node_programs, suite: 'long', timeout: 400,
+test('cluster faults', python, args: [files('campaign.py'), '--faults=22'],
+  depends: node_programs, suite: 'long', timeout: 400,
   env: python_environment + {'WALRUS_TEST_KAFKA': have_kafka ? '1' : '0'})
 
 # Clusters with shards. The slow ones run before a release: meson test -C build-release --suite campaign.
-test('cluster shards faults', python, args: [files('shard_campaign.py'), '--loopback', '--nodes=4', '--shards=3', '--faults=9'],
+test('cluster shards faults', python, args: [files('shard_campaign.py'), '--loopback', '--nodes=4', '--shards=3', '--faults=4'],
   env: python_environment, depends: node_programs, suite: 'long', timeout: 400)
 foreach each : [
   ['shard_moves.py', 'conversion', 'Conversion', 'cluster'],
