@@ -63,6 +63,20 @@ pid_t connection_find_daemon(const char *directory)
     return daemon.pid;
 }
 
+/* A copy made of hard links has the original's socket, so a call would change the original. */
+static bool is_linked_copy(const char *directory, uint64_t served_inode)
+{
+    struct stat own;
+    struct stat socket_file;
+    int fd = open(directory, O_PATH | O_DIRECTORY | O_CLOEXEC);
+    if (fd < 0)
+        return false;
+    bool is_copy = fstat(fd, &own) == 0 && own.st_ino != served_inode &&
+                   fstatat(fd, CONTROL_SOCKET_NAME, &socket_file, AT_SYMLINK_NOFOLLOW) == 0 && socket_file.st_nlink > 1;
+    close(fd);
+    return is_copy;
+}
+
 static enum walrus_code greet(struct connection *connection, struct walrus_error *error)
 {
     wire_put_number(connection_begin(connection), CONTROL_VERSION);
@@ -77,6 +91,8 @@ static enum walrus_code greet(struct connection *connection, struct walrus_error
     (void)wire_number(&connection->reply);  /* its process */
     if (connection->reply.left > 0)
         connection->call_end = wire_number(&connection->reply);
+    if (connection->reply.left > 0 && is_linked_copy(connection->directory, wire_number(&connection->reply)))
+        return service_fail(error, WALRUS_E_NOT_FOUND, ECONNREFUSED, "no daemon serves the log");
     return WALRUS_OK;
 }
 

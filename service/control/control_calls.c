@@ -14,6 +14,7 @@
 #include <stdlib.h>
 #include <sys/eventfd.h>
 #include <sys/param.h>
+#include <sys/stat.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -375,6 +376,7 @@ enum walrus_code control_operate(struct control_session *session, struct operati
 
 static enum walrus_code greet(struct control_session *session, struct wire_reader *body, struct walrus_error *error)
 {
+    struct stat directory;
     uint64_t version = wire_number(body);
     if (body->failed || body->left != 0)
         return request_fail_malformed(error);
@@ -389,6 +391,8 @@ static enum walrus_code greet(struct control_session *session, struct wire_reade
     row_put_text(&session->reply, walrus_version());
     wire_put_number(&session->reply, (uint64_t)getpid());
     wire_put_number(&session->reply, CONTROL_CALL_END);
+    if (fstat(session->server->directory_fd, &directory) == 0)
+        wire_put_number(&session->reply, directory.st_ino);
     return WALRUS_OK;
 }
 

@@ -44,6 +44,13 @@ chmod 700 "$DATA"
 start
 cd "$MNT" || exit 99
 
+# ---- a copy made of hard links has the daemon's socket, but is another log
+cp -al "$DATA" "$WORK/linked"
+"$WALRUS" -D "$WORK/linked" topic rm t || fail "a delete in a linked copy"
+expect "the topic after a delete in a linked copy" one "$("$WALRUS" -D "$DATA" cat t)"
+expect "the topics of the linked copy" "" "$("$WALRUS" -D "$WORK/linked" topic ls)"
+rm -r "$WORK/linked"
+
 # ---- names: rejected, never rewritten
 for name in $'new\nline' $'\t' $'\x01' '@g' "$(printf 'x%.0s' $(seq 256))"; do
     touch "$name" 2>/dev/null && fail "a topic named '$name' was made"
