@@ -131,9 +131,10 @@ class Node:
         return self.process is not None and self.process.poll() is None
 
     def launch(self, *flags):
-        command = [*self.enter, self.program, "serve", "--node-id", self.id, "-D", self.data, "--mount", self.mount,
-                   "--port", self.port, "--raft-host", self.host, "--raft-port", self.raft_port, *self.cluster.flags,
-                   *self.flags, *flags]
+        """A node without an id is a single server."""
+        member = ["--node-id", self.id, "--raft-host", self.host, "--raft-port", self.raft_port] if self.id else []
+        command = [*self.enter, self.program, "serve", *member, "-D", self.data, "--mount", self.mount,
+                   "--port", self.port, *self.cluster.flags, *self.flags, *flags]
         command += ["--join", self.join] if self.join else []
         with open(self.log, "a") as log:
             self.log_start = log.tell()
