@@ -60,5 +60,6 @@ if get_option('mount') and get_option('tools')
   subdir('docs')
   if have_cluster
     subdir('cluster')
+    subdir('equivalence')
   endif
 endif

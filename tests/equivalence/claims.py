@@ -1,0 +1,58 @@
+"""Which kind of step causes which operation of service/core/operation.c. coverage.py checks that it does."""
+
+
+def changes(names):
+    return [f"MUTATION_{name}" for name in names.split()]
+
+
+def reads(names):
+    return [f"QUERY_{name}" for name in names.split()]
+
+
+# By the set-up on which coverage.py looks for them. Those with shards also make calls of their own all the time.
+STEPS = {
+    "server": {
+        "append": changes("APPEND TOPIC_CREATE TOPIC_SYNC") + reads("LOOKUP TOPIC_OPEN TOPIC_INFO"),
+        "batch": changes("APPEND_TOPICS"),
+        "read": reads("STREAM STREAM_AFTER STREAM_GONE ENTRIES"),
+        "peek": reads("CURSOR_GET CURSOR_RUN"),
+        "nonblock": reads("CURSOR_PEEK"),
+        "drain": changes("CURSOR_OPEN CURSOR_READ TAKE_MISSED") + reads("MISSED"),
+        "seek": changes("CURSOR_SET") + reads("SEEK_TIME"),
+        "configure": changes("TOPIC_CONFIGURE"),
+        "get": changes("CURSOR_TAKE TAKE_JOBS") + reads("GROUP_QUEUE"),
+        "answer": changes("ACKNOWLEDGE REJECT DELAY EXTEND"),
+        "close": changes("CURSOR_CLOSE"),
+        "list_names": reads("LIST GROUP_LIST LOG_INFO SPACE"),
+        "chmod": changes("SET_ATTRIBUTES"),
+        "mkdir": changes("NAMESPACE_CREATE NAMESPACE_REMOVE"),
+        "unlink": changes("TOPIC_UNLINK"),
+        "group_create": changes("GROUP_CREATE GROUP_DELETE") + reads("GROUP_FIND"),
+        "grow": changes("PARTITIONS_GROW"),
+        "trim": changes("TOPIC_TRIM") + reads("SEEK_OFFSET"),
+        "cat": reads("SEEK_SEQUENCE TOPIC_CLOSE"),
+        "consume": changes("END_SESSION"),
+        "leave_job": changes("GIVE_BACK RELEASE"),
+        "wait": reads("TOPIC_WAIT TOPIC_WATCH"),
+        "fail_job": changes("DEAD_LETTER") + reads("DELIVERIES GROUP_BACKOFF"),
+        "describe": reads("CURSOR_REPORTS TOPIC_REPORTS"),
+        "group_config": changes("GROUP_CONFIGURE GROUP_SET_QUEUE GROUP_SET_BACKOFF"),
+        "cursor_command": changes("CURSOR_DELETE FORGET_DAMAGED"),
+        "topic_rm": changes("TOPIC_DELETE"),
+        "undo": changes("TOPIC_RESTORE TOPIC_PURGE") + reads("DELETED"),
+        "log_setting": changes("LOG_CONFIGURE UNDO_CONFIGURE"),
+        "restart_mount": changes("CLAIM"),
+    },
+    "cluster": {
+        "expire": changes("EXPIRE"),
+        "kafka": changes("OFFSETS_COMMIT") + reads("OFFSETS BROKERS LOOKUP_CURRENT"),
+    },
+}
+
+WITHOUT_STEP = {name: reason for reason, names in {
+    "a daemon does this by itself": changes("RELOADED BROKER_ANNOUNCE FENCE GROUPS_EXPIRE RETIRE") +
+    reads("RELEASE_MEMORY TOPIC_INFO_CURRENT"),
+    "needs a damaged log, and a cluster heals one": changes("CURSOR_SKIP") + reads("SKIP_DAMAGE"),
+    "needs members in a Kafka group, whose EBUSY can outlast them by 30 seconds": changes("GROUP_RESERVE"),
+    "no front end asks a daemon for it": changes("SYNC") + reads("CURSOR_LIST"),
+}.items() for name in names}

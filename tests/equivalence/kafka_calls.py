@@ -1,0 +1,72 @@
+"""The few requests of Kafka's protocol that the steps make. A client library would need a second for each."""
+import socket
+import struct
+import time
+
+PRODUCE, METADATA, OFFSET_COMMIT, OFFSET_FETCH, FIND_COORDINATOR = 0, 3, 8, 9, 10
+# A client repeats a request after these error codes: no leader, not the leader, and three about the coordinator.
+RETRIABLE = (5, 6, 14, 15, 16)
+
+
+def string(text):
+    return struct.pack(">h", len(text)) + text.encode()
+
+
+def one_partition(topic, partition):
+    return struct.pack(">i", 1) + string(topic) + struct.pack(">ii", 1, partition)
+
+
+def crc32c(data):
+    crc = 0xFFFFFFFF
+    for byte in data:
+        crc ^= byte
+        for _ in range(8):
+            crc = crc >> 1 ^ (0x82F63B78 if crc & 1 else 0)
+    return crc ^ 0xFFFFFFFF
+
+
+def ask(port, key, version, body):
+    with socket.create_connection(("127.0.0.1", port)) as connection, connection.makefile("rb") as replies:
+        request = struct.pack(">hhi", key, version, 1) + string("test") + body
+        connection.sendall(struct.pack(">i", len(request)) + request)
+        return replies.read(struct.unpack(">i", replies.read(4))[0])[4:]
+
+
+def ask_coordinator(port, group, key, version, body):
+    """Returns the reply, which ends with an error code."""
+    while True:
+        found = ask(port, FIND_COORDINATOR, 0, string(group))
+        if found[:2] == b"\0\0":
+            reply = ask(struct.unpack(">i", found[-4:])[0], key, version, string(group) + body)
+            if struct.unpack(">h", reply[-2:])[0] not in RETRIABLE:
+                return reply
+        time.sleep(0.02)
+
+
+def outcome(code, value):
+    return f"Kafka error {code}" if code else value
+
+
+def produce(port, topic, partition, value):
+    """The value has at most 50 bytes, so that each length is a varint of one byte."""
+    record = bytes([0, 0, 0, 2]) + b"k" + bytes([2 * len(value)]) + value.encode() + b"\0"
+    checked = struct.pack(">hiqqqhii", 0, 0, 1000, 1000, -1, -1, -1, 1) + bytes([2 * len(record)]) + record
+    batch = struct.pack(">qiibI", 0, len(checked) + 9, -1, 2, crc32c(checked)) + checked
+    body = struct.pack(">hhi", -1, -1, 60_000) + one_partition(topic, partition) + struct.pack(">i", len(batch)) + batch
+    while True:
+        code, offset = struct.unpack_from(">hq", ask(port, PRODUCE, 3, body), len(one_partition(topic, partition)))
+        if code not in RETRIABLE:
+            return outcome(code, offset)
+        time.sleep(0.02)
+
+
+def commit(port, topic, partition, group, offset):
+    body = struct.pack(">i", -1) + string("") + struct.pack(">q", -1) + one_partition(topic, partition)
+    reply = ask_coordinator(port, group, OFFSET_COMMIT, 2, body + struct.pack(">q", offset) + string("note"))
+    return outcome(struct.unpack(">h", reply[-2:])[0], None)
+
+
+def committed(port, topic, partition, group):
+    reply = ask_coordinator(port, group, OFFSET_FETCH, 1, one_partition(topic, partition))
+    offset, = struct.unpack_from(">q", reply, len(one_partition(topic, partition)))
+    return outcome(struct.unpack(">h", reply[-2:])[0], offset)

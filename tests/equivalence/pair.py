@@ -1,0 +1,308 @@
+"""Makes each step on the reference and on the tested side, and compares them."""
+import collections
+import contextlib
+import dataclasses
+import os
+import time
+
+import events
+import retention
+import rules
+import views
+from plan import DELETING, LETTER_TOPICS, Step
+from rules import demand, has_failed
+from setups import REFERENCE, SETUPS, Side
+from users import USERS
+
+IS_BUSY = ("EBUSY", "exit 75", "Kafka error 25")
+
+
+class Parted(Exception):
+    """The sides now differ in a way that the manual states, so the episode cannot go on."""
+
+
+@dataclasses.dataclass
+class OpenFile:
+    view: str
+    group: str
+    topic: str
+    topic_id: str  # on the reference
+    is_orphan: bool = False  # its topic or group has been deleted
+    is_lost: bool = False  # a restore has taken its topic away
+
+
+class Pair:
+    def __init__(self, setup, moment_seconds):
+        self.stack = contextlib.ExitStack()
+        self.setup, self.moment_seconds = setup, moment_seconds
+        self.files, self.openings = {}, {}
+        self.letters = {}
+        self.ids_in_backup = None
+        self.accepted = collections.Counter()
+
+    def start(self):
+        self.reference = self.stack.enter_context(Side(*REFERENCE))
+        self.tested = self.stack.enter_context(Side(*SETUPS[self.setup]))
+        self.sides = (self.reference, self.tested)
+        for side in self.sides:
+            side.start()
+
+    def accept(self, difference):
+        self.accepted[rules.DIFFERENCES[difference]] += 1
+
+    def soon(self, condition):
+        """For what takes effect a moment after its call has returned, such as the last close of a file."""
+        end, pause = time.monotonic() + self.moment_seconds, 0.001
+        while not (result := condition()) and time.monotonic() < end:
+            time.sleep(pause := min(1.5 * pause, 0.1))
+        return result
+
+    def empty(self):
+        """Takes both logs back to the state in which an episode begins."""
+        self.close_files()
+        self.openings, self.ids_in_backup = {}, None
+        for side in self.sides:
+            root = side.user("root")
+            if names := [name for name, _ in views.names(side) if views.whole_topic(side, name) == name]:
+                side.front.walrus("topic", "rm", *reversed(names))
+            side.front.walrus("topic", "purge", "--all", accepted=(0, 1))
+            for name in root.call("listing", ".consume"):
+                root.call("rmdir", f".consume/{name}")
+            side.front.walrus("group", "config", "default", "consistency=log", "job-timeout=none", "dead-letter=",
+                              "backoff=none")
+            os.chmod(side.mount, 0o777)
+        if self.reference.configuration.read_text():
+            events.log_setting(self, "retention=default")
+        self.letters = {}
+        self.look()
+
+    def look(self, without=()):
+        if self.tested.node_count:
+            self.accept("sync")
+            without += ("sync",)
+
+        def agree():
+            nonlocal failure
+            try:
+                seen = [views.everything(side) | views.lists(side) for side in self.sides]
+                for key in sorted(seen[0] | seen[1]):
+                    if (figure := key.split(": ")[-1].split(".")[-1]) not in without:
+                        self.compare(f"the view '{figure}'", *(each.get(key) for each in seen), key)
+                rules.check_counts(seen[0])
+                return True
+            except rules.Difference as difference:
+                failure = difference
+                return False
+
+        failure = None
+        if not self.soon(agree):
+            raise failure
+
+    def compare(self, what, expected, got, remark=""):
+        demand(expected == got, f"{what} differs",
+               f"the reference has {expected!r}, and {self.setup} {got!r}. {remark}")
+
+    def perform(self, step):
+        """Returns the result on the reference."""
+        events.before_disturbance(self, step)
+        if step.call in ("put", "get", "close", "expire") and (step.user, step.arguments[0]) not in self.files:
+            opening = self.openings.get((step.user, step.arguments[0]))  # an event may have closed the file
+            if step.call == "close" or opening is None or self.open(opening) is not None:
+                return "EBADF"
+        if step.call in ("open", "close", "close_orphans", "kill_user", "expire", "full_disk"):
+            return getattr(self, step.call)(step)
+        if step.call == "retention":
+            return retention.apply(self, *step.arguments)
+        if step.call in events.EVENTS:
+            return events.EVENTS[step.call](self, *step.arguments)
+        if step.call in ("chmod", "chown"):
+            self.close_guest_files(step.arguments[0])
+        if step.call == "kafka" and step.arguments[1] == "commit":
+            self.close_files([key for key, file in self.files.items() if file.group == step.arguments[4]])
+        result = self.call(step)
+        if step.kind.split()[0] in DELETING:
+            groups = ["@default", *os.listdir(f"{self.reference.mount}/.consume")]
+            for file in self.files.values():
+                file.is_orphan |= not self.name_of(file) or (file.view != "append" and f"@{file.group}" not in groups)
+        return result
+
+    def close_guest_files(self, name):
+        if keys := [key for key, file in self.files.items() if key[0] == "guest" and file.topic.startswith(name)]:
+            self.accept("each request")
+            self.close_files(keys)
+
+    def close_orphans(self, _=None):
+        self.close_files([key for key, file in self.files.items() if file.is_orphan and not file.is_lost])
+
+    def call(self, step):
+        file = self.files.get((step.user, step.arguments[0])) if step.call in ("put", "get") else None
+        if file and file.is_lost:
+            got = self.tested.user(step.user).call(step.call, *step.arguments)
+            demand(has_failed(got) or got == "" or "\n" not in str(step.arguments[-1]) and step.call == "put",
+                   "a file outlives its topic", f"a restore has removed {file.topic}, but the call gives {got!r}")
+            return got
+        is_allowed = rules.is_allowed(self.reference, step)
+        moves_letters = step.kind in ("get", "answer", "fail_job", "leave_job", "consume")
+        may_write = {topic: rules.modes_allow(self.reference, USERS[step.user].uid, topic, "w")
+                     for topic in LETTER_TOPICS if step.kind == "fail_job"}
+        if moves_letters:
+            self.letters = self.letter_counts(self.reference)
+        users = [side.user(step.user) for side in self.sides]
+        may_cross = self.tested.shards and (step.kind == "batch" or step.kind == "undo" and "--as" in step.arguments[0])
+        with events.disturbance(self, step, users[1].has_answered):
+            users[1].send(step.call, step.arguments)
+            if not may_cross:
+                users[0].send(step.call, step.arguments)
+        got = users[1].receive()
+        if may_cross:
+            if got == "EXDEV" or has_failed(got) and "shard" in users[1].remark:
+                self.accept("one shard")
+                return got
+            users[0].send(step.call, step.arguments)
+        results = [users[0].receive(), got]
+        if results[0] != results[1]:
+            self.reconcile(step, file, users, results, moves_letters and all(may_write.values()))
+        remarks = " / ".join(user.remark.strip() for user in users if user.remark)
+        self.compare(f"the result of {step.kind} ({self.outcomes(results)})", *results, remarks)
+        demand(is_allowed or has_failed(results[0]), f"{step.kind} passes a permission", f"it gives {results[0]!r}")
+        if moves_letters:
+            self.await_letters(may_write)
+        return results[0]
+
+    @staticmethod
+    def outcomes(results):
+        return " or ".join(result if has_failed(result) else "success" for result in results)
+
+    def reconcile(self, step, file, users, results, may_move_letter):
+        """Repeats a call that has changed nothing, where the manual allows a delay."""
+        def repeat(index):
+            results[index] = users[index].call(step.call, *step.arguments)
+            return results[index] != first
+
+        for index, first in enumerate(results):
+            if first in IS_BUSY:  # the kernel reports the last close of a file after close(2) has returned
+                self.soon(lambda: repeat(index))
+                return
+        if step.call == "get" and (first := results[1]) == "EAGAIN":
+            self.accept("open file")
+            self.soon(lambda: repeat(1))
+        if results[0] == results[1]:
+            return
+        if file and self.name_of(file) is None and step.call == "get" and file.view == "follow":
+            self.accept("deleted topic")
+            results[1] = results[0]
+        source = self.name_of(file) if file else step.topic
+        if (self.tested.shards and may_move_letter and results[0] in ("EACCES", "exit 77") and source and
+                os.path.isfile(f"{self.reference.mount}/{source}") and not rules.is_public(self.reference, source)):
+            self.accept("waiting letter")
+            self.tested.is_spent = True
+            raise Parted
+
+    @staticmethod
+    def letter_counts(side):
+        counts = {}
+        for topic in LETTER_TOPICS:
+            with contextlib.suppress(FileNotFoundError):
+                counts[topic] = os.stat(f"{side.mount}/{topic}").st_size
+        return counts
+
+    def await_letters(self, may_write):
+        if (counts := self.letter_counts(self.reference)) == self.letters:
+            return
+        for topic, allowed in may_write.items():
+            demand(allowed or counts.get(topic) == self.letters.get(topic), "a dead letter passes a permission", topic)
+        if self.tested.shards:
+            self.accept("late letter")
+            self.soon(lambda: self.letter_counts(self.tested) == counts)
+        self.compare("the size of the dead-letter topics", counts, self.letter_counts(self.tested))
+
+    def name_of(self, file):
+        """The present name of an open file's topic, or None if it is deleted."""
+        if file.is_lost:
+            return None
+        if views.figures(self.reference, file.topic).get("id") == file.topic_id:
+            return file.topic
+        return next((topic for topic in views.topics(self.reference)
+                     if views.figures(self.reference, topic)["id"] == file.topic_id), None)
+
+    def in_flight(self, side, group, topic):
+        return int(views.figures(side, topic).get(f"group.{group}.in_flight", 0))
+
+    def holds_job(self, key):
+        """Asks by a long extension, which no other step can notice."""
+        file = self.files[key]
+        if file.view not in ("work", "consume") or file.is_lost or (file.is_orphan and not self.name_of(file)):
+            return False
+        results = [side.user(key[0]).call("put", key[1], "extend 3h\n") for side in self.sides]
+        self.compare("whether a file holds a job", *(result is None for result in results), f"{file} {results}")
+        return results[0] is None
+
+    @contextlib.contextmanager
+    def giving_back(self, keys):
+        """Waits afterwards until the jobs of these files are no longer in flight."""
+        held = collections.Counter((self.files[key].group, self.name_of(self.files[key]))
+                                   for key in keys if self.holds_job(key))
+        most = {place: self.in_flight(self.reference, *place) - count for place, count in held.items() if place[1]}
+        yield
+        for place, count in most.items():
+            def are_back():
+                left = [self.in_flight(side, *place) for side in self.sides]
+                return left[0] == left[1] <= count
+            demand(self.soon(are_back), "jobs stay in flight", f"{place}")
+
+    def open(self, step):
+        slot, view, group, topic = step.arguments
+        self.close_files([(step.user, slot)])
+        self.openings[step.user, slot] = step
+        if (result := self.call(step)) is None:
+            self.files[step.user, slot] = OpenFile(view, group, topic, views.figures(self.reference, topic)["id"])
+        return result
+
+    def close(self, step):
+        key = (step.user, step.arguments[0])
+        with self.giving_back([key]):
+            if self.files.pop(key).is_lost:
+                return self.tested.user(step.user).call("close", key[1])
+            return self.call(step)
+
+    def close_files(self, keys=None):
+        for key in list(self.files) if keys is None else keys:
+            if key in self.files:
+                self.close(Step("close", key[0], "close", [key[1]]))
+
+    def kill_user(self, step):
+        """The user may be in the middle of a line."""
+        keys = [key for key in self.files if key[0] == step.user]
+        for key in keys:
+            if self.files[key].view == "append" and step.arguments[0]:
+                self.call(Step("put", step.user, "put", [key[1], step.arguments[0]]))
+        with self.giving_back(keys):
+            users = [side.user(step.user) for side in self.sides]
+            with events.disturbance(self, step, users[1].has_answered):
+                for user in users:
+                    user.kill()
+            for side in self.sides:
+                side.users.pop(step.user).reap()
+            for key in keys:
+                del self.files[key]
+
+    def expire(self, step):
+        key = (step.user, step.arguments[0])
+        if self.files[key].view == "work" and self.name_of(self.files[key]):
+            with self.giving_back([key]):
+                return self.call(step._replace(call="put", arguments=[key[1], "extend 1ms\n"]))
+        return "EBADF"
+
+    def full_disk(self, step):
+        with events.full_disk(self.tested.front):
+            for inner in step.arguments[0]:
+                self.perform(Step(*inner)._replace(kind=f"{inner[0]} on a full disk"))
+
+    def forget_files(self):
+        """After a difference, closing the files would only show it again."""
+        for name in {user for user, _ in self.files}:
+            for side in self.sides:
+                if user := side.users.pop(name, None):
+                    user.kill()
+                    user.reap()
+        self.files = {}

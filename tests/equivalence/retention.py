@@ -1,0 +1,63 @@
+"""The step that lets retention free what it may, and checks what it has freed.
+
+Retention frees whole blocks at a time of its own. So topics keep everything between these steps, and the step ends
+with a trim that makes both sides equal again.
+"""
+import views
+from calls import view_path
+from plan import Step
+from rules import demand
+
+CANARY = "canary"
+# One write goes into one block, and a block is larger than the one before it.
+WRITES = ["~\n" * count for count in (1, 3, 9)]
+
+
+def await_pass(pair):
+    """A topic with a limit of one byte shows when retention has run."""
+    for side in pair.sides:
+        for text in WRITES:
+            side.user("root").call("append", CANARY, text)
+        side.user("root").call("write", f".config/{CANARY}", "retention=bytes:1")
+    for side in pair.sides:
+        demand(pair.soon(lambda: views.figures(side, CANARY)["first_sequence"] != "0"), "a limit frees nothing", CANARY)
+        side.front.walrus("topic", "rm", CANARY)
+
+
+def apply(pair, lagging):
+    """Each topic gets some blocks, and each group that is not `lagging` catches up where it has a cursor."""
+    def call(name, *arguments):
+        return pair.call(Step("retention", "root", name, arguments))
+
+    topics = views.topics(pair.reference)
+    users = {}
+    for topic in topics:
+        users.setdefault(views.whole_topic(pair.reference, topic), set()).update(
+            groups := views.groups_in(views.figures(pair.reference, topic)))
+        for text in WRITES:
+            call("append", topic, text)
+        for group in sorted(set(groups) - set(lagging)):
+            call("read", view_path("drain", group, topic))
+    users = {topic: users[views.whole_topic(pair.reference, topic)] for topic in topics}
+    before = {topic: views.figures(pair.reference, topic) for topic in topics if users[topic]}
+    settings = {topic: views.read(f"{pair.reference.mount}/.config/{topic}").decode() for topic in before}
+    for topic in before:
+        call("write", f".config/{topic}", "retention=consumed")
+    await_pass(pair)
+
+    for topic, old in before.items():
+        passed = min(int(old.get(f"group.{each}.cursor", 0)) for each in users[topic])
+        freed = views.figures(pair.reference, topic)["first_sequence"] != old["first_sequence"]
+        if freed and all(old.get(f"group.{each}.durable") == old["next_sequence"] for each in users[topic]):
+            demand(pair.soon(lambda: int(views.figures(pair.tested, topic)["blocks"]) <= 1),
+                   "retention keeps what the reference frees", f"{topic} is consumed by {sorted(users[topic])}")
+        call("write", f".config/{topic}", settings[topic])
+        for side in pair.sides:
+            new = views.figures(side, topic)
+            for each in users[topic]:
+                limit = max(int(old["first_sequence"]), int(new.get(f"group.{each}.durable", 0)))
+                demand(int(new["first_sequence"]) <= limit, "retention frees what a group has not consumed",
+                       f"{topic} starts at {new['first_sequence']}, and the group {each} is at {limit}")
+        if passed > int(old["first_sequence"]):
+            for side in pair.sides:
+                side.front.walrus("trim", topic, passed)

@@ -1,0 +1,86 @@
+"""What must hold on any one side, and the differences between two sides that the manual states."""
+import os
+import re
+import stat
+
+from nodes import Finding
+from users import USERS
+
+FAILURE = re.compile(r"E[A-Z0-9]+|exit -?\d+|Kafka error -?\d+")
+BITS = {"r": 4, "w": 2, "x": 1}
+
+# Every difference that the test accepts. The code that accepts one names it through Pair.accept().
+DIFFERENCES = {
+    "one shard": "shards.md: a batch across shards fails with EXDEV, and so does `topic restore --as`",
+    "late letter": "consuming.md: a dead letter for another shard arrives up to a second later",
+    "waiting letter": "consuming.md: such a letter waits if its target is too open, and the job stays acknowledged",
+    "open file": "cluster.md: a file that is already open sees a write a moment later",
+    "deleted topic": "semantics.md, remote.md: files of a deleted topic work only until a restart or failover",
+    "each request": "credentials.md: the modes hold for a credential at each request, not only when it opens a file",
+    "sync": "cluster.md: the sync setting has no effect",
+    "jobs go back": "remote.md: a single server gives held jobs back when it restarts",
+    "stored cursor": "consuming.md: a crash can repeat what was consumed after the stored cursor",
+    "files close": "cluster.md: the restart of a node closes its open files",
+}
+
+
+class Difference(Finding):
+    """`sign` is what a shorter list of steps must show again."""
+
+    def __init__(self, sign, details):
+        super().__init__(f"{sign}: {details}")
+        self.sign = sign
+
+
+def demand(holds, sign, details):
+    if not holds:
+        raise Difference(sign, details)
+
+
+def has_failed(result):
+    return isinstance(result, str) and FAILURE.fullmatch(result) is not None
+
+
+def permits(status, uid, needs):
+    shift = 6 if status.st_uid == uid else 3 * (status.st_gid == uid)
+    return all(status.st_mode >> shift & BITS[need] for need in needs)
+
+
+def modes_allow(side, uid, topic, needs):
+    """A missing topic needs write permission on the last directory that exists."""
+    path = str(side.mount)
+    status = os.stat(path)
+    for part in topic.split("/") if uid else ():
+        if not permits(status, uid, "x"):
+            return False
+        try:
+            status = os.stat(path := f"{path}/{part}")
+        except (FileNotFoundError, NotADirectoryError):
+            return permits(status, uid, "w")
+    return not uid or stat.S_ISDIR(status.st_mode) or permits(status, uid, needs)
+
+
+def is_allowed(side, step):
+    """False if the step must fail, by the modes or by the rights of its credential."""
+    uid, rights = USERS[step.user]
+    if rights == "" or (rights == "read" and "w" in step.needs):
+        return False
+    return not (uid and step.needs) or modes_allow(side, uid, step.topic, step.needs)
+
+
+def is_public(side, topic):
+    return modes_allow(side, 65534, topic, "r") and os.stat(f"{side.mount}/{topic}").st_mode & 0o444 == 0o444
+
+
+def check_counts(seen):
+    """The counts in .stat agree with what can be read and consumed. `seen` is from views.everything()."""
+    for key, counted in seen.items():
+        topic, _, figure = key.partition(": ")
+        if figure == "counted entries":
+            demand(int(seen[f"{topic}: entries"]) == counted, "entries in .stat", f"{topic} has {counted}")
+        if figure.startswith("next for "):
+            group = f"{topic}: group.{figure.split()[-1]}"
+            lag, held, delayed = (int(seen[f"{group}.{name}"]) for name in ("lag", "in_flight", "delayed"))
+            # A job that a trim has removed stays in flight, but is no lag.
+            demand(lag > 0 if counted else lag <= held + delayed, "lag in .stat",
+                   f"{group} has lag {lag}, {held} in flight and {delayed} delayed, and gets {counted!r} next")
