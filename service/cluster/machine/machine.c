@@ -284,7 +284,8 @@ static enum walrus_code apply_mutation(struct step *step, const uint8_t *body, s
     if (code != WALRUS_OK)
         return code;
     mutation->stamp.time_ns = machine->time_ns;
-    if (machine->first_id != 0)
+    /* Only a recovered shard asks for more, and version 0.2.2 cannot be its member. */
+    if (mutation->stamp.first_id < machine->first_id)
         mutation->stamp.first_id = machine->first_id;
     if (!is_expiry && !is_routine(mutation))
         machine->policy_version++;

@@ -282,6 +282,18 @@ static uint64_t choose_shard(struct cluster_node *node, struct service *director
 
 /* ---- assigning ---- */
 
+enum walrus_code directory_look_on(struct cluster_node *node, uint64_t shard, const char *name,
+                                   struct walrus_node *found, struct walrus_error *error)
+{
+    struct service *service = NULL;
+    enum walrus_code code = router_enter(node->router, shard, &service, error);
+    if (code != WALRUS_OK)
+        return code;
+    code = service_lookup(service, name, found, error);
+    router_leave(node->router, shard, service);
+    return code;
+}
+
 /* A plain namespace can become a partitioned topic. The topics in it then stay where they are. */
 static enum walrus_code find_at_home(struct cluster_node *node, const char *unit, uint64_t *shard,
                                      struct walrus_error *error)

@@ -27,6 +27,10 @@ enum walrus_code directory_put(struct service *directory, const char *unit, uint
 enum walrus_code directory_retire(struct service *directory, struct service *shard, const char *unit, uint64_t ticket,
                                   uint64_t *least_ticket, struct walrus_error *error);
 
+/* Looks a name up on one shard, whatever the map says. */
+enum walrus_code directory_look_on(struct cluster_node *node, uint64_t shard, const char *name,
+                                   struct walrus_node *found, struct walrus_error *error);
+
 /* Does what directory_assign() describes. */
 enum walrus_code directory_settle(struct cluster_node *node, const struct assignment_wish *wish,
                                   struct assignment *assignment, struct walrus_error *error);

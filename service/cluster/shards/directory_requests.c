@@ -6,6 +6,7 @@
 
 #include "service/core/rows.h"
 #include "service/cluster/shards/directory.h"
+#include "service/cluster/shards/registration.h"
 
 struct request {
     struct cluster_node *node;
@@ -50,21 +51,47 @@ static size_t unit_length(const char *name)
     return name[length] != '\0' ? length + 1 + strcspn(name + length + 1, "/") : length;
 }
 
+/* Finds the unit of a name, or else its first component. Leaves this thread's reads stale. */
+static enum walrus_code find_unit(const struct request *request, const char *name, char unit[UNIT_BYTES],
+                                  struct assignment *assignment)
+{
+    (void)snprintf(unit, UNIT_BYTES, "%.*s", (int)unit_length(name), name);
+    enum walrus_code code = directory_get(request->node->directory->service, unit, assignment, request->error);
+    (void)service_thread_may_wait(false);
+    if (code == WALRUS_E_NOT_FOUND && strchr(unit, '/') != NULL) {
+        *strchr(unit, '/') = '\0';
+        code = directory_get(request->node->directory->service, unit, assignment, request->error);
+    }
+    return code;
+}
+
+/* As find_unit(), with the wait of registration.h. A name that is where the directory says needs no other shard. */
+static enum walrus_code find_current(const struct request *request, const char *name, struct assignment *assignment)
+{
+    struct cluster_node *node = request->node;
+    char unit[UNIT_BYTES];
+    struct walrus_node found;
+    enum walrus_code code = find_unit(request, name, unit, assignment);
+    if (node->directory->recovery.generation_id == 0 || (code != WALRUS_OK && code != WALRUS_E_NOT_FOUND))
+        return code;
+    if (code == WALRUS_OK && !registration_is_complete(node) &&
+        directory_look_on(node, assignment->shard, unit, &found, request->error) == WALRUS_OK &&
+        (found.partitions == 0 || strcmp(unit, name) == 0))
+        return WALRUS_OK;
+    code = registration_await(node, request->error);
+    return code == WALRUS_OK ? find_unit(request, name, unit, assignment) : code;
+}
+
 static enum walrus_code answer_find(struct request *request)
 {
     char unit[UNIT_BYTES];
     struct assignment assignment = {0};
     const char *name = row_get_text(&request->from);
-    enum walrus_code code = check_ready(request, wire_number(&request->from) != 0);
+    bool is_current = wire_number(&request->from) != 0;
+    enum walrus_code code = check_ready(request, is_current);
     if (code != WALRUS_OK || (code = check_name(request, name)) != WALRUS_OK)
         return code;
-    (void)snprintf(unit, sizeof unit, "%.*s", (int)unit_length(name), name);
-    code = directory_get(request->node->directory->service, unit, &assignment, request->error);
-    if (code == WALRUS_E_NOT_FOUND && strchr(unit, '/') != NULL) {
-        *strchr(unit, '/') = '\0';
-        (void)service_thread_may_wait(false);
-        code = directory_get(request->node->directory->service, unit, &assignment, request->error);
-    }
+    code = is_current ? find_current(request, name, &assignment) : find_unit(request, name, unit, &assignment);
     directory_put_row(&request->reply, &assignment);
     return code;
 }
@@ -82,7 +109,10 @@ static enum walrus_code answer_assign(struct request *request)
         return code;
     if (wish.shard > FIRST_SHARD && !node_place(request->node, wish.shard, &place))
         return service_fail(request->error, WALRUS_E_WOULD_BLOCK, EAGAIN, "this node does not know that shard");
-    code = directory_settle(request->node, &wish, &assignment, request->error);
+    code = find_current(request, wish.unit, &assignment);
+    (void)service_thread_may_wait(true);
+    if (code == WALRUS_OK || code == WALRUS_E_NOT_FOUND)
+        code = directory_settle(request->node, &wish, &assignment, request->error);
     directory_put_row(&request->reply, &assignment);
     return code;
 }

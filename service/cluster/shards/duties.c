@@ -9,6 +9,8 @@
 #include "service/cluster/replica/status.h"
 #include "service/cluster/shards/janitor.h"
 #include "service/cluster/shards/levels.h"
+#include "service/cluster/shards/registration.h"
+#include "service/cluster/shards/restored_part.h"
 
 #define SETTINGS_PAUSE_MS 500
 #define LEVELS_PAUSE_MS 5000
@@ -139,8 +141,31 @@ static enum walrus_code complete_conversion(struct cluster_node *node, struct re
     if (code == WALRUS_OK)
         code = janitor_copy_revocations(replica, directory, error);
     if (code == WALRUS_OK)
-        code = janitor_check_names(directory, replica, true, &duties->old_ticket, error);
+        code = janitor_check_names(node, replica, true, &duties->old_ticket, error);
     return code == WALRUS_OK ? layout_update(directory->service, declare_ready, NULL, error) : code;
+}
+
+/* A group that only the shard has would be invisible, and would still keep entries. So the directory gets it too. */
+static enum walrus_code check_names(struct cluster_node *node, struct replica *replica, struct duties *duties,
+                                    struct walrus_error *error)
+{
+    struct service *directory = node->directory->service;
+    bool is_noted[2] = {false};
+    enum walrus_code code = WALRUS_OK;
+    for (unsigned i = 0; code == WALRUS_OK && i < 2; i++)
+        code = registration_find(directory, replica->id, duties->generation_ids[i], &is_noted[i], error);
+    if (code == WALRUS_OK && !is_noted[1])
+        code = restored_part_skip_ids(node, replica, error);
+    if (code == WALRUS_OK && !(is_noted[0] && is_noted[1]))
+        code = janitor_copy_missing_groups(replica->service, directory, error);
+    /* Before the names, so that an attempt that fails there uses up no further ids. */
+    if (code == WALRUS_OK && !is_noted[1])
+        code = registration_note(directory, replica->id, duties->generation_ids[1], error);
+    if (code == WALRUS_OK)
+        code = janitor_check_names(node, replica, false, &duties->old_ticket, error);
+    if (code == WALRUS_OK && !is_noted[0])
+        code = registration_note(directory, replica->id, duties->generation_ids[0], error);
+    return code;
 }
 
 static enum walrus_code follow_directory(struct cluster_node *node, struct replica *replica,
@@ -151,6 +176,10 @@ static enum walrus_code follow_directory(struct cluster_node *node, struct repli
     uint64_t version = directory->machine.policy_version + 1;
     uint64_t now_ms = monotonic_ms();
     enum walrus_code code = WALRUS_OK;
+    const uint64_t generation_ids[2] = {directory->recovery.generation_id, replica->recovery.generation_id};
+    if (memcmp(generation_ids, duties->generation_ids, sizeof generation_ids) != 0)
+        duties->names_at_ms = 0;
+    memcpy(duties->generation_ids, generation_ids, sizeof generation_ids);
     if (now_ms >= duties->names_at_ms || (version != duties->settings_version && now_ms >= duties->settings_at_ms)) {
         duties->settings_at_ms = now_ms + SETTINGS_PAUSE_MS;
         code = janitor_copy_settings(directory->service, replica->service, error);
@@ -161,7 +190,7 @@ static enum walrus_code follow_directory(struct cluster_node *node, struct repli
     if (code == WALRUS_OK && now_ms >= duties->names_at_ms) {
         code = janitor_copy_revocations(replica, directory, error);
         if (code == WALRUS_OK)
-            code = janitor_check_names(directory, replica, false, &duties->old_ticket, error);
+            code = check_names(node, replica, duties, error);
     }
     if (now_ms >= duties->names_at_ms)
         duties->names_at_ms =

@@ -13,7 +13,8 @@ struct duties {
     uint64_t search_at_ms;
     uint64_t levels_at_ms;
     uint64_t old_ticket;
-    struct courier *courier; /* end it before the replica closes */
+    uint64_t generation_ids[2]; /* of the directory and of the shard, at the last check of the names */
+    struct courier *courier;    /* end it before the replica closes */
 };
 
 /* Whether the layout does not want this replica, and all wanted ones are sound voters. */

@@ -1,7 +1,6 @@
 /* janitor_names.c - compares the names that a shard holds with those that the directory has assigned to it. */
 #include "service/cluster/shards/janitor.h"
 
-#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -206,22 +205,51 @@ static void register_all(struct check *check)
         pthread_join(threads[--count], NULL);
 }
 
-/* Only a recovery of the directory from an old copy can leave one name on two shards. Nothing of it is deleted. */
-static void check_strays(struct check *check)
+static bool still_holds(const struct check *check, const struct unit *unit)
 {
-    for (const struct unit *unit = check->units; unit != NULL; unit = unit->hh.next) {
-        struct walrus_node node;
-        if (unit->shard != 0 && unit->shard != check->replica->id && unit->holding == HELD_LIVE &&
-            service_lookup(check->replica->service, unit->name, &node, NULL) == WALRUS_OK && node.id == unit->id)
-            replica_complain(check->replica,
-                             "'%s' is hidden by the same name on shard %" PRIu64 "; delete that one to see it",
-                             unit->name, unit->shard);
+    struct walrus_node node;
+    return service_lookup(check->replica->service, unit->name, &node, NULL) == WALRUS_OK && node.id == unit->id;
+}
+
+/*
+ * After a recovery from a lagging copy, the directory may name another shard for a unit. The unit comes back here if
+ * that shard holds nothing of it. Otherwise it is set aside. Nothing of it is deleted.
+ */
+static enum walrus_code settle_stray(struct cluster_node *node, const struct check *check, const struct unit *unit)
+{
+    struct assignment_wish wish = {unit->name, check->replica->id};
+    struct assignment now = {0};
+    struct layout_shard place;
+    struct walrus_node other;
+    enum walrus_code code = directory_get(check->directory->service, unit->name, &now, check->error);
+    if (code != WALRUS_OK || now.shard == wish.shard || !still_holds(check, unit))
+        return code;
+    wish.old_ticket = now.ticket;
+    bool is_missing = node_place(node, now.shard, &place) && place.awaits_restore;
+    if (!is_missing)
+        code = directory_settle(node, &wish, &now, check->error);
+    /* The assignment of a partition can outlast its topic. The home may then have that partition. */
+    if (code == WALRUS_OK && now.is_partition && now.shard != wish.shard)
+        code = is_missing ? WALRUS_E_NOT_FOUND : directory_look_on(node, now.shard, unit->name, &other, check->error);
+    if (code != WALRUS_OK || now.shard == wish.shard || !still_holds(check, unit))
+        return code;
+    return janitor_set_aside(node, check->replica, unit->name, check->error);
+}
+
+static void settle_strays(struct cluster_node *node, struct check *check)
+{
+    for (const struct unit *unit = check->units; unit != NULL && check->code == WALRUS_OK; unit = unit->hh.next) {
+        if (unit->shard == 0 || unit->shard == check->replica->id || unit->holding != HELD_LIVE)
+            continue;
+        enum walrus_code code = settle_stray(node, check, unit);
+        keep_failure(check, code == WALRUS_E_NOT_FOUND ? WALRUS_OK : code);
     }
 }
 
-enum walrus_code janitor_check_names(struct replica *directory, struct replica *replica, bool converts,
+enum walrus_code janitor_check_names(struct cluster_node *node, struct replica *replica, bool converts,
                                      uint64_t *old_ticket, struct walrus_error *error)
 {
+    struct replica *directory = node->directory;
     struct check check = {directory, replica, .old_ticket = *old_ticket, .mutex = PTHREAD_MUTEX_INITIALIZER,
                           .error = error};
     list_shard(&check);
@@ -232,10 +260,9 @@ enum walrus_code janitor_check_names(struct replica *directory, struct replica *
         keep_failure(&check, directory_walk(directory->service, retire_if_abandoned, &check, error));
     if (check.code == WALRUS_OK)
         register_all(&check);
-    if (check.code == WALRUS_OK) {
-        check_strays(&check);
+    settle_strays(node, &check);
+    if (check.code == WALRUS_OK)
         *old_ticket = check.newest_ticket + 1;
-    }
     struct unit *unit = check.units;
     HASH_CLEAR(hh, check.units);
     while (unit != NULL) {

@@ -150,6 +150,24 @@ enum walrus_code janitor_copy_settings(struct service *from, struct service *to,
     return code;
 }
 
+enum walrus_code janitor_copy_missing_groups(struct service *from, struct service *to, struct walrus_error *error)
+{
+    struct buffer names = {0};
+    enum walrus_code code = service_group_list(from, put_group, &names, error);
+    if (code == WALRUS_OK && names.failed)
+        code = service_fail_memory(error, "copy the groups");
+    for (struct wire_reader list = {names.bytes, names.length}; code == WALRUS_OK && list.left > 0;) {
+        const char *name = row_get_text(&list);
+        struct walrus_group_info group;
+        code = service_group_find(to, name, &group, error);
+        if (code == WALRUS_E_NOT_FOUND)
+            code = copy_group(&(struct copy){from, to, error}, name, true);
+        code = code == WALRUS_E_EXISTS ? WALRUS_OK : code; /* another shard was first */
+    }
+    buffer_free(&names);
+    return code;
+}
+
 /* ---- credentials ---- */
 
 static void put_name(const char *name, void *names)

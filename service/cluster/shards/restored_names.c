@@ -8,7 +8,6 @@
 
 #include "service/base/say.h"
 #include "service/core/local.h"
-#include "service/remote/router/router.h"
 #include "service/cluster/shards/directory.h"
 
 #define NAME_BYTES (WALRUS_NAME_MAX + 1)
@@ -102,13 +101,8 @@ static bool is_missing(const struct settlement *settlement, uint64_t shard)
 static enum walrus_code look_up_on(const struct settlement *settlement, uint64_t shard, const char *name,
                                    struct walrus_node *found)
 {
-    struct service *service = NULL;
     struct walrus_error cause;
-    enum walrus_code code = router_enter(settlement->node->router, shard, &service, &cause);
-    if (code == WALRUS_OK) {
-        code = service_lookup(service, name, found, &cause);
-        router_leave(settlement->node->router, shard, service);
-    }
+    enum walrus_code code = directory_look_on(settlement->node, shard, name, found, &cause);
     if (code != WALRUS_OK)
         *found = (struct walrus_node){0};
     if (code == WALRUS_OK || code == WALRUS_E_NOT_FOUND || code == WALRUS_E_NOT_NAMESPACE)

@@ -6,6 +6,7 @@
 
 #include "service/base/say.h"
 #include "service/cluster/shards/directory.h"
+#include "service/cluster/shards/registration.h"
 #include "service/cluster/shards/restored_names.h"
 
 #define PROBE_GROUP "walrus-probe-5d1c7e40"
@@ -53,6 +54,11 @@ static enum walrus_code take_id(struct walrus_log *log, uint64_t least, uint64_t
     return code == WALRUS_OK ? walrus_group_delete(log, PROBE_GROUP, error) : code;
 }
 
+static uint32_t count_after_skip(uint64_t used)
+{
+    return (uint32_t)(used + (SHARD_IDS - used) / SKIP_DIVISOR);
+}
+
 /*
  * The lost shard gave out ids after the backup, and open handles and inode numbers still have them. A new topic must
  * not get one. The directory remembers the last skip, because the same backup may be restored again.
@@ -72,11 +78,47 @@ static enum walrus_code skip_ids(struct cluster_node *node, const struct cluster
                             FIRST_SHARD + *last_id / SHARD_IDS, shard);
     if (code != WALRUS_OK || *has_skipped)
         return code;
-    skipped = (uint32_t)(*last_id - first_id);
-    skipped += (uint32_t)((SHARD_IDS - skipped) / SKIP_DIVISOR);
+    skipped = count_after_skip(*last_id - first_id);
     code = directory_set_skipped_ids(node->directory->service, shard, skipped, error);
     *has_skipped = code == WALRUS_OK;
     return code == WALRUS_OK ? take_id(log, first_id + skipped, last_id, error) : code;
+}
+
+static enum walrus_code remove_probe(struct service *shard, struct walrus_error *error)
+{
+    struct mutation remove = {MUTATION_GROUP_DELETE, .name = PROBE_GROUP, .ticket = TICKET_FOR_SETTINGS};
+    return service_submit(shard, &remove, error);
+}
+
+/* As take_id(), in a running shard. */
+static enum walrus_code take_replicated_id(struct service *shard, uint64_t least, uint64_t *id,
+                                           struct walrus_error *error)
+{
+    struct mutation create = {MUTATION_GROUP_CREATE, .name = PROBE_GROUP, .ticket = TICKET_FOR_SETTINGS,
+                              .stamp.first_id = least};
+    struct walrus_group_info group = {0};
+    (void)remove_probe(shard, NULL);
+    enum walrus_code code = service_submit(shard, &create, error);
+    if (code == WALRUS_OK)
+        code = service_group_find(shard, PROBE_GROUP, &group, error);
+    *id = group.id;
+    return code == WALRUS_OK ? remove_probe(shard, error) : code;
+}
+
+enum walrus_code restored_part_skip_ids(struct cluster_node *node, struct replica *replica, struct walrus_error *error)
+{
+    struct service *directory = node->directory->service;
+    const uint64_t first_id = (replica->id - FIRST_SHARD) * SHARD_IDS;
+    uint64_t last_id = 0;
+    uint32_t skipped = 0;
+    enum walrus_code code = directory_get_skipped_ids(directory, replica->id, &skipped, error);
+    if (code == WALRUS_OK)
+        code = take_replicated_id(replica->service, first_id + skipped, &last_id, error);
+    if (code != WALRUS_OK)
+        return code;
+    skipped = count_after_skip(last_id - first_id);
+    code = directory_set_skipped_ids(directory, replica->id, skipped, error);
+    return code == WALRUS_OK ? take_replicated_id(replica->service, first_id + skipped, &last_id, error) : code;
 }
 
 /* ---- groups ---- */
@@ -136,6 +178,8 @@ enum walrus_code restored_part_prepare(struct cluster_node *node, const struct c
     enum walrus_code code = node_files_open(&files, node->dir, shard, config->log.data_dir, error);
     if (code == WALRUS_OK && has_log)
         code = restored_part_check(node, config, place, &part, error);
+    if (code == WALRUS_OK)
+        code = registration_await(node, error);
     if (code == WALRUS_OK)
         code = open_log(config, &log, error);
     if (code == WALRUS_OK)

@@ -26,4 +26,7 @@ enum walrus_code restored_part_prepare(struct cluster_node *node, const struct c
 enum walrus_code restored_part_raise_floor(struct cluster_node *node, struct replica *replica,
                                            struct walrus_error *error);
 
+/* For a shard that was recovered: its former majority may have given out further ids, as a lost shard may have. */
+enum walrus_code restored_part_skip_ids(struct cluster_node *node, struct replica *replica, struct walrus_error *error);
+
 #endif

@@ -189,6 +189,62 @@ class Sharded(Case):
             self.assert_one_cluster(cluster)
 
 
+class Lagging(Case):
+    def recover_with_old(self, cluster, folder):
+        """The survivor has this folder from before `moved` left shard 2 for shard 1, and `late` was created there."""
+        first, *others = cluster.found(3)
+        convert(cluster, 2)
+        homes = name_on_each_shard(first, "t")
+        moved = {"moved": "old\n", "tree/below/moved": "old below\n"}
+        for name in moved:
+            first.walrus("topic", "create", name, "--with", homes[2])
+            first.walrus("produce", name, input=moved[name])
+        first.walrus("group", "create", "gone")
+        await_entries([first], moved)
+        first.stop()
+        shutil.copytree(first.data / folder, first.disk / "old")
+        first.start()
+        first.walrus("topic", "rm", *moved, "tree/below", "tree")
+        first.walrus("group", "rm", "gone")
+        first.walrus("group", "create", "late")
+        self.topics = {name: f"new {name}\n" for name in ("moved", "tree/new", "late")}
+        for name, content in self.topics.items():
+            insist(first, "topic", "create", name, "--with", homes[1])
+            first.walrus("produce", name, input=content)
+        self.last_id = self.id_of_new(first, "forgotten", homes[2])
+        await_entries([first], self.topics)
+        lose(cluster, *others)
+        first.kill()
+        shutil.rmtree(first.data / folder)
+        (first.disk / "old").rename(first.data / folder)
+        first.environment = {"WALRUS_MONITOR_CHECK_MS": "600000"}  # no regular check comes in time
+        first.launch()
+        insist(first, "cluster", "recover", "--yes")
+        return first, homes
+
+    def id_of_new(self, node, name, beside):
+        return json.loads(node.walrus("topic", "create", "--json", name, "--with", beside))["id"]
+
+    def test_an_old_directory_learns_the_names_and_groups_of_the_shards(self):
+        with Cluster(*FLAGS, WALRUS_MONITOR_CHECK_MS="100") as cluster:
+            node, homes = self.recover_with_old(cluster, ".shard-0")
+            for name, content in self.topics.items():
+                self.assertNotEqual(node.attempt("topic", "create", name, "--with", homes[2]).returncode, 0)
+                self.assertEqual(node.walrus("cat", name), content)
+            self.assertIn("late", node.walrus("group", "ls"))
+            self.assertNotIn("set aside", node.messages())
+
+    def test_an_old_shard_sets_aside_the_names_that_have_left_it(self):
+        with Cluster(*FLAGS, WALRUS_MONITOR_CHECK_MS="100") as cluster:
+            node, homes = self.recover_with_old(cluster, ".shard-2")
+            await_entries([node], {"moved.recovered": "old\n", "tree.recovered/below/moved": "old below\n"})
+            self.assertIn("is set aside as 'moved.recovered'", node.messages())
+            self.assertEqual(places(node.status())["moved"], 1)
+            self.assertGreater(self.id_of_new(node, "next", homes[2]), self.last_id + 1000)
+            self.assertIn("gone", node.walrus("group", "ls"))
+            self.assert_one_cluster(cluster)
+
+
 class TwoOperators(Case):
     def test_they_get_one_cluster(self):
         with Cluster(*FLAGS) as cluster, concurrent.futures.ThreadPoolExecutor() as pool:

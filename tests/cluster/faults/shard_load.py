@@ -168,7 +168,7 @@ class ShardLoad:
         self.check_names(events[""], places(await_balanced(self.cluster)))
         insist(self.cluster.nodes[0], "cluster", "verify")
         for node in self.cluster.nodes:
-            expect("is hidden by" not in node.messages(), f"node {node.id} has found a name on two shards")
+            expect("is on two shards" not in node.messages(), f"node {node.id} has found a name on two shards")
             node.stop()
         for node in self.cluster.nodes:
             for log in (node.data / f".shard-{number}" / "log" for number in {0} | folders_of(node)):
