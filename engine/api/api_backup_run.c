@@ -132,6 +132,9 @@ static enum walrus_code fetch(struct run *run, struct walrus_error *error)
     enum walrus_code code = present->log_id != 0 ? succession_check(&succession, error) : WALRUS_OK;
     if (code == WALRUS_OK && run->verifies)
         code = verify_source(run, error);
+    int rc = code == WALRUS_OK && run->log ? io_fd_separate_links(run->io) : 0;
+    if (rc < 0)
+        return error_system(error, rc, "update a file in '%s'", run->copy.destination);
     /* A rollback to a damaged state may fail, so a copy that may be damaged gets new files instead. */
     bool in_place = run->log && !run->verifies && run->log->findings.damages == 0;
     if (code == WALRUS_OK && !run->has_decided)

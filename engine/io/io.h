@@ -153,4 +153,7 @@ int io_mmap_open(const char *directory, const char *key, bool create, struct io 
  */
 int io_fd_keep_others_out(struct io *io, bool make, unsigned *mode);
 
+/* Replaces the files that have a second name by copies, as lock() does. For a writer whose lock a reader holds. */
+int io_fd_separate_links(struct io *io);
+
 #endif

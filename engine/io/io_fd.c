@@ -448,6 +448,11 @@ static int separate_files(struct io_fd *self)
     return rc < 0 ? rc : separation.rc;
 }
 
+int io_fd_separate_links(struct io *io)
+{
+    return separate_files(of(io));
+}
+
 static bool is_shared(int fd)
 {
     struct stat st;
