@@ -1,10 +1,12 @@
-/* note_operations.c - makes a daemon name each change that it applies and each read that it looks up, for coverage.py. */
+/* note_operations.c - makes a daemon name each change that it applies and each read that it looks up, for coverage.py.
+ */
 #include <stdio.h>
 
 #include "service/core/local.h"
 #include "service/core/operation.h"
 
-/* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp,readability-identifier-naming): the linker's names */
+/* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp,readability-identifier-naming): the linker's
+ * names */
 enum walrus_code __real_mutation_apply(struct service *service, struct mutation *mutation);
 enum walrus_code __wrap_mutation_apply(struct service *service, struct mutation *mutation);
 const struct operation_type *__real_operation_of(uint64_t number);

@@ -163,6 +163,9 @@ class Plan:
                 name = "retention"
             if step := self.draw(name):
                 steps.append(step)
+                if step.kind == "go_back" and self.chance(0.7):  # the programs create their names again
+                    self.random.shuffle(self.plain)
+                    steps += self.beginning()
                 if step.kind == "revoke" and (attempt := self.draw("retry")):
                     steps.append(attempt)
                 if step.kind in DELETING and ORPHANS in self.without:

@@ -103,7 +103,7 @@ class Runner:
             self.pair.tested.is_spent = True
             ends = [node.messages().splitlines()[-4:] for node in self.pair.tested.nodes]
             sign = f"{done[-1].kind} fails"
-            return Failure(sign, "\n    ".join([f"{sign}: {error!r}", *sum(ends, [])]), done)
+            return Failure(sign, "\n    ".join([f"{sign}: {type(error).__name__} {error}", *sum(ends, [])]), done)
         return None
 
     def shorten(self, failure, seconds):
