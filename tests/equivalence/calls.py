@@ -153,7 +153,7 @@ class Calls:
         with Opened(self.at(f".follow/{topic}"), OPEN_FLAGS["follow"]) as file, select.epoll() as waiting:
             read_to_end(file)
             waiting.register(file, select.EPOLLIN)
-            self.append(topic, "awaited\n")
+            self.append(topic, "awaited\n\0")  # an entry with any framing
             while not (arrived := read_to_end(file)):
                 waiting.poll()
             return arrived.startswith(b"awaited")

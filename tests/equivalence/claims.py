@@ -33,7 +33,6 @@ STEPS = {
         "cat": reads("SEEK_SEQUENCE TOPIC_CLOSE"),
         "consume": changes("END_SESSION"),
         "leave_job": changes("GIVE_BACK RELEASE"),
-        "wait": reads("TOPIC_WATCH"),
         "fail_job": changes("DEAD_LETTER") + reads("DELIVERIES GROUP_BACKOFF"),
         "describe": reads("CURSOR_REPORTS TOPIC_REPORTS"),
         "group_config": changes("GROUP_CONFIGURE GROUP_SET_QUEUE GROUP_SET_BACKOFF"),
@@ -54,5 +53,7 @@ WITHOUT_STEP = {name: reason for reason, names in {
     reads("RELEASE_MEMORY TOPIC_INFO_CURRENT"),
     "needs a damaged log, and a cluster heals one": changes("CURSOR_SKIP") + reads("SKIP_DAMAGE"),
     "needs members in a Kafka group, whose EBUSY can outlast them by 30 seconds": changes("GROUP_RESERVE"),
-    "no front end asks a daemon for it": changes("SYNC") + reads("CURSOR_LIST TOPIC_WAIT"),
+    "only a client of the control socket waits like this; the step wait uses the mount":
+    reads("TOPIC_WAIT TOPIC_WATCH"),
+    "no front end asks a daemon for it": changes("SYNC") + reads("CURSOR_LIST"),
 }.items() for name in names}

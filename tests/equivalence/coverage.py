@@ -109,6 +109,7 @@ def check_claims(daemon, folder):
                 episode = plan.Plan(seed, setup, without=[*plan.DISTURBANCES, "guest", plan.ORPHANS])
                 episode.prefer({kind for kind, _ in witness.unseen})
                 runner.play(episode.steps(150))
+                print(f"{setup}, seed {seed}: {len(witness.unseen)} claims are left")
         finally:
             runner.close()
         for kind, name in sorted(witness.unseen):

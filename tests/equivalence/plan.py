@@ -382,8 +382,6 @@ def leave_job(plan):
 
 @kind(2.5)
 def wait(plan):
-    if plan.chance(0.3):
-        return command("root", ["consume", "--timeout", "20ms", plan.pick(plan.plain)])
     return plan.pick(["root", "ann"]), "wait", [plan.pick(plan.plain)]
 
 
