@@ -110,6 +110,22 @@ static void a_copy_that_was_given_up_never_wins(void **state)
     assert_int_equal(make(NULL), WALRUS_E_INVALID);
 }
 
+static void only_a_descendant_replaces_a_generation(void **state)
+{
+    (void)state;
+    const struct generation first = {.number = 1, .id = 7, .survivor_count = 1, .survivors = {1}};
+    struct generation apart = {.number = 2, .id = 8, .survivor_count = 1, .survivors = {3}};
+    assert_false(generation_replaces(&apart, &first));
+    assert_true(generation_replaces(&apart, &(struct generation){0}));
+    add(2, 0, 1, 9)->generation = first;
+    assert_int_equal(make(NULL), WALRUS_OK);
+    assert_true(generation_replaces(&plan.groups[0].next, &first));
+    add(3, 0, 1, 9)->generation = apart;
+    assert_int_equal(make(NULL), WALRUS_E_INVALID);
+    apart.survivors[apart.survivor_count++] = 1;
+    assert_true(generation_replaces(&apart, &first));
+}
+
 static void a_state_beyond_every_log_wins_alone(void **state)
 {
     (void)state;
@@ -189,6 +205,7 @@ int main(void)
         cmocka_unit_test_setup(a_working_cluster_gives_up_no_node, reset),
         cmocka_unit_test_setup(a_frozen_copy_needs_a_recovery_with_a_higher_number, reset),
         cmocka_unit_test_setup(a_copy_that_was_given_up_never_wins, reset),
+        cmocka_unit_test_setup(only_a_descendant_replaces_a_generation, reset),
         cmocka_unit_test_setup(a_state_beyond_every_log_wins_alone, reset),
         cmocka_unit_test_setup(a_state_that_the_winner_may_contradict_does_not_follow, reset),
         cmocka_unit_test_setup(the_newest_copy_is_not_dropped_for_a_full_disk, reset),

@@ -276,7 +276,7 @@ static void print_advice(const json_t *status)
     for (size_t i = 0; i < json_array_size(shards); i++)
         advise_on_shard(status, json_array_get(shards, i));
     if (number_of(status, "recover_node") != 0 || count_shards(status, "unavailable") > 0)
-        out_printf(&std_out, "\nIf the nodes that do not answer are lost for good, run 'walrus cluster recover'.\n");
+        out_printf(&std_out, "\nIf a majority is lost for good or has lost its files, run 'walrus cluster recover'.\n");
 }
 
 /* The list of topics may be long, so it comes first and what matters stays on the screen. */

@@ -40,7 +40,7 @@ static void print_advice(const json_t *status)
     advise_on_level(status);
     if (number_of(status, "recover_node") != 0)
         out_printf(&std_out, "\nThe cluster has no leader. Start every node that can still run.\n"
-                             "If a majority is lost for good, run 'walrus cluster recover'.\n");
+                             "If a majority is lost for good or has lost its files, run 'walrus cluster recover'.\n");
 }
 
 static void print_status(const json_t *status)

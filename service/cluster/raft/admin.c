@@ -45,17 +45,24 @@ static enum walrus_code check_others(const struct replica *replica, const struct
     uint64_t id = change->id;
     unsigned voters = 0;
     unsigned live = 0;
+    unsigned unknown = 0;
     for (unsigned i = 0; i < view->member_count; i++) {
         const struct member *member = &view->members[i];
-        voters += member->id != id && member->is_voter;
-        live += member->id != id && member->is_voter && member->silent_ms < 2 * replica->config.election_timeout_ms;
+        if (member->id == id || !member->is_voter)
+            continue;
+        voters++;
+        /* A new leader has not counted much silence yet, so a member is live only once it has answered in this term. */
+        if (member->silent_ms < 2 * replica->config.election_timeout_ms) {
+            live += member->match_index > 0;
+            unknown += member->match_index == 0;
+        }
     }
     if (live < change->keeps)
         return service_fail(error, WALRUS_E_WOULD_BLOCK, EAGAIN,
                             "cannot %s node %" PRIu64 " yet: the shard would lose a copy", action, id);
     if (2 * live > voters)
         return WALRUS_OK;
-    return service_fail(error, WALRUS_E_INVALID, EINVAL,
+    return service_fail(error, 2 * (live + unknown) > voters ? WALRUS_E_WOULD_BLOCK : WALRUS_E_INVALID, EINVAL,
                         "cannot %s node %" PRIu64 ": the remaining voters would have no live majority", action, id);
 }
 

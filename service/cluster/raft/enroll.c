@@ -139,7 +139,8 @@ static enum walrus_code check_no_old_copies(const struct replica *replica, struc
         if (files.identity.joined)
             return service_fail(error, WALRUS_E_PERMISSION, EPERM,
                                 "node %" PRIu64 " was given up by 'walrus cluster recover', and still has an old copy "
-                                "of shard %" PRIu64 "; to add it again, start it with an empty data directory",
+                                "of shard %" PRIu64
+                                "; to add it again, start it with an empty data directory. " KEEP_OLD_COPIES,
                                 replica->config.node_id, id);
     }
     return WALRUS_OK;

@@ -69,7 +69,7 @@ static enum walrus_code gather(const struct survey *survey, const struct group_p
         const struct report *report = &running[i]->report;
         if (generation_includes(&copies->newest, report->id, &report->generation, report->promised))
             copies->items[copies->count++] = running[i];
-        else if (report->generation.number == copies->newest.number)
+        else if (!generation_replaces(&copies->newest, &report->generation))
             return service_fail(error, WALRUS_E_INVALID, EINVAL,
                                 "node %" PRIu64 " was recovered apart from the others; stop the nodes of one side",
                                 report->id);
@@ -165,6 +165,8 @@ static void plan_recovery(const struct copies *copies, struct group_plan *group)
     struct generation *next = &group->next;
     const struct report *winner = &group->winner->report;
     *next = (struct generation){.number = copies->newest.number, .term = copies->newest.term};
+    next->ancestors[0] = copies->newest.id;
+    memcpy(next->ancestors + 1, copies->newest.ancestors, (ANCESTORS_KEPT - 1) * sizeof *next->ancestors);
     group->frozen_for = winner->promised;
     for (unsigned i = 0; i < copies->count; i++) {
         const struct report *report = &copies->items[i]->report;

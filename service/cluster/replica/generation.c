@@ -106,8 +106,8 @@ enum walrus_code generation_check_kept(struct replica *replica, struct walrus_er
         return service_fail(error, WALRUS_E_PERMISSION, EPERM, "this copy was given up by 'walrus cluster recover'");
     return service_fail(error, WALRUS_E_PERMISSION, EPERM,
                         "node %" PRIu64 " was given up by 'walrus cluster recover', and its data is no part of the "
-                        "cluster any more; to add it again, start it with an empty data directory and --join",
-                        replica->config.node_id);
+                        "cluster any more; to add it again, start it with an empty data directory and --join%s",
+                        replica->config.node_id, replica->config.order.is_placed ? ". " KEEP_OLD_COPIES : "");
 }
 
 /* The replica stops even if it cannot store the reason. It then hears it again at its next start. */
@@ -144,9 +144,9 @@ bool generation_compare(struct replica *replica, const struct report *report)
         return true;
     if (is_survivor)
         return generation_follow(replica, theirs, NULL) == WALRUS_OK;
-    if (theirs->number > own.number)
+    if (generation_replaces(theirs, &own))
         give_up(replica, theirs->id);
-    else if (theirs->number == own.number)
+    else if (!generation_replaces(&own, theirs))
         replica_complain(replica, "node %" PRIu64 " was recovered apart from this node, and is another cluster now",
                          report->id);
     return false;

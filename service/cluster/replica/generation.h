@@ -8,12 +8,14 @@
  * the generation when they hear of it, and go on.
  *
  * Replicas of different generations exchange nothing but their status and the calls of a recovery. A replica that sees
- * a newer generation without itself is *given up*. It stores that, and never runs again.
+ * a successor of its generation without itself is *given up*. It stores that, and never runs again.
  */
 #ifndef WALRUS_REPLICA_GENERATION_H
 #define WALRUS_REPLICA_GENERATION_H
 
 #include "service/cluster/replica/replica.h"
+
+#define KEEP_OLD_COPIES "Keep the old directory while a shard is missing, because it may have the only copy"
 
 /* Returns once the replica's Raft log cannot change. WALRUS_E_WOULD_BLOCK if it has seen this number or a higher one.
  */

@@ -83,6 +83,17 @@ bool generation_includes(const struct generation *newest, uint64_t node, const s
     return own->number < newest->number && promised >= newest->number && generation_lists(newest, node);
 }
 
+bool generation_replaces(const struct generation *later, const struct generation *earlier)
+{
+    bool is_related = earlier->id == 0;
+    for (unsigned i = 0; i < ANCESTORS_KEPT; i++)
+        is_related |= later->ancestors[i] == earlier->id;
+    /* A survivor that froze for both may have missed the end of the earlier recovery. */
+    for (unsigned i = 0; i < earlier->survivor_count; i++)
+        is_related |= generation_lists(later, earlier->survivors[i]);
+    return is_related && later->number > earlier->number;
+}
+
 void generation_save(const struct generation *generation, struct buffer *to)
 {
     wire_put_number(to, generation->number);
@@ -91,6 +102,8 @@ void generation_save(const struct generation *generation, struct buffer *to)
     wire_put_number(to, generation->survivor_count);
     for (unsigned i = 0; i < generation->survivor_count; i++)
         wire_put_number(to, generation->survivors[i]);
+    for (unsigned i = 0; i < ANCESTORS_KEPT; i++)
+        wire_put_number(to, generation->ancestors[i]);
 }
 
 void generation_load(struct generation *generation, struct wire_reader *from)
@@ -103,4 +116,6 @@ void generation_load(struct generation *generation, struct wire_reader *from)
     generation->survivor_count = from->failed ? 0 : (unsigned)count;
     for (unsigned i = 0; i < generation->survivor_count; i++)
         generation->survivors[i] = wire_number(from);
+    for (unsigned i = 0; i < ANCESTORS_KEPT; i++)
+        generation->ancestors[i] = wire_number(from);
 }

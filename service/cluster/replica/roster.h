@@ -18,6 +18,8 @@ struct roster {
     struct roster_member members[MEMBERS_MAX];
 };
 
+#define ANCESTORS_KEPT 8
+
 /* The outcome of a Raft group's last recovery; see generation.h. All zero before the first one. */
 struct generation {
     uint64_t number; /* grows with each recovery */
@@ -25,6 +27,7 @@ struct generation {
     uint64_t term;   /* of the Raft entry that lists the survivors */
     unsigned survivor_count;
     uint64_t survivors[MEMBERS_MAX];
+    uint64_t ancestors[ANCESTORS_KEPT]; /* the ids of the generations before it, the newest first; then zeros */
 };
 
 /* This node's two clocks at one moment. */
@@ -88,6 +91,9 @@ bool generation_lists(const struct generation *generation, uint64_t node);
  */
 bool generation_includes(const struct generation *newest, uint64_t node, const struct generation *own,
                          uint64_t promised);
+
+/* Whether `later` has replaced `earlier`. Otherwise the two were recovered apart, and neither may stop the other. */
+bool generation_replaces(const struct generation *later, const struct generation *earlier);
 
 void generation_save(const struct generation *generation, struct buffer *to);
 

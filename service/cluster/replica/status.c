@@ -46,11 +46,14 @@ static void describe_machine(struct replica *replica, uint64_t asker, json_t *st
 static void describe_recovery(struct replica *replica, json_t *peer)
 {
     json_t *survivors = json_array();
+    json_t *ancestors = json_array();
     json_t *heard = json_array();
     struct identity identity;
     replica_stored_identity(replica, &identity);
     for (unsigned i = 0; i < identity.generation.survivor_count; i++)
         (void)json_array_append_new(survivors, json_integer((json_int_t)identity.generation.survivors[i]));
+    for (unsigned i = 0; i < ANCESTORS_KEPT && identity.generation.ancestors[i] != 0; i++)
+        (void)json_array_append_new(ancestors, json_integer((json_int_t)identity.generation.ancestors[i]));
     pthread_mutex_lock(&replica->mutex);
     for (unsigned i = 0; i < MEMBERS_MAX; i++) {
         if (replica->reports[i].answers)
@@ -68,6 +71,7 @@ static void describe_recovery(struct replica *replica, json_t *peer)
         peer, "refounds",
         json_boolean(replica->config.recover_from != 0 && replica->config.recover_from == replica->group_id));
     (void)json_object_set_new(peer, "survivors", survivors);
+    (void)json_object_set_new(peer, "ancestors", ancestors);
     (void)json_object_set_new(peer, "hears", heard);
 }
 
@@ -156,10 +160,10 @@ static void read_roster(const json_t *peer, struct roster *roster)
     }
 }
 
-static unsigned read_ids(const json_t *array, uint64_t ids[MEMBERS_MAX])
+static unsigned read_ids(const json_t *array, uint64_t *ids, unsigned count_max)
 {
     unsigned count = 0;
-    for (; count < json_array_size(array) && count < MEMBERS_MAX; count++)
+    for (; count < json_array_size(array) && count < count_max; count++)
         ids[count] = (uint64_t)json_integer_value(json_array_get(array, count));
     return count;
 }
@@ -170,13 +174,14 @@ static void read_recovery(const json_t *peer, struct report *report)
     generation->number = number_of(peer, "generation");
     generation->id = number_of(peer, "generation_id");
     generation->term = number_of(peer, "generation_term");
-    generation->survivor_count = read_ids(json_object_get(peer, "survivors"), generation->survivors);
+    generation->survivor_count = read_ids(json_object_get(peer, "survivors"), generation->survivors, MEMBERS_MAX);
+    (void)read_ids(json_object_get(peer, "ancestors"), generation->ancestors, ANCESTORS_KEPT);
     report->promised = number_of(peer, "promised");
     report->replaced_id = number_of(peer, "replaced_id");
     report->state_index = number_of(peer, "state_index");
     report->is_loaded = flag_of(peer, "loaded");
     report->refounds = flag_of(peer, "refounds");
-    report->heard_count = read_ids(json_object_get(peer, "hears"), report->heard);
+    report->heard_count = read_ids(json_object_get(peer, "hears"), report->heard, MEMBERS_MAX);
 }
 
 void status_read(const json_t *status, struct report *report, struct roster *roster)

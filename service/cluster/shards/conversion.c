@@ -16,8 +16,14 @@
 static void on_ended(void *context, const struct walrus_error *error)
 {
     struct cluster_node *node = context;
-    if (node->is_marked || node->resumes_directory)
-        node->config.failed(node->config.context, error);
+    if (!node->is_marked && !node->resumes_directory)
+        return;
+    /* Without the directory, the node's other replicas cannot tell whether they still count. */
+    if (error != NULL) {
+        node->stopping = true;
+        node_tell(node);
+    }
+    node->config.failed(node->config.context, error);
 }
 
 static uint64_t chosen_directory(struct cluster_node *node)

@@ -427,7 +427,7 @@ static void *run(void *argument)
         enum walrus_code code = WALRUS_OK;
         (void)node_place(node, steward->id, &place);
         steward->tried_group_id = place.group_id;
-        if (steward->replica == NULL)
+        if (steward->replica == NULL && !node->stopping)
             code = open_if_due(steward, &error);
         is_busy = steward->replica != NULL ? steward->fate == FATE_RUNNING && tend(steward) : is_wanted(steward);
         if (steward->replica != NULL && steward->fate != FATE_RUNNING && !node->stopping && await_mark(steward)) {

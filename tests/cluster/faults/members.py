@@ -64,5 +64,16 @@ class Overlap(unittest.TestCase):
                 self.assertEqual(voters(node), [1, 2, 3, 4, 5])
 
 
+class Removal(unittest.TestCase):
+    def test_a_new_leader_does_not_take_a_dead_node_for_a_live_one(self):
+        with Cluster("--election-timeout", "2s", "--write-timeout", "10s") as cluster:
+            one, two, dead = cluster.found(3)
+            one.lead()
+            dead.kill()
+            two.lead()
+            self.assertIn("no live majority", two.attempt("cluster", "remove", one.id).stderr)
+            self.assertEqual(len(two.status()["nodes"]), 3)
+
+
 if __name__ == "__main__":
     run_tests()

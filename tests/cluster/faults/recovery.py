@@ -14,7 +14,7 @@ import signal
 import subprocess
 import unittest
 
-from nodes import PATIENCE_SECONDS, Cluster, numbered, run_tests, wait_until
+from nodes import PATIENCE_SECONDS, WALRUS, Cluster, numbered, run, run_tests, wait_until
 from sharded import (await_balanced, await_status, convert, holders, insist, name_on_each_shard, node_of, places,
                      shard_in)
 
@@ -162,7 +162,8 @@ class Sharded(Case):
             self.assertEqual((plan["given_up"], set(plan["lost_shards"])), ([node.id for node in lost], gone))
             self.assertEqual(shard_in(first.status(), 2)["health"], "missing")
             self.assertEqual(first.status()["directory"], status["directory"])
-            self.topics = {name: content for name, content in self.topics.items() if places(status)[name] not in gone}
+            everything = self.topics
+            self.topics = {name: content for name, content in everything.items() if places(status)[name] not in gone}
             self.assertTrue(self.topics)
             self.assert_one_cluster(cluster)
             self.assert_given_up(*lost)
@@ -173,6 +174,12 @@ class Sharded(Case):
             lost[0].start()
             await_status(first, lambda status: all(shard["health"] == "ok" for shard in status["shards"]
                                                    if shard["id"] not in gone), "the shards have three copies again")
+            second.stop()
+            (second.data / ".shard-2").mkdir()
+            run(WALRUS, "-D", lost[1].data / ".shard-2" / "log", "backup", second.data / ".shard-2" / "log")
+            second.start()
+            await_status(first, lambda status: shard_in(status, 2)["health"] == "ok", "the saved copy is back")
+            self.topics |= {name: content for name, content in everything.items() if places(status)[name] == 2}
             self.assert_one_cluster(cluster)
 
     def test_one_shard_is_recovered_beside_a_working_directory(self):
