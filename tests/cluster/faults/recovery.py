@@ -335,6 +335,24 @@ class Interrupted(Case):
             self.assert_given_up(*nodes[2:])
             return was_stopped
 
+    def test_a_survivor_that_drops_out_is_not_given_up(self):
+        with Cluster(*FLAGS) as cluster, concurrent.futures.ThreadPoolExecutor() as pool:
+            asked, paused, *lost = cluster.prepare_peers(1, 2, 3, 4)
+            countdown = paused.data / "countdown"
+            paused.environment = {"LD_PRELOAD": os.environ["WALRUS_TEST_PAUSE"], "WALRUS_TEST_COUNTDOWN": countdown}
+            cluster.found()
+            self.fill(cluster)
+            lose(cluster, *lost)
+            countdown.write_bytes(bytes(1))
+            command = pool.submit(asked.attempt, "cluster", "recover", "--yes")
+            wait_until(lambda: is_stopped(paused), "the node reaches its step")
+            countdown.unlink()
+            paused.kill()
+            self.assertIn("node 2 has dropped out", command.result().stderr)
+            cluster.start_all([paused])
+            self.assertEqual(recover(asked, "--yes")["given_up"], [3, 4])
+            self.assert_one_cluster(cluster)
+
     def test_the_recovery_goes_on(self):
         """A node freezes and stores the generation, once for each group. It also stores each list of members."""
         cases = [(shards, paused, step, victims) for shards, steps in ((0, 4), (1, 8)) for paused in (1, 2)
