@@ -33,6 +33,7 @@ foreach each : [
   ['recovery', 'Plain', 'cluster'],
   ['recovery with shards', 'Sharded', 'cluster'],
   ['recovery by two operators', 'TwoOperators', 'fs'],
+  ['recovery from lagging copies', 'Lagging', 'long'],
   ['recovery with the flag', 'Flag', 'long'],
   ['recovery interrupted', 'Interrupted', 'long'],
 ]

@@ -154,6 +154,7 @@ class Sharded(Case):
             self.fill(cluster, shards=3)
             status = await_balanced(cluster)
             lost = [node_of(cluster, number) for number in sorted(holders(status, 2))]
+            insist(lost[0], "cluster", "verify")  # which takes a snapshot, so that a lost node's log has the entries
             gone = {shard["id"] for shard in status["shards"] if holders(status, shard["id"]) == holders(status, 2)}
             lose(cluster, *lost)
             first, second = cluster.nodes
