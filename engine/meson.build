@@ -84,6 +84,7 @@ public_headers = files(
   'include/walrus/walrus_metadata.h',
   'include/walrus/walrus_repair.h',
   'include/walrus/walrus_replica.h',
+  'include/walrus/walrus_shard.h',
   'include/walrus/walrus_undo.h',
 )
 install_headers(public_headers, subdir: 'walrus')

@@ -1,8 +1,10 @@
-/* api_replica.c - the calls of walrus_replica.h. */
+/* api_replica.c - the calls of walrus_replica.h and walrus_shard.h. */
 #include <walrus/walrus_replica.h>
 
 #include <errno.h>
 #include <inttypes.h>
+
+#include <walrus/walrus_shard.h>
 
 #include "api/api_check.h"
 #include "base/bytes.h"
@@ -11,6 +13,7 @@
 #include "format/record_header.h"
 #include "store/consume/consumer_snapshot.h"
 #include "store/consume/letter_readers.h"
+#include "store/retain/group_use.h"
 #include "store/retain/retention.h"
 #include "store/retain/undo.h"
 #include "store/topic/topic_table.h"
@@ -100,6 +103,17 @@ void walrus_replica_set_time(struct walrus_log *log, uint64_t now_ns)
     /* The open has used the machine's clock. */
     if (atomic_exchange(&log->agreed_ns, now_ns) == 0)
         (void)topic_table_each(&log->names, forget_consumed, NULL, NULL);
+}
+
+bool walrus_group_is_unused(struct walrus_log *log, uint64_t group_id)
+{
+    return group_use_is_unused(log_groups(log), group_id);
+}
+
+void walrus_replica_note_group_used(struct walrus_log *log, uint64_t group_id)
+{
+    if (log->is_replica)
+        group_use_note_elsewhere(log_groups(log), group_id);
 }
 
 void walrus_replica_keep_dead_letters_private(struct walrus_log *log)

@@ -336,6 +336,8 @@ enum walrus_code cursors_delete(struct walrus_topic *topic, const char *name, st
         group_note_stood(topic->log, cursor->group);
     if (cursor && code == WALRUS_OK)
         code = delete_existing(topic, cursor, &existed, error);
+    if (code == WALRUS_OK && existed)
+        janitor_note_all(&topic->log->janitor); /* it may have held other partitions back */
     if (code == WALRUS_OK && !existed)
         code = error_set(error, WALRUS_E_NOT_FOUND, 0, "group '%s' has no cursor on '%s'", name, topic->name);
     if (cursor) {

@@ -151,7 +151,7 @@ void group_release(struct group *group)
     free(group);
 }
 
-static bool is_unused(const struct group *group)
+bool group_is_unused_locked(const struct group *group)
 {
     return group->counts && group->cursor_count == 0 && !group->has_stood;
 }
@@ -160,10 +160,10 @@ static bool is_unused(const struct group *group)
 static bool count_use(struct group_table *table, struct group *group, bool counts, int cursors)
 {
     pthread_mutex_lock(&table->use_lock);
-    bool was_unused = is_unused(group);
+    bool was_unused = group_is_unused_locked(group);
     group->counts = counts && group->id != DEFAULT_GROUP_ID;
     group->cursor_count += (uint64_t)(int64_t)cursors;
-    uint64_t unused = atomic_load(&table->unused_count) + is_unused(group) - was_unused;
+    uint64_t unused = atomic_load(&table->unused_count) + group_is_unused_locked(group) - was_unused;
     atomic_store(&table->unused_count, unused);
     pthread_mutex_unlock(&table->use_lock);
     return was_unused && unused == 0;
@@ -178,9 +178,9 @@ void group_count_cursor(struct walrus_log *log, struct group *group, bool more)
 static void set_has_stood_locked(struct group_table *table, struct group *group, bool has_stood)
 {
     pthread_mutex_lock(&table->use_lock);
-    bool was_unused = is_unused(group);
+    bool was_unused = group_is_unused_locked(group);
     group->has_stood = has_stood;
-    atomic_store(&table->unused_count, atomic_load(&table->unused_count) + is_unused(group) - was_unused);
+    atomic_store(&table->unused_count, atomic_load(&table->unused_count) + group_is_unused_locked(group) - was_unused);
     pthread_mutex_unlock(&table->use_lock);
 }
 

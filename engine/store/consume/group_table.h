@@ -104,6 +104,9 @@ bool group_table_add_cursor(struct group_table *table, struct cursor_link *link)
 void group_table_remove_cursor(struct group_table *table, struct cursor_link *link);
 struct cursor_link *group_table_find_cursor(struct group_table *table, struct cursor_key key);
 
+/* Whether it counts in unused_count. Needs use_lock. */
+bool group_is_unused_locked(const struct group *group);
+
 /* The group stands on a topic more, or less. When the last unused one is used, all topics are looked at. */
 void group_count_cursor(struct walrus_log *log, struct group *group, bool more);
 

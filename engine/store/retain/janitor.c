@@ -10,6 +10,7 @@
 #include "base/clock.h"
 #include "store/retain/head.h"
 #include "store/state/log_state.h"
+#include "store/retain/partition_hold.h"
 #include "store/retain/retention.h"
 #include "store/retain/undo.h"
 #include "store/retain/unlinked.h"
@@ -178,14 +179,16 @@ static bool look_at_topics(struct janitor *janitor, uint64_t now_ns, uint64_t ho
     struct walrus_topic *topic = NULL;
     while (moves && count < MOVES_MAX && (topic = next_topic(janitor))) {
         /* Whoever trims it now may wait for what this thread does: no waiting with other topics in hand. */
+        uint64_t hold;
         if (count == 0) {
+            hold = partition_hold(topic);
             pthread_mutex_lock(&topic->trim_lock);
-        } else if (pthread_mutex_trylock(&topic->trim_lock) != 0) {
+        } else if (!partition_hold_try(topic, &hold) || pthread_mutex_trylock(&topic->trim_lock) != 0) {
             janitor_note_topic(janitor, topic);
             topic_release(topic);
             break;
         }
-        if (retention_decide(topic, now_ns, max_u64(horizon_ns, undo_horizon_by_time(janitor->log, now_ns)),
+        if (retention_decide(topic, now_ns, max_u64(horizon_ns, undo_horizon_by_time(janitor->log, now_ns)), hold,
                              &moves[count]))
             count++;
         else

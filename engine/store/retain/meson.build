@@ -1,6 +1,8 @@
 store_sources += files(
+  'group_use.c',
   'head.c',
   'janitor.c',
+  'partition_hold.c',
   'retention.c',
   'undo.c',
   'unlinked.c',

@@ -5,6 +5,7 @@
 #include "store/consume/group_cursor.h"
 #include "store/state/log_state.h"
 #include "store/read/seek.h"
+#include "store/retain/partition_hold.h"
 #include "store/retain/undo.h"
 
 #define MS_NS UINT64_C(1000000)
@@ -174,18 +175,19 @@ static bool may_free_locked(const struct walrus_topic *topic)
     return topic->blocks.count > 1 && !atomic_load(&topic->deleted) && !topic->log->catalog_damaged;
 }
 
-static size_t consumed_blocks_locked(const struct walrus_topic *topic)
+static size_t consumed_blocks_locked(const struct walrus_topic *topic, uint64_t hold)
 {
     uint64_t consumed;
-    return topic_consumed_locked(topic, &consumed) ? within_limit_locked(topic, keep_by_sequence_locked(topic, consumed))
-                                                   : 0;
+    if (!topic_consumed_locked(topic, &consumed))
+        return 0;
+    return within_limit_locked(topic, keep_by_sequence_locked(topic, min_u64(consumed, hold)));
 }
 
 /* Returns whether undo decides what the topic keeps. */
-static bool account_locked(struct walrus_topic *topic, uint64_t since_ns)
+static bool account_locked(struct walrus_topic *topic, uint64_t since_ns, uint64_t hold)
 {
     bool applies = may_free_locked(topic) && undo_applies_locked(topic);
-    undo_mark_locked(topic, applies ? consumed_blocks_locked(topic) : 0, since_ns);
+    undo_mark_locked(topic, applies ? consumed_blocks_locked(topic, hold) : 0, since_ns);
     return applies;
 }
 
@@ -197,16 +199,17 @@ uint64_t retention_clock_ns(const struct walrus_log *log)
 
 void retention_account(struct walrus_topic *topic, uint64_t since_ns)
 {
+    uint64_t hold = partition_hold(topic);
     pthread_mutex_lock(&topic->lock);
-    (void)account_locked(topic, since_ns);
+    (void)account_locked(topic, since_ns, hold);
     pthread_mutex_unlock(&topic->lock);
 }
 
-static size_t keep_locked(struct walrus_topic *topic, uint64_t now_ns, uint64_t horizon_ns, bool *unsure)
+static size_t keep_locked(struct walrus_topic *topic, uint64_t now_ns, uint64_t horizon_ns, uint64_t hold, bool *unsure)
 {
     struct walrus_retention retention = retention_in_force_locked(topic);
     *unsure = false;
-    if (account_locked(topic, retention_clock_ns(topic->log))) {
+    if (account_locked(topic, retention_clock_ns(topic->log), hold)) {
         /* What was trimmed is gone, whatever undo says. */
         size_t trimmed = within_limit_locked(topic, keep_by_sequence_locked(topic, topic->first.sequence));
         return max_u64(undo_expired_locked(topic, horizon_ns), trimmed);
@@ -215,7 +218,7 @@ static size_t keep_locked(struct walrus_topic *topic, uint64_t now_ns, uint64_t 
         return 0;
     switch (retention.mode) {
     case WALRUS_RETAIN_CONSUMED:
-        return consumed_blocks_locked(topic);
+        return consumed_blocks_locked(topic, hold);
     case WALRUS_RETAIN_BYTES:
         return within_limit_locked(topic, keep_by_bytes_locked(topic, retention.limit));
     case WALRUS_RETAIN_AGE:
@@ -237,11 +240,11 @@ static void learn_newest(struct walrus_topic *topic, struct block *block, uint64
 }
 
 /* The first block that stays. Gives the lock up while it reads a block. */
-static size_t find_keep_locked(struct walrus_topic *topic, uint64_t now_ns, uint64_t horizon_ns)
+static size_t find_keep_locked(struct walrus_topic *topic, uint64_t now_ns, uint64_t horizon_ns, uint64_t hold)
 {
     for (;;) {
         bool unsure;
-        size_t keep = keep_locked(topic, now_ns, horizon_ns, &unsure);
+        size_t keep = keep_locked(topic, now_ns, horizon_ns, hold, &unsure);
         if (!unsure)
             return keep;
         struct block *unknown = topic->blocks.items[keep];
@@ -255,13 +258,14 @@ static size_t find_keep_locked(struct walrus_topic *topic, uint64_t now_ns, uint
 }
 
 /* A replica frees only blocks whose entries a trim has already removed. */
-static size_t replica_keep_locked(struct walrus_topic *topic)
+static size_t replica_keep_locked(struct walrus_topic *topic, uint64_t hold)
 {
-    (void)account_locked(topic, retention_clock_ns(topic->log));
+    (void)account_locked(topic, retention_clock_ns(topic->log), hold);
     return may_free_locked(topic) ? keep_by_sequence_locked(topic, topic->first.sequence) : 0;
 }
 
-bool retention_decide(struct walrus_topic *topic, uint64_t now_ns, uint64_t horizon_ns, struct head_move *move)
+bool retention_decide(struct walrus_topic *topic, uint64_t now_ns, uint64_t horizon_ns, uint64_t hold,
+                      struct head_move *move)
 {
     *move = (struct head_move){.topic = topic};
     pthread_mutex_lock(&topic->lock);
@@ -269,7 +273,8 @@ bool retention_decide(struct walrus_topic *topic, uint64_t now_ns, uint64_t hori
     pthread_mutex_unlock(&topic->lock);
     move->code = age_tail(topic, now_ns, &move->error);
     pthread_mutex_lock(&topic->lock);
-    size_t keep = topic->log->is_replica ? replica_keep_locked(topic) : find_keep_locked(topic, now_ns, horizon_ns);
+    size_t keep =
+        topic->log->is_replica ? replica_keep_locked(topic, hold) : find_keep_locked(topic, now_ns, horizon_ns, hold);
     if (keep > 0) {
         const struct block *first = topic->blocks.items[keep];
         *move = (struct head_move){.topic = topic, .sequence = first->first_sequence, .offset = first->first_offset};
@@ -280,10 +285,10 @@ bool retention_decide(struct walrus_topic *topic, uint64_t now_ns, uint64_t hori
 }
 
 /* The first entry that stays at `now_ns`, of a topic that ends at `end` with an entry of `newest_ns`. */
-static uint64_t first_kept_locked(struct walrus_topic *topic, uint64_t now_ns, uint64_t horizon_ns, uint64_t end,
-                                  uint64_t newest_ns)
+static uint64_t first_kept_locked(struct walrus_topic *topic, uint64_t now_ns, uint64_t horizon_ns, uint64_t hold,
+                                  uint64_t end, uint64_t newest_ns)
 {
-    size_t keep = find_keep_locked(topic, now_ns, horizon_ns);
+    size_t keep = find_keep_locked(topic, now_ns, horizon_ns, hold);
     struct walrus_retention retention = retention_in_force_locked(topic);
     if (retention.mode == WALRUS_RETAIN_AGE && !atomic_load(&topic->deleted) && !topic->log->catalog_damaged &&
         end_of_life_ns(newest_ns, retention.limit) < now_ns)
@@ -295,7 +300,8 @@ static uint64_t first_kept_locked(struct walrus_topic *topic, uint64_t now_ns, u
  * After the clocks are set back, a replica gives each new entry the time of the one before, so these times do not tell
  * an age. But the entries that were here at some moment have grown older since, by what the monotonic clock says.
  */
-static uint64_t first_kept_by_sighting_locked(struct walrus_topic *topic, uint64_t now_ns, uint64_t horizon_ns)
+static uint64_t first_kept_by_sighting_locked(struct walrus_topic *topic, uint64_t now_ns, uint64_t horizon_ns,
+                                              uint64_t hold)
 {
     uint64_t monotonic_ns = clock_monotonic_ns();
     if (topic->sighting.sequence <= topic->first.sequence && topic->visible.time_ns > now_ns)
@@ -304,15 +310,17 @@ static uint64_t first_kept_by_sighting_locked(struct walrus_topic *topic, uint64
     if (seen.sequence <= topic->first.sequence)
         return 0;
     uint64_t topic_ns = seen.newest_ns + (monotonic_ns - seen.monotonic_ns);
-    return first_kept_locked(topic, topic_ns, horizon_ns, seen.sequence, seen.newest_ns);
+    return first_kept_locked(topic, topic_ns, horizon_ns, hold, seen.sequence, seen.newest_ns);
 }
 
 uint64_t retention_first_kept(struct walrus_topic *topic, uint64_t now_ns, uint64_t horizon_ns)
 {
+    uint64_t hold = partition_hold(topic);
     pthread_mutex_lock(&topic->lock);
-    uint64_t sequence = first_kept_locked(topic, now_ns, horizon_ns, topic->visible.sequence, topic->visible.time_ns);
+    uint64_t sequence =
+        first_kept_locked(topic, now_ns, horizon_ns, hold, topic->visible.sequence, topic->visible.time_ns);
     if (retention_in_force_locked(topic).mode == WALRUS_RETAIN_AGE)
-        sequence = max_u64(sequence, first_kept_by_sighting_locked(topic, now_ns, horizon_ns));
+        sequence = max_u64(sequence, first_kept_by_sighting_locked(topic, now_ns, horizon_ns, hold));
     pthread_mutex_unlock(&topic->lock);
     return sequence;
 }

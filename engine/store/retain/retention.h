@@ -22,9 +22,10 @@
 /*
  * Whether the topic has blocks that go now; then *move says where it is to begin. From here until retention_done() no
  * cursor may be set to an entry before that. False with a code in *move: something is to be tried again. Needs
- * trim_lock. What undo has kept since `horizon_ns` or longer goes too.
+ * trim_lock. What undo has kept since `horizon_ns` or longer goes too. `hold` is from partition_hold().
  */
-bool retention_decide(struct walrus_topic *topic, uint64_t now_ns, uint64_t horizon_ns, struct head_move *move);
+bool retention_decide(struct walrus_topic *topic, uint64_t now_ns, uint64_t horizon_ns, uint64_t hold,
+                      struct head_move *move);
 
 /* The sequence at which retention and undo would have the topic begin. Frees nothing. */
 uint64_t retention_first_kept(struct walrus_topic *topic, uint64_t now_ns, uint64_t horizon_ns);

@@ -1,6 +1,7 @@
 #include "service/cluster/replica/upkeep.h"
 
 #include <inttypes.h>
+#include <stdio.h>
 
 #include <walrus/walrus_replica.h>
 
@@ -16,16 +17,48 @@
 struct expiries {
     struct replica *replica;
     uint64_t policy_version;
+    upkeep_trim_filter *filter; /* NULL: all expiries that need no other shard */
+    void *context;
     bool sent;
 };
+
+bool upkeep_keeps_until_consumed(struct walrus_log *log, const char *name, struct walrus_topic_info *info)
+{
+    struct walrus_topic *topic = NULL;
+    *info = (struct walrus_topic_info){.settings.retention.mode = WALRUS_RETAIN_CONSUMED};
+    if (walrus_topic_open(log, name, 0, NULL, &topic, NULL) == WALRUS_OK)
+        (void)walrus_topic_info(topic, info, NULL);
+    walrus_topic_close(topic);
+    return info->settings.retention.mode == WALRUS_RETAIN_CONSUMED ||
+           info->settings.retention.mode == WALRUS_RETAIN_DEFAULT;
+}
+
+/* The partitions of a top-level topic spread over shards, and a group of any of them holds all of them back. */
+static bool needs_other_shards(struct replica *replica, const struct walrus_expiry *expiry)
+{
+    struct walrus_log *log = replica->service->log;
+    char top[WALRUS_NAME_COMPONENT_MAX + 1];
+    struct walrus_node node;
+    struct walrus_topic_info info;
+    if (expiry->kind != WALRUS_EXPIRY_TRIM || replica->machine.fence.floor == 0)
+        return false;
+    (void)snprintf(top, sizeof top, "%.*s", (int)strcspn(expiry->topic, "/"), expiry->topic);
+    return (walrus_lookup(log, top, &node, NULL) != WALRUS_OK || node.partitions != 0) &&
+           upkeep_keeps_until_consumed(log, expiry->topic, &info);
+}
 
 static int send_expiry(const struct walrus_expiry *expiry, void *context)
 {
     struct expiries *expiries = context;
     struct service_topic topic = {.id = expiry->topic_id, .name = expiry->topic};
     struct mutation mutation = {.kind = MUTATION_TOPIC_PURGE, .id = expiry->topic_id};
+    uint64_t sequence = expiry->sequence;
+    if (needs_other_shards(expiries->replica, expiry) != (expiries->filter != NULL))
+        return 0;
+    if (expiries->filter != NULL && (sequence = expiries->filter(expiry->topic, sequence, expiries->context)) == 0)
+        return 0;
     if (expiry->kind == WALRUS_EXPIRY_TRIM)
-        mutation = (struct mutation){.kind = MUTATION_TOPIC_TRIM, .topic = &topic, .sequence = expiry->sequence};
+        mutation = (struct mutation){.kind = MUTATION_TOPIC_TRIM, .topic = &topic, .sequence = sequence};
     struct proposal *proposal = proposal_create(COMMAND_EXPIRY, 8 + mutation_encoded_size(&mutation));
     if (proposal == NULL)
         return 1;
@@ -36,10 +69,10 @@ static int send_expiry(const struct walrus_expiry *expiry, void *context)
     return 0;
 }
 
-static void apply_retention(struct replica *replica)
+static void apply_retention(struct replica *replica, upkeep_trim_filter *filter, void *context)
 {
     struct service *service = replica->service;
-    struct expiries expiries = {.replica = replica, .policy_version = replica->machine.policy_version};
+    struct expiries expiries = {replica, replica->machine.policy_version, filter, context};
     uint64_t now_ns = clocks_agreed_ns(replica);
     points_use_log(service->points);
     if (service->log != NULL && now_ns != 0)
@@ -47,6 +80,25 @@ static void apply_retention(struct replica *replica)
     points_leave_log(service->points);
     if (expiries.sent)
         (void)replicated_command(service, COMMAND_BARRIER, NULL, 0, NULL);
+}
+
+/* A leader that is behind would decide by an old state. */
+static bool may_decide(const struct replica *replica)
+{
+    return replica->leads && replica->is_loaded && !replica->is_blocked;
+}
+
+void upkeep_trim_partitions(struct replica *replica, upkeep_trim_filter *filter, void *context)
+{
+    if (may_decide(replica))
+        apply_retention(replica, filter, context);
+}
+
+bool upkeep_is_retention_due(const struct replica *replica, uint64_t last_ms)
+{
+    uint64_t waited_ms = monotonic_ms() - last_ms;
+    return waited_ms >= replica->config.retention_interval_ms ||
+           (replica->space.room_bytes < replica->space.reserve_bytes && waited_ms >= FULL_RETENTION_INTERVAL_MS);
 }
 
 /* Returns true if a lease ends soon. */
@@ -131,8 +183,7 @@ void *upkeep_run(void *argument)
         hurries = false;
         if (outbox_is_stalled(replica->outbox))
             await_majority(replica);
-        /* A leader that is behind would decide by an old state. */
-        if (!replica->leads || !replica->is_loaded || replica->is_blocked)
+        if (!may_decide(replica))
             continue;
         hurries = end_leases(replica);
         end_session(replica);
@@ -140,10 +191,8 @@ void *upkeep_run(void *argument)
             request_digest(replica);
             digest_ms = monotonic_ms();
         }
-        uint64_t waited_ms = monotonic_ms() - retention_ms;
-        if (waited_ms >= replica->config.retention_interval_ms ||
-            (replica->space.room_bytes < replica->space.reserve_bytes && waited_ms >= FULL_RETENTION_INTERVAL_MS)) {
-            apply_retention(replica);
+        if (upkeep_is_retention_due(replica, retention_ms)) {
+            apply_retention(replica, NULL, NULL);
             retention_ms = monotonic_ms();
         }
     }

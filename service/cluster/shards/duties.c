@@ -214,8 +214,10 @@ bool duties_perform(struct cluster_node *node, struct replica *replica, const st
     bool leads = view.role == ROLE_LEADER && !view.stale && view.health == HEALTH_OK;
     if (leads)
         tend_members(node, replica, &view, place);
-    if (leads && node->is_ready)
+    if (leads && node->is_ready) {
         courier_send(node, replica, &duties->courier);
+        shared_retention_tend(node, replica, &duties->retention);
+    }
     if (leads && monotonic_ms() >= duties->levels_at_ms &&
         levels_align(node->directory, replica, &error) != WALRUS_OK) {
         replica_complain(replica, "the shard and the directory still differ in their level: %s", error.message);

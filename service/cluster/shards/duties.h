@@ -4,6 +4,7 @@
 
 #include "service/cluster/shards/letter_courier.h"
 #include "service/cluster/shards/node_state.h"
+#include "service/cluster/shards/shared_retention.h"
 
 /* Starts zeroed. */
 struct duties {
@@ -14,7 +15,8 @@ struct duties {
     uint64_t levels_at_ms;
     uint64_t old_ticket;
     uint64_t generation_ids[2]; /* of the directory and of the shard, at the last check of the names */
-    struct courier *courier;    /* end it before the replica closes */
+    struct courier *courier;    /* end it and the next before the replica closes */
+    struct shared_retention retention;
 };
 
 /* Whether the layout does not want this replica, and all wanted ones are sound voters. */

@@ -21,6 +21,7 @@ if have_cluster
     'registration.c',
     'restored_names.c',
     'restored_part.c',
+    'shared_retention.c',
     'steward.c',
   )
 endif

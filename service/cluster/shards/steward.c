@@ -92,6 +92,8 @@ static enum walrus_code lend(struct steward *steward, struct walrus_error *error
     enum walrus_code code = WALRUS_OK;
     if (node_is_sharded(node))
         code = backup_points_offer(replica, error);
+    if (code == WALRUS_OK && node_is_sharded(node))
+        code = shared_retention_offer(replica, error);
     if (code == WALRUS_OK && !steward->is_served && (node->config.key != NULL || node_is_sharded(node))) {
         code = gateway_add_shard(node->gateway, steward->id, replica->service, replica_for_gateway(replica), error);
         steward->is_served = code == WALRUS_OK;
@@ -117,6 +119,7 @@ static void close_replica(struct steward *steward)
     if (steward->replica == NULL)
         return;
     courier_end(&steward->duties.courier);
+    shared_retention_end(&steward->duties.retention);
     take_back(steward);
     steward->close_code = service_close(steward->replica->service, &steward->close_error);
     steward->replica = NULL;

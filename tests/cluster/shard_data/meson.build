@@ -6,6 +6,7 @@ foreach each : [
   ['letters.py', 'dead letters', ['ThreeCopies'], 'cluster'],
   ['letters.py', 'dead letters with one copy', ['OneCopy'], 'long'],
   ['letters.py', 'dead letters after days', ['LongOutage'], 'long'],
+  ['retention.py', 'retention over shards', ['Groups'], 'cluster'],
   ['backups.py', 'backups', ['Backups'], 'long'],
   ['backups.py', 'backups with faults', ['Faults'], 'long'],
   ['restores.py', 'names of a restored shard', ['Names'], 'long'],

@@ -36,7 +36,7 @@ static struct head_move begin_freeing(struct walrus_topic *topic, uint64_t seque
     struct walrus_cursor *cursor = open_cursor(topic, NULL);
     OK(walrus_cursor_set(cursor, sequence, &failure));
     close_cursor(cursor);
-    assert_true(retention_decide(topic, 0, 0, &move));
+    assert_true(retention_decide(topic, 0, 0, UINT64_MAX, &move));
     assert_int_equal(move.sequence, sequence);
     return move;
 }

@@ -1,0 +1,110 @@
+#include "store/retain/partition_hold.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "store/consume/group_cursor.h"
+#include "store/state/log_state.h"
+#include "store/topic/retention_notes.h"
+#include "store/topic/table_node.h"
+
+struct group_ids {
+    uint64_t *items; /* sorted */
+    size_t count;
+};
+
+static int compare_ids(const void *a, const void *b)
+{
+    uint64_t x = *(const uint64_t *)a;
+    uint64_t y = *(const uint64_t *)b;
+    return (x > y) - (x < y);
+}
+
+static bool shows_use(const struct group_cursor *cursor)
+{
+    return group_cursor_is_there(cursor) && !atomic_load(&cursor->group->deleted);
+}
+
+/* False when out of memory. */
+static bool list_groups(struct walrus_topic *topic, struct group_ids *groups)
+{
+    size_t most = 0;
+    pthread_mutex_lock(&topic->lock);
+    for (const struct group_cursor *cursor = topic->cursors; cursor; cursor = cursor->next)
+        most++;
+    *groups = (struct group_ids){.items = calloc(most + 1, sizeof(*groups->items))};
+    for (const struct group_cursor *cursor = topic->cursors; groups->items && cursor; cursor = cursor->next) {
+        if (shows_use(cursor))
+            groups->items[groups->count++] = cursor->group->id;
+    }
+    pthread_mutex_unlock(&topic->lock);
+    if (groups->items)
+        qsort(groups->items, groups->count, sizeof(*groups->items), compare_ids);
+    return groups->items != NULL;
+}
+
+static bool has_other_group(struct walrus_topic *topic, const struct group_ids *groups)
+{
+    bool found = false;
+    pthread_mutex_lock(&topic->lock);
+    for (const struct group_cursor *cursor = topic->cursors; cursor && !found; cursor = cursor->next)
+        found = shows_use(cursor) &&
+                !bsearch(&cursor->group->id, groups->items, groups->count, sizeof(*groups->items), compare_ids);
+    pthread_mutex_unlock(&topic->lock);
+    return found;
+}
+
+static bool is_named_like_partition(const struct walrus_topic *topic)
+{
+    const char *slash = strrchr(topic->name, '/');
+    return slash && slash[1 + strspn(slash + 1, "0123456789")] == '\0';
+}
+
+/*
+ * The answer is used later, without the names lock. It covers only the entries that exist now, so a group that comes
+ * meanwhile gets all later ones.
+ */
+static uint64_t hold_locked(struct walrus_topic *topic)
+{
+    struct topic_table *names = &topic->log->names;
+    const char *name = topic->name;
+    const struct table_node *node = table_find(names, name, strlen(name));
+    const struct table_node *parent = node && node->topic == topic ? table_parent(names, node) : NULL;
+    if (!parent || parent->partitions == 0)
+        return UINT64_MAX;
+    pthread_mutex_lock(&topic->lock);
+    uint64_t end = topic->visible.sequence;
+    bool may_free = topic->blocks.count > 1 && retention_in_force_locked(topic).mode == WALRUS_RETAIN_CONSUMED;
+    pthread_mutex_unlock(&topic->lock);
+    /* New groups come first: one may get its first cursor in a partition that the walk has passed. */
+    struct group_ids own;
+    if (!may_free || atomic_load(&log_groups(topic->log)->unused_count) > 0 || !list_groups(topic, &own))
+        return 0;
+    const struct table_node *other = parent->children;
+    while (other && !(other->topic && has_other_group(other->topic, &own)))
+        other = other->next;
+    free(own.items);
+    return other ? 0 : end;
+}
+
+uint64_t partition_hold(struct walrus_topic *topic)
+{
+    if (!is_named_like_partition(topic))
+        return UINT64_MAX;
+    pthread_mutex_lock(&topic->log->names.lock);
+    uint64_t sequence = hold_locked(topic);
+    pthread_mutex_unlock(&topic->log->names.lock);
+    return sequence;
+}
+
+bool partition_hold_try(struct walrus_topic *topic, uint64_t *sequence)
+{
+    *sequence = UINT64_MAX;
+    if (!is_named_like_partition(topic))
+        return true;
+    if (pthread_mutex_trylock(&topic->log->names.lock) != 0)
+        return false;
+    *sequence = hold_locked(topic);
+    pthread_mutex_unlock(&topic->log->names.lock);
+    return true;
+}

@@ -1,0 +1,65 @@
+#!/usr/bin/env python3
+"""Retention on one shard knows how the groups use the other shards."""
+import json
+import unittest
+
+from nodes import Cluster, run_tests, wait_until
+from sharded import FLAGS, convert, fill, name_on_each_shard, places, status_of
+
+FILL_BYTES = 3_000_000
+
+
+class Groups(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        cluster = cls.enterClassContext(Cluster(*FLAGS, "-o", "undo=0", WALRUS_MONITOR_CHECK_MS="100"))
+        cls.node, *_ = cluster.found()
+        # With one copy, no node sees two shards by itself.
+        convert(cluster, 2, "--copies", 1)
+
+    def first_of(self, topic):
+        return json.loads(self.node.walrus("topic", "info", "--json", topic))["first_sequence"]
+
+    def fill_and_consume(self, topic):
+        self.node.walrus("topic", "config", topic, "--retention", "consumed")
+        content = fill(self.node, topic, FILL_BYTES)
+        self.node.walrus("cursor", "set", topic, "end")
+        return content.decode()
+
+    def await_freed(self, topic):
+        wait_until(lambda: self.first_of(topic) > 0, f"{topic} is freed")
+
+    def await_retention(self, stem):
+        """Each shard frees a partition twice, so a whole round has passed on it."""
+        for turn in range(2):
+            self.node.walrus("topic", "create", "--partitions", 2, name := f"{stem}{turn}")
+            for partition in (f"{name}/0", f"{name}/1"):
+                self.fill_and_consume(partition)
+            for partition in (f"{name}/0", f"{name}/1"):
+                self.await_freed(partition)
+
+    def test_a_group_holds_back_no_shard_after_its_first_use(self):
+        used, other = name_on_each_shard(self.node, "plain").values()
+        self.node.walrus("group", "create", "visitor")
+        self.node.walrus("cursor", "set", "-g", "visitor", used, "begin")
+        self.node.walrus("topic", "rm", used)  # the use still counts when its cursor is gone
+        self.fill_and_consume(other)
+        self.await_freed(other)
+
+    def test_a_new_partition_on_another_shard_waits_for_the_group(self):
+        self.node.walrus("topic", "create", "--partitions", 1, "orders")
+        self.node.walrus("group", "create", "slow")
+        for name in ("orders/0", *name_on_each_shard(self.node, "known").values()):
+            self.node.walrus("cursor", "set", "-g", "slow", name, "begin")
+        self.node.walrus("topic", "grow", "--partitions", 2, "orders")
+        wait_until(lambda: "orders/1" in places(status_of(self.node)), "the status shows the partition")
+        self.assertEqual({places(status_of(self.node))[name] for name in ("orders/0", "orders/1")}, {1, 2})
+        content = self.fill_and_consume("orders/1")
+        self.await_retention("clock")
+        self.assertEqual(self.first_of("orders/1"), 0)
+        self.assertTrue(self.node.walrus("consume", "-g", "slow", "orders") == content)
+        self.await_freed("orders/1")
+
+
+if __name__ == "__main__":
+    run_tests()
