@@ -1,5 +1,6 @@
 #include "service/base/say.h"
 
+#include <pthread.h>
 #include <stdarg.h>
 #include <stdatomic.h>
 #include <stdbool.h>
@@ -17,8 +18,10 @@
 
 static _Atomic enum { TO_STDERR, TO_JOURNAL, TO_SYSLOG } destination;
 static enum say_level most = SAY_INFO;
-static _Thread_local char *copy;
-static _Thread_local size_t copy_size;
+static pthread_mutex_t copy_mutex = PTHREAD_MUTEX_INITIALIZER; /* held by the copier, which alone uses `copy` */
+static _Atomic pthread_t copier;
+static char *copy;
+static size_t copy_size;
 static _Thread_local int thread_shard = SAY_NO_SHARD;
 static _Atomic bool has_shards;
 
@@ -101,10 +104,17 @@ void say(enum say_level level, const char *format, ...)
 
 void report_copy_to(char *text, size_t size)
 {
+    if (pthread_equal(copier, pthread_self())) {
+        copier = 0;
+        pthread_mutex_unlock(&copy_mutex);
+    }
+    if (text == NULL || size == 0)
+        return;
+    pthread_mutex_lock(&copy_mutex);
+    copier = pthread_self();
     copy = text;
     copy_size = size;
-    if (size > 0)
-        text[0] = '\0';
+    text[0] = '\0';
 }
 
 __attribute__((format(printf, 2, 0))) static void report_with(int priority, const char *format, va_list arguments)
@@ -114,7 +124,7 @@ __attribute__((format(printf, 2, 0))) static void report_with(int priority, cons
     char prefix[16] = PROGRAM ": ";
     (void)vsnprintf(raw, sizeof raw, format, arguments);
     escape_string(raw, text, sizeof text);
-    if (copy != NULL && priority == LOG_ERR) {
+    if (priority == LOG_ERR && pthread_equal(copier, pthread_self())) {
         size_t length = strlen(copy);
         (void)snprintf(copy + length, copy_size - length, "%s%s", length > 0 ? "; " : "", text);
     }

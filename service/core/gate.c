@@ -10,12 +10,14 @@
 #include <assert.h>
 #include <pthread.h>
 #include <stdatomic.h>
+#include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "service/base/clock.h"
 
-#define LANES 16
+#define LANE_BITS 6
+#define LANES (1U << LANE_BITS)
 #define LOOK_PAUSE_NS 100000L
 #define FIRST_LOOKS 50 /* about 5 ms */
 #define REOPEN_MS 20   /* for the mutations that queued up behind a slow mutation */
@@ -33,13 +35,11 @@ struct gate {
     bool has_closer; /* guarded by mutex */
 };
 
+/* Thread ids are addresses at equal distances, which a product with the golden ratio spreads evenly. */
 static atomic_uint *own_count(struct gate *gate)
 {
-    static atomic_uint threads;
-    static _Thread_local unsigned number;
-    if (number == 0)
-        number = ++threads % LANES + LANES;
-    return &gate->lanes[number % LANES].inside;
+    uint64_t hash = ((uint64_t)pthread_self() >> 12) * UINT64_C(0x9e3779b97f4a7c15);
+    return &gate->lanes[hash >> (64 - LANE_BITS)].inside;
 }
 
 struct gate *gate_create(void)
