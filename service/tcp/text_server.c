@@ -56,9 +56,9 @@ static int read_input(struct client *client, uint64_t deadline_ms)
     return status;
 }
 
-static bool is_admitted(const struct client *client, struct walrus_error *error)
+static bool may_stay(const struct client *client)
 {
-    return !client->has_credential || gateway_check(client->config->gateway, &client->credential, error) == WALRUS_OK;
+    return !client->has_credential || gateway_check(client->config->gateway, &client->credential, NULL) == WALRUS_OK;
 }
 
 static int await_request(struct client *client)
@@ -72,7 +72,7 @@ static int await_request(struct client *client)
         text_session_rest(client->session);
     }
     while (status == ETIMEDOUT && (now = monotonic_ms()) < deadline_ms) {
-        if (!is_admitted(client, NULL))
+        if (!may_stay(client))
             return EACCES;
         bool checks = client->has_credential && now + REST_AFTER_MS < deadline_ms;
         status = read_input(client, checks ? now + REST_AFTER_MS : deadline_ms);
@@ -208,8 +208,9 @@ static void converse(struct client *client)
         }
     }
     /* A length of 0 or beyond the limit has its reply at once. */
-    for (bool has_input = client->filled > 0; has_input || receive(client); has_input = false) {
-        if (!is_admitted(client, &error)) {
+    for (bool is_new = true; (is_new && client->filled > 0) || receive(client); is_new = false) {
+        if (client->has_credential &&
+            gateway_admit(config->gateway, &client->credential, is_new, &error) != WALRUS_OK) {
             turn_away(client, error.message);
             return;
         }

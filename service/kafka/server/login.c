@@ -34,7 +34,7 @@ bool kafka_login_is_valid(struct kafka_client *client)
 {
     struct walrus_error error;
     if (client->login_state != LOGIN_DONE ||
-        gateway_check(client->shared->config.gateway, &client->credential, &error) == WALRUS_OK)
+        gateway_admit(client->shared->config.gateway, &client->credential, false, &error) == WALRUS_OK)
         return true;
     kafka_log_refusal(&(struct kafka_request){.key = KAFKA_API_KEY_END, .host = client->host}, "%s", error.message);
     return false;
@@ -101,7 +101,7 @@ static enum walrus_code admit(struct kafka_client *client, const struct credenti
     uid_t user = 1;
     for (const char *at = credential->name; *at != '\0'; at++)
         user = user * 31 + (uint8_t)*at;
-    enum walrus_code code = gateway_check(client->shared->config.gateway, credential, error);
+    enum walrus_code code = gateway_admit(client->shared->config.gateway, credential, true, error);
     if (code != WALRUS_OK)
         return code;
     if (!budget_join(&client->shared->budget, user, &share))

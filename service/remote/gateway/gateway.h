@@ -61,8 +61,16 @@ void gateway_remove_shard(struct gateway *gateway, uint64_t id);
 void gateway_stop(struct gateway *gateway);
 void gateway_free(struct gateway *gateway);
 
-/* WALRUS_E_PERMISSION if the credential has expired or was revoked. */
+/* WALRUS_E_PERMISSION if the credential has expired or, as far as this node knows, was revoked. Never waits. */
 enum walrus_code gateway_check(struct gateway *gateway, const struct credential *credential,
+                               struct walrus_error *error);
+
+/*
+ * The same before a client's request. For a new client, and on a node without a leader, it first waits until this node
+ * has every revocation that was acknowledged. WALRUS_E_TIMED_OUT if it cannot know them. A node with shards that has
+ * caught up once does not wait for a directory without a leader.
+ */
+enum walrus_code gateway_admit(struct gateway *gateway, const struct credential *credential, bool is_new,
                                struct walrus_error *error);
 
 /* Serves a client that has sent GATEWAY_MAGIC, until its connection ends. */

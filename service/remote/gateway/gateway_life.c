@@ -10,6 +10,8 @@
 #include "service/base/say.h"
 
 #define CONNECTIONS_PER_CREDENTIAL 512U
+#define START_WAIT_MS 5000U /* for the shard with the revocations to open on this node */
+#define START_POLL_MS 20U
 
 /* ---- shards ---- */
 
@@ -118,6 +120,54 @@ enum walrus_code gateway_check(struct gateway *gateway, const struct credential 
     return WALRUS_OK;
 }
 
+/* The shard that takes new revocations. NULL while it is not open on this node. */
+static struct served_shard *use_revoking_shard(struct gateway *gateway)
+{
+    struct served_shard *shard = use_shard(gateway, GATEWAY_DIRECTORY_SHARD);
+    return shard == NULL && !gateway_is_sharded(gateway) ? use_shard(gateway, GATEWAY_FIRST_SHARD) : shard;
+}
+
+static enum walrus_code catch_up(struct served_shard *shard, bool is_new, struct walrus_error *error)
+{
+    enum node_standing standing = shard->standing;
+    bool lacks_leader = standing == NODE_CUT_OFF || standing == NODE_WAITING;
+    /* Working shards stay usable while the directory has no majority. It cannot take a revocation then. */
+    if (shard->was_current) {
+        if (is_new && !lacks_leader)
+            (void)service_barrier(shard->service, BARRIER_STRICT, &(struct walrus_error){0});
+        return WALRUS_OK;
+    }
+    return is_new || lacks_leader ? service_barrier(shard->service, BARRIER_STRICT, error) : WALRUS_OK;
+}
+
+static enum walrus_code await_revocations(struct gateway *gateway, bool is_new, struct walrus_error *error)
+{
+    for (uint64_t began_ms = 0;; sleep_ms(START_POLL_MS)) {
+        struct served_shard *shard = use_revoking_shard(gateway);
+        if (shard != NULL) {
+            bool is_directory = shard->id == GATEWAY_DIRECTORY_SHARD;
+            enum walrus_code code = catch_up(shard, is_new, error);
+            leave_shard(shard);
+            /* The first shard may just have told this node of the directory. */
+            if (code != WALRUS_OK || is_directory || !gateway_is_sharded(gateway))
+                return code;
+        }
+        if (began_ms == 0)
+            began_ms = monotonic_ms();
+        else if (monotonic_ms() - began_ms >= START_WAIT_MS)
+            return service_fail(error, WALRUS_E_TIMED_OUT, ETIMEDOUT,
+                                "this node is still starting, and cannot check a credential yet; try again");
+    }
+}
+
+enum walrus_code gateway_admit(struct gateway *gateway, const struct credential *credential, bool is_new,
+                               struct walrus_error *error)
+{
+    /* The cluster key has no name, and cannot be revoked. */
+    enum walrus_code code = credential->name[0] != '\0' ? await_revocations(gateway, is_new, error) : WALRUS_OK;
+    return gateway_check(gateway, credential, error) != WALRUS_OK ? WALRUS_E_PERMISSION : code;
+}
+
 static enum walrus_code on_revoke(const struct walrus_slice *argument, struct service_reply *reply, void *context,
                                   struct walrus_error *error)
 {
@@ -130,9 +180,7 @@ static enum walrus_code on_revoke(const struct walrus_slice *argument, struct se
         memcpy(name, argument->data, argument->length);
     if (!credential_name_is_valid(name) || strlen(name) != argument->length)
         return service_fail(error, WALRUS_E_INVALID, EINVAL, "that is not the name of a credential");
-    struct served_shard *shard = use_shard(context, GATEWAY_DIRECTORY_SHARD);
-    if (shard == NULL && !gateway_is_sharded(context))
-        shard = use_shard(context, GATEWAY_FIRST_SHARD);
+    struct served_shard *shard = use_revoking_shard(context);
     if (shard == NULL)
         return service_fail(error, WALRUS_E_IO, EIO, "this node is still joining the cluster; try again");
     enum walrus_code code = served_shard_command(shard, &(struct session_command){SESSION_REVOKE, .text = name}, error);

@@ -28,7 +28,8 @@ struct served_shard {
     pthread_t upkeep;
     atomic_bool stopping;
     _Atomic enum node_standing standing;
-    pthread_mutex_t mutex; /* for the next two; taken before a client's */
+    atomic_bool was_current; /* of the directory: this node has caught up since it started */
+    pthread_mutex_t mutex;   /* for the next two; taken before a client's */
     pthread_cond_t stopped;
     struct remote_client *clients;
     atomic_uint hearing; /* clients that want to hear of changes */

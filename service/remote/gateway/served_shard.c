@@ -125,6 +125,9 @@ static void *keep_up(void *argument)
         if (shard->standing < NODE_FOLLOWING)
             continue;
         sessions_tick(shard->sessions, tick_ms);
+        if (shard->id == GATEWAY_DIRECTORY_SHARD && !shard->was_current)
+            shard->was_current =
+                service_barrier(shard->service, BARRIER_STRICT, &(struct walrus_error){0}) == WALRUS_OK;
         if (shard->journal == NULL)
             announce_address(shard);
         if (monotonic_ms() >= reported_ms + report_interval_ms) {
