@@ -14,6 +14,7 @@ test('control fields self test', python, args: [control_fields_check, meson.proj
 named_tests_check = files('structure/test_named_tests.py')
 test('named tests', python, args: [named_tests_check, meson.project_source_root()], suite: 'structure')
 test('named tests self test', python, args: [named_tests_check, meson.project_source_root(), '--self'], suite: 'structure')
+test('thread locals', python, args: [files('structure/test_thread_locals.py'), meson.project_source_root()], suite: 'structure')
 links_check = files('structure/test_links.py')
 test('links', python, args: [links_check, meson.project_source_root()], suite: 'structure')
 test('links self test', python, args: [links_check, meson.project_source_root(), '--self'], suite: 'structure')

@@ -4,6 +4,11 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
+
+#include "service/request/permission.h"
+
+_Static_assert(ACCESS_READ == R_OK && ACCESS_WRITE == W_OK && ACCESS_EXECUTE == X_OK, "they are passed on as such");
 
 int caller_init(struct caller *caller, fuse_req_t req)
 {
@@ -50,31 +55,22 @@ void caller_fini(struct caller *caller)
     caller->group_count = 0;
 }
 
-static bool in_group(const struct caller *caller, gid_t gid)
+static struct user user_of(const struct caller *caller)
 {
-    if (caller->gid == gid) {
-        return true;
-    }
-    for (int i = 0; i < caller->group_count; i++) {
-        if (caller->groups[i] == gid) {
-            return true;
-        }
-    }
-    return false;
+    return (struct user){caller->uid, caller->gid, caller->groups, (size_t)caller->group_count};
 }
 
 bool access_allowed(const struct caller *caller, const struct walrus_attributes *attributes, unsigned rights)
 {
-    if (caller->uid == 0) {
-        return true;
-    }
-    unsigned granted = attributes->mode & 7;
-    if (caller->uid == attributes->uid) {
-        granted = (attributes->mode >> 6) & 7;
-    } else if (in_group(caller, attributes->gid)) {
-        granted = (attributes->mode >> 3) & 7;
-    }
-    return (granted & rights) == rights;
+    const struct user user = user_of(caller);
+    return permission_grants(&user, attributes, rights);
+}
+
+enum walrus_code access_may_append(struct service *log, const struct caller *caller, const char *name, bool *allowed,
+                                   struct walrus_error *error)
+{
+    const struct user user = user_of(caller);
+    return permission_may_append((struct permission_scope){log, log}, &user, name, allowed, error);
 }
 
 bool access_allowed_request(fuse_req_t req, const struct walrus_attributes *attributes, unsigned rights)

@@ -1,8 +1,8 @@
 /*
  * file_requests.c - .requests and .walrus/requests: the `walrus` command of a user who may not use the control socket.
  *
- * Each open file is a control session without a socket (service/mounted/request_file.h has the transport). The session
- * has the file's topic and at most one cursor on it, and a request cannot name anything else. The kernel has checked
+ * Each open file is a caller of request_execute() (service/mounted/request_file.h has the transport). Its handles are
+ * the file's topic and at most one cursor on it, and a request cannot name anything else. The kernel has checked
  * the open, so its access mode decides: reading a topic needs O_RDONLY, changing it O_WRONLY, and consuming both.
  * Requests that create, list or remove names are refused. The client makes system calls for those.
  */
@@ -18,8 +18,9 @@
 #include "fs/state/access.h"
 #include "fs/state/fs_state.h"
 #include "fs/transport/request.h"
-#include "fs/views/held_entries.h"
 #include "service/control/control_handover.h"
+#include "service/request/permission.h"
+#include "service/request/reply.h"
 
 enum { TOPIC_HANDLE = 1, CURSOR_HANDLE = 2 };
 
@@ -28,8 +29,7 @@ enum { TOPIC_HANDLE = 1, CURSOR_HANDLE = 2 };
 
 /* Guarded by the file's mutex. */
 struct requests {
-    struct control_server server; /* stands in for the socket's, which may start later or not at all */
-    struct control_session *session;
+    struct handle_table handles;
     unsigned access;       /* ACCESS_READ and ACCESS_WRITE, from the open */
     struct buffer message; /* a long request that is being written, or a long reply that is being read */
     size_t counted_bytes;  /* of `message`, in the file's share */
@@ -37,53 +37,31 @@ struct requests {
 
 /* ---- what a request may do ---- */
 
-static unsigned access_to_read(enum query_kind kind, bool has_handle)
+static bool is_read_only(const struct fs *fs)
 {
-    switch (kind) {
-    case QUERY_LOG_INFO: /* .walrus/stats.json and the directories of the groups show as much to everybody */
-    case QUERY_SPACE:
-    case QUERY_GROUP_FIND:
-    case QUERY_GROUP_LIST:
-    case QUERY_GROUP_QUEUE:
-    case QUERY_GROUP_BACKOFF:
-    case QUERY_TOPIC_INFO:
-        return 0;
-    case QUERY_TOPIC_CLOSE:
-    case QUERY_TOPIC_WAIT:
-    case QUERY_TOPIC_WATCH:
-        return NEVER;
-    default:
-        return has_handle ? ACCESS_READ : NEVER;
-    }
+    return fs->options->read_only || fs->log_read_only;
+}
+
+/* The file cannot wait or close its topic, and it changes no cursor but its own. */
+static bool suits_file(unsigned number)
+{
+    return number != READ_OPERATION(QUERY_TOPIC_CLOSE) && number != READ_OPERATION(QUERY_TOPIC_WAIT) &&
+           number != READ_OPERATION(QUERY_TOPIC_WATCH) && number != MUTATION_CLAIM && number != MUTATION_OFFSETS_COMMIT;
 }
 
 static unsigned access_needed(const struct operation_request *request)
 {
-    const struct mutation *arguments = &request->arguments;
-    if (request_is_read(request)) {
-        return access_to_read(request->number - READ_OPERATION(0),
-                              arguments->topic != NULL || arguments->cursor != NULL);
-    }
-    switch (arguments->kind) {
-    case MUTATION_TOPIC_SYNC:
-        return 0;
-    case MUTATION_APPEND:
-    case MUTATION_APPEND_TOPICS:
-    case MUTATION_TOPIC_CONFIGURE:
-    case MUTATION_TOPIC_TRIM:
-        return ACCESS_WRITE;
-    case MUTATION_CURSOR_OPEN:
-    case MUTATION_CURSOR_CLOSE:
-        return ACCESS_READ;
-    case MUTATION_CLAIM:
+    const struct operation_type *operation = operation_of(request->number);
+    bool has_handle =
+        request->arguments.topic != NULL || request->arguments.cursor != NULL || operation->route == ROUTE_BATCH;
+    if (!suits_file(request->number) || operation->permission == PERMIT_OWNER || operation->permission == PERMIT_ROOT) {
         return NEVER;
-    default:
-        return arguments->cursor != NULL ? ACCESS_READ | ACCESS_WRITE : NEVER;
     }
+    return has_handle || operation->permission == PERMIT_ANYONE ? permission_on_topic(operation->permission) : NEVER;
 }
 
-static enum walrus_code check_access(const struct open_file *file, const struct operation_request *request,
-                                     struct walrus_error *error)
+static enum walrus_code check_access(const struct fs *fs, const struct open_file *file,
+                                     const struct operation_request *request, struct walrus_error *error)
 {
     struct requests *requests = file->state;
     unsigned needed = access_needed(request);
@@ -96,12 +74,20 @@ static enum walrus_code check_access(const struct open_file *file, const struct 
                             "cannot %s through the mount; only root and the log's owner may, with -D DATA_DIRECTORY",
                             action);
     }
-    if ((needed & ACCESS_WRITE) != 0 && atomic_load(&requests->server.read_only)) {
+    if ((needed & ACCESS_WRITE) != 0 && is_read_only(fs)) {
         return service_fail(error, WALRUS_E_READ_ONLY, EROFS, "cannot %s: the mount is read-only", action);
     }
     return service_fail(error, WALRUS_E_PERMISSION, EPERM, "cannot %s: you have no %s permission on the topic '%s'",
                         action, (needed & ~requests->access & ACCESS_READ) != 0 ? "read" : "write",
                         service_topic_name(file->topic));
+}
+
+static enum walrus_code execute(struct request *request, const struct operation_request *operation, struct reply *reply,
+                                struct walrus_error *error)
+{
+    struct requests *requests = open_file_of(request)->state;
+    const struct request_caller caller = {request->fs->log, RIGHT_ANY, is_read_only(request->fs), &requests->handles};
+    return reply_to_request(&caller, operation, reply, error);
 }
 
 /* ---- dead letters ---- */
@@ -123,7 +109,7 @@ static enum walrus_code check_dead_letter(struct request *request, const char *n
     if (caller_init(&caller, request->req) != 0) {
         return request_fail_memory(error);
     }
-    enum walrus_code code = held_entries_check_append(log, &caller, name, &allowed, error);
+    enum walrus_code code = access_may_append(log, &caller, name, &allowed, error);
     if (code == WALRUS_OK && !allowed) {
         code = service_fail(error, WALRUS_E_PERMISSION, EPERM,
                             "uid %u may not write the dead-letter topic '%s'; create that topic and grant write access",
@@ -134,14 +120,14 @@ static enum walrus_code check_dead_letter(struct request *request, const char *n
 }
 
 /* Returns false if the entry has reached the limit. It is then back in the queue, as on .consume. */
-static bool may_keep(struct control_session *session, struct consumer *consumer, uint32_t max_deliveries)
+static bool may_keep(const struct walrus_entries *taken, struct consumer *consumer, uint32_t max_deliveries)
 {
     struct mutation release = {.kind = MUTATION_RELEASE, .count = 1};
     uint32_t deliveries = 0;
-    if (session->entries.count == 0) {
+    if (taken->count == 0) {
         return true;
     }
-    release.sequence = session->entries.items[0].sequence;
+    release.sequence = taken->items[0].sequence;
     (void)service_cursor_deliveries(consumer_cursor(consumer), release.sequence, &deliveries, NULL);
     if (deliveries > max_deliveries) {
         (void)consumer_submit(consumer, &release, NULL);
@@ -151,11 +137,11 @@ static bool may_keep(struct control_session *session, struct consumer *consumer,
 
 /* A worker that may not move entries still works until one of them has to move. */
 static enum walrus_code operate_moving(struct request *request, struct operation_request *operation,
-                                       struct walrus_error *error)
+                                       struct reply *reply, struct walrus_error *error)
 {
     struct open_file *file = open_file_of(request);
-    struct control_session *session = ((struct requests *)file->state)->session;
-    struct consumer *consumer = control_handle_find(session, CURSOR_HANDLE)->consumer;
+    struct requests *requests = file->state;
+    struct consumer *consumer = handles_find(&requests->handles, CURSOR_HANDLE)->consumer;
     struct mutation *arguments = &operation->arguments;
     struct walrus_queue_settings groups;
     struct walrus_error refusal;
@@ -165,26 +151,17 @@ static enum walrus_code operate_moving(struct request *request, struct operation
                    ? service_fail(error, WALRUS_E_DELETED, ESTALE, "group '%s' was deleted", consumer_group(consumer))
                    : code;
     }
-    if (arguments->kind == MUTATION_DEAD_LETTER) {
-        code = check_dead_letter(request, arguments->other_name, groups.dead_letter, error);
-        return code == WALRUS_OK ? control_operate(session, operation, error) : code;
+    const char *target = permission_letter_target(arguments, &groups, service_topic_name(file->topic));
+    if (target == NULL || check_dead_letter(request, target, groups.dead_letter, &refusal) == WALRUS_OK) {
+        return execute(request, operation, reply, error);
     }
-    if (!arguments->has_queue) {
-        arguments->has_queue = true;
-        arguments->lease_ms = groups.job_timeout_ms;
-        arguments->max_deliveries = groups.max_deliveries;
-        arguments->other_name = groups.dead_letter;
-    }
-    uint32_t limit = arguments->max_deliveries;
-    if (limit == 0 || strcmp(arguments->other_name, service_topic_name(file->topic)) == 0 ||
-        check_dead_letter(request, arguments->other_name, groups.dead_letter, &refusal) == WALRUS_OK) {
-        return control_operate(session, operation, error);
-    }
-    arguments->max_deliveries = 0;
-    arguments->limits.max_entries = 1;
-    code = control_operate(session, operation, error);
-    if (code != WALRUS_OK || arguments->kind != MUTATION_TAKE_JOBS || may_keep(session, consumer, limit)) {
-        return code;
+    if (arguments->kind != MUTATION_DEAD_LETTER) {
+        uint32_t limit = permission_stop_letters(arguments, &groups);
+        arguments->limits.max_entries = 1;
+        code = execute(request, operation, reply, error);
+        if (code != WALRUS_OK || arguments->kind != MUTATION_TAKE_JOBS || may_keep(reply->entries, consumer, limit)) {
+            return code;
+        }
     }
     *error = refusal;
     return refusal.code;
@@ -193,42 +170,41 @@ static enum walrus_code operate_moving(struct request *request, struct operation
 /* ---- one request ---- */
 
 /* Whatever number a client gives, it means the file's topic or cursor. */
-static struct service_topic *find_topic(void *session, uint64_t number)
+static struct service_topic *find_topic(void *handles, uint64_t number)
 {
-    const struct control_handle *handle = control_handle_find(session, TOPIC_HANDLE);
     (void)number;
-    return handle != NULL ? handle->topic : NULL;
+    return handles_topic(handles, TOPIC_HANDLE);
 }
 
-static struct service_cursor *find_cursor(void *session, uint64_t number)
+static struct service_cursor *find_cursor(void *handles, uint64_t number)
 {
-    const struct control_handle *handle = control_handle_find(session, CURSOR_HANDLE);
     (void)number;
-    return handle != NULL && handle->consumer != NULL ? consumer_cursor(handle->consumer) : NULL;
+    return handles_cursor(handles, CURSOR_HANDLE);
 }
 
-static enum walrus_code operate(struct request *request, struct operation_request *operation,
+static enum walrus_code operate(struct request *request, struct operation_request *operation, struct reply *reply,
                                 struct walrus_error *error)
 {
     struct open_file *file = open_file_of(request);
     struct requests *requests = file->state;
     enum mutation_kind kind = operation->arguments.kind;
-    enum walrus_code code = check_access(file, operation, error);
+    enum walrus_code code = check_access(request->fs, file, operation, error);
     if (code != WALRUS_OK) {
         return code;
     }
     operation->topic_number = operation->arguments.topic != NULL ? TOPIC_HANDLE : 0;
     operation->cursor_number = operation->arguments.cursor != NULL ? CURSOR_HANDLE : 0;
-    if (kind == MUTATION_CURSOR_OPEN && find_cursor(requests->session, 0) != NULL) {
+    if (kind == MUTATION_CURSOR_OPEN && handles_cursor(&requests->handles, CURSOR_HANDLE) != NULL) {
         return service_fail(error, WALRUS_E_TOO_MANY, EMFILE, "a file in .requests has only one cursor");
     }
     if ((operation->results & (RESULT_ENTRIES | RESULT_BYTES)) != 0 &&
         !budget_is_kept(&file->share, requests->counted_bytes)) {
         return service_fail(error, WALRUS_E_NO_MEMORY, ENOMEM, "cannot read: " BUDGET_REFUSAL);
     }
-    bool may_move =
-        kind == MUTATION_TAKE_JOBS || kind == MUTATION_REJECT || kind == MUTATION_DELAY || kind == MUTATION_DEAD_LETTER;
-    return may_move ? operate_moving(request, operation, error) : control_operate(requests->session, operation, error);
+    if (operation_moves_letters(operation_of(kind))) {
+        return operate_moving(request, operation, reply, error);
+    }
+    return execute(request, operation, reply, error);
 }
 
 static void drop_message(struct open_file *file)
@@ -243,28 +219,24 @@ static enum walrus_code answer(struct request *request, const uint8_t *bytes, si
 {
     struct open_file *file = open_file_of(request);
     struct requests *requests = file->state;
-    struct control_session *session = requests->session;
-    struct operation_source source = {{.at = bytes, .left = length}, find_topic, find_cursor, session};
+    struct operation_source source = {{.at = bytes, .left = length}, find_topic, find_cursor, &requests->handles};
     struct operation_request operation = {0};
+    struct walrus_entries entries = {0};
+    struct buffer reply = {0};
     struct walrus_error error;
-    atomic_store(&requests->server.read_only, request->fs->options->read_only || request->fs->log_read_only);
     enum walrus_code code = request_decode(&source, &operation, &error);
     if (code == WALRUS_OK) {
-        code = operate(request, &operation, &error);
+        code = operate(request, &operation, &(struct reply){&reply, &entries}, &error);
     }
     free(operation.storage);
-    if (code == WALRUS_OK) {
-        buffer_append(&session->reply, session->payload.data, session->payload.length);
-    } else {
-        buffer_clear(&session->reply);
-        row_put(&session->reply, &row_error, &error);
+    walrus_entries_free(&entries);
+    if (code != WALRUS_OK) {
+        buffer_clear(&reply);
+        row_put(&reply, &row_error, &error);
     }
     drop_message(file);
-    requests->message = session->reply;
+    requests->message = reply;
     (void)budget_count(&file->share, &requests->counted_bytes, requests->message.capacity);
-    session->reply = (struct buffer){0};
-    session->payload = (struct walrus_slice){0};
-    walrus_entries_free(&session->entries);
     return code;
 }
 
@@ -407,17 +379,15 @@ static bool read_reply(struct request *request, bool may_wait)
 
 /* ---- opening, closing and restarts ---- */
 
-static struct requests *attach(struct fs *fs, struct open_file *file, unsigned access)
+static struct requests *attach(struct open_file *file, unsigned access)
 {
     struct requests *requests = calloc(1, sizeof *requests);
     file->state = requests;
     if (requests == NULL) {
         return NULL;
     }
-    requests->server.service = fs->log;
     requests->access = access;
-    requests->session = control_session_create(&requests->server, -1);
-    return requests->session != NULL ? requests : NULL;
+    return requests;
 }
 
 static int open_requests(struct request *request, struct open_file *file, const struct node *node)
@@ -426,11 +396,11 @@ static int open_requests(struct request *request, struct open_file *file, const 
     struct walrus_error error;
     (void)node;
     struct requests *requests =
-        attach(request->fs, file, (mode != O_WRONLY ? ACCESS_READ : 0) | (mode != O_RDONLY ? ACCESS_WRITE : 0));
+        attach(file, (mode != O_WRONLY ? ACCESS_READ : 0) | (mode != O_RDONLY ? ACCESS_WRITE : 0));
     if (requests == NULL || file->topic == NULL) {
         return requests == NULL ? ENOMEM : 0;
     }
-    struct control_handle *handle = control_handle_at(requests->session, TOPIC_HANDLE);
+    struct handle *handle = handles_add_at(&requests->handles, TOPIC_HANDLE);
     if (handle == NULL) {
         return ENOMEM;
     }
@@ -448,9 +418,7 @@ static void close_requests(struct fs *fs, struct open_file *file)
     if (requests == NULL) {
         return;
     }
-    if (requests->session != NULL) {
-        control_session_end(requests->session);
-    }
+    handles_end(&requests->handles);
     drop_message(file);
     free(requests);
 }
@@ -460,7 +428,8 @@ static void save_requests(struct open_file *file, struct handover *state)
     const struct requests *requests = file->state;
     handover_put_number(state, "access", requests->access);
     handover_put_bytes(state, "message", requests->message.bytes, requests->message.length);
-    control_session_save(requests->session, state);
+    handover_begin(state, CONTROL_SESSION_RECORD); /* other versions look for the handles after this record */
+    handles_save(&requests->handles, state);
 }
 
 static int restore_requests(struct fs *fs, struct open_file *file, const struct node *node,
@@ -468,14 +437,15 @@ static int restore_requests(struct fs *fs, struct open_file *file, const struct 
 {
     size_t length = 0;
     const void *message = handover_bytes(record, "message", &length);
-    struct requests *requests = attach(fs, file, (unsigned)handover_number(record, "access"));
+    struct requests *requests = attach(file, (unsigned)handover_number(record, "access"));
     (void)node;
     if (requests == NULL) {
         return ENOMEM;
     }
     buffer_append(&requests->message, message, length);
     (void)budget_count(&file->share, &requests->counted_bytes, length);
-    return control_session_restore(requests->session, handover_following(record, CONTROL_SESSION_RECORD)) ? 0 : ESTALE;
+    return handles_restore(&requests->handles, fs->log, handover_following(record, CONTROL_SESSION_RECORD)) ? 0
+                                                                                                            : ESTALE;
 }
 
 const struct file_kind file_kind_requests = {

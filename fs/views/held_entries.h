@@ -30,8 +30,4 @@ enum walrus_code held_entries_take(struct fs *fs, struct open_file *file, struct
 /* The `write` of such a kind: `ack` acknowledges all that was read, `nack` gives it back, `extend` keeps it. */
 bool held_entries_write(struct request *request, bool may_wait);
 
-/* Whether `caller` may append to the topic `name` or, if it is missing, create it. May wait. */
-enum walrus_code held_entries_check_append(struct service *service, const struct caller *caller, const char *name,
-                                        bool *allowed, struct walrus_error *error);
-
 #endif

@@ -7,9 +7,7 @@
 #define CONTROL_SOCKET_NAME "control.sock" /* in the directory of the log */
 #define CONTROL_VERSION 1U
 #define CONTROL_HEADER_BYTES 12U
-#define CONTROL_ENTRY_ROW_BYTES 32U                                /* what describes one entry of a reply */
 #define CONTROL_BODY_MAX (WALRUS_ENTRY_MAX + ((uint64_t)16 << 20)) /* the largest entry or batch, with its fields */
-#define CONTROL_HANDLES_MAX 4096U                                  /* topics and cursors that one client has open */
 #define CONTROL_MORE 1U                                            /* a header flag: the reply has a further part */
 
 #define CONTROL_OTHER_VERSION                                                                                          \

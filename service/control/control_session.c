@@ -19,58 +19,6 @@
 #define LARGE_BYTES_MAX ((size_t)2 * CONTROL_BODY_MAX)  /* of all clients together */
 #define KEPT_BYTES ((size_t)2 * REQUEST_READ_BYTES_MAX) /* a larger buffer is freed after its request */
 
-/* ---- handles ----------------------------------------------------------------------------------------------------- */
-
-static bool is_free(const struct control_handle *handle)
-{
-    return handle->topic == NULL && handle->consumer == NULL;
-}
-
-struct control_handle *control_handle_find(struct control_session *session, uint64_t number)
-{
-    return number > 0 && number <= session->handle_count ? &session->handles[number - 1] : NULL;
-}
-
-struct control_handle *control_handle_at(struct control_session *session, uint64_t number)
-{
-    if (number > session->handle_count && number <= CONTROL_HANDLES_MAX) {
-        size_t count = MIN(2 * (size_t)number, CONTROL_HANDLES_MAX);
-        struct control_handle *handles = reallocarray(session->handles, count, sizeof *handles);
-        if (handles == NULL)
-            return NULL;
-        memset(handles + session->handle_count, 0, (count - session->handle_count) * sizeof *handles);
-        session->handles = handles;
-        session->handle_count = count;
-    }
-    struct control_handle *handle = control_handle_find(session, number);
-    return handle != NULL && is_free(handle) ? handle : NULL;
-}
-
-struct control_handle *control_handle_new(struct control_session *session, uint64_t *number, struct walrus_error *error)
-{
-    while (session->first_free < session->handle_count && !is_free(&session->handles[session->first_free]))
-        session->first_free++;
-    *number = session->first_free + 1;
-    struct control_handle *handle = control_handle_at(session, *number);
-    if (*number > CONTROL_HANDLES_MAX)
-        (void)service_fail(error, WALRUS_E_TOO_MANY, EMFILE,
-                           "too many topics and cursors are open; the daemon allows %u for each connection",
-                           CONTROL_HANDLES_MAX);
-    else if (handle == NULL)
-        (void)request_fail_memory(error);
-    return handle;
-}
-
-enum walrus_code control_handle_close(struct control_session *session, struct control_handle *handle,
-                                      struct walrus_error *error)
-{
-    session->first_free = MIN(session->first_free, (size_t)(handle - session->handles));
-    enum walrus_code code = consumer_close(handle->consumer, error);
-    service_topic_close(handle->topic);
-    *handle = (struct control_handle){0};
-    return code;
-}
-
 /* ---- sending and receiving --------------------------------------------------------------------------------------- */
 
 bool control_session_send_part(struct control_session *session)
@@ -199,10 +147,8 @@ struct control_session *control_session_create(struct control_server *server, in
 void control_session_end(struct control_session *session)
 {
     service_caller_end(&session->caller);
-    for (size_t i = 0; i < session->handle_count; i++)
-        (void)control_handle_close(session, &session->handles[i], NULL);
+    handles_end(&session->handles);
     (void)reserve(session, 0);
-    free(session->handles);
     buffer_free(&session->body);
     buffer_free(&session->reply);
     walrus_entries_free(&session->entries);

@@ -12,6 +12,7 @@
 #include <sys/param.h>
 
 #include "service/released/released_calls.h"
+#include "service/request/reply.h"
 
 enum walrus_code remote_call(struct connection *remote, struct operation_request *request, struct walrus_error *error)
 {
@@ -94,8 +95,8 @@ static enum walrus_code get_entries(struct connection *remote, const struct oper
         entries->items = items;
         entries->items_capacity = count;
     }
-    const uint8_t *row = wire_take(reply, count * CONTROL_ENTRY_ROW_BYTES);
-    for (size_t i = 0; i < count && !reply->failed; i++, row += CONTROL_ENTRY_ROW_BYTES) {
+    const uint8_t *row = wire_take(reply, count * REPLY_ENTRY_ROW_BYTES);
+    for (size_t i = 0; i < count && !reply->failed; i++, row += REPLY_ENTRY_ROW_BYTES) {
         struct walrus_entry *entry = &entries->items[i];
         *entry = (struct walrus_entry){.length = wire_load32(row),
                                        .sequence = wire_load64(row + 8),

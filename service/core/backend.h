@@ -56,6 +56,8 @@ struct service_backend {
     bool applies_inline;
     /* `own` starts with a struct connection (service/control/client_connection.h). */
     bool is_remote;
+    /* Its reads go to other services, and it passes query->freshness on to them. It then has no barrier(). */
+    bool forwards_reads;
     /* Gets mutations that have passed mutation_check(). */
     enum submit_outcome (*submit)(struct service *service, struct mutation *mutation);
     /*
@@ -128,8 +130,12 @@ enum walrus_code service_submit(struct service *service, struct mutation *mutati
 enum walrus_code service_submit_held(struct service_cursor *cursor, struct mutation *mutation,
                                      struct walrus_error *error);
 
-/* Calls the barrier that the table of operations names, then has the back end answer. */
+/* Has the back end answer, as fresh as query->freshness or else the table of operations says. */
 enum walrus_code service_query(struct service *service, struct query *query, struct walrus_error *error);
+
+/* Has the back end answer with exactly this freshness, whatever this thread has said. */
+enum walrus_code service_query_after(struct service *service, enum barrier_reason reason, struct query *query,
+                                     struct walrus_error *error);
 
 /* Calls the back end's barrier, if it has one and this thread may wait. */
 enum walrus_code service_barrier(struct service *service, enum barrier_reason reason, struct walrus_error *error);

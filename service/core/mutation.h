@@ -137,6 +137,7 @@ struct mutation {
     struct service_cursor *cursor;  /* the handle of `holder`, which saves looking it up */
     struct walrus_pending *pending; /* for an inline back end: append in two steps */
     bool deferred;                  /* the submitter does not wait for a pending outcome */
+    uint32_t connect_ms;            /* as in struct query */
     struct mutation_result result;
     void (*complete)(struct mutation *mutation); /* see SUBMIT_PENDING */
 };

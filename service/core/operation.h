@@ -1,9 +1,9 @@
 /*
  * operation.h - the one table of everything that can be done with a log: each change (mutation.h) and each read
- * (query.h), with its fields, its results and the right that it needs.
+ * (query.h), with its fields, its results and its rules.
  *
- * The check of a mutation, the bytes of a request (request.h) and of its reply, the barrier before a read and the
- * refusal of a client all follow from this table.
+ * The check of a mutation, the bytes of a request (request.h) and of its reply, the barrier before a read, the
+ * refusal of a client or a user, and the way to a shard all follow from this table.
  */
 #ifndef WALRUS_SERVICE_OPERATION_H
 #define WALRUS_SERVICE_OPERATION_H
@@ -65,13 +65,41 @@ enum right {
     RIGHT_ANY = RIGHT_READ | RIGHT_WRITE | RIGHT_ADMIN
 };
 
-/* What a read must have seen. A back end with replicas decides whether it waits for that. */
-enum barrier_reason {
-    BARRIER_NONE,
-    BARRIER_NAMES,   /* an open, a lookup or a listing */
-    BARRIER_FIGURES, /* the info of the log or of a topic, or the position of a cursor; these calls are frequent */
-    BARRIER_STRICT   /* a stale answer would do harm, so a node without a majority fails */
+/* What a user needs of the topic or name that the operation uses. service/request/permission.h checks it. */
+enum operation_permission {
+    PERMIT_UNSET,
+    PERMIT_ANYONE, /* a mount shows it to every user, or the handle is enough */
+    PERMIT_SURVEY, /* of one topic: reading it. Of all topics: any credential, but no ordinary user of a mount */
+    PERMIT_REACH,  /* searching the namespaces above it, which all of the following need too */
+    PERMIT_READ,
+    PERMIT_WRITE,
+    PERMIT_CONSUME, /* reading and writing */
+    PERMIT_OWNER,
+    PERMIT_ATTRIBUTES, /* as for chmod and chown */
+    PERMIT_CREATE,     /* writing its namespace, unless it exists */
+    PERMIT_DELETE,     /* writing its namespace, with the rule of the sticky bit */
+    PERMIT_ROOT
 };
+
+/* Which shards an operation goes to. One that is given a topic or cursor always goes to the shard of that handle. */
+enum operation_route {
+    ROUTE_UNSET,
+    ROUTE_NONE,      /* it is sent to one shard directly, never through the router */
+    ROUTE_HANDLE,    /* it needs a handle */
+    ROUTE_BATCH,     /* the shard of its topics; any shard without one */
+    ROUTE_NAME,      /* the shard of the name; the root namespace is a setting */
+    ROUTE_NEW_NAME,  /* the directory assigns a shard first */
+    ROUTE_NAMESPACE, /* the shards that have names in the namespace */
+    ROUTE_SETTING,   /* the directory has it, and each shard has a copy */
+    ROUTE_DIRECTORY,
+    ROUTE_ALL,
+    ROUTE_AVAILABLE, /* all shards that answer soon */
+    ROUTE_SUM,       /* the directory's settings, and the figures of all shards */
+    ROUTE_LOCAL      /* the replicas in this process */
+};
+
+/* A replica drops the trims that were computed before a change that may make retention keep more. */
+enum operation_retention { RETENTION_UNSET, RETENTION_KEEPS_NO_MORE, RETENTION_MAY_KEEP_MORE };
 
 struct operation_type {
     const char *name;  /* completes "cannot ..." */
@@ -82,11 +110,21 @@ struct operation_type {
     uint32_t haste;    /* the flags that only say "do not wait" */
     enum barrier_reason barrier;
     const struct row_type *row; /* of RESULT_ROW and RESULT_ROWS */
+    enum operation_permission permission;
+    enum operation_route route;
+    unsigned level; /* the first cluster level whose replicas can apply it; 1 for a read, which is not replicated */
+    enum operation_retention retention;
 };
 
 /* For an unknown number, an operation without fields, results or rights. */
 const struct operation_type *operation_of(uint64_t number);
 bool operation_is_known(uint64_t number);
+
+/* True if it may move jobs to a dead-letter topic. */
+static inline bool operation_moves_letters(const struct operation_type *operation)
+{
+    return (operation->fields & FIELD_CURSOR) != 0 && (operation->fields & (FIELD_QUEUE | FIELD_OTHER_NAME)) != 0;
+}
 
 /* The handles, names and settings that `arguments` lacks. Of the numbers, only 0 partitions and the ticket 0 are
  * absent. */

@@ -44,12 +44,19 @@ enum query_kind {
     QUERY_KIND_END
 };
 
+/* What a read must have seen. A back end with replicas decides whether it waits for that. */
+enum barrier_reason {
+    BARRIER_NONE,
+    BARRIER_NAMES,   /* an open, a lookup or a listing */
+    BARRIER_FIGURES, /* the info of the log or of a topic, or the position of a cursor; these calls are frequent */
+    BARRIER_STRICT   /* a stale answer would do harm, so a node without a majority fails */
+};
+
 /* Fields that the kind does not use are zero. A query owns nothing that it points to. */
 struct query {
     enum query_kind kind;
     uint32_t flags; /* those of the engine's call */
     uint32_t timeout_ms;
-    bool at_hand; /* QUERY_STREAM must not wait */
     struct service_topic *topic;
     struct service_cursor *cursor;
     const char *name;
@@ -59,6 +66,11 @@ struct query {
     const struct walrus_read_limits *limits;
     const struct walrus_topic_settings *settings;
     struct walrus_position *position; /* an argument, a result, or both */
+
+    /* The options of the call. */
+    enum barrier_reason freshness; /* BARRIER_NONE: the caller leaves it to the table, or the back end may be stale */
+    bool at_hand;                  /* QUERY_STREAM must not block, however stale it may be */
+    uint32_t connect_ms;           /* a client gives up after so long without a node; 0: after its own timeout */
 
     /* Where the results go. No kind has two of these. */
     union {

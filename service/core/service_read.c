@@ -19,7 +19,7 @@ bool service_thread_may_wait(bool may_wait)
 
 bool service_lookups_wait(const struct service *service)
 {
-    return service->backend->barrier != NULL;
+    return service->backend->barrier != NULL || service->backend->forwards_reads;
 }
 
 enum walrus_code service_barrier(struct service *service, enum barrier_reason reason, struct walrus_error *error)
@@ -33,22 +33,29 @@ enum walrus_code service_barrier(struct service *service, enum barrier_reason re
  * A query has one barrier. Reads that its visitor makes need none, and one would wait for the back end while the
  * listing keeps it from replacing the log.
  */
-__attribute__((noinline)) static enum walrus_code ask_after(struct service *service, enum barrier_reason reason,
-                                                            struct query *query, struct walrus_error *error)
+__attribute__((noinline)) enum walrus_code service_query_after(struct service *service, enum barrier_reason reason,
+                                                               struct query *query, struct walrus_error *error)
 {
+    enum barrier_reason asked = query->freshness;
+    bool may_wait = service_thread_may_wait(true);
     enum walrus_code code = service_barrier(service, reason, error);
-    bool may_wait = service_thread_may_wait(false);
+    (void)service_thread_may_wait(false);
+    query->freshness = reason;
     if (code == WALRUS_OK)
         code = service->backend->reads->query(service, query, error);
+    query->freshness = asked;
     (void)service_thread_may_wait(may_wait);
     return code;
 }
 
 enum walrus_code service_query(struct service *service, struct query *query, struct walrus_error *error)
 {
-    if (service->backend->barrier == NULL)
+    if (!service_lookups_wait(service))
         return service->backend->reads->query(service, query, error);
-    return ask_after(service, operation_of(READ_OPERATION(query->kind))->barrier, query, error);
+    enum barrier_reason reason = query->freshness;
+    if (reason == BARRIER_NONE)
+        reason = operation_of(READ_OPERATION(query->kind))->barrier;
+    return service_query_after(service, must_not_wait ? BARRIER_NONE : reason, query, error);
 }
 
 /* ---- the log, names and groups ----------------------------------------------------------------------------------- */
@@ -285,7 +292,8 @@ enum walrus_code service_cursor_find(struct service_topic *topic, const char *gr
     struct service_cursor_report found = {0};
     group = group != NULL ? group : "default";
     struct query query = {QUERY_CURSOR_REPORTS, .topic = topic, .name = group, .visit = copy_report, .context = &found};
-    enum walrus_code code = ask_after(topic->service, BARRIER_FIGURES, &query, error);
+    query.freshness = BARRIER_FIGURES;
+    enum walrus_code code = service_query(topic->service, &query, error);
     if (code != WALRUS_OK)
         return code;
     if (found.topic == NULL)

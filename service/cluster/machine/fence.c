@@ -6,12 +6,6 @@
 #include "service/base/wire.h"
 #include "service/core/local.h"
 
-#define SETTINGS_KINDS                                                                                                 \
-    (MUTATION_BIT(MUTATION_GROUP_CREATE) | MUTATION_BIT(MUTATION_GROUP_CONFIGURE) |                                    \
-     MUTATION_BIT(MUTATION_GROUP_DELETE) | MUTATION_BIT(MUTATION_GROUP_SET_QUEUE) |                                    \
-     MUTATION_BIT(MUTATION_GROUP_SET_BACKOFF) | MUTATION_BIT(MUTATION_LOG_CONFIGURE) |                                 \
-     MUTATION_BIT(MUTATION_UNDO_CONFIGURE))
-
 enum walrus_code fence_command(struct fence *fence, const uint8_t *body, size_t size, struct walrus_error *error)
 {
     struct wire_reader from = {.at = body, .left = size};
@@ -97,7 +91,7 @@ enum walrus_code fence_check(const struct fence *fence, struct walrus_log *log, 
         return check_transit_is_empty(log, mutation);
     if (mutation->ticket >= fence->floor)
         return WALRUS_OK;
-    if ((MUTATION_BIT(mutation->kind) & SETTINGS_KINDS) != 0 ||
+    if (operation_of(mutation->kind)->route == ROUTE_SETTING ||
         (mutation->kind == MUTATION_SET_ATTRIBUTES && mutation->name[0] == '\0'))
         return mutation->ticket != 0 ? WALRUS_OK : refuse(mutation);
     if (name == NULL || !is_new_unit(log, name, unit))

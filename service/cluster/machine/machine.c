@@ -11,16 +11,6 @@
 #include "service/core/mutation_codec.h"
 #include "service/cluster/machine/digest.h"
 
-/*
- * Kinds that cannot make retention keep more. Every other kind cancels the trims that were computed before it, and so
- * does a commit that creates a cursor or moves one back.
- */
-#define ROUTINE_KINDS                                                                                                  \
-    (MUTATION_BIT(MUTATION_APPEND) | MUTATION_BIT(MUTATION_APPEND_TOPICS) | MUTATION_BIT(MUTATION_SYNC) |              \
-     MUTATION_BIT(MUTATION_TOPIC_SYNC) | MUTATION_BIT(MUTATION_TOPIC_CREATE) | MUTATION_BIT(MUTATION_TOPIC_TRIM) |     \
-     MUTATION_BIT(MUTATION_EXPIRE) | MUTATION_BIT(MUTATION_OFFSETS_COMMIT) | MUTATION_BIT(MUTATION_GROUP_RESERVE) |    \
-     MUTATION_BIT(MUTATION_FENCE) | MUTATION_BIT(MUTATION_BROKER_ANNOUNCE))
-
 #define BULK_APPEND_BYTES ((size_t)16 << 10)
 #define HOLD_MAX_MS 10000U
 #define WRITE_BACK_BYTES ((uint64_t)4 << 20)
@@ -198,11 +188,11 @@ static void write_back_early(struct machine *machine, size_t append_bytes)
     walrus_write_back(machine->service->log);
 }
 
+/* Any other change cancels the trims that were computed before it. So does a commit that creates or rewinds a cursor.
+ */
 static bool is_routine(const struct mutation *mutation)
 {
-    return (MUTATION_BIT(mutation->kind) & ROUTINE_KINDS) != 0 ||
-           (mutation->holder.session != 0 && mutation->kind != MUTATION_CURSOR_SET &&
-            mutation->kind != MUTATION_CURSOR_OPEN);
+    return operation_of(mutation->kind)->retention == RETENTION_KEEPS_NO_MORE;
 }
 
 static enum walrus_code apply_decoded(struct step *step, struct mutation *mutation)

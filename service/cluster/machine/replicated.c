@@ -150,22 +150,33 @@ static enum walrus_code check_space(struct service *service, const struct mutati
     return config->check_space(config->context, bytes, mutation->result.error);
 }
 
+/* What the mutation does with the fields that came with LEVEL_DIGESTS, or NULL. */
+static const char *action_of_newer_fields(const struct mutation *mutation)
+{
+    if (mutation->kind == MUTATION_TOPIC_CONFIGURE &&
+        (mutation->flags & (WALRUS_SET_UNFINISHED_APPEND | WALRUS_SET_UNFINISHED_DROP)) != 0)
+        return "set 'unfinished'";
+    if (mutation->has_metadata)
+        return "store keys and headers";
+    if (mutation->has_producer)
+        return "append as an idempotent producer";
+    return mutation->partitions != 0 ? "make partitions" : NULL;
+}
+
 /* A node of an earlier level could not decode the mutation, or would refuse it. */
 static enum walrus_code check_level(const struct service *service, const struct mutation *mutation)
 {
     const _Atomic uint64_t *level = config_of(service)->level;
-    bool sets_unfinished = mutation->kind == MUTATION_TOPIC_CONFIGURE &&
-                           (mutation->flags & (WALRUS_SET_UNFINISHED_APPEND | WALRUS_SET_UNFINISHED_DROP)) != 0;
-    const char *action = sets_unfinished                    ? "set 'unfinished'"
-                         : mutation->has_metadata           ? "store keys and headers"
-                         : mutation->has_producer           ? "append as an idempotent producer"
-                         : mutation->partitions != 0        ? "make partitions"
-                         : mutation->kind > MUTATION_EXPIRE ? mutation_name(mutation->kind)
-                                                            : NULL;
-    if (action == NULL || level == NULL || *level >= LEVEL_DIGESTS)
+    const char *action = action_of_newer_fields(mutation);
+    unsigned needed = operation_of(mutation->kind)->level;
+    if (action != NULL && needed <= LEVEL_DIGESTS)
+        needed = LEVEL_DIGESTS;
+    else
+        action = mutation_name(mutation->kind);
+    if (needed == LEVEL_FIRST || level == NULL || *level >= needed)
         return WALRUS_OK;
     return service_fail(mutation->result.error, WALRUS_E_VERSION, EOPNOTSUPP,
-                        "cannot %s before cluster level %d; run 'walrus cluster upgrade'", action, LEVEL_DIGESTS);
+                        "cannot %s before cluster level %u; run 'walrus cluster upgrade'", action, needed);
 }
 
 static enum submit_outcome refuse(struct mutation *mutation, enum walrus_code code)

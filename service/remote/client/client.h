@@ -93,9 +93,6 @@ enum walrus_code client_create(const struct client_config *config, struct servic
  */
 void client_thread_answers(bool has_begun);
 
-/* Calls of this thread fail with EIO once their shard has had no connection for `ms`. 0 ends that. */
-void client_thread_hurries(uint64_t ms);
-
 struct client_status {
     char node[ADDRESS_MAX]; /* empty while no node is connected */
     uint64_t requests;      /* that callers have waited for */

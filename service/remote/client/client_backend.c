@@ -58,18 +58,6 @@ static enum submit_outcome submit(struct service *service, struct mutation *muta
 
 /* ---- reads ------------------------------------------------------------------------------------------------------- */
 
-/* Set for the query that follows. The node passes the barrier itself, so a query only has to reach it. */
-static _Thread_local bool needs_node;
-
-static enum walrus_code barrier(struct service *service, enum barrier_reason reason, struct walrus_error *error)
-{
-    (void)service;
-    (void)reason;
-    (void)error;
-    needs_node = true;
-    return WALRUS_OK;
-}
-
 /* The name in a single row points into the reply, which ends with the exchange. */
 static void detach_row(const struct query *query)
 {
@@ -82,7 +70,7 @@ static void detach_row(const struct query *query)
 
 static enum walrus_code send_query(struct client *client, const struct query *query, struct walrus_error *error)
 {
-    const struct mutation arguments = {.topic = query->topic};
+    const struct mutation arguments = {.topic = query->topic, .connect_ms = query->connect_ms};
     struct query own = *query;
     struct service_cursor cursor;
     struct service_topic *opened = NULL;
@@ -108,8 +96,7 @@ static enum walrus_code send_query(struct client *client, const struct query *qu
 static enum walrus_code find_answer(struct service *service, struct query *query, struct walrus_error *error)
 {
     struct client *client = service->own;
-    bool is_fresh = needs_node;
-    needs_node = false;
+    bool is_fresh = query->freshness != BARRIER_NONE; /* the node passes the barrier, so a query only has to reach it */
     switch (query->kind) {
     case QUERY_RELEASE_MEMORY:
         return WALRUS_OK;
@@ -239,7 +226,7 @@ static const struct service_reads client_reads = {answer, topics_close, topics_w
 static const struct service_backend client_backend = {.reads = &client_reads,
                                                       .is_remote = true,
                                                       .submit = submit,
-                                                      .barrier = barrier,
+                                                      .forwards_reads = true,
                                                       .request = request,
                                                       .close = close_client};
 

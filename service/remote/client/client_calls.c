@@ -17,19 +17,6 @@
 #define LOOK_MS 100
 #define UNAVAILABLE_MS 15000U /* longer than any election */
 
-static _Thread_local bool never_stalls;
-static _Thread_local uint64_t hurry_ms;
-
-void client_thread_hurries(uint64_t ms)
-{
-    hurry_ms = ms;
-}
-
-void calls_never_stall_this_thread(void)
-{
-    never_stalls = true;
-}
-
 struct call *call_create(enum gateway_call kind)
 {
     struct call *call = malloc(sizeof *call);
@@ -75,11 +62,11 @@ static void fail_locked(struct client *client, struct call *call, const struct w
     finish_locked(client, call);
 }
 
-static bool is_unavailable_locked(const struct client *client)
+static bool is_unavailable_locked(const struct client *client, const struct call *call)
 {
     uint64_t limit_ms = client->config.dial != NULL ? client->config.timeout_ms : UNAVAILABLE_MS;
-    if (hurry_ms != 0 && hurry_ms < limit_ms)
-        limit_ms = hurry_ms;
+    if (call->connect_ms != 0 && call->connect_ms < limit_ms)
+        limit_ms = call->connect_ms;
     return client->doubted_ms != 0 && monotonic_ms() >= client->doubted_ms + limit_ms;
 }
 
@@ -142,15 +129,16 @@ void call_abandon_locked(struct client *client, struct call *call)
 }
 
 /* Returns 0, or the errno with which the wait ends. Unlocks the mutex for a moment. */
-static int reason_to_stop_locked(struct client *client, uint64_t waited_ms)
+static int reason_to_stop_locked(struct client *client, const struct call *call, uint64_t waited_ms)
 {
     const struct client_config *config = &client->config;
     bool is_connected = client->status.node[0] != '\0';
     if (config->timeout_ms != 0 && waited_ms >= config->timeout_ms)
         return ETIMEDOUT;
-    if (hurry_ms != 0 && !is_connected && waited_ms >= hurry_ms)
+    if (call->connect_ms != 0 && !is_connected && waited_ms >= call->connect_ms)
         return ETIMEDOUT;
-    if (never_stalls)
+    /* The thread of the events does not wait while no node is connected, and serves no request that could give up. */
+    if (pthread_equal(pthread_self(), client->event_thread))
         return is_connected && !client->is_closing ? 0 : EINTR;
     pthread_mutex_unlock(&client->mutex);
     int reason = config->gives_up != NULL ? config->gives_up(config->context, waited_ms, is_connected) : 0;
@@ -165,9 +153,9 @@ static enum walrus_code await_locked(struct client *client, struct call *call, s
     client->status.requests++;
     if (client->config.family != NULL)
         client->config.family->requests++;
-    while (!call->is_done && reason == 0 && !is_unavailable_locked(client)) {
+    while (!call->is_done && reason == 0 && !is_unavailable_locked(client, call)) {
         if (wait_until_ms(&call->done, &client->mutex, monotonic_ms() + LOOK_MS) != 0 && !call->is_done)
-            reason = reason_to_stop_locked(client, monotonic_ms() - began_ms);
+            reason = reason_to_stop_locked(client, call, monotonic_ms() - began_ms);
     }
     if (call->is_done)
         return WALRUS_OK;

@@ -69,7 +69,6 @@ void *events_main(void *argument)
 {
     struct client *client = argument;
     pthread_setname_np(pthread_self(), "walrus-events");
-    calls_never_stall_this_thread();
     pthread_mutex_lock(&client->mutex);
     while (!client->is_closing) {
         struct client_event *event = client->events;

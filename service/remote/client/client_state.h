@@ -28,6 +28,7 @@ struct call {
     uint64_t topic_id;
     uint64_t queued_ns;
     uint64_t connection; /* the number of the one that brought the reply */
+    uint32_t connect_ms; /* see struct query */
     bool is_change;
     bool persists;  /* it is sent again even if nobody waits for it */
     bool is_sent;   /* it is in client->sent, not in client->queue */
@@ -122,9 +123,6 @@ void calls_rewind_locked(struct client *client);
 /* Fails the queued calls: all, or those that depend on the session. */
 void calls_fail_locked(struct client *client, bool all, const struct walrus_error *error);
 
-/* Keeps this thread from waiting while no node is connected, and from calling config.gives_up. */
-void calls_never_stall_this_thread(void);
-
 /* ---- client_link.c ---- */
 
 /* Makes the first connection, before the link thread starts. */
@@ -137,7 +135,7 @@ void *client_link_main(void *client);
 struct exchange {
     struct connection connection; /* first */
     struct client *client;
-    const struct mutation *arguments; /* only its kind and its topics count */
+    const struct mutation *arguments; /* only its kind, its topics and its options count */
     uint64_t session;
     uint64_t asked_ns;
     uint64_t answered_by; /* the number of the connection */

@@ -2,15 +2,20 @@
 #ifndef WALRUS_GATEWAY_ACCESS_H
 #define WALRUS_GATEWAY_ACCESS_H
 
-#include "service/core/backend.h"
 #include "service/net/credential.h"
+#include "service/request/permission.h"
 
 /*
  * Checks the rights for an operation, and with a uid also the permissions of the names that it uses. Makes that user
- * the owner of what the operation creates. A refusal is WALRUS_E_PERMISSION with EACCES. Never waits for other nodes.
+ * the owner of what the operation creates. A refusal is WALRUS_E_PERMISSION with EACCES. `service` has the whole log.
+ * Only the check of a change by name waits until this node is current.
  */
 enum walrus_code access_check(struct service *service, const struct credential *credential, unsigned number,
                               struct mutation *arguments, struct walrus_error *error);
+
+/* The same for a request to one shard. It also waits before it refuses. */
+enum walrus_code access_check_on_shard(struct permission_scope scope, const struct credential *credential,
+                                       unsigned number, struct mutation *arguments, struct walrus_error *error);
 
 /*
  * WALRUS_CREATE_PARENTS gives namespaces to the server's user. So call this between access_check() and such a creation:

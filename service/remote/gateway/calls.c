@@ -1,8 +1,8 @@
 /*
  * calls.c - executes one request of a remote client.
  *
- * A request brings its topics by id and name, and they are open until its reply is complete. Reads then run as on the
- * control socket. A change gets the session's token and its serial, and its reply always comes from the session's slot,
+ * A request brings its topics by id and name, and they are open until its reply is complete. A read is executed at
+ * once. A change gets the session's token and its serial, and its reply always comes from the session's slot,
  * so a repeat takes the same path as the first time. A refusal before the change is submitted is not kept.
  */
 #include "service/remote/gateway/gateway_state.h"
@@ -12,10 +12,10 @@
 #include <sys/random.h>
 #include <sys/param.h>
 
-#include "service/control/control_session.h"
 #include "service/core/holders.h"
 #include "service/remote/gateway/access.h"
 #include "service/remote/gateway/journal.h"
+#include "service/request/reply.h"
 
 #define CLIENT_SESSION_BIT (UINT64_C(1) << 63) /* keeps a client from naming the local session */
 #define ENTRIES_MAX ((size_t)1 << 20)          /* of an append, as for a write to a mount */
@@ -86,6 +86,9 @@ static enum walrus_code greet(struct job *job, struct wire_reader *body)
     enum walrus_code code = served_shard_command(client->shard, &attach, &job->error);
     if (gateway_check(gateway, credential, &job->error) != WALRUS_OK) /* this node may just have caught up */
         return WALRUS_E_PERMISSION;
+    /* The command has shown this shard's revocations, but not those in the directory. */
+    if (code == WALRUS_OK && shard != GATEWAY_DIRECTORY_SHARD && gateway_is_sharded(gateway))
+        code = gateway_admit(gateway, credential, true, &job->error);
     if (code != WALRUS_OK)
         return code;
     client->token = attach.number;
@@ -172,89 +175,52 @@ void call_release(struct job *job)
 
 /* ---- reads ---- */
 
-static enum walrus_code open_topic(struct job *job)
+static enum walrus_code execute_read(struct job *job, struct read_positions *positions)
 {
-    const struct mutation *open = &job->request.arguments;
-    struct service_topic *topic = NULL;
-    if ((open->flags & WALRUS_CREATE) != 0)
-        return malformed(job);
-    enum walrus_code code = service_topic_open(service_of(job), open->name, open->flags,
-                                               open->has_settings ? &open->settings : NULL, &topic, &job->error);
-    if (code != WALRUS_OK)
-        return code;
-    wire_put_number(&job->reply, topic->id);
-    topic_put_info(topic, &job->reply);
-    service_topic_close(topic);
-    return WALRUS_OK;
-}
-
-static enum walrus_code peek(void *context, struct mutation *read)
-{
-    struct job *job = context;
-    return service_cursor_read(&job->cursor, &read->limits, read->flags | WALRUS_PEEK, read->result.entries,
-                               read->result.error);
-}
-
-static enum walrus_code peek_entries(struct job *job)
-{
-    struct mutation read = job->request.arguments;
-    struct buffer entries;
-    read.kind = MUTATION_CURSOR_READ;
-    enum walrus_code code = results_of_change(&read, peek, job, &entries, &job->error);
-    if (code == WALRUS_OK)
-        buffer_append(&job->reply, entries.bytes, entries.length);
-    buffer_free(&entries);
+    const struct request_caller caller = {service_of(job), RIGHT_ANY, .positions = positions};
+    struct walrus_entries entries = {0};
+    struct reply reply = {&job->reply, &entries};
+    struct request_results results;
+    const struct result_sinks sinks = reply_begin(&reply, &job->request);
+    enum walrus_code code = request_execute(&caller, &job->request, &sinks, &results, &job->error);
+    reply_finish(&reply, &results, code);
+    if (results.topic != NULL)
+        topic_put_info(results.topic, &job->reply);
+    request_results_end(&results);
+    walrus_entries_free(&entries);
     return code;
 }
 
-static enum walrus_code read_as_on_socket(struct job *job)
+/* The reply starts with the position after the bytes. */
+static enum walrus_code read_stream(struct job *job)
 {
-    struct operation_request *request = &job->request;
-    struct control_server server = {.service = service_of(job)};
-    struct control_handle handle = {.topic = request->arguments.topic};
-    bool has_position = request->number == READ_OPERATION(QUERY_STREAM);
-    struct kept_position *kept = NULL;
-    if (has_position) {
-        (void)buffer_extend(&job->reply, 3 * sizeof(uint64_t));
-        kept = positions_begin(&job->client->positions, handle.topic->id, request->arguments.sequence,
-                               request->arguments.count, &handle.stream_position);
-    }
-    const size_t whole_length = job->reply.length + request->arguments.count;
-    struct control_session session = {
-        .server = &server, .fd = -1, .rights = RIGHT_ANY, .handles = &handle, .handle_count = 1, .reply = job->reply};
-    request->topic_number = handle.topic != NULL;
-    request->cursor_number = 0;
-    enum walrus_code code = control_operate(&session, request, &job->error);
-    job->reply = session.reply;
+    const struct mutation *read = &job->request.arguments;
+    struct read_positions positions = {0};
+    (void)buffer_extend(&job->reply, 3 * sizeof(uint64_t));
+    struct kept_position *kept =
+        positions_begin(&job->client->positions, read->topic->id, read->sequence, read->count, &positions.stream);
+    const size_t whole_length = job->reply.length + read->count;
+    enum walrus_code code = execute_read(job, &positions);
     if (kept != NULL)
         positions_end(&job->client->positions, kept,
-                      code == WALRUS_OK && job->reply.length == whole_length ? &handle.stream_position : NULL);
-    if (session.payload.length > 0)
-        buffer_append(&job->reply, session.payload.data, session.payload.length);
-    walrus_entries_free(&session.entries);
-    if (has_position && !job->reply.failed) {
-        wire_store64(job->reply.bytes + GATEWAY_HEADER_BYTES, handle.stream_position.sequence);
-        wire_store64(job->reply.bytes + GATEWAY_HEADER_BYTES + 8, handle.stream_position.offset);
-        wire_store64(job->reply.bytes + GATEWAY_HEADER_BYTES + 16, handle.stream_position.entry_end);
+                      code == WALRUS_OK && job->reply.length == whole_length ? &positions.stream : NULL);
+    if (!job->reply.failed) {
+        wire_store64(job->reply.bytes + GATEWAY_HEADER_BYTES, positions.stream.sequence);
+        wire_store64(job->reply.bytes + GATEWAY_HEADER_BYTES + 8, positions.stream.offset);
+        wire_store64(job->reply.bytes + GATEWAY_HEADER_BYTES + 16, positions.stream.entry_end);
     }
     return code;
 }
 
 static enum walrus_code answer_read(struct job *job)
 {
-    switch (job->request.number) {
-    case READ_OPERATION(QUERY_TOPIC_OPEN):
-        return open_topic(job);
-    case READ_OPERATION(QUERY_CURSOR_PEEK):
-        return peek_entries(job);
-    case READ_OPERATION(QUERY_TOPIC_CLOSE):
-    case READ_OPERATION(QUERY_TOPIC_WAIT):
-    case READ_OPERATION(QUERY_TOPIC_WATCH):
-        return service_fail(&job->error, WALRUS_E_INVALID, EINVAL, "a remote client cannot %s with this request",
-                            operation_of(job->request.number)->name);
-    default:
-        return read_as_on_socket(job);
-    }
+    const struct operation_request *request = &job->request;
+    struct read_positions positions = {0};
+    if (request->number == READ_OPERATION(QUERY_TOPIC_OPEN) && (request->arguments.flags & WALRUS_CREATE) != 0)
+        return malformed(job);
+    if (request->number == READ_OPERATION(QUERY_STREAM))
+        return read_stream(job);
+    return execute_read(job, request->arguments.topic != NULL ? &positions : NULL);
 }
 
 /* ---- changes ---- */
@@ -320,13 +286,17 @@ static enum walrus_code submit(struct job *job, bool *is_pending)
     return code;
 }
 
+/* A request without a lane runs on the connection's thread, which must not wait. */
 static enum walrus_code check_access(struct job *job, unsigned number, struct mutation *arguments)
 {
     const struct remote_client *client = job->client;
     if (client->shard->id == GATEWAY_DIRECTORY_SHARD && !access_is_for_directory(number, arguments))
         return service_fail(&job->error, WALRUS_E_PERMISSION, EACCES, "a client cannot %s in the directory of shards",
                             operation_of(number)->name);
-    return access_check(service_of(job), &client->credential, number, arguments, &job->error);
+    if (call_lane(job) == NULL)
+        return access_check(service_of(job), &client->credential, number, arguments, &job->error);
+    const struct permission_scope scope = {service_of(job), client->gateway->config.service};
+    return access_check_on_shard(scope, &client->credential, number, arguments, &job->error);
 }
 
 static enum walrus_code operate(struct job *job, struct wire_reader *body, bool *is_pending)
@@ -352,7 +322,13 @@ static enum walrus_code operate(struct job *job, struct wire_reader *body, bool 
     code = check_access(job, request->number, &request->arguments);
     if (code != WALRUS_OK)
         return code;
-    return job->serial == 0 ? answer_read(job) : submit(job, is_pending);
+    if (job->serial != 0)
+        return submit(job, is_pending);
+    code = answer_read(job);
+    /* The read has waited for changes that the first check may not have seen. */
+    if (code == WALRUS_OK && operation_of(request->number)->barrier != BARRIER_NONE)
+        code = check_access(job, request->number, &request->arguments);
+    return code;
 }
 
 /* The slot has the results that every node agrees on. The topics' info is this node's, as it is now. */

@@ -2,10 +2,7 @@
 #ifndef WALRUS_PROTOCOL_RESULTS_H
 #define WALRUS_PROTOCOL_RESULTS_H
 
-#include "service/core/backend.h"
-
-/* Executes the mutation, fills what mutation->result points to, and returns the code. */
-typedef enum walrus_code change_applier(void *context, struct mutation *mutation);
+#include "service/request/execute.h"
 
 /* Fills `reply` on success. A new topic's result is its id, and a new cursor's is its holder number. */
 enum walrus_code results_of_change(const struct mutation *change, change_applier *apply, void *context,

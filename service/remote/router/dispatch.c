@@ -32,36 +32,34 @@ static enum walrus_code release_memory(struct router *router, const struct query
     return WALRUS_OK;
 }
 
+static enum walrus_code ask_by_name(struct router *router, const struct query *query, enum barrier_reason reason,
+                                    struct walrus_error *error)
+{
+    if (query->name == NULL)
+        return service_fail(error, WALRUS_E_INVALID, EINVAL, "cannot look a name up: no name given");
+    if (query->name[0] == '\0' && query->kind != QUERY_TOPIC_OPEN)
+        return ask_root(router, query, reason, error);
+    return names_ask(router, query, reason, NULL, error);
+}
+
 static enum walrus_code ask_sharded(struct router *router, const struct query *query, enum barrier_reason reason,
                                     struct walrus_error *error)
 {
-    switch (query->kind) {
-    case QUERY_LOOKUP:
-    case QUERY_LOOKUP_CURRENT:
-    case QUERY_TOPIC_OPEN:
-        if (query->name == NULL)
-            return service_fail(error, WALRUS_E_INVALID, EINVAL, "cannot look a name up: no name given");
-        return query->name[0] == '\0' && query->kind != QUERY_TOPIC_OPEN
-                   ? ask_root(router, query, reason, error)
-                   : names_ask(router, query, reason, NULL, error);
-    case QUERY_LIST:
+    const struct operation_type *operation = operation_of(READ_OPERATION(query->kind));
+    switch (operation->route) {
+    case ROUTE_NAME:
+        return ask_by_name(router, query, reason, error);
+    case ROUTE_NAMESPACE:
         return (query->name != NULL ? listings_of_namespace : listings_of_all)(router, query, reason, error);
-    case QUERY_DELETED:
-    case QUERY_CURSOR_REPORTS:
-    case QUERY_OFFSETS:
-        return listings_of_all(router, query, reason, error);
-    case QUERY_TOPIC_REPORTS:
-        return listings_of_reports(router, query, reason, error);
-    case QUERY_LOG_INFO:
-    case QUERY_SPACE:
+    case ROUTE_ALL:
+        return (operation->results == RESULT_REPORTS ? listings_of_reports : listings_of_all)(router, query, reason,
+                                                                                              error);
+    case ROUTE_SUM:
         return listings_sum(router, query, reason, error);
-    case QUERY_GROUP_FIND:
-    case QUERY_GROUP_QUEUE:
-    case QUERY_GROUP_BACKOFF:
-        return settings_ask_group(router, query, reason, error);
-    case QUERY_GROUP_LIST:
-        return settings_list_groups(router, query, reason, error);
-    case QUERY_BROKERS:
+    case ROUTE_SETTING:
+        return (operation->results == RESULT_ROWS ? settings_list_groups : settings_ask_group)(router, query, reason,
+                                                                                               error);
+    case ROUTE_DIRECTORY:
         return shard_ask(router, DIRECTORY_SHARD, query, reason, error);
     default:
         return service_fail(error, WALRUS_E_INVALID, EINVAL, "query %d is unknown", (int)query->kind);
@@ -132,7 +130,7 @@ enum walrus_code dispatch_query(struct router *router, const struct query *query
                                 struct walrus_error *error)
 {
     enum walrus_code code = WALRUS_OK;
-    if (query->kind == QUERY_RELEASE_MEMORY)
+    if (operation_of(READ_OPERATION(query->kind))->route == ROUTE_LOCAL)
         return release_memory(router, query, error);
     if (!router_has_shards(router) && ask_unsharded(router, query, reason, &code, error))
         return code;
@@ -181,41 +179,27 @@ static enum walrus_code change_any(struct router *router, const struct mutation 
 static enum walrus_code change_sharded(struct router *router, const struct mutation *mutation,
                                        struct walrus_error *error)
 {
-    switch (mutation->kind) {
-    case MUTATION_TOPIC_CREATE:
-    case MUTATION_NAMESPACE_CREATE:
-    case MUTATION_TOPIC_RESTORE:
+    enum mutation_kind kind = mutation->kind;
+    switch (operation_of(kind)->route) {
+    case ROUTE_NEW_NAME:
         return creation_submit(router, mutation, error);
-    case MUTATION_SET_ATTRIBUTES:
-        return (mutation->name[0] == '\0' ? settings_change : names_change)(router, mutation, error);
-    case MUTATION_NAMESPACE_REMOVE:
-    case MUTATION_PARTITIONS_GROW:
-    case MUTATION_TOPIC_DELETE:
-    case MUTATION_TOPIC_UNLINK:
+    case ROUTE_NAME:
+        if (kind == MUTATION_SET_ATTRIBUTES && mutation->name[0] == '\0')
+            return settings_change(router, mutation, error);
         return names_change(router, mutation, error);
-    case MUTATION_TOPIC_PURGE:
-        return names_purge(router, mutation, error);
-    case MUTATION_LOG_CONFIGURE:
-    case MUTATION_UNDO_CONFIGURE:
-    case MUTATION_GROUP_CREATE:
-    case MUTATION_GROUP_CONFIGURE:
-    case MUTATION_GROUP_SET_QUEUE:
-    case MUTATION_GROUP_SET_BACKOFF:
-        return settings_change(router, mutation, error);
-    case MUTATION_GROUP_DELETE:
-        return settings_delete_group(router, mutation, error);
-    case MUTATION_GROUP_RESERVE:
-        return settings_reserve_group(router, mutation, error);
-    case MUTATION_BROKER_ANNOUNCE:
+    case ROUTE_SETTING:
+        return (kind == MUTATION_GROUP_DELETE ? settings_delete_group : settings_change)(router, mutation, error);
+    case ROUTE_DIRECTORY:
+        if (kind == MUTATION_GROUP_RESERVE)
+            return settings_reserve_group(router, mutation, error);
         return settings_announce_broker(router, mutation, error);
-    case MUTATION_SYNC: /* what a shard has acknowledged is durable already */
-    case MUTATION_EXPIRE:
-    case MUTATION_GROUPS_EXPIRE:
+    case ROUTE_AVAILABLE: /* also a sync, because what a shard has acknowledged is durable already */
         return change_all(router, mutation, true, error);
-    case MUTATION_FORGET_DAMAGED:
+    case ROUTE_ALL:
+        if (kind == MUTATION_TOPIC_PURGE)
+            return names_purge(router, mutation, error);
         return change_all(router, mutation, false, error);
-    case MUTATION_APPEND_TOPICS:
-    case MUTATION_OFFSETS_COMMIT:
+    case ROUTE_BATCH:
         return change_any(router, mutation, error);
     default:
         return service_fail(error, WALRUS_E_INVALID, EINVAL, "cannot %s on all shards", mutation_name(mutation->kind));

@@ -3,8 +3,6 @@
 
 #include <stdlib.h>
 
-#include "service/remote/client/client.h"
-
 #define HASTE_MS 3000U
 
 static _Thread_local bool stays_local;
@@ -51,6 +49,7 @@ static enum walrus_code ask(struct shard_answer *answer)
     struct query query = *gathering->query;
     unsigned results = operation_of(READ_OPERATION(query.kind))->results;
     query.context = answer;
+    query.connect_ms = gathering->is_hasty ? HASTE_MS : 0;
     if ((results & RESULT_ROWS) != 0)
         query.visit = keep_row;
     else if ((results & RESULT_REPORTS) != 0)
@@ -70,6 +69,7 @@ static enum walrus_code change(struct shard_answer *answer)
     struct walrus_node root;
     enum walrus_code code = WALRUS_OK;
     mutation.result.number = &answer->row.number;
+    mutation.connect_ms = gathering->is_hasty ? HASTE_MS : 0;
     /* A replica that knows that it has no majority fails a read at once, but a change only after its timeout. */
     if (gathering->is_hasty && shard_is_local(&router->shards[answer->shard]))
         code = shard_ask(router, answer->shard, &(struct query){QUERY_LOOKUP, .name = "", .row = &root}, BARRIER_NAMES,
@@ -80,9 +80,7 @@ static enum walrus_code change(struct shard_answer *answer)
 static void *get_answer(void *argument)
 {
     struct shard_answer *answer = argument;
-    client_thread_hurries(answer->gathering->is_hasty ? HASTE_MS : 0);
     answer->code = answer->gathering->query != NULL ? ask(answer) : change(answer);
-    client_thread_hurries(0);
     return NULL;
 }
 

@@ -14,22 +14,10 @@
 
 /* ---- operations ---- */
 
-/* Set for the query that follows, because only then is the shard known. */
-static _Thread_local enum barrier_reason next_barrier;
-
-static enum walrus_code barrier(struct service *service, enum barrier_reason reason, struct walrus_error *error)
-{
-    (void)service;
-    (void)error;
-    next_barrier = reason;
-    return WALRUS_OK;
-}
-
 static enum walrus_code answer(struct service *service, struct query *query, struct walrus_error *error)
 {
-    enum barrier_reason reason = next_barrier;
+    enum barrier_reason reason = query->freshness;
     struct walrus_error own;
-    next_barrier = BARRIER_NONE;
     if (query->topic != NULL)
         return routed_topic_ask(query, reason, error);
     if (query->cursor != NULL)
@@ -190,13 +178,13 @@ static const struct service_reads router_reads = {answer, routed_topic_close, ro
                                                   routed_watch_destroy};
 static const struct service_backend node_backend = {.reads = &router_reads,
                                                     .submit = submit,
-                                                    .barrier = barrier,
+                                                    .forwards_reads = true,
                                                     .note_consumer = routed_topic_note_consumer,
                                                     .close = close_router};
 static const struct service_backend remote_backend = {.reads = &router_reads,
                                                       .is_remote = true,
                                                       .submit = submit,
-                                                      .barrier = barrier,
+                                                      .forwards_reads = true,
                                                       .request = ask_a_node,
                                                       .close = close_router};
 

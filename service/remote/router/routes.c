@@ -128,32 +128,17 @@ void route_leave(struct route *route, enum route_use use)
     pthread_mutex_unlock(&shard->mutex);
 }
 
-static enum walrus_code pass_barrier(struct service *service, enum barrier_reason reason, struct walrus_error *error)
-{
-    bool may_wait = service_thread_may_wait(true);
-    enum walrus_code code = service_barrier(service, reason, error);
-    (void)service_thread_may_wait(may_wait);
-    return code;
-}
-
 enum walrus_code route_ask(struct route *route, struct query *query, enum barrier_reason reason,
                            struct walrus_error *error)
 {
-    struct service *service = route->service;
     /* The listeners of all shards share one mutex, so none may wait for another machine. */
     if (telling != NULL && !route->is_local && route->shard->router->is_sharded)
         return service_fail(error, WALRUS_E_WOULD_BLOCK, EAGAIN, "a listener cannot ask another node");
     if (route->may_lag && reason != BARRIER_STRICT)
         reason = BARRIER_NAMES;
-    if (reason != BARRIER_NONE && (telling == NULL || !route->is_local)) {
-        enum walrus_code code = pass_barrier(service, reason, error);
-        if (code != WALRUS_OK)
-            return code;
-    }
-    bool may_wait = service_thread_may_wait(false);
-    enum walrus_code code = service->backend->reads->query(service, query, error);
-    (void)service_thread_may_wait(may_wait);
-    return code;
+    if (telling != NULL && route->is_local)
+        reason = BARRIER_NONE;
+    return service_query_after(route->service, reason, query, error);
 }
 
 enum walrus_code shard_ask(struct router *router, uint64_t shard, const struct query *query, enum barrier_reason reason,
@@ -263,8 +248,10 @@ static void switch_route(struct routed_shard *shard, struct service *local)
     hold_changes(shard, false);
 
     await_zero(shard, &old->user_count);
+    bool may_wait = service_thread_may_wait(true);
     if (fresh->may_lag)
-        (void)pass_barrier(local, BARRIER_NAMES, NULL);
+        (void)service_barrier(local, BARRIER_NAMES, NULL);
+    (void)service_thread_may_wait(may_wait);
     fresh->may_lag = false;
     routed_watches_renew(shard);
     routed_topics_leave_route(old);

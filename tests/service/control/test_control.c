@@ -26,6 +26,7 @@
 #include <cmocka.h>
 
 #include "control_rig.h"
+#include "service/request/handles.h"
 
 /* ---- clients that behave ----------------------------------------------------------------------------------------- */
 
@@ -438,14 +439,14 @@ static void there_is_an_end_to_handles(void **state)
     unsigned count = 0;
     int fd = client_greet();
     (void)client_open_topic(fd, "t");
-    for (; code == WALRUS_OK && count <= CONTROL_HANDLES_MAX; count++) {
+    for (; code == WALRUS_OK && count <= HANDLES_MAX; count++) {
         row_put_text(&request, "t");
         wire_put_number(&request, 0);
         wire_put_number(&request, 0);
         code = client_ask(fd, CONTROL_TOPIC_OPEN, &request, &number);
     }
     assert_int_equal(code, WALRUS_E_TOO_MANY);
-    assert_int_equal(count, CONTROL_HANDLES_MAX);
+    assert_int_equal(count, HANDLES_MAX);
     wire_put_number(&request, 17);
     assert_int_equal(client_ask(fd, CONTROL_TOPIC_CLOSE, &request, NULL), WALRUS_OK);
     row_put_text(&request, "t");

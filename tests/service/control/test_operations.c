@@ -162,6 +162,42 @@ static void test_requests_keep_every_argument(void **state)
     change_everything();
 }
 
+static void test_every_row_has_its_rules(void **state)
+{
+    (void)state;
+    for (unsigned number = 1; number < READ_OPERATION(QUERY_KIND_END); number++) {
+        const struct operation_type *operation = operation_of(number);
+        bool is_kind = number < MUTATION_KIND_END || number > READ_OPERATION(0);
+        assert_int_equal(operation_is_known(number), is_kind);
+        if (is_kind && (operation->permission == PERMIT_UNSET || operation->route == ROUTE_UNSET ||
+                        operation->level == 0 || operation->retention == RETENTION_UNSET))
+            fail_msg("the row of operation %u (%s) lacks a rule", number, operation->name);
+        bool needs_handle = (operation->fields & ~operation->optional & (FIELD_TOPIC | FIELD_CURSOR)) != 0;
+        assert_int_equal(operation->route == ROUTE_HANDLE, needs_handle);
+        assert_int_equal(operation->route == ROUTE_BATCH, (operation->fields & FIELD_BATCH) != 0);
+    }
+}
+
+/* All replicas of a level must agree on these, also those of another version. */
+static void test_released_rules_stay(void **state)
+{
+    const uint64_t may_keep_more = BIT(LOG_CONFIGURE) | BIT(NAMESPACE_CREATE) | BIT(NAMESPACE_REMOVE) |
+                                   BIT(SET_ATTRIBUTES) | BIT(TOPIC_DELETE) | BIT(TOPIC_CONFIGURE) | BIT(GROUP_CREATE) |
+                                   BIT(GROUP_CONFIGURE) | BIT(GROUP_DELETE) | BIT(CURSOR_OPEN) | BIT(CURSOR_SET) |
+                                   BIT(CURSOR_DELETE) | BIT(FORGET_DAMAGED) | BIT(RELOADED) | BIT(UNDO_CONFIGURE) |
+                                   BIT(TOPIC_UNLINK) | BIT(TOPIC_RESTORE) | BIT(TOPIC_PURGE) | BIT(GROUP_SET_QUEUE) |
+                                   BIT(GROUP_SET_BACKOFF) | BIT(PARTITIONS_GROW) | BIT(GROUPS_EXPIRE) | BIT(RETIRE);
+    const uint64_t fenced = BIT(GROUP_CREATE) | BIT(GROUP_CONFIGURE) | BIT(GROUP_DELETE) | BIT(GROUP_SET_QUEUE) |
+                            BIT(GROUP_SET_BACKOFF) | BIT(LOG_CONFIGURE) | BIT(UNDO_CONFIGURE);
+    (void)state;
+    for (unsigned kind = 1; kind <= MUTATION_RETIRE; kind++) {
+        const struct operation_type *operation = operation_of(kind);
+        assert_int_equal(operation->level, kind <= MUTATION_EXPIRE ? 1 : 2);
+        assert_int_equal(operation->retention == RETENTION_MAY_KEEP_MORE, (may_keep_more & MUTATION_BIT(kind)) != 0);
+        assert_int_equal(operation->route == ROUTE_SETTING, (fenced & MUTATION_BIT(kind)) != 0);
+    }
+}
+
 /* ---- rights ---- */
 
 static unsigned rights;
@@ -177,8 +213,8 @@ static enum walrus_code execute(const struct buffer *bytes)
     session->greeted = true;
     session->rights = rights;
     OK(service_topic_open(rig_log, "t", WALRUS_CREATE, NULL, &config.topic, NULL));
-    control_handle_at(session, topic.number)->topic = config.topic;
-    OK(consumer_open(&config, &control_handle_at(session, cursor.number)->consumer, NULL));
+    handles_add_at(&session->handles, topic.number)->topic = config.topic;
+    OK(consumer_open(&config, &handles_add_at(&session->handles, cursor.number)->consumer, NULL));
     buffer_append(&session->body, bytes->bytes, bytes->length);
     enum walrus_code code = control_execute(session, CONTROL_OPERATE, &error);
     control_session_end(session);
@@ -323,6 +359,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_requests_keep_every_argument),
+        cmocka_unit_test(test_every_row_has_its_rules),
+        cmocka_unit_test(test_released_rules_stay),
         cmocka_unit_test_setup_teardown(test_rights, rig_start, rig_stop),
         cmocka_unit_test_setup_teardown(test_refusals, rig_start, rig_stop),
         cmocka_unit_test_setup_teardown(test_reads_change_nothing_whatever_their_flags, connect_client, close_client),

@@ -1,0 +1,1 @@
+service_sources += files('execute.c', 'handles.c', 'permission.c', 'reply.c')

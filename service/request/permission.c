@@ -1,0 +1,281 @@
+#include "service/request/permission.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "service/core/holders.h"
+#include "service/core/points.h"
+
+/* ---- modes ---- */
+
+static bool is_member(const struct user *user, gid_t gid)
+{
+    for (size_t i = 0; i < user->group_count; i++) {
+        if (user->groups[i] == gid)
+            return true;
+    }
+    return user->gid != PERMISSION_NO_GROUP && user->gid == gid;
+}
+
+bool permission_grants(const struct user *user, const struct walrus_attributes *attributes, unsigned wanted)
+{
+    unsigned granted = attributes->mode;
+    if (user->uid == 0)
+        return true;
+    if (user->uid == attributes->uid)
+        granted >>= 6;
+    else if (is_member(user, attributes->gid))
+        granted >>= 3;
+    return (granted & wanted) == wanted;
+}
+
+unsigned permission_on_topic(enum operation_permission permission)
+{
+    switch (permission) {
+    case PERMIT_READ:
+    case PERMIT_SURVEY:
+        return R_OK;
+    case PERMIT_WRITE:
+        return W_OK;
+    case PERMIT_CONSUME:
+        return R_OK | W_OK;
+    default:
+        return 0;
+    }
+}
+
+/* ---- names ---- */
+
+/* A shard also has names that the whole log does not show: transit topics, and copies that wait for their removal. */
+static enum walrus_code look_up(struct permission_scope scope, const char *name, struct walrus_node *node,
+                                struct walrus_error *error)
+{
+    enum walrus_code code = service_lookup(scope.log, name, node, error);
+    if (code == WALRUS_OK || mutation_failed_locally(code) || scope.shard == scope.log)
+        return code;
+    return service_lookup(scope.shard, name, node, error);
+}
+
+enum walrus_code permission_find(struct permission_scope scope, const struct user *user, const char *name,
+                                 struct found_name *found, struct walrus_error *error)
+{
+    char prefix[WALRUS_NAME_MAX + 2]; /* a name that is too long stays too long */
+    *found = (struct found_name){.is_reachable = true};
+    for (size_t end = 0; found->is_reachable; end += 1 + strcspn(name + end + 1, "/")) {
+        (void)snprintf(prefix, sizeof prefix, "%.*s", (int)(end < sizeof prefix ? end : sizeof prefix - 1), name);
+        enum walrus_code code = look_up(scope, prefix, &found->node, error);
+        if (code != WALRUS_OK)
+            return mutation_failed_locally(code) ? code : WALRUS_OK;
+        found->exists = name[end] == '\0';
+        if (found->exists)
+            break;
+        /* The next lookup fails below a topic, and the operation says why. */
+        if (found->node.kind == WALRUS_NODE_NAMESPACE) {
+            found->parent = found->node.attributes;
+            found->is_reachable = permission_grants(user, &found->parent, X_OK);
+        }
+    }
+    return WALRUS_OK;
+}
+
+enum walrus_code permission_may_append(struct permission_scope scope, const struct user *user, const char *name,
+                                       bool *is_allowed, struct walrus_error *error)
+{
+    struct found_name found;
+    enum walrus_code code = permission_find(scope, user, name, &found, error);
+    *is_allowed = code == WALRUS_OK && found.is_reachable &&
+                  permission_grants(user, found.exists ? &found.node.attributes : &found.parent, W_OK);
+    return code;
+}
+
+/* ---- one operation ---- */
+
+struct check {
+    struct permission_scope scope;
+    const struct user *user;
+    const struct operation_type *operation;
+    struct mutation *arguments;
+    struct walrus_error *error;
+};
+
+static enum walrus_code decide(const struct check *check, bool is_allowed)
+{
+    if (is_allowed)
+        return WALRUS_OK;
+    return service_fail(check->error, WALRUS_E_PERMISSION, EACCES, "cannot %s: permission denied for user %u",
+                        check->operation->name, (unsigned)check->user->uid);
+}
+
+static bool may_use(const struct check *check, const struct walrus_attributes *attributes)
+{
+    if (check->operation->permission == PERMIT_OWNER)
+        return attributes->uid == check->user->uid;
+    return permission_grants(check->user, attributes, permission_on_topic(check->operation->permission));
+}
+
+static bool may_delete(const struct user *user, const struct found_name *found)
+{
+    bool is_protected = (found->parent.mode & S_ISVTX) != 0 && found->parent.uid != user->uid &&
+                        found->node.attributes.uid != user->uid;
+    return permission_grants(user, &found->parent, W_OK) && !is_protected;
+}
+
+static bool may_set_attributes(const struct user *user, const struct walrus_attributes *own,
+                               const struct mutation *change)
+{
+    const struct walrus_attributes *wanted = &change->settings.attributes;
+    return own->uid == user->uid && ((change->flags & WALRUS_SET_UID) == 0 || wanted->uid == user->uid) &&
+           ((change->flags & WALRUS_SET_GID) == 0 || wanted->gid == own->gid || is_member(user, wanted->gid));
+}
+
+static bool may_use_name(const struct check *check, const struct found_name *found)
+{
+    enum operation_permission permission = check->operation->permission;
+    if (!found->is_reachable)
+        return false;
+    if (!found->exists)
+        return permission != PERMIT_CREATE || permission_grants(check->user, &found->parent, W_OK);
+    if (permission == PERMIT_DELETE)
+        return may_delete(check->user, found);
+    if (permission == PERMIT_ATTRIBUTES)
+        return may_set_attributes(check->user, &found->node.attributes, check->arguments);
+    return may_use(check, &found->node.attributes);
+}
+
+/* A read sees only its shard's names, and that shard has the namespaces above them. */
+static enum walrus_code check_name(const struct check *check, bool is_read)
+{
+    const char *name = check->arguments->name != NULL ? check->arguments->name : "";
+    struct permission_scope scope = {check->scope.shard, is_read ? check->scope.shard : check->scope.log};
+    struct found_name found;
+    enum walrus_code code = permission_find(scope, check->user, name, &found, check->error);
+    return code == WALRUS_OK ? decide(check, may_use_name(check, &found)) : code;
+}
+
+/* The mode is the topic's own. A deleted topic has no path. WALRUS_E_DELETED if `name` is not the topic's any more. */
+static enum walrus_code check_topic_at(const struct check *check, const struct walrus_topic_info *info,
+                                       const char *name)
+{
+    const struct permission_scope shard = {check->scope.shard, check->scope.shard};
+    struct found_name found = {.is_reachable = true};
+    if (!info->deleted) {
+        enum walrus_code code = permission_find(shard, check->user, name, &found, check->error);
+        if (code != WALRUS_OK)
+            return code;
+        if (found.is_reachable && (!found.exists || found.node.id != info->id))
+            return service_fail(check->error, WALRUS_E_DELETED, ESTALE, "topic '%s' was deleted", name);
+    }
+    return decide(check, found.is_reachable && may_use(check, &info->settings.attributes));
+}
+
+/* A topic that was restored under another name has left the name of its handle behind. */
+static enum walrus_code check_topic(const struct check *check, struct service_topic *topic)
+{
+    char name[WALRUS_NAME_MAX + 1];
+    struct walrus_topic_info info;
+    enum walrus_code code = service_topic_info(topic, &info, check->error);
+    if (code != WALRUS_OK)
+        return code;
+    points_use_log(topic->service->points);
+    (void)snprintf(name, sizeof name, "%s", topic->engine != NULL ? walrus_topic_name(topic->engine) : topic->name);
+    points_leave_log(topic->service->points);
+    return check_topic_at(check, &info, name);
+}
+
+static enum walrus_code check_batch(const struct check *check)
+{
+    const struct service_batch_entry *batch = check->arguments->batch;
+    enum walrus_code code = WALRUS_OK;
+    for (size_t i = 0; code == WALRUS_OK && i < check->arguments->count; i++) {
+        if (i == 0 || batch[i].topic != batch[i - 1].topic)
+            code = check_topic(check, batch[i].topic);
+    }
+    return code;
+}
+
+/* ---- cursors and dead letters ---- */
+
+const char *permission_letter_target(const struct mutation *change, const struct walrus_queue_settings *groups,
+                                     const char *source)
+{
+    if (change->kind == MUTATION_DEAD_LETTER)
+        return change->other_name;
+    const char *target = change->has_queue ? change->other_name : groups->dead_letter;
+    uint32_t limit = change->has_queue ? change->max_deliveries : groups->max_deliveries;
+    return limit == 0 || strcmp(target, source) == 0 ? NULL : target;
+}
+
+uint32_t permission_stop_letters(struct mutation *change, const struct walrus_queue_settings *groups)
+{
+    uint32_t limit = change->has_queue ? change->max_deliveries : groups->max_deliveries;
+    if (!change->has_queue) {
+        change->has_queue = true;
+        change->lease_ms = groups->job_timeout_ms;
+        change->other_name = "";
+    }
+    change->max_deliveries = 0;
+    return limit;
+}
+
+static enum walrus_code check_letters(const struct check *check, const char *source, const char *group)
+{
+    struct mutation *change = check->arguments;
+    struct walrus_queue_settings groups = {0};
+    bool is_allowed = true;
+    enum walrus_code code = WALRUS_OK;
+    if (!change->has_queue && change->kind != MUTATION_DEAD_LETTER)
+        code = service_group_get_queue(check->scope.shard, group, &groups, check->error);
+    const char *target = code == WALRUS_OK ? permission_letter_target(change, &groups, source) : NULL;
+    if (target != NULL)
+        code = permission_may_append(check->scope, check->user, target, &is_allowed, check->error);
+    if (code != WALRUS_OK || is_allowed)
+        return code;
+    if (change->kind == MUTATION_REJECT || change->kind == MUTATION_DELAY) {
+        (void)permission_stop_letters(change, &groups);
+        return WALRUS_OK;
+    }
+    return service_fail(check->error, WALRUS_E_PERMISSION, EACCES,
+                        "cannot move dead letters to '%s': permission denied for user %u", target,
+                        (unsigned)check->user->uid);
+}
+
+static enum walrus_code check_cursor(const struct check *check)
+{
+    char name[WALRUS_NAME_MAX + 1];
+    char group[WALRUS_NAME_MAX + 1];
+    struct walrus_topic_info info;
+    struct holder_view holder;
+    struct holder_table *holders = check->scope.shard->holders;
+    enum walrus_code code = holders_enter(holders, check->arguments->holder, &holder, check->error);
+    if (code != WALRUS_OK)
+        return code;
+    (void)snprintf(name, sizeof name, "%s", walrus_topic_name(holder.topic));
+    (void)snprintf(group, sizeof group, "%s", holder.group);
+    code = walrus_topic_info(holder.topic, &info, check->error);
+    holders_leave(holders);
+    if (code == WALRUS_OK)
+        code = check_topic_at(check, &info, name);
+    return code == WALRUS_OK && operation_moves_letters(check->operation) ? check_letters(check, name, group) : code;
+}
+
+enum walrus_code permission_check(struct permission_scope scope, const struct user *user, unsigned number,
+                                  struct mutation *arguments, struct walrus_error *error)
+{
+    const struct operation_type *operation = operation_of(number);
+    const struct check check = {scope, user, operation, arguments, error};
+    if (user->uid == 0 || operation->permission == PERMIT_ANYONE)
+        return WALRUS_OK;
+    if (operation->permission == PERMIT_ROOT || operation->permission == PERMIT_UNSET)
+        return decide(&check, false);
+    if (arguments->topic != NULL)
+        return check_topic(&check, arguments->topic);
+    if (operation->permission == PERMIT_SURVEY)
+        return WALRUS_OK;
+    if ((operation->fields & FIELD_CURSOR) != 0)
+        return check_cursor(&check);
+    if ((operation->fields & FIELD_BATCH) != 0)
+        return check_batch(&check);
+    return check_name(&check, number >= READ_OPERATION(0));
+}

@@ -1,0 +1,66 @@
+/*
+ * permission.h - may a user do this? The rules are those of the kernel on a mount, and the table of operations says
+ * which one applies.
+ *
+ * A refusal is WALRUS_E_PERMISSION with EACCES. A lookup that fails gives its own error, never a verdict. The thread's
+ * service_thread_may_wait() decides whether the lookups are current.
+ */
+#ifndef WALRUS_REQUEST_PERMISSION_H
+#define WALRUS_REQUEST_PERMISSION_H
+
+#include <sys/types.h>
+
+#include "service/core/backend.h"
+
+#define PERMISSION_NO_GROUP ((gid_t)-1)
+
+struct user {
+    uid_t uid;
+    gid_t gid;
+    const gid_t *groups; /* supplementary */
+    size_t group_count;
+};
+
+/* Where a check looks. Without shards, and for a front end on the router, both are the same service. */
+struct permission_scope {
+    struct service *shard; /* has the request's handles */
+    struct service *log;   /* has all names */
+};
+
+/* What a user finds on the way to a name. */
+struct found_name {
+    struct walrus_attributes parent; /* of the last namespace that exists */
+    struct walrus_node node;
+    bool exists;
+    bool is_reachable;
+};
+
+/* `wanted` has R_OK, W_OK and X_OK. */
+bool permission_grants(const struct user *user, const struct walrus_attributes *attributes, unsigned wanted);
+
+/* The R_OK and W_OK that a permission needs of the topic which a request names by a handle. */
+unsigned permission_on_topic(enum operation_permission permission);
+
+enum walrus_code permission_find(struct permission_scope scope, const struct user *user, const char *name,
+                                 struct found_name *found, struct walrus_error *error);
+
+/* Whether the user may append to the topic `name` or, if it is missing, create it. */
+enum walrus_code permission_may_append(struct permission_scope scope, const struct user *user, const char *name,
+                                       bool *is_allowed, struct walrus_error *error);
+
+/* The dead-letter topic to which a change may move entries, or NULL. `groups` are the settings of the cursor's group.
+ */
+const char *permission_letter_target(const struct mutation *change, const struct walrus_queue_settings *groups,
+                                     const char *source);
+
+/* Has the change move no entry to a dead-letter topic. Returns the limit that it had. */
+uint32_t permission_stop_letters(struct mutation *change, const struct walrus_queue_settings *groups);
+
+/*
+ * Checks an operation by the names and topics as they are now. A name that does not exist passes, so that the operation
+ * itself reports it. A job that the user gives back stays in the queue if the user may not move it.
+ */
+enum walrus_code permission_check(struct permission_scope scope, const struct user *user, unsigned number,
+                                  struct mutation *arguments, struct walrus_error *error);
+
+#endif

@@ -1,0 +1,150 @@
+"""A credential may do what its user may do on a mount: by the topic as it is now, on any shard, and until its end."""
+import os
+import signal
+import struct
+import subprocess
+import unittest
+
+from remote_rig import PATIENCE, WALRUS, WATCH, Case, Tls, numbers, row, text, until
+
+USER = 1234
+SET_ALL = 7
+UID, GID = 3, 4  # in a reply with topic info
+
+
+def owned(mode, uid, gid=None):
+    return row(mode, uid, uid if gid is None else gid, 0, 0, 0, 0, 0)
+
+
+class Single(Case):
+    def setUp(self):
+        super().setUp()
+        self.server = self.single()
+        self.root = self.client(self.server)
+        self.user = self.client(self.server, "user", "read,write,admin", f"--uid={USER}")
+        self.chmod("", 0o755)
+
+    def chmod(self, name, mode):
+        self.root.change("SET_ATTRIBUTES", name=name, id=0, flags=SET_ALL, settings=owned(mode, 0))
+
+    def take(self, cursor):
+        return self.user.attempt("CURSOR_TAKE", cursor=cursor, flags=0, ms=0, limits=row(0, 1)).code
+
+    def test_a_handle_follows_its_topic(self):
+        topic = self.root.create("t", settings=owned(0o644, 0))
+        self.root.append(topic, b"x")
+        self.assertEqual(self.user.call(WATCH, numbers(topic[0]) + text("t")).code, "OK")
+        cursor = self.user.cursor(topic)
+        self.root.change("TOPIC_UNLINK", name="t")
+        self.root.create("t", settings=owned(0o666, 0))
+        self.assertEqual(self.take(cursor), "PERMISSION")
+        self.root.change("TOPIC_RESTORE", other="renamed", id=topic[0])
+        self.assertEqual(self.user.attempt("APPEND", topic=topic, flags=0, entries=[b"y"]).code, "PERMISSION")
+        self.assertEqual(self.user.stream(topic), b"x\n")
+        self.chmod("renamed", 0o600)
+        self.assertEqual(self.user.read("STREAM", topic=topic, start=0, count=9).code, "PERMISSION")
+        self.chmod("renamed", 0o666)
+        self.chmod("t", 0o600)
+        self.user.append(topic, b"y")
+
+    def test_a_peek_needs_the_mode_of_now(self):
+        cursor = self.user.cursor(self.root.create("t", settings=owned(0o644, 0)))
+        for mode, code in (0o644, "OK"), (0o600, "PERMISSION"):
+            self.chmod("t", mode)
+            self.assertEqual(self.user.read("CURSOR_PEEK", cursor=cursor, flags=0, limits=row(0, 1)).code, code)
+
+    def test_what_a_writer_may_do(self):
+        topic = self.root.create("t", settings=owned(0o622, 0))
+        self.user.change("TOPIC_CONFIGURE", topic=topic, flags=0, settings=owned(0, 0))
+        commit = self.user.attempt("OFFSETS_COMMIT", name="default", start=0, batch=[(topic, numbers(0))])
+        self.assertEqual(commit.code, "PERMISSION")
+        self.chmod("t", 0o666)
+        self.assertEqual(self.user.attempt("FENCE", topic=topic, start=1 << 40).code, "PERMISSION")
+
+    def test_a_directory_passes_its_group_on(self):
+        self.root.change("NAMESPACE_CREATE", name="team", settings=owned(0o2777, 0, 77))
+        info = self.user.read("TOPIC_INFO", topic=self.user.create("team/t"))
+        self.assertEqual((info.number(UID), info.number(GID)), (USER, 77))
+
+    def test_the_dead_letter_topic_of_the_group(self):
+        jobs, failed = (self.root.create(name, settings=owned(mode, 0)) for name, mode in (("t", 0o666), ("f", 0o644)))
+        self.root.append(jobs, b"x")
+        configured = self.server.walrus("group", "config", "default", "--max-deliveries=1", "--dead-letter=f")
+        self.assertEqual(configured.returncode, 0, configured.stderr)
+        cursor = self.user.cursor(jobs)
+        self.assertEqual(self.user.take(cursor), 0)
+        self.assertEqual(self.user.change("REJECT", cursor=cursor, start=0, count=1).number(), 0)
+        self.assertEqual(self.user.attempt("TAKE_JOBS", cursor=cursor, flags=0, limits=row(0, 1)).code, "PERMISSION")
+        self.assertEqual(self.root.stream(failed), b"")
+        self.chmod("f", 0o666)
+        self.user.change("TAKE_JOBS", cursor=cursor, flags=0, limits=row(0, 1))
+        self.assertEqual(self.root.stream(failed), b"x\n")
+
+
+class Cluster(Case):
+    def succeed(self, done):
+        self.assertEqual(done.returncode, 0, done.stderr)
+        return done.stdout
+
+    def test_dead_letters_on_other_shards(self):
+        node = self.cluster()[0]
+        root = self.client(node)
+        root.change("SET_ATTRIBUTES", name="", id=0, flags=SET_ALL, settings=owned(0o1777, 0))
+        root.change("NAMESPACE_CREATE", name="system", settings=owned(0o755, 0))
+        root.create("system/t", settings=owned(0o644, 0))
+        root.change("NAMESPACE_CREATE", name="own", settings=owned(0o755, USER))
+        root.create("own/failed", settings=owned(0o600, USER))
+        self.succeed(node.walrus("cluster", "shards", "2"))
+        self.credential("user", "read,write", f"--uid={USER}")
+
+        def as_user(*arguments, given=""):
+            return subprocess.run([WALRUS, "-D", f"walrus://127.0.0.1:{node.port}", "--credential",
+                                   os.path.join(self.work, "user.credential"), *arguments],
+                                  capture_output=True, text=True, input=given, timeout=PATIENCE)
+
+        def fail_job(target):
+            return as_user("consume", "-n1", "--exec=false", "--dead-letter", target, "work/jobs")
+
+        until(lambda: as_user("topic", "create", "work/jobs").returncode == 0, "the new shard has the topic")
+        self.assertEqual(root.read("LOOKUP", name="work").code, "NOT_FOUND", "it must not be on the first shard")
+        self.succeed(as_user("produce", "work/jobs", given="x\n"))
+        for target in "system/t", "system/new":
+            self.assertIn("permission denied", fail_job(target).stderr)
+        self.succeed(fail_job("own/failed"))
+        until(lambda: node.walrus("cat", "own/failed").stdout == "x\n", "the letter arrives")
+        self.assertEqual(self.succeed(node.walrus("cat", "system/t")), "")
+
+    def test_a_starting_node_knows_the_revocations(self):
+        first, second, third = self.cluster("--require-credential")
+        revoked, valid = self.credential("old", "read,write"), self.credential("new", "read,write")
+        self.succeed(first.walrus("produce", "t", given="x\n"))
+        third.stop()
+        self.succeed(first.walrus("credential", "revoke", "old"))
+
+        def put(credential, entry):
+            link, request = Tls(third.port, credential), b"PUT t " + entry
+            self.addCleanup(link.socket.close)
+            link.write(struct.pack("<I", len(request)) + request)
+            return link
+
+        def reply(link):
+            return link.read(struct.unpack("<I", link.read(4))[0])
+
+        for node in first, second:
+            node.process.send_signal(signal.SIGSTOP)
+            self.addCleanup(node.process.send_signal, signal.SIGCONT)
+        before = third.said().count("listening for clients")
+        with open(third.log, "a") as log:
+            third.process = subprocess.Popen(third.process.args, stdout=log, stderr=log)
+        until(lambda: third.said().count("listening for clients") > before, "the node listens")
+        late = put(revoked, b"late")
+        for node in first, second:
+            node.process.send_signal(signal.SIGCONT)
+        self.assertTrue(reply(late).startswith(b"ERR "))
+        until(lambda: reply(put(valid, b"y")) == b"OK", "the node serves a valid credential")
+        self.assertIn(b"was revoked", reply(put(revoked, b"later")))
+        self.assertNotIn("late", self.succeed(third.walrus("cat", "t")))
+
+
+if __name__ == "__main__":
+    unittest.main()
