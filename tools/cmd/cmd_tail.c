@@ -51,11 +51,10 @@ static error_t parse(int key, char *argument, struct argp_state *state)
 }
 
 /* A daemon that ends is what the next look misses. */
-static int fail(const struct tail *tail, const struct walrus_error *error)
+static int fail(struct tail *tail, const struct walrus_error *error)
 {
-    if (tail->follow && error->code == WALRUS_E_IO && service_is_cut_off(tail->look.log))
-        return CLI_OK;
-    return cli_fail(tail->cli, error, NULL);
+    tail->replay.follows = tail->follow ? tail->look.log : NULL;
+    return replay_outlasts(&tail->replay, error) ? CLI_OK : cli_fail(tail->cli, error, NULL);
 }
 
 static int show(struct tail *tail, const struct topic_part *part, uint64_t *sequence,
@@ -140,6 +139,17 @@ static int let_go(struct tail *tail, int status)
     return status;
 }
 
+/* After a failure that a follower outlasts, the set is empty. */
+static int open_topics(struct tail *tail)
+{
+    struct walrus_error error = {0};
+
+    if (topic_set_open(&tail->set, tail->look.log, tail->topic_name, 0, NULL, &error) == WALRUS_OK)
+        return CLI_OK;
+    topic_set_close(&tail->set);
+    return fail(tail, &error);
+}
+
 /* Opens log and topic again. Where somebody else has the log for the moment, or nothing has changed, there is no topic.
  */
 static int open_again(struct tail *tail)
@@ -150,9 +160,7 @@ static int open_again(struct tail *tail)
         return CLI_OK;
     if (look_begin(&tail->look, false, &error) != WALRUS_OK)
         return error.code == WALRUS_E_BUSY ? CLI_OK : cli_fail(tail->cli, &error, NULL);
-    return topic_set_open(&tail->set, tail->look.log, tail->topic_name, 0, NULL, &error) == WALRUS_OK
-               ? CLI_OK
-               : fail(tail, &error);
+    return open_topics(tail);
 }
 
 static int follow(struct tail *tail)
@@ -174,6 +182,8 @@ static int follow(struct tail *tail)
         bool reopens = tail->look.log == NULL;
         if (reopens)
             status = open_again(tail);
+        else if (tail->set.found.count == 0)
+            status = open_topics(tail);
         if (status == CLI_OK && tail->set.found.count > 0)
             status = look(tail, reopens);
     }
@@ -183,7 +193,6 @@ static int follow(struct tail *tail)
 static int run_tail(struct cli *cli, int argc, char **argv)
 {
     struct tail tail = {.cli = cli, .printing = {.count = 10}, .look = {.cli = cli}, .replay = {.cli = cli}};
-    struct walrus_error error = {0};
     int status;
 
     cli_parse(cli, argc, argv, &tail);
@@ -194,9 +203,9 @@ static int run_tail(struct cli *cli, int argc, char **argv)
     status = cli_open_log(cli, false, &tail.look.log);
     if (status == CLI_OK)
         status = cli_check_topic_name(cli, tail.topic_name);
-    if (status == CLI_OK && topic_set_open(&tail.set, tail.look.log, tail.topic_name, 0, NULL, &error) != WALRUS_OK)
-        status = cli_fail(cli, &error, NULL);
     if (status == CLI_OK)
+        status = open_topics(&tail);
+    if (status == CLI_OK && tail.set.found.count > 0)
         status = look(&tail, false);
     if (status == CLI_OK && tail.follow)
         status = follow(&tail);

@@ -3,6 +3,8 @@
 #include <inttypes.h>
 
 #include "service/base/clock.h"
+#include "service/base/outage.h"
+#include "tools/cli/remote_log.h"
 #include "tools/report/replay.h"
 
 #define IDLE_POLL_MS 50             /* and a millisecond for each further partition */
@@ -116,16 +118,15 @@ static int open_cursor(struct consume *consume, const struct topic_part *part)
         return fail(consume, &error);
     consume->lane->printer = topic_part_printer(part, consume->cli, consume->printing.format, info.settings.framing);
     if (consumer_open(&config, &consume->lane->consumer, &error) != WALRUS_OK)
-        return error.code == WALRUS_E_TIMED_OUT && consume_is_outage(consume, &error)
-                   ? ALONE
-                   : cli_fail_group(consume->cli, &error);
+        return error_is_outage(&error) && consume_is_outage(consume, &error) ? ALONE
+                                                                             : cli_fail_group(consume->cli, &error);
     if (!consume->peek)
         return CLI_OK;
     if (!consume->lane->has_position || consume->lane->topic_id != info.id) {
         /* In this order, so that nothing before the cursor is newer. */
         if (consumer_peek_begin(consume->lane->consumer, &consume->lane->place, &error) != WALRUS_OK ||
             service_topic_info(consume->lane->topic, &info, &error) != WALRUS_OK)
-            return cli_fail(consume->cli, &error, NULL);
+            return fail(consume, &error);
         consume->lane->seen_ns = info.appended_ns;
     } else {
         uint64_t sequence = replay_resume(consume->cli, consume->lane->topic, consume->lane->place.position.sequence,
@@ -256,6 +257,14 @@ static int close_lanes(struct consume *consume, bool has_run, int status)
     return status;
 }
 
+/* Only --served overrides a time limit. A plain read needs it too: one that times out may still consume entries. */
+static bool outlasts_outages(const struct consume *consume)
+{
+    bool has_time_limit = cli_log_is_on_network(consume->cli) && remote_log_timeout() != NULL;
+
+    return consume->follow && (consume->served || ((consume->takes || consume->peek) && !has_time_limit));
+}
+
 static int consume_topic(struct consume *consume)
 {
     struct service *log = consume->look.log;
@@ -265,10 +274,10 @@ static int consume_topic(struct consume *consume)
 
     if (status != CLI_OK)
         return status;
-    consume->on_cluster = consume->served && consume->follow && cli_log_is_replica(consume->cli, log);
+    consume->on_cluster = outlasts_outages(consume) && cli_log_is_replica(consume->cli, log);
     consume->acknowledges = consume->on_cluster || cli_log_is_on_network(consume->cli);
     if (topic_set_open(set, log, consume->cli->arguments[0], 0, NULL, &error) != WALRUS_OK)
-        return error.code == WALRUS_E_TIMED_OUT ? fail(consume, &error) : cli_fail(consume->cli, &error, NULL);
+        return error_is_outage(&error) ? fail(consume, &error) : cli_fail(consume->cli, &error, NULL);
     job_source_begin(&consume->source, log);
     /* With a cursor in each partition, retention keeps for the group what it has not reached yet. */
     for (uint32_t i = 0; status == CLI_OK && i < set->found.count; i++)

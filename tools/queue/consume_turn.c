@@ -23,6 +23,7 @@
 #include <inttypes.h>
 
 #include "service/base/clock.h"
+#include "service/base/outage.h"
 #include "service/core/mutation.h"
 
 #define READ_BYTES ((size_t)512 << 10)
@@ -38,18 +39,19 @@ bool consume_has_timed_out(const struct consume *consume)
  */
 bool consume_is_outage(struct consume *consume, const struct walrus_error *error)
 {
-    if (!consume->on_cluster || (error->code != WALRUS_E_TIMED_OUT && error->code != WALRUS_E_DELETED))
+    if (!consume->on_cluster || (!error_is_outage(error) && error->code != WALRUS_E_DELETED))
         return false;
-    if (!consume->in_outage && error->code == WALRUS_E_TIMED_OUT)
+    if (!consume->in_outage && error_is_outage(error))
         cli_note(consume->cli, "%s; waiting for a majority", error->message);
-    consume->in_outage |= error->code == WALRUS_E_TIMED_OUT;
+    consume->in_outage |= error_is_outage(error);
     return true;
 }
 
 /* After a call that settles entries: whether to make it again. The work is done, so --timeout does not apply. */
 static bool repeats(struct consume *consume, enum walrus_code code, const struct walrus_error *error)
 {
-    return code == WALRUS_E_TIMED_OUT && consume_is_outage(consume, error) && out_idle(&std_out, CONSUME_ALONE_POLL_MS);
+    return code != WALRUS_OK && error_is_outage(error) && consume_is_outage(consume, error) &&
+           out_idle(&std_out, CONSUME_ALONE_POLL_MS);
 }
 
 static enum walrus_code take_batch(struct consume *consume, struct walrus_read_limits limits,

@@ -174,7 +174,7 @@ enum walrus_code job_source_settle(struct job_source *source, const struct walru
     uint64_t due_ns = monotonic_ns() + ((uint64_t)source->delay_ms + DELAY_SLACK_MS) * 1000000U;
     bool was_applied = tally.lost > 0 && source->is_repeat;
 
-    source->is_repeat = code == WALRUS_E_TIMED_OUT;
+    source->is_repeat = code == WALRUS_E_TIMED_OUT || (source->is_repeat && code == WALRUS_E_IO);
     if (tally.lost > 0 && !was_applied) {
         cli_note(source->cli,
                  "entry %" PRIu64 " is no longer held by this consumer: %sthe cursor of group '%s' was moved",

@@ -2,6 +2,10 @@
 
 #include <inttypes.h>
 
+#include "service/base/clock.h"
+#include "service/base/outage.h"
+
+#define OUTAGE_GAP_NS UINT64_C(30000000000) /* errors that are closer belong to one outage */
 #define READ_BYTES ((size_t)256 << 10)
 
 static enum walrus_code skip(struct replay *replay, struct walrus_error *error)
@@ -73,12 +77,27 @@ int replay_print(struct replay *replay, uint64_t to, uint64_t count)
         }
         if (code != WALRUS_OK) {
             out_flush(&std_out);
-            if (code == WALRUS_E_IO && replay->follows != NULL && service_is_cut_off(replay->follows))
+            if (replay_outlasts(replay, &error))
                 return CLI_OK;
             return cli_fail(replay->cli, &error, NULL);
         }
     }
     return CLI_OK;
+}
+
+bool replay_outlasts(struct replay *replay, const struct walrus_error *error)
+{
+    if (replay->follows == NULL)
+        return false;
+    if (error->code == WALRUS_E_IO && service_is_cut_off(replay->follows))
+        return true;
+    /* A timeout ends a follower, because --remote-timeout asks for that. */
+    if (error->code != WALRUS_E_IO || !error_is_outage(error))
+        return false;
+    if (replay->outage_ns == 0 || monotonic_ns() - replay->outage_ns >= OUTAGE_GAP_NS)
+        cli_note(replay->cli, "%s; waiting", error->message);
+    replay->outage_ns = monotonic_ns();
+    return true;
 }
 
 void replay_free(struct replay *replay)

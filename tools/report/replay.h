@@ -11,7 +11,8 @@ struct replay {
     struct entry_printer printer;
     bool skip_damage;
     struct walrus_position position;  /* of what is printed next; the sequence will do */
-    const struct service *follows;    /* set: that its daemon ends is no failure */
+    const struct service *follows;    /* set: that its daemon ends is no failure, nor is an outage of its cluster */
+    uint64_t outage_ns;               /* the monotonic time at which it last met one */
 
     uint64_t printed; /* entries so far */
     struct walrus_entries entries;
@@ -23,6 +24,9 @@ struct replay {
  */
 int replay_print(struct replay *replay, uint64_t to, uint64_t count);
 void replay_free(struct replay *replay);
+
+/* Whether a follower looks again after this error. Tells the user when an outage begins. */
+bool replay_outlasts(struct replay *replay, const struct walrus_error *error);
 
 /*
  * After a read that was WALRUS_E_RANGE. If retention has overtaken `position`, moves it to the first retained entry, to

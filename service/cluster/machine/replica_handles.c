@@ -6,6 +6,7 @@
 
 #include <utlist.h>
 
+#include "service/base/outage.h"
 #include "service/core/local.h"
 #include "service/core/points.h"
 #include "service/core/query.h"
@@ -44,8 +45,7 @@ enum walrus_code replica_enter(struct service *service, const struct service_top
 {
     points_use_log(service->points);
     if (service->log == NULL)
-        return service_fail(error, WALRUS_E_IO, EIO,
-                            "this node is copying the log from a peer; try again or use another node");
+        return service_fail(error, WALRUS_E_IO, EIO, "this node " OUTAGE_OF_COPY "; try again or use another node");
     if (topic != NULL && topic->engine == NULL)
         return service_fail(error, WALRUS_E_DELETED, ESTALE, "topic '%s' was deleted", topic->name);
     return WALRUS_OK;

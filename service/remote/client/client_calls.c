@@ -13,6 +13,7 @@
 #include <utlist.h>
 
 #include "service/base/clock.h"
+#include "service/base/outage.h"
 
 #define LOOK_MS 100
 #define UNAVAILABLE_MS 15000U /* longer than any election */
@@ -162,8 +163,7 @@ static enum walrus_code await_locked(struct client *client, struct call *call, s
     bool is_unknown = call->serial != 0;
     call_abandon_locked(client, call);
     if (!is_unknown && (reason == 0 || (reason == ETIMEDOUT && client->doubted_ms != 0)))
-        return service_fail(error, WALRUS_E_IO, EIO, "shard %u is unavailable; see 'walrus cluster status'",
-                            (unsigned)client->config.shard);
+        return service_fail(error, WALRUS_E_IO, EIO, "shard %u " OUTAGE_OF_SHARD, (unsigned)client->config.shard);
     /* Programs repeat a call after EINTR, which could apply a change twice. */
     return service_fail(error, WALRUS_E_TIMED_OUT, is_unknown ? ETIMEDOUT : reason, "no node has answered%s",
                         is_unknown ? "; the change may have been applied" : "");
