@@ -114,6 +114,41 @@ enum walrus_code holders_close(struct holder_table *table, struct holder_id id, 
     return holder != NULL ? close_holder(holder, error) : WALRUS_OK;
 }
 
+static enum walrus_code fail_closed(struct walrus_error *error)
+{
+    return service_fail(error, WALRUS_E_DELETED, ESTALE,
+                        "the cursor is closed: its topic or group was deleted, or its node was out of reach");
+}
+
+/* The entries stay in the table, so it needs no memory and keeps its order. */
+static void take_cursor(struct cursor_handle *holder, const struct cursor_handle *from)
+{
+    holder->cursor = from->cursor;
+    holder->has_consistency = from->has_consistency;
+    holder->consistency = from->consistency;
+    walrus_cursor_set_holder(holder->cursor, engine_id(holder->id));
+}
+
+enum walrus_code holders_exchange(struct holder_table *table, struct holder_id one, struct holder_id other,
+                                  struct walrus_error *error)
+{
+    enum walrus_code code = WALRUS_OK;
+    pthread_rwlock_wrlock(&table->lock);
+    struct cursor_handle *first = find_locked(table, one);
+    struct cursor_handle *second = find_locked(table, other);
+    if (first == NULL || second == NULL) {
+        code = fail_closed(error);
+    } else if (first->topic_id != second->topic_id || strcmp(first->group, second->group) != 0) {
+        code = service_fail(error, WALRUS_E_INVALID, EINVAL, "cannot exchange the handles of two different cursors");
+    } else {
+        const struct cursor_handle before = *first;
+        take_cursor(first, second);
+        take_cursor(second, &before);
+    }
+    pthread_rwlock_unlock(&table->lock);
+    return code;
+}
+
 /* Fields that are 0 or NULL match any holder. */
 struct pattern {
     uint64_t session;
@@ -176,8 +211,7 @@ enum walrus_code holders_enter(struct holder_table *table, struct holder_id id, 
     struct cursor_handle *holder = find_locked(table, id);
     if (holder == NULL) {
         pthread_rwlock_unlock(&table->lock);
-        return service_fail(error, WALRUS_E_DELETED, ESTALE,
-                            "the cursor is closed: its topic or group was deleted, or its node was out of reach");
+        return fail_closed(error);
     }
     *view = (struct holder_view){holder->cursor, holder->topic, holder->topic_id, holder->group};
     return WALRUS_OK;

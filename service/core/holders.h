@@ -20,6 +20,13 @@ enum walrus_code holders_open(struct holder_table *table, const struct mutation 
 /* Closes a handle. An unknown id is no failure: its session has ended, which closed it. */
 enum walrus_code holders_close(struct holder_table *table, struct holder_id id, struct walrus_error *error);
 
+/*
+ * Gives each of two handles the other's id, with all that it holds. Both must be of one group and topic, and neither
+ * may have a service_cursor.engine that points to it. WALRUS_E_DELETED if one is closed.
+ */
+enum walrus_code holders_exchange(struct holder_table *table, struct holder_id one, struct holder_id other,
+                                  struct walrus_error *error);
+
 /* Closes all handles of a session (0: of every session), oldest first, and counts them. Returns the first failure. */
 enum walrus_code holders_end_session(struct holder_table *table, uint64_t session, uint64_t *closed,
                                      struct walrus_error *error);

@@ -33,7 +33,8 @@ enum command_type {
     COMMAND_DIGEST = 7,   /* no body; every node notes a digest of its state */
     COMMAND_CLIENTS = 8,  /* an encoded command for the sessions of remote clients */
     COMMAND_FENCE = 9,    /* a step of the conversion to shards; see fence.h */
-    COMMAND_HOLD = 10     /* u64 ms; each node submits no mutation for so long, or until the next such command */
+    COMMAND_HOLD = 10,    /* u64 ms; each node submits no mutation for so long, or until the next such command */
+    COMMAND_EXCHANGE = 11 /* two holder ids, whose cursor handles change places. It needs level 3 */
 };
 
 /*

@@ -378,6 +378,15 @@ static enum walrus_code command_clients(struct step *step, const uint8_t *body, 
     return sessions_command(&step->machine->clients, &command, &effects, step->result.error);
 }
 
+static enum walrus_code command_exchange(struct step *step, const uint8_t *body, size_t size)
+{
+    if (size != 4 * sizeof(uint64_t))
+        return service_fail(step->result.error, WALRUS_E_INVALID, EINVAL, "an exchange of cursors is malformed");
+    const struct holder_id one = {wire_load64(body), wire_load64(body + 8)};
+    const struct holder_id other = {wire_load64(body + 16), wire_load64(body + 24)};
+    return holders_exchange(step->machine->service->holders, one, other, step->result.error);
+}
+
 /* ---- commands ---- */
 
 void machine_apply_level(struct machine *machine)
@@ -459,6 +468,8 @@ static enum walrus_code execute(struct step *step, uint32_t type, const uint8_t 
         return WALRUS_OK;
     case COMMAND_CLIENTS:
         return command_clients(step, body, size);
+    case COMMAND_EXCHANGE:
+        return command_exchange(step, body, size);
     default:
         return service_fail(step->result.error, WALRUS_E_VERSION, EPROTONOSUPPORT,
                             "command type %" PRIu32 " needs a newer version of walrus", type);

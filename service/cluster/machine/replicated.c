@@ -62,6 +62,24 @@ enum walrus_code replicated_command(struct service *service, enum command_type t
     return waiter.mutation.result.code;
 }
 
+enum walrus_code replicated_exchange_holders(struct service *service, const struct holder_id *one,
+                                             const struct holder_id *other, struct walrus_error *error)
+{
+    const _Atomic uint64_t *level = config_of(service)->level;
+    uint8_t body[4 * sizeof(uint64_t)];
+    if (level != NULL && *level < LEVEL_RECOVERY)
+        return service_fail(error, WALRUS_E_VERSION, EOPNOTSUPP,
+                            "cannot move a cursor handle before cluster level %d; run 'walrus cluster upgrade'",
+                            LEVEL_RECOVERY);
+    if (outbox_is_stalled(outbox_of(service)))
+        return service_fail(error, WALRUS_E_TIMED_OUT, ETIMEDOUT, "this node reaches no majority");
+    wire_store64(body, one->session);
+    wire_store64(body + 8, one->number);
+    wire_store64(body + 16, other->session);
+    wire_store64(body + 24, other->number);
+    return replicated_command(service, COMMAND_EXCHANGE, body, sizeof body, error);
+}
+
 /* await_current() also returns true when it gives up, and then stalls the outbox. */
 static enum walrus_code strict_barrier(struct service *service, struct walrus_error *error)
 {

@@ -268,6 +268,7 @@ enum walrus_code cluster_node_open(const struct cluster_config *config, const st
     *result = node;
     const struct router_config router = {.connect = node_connect,
                                          .is_sharded = node_is_sharded,
+                                         .exchange_holders = replicated_exchange_holders,
                                          .close = stop,
                                          .closed = close_port,
                                          .context = node,

@@ -93,6 +93,9 @@ enum walrus_code client_create(const struct client_config *config, struct servic
  */
 void client_thread_answers(bool has_begun);
 
+/* The id under which the shard knows a cursor handle of a client. */
+struct holder_id client_cursor_holder(const struct service_cursor *cursor);
+
 struct client_status {
     char node[ADDRESS_MAX]; /* empty while no node is connected */
     uint64_t requests;      /* that callers have waited for */

@@ -122,6 +122,16 @@ enum walrus_code cursors_resolve(struct exchange *exchange, const struct service
     return code;
 }
 
+struct holder_id client_cursor_holder(const struct service_cursor *cursor)
+{
+    struct client *client = cursor->service->own;
+    pthread_mutex_lock(&client->mutex);
+    const struct known_cursor *known = find_locked(client, cursor->holder.number);
+    const struct holder_id holder = {known->session | CLIENT_SESSION_BIT, known->number};
+    pthread_mutex_unlock(&client->mutex);
+    return holder;
+}
+
 void cursors_free(struct client *client)
 {
     struct known_cursor *known = client->cursors;

@@ -17,8 +17,7 @@
 #include "service/remote/gateway/journal.h"
 #include "service/request/reply.h"
 
-#define CLIENT_SESSION_BIT (UINT64_C(1) << 63) /* keeps a client from naming the local session */
-#define ENTRIES_MAX ((size_t)1 << 20)          /* of an append, as for a write to a mount */
+#define ENTRIES_MAX ((size_t)1 << 20) /* of an append, as for a write to a mount */
 #define PING_MS_MAX 2000U
 #define CURSORS_MAX 16384U                   /* of one session */
 #define KEPT_BYTES_MAX ((uint64_t)256 << 20) /* of one credential's results */

@@ -11,6 +11,9 @@
 #define GATEWAY_HEADER_BYTES 16U
 #define GATEWAY_BODY_MAX (WALRUS_ENTRY_MAX + ((uint64_t)8 << 20))
 
+/* A node sets it in the id of a client's session, which keeps a client from naming the local session. */
+#define CLIENT_SESSION_BIT (UINT64_C(1) << 63)
+
 /* A change with the serial s uses the slot s % GATEWAY_SLOTS, which confirms the slot's previous result. */
 #define GATEWAY_SLOTS 64U
 

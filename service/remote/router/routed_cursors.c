@@ -1,14 +1,17 @@
 /*
  * routed_cursors.c - the router's cursor handles.
  *
- * A switch closes each handle on the old route, opens it on the new one, and claims what it held. Another consumer may
- * get such an entry in between. The handle then does not hold it, so it cannot acknowledge it.
+ * A handle belongs to the node's session while the shard is local, and otherwise to the session of its client. A switch
+ * opens an empty handle on the new route, and one replicated command exchanges the two. So the handle that holds jobs
+ * is never closed, and it keeps their timeouts and delivery counts.
  */
 #include "service/remote/router/router_state.h"
 
 #include <stdlib.h>
 
 #include <utlist.h>
+
+#include "service/remote/client/client.h"
 
 struct routed_cursor {
     struct service_topic *topic;          /* a handle of its own */
@@ -17,7 +20,6 @@ struct routed_cursor {
     struct walrus_consistency consistency;
     _Atomic uint32_t lease_ms; /* of its last take */
     atomic_bool has_groups_lease;
-    struct buffer held; /* of struct walrus_run, during a switch */
     struct routed_cursor *prev, *next;
     char group[];
 };
@@ -49,7 +51,6 @@ static enum walrus_code cursor_on_route(struct routed_cursor *cursor, struct ser
 static void free_cursor(struct routed_cursor *cursor)
 {
     routed_topic_close(cursor->topic);
-    buffer_free(&cursor->held);
     free(cursor);
 }
 
@@ -152,39 +153,59 @@ enum walrus_code routed_cursor_ask(const struct query *query, enum barrier_reaso
 
 /* ---- switching ---- */
 
-void routed_cursors_leave_route(struct route *route)
+/* One of the two routes is local. */
+static enum walrus_code exchange(struct route *old, struct service_cursor *from, struct route *fresh,
+                                 struct service_cursor *to)
 {
-    for (struct routed_cursor *cursor = route->shard->cursors; cursor != NULL; cursor = cursor->next) {
-        struct service_cursor *inner = atomic_exchange(&cursor->inner, NULL);
-        struct walrus_run run = {0};
-        while (inner != NULL && service_cursor_find_run(inner, WALRUS_RUN_HELD, run.end, &run, NULL) == WALRUS_OK &&
-               run.first < run.end)
-            buffer_append(&cursor->held, &run, sizeof run);
-        (void)service_cursor_close(inner, NULL);
-    }
+    const struct router_config *config = &old->shard->router->config;
+    struct walrus_error error;
+    if (config->exchange_holders == NULL)
+        return WALRUS_E_VERSION;
+    const struct holder_id one = old->is_local ? from->holder : client_cursor_holder(from);
+    const struct holder_id other = fresh->is_local ? to->holder : client_cursor_holder(to);
+    return config->exchange_holders(old->is_local ? old->service : fresh->service, &one, &other, &error);
 }
 
-static void claim_again(struct routed_cursor *cursor, struct service_cursor *inner)
+/*
+ * Closes `from` and claims its entries for `to`. This is for a cluster before level 3, and for a replica that has
+ * failed. Another consumer may get an entry in between, and this one then cannot acknowledge it.
+ */
+static void claim_again(struct routed_cursor *cursor, struct service_cursor *from, struct service_cursor *to)
 {
-    const struct walrus_run *runs = (const void *)cursor->held.bytes;
+    struct buffer held = {0};
+    struct walrus_run run = {0};
+    while (service_cursor_find_run(from, WALRUS_RUN_HELD, run.end, &run, NULL) == WALRUS_OK && run.first < run.end)
+        buffer_append(&held, &run, sizeof run);
+    (void)service_cursor_close(from, NULL);
+    const struct walrus_run *runs = (const void *)held.bytes;
     struct walrus_queue_settings queue = {.job_timeout_ms = cursor->lease_ms};
-    if (cursor->has_groups_lease)
-        (void)service_group_get_queue(inner->service, cursor->group, &queue, NULL);
-    for (size_t i = 0; i < cursor->held.length / sizeof *runs; i++) {
+    if (cursor->has_groups_lease && held.length > 0)
+        (void)service_group_get_queue(to->service, cursor->group, &queue, NULL);
+    for (size_t i = 0; i < held.length / sizeof *runs; i++) {
         enum walrus_code code =
-            service_cursor_claim(inner, runs[i].first, runs[i].end - runs[i].first, queue.job_timeout_ms, NULL);
+            service_cursor_claim(to, runs[i].first, runs[i].end - runs[i].first, queue.job_timeout_ms, NULL);
         if (mutation_failed_locally(code))
             break;
     }
+    buffer_free(&held);
 }
 
-void routed_cursors_enter_route(struct route *route)
+void routed_cursors_move(struct route *old, struct route *fresh)
 {
-    for (struct routed_cursor *cursor = route->shard->cursors; cursor != NULL; cursor = cursor->next) {
-        struct service_cursor *inner;
-        if (cursor_on_route(cursor, cursor->topic, route, &inner, NULL) == WALRUS_OK && cursor->held.length > 0)
-            claim_again(cursor, inner);
-        buffer_free(&cursor->held);
+    enum walrus_code code = WALRUS_OK;
+    for (struct routed_cursor *cursor = old->shard->cursors; cursor != NULL; cursor = cursor->next) {
+        struct service_cursor *from = atomic_exchange(&cursor->inner, NULL);
+        struct service_cursor *to = NULL;
+        if (fresh == NULL || cursor_on_route(cursor, cursor->topic, fresh, &to, NULL) != WALRUS_OK || from == NULL) {
+            (void)service_cursor_close(from, NULL);
+            continue;
+        }
+        if (code != WALRUS_E_TIMED_OUT) /* each further attempt could take as long */
+            code = exchange(old, from, fresh, to);
+        if (code == WALRUS_OK)
+            (void)service_cursor_close(from, NULL);
+        else
+            claim_again(cursor, from, to);
     }
 }
 

@@ -15,11 +15,19 @@
 /* The errno of a WALRUS_E_IO from a report on all shards: its visitor got only the rows of those that answered. */
 #define ROUTER_INCOMPLETE EREMOTEIO
 
+struct holder_id;
+
 struct router_config {
     /* Opens a client for a shard, which the router then owns. It must not wait, and must not call the router. */
     enum walrus_code (*connect)(void *context, uint64_t shard, struct service **client, struct walrus_error *error);
     /* Must be true by the time that the first shard refuses a creation without a ticket. Called often. */
     bool (*is_sharded)(void *context);
+    /*
+     * Has two cursor handles of a local service change places, with all that they hold. May be NULL. Without it, or if
+     * it fails, a switch gives held entries back and claims them again.
+     */
+    enum walrus_code (*exchange_holders)(struct service *local, const struct holder_id *one,
+                                         const struct holder_id *other, struct walrus_error *error);
     /* Called first by service_close(). It may detach and close the local services. May be NULL. */
     enum walrus_code (*close)(void *context, struct walrus_error *error);
     /* Called last by service_close(), when the router uses no service any more. May be NULL. */

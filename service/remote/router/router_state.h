@@ -146,9 +146,8 @@ void routed_watches_renew(struct routed_shard *shard);
 enum walrus_code routed_cursor_ask(const struct query *query, enum barrier_reason reason, struct walrus_error *error);
 enum walrus_code routed_cursor_submit(const struct mutation *mutation, struct walrus_error *error);
 
-/* For the thread that switches, while it holds the changes. The first notes what each handle holds, and closes it. */
-void routed_cursors_leave_route(struct route *route);
-void routed_cursors_enter_route(struct route *route);
+/* For the thread that switches, while it holds the changes. `fresh` is NULL if that route could not be entered. */
+void routed_cursors_move(struct route *old, struct route *fresh);
 
 /* Frees the handles that were left open. The service of the shard closes its own. */
 void routed_cursors_free(struct routed_shard *shard);

@@ -229,7 +229,6 @@ static void switch_route(struct routed_shard *shard, struct service *local)
     struct route *entered;
     hold_changes(shard, true);
     await_zero(shard, &old->change_count);
-    routed_cursors_leave_route(old);
 
     pthread_mutex_lock(&shard->mutex);
     bool was_used = old->service != NULL;
@@ -242,8 +241,10 @@ static void switch_route(struct routed_shard *shard, struct service *local)
     pthread_mutex_unlock(&shard->mutex);
 
     if (has_cursors && route_enter(shard, USE_READ, &entered, NULL) == WALRUS_OK) {
-        routed_cursors_enter_route(entered);
+        routed_cursors_move(old, entered);
         route_leave(entered, USE_READ);
+    } else if (has_cursors) {
+        routed_cursors_move(old, NULL);
     }
     hold_changes(shard, false);
 

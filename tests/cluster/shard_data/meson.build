@@ -7,6 +7,8 @@ foreach each : [
   ['letters.py', 'dead letters with one copy', ['OneCopy'], 'long'],
   ['letters.py', 'dead letters after days', ['LongOutage'], 'long'],
   ['retention.py', 'retention over shards', ['Groups'], 'cluster'],
+  ['jobs.py', 'jobs in a move', ['Moves'], 'cluster'],
+  ['jobs.py', 'workers in an outage', ['Outage'], 'long'],
   ['backups.py', 'backups', ['Backups'], 'long'],
   ['backups.py', 'backups with faults', ['Faults'], 'long'],
   ['restores.py', 'names of a restored shard', ['Names'], 'long'],

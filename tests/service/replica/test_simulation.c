@@ -32,6 +32,7 @@ struct operation {
     enum outcome outcome;
     uint64_t began, ended; /* on one counter, which orders all operations */
     size_t length;
+    bool is_moved;     /* an acknowledgement that follows an exchange */
     uint64_t found[2]; /* its sequence in "a" and "b" */
     struct walrus_receipt receipts[2];
     struct walrus_entries entries;
@@ -43,6 +44,8 @@ struct consumer {
     uint64_t session;
     uint64_t last_number;
     struct holder_id holder;
+    struct holder_id spare; /* a second handle, which holds nothing */
+    struct operation *spare_open;
     struct operation *last;
 };
 
@@ -55,6 +58,7 @@ static unsigned long runs = 1;
 static enum flaw flaw;
 static unsigned outcomes[UNKNOWN + 1];
 static unsigned acknowledgements;
+static unsigned moved_acknowledgements; /* of entries that were taken through another handle */
 
 static uint64_t below(uint64_t bound)
 {
@@ -115,6 +119,36 @@ static void append(unsigned node, bool is_large)
         submit(node, (struct mutation){.kind = MUTATION_APPEND_TOPICS, .batch = batch, .count = 2})->length = length;
 }
 
+/* What a router does when its way to a shard changes. Here both handles stay open. */
+static void exchange_handles(unsigned node, struct consumer *consumer)
+{
+    const struct holder_id ids[] = {consumer->holder, consumer->spare};
+    struct proposal *proposal = proposal_create(COMMAND_EXCHANGE, sizeof ids);
+    assert_non_null(proposal);
+    for (size_t i = 0; i < 2; i++) {
+        wire_store64(proposal_body(proposal) + 16 * i, ids[i].session);
+        wire_store64(proposal_body(proposal) + 16 * i + 8, ids[i].number);
+    }
+    outbox_add(simulation.nodes[node].outbox, proposal, NULL, false, simulation_now_ms());
+    consumer->holder = ids[1];
+    consumer->spare = ids[0];
+}
+
+/* Returns true if the entry that the consumer holds is on its way to the other handle. */
+static bool move_now_and_then(unsigned node, struct consumer *consumer, uint64_t sequence)
+{
+    if (consumer->spare_open == NULL || consumer->spare_open->outcome > SUCCEEDED) {
+        consumer->spare = (struct holder_id){consumer->session, ++consumer->last_number};
+        consumer->spare_open = submit(
+            node, (struct mutation){
+                      .kind = MUTATION_CURSOR_OPEN, .holder = consumer->spare, .topic = topics, .name = "default"});
+    }
+    if (consumer->spare_open->outcome != SUCCEEDED || sequence % 2 != 0)
+        return false;
+    exchange_handles(node, consumer);
+    return true;
+}
+
 /* Opens a cursor, then takes an entry and acknowledges it, over and over. */
 static void consume(unsigned node)
 {
@@ -124,6 +158,7 @@ static void consume(unsigned node)
         *consumer = (struct consumer){.session = session};
     const struct operation *last = consumer->last;
     struct mutation next = {.kind = MUTATION_CURSOR_TAKE, .holder = consumer->holder, .lease_ms = 3000};
+    bool is_moved = false;
     if (last != NULL && last->outcome == PENDING)
         return;
     if (last == NULL || (last->mutation.kind == MUTATION_CURSOR_OPEN && last->outcome != SUCCEEDED)) {
@@ -131,6 +166,7 @@ static void consume(unsigned node)
         next = (struct mutation){
             .kind = MUTATION_CURSOR_OPEN, .holder = consumer->holder, .topic = topics, .name = "default"};
     } else if (last->outcome == SUCCEEDED && last->entries.count > 0) {
+        is_moved = move_now_and_then(node, consumer, last->entries.items[0].sequence);
         next = (struct mutation){.kind = MUTATION_ACKNOWLEDGE,
                                  .holder = consumer->holder,
                                  .sequence = last->entries.items[0].sequence,
@@ -139,6 +175,7 @@ static void consume(unsigned node)
         assert_int_not_equal(last->outcome, REFUSED); /* its handle must survive a release and a copied image */
     }
     consumer->last = submit(node, next);
+    consumer->last->is_moved = is_moved;
 }
 
 /* What a leader does about a node that seems silent. */
@@ -232,6 +269,7 @@ static void check_history(void)
             assert_false(is_acknowledged[operation->mutation.sequence]);
             is_acknowledged[operation->mutation.sequence] = true;
             acknowledgements++;
+            moved_acknowledgements += operation->is_moved;
         }
         if (operation->outcome == SUCCEEDED && operation->entries.count > 0) {
             const struct walrus_entry *taken = &operation->entries.items[0];
@@ -357,7 +395,7 @@ static void test_known_run(void **state)
     (void)state;
     run(KNOWN_SEED);
     assert_true(simulation.seen.terms > 2 && simulation.seen.restarts > 0 && simulation.seen.installs > 0);
-    assert_true(simulation.seen.repeats > 0 && acknowledgements > 10);
+    assert_true(simulation.seen.repeats > 0 && acknowledgements > 10 && moved_acknowledgements > 0);
     assert_true(simulation.seen.snapshots > 5 && simulation.seen.tickets > 0 && simulation.seen.splits > 0);
     assert_true(outcomes[SUCCEEDED] > 100 && outcomes[NOT_APPLIED] > 0 && outcomes[UNKNOWN] > 0);
 }
@@ -444,14 +482,41 @@ static void test_a_stale_trim_is_dropped(void **state)
     end();
 }
 
+static void test_an_exchange_keeps_held_entries(void **state)
+{
+    (void)state;
+    begin(KNOWN_SEED);
+    settle();
+    uint64_t session = outbox_origin(simulation.nodes[0].outbox)->session;
+    struct consumer consumer = {.holder = {session, 1}, .spare = {session + 1, 1}};
+    const struct holder_id rival = {session + 2, 1};
+    const struct holder_id all[] = {consumer.holder, consumer.spare, rival};
+    for (size_t i = 0; i < sizeof all / sizeof all[0]; i++)
+        change((struct mutation){.kind = MUTATION_CURSOR_OPEN, .holder = all[i], .topic = topics, .name = "default"});
+    change((struct mutation){.kind = MUTATION_CURSOR_TAKE, .holder = consumer.holder, .limits.max_entries = 1});
+    exchange_handles(0, &consumer);
+    settle();
+    for (unsigned i = 0; i < NODES; i++)
+        simulation_reload(i);
+    settle(); /* the node's new run closes the handles of its earlier session */
+    const struct operation *take =
+        submit(0, (struct mutation){.kind = MUTATION_CURSOR_TAKE, .holder = rival, .limits.max_entries = 1});
+    settle();
+    assert_int_equal(take->entries.count, 1);
+    assert_int_equal(take->entries.items[0].sequence, 1);
+    change((struct mutation){.kind = MUTATION_ACKNOWLEDGE, .holder = consumer.holder, .count = 1});
+    end();
+}
+
 int main(int argc, char **argv)
 {
     static const char *const flaws[] = {[FLAW_DROPS_PARTIAL] = "drops-partial",
                                         [FLAW_IGNORES_TICKET] = "ignores-ticket",
                                         [FLAW_FORGETS_POLICY] = "forgets-policy"};
     const struct CMUnitTest tests[] = {cmocka_unit_test(test_an_image_keeps_a_half_received_command),
-                                       cmocka_unit_test(test_a_stale_trim_is_dropped), cmocka_unit_test(test_known_run),
-                                       cmocka_unit_test(test_random_runs)};
+                                       cmocka_unit_test(test_a_stale_trim_is_dropped),
+                                       cmocka_unit_test(test_an_exchange_keeps_held_entries),
+                                       cmocka_unit_test(test_known_run), cmocka_unit_test(test_random_runs)};
     const char *wanted = getenv("WALRUS_TEST_FLAW");
     for (size_t i = FLAW_NONE + 1; wanted != NULL && i < sizeof flaws / sizeof flaws[0]; i++)
         flaw = strcmp(wanted, flaws[i]) == 0 ? (enum flaw)i : flaw;
