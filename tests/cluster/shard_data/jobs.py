@@ -48,9 +48,17 @@ class Moves(unittest.TestCase):
                 cluster.callback(os.close, queue)
             self.assertEqual(b"".join(os.read(queue, 100) for queue in queues).decode(), numbered("job", HELD_COUNT))
             rival = Command(other, "rival", "cat", other.mount / ".consume" / "jobs")
+            user.walrus("produce", "side", input="start\n")
+            user.walrus("group", "create", "worker", "reader")
+            idlers = [start_walrus(user, "worker", "consume", "-g", "worker", "--follow", "--exec", "cat", "side"),
+                      start_walrus(user, "tail", "tail", "-f", "side"),
+                      Command(user, "reader", "cat", user.mount / ".consume" / "@reader" / "side")]
 
             def check_rival(text):
-                """A job that was given back would come before the new one."""
+                """A job that was given back would come before the new one. Those who wait on the node go on."""
+                other.walrus("produce", "side", input=text)
+                for idler in idlers:
+                    idler.await_text(idler.output, text)
                 other.walrus("produce", "jobs", input=text)
                 rival.await_text(rival.output, text)
                 self.assertNotIn("job", rival.output())
@@ -69,6 +77,8 @@ class Moves(unittest.TestCase):
             for queue in queues:
                 self.assertEqual(os.write(queue, b"ack\n"), 4)
             self.assertEqual(rival.output().count("job"), 1)
+            for idler in idlers:
+                self.assertEqual((idler.output(), idler.messages()), ("start\nbefore\naway\nback\n", ""))
 
 
 class Outage(unittest.TestCase):

@@ -1,8 +1,10 @@
 #!/usr/bin/env python3
 """Retention on one shard knows how the groups use the other shards."""
+import contextlib
 import json
 import unittest
 
+from group_wire import Wire
 from nodes import Cluster, run_tests, wait_until
 from sharded import FLAGS, convert, fill, name_on_each_shard, places, status_of
 
@@ -13,6 +15,10 @@ class Groups(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
         cluster = cls.enterClassContext(Cluster(*FLAGS, "-o", "undo=0", WALRUS_MONITOR_CHECK_MS="100"))
+        for node in cluster.prepare_peers(1, 2, 3):
+            node.kafka_port = cluster.reserve_port()
+            node.flags += ["--kafka-port", node.kafka_port]
+        cls.cluster = cluster
         cls.node, *_ = cluster.found()
         # With one copy, no node sees two shards by itself.
         convert(cluster, 2, "--copies", 1)
@@ -59,6 +65,19 @@ class Groups(unittest.TestCase):
         self.assertEqual(self.first_of("orders/1"), 0)
         self.assertTrue(self.node.walrus("consume", "-g", "slow", "orders") == content)
         self.await_freed("orders/1")
+
+    def test_a_kafka_group_holds_back_the_partitions_on_other_shards(self):
+        def on_coordinator(ask, expected):
+            wait_until(lambda: any(ask(wire) == expected for wire in wires), "the coordinator agrees")
+
+        wires = [self.enterContext(contextlib.closing(Wire(node.kafka_port))) for node in self.cluster.nodes]
+        self.node.walrus("topic", "create", "--partitions", 2, "events")
+        on_coordinator(lambda wire: wire.commit(("events", 0, 0, ""), group="kafka"), [0])
+        self.fill_and_consume("events/1")
+        self.await_retention("timer")
+        self.assertEqual(self.first_of("events/1"), 0)
+        on_coordinator(lambda wire: wire.delete("kafka"), 0)
+        self.await_freed("events/1")
 
 
 if __name__ == "__main__":
