@@ -34,14 +34,36 @@ static void note_taken(struct consumer *consumer, uint64_t end)
 }
 
 /* An entry that has reached the limit is never delivered again, even if this user cannot move it. */
+static bool release_at_limit_locked(struct consumer *consumer, uint64_t sequence, uint32_t limit)
+{
+    uint32_t deliveries = 0;
+    if (service_cursor_deliveries(consumer->cursor, sequence, &deliveries, NULL) != WALRUS_OK || deliveries <= limit)
+        return false;
+    (void)service_cursor_release(consumer->cursor, sequence, 1, NULL);
+    return true;
+}
+
+/* A server has refused the dead-letter topic with `error`. The worker goes on until an entry has to move there. */
+static enum walrus_code take_without_letters_locked(struct consumer *consumer,
+                                                    const struct walrus_queue_settings *settings,
+                                                    struct walrus_entries *entries, struct walrus_error *error)
+{
+    const struct walrus_read_limits one = {.max_entries = 1};
+    const struct walrus_queue_settings no_limit = {.job_timeout_ms = settings->job_timeout_ms};
+    const struct walrus_error refusal = *error;
+    enum walrus_code code = service_cursor_take_jobs(consumer->cursor, &one, 0, &no_limit, entries, NULL, error);
+    if (code != WALRUS_OK || entries->count == 0 ||
+        !release_at_limit_locked(consumer, entries->items[0].sequence, settings->max_deliveries))
+        return code;
+    *error = refusal;
+    return refusal.code;
+}
+
 static enum walrus_code check_forbidden_limit_locked(struct consumer *consumer, const struct consumer_rules *rules,
                                                      uint64_t sequence, struct walrus_error *error)
 {
-    uint32_t deliveries = 0;
-    if (service_cursor_deliveries(consumer->cursor, sequence, &deliveries, NULL) != WALRUS_OK ||
-        deliveries <= rules->forbidden_limit)
+    if (!release_at_limit_locked(consumer, sequence, rules->forbidden_limit))
         return WALRUS_OK;
-    (void)service_cursor_release(consumer->cursor, sequence, 1, NULL);
     return service_fail(error, WALRUS_E_INVALID, EACCES,
                         "%s: entry %" PRIu64
                         " has reached the delivery limit, but uid %u may not write the dead-letter "
@@ -63,6 +85,8 @@ static enum walrus_code take_locked(struct consumer *consumer, const struct cons
     tally->dead_letters += moved;
     if (code == WALRUS_E_VERSION && settings->max_deliveries == 0) /* a daemon of 0.2.0 has only leases */
         return service_cursor_take(consumer->cursor, &one, 0, settings->job_timeout_ms, entries, error);
+    if (code == WALRUS_E_PERMISSION && settings->max_deliveries > 0 && error != NULL && error->system_errno == EACCES)
+        return take_without_letters_locked(consumer, settings, entries, error);
     if (code == WALRUS_OK && entries->count > 0 && rules->forbidden_limit > 0)
         code = check_forbidden_limit_locked(consumer, rules, entries->items[0].sequence, error);
     return code;

@@ -16,7 +16,18 @@ def owned(mode, uid, gid=None):
     return row(mode, uid, uid if gid is None else gid, 0, 0, 0, 0, 0)
 
 
-class Single(Case):
+class Commands(Case):
+    def succeed(self, done):
+        self.assertEqual(done.returncode, 0, done.stderr)
+        return done.stdout
+
+    def as_user(self, server, *arguments, given=""):
+        return subprocess.run([WALRUS, "-D", f"walrus://127.0.0.1:{server.port}", "--credential",
+                               os.path.join(self.work, "user.credential"), *arguments],
+                              capture_output=True, text=True, input=given, timeout=PATIENCE)
+
+
+class Single(Commands):
     def setUp(self):
         super().setUp()
         self.server = self.single()
@@ -69,8 +80,7 @@ class Single(Case):
     def test_the_dead_letter_topic_of_the_group(self):
         jobs, failed = (self.root.create(name, settings=owned(mode, 0)) for name, mode in (("t", 0o666), ("f", 0o644)))
         self.root.append(jobs, b"x")
-        configured = self.server.walrus("group", "config", "default", "--max-deliveries=1", "--dead-letter=f")
-        self.assertEqual(configured.returncode, 0, configured.stderr)
+        self.succeed(self.server.walrus("group", "config", "default", "--max-deliveries=1", "--dead-letter=f"))
         cursor = self.user.cursor(jobs)
         self.assertEqual(self.user.take(cursor), 0)
         self.assertEqual(self.user.change("REJECT", cursor=cursor, start=0, count=1).number(), 0)
@@ -80,12 +90,18 @@ class Single(Case):
         self.user.change("TAKE_JOBS", cursor=cursor, flags=0, limits=row(0, 1))
         self.assertEqual(self.root.stream(failed), b"x\n")
 
+    def test_a_worker_goes_on_until_a_job_has_to_move(self):
+        jobs, failed = (self.root.create(name, settings=owned(mode, 0)) for name, mode in (("t", 0o666), ("f", 0o644)))
+        self.root.append(jobs, b"good", b"bad")
+        worker = "consume", "--exec=grep good", "--max-deliveries=2", "--dead-letter=f", "t"
+        for printed in "good\n", "":
+            done = self.as_user(self.server, *worker)
+            self.assertEqual((done.returncode, done.stdout), (os.EX_NOPERM, printed), done.stderr)
+        self.assertEqual(self.root.stream(failed), b"")
+        self.assertEqual(self.root.take(self.root.cursor(jobs)), 1)
 
-class Cluster(Case):
-    def succeed(self, done):
-        self.assertEqual(done.returncode, 0, done.stderr)
-        return done.stdout
 
+class Cluster(Commands):
     def test_dead_letters_on_other_shards(self):
         node = self.cluster()[0]
         root = self.client(node)
@@ -97,17 +113,12 @@ class Cluster(Case):
         self.succeed(node.walrus("cluster", "shards", "2"))
         self.credential("user", "read,write", f"--uid={USER}")
 
-        def as_user(*arguments, given=""):
-            return subprocess.run([WALRUS, "-D", f"walrus://127.0.0.1:{node.port}", "--credential",
-                                   os.path.join(self.work, "user.credential"), *arguments],
-                                  capture_output=True, text=True, input=given, timeout=PATIENCE)
-
         def fail_job(target):
-            return as_user("consume", "-n1", "--exec=false", "--dead-letter", target, "work/jobs")
+            return self.as_user(node, "consume", "-n1", "--exec=false", "--dead-letter", target, "work/jobs")
 
-        until(lambda: as_user("topic", "create", "work/jobs").returncode == 0, "the new shard has the topic")
+        until(lambda: self.as_user(node, "topic", "create", "work/jobs").returncode == 0, "the topic exists")
         self.assertEqual(root.read("LOOKUP", name="work").code, "NOT_FOUND", "it must not be on the first shard")
-        self.succeed(as_user("produce", "work/jobs", given="x\n"))
+        self.succeed(self.as_user(node, "produce", "work/jobs", given="x\n"))
         for target in "system/t", "system/new":
             self.assertIn("permission denied", fail_job(target).stderr)
         self.succeed(fail_job("own/failed"))
