@@ -184,14 +184,14 @@ enum walrus_code file_topic_read_entries(const struct open_file *file, struct wa
     return code;
 }
 
-/* False, with `cached`: the disk would have to be waited for. */
-static bool reply_stream(struct request *request, struct open_file *file, bool cached,
+/* False, with `cached`: the disk would have to be waited for. Also false if a node's repair would. */
+static bool reply_stream(struct request *request, struct open_file *file, bool cached, bool may_wait,
                          void (*at_end)(struct request *request))
 {
     size_t got = 0;
     uint64_t offset = (uint64_t)request->offset;
     int status = file_topic_read_locked(request->fs, file, offset, request->reply, request->size, cached, &got);
-    if (cached && status == EAGAIN) {
+    if ((cached && status == EAGAIN) || (!may_wait && status == EBADMSG && service_lookups_wait(request->fs->log))) {
         return false;
     }
     if (status != 0) {
@@ -246,7 +246,7 @@ bool file_topic_read_or(struct request *request, bool may_wait, void (*at_end)(s
     } else if (pthread_mutex_trylock(&replay->mutex) != 0) {
         return false;
     }
-    bool done = reply_stream(request, file, cached, at_end);
+    bool done = reply_stream(request, file, cached, may_wait, at_end);
     pthread_mutex_unlock(&replay->mutex);
     return done;
 }

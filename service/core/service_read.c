@@ -55,6 +55,7 @@ enum walrus_code service_query(struct service *service, struct query *query, str
     enum barrier_reason reason = query->freshness;
     if (reason == BARRIER_NONE)
         reason = operation_of(READ_OPERATION(query->kind))->barrier;
+    query->may_block = !must_not_wait;
     return service_query_after(service, must_not_wait ? BARRIER_NONE : reason, query, error);
 }
 

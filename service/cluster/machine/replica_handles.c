@@ -262,9 +262,9 @@ static enum walrus_code answer(struct service *service, struct query *query, str
         if ((code == WALRUS_E_DAMAGED || code == WALRUS_E_IO) && handles->report_damage != NULL) {
             if (query->at_hand)
                 return service_fail(error, WALRUS_E_WOULD_BLOCK, EAGAIN, "the read must wait for a repair");
-            bool may_wait = service_thread_may_wait(false);
-            (void)service_thread_may_wait(may_wait);
-            if (handles->report_damage(handles->context, &own, may_wait && attempt < HEAL_ATTEMPTS))
+            /* The reports that show the damage use no handle, and must go on meanwhile. */
+            bool waits = query->may_block && (query->topic != NULL || query->cursor != NULL);
+            if (handles->report_damage(handles->context, &own, waits && attempt < HEAL_ATTEMPTS))
                 continue;
         }
         if (error != NULL)

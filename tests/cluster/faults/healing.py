@@ -114,6 +114,15 @@ class Damage(unittest.TestCase):
         self.assertGreater(metric(one, "walrus_cluster_repairs_total"), repairs)
         self.assert_equal_replicas()
 
+    def test_reading_a_damaged_entry_waits_for_the_repair(self):
+        two = self.nodes[1]
+        for number, read in enumerate(((two.mount / self.topic).read_text, lambda: two.walrus("cat", self.topic))):
+            repairs = two.own_status()["repairs"]
+            self.damage_job(two, 5 + number)
+            self.assertEqual(read(), self.jobs)
+            self.assertGreater(two.own_status()["repairs"], repairs)
+            self.assert_equal_replicas()
+
     def test_a_copy_from_a_damaged_peer_is_refused(self):
         one, _, three = self.nodes
         one.lead()
