@@ -10,7 +10,7 @@
 #include "service/base/say.h"
 
 #define CONNECTIONS_PER_CREDENTIAL 512U
-#define START_WAIT_MS 5000U /* for the shard with the revocations to open on this node */
+#define START_WAIT_MS 5000U /* for this node to learn the revocations */
 #define START_POLL_MS 20U
 
 /* ---- shards ---- */
@@ -140,24 +140,31 @@ static enum walrus_code catch_up(struct served_shard *shard, bool is_new, struct
     return is_new || lacks_leader ? service_barrier(shard->service, BARRIER_STRICT, error) : WALRUS_OK;
 }
 
+static enum walrus_code try_catching_up(struct gateway *gateway, bool is_new, struct walrus_error *error)
+{
+    struct served_shard *shard = use_revoking_shard(gateway);
+    if (shard != NULL) {
+        bool is_directory = shard->id == GATEWAY_DIRECTORY_SHARD;
+        enum walrus_code code = catch_up(shard, is_new, error);
+        leave_shard(shard);
+        /* The first shard may just have told this node of the directory. */
+        if (code != WALRUS_OK || is_directory || !gateway_is_sharded(gateway))
+            return code;
+    }
+    return service_fail(error, WALRUS_E_TIMED_OUT, ETIMEDOUT,
+                        "this node is still starting, and cannot check a credential yet; try again");
+}
+
+/* A node that has not found its peers yet fails a barrier at once, but a valid client should get in soon. */
 static enum walrus_code await_revocations(struct gateway *gateway, bool is_new, struct walrus_error *error)
 {
-    for (uint64_t began_ms = 0;; sleep_ms(START_POLL_MS)) {
-        struct served_shard *shard = use_revoking_shard(gateway);
-        if (shard != NULL) {
-            bool is_directory = shard->id == GATEWAY_DIRECTORY_SHARD;
-            enum walrus_code code = catch_up(shard, is_new, error);
-            leave_shard(shard);
-            /* The first shard may just have told this node of the directory. */
-            if (code != WALRUS_OK || is_directory || !gateway_is_sharded(gateway))
-                return code;
-        }
-        if (began_ms == 0)
-            began_ms = monotonic_ms();
-        else if (monotonic_ms() - began_ms >= START_WAIT_MS)
-            return service_fail(error, WALRUS_E_TIMED_OUT, ETIMEDOUT,
-                                "this node is still starting, and cannot check a credential yet; try again");
+    enum walrus_code code = try_catching_up(gateway, is_new, error);
+    uint64_t end_ms = code != WALRUS_OK ? monotonic_ms() + START_WAIT_MS : 0;
+    while (code != WALRUS_OK && monotonic_ms() < end_ms) {
+        sleep_ms(START_POLL_MS);
+        code = try_catching_up(gateway, true, error);
     }
+    return code;
 }
 
 enum walrus_code gateway_admit(struct gateway *gateway, const struct credential *credential, bool is_new,
