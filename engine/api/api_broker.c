@@ -8,7 +8,20 @@
 #include "store/consume/leases.h"
 #include "store/consume/offsets.h"
 #include "store/state/log_state.h"
+#include "store/write/announce.h"
 #include "store/write/producers.h"
+
+const struct walrus_announcer *walrus_announcer_use(const struct walrus_announcer *announcer)
+{
+    const struct walrus_announcer *before = announcer_in_use;
+    announcer_in_use = announcer;
+    return before;
+}
+
+uint64_t walrus_log_id(const struct walrus_log *log)
+{
+    return log->log_id;
+}
 
 static enum walrus_code check_commit(const struct walrus_log *log, const struct walrus_commit *commit,
                                      struct walrus_error *error)

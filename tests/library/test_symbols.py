@@ -17,6 +17,7 @@ VARIABLES |= {name: "what forked children have to close, whichever log it is of 
 VARIABLES |= {"sigbus": "the handler of a signal is the process's (io_sigbus.c); one log or many share it"}
 VARIABLES |= {name: "the locks that a predecessor passed to this process (walrus_locks_import)" for name in ("imported", "imported_count")}
 VARIABLES |= {"stamp_in_use": "a thread's own: walrus_stamp_use()"}
+VARIABLES |= {"announcer_in_use": "a thread's own: walrus_announcer_use()"}
 
 
 def without_comments(text):

@@ -44,6 +44,32 @@ enum walrus_code walrus_append_once(struct walrus_topic *topic, struct walrus_nu
                                     struct walrus_pending *pending, struct walrus_receipt *receipt,
                                     struct walrus_error *error);
 
+/* Where an append is about to put its entries in one topic. */
+struct walrus_append_place {
+    uint64_t topic_id;
+    uint64_t sequence; /* of the first of them */
+    uint64_t time_ns;  /* of all of them; later than that of every entry before them */
+    bool is_last;      /* of the append's topics */
+};
+
+struct walrus_announcer {
+    /* No other writer can append to the topics meanwhile. It must not call the library. A failure ends the append. */
+    enum walrus_code (*announce)(const struct walrus_append_place *place, void *context, struct walrus_error *error);
+    void *context;
+};
+
+/*
+ * Makes the calling thread's following appends announce their place in each topic before they write, and returns the
+ * previous announcer. NULL ends it. An append that first has to make room announces its places again.
+ *
+ * A server that notes the place can tell after a crash whether the append was stored: the entry with that sequence then
+ * has that time. Unlike walrus_append_once(), this stores nothing in the log, and works for several topics at once.
+ */
+const struct walrus_announcer *walrus_announcer_use(const struct walrus_announcer *announcer);
+
+/* The log's random id, which its backups and replicas share. */
+uint64_t walrus_log_id(const struct walrus_log *log);
+
 /* ---- committed offsets ------------------------------------------------------------------------------------------- */
 
 /* The limit of a commit's text, in bytes. */

@@ -12,6 +12,7 @@
 #include "base/error.h"
 #include "format/record_header.h"
 #include "store/state/log_state.h"
+#include "store/write/announce.h"
 #include "store/block/prewrite.h"
 #include "store/topic/sync.h"
 #include "store/topic/watch.h"
@@ -337,11 +338,13 @@ static enum walrus_code append_one(struct walrus_topic *topic, const struct new_
 
     struct append_place at;
     uint64_t need = record_bytes(extension + length);
-    uint64_t time_ns = topic_tick(topic);
+    uint64_t time_ns = announce_tick(topic);
     if (extension > 0 && (code = append_admit(topic, &turn, entry->producer, error)) == WALRUS_OK)
         code = append_allow_metadata(topic->log, flags, error);
     if (code == WALRUS_OK && entry->announce)
         code = entry->announce(topic->writer.next_sequence, time_ns, entry->context, error);
+    if (code == WALRUS_OK)
+        code = announce_place(topic, time_ns, true, error);
     if (code == WALRUS_OK)
         code = find_place(topic, need, &at, error);
     if (code != WALRUS_OK) {

@@ -12,6 +12,7 @@
 #include "format/record_header.h"
 #include "format/record_run.h"
 #include "store/state/log_state.h"
+#include "store/write/announce.h"
 
 /* Larger payloads are written from where they lie; smaller ones are copied, so that a run is one piece. */
 #define COPY_MAX 32768u
@@ -296,11 +297,13 @@ enum walrus_code batch_lay_out(struct batch_plan *plan, struct walrus_error *err
 {
     /* One time for all of it, and in no topic before what is there. */
     for (size_t p = 0; p < plan->part_count; p++)
-        plan->time_ns = max_u64(plan->time_ns, topic_tick(plan->parts[p].topic));
+        plan->time_ns = max_u64(plan->time_ns, announce_tick(plan->parts[p].topic));
     for (size_t p = 0; p < plan->part_count; p++)
         plan->parts[p].topic->writer.append_ns = plan->time_ns;
     plan->batch_id = plan->part_count > 1 ? random_id() : 0;
     enum walrus_code code = size_plan(plan, error);
+    for (size_t p = 0; code == WALRUS_OK && p < plan->part_count; p++)
+        code = announce_place(plan->parts[p].topic, plan->time_ns, p + 1 == plan->part_count, error);
     for (size_t p = 0; code == WALRUS_OK && p < plan->part_count; p++)
         code = lay_out_part(plan, &plan->parts[p], error);
     return code;

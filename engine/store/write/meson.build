@@ -1,5 +1,5 @@
 store_sources += files(
-  'append.c',
+  'announce.c', 'append.c',
   'batch.c',
   'batch_plan.c',
   'producers.c',

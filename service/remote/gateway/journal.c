@@ -20,7 +20,7 @@
 #include "service/base/clock.h"
 #include "service/core/holders.h"
 #include "service/core/mutation_codec.h"
-#include "service/remote/gateway/evidence.h"
+#include "service/remote/gateway/intents.h"
 
 #define NEW_NAME JOURNAL_NAME ".new"
 #define VERSION 1
@@ -32,7 +32,7 @@
 enum record_kind {
     RECORD_TABLE = 1,   /* version, boot id, the table, and a block for each cursor handle */
     RECORD_COMMAND = 2, /* a session command */
-    RECORD_INTENT = 3,  /* token, serial, and the description of evidence.h */
+    RECORD_INTENT = 3,  /* token, serial, and the intent of intents.h */
     RECORD_RESULT = 4   /* token, serial, code, the reply; and the change if it opens or closes a cursor */
 };
 
@@ -42,7 +42,6 @@ struct journal {
     struct session_effects effects;
     char boot_id[BOOT_ID_BYTES + 1];
     int directory_fd;
-    _Atomic uint64_t stamp_ns;
     pthread_rwlock_t lock;
     pthread_mutex_t mutex; /* for writing a record */
     int fd;                /* -1 before the first command */
@@ -56,11 +55,6 @@ struct client_sessions *journal_sessions(struct journal *journal)
 }
 
 /* ---- the log ---- */
-
-static enum walrus_code apply(void *context, struct mutation *mutation)
-{
-    return service_submit(((struct journal *)context)->service, mutation, mutation->result.error);
-}
 
 static void put_mutation(struct buffer *to, const struct mutation *mutation)
 {
@@ -225,27 +219,51 @@ static struct buffer begin_change_record(enum record_kind kind, const struct mut
     return record;
 }
 
-static uint64_t next_stamp(struct journal *journal)
-{
-    uint64_t last = journal->stamp_ns;
-    uint64_t next;
-    do
-        next = realtime_ns();
-    while (next == last || !atomic_compare_exchange_weak(&journal->stamp_ns, &last, next));
-    return next;
-}
-
-static enum walrus_code add_intent(struct journal *journal, struct mutation *change, struct walrus_error *error)
+static enum walrus_code add_name_intent(struct journal *journal, const struct mutation *change,
+                                        struct walrus_error *error)
 {
     struct buffer record = begin_change_record(RECORD_INTENT, change);
     size_t length = record.length;
-    if ((operation_of(change->kind)->results & RESULT_RECEIPTS) != 0)
-        change->stamp.time_ns = next_stamp(journal);
-    evidence_describe(journal->service, change, &record);
+    intent_put_name(journal->service, change, &record);
     if (record.length > length || record.failed)
         return add_record(journal, &record, error);
     buffer_free(&record);
     return WALRUS_OK;
+}
+
+struct append_intent {
+    struct journal *journal;
+    const struct mutation *change;
+    struct buffer record;
+};
+
+static enum walrus_code add_place(const struct walrus_append_place *place, void *context, struct walrus_error *error)
+{
+    struct append_intent *intent = context;
+    if (intent->record.length == 0 && !intent->record.failed) {
+        intent->record = begin_change_record(RECORD_INTENT, intent->change);
+        intent_put_append(intent->change, place->time_ns, &intent->record);
+    }
+    intent_put_place(place, &intent->record);
+    return place->is_last ? add_record(intent->journal, &intent->record, error) : WALRUS_OK;
+}
+
+/* The log applies the change on this thread. It recognizes the repeat of a producer's batch by itself. */
+static enum walrus_code apply(void *context, struct mutation *change)
+{
+    struct journal *journal = context;
+    struct walrus_error *error = change->result.error;
+    if ((operation_of(change->kind)->results & RESULT_RECEIPTS) == 0 || change->has_producer) {
+        enum walrus_code code = add_name_intent(journal, change, error);
+        return code == WALRUS_OK ? service_submit(journal->service, change, error) : code;
+    }
+    struct append_intent intent = {journal, change};
+    const struct walrus_announcer announcer = {add_place, &intent};
+    const struct walrus_announcer *before = walrus_announcer_use(&announcer);
+    enum walrus_code code = service_submit(journal->service, change, error);
+    (void)walrus_announcer_use(before);
+    buffer_free(&intent.record);
+    return code;
 }
 
 /* A failure here does not undo the change, so the client gets its result anyway. */
@@ -270,9 +288,7 @@ enum walrus_code journal_change(struct journal *journal, struct mutation *change
 {
     pthread_rwlock_rdlock(&journal->lock);
     bool is_new = sessions_recall(&journal->sessions, change->session, change->serial, NULL, NULL) == RECALL_NEW;
-    enum walrus_code code = is_new ? add_intent(journal, change, error) : WALRUS_OK;
-    if (code == WALRUS_OK)
-        code = sessions_change(&journal->sessions, change, &journal->effects, error);
+    enum walrus_code code = sessions_change(&journal->sessions, change, &journal->effects, error);
     if (code == WALRUS_OK && is_new)
         add_result(journal, change);
     bool is_long = journal->end - journal->table_bytes > MAX(RECORDS_BYTES_MAX, journal->table_bytes);
@@ -348,7 +364,7 @@ static void settle_intent(struct journal *journal, struct wire_reader record)
     uint64_t token = wire_number(&record);
     uint64_t serial = wire_number(&record);
     if (sessions_recall(&journal->sessions, token, serial, NULL, NULL) == RECALL_NEW &&
-        evidence_find(journal->service, record, &code, &reply))
+        intent_settle(journal->service, record, &code, &reply))
         sessions_keep(&journal->sessions, token, serial, code, &reply);
     buffer_free(&reply);
 }

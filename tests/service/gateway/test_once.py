@@ -93,15 +93,29 @@ def contents(server):
     return sorted(re.findall(r"^(\S+)", names, re.M)), entries
 
 
+def records(path):
+    with open(path, "rb") as file:
+        data, found = file.read(), []
+    while data:
+        size = 16 + struct.unpack_from("<Q", data)[0]
+        found.append(data[:size])
+        data = data[size:]
+    return found
+
+
+def crc64(data):
+    crc = mask = (1 << 64) - 1
+    for byte in data:
+        crc ^= byte
+        for _ in range(8):
+            crc = crc >> 1 ^ (0xC96C5795D7870F42 if crc & 1 else 0)
+    return crc ^ mask
+
+
 def cut_last_record(server):
     """Leaves the journal as a crash would between applying a change and noting its result."""
     path = os.path.join(server.directory, ".sessions")
-    with open(path, "rb") as file:
-        data = file.read()
-    start = 0
-    while (end := start + 16 + struct.unpack_from("<Q", data, start)[0]) < len(data):
-        start = end
-    os.truncate(path, start + 20)
+    os.truncate(path, sum(map(len, records(path)[:-1])) + 20)
 
 
 class Cluster(Case):
@@ -215,7 +229,7 @@ class Single(Case):
                 self.assertEqual(results(kind, reply), expected, kind)
             self.assertEqual(contents(server), before, kind)
 
-    def test_an_equal_entry_of_another_writer_is_no_evidence(self):
+    def test_equal_entries_of_another_writer_are_not_mistaken(self):
         server = self.single()
         client = self.client(server)
         topic = client.create("t")
@@ -228,9 +242,25 @@ class Single(Case):
         # The journal announces an append that this log lacks, and somebody else appends the same bytes.
         os.replace(os.path.join(server.directory, ".sessions"), os.path.join(self.work, "before", ".sessions"))
         server.directory = os.path.join(self.work, "before")
-        self.assertEqual(server.walrus("produce", "t", given="same\n").returncode, 0)
-        self.assertEqual(client.connect(server.start()).call(OPERATE, request).number(1), 1)
-        self.assertEqual(client.stream(topic), b"same\nsame\n")
+        self.assertEqual(server.walrus("produce", "t", given="same\n" * 2).returncode, 0)
+        self.assertEqual(client.connect(server.start()).call(OPERATE, request).number(1), 2)
+        self.assertEqual(client.stream(topic), b"same\n" * 3)
+
+    def test_an_append_that_version_0_2_2_left_open_is_not_repeated(self):
+        server = self.single()
+        client = self.client(server)
+        topic = client.create("t")
+        request = client.numbered("APPEND", topic=topic, flags=0, entries=[b"once"])
+        client.call(OPERATE, request)
+        server.kill()
+        path = os.path.join(server.directory, ".sessions")
+        *kept, intent, _ = records(path)
+        # After the kind, token and serial: the change, its time, and its topic with an end, a count and a checksum.
+        old = intent[16:40] + numbers(CHANGES["APPEND"], 1) + text("t") + numbers(topic[0], 0, 1, 0)
+        with open(path, "wb") as file:
+            file.write(b"".join(kept) + numbers(len(old), crc64(old)) + old)
+        self.assertIn(b"outcome is unknown", client.connect(server.start()).call(OPERATE, request).body)
+        self.assertEqual(client.stream(topic), b"once\n")
 
     def test_a_restart_opens_no_handle_that_was_closed(self):
         server = self.single()
