@@ -3,6 +3,10 @@
  * after each change. These are not synced: they outlive a crash of the process, as the log's own writes do. After a
  * restart of the machine they prove nothing, so all sessions have then expired and only the revocations remain.
  *
+ * A full disk must not keep clients from reading, consuming and deleting. If a record does not fit, the server takes
+ * the write permission off the file, which needs no room, and goes on in memory until a new file fits. Such a file is
+ * incomplete, so its sessions have expired too.
+ *
  * Changes share the lock. A command or a new file takes it alone, so no change is between its two records then.
  */
 #include "service/remote/gateway/journal.h"
@@ -27,6 +31,7 @@
 #define RECORDS_BYTES_MAX ((uint64_t)16 << 20)
 #define RECORD_HEADER_BYTES 16 /* the length and the CRC-64 of what follows */
 #define BOOT_ID_BYTES 36
+#define RETRY_MS 1000U /* between attempts to replace an incomplete file */
 
 /* The numbers are stored. */
 enum record_kind {
@@ -44,7 +49,8 @@ struct journal {
     int directory_fd;
     pthread_rwlock_t lock;
     pthread_mutex_t mutex; /* for writing a record */
-    int fd;                /* -1 before the first command */
+    int fd;                /* -1 before the first command, and while the file is incomplete */
+    _Atomic uint64_t retry_ms; /* when to replace an incomplete file; otherwise 0 */
     uint64_t table_bytes;
     _Atomic uint64_t end;
 };
@@ -116,9 +122,14 @@ static enum walrus_code let_go(void *context, uint64_t id, bool keeps_handles, s
 
 /* ---- writing ---- */
 
+static bool is_full(int number)
+{
+    return number == ENOSPC || number == EDQUOT;
+}
+
 static enum walrus_code fail(int number, struct walrus_error *error)
 {
-    return service_fail(error, number == ENOSPC || number == EDQUOT ? WALRUS_E_NO_SPACE : WALRUS_E_IO, number,
+    return service_fail(error, is_full(number) ? WALRUS_E_NO_SPACE : WALRUS_E_IO, number,
                         "the server cannot use its file '" JOURNAL_NAME "': %s", strerror(number));
 }
 
@@ -147,12 +158,29 @@ static int write_record(int fd, struct buffer *record, uint64_t at)
     return 0;
 }
 
+/* Needs the mutex, or the lock alone. Returns 0 or an errno. */
+static int mark_incomplete(struct journal *journal)
+{
+    if (fchmodat(journal->directory_fd, JOURNAL_NAME, S_IRUSR, 0) != 0 && errno != ENOENT)
+        return errno;
+    if (journal->fd >= 0)
+        close(journal->fd);
+    journal->fd = -1;
+    journal->retry_ms = monotonic_ms() + RETRY_MS;
+    return 0;
+}
+
 /* Frees the record. The next one overwrites what a failure leaves. */
 static enum walrus_code add_record(struct journal *journal, struct buffer *record, struct walrus_error *error)
 {
     pthread_mutex_lock(&journal->mutex);
-    int status = write_record(journal->fd, record, journal->end);
-    journal->end += status == 0 ? record->length : 0;
+    int status = 0;
+    if (journal->retry_ms == 0) {
+        status = write_record(journal->fd, record, journal->end);
+        journal->end += status == 0 ? record->length : 0;
+    }
+    if (is_full(status))
+        status = mark_incomplete(journal);
     pthread_mutex_unlock(&journal->mutex);
     buffer_free(record);
     return status == 0 ? WALRUS_OK : fail(status, error);
@@ -179,13 +207,31 @@ static enum walrus_code start_file(struct journal *journal, struct walrus_error 
     int unused = status == 0 ? journal->fd : fd;
     if (status == 0) {
         journal->fd = fd;
+        journal->retry_ms = 0;
         journal->end = journal->table_bytes = record.length;
         status = fsync(journal->directory_fd) == 0 ? 0 : errno;
+    } else {
+        (void)unlinkat(journal->directory_fd, NEW_NAME, 0);
     }
     if (unused >= 0)
         close(unused);
     buffer_free(&record);
     return status == 0 ? WALRUS_OK : fail(status, error);
+}
+
+static bool needs_new_file(const struct journal *journal)
+{
+    uint64_t retry_ms = journal->retry_ms;
+    if (retry_ms != 0)
+        return monotonic_ms() >= retry_ms;
+    return journal->end - journal->table_bytes > MAX(RECORDS_BYTES_MAX, journal->table_bytes);
+}
+
+/* As start_file(), but a full disk is no failure. */
+static enum walrus_code renew_file(struct journal *journal, struct walrus_error *error)
+{
+    enum walrus_code code = start_file(journal, error);
+    return code == WALRUS_E_NO_SPACE && mark_incomplete(journal) == 0 ? WALRUS_OK : code;
 }
 
 enum walrus_code journal_command(struct journal *journal, const struct session_command *command,
@@ -199,9 +245,11 @@ enum walrus_code journal_command(struct journal *journal, const struct session_c
         stored.number = 0; /* beats are not recorded */
     pthread_rwlock_wrlock(&journal->lock);
     enum walrus_code code = sessions_command(&journal->sessions, command, &journal->effects, error);
-    if (code == WALRUS_OK && (journal->fd < 0 || command->verb == SESSION_REVOKE ||
-                              journal->end - journal->table_bytes > RECORDS_BYTES_MAX)) {
+    bool lacks_file = journal->fd < 0 && journal->retry_ms == 0;
+    if (code == WALRUS_OK && command->verb == SESSION_REVOKE) {
         code = start_file(journal, error);
+    } else if (code == WALRUS_OK && (lacks_file || needs_new_file(journal))) {
+        code = renew_file(journal, error);
     } else if (code == WALRUS_OK) {
         struct buffer record = begin_record(RECORD_COMMAND);
         session_command_encode(&stored, &record);
@@ -291,12 +339,12 @@ enum walrus_code journal_change(struct journal *journal, struct mutation *change
     enum walrus_code code = sessions_change(&journal->sessions, change, &journal->effects, error);
     if (code == WALRUS_OK && is_new)
         add_result(journal, change);
-    bool is_long = journal->end - journal->table_bytes > MAX(RECORDS_BYTES_MAX, journal->table_bytes);
+    bool is_due = needs_new_file(journal);
     pthread_rwlock_unlock(&journal->lock);
-    if (is_long) {
+    if (is_due) {
         pthread_rwlock_wrlock(&journal->lock);
-        if (journal->end - journal->table_bytes > RECORDS_BYTES_MAX)
-            (void)start_file(journal, NULL);
+        if (needs_new_file(journal))
+            (void)renew_file(journal, NULL);
         pthread_rwlock_unlock(&journal->lock);
     }
     return code;
@@ -410,6 +458,8 @@ static void replay(struct journal *journal, struct wire_reader opens, struct wir
 static enum walrus_code load(struct journal *journal, struct wire_reader file, struct walrus_error *error)
 {
     struct wire_reader table;
+    struct stat status;
+    bool is_complete = fstatat(journal->directory_fd, JOURNAL_NAME, &status, 0) == 0 && (status.st_mode & S_IWUSR) != 0;
     bool is_whole = next_record(&file, &table) && wire_number(&table) == RECORD_TABLE;
     if (is_whole && wire_number(&table) != VERSION)
         return service_fail(error, WALRUS_E_VERSION, EPROTONOSUPPORT,
@@ -419,14 +469,14 @@ static enum walrus_code load(struct journal *journal, struct wire_reader file, s
         return service_fail(error, WALRUS_E_DAMAGED, EBADMSG,
                             "the file '" JOURNAL_NAME "' in the data directory is damaged; delete it, and revoke the "
                             "revoked credentials again");
-    if (boot_id[0] != '\0' && strcmp(boot_id, journal->boot_id) == 0) {
+    if (is_complete && boot_id[0] != '\0' && strcmp(boot_id, journal->boot_id) == 0) {
         sessions_drop_takes(&journal->sessions);
         replay(journal, table, file);
     } else {
         sessions_drop_all(&journal->sessions);
     }
     /* If this fails, the first command tries again, and no change runs before that. */
-    (void)start_file(journal, NULL);
+    (void)renew_file(journal, NULL);
     return WALRUS_OK;
 }
 
