@@ -237,6 +237,20 @@ static int count_cursor(const struct mutation *open, struct walrus_cursor *curso
     return counted->count >= CURSORS_MAX;
 }
 
+/* A client that has lost its jobs has no right to room either. Its session ends if a living client needs that. */
+static bool make_room_for_entries(struct job *job)
+{
+    struct remote_client *client = job->client;
+    struct served_shard *shard = client->shard;
+    struct session_command end;
+    while (sessions_kept_bytes(shard->sessions, client->token, job->serial) > KEPT_BYTES_MAX) {
+        if (!sessions_find_largest_silent(shard->sessions, client->credential.name, &end) ||
+            served_shard_command(shard, &end, &job->error) != WALRUS_OK)
+            return false;
+    }
+    return true;
+}
+
 static enum walrus_code check_limits(struct job *job)
 {
     struct remote_client *client = job->client;
@@ -244,8 +258,7 @@ static enum walrus_code check_limits(struct job *job)
         holders_list(service_of(job)->holders, count_cursor, &(struct cursor_count){client->session}) != 0)
         return service_fail(&job->error, WALRUS_E_TOO_MANY, EMFILE, "a client may have %u cursors open at most",
                             CURSORS_MAX);
-    if ((job->request.results & RESULT_ENTRIES) != 0 &&
-        sessions_kept_bytes(client->shard->sessions, client->token, job->serial) > KEPT_BYTES_MAX)
+    if ((job->request.results & RESULT_ENTRIES) != 0 && !make_room_for_entries(job))
         return service_fail(&job->error, WALRUS_E_NO_MEMORY, ENOMEM,
                             "the clients of the credential '%s' have too many unconfirmed entries; try again later",
                             client->credential.name);

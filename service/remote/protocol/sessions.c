@@ -398,6 +398,21 @@ uint64_t sessions_kept_bytes(struct client_sessions *table, uint64_t token, uint
     return bytes;
 }
 
+bool sessions_find_largest_silent(struct client_sessions *table, const char *credential,
+                                  struct session_command *command)
+{
+    uint64_t most = 0;
+    pthread_mutex_lock(&table->mutex);
+    for (const struct client_session *session = table->by_id; session != NULL; session = session->hh.next) {
+        if (session->token == 0 && session->kept_bytes > most && strcmp(session->credential, credential) == 0) {
+            most = session->kept_bytes;
+            *command = (struct session_command){SESSION_END, session->id, session->beats};
+        }
+    }
+    pthread_mutex_unlock(&table->mutex);
+    return most > 0;
+}
+
 bool sessions_has(struct client_sessions *table, uint64_t id)
 {
     pthread_mutex_lock(&table->mutex);

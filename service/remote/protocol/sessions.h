@@ -89,6 +89,10 @@ void sessions_keep(struct client_sessions *table, uint64_t token, uint64_t seria
 /* The bytes of the results that a credential's sessions keep, without the one that `serial` would replace. */
 uint64_t sessions_kept_bytes(struct client_sessions *table, uint64_t token, uint64_t serial);
 
+/* Finds the command that ends the credential's silent session with the most bytes of results, if there is one. */
+bool sessions_find_largest_silent(struct client_sessions *table, const char *credential,
+                                  struct session_command *command);
+
 bool sessions_has(struct client_sessions *table, uint64_t id);
 bool sessions_is_revoked(struct client_sessions *table, const char *credential);
 
