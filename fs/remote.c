@@ -149,12 +149,30 @@ static bool must_end(int device_fd, int predecessor_fd)
            (sigpending(&pending) == 0 && (sigismember(&pending, SIGTERM) == 1 || sigismember(&pending, SIGINT) == 1));
 }
 
+void remote_save(struct handover *state)
+{
+    handover_begin(state, "remote_home");
+    handover_put_number(state, "log", identity()->home.log);
+    handover_put_number(state, "cluster", identity()->home.cluster);
+}
+
+/* After a crash the ledger has it. */
+static void restore_home(const struct handover *state)
+{
+    const struct handover_record *record = handover_first(state, "remote_home");
+    if (record != NULL) {
+        identity()->home.log = handover_number(record, "log");
+        identity()->home.cluster = handover_number(record, "cluster");
+    }
+}
+
 enum walrus_code remote_take_over(struct server *server, const struct remote_takeover *takeover,
                                   struct walrus_error *error)
 {
     int device_fd = handover_fd(handover_first(takeover->state, "transport"), "device");
     struct interim *interim = takeover->is_revival ? interim_start(device_fd, remote.timeout_ms) : NULL;
     enum walrus_code code;
+    restore_home(takeover->state);
     for (bool has_told = false; (code = open_service(server, &server->service, error)) != WALRUS_OK; has_told = true) {
         if (takeover->may_fail || code == WALRUS_E_PERMISSION || must_end(device_fd, takeover->predecessor_fd)) {
             break;

@@ -10,6 +10,9 @@ struct handover;
 
 bool remote_is_connected(struct server *server);
 
+/* Tells a successor which log the mount stays with. */
+void remote_save(struct handover *state);
+
 struct remote_takeover {
     const struct handover *state; /* from the keeper or from restart_save() */
     bool may_fail;                /* the predecessor still runs, and goes on if no node answers */

@@ -387,7 +387,9 @@ struct handover *restart_save(struct restart *restart)
     handover_put_fd(state, "stand_in", restart->stand_in_fds[1]);
     save_ledger(state);
     save_locks(state);
-    if (!server->options->is_remote) {
+    if (server->options->is_remote) {
+        remote_save(state);
+    } else {
         control_server_hand_over(&server->control, state);
     }
     mounted_save(restart->mounted, state);

@@ -106,6 +106,9 @@ void fs_save_file(struct open_file *file, bool is_lost, struct handover *state)
     handover_put_number(state, "writes", file->writes);
     handover_put_text(state, "topic", file->topic != NULL ? service_topic_name(file->topic) : NULL);
     handover_put_number(state, "topic_id", file->topic_id);
+    if (file->topic != NULL) {
+        handover_put_number(state, "topic_created", file->topic_created_ns);
+    }
     handover_put_number(state, "base_offset", file->base_offset);
     handover_put_number(state, "read_end", atomic_load(&file->read_end));
     handover_put_number(state, "reader", (uint64_t)atomic_load(&file->reader));
@@ -166,7 +169,10 @@ static int reopen_topic(struct fs *fs, struct open_file *file, const struct hand
         return gone ? ESTALE : error.system_errno;
     }
     open_files_set_topic(fs, file, topic, &info);
-    return info.id == handover_number(record, "topic_id") ? 0 : ESTALE;
+    uint64_t created_ns = handover_number(record, "topic_created"); /* version 0.2.2 does not pass it */
+    bool is_same =
+        info.id == handover_number(record, "topic_id") && (created_ns == 0 || created_ns == info.created_ns);
+    return is_same ? 0 : ESTALE;
 }
 
 static int restore_contents(struct fs *fs, struct open_file *file, const struct handover_record *record)

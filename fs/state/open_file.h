@@ -76,6 +76,7 @@ struct open_file {
 
     struct service_topic *topic; /* owned; NULL when it is not a topic's */
     uint64_t topic_id;
+    uint64_t topic_created_ns; /* tells it from a topic that got the same id after a restore */
     uint64_t base_offset;      /* stream offset that is byte 0 of this open file */
     _Atomic uint64_t read_end; /* where the last read ended */
     _Atomic pid_t reader;      /* who opened it to read, until a first read has it remembered in fs->uses; else 0 */

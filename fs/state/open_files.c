@@ -73,6 +73,7 @@ void open_files_set_topic(struct fs *fs, struct open_file *file, struct service_
     pthread_mutex_lock(&fs->files.mutex);
     file->topic = topic;
     file->topic_id = info->id;
+    file->topic_created_ns = info->created_ns;
     pthread_mutex_unlock(&fs->files.mutex);
     file->base_offset = info->first_offset;
     open_file_set_framing(file, info);

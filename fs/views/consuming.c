@@ -57,6 +57,7 @@ int consuming_attach(struct fs *fs, struct open_file *file, const struct node *n
     struct walrus_error error;
     const struct consumer_config config = {.service = fs->log,
                                            .topic = file->topic,
+                                           .topic_created_ns = fs->options->is_remote ? file->topic_created_ns : 0,
                                            .style = style,
                                            .group = node != NULL ? node->group : NULL,
                                            .group_id = node != NULL && node->group != NULL ? node->group_id : 0,

@@ -58,6 +58,7 @@ struct consumer_transport {
 struct consumer_config {
     struct service *service;
     struct service_topic *topic; /* may be closed before the consumer */
+    uint64_t topic_created_ns;   /* for a log on another machine, which may give an id out again; otherwise 0 */
     enum consumer_style style;
     const char *group; /* NULL: "default" */
     uint64_t group_id; /* if not 0, the name must still stand for this group; CONSUMER_SHARES needs it */

@@ -85,10 +85,11 @@ static struct group_share *add_share_locked(struct share_key key)
     return NULL;
 }
 
-static enum walrus_code join_share(struct consumer *consumer, uint64_t topic_id, uint64_t group_id,
+static enum walrus_code join_share(struct consumer *consumer, const struct consumer_config *config, uint64_t group_id,
                                    struct walrus_error *error)
 {
-    const struct share_key key = {(uintptr_t)consumer->service, topic_id, group_id};
+    const struct share_key key = {(uintptr_t)consumer->service, service_topic_id(config->topic),
+                                  config->topic_created_ns, group_id};
     struct group_share *shared;
     pthread_mutex_lock(&index_mutex);
     /* NOLINTNEXTLINE(clang-analyzer-core.UndefinedBinaryOperatorResult): the hash reads the whole key by bytes */
@@ -144,7 +145,7 @@ static enum walrus_code open_shared(struct consumer *consumer, const struct cons
 {
     struct walrus_group_info group = {0};
     assert(config->consistency == NULL && (config->group_id != 0 || strcmp(consumer->group, "default") == 0));
-    enum walrus_code code = join_share(consumer, service_topic_id(config->topic), config->group_id, error);
+    enum walrus_code code = join_share(consumer, config, config->group_id, error);
     if (code != WALRUS_OK)
         return code;
     struct group_share *shared = consumer->shared;
@@ -170,7 +171,7 @@ static enum walrus_code open_own(struct consumer *consumer, const struct consume
     enum walrus_code code = open_cursor(consumer, config, &group, error);
     consumer->has_consistency = config->consistency != NULL;
     consumer->consistency = config->consistency != NULL ? *config->consistency : group.consistency;
-    return code == WALRUS_OK ? join_share(consumer, service_topic_id(config->topic), group.id, error) : code;
+    return code == WALRUS_OK ? join_share(consumer, config, group.id, error) : code;
 }
 
 enum walrus_code consumer_open(const struct consumer_config *config, struct consumer **consumer,

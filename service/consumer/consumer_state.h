@@ -20,6 +20,7 @@
 struct share_key {
     uint64_t service; /* its address */
     uint64_t topic_id;
+    uint64_t topic_created_ns; /* see struct consumer_config */
     uint64_t group_id;
 };
 

@@ -226,12 +226,22 @@ static enum walrus_code open_replicas(struct cluster_node *node, struct walrus_e
     return code;
 }
 
+static uint64_t sharded_cluster_id(void *context)
+{
+    struct cluster_node *node = context;
+    pthread_mutex_lock(&node->mutex);
+    uint64_t id = node->layout.version != 0 ? node->layout.cluster_id : 0;
+    pthread_mutex_unlock(&node->mutex);
+    return id;
+}
+
 static enum walrus_code start(struct cluster_node *node, struct gateway_config gateway, struct walrus_error *error)
 {
     const struct peer_guests guests = {serve_peer, answer_peer, answer_recovery, node_is_sharded, node};
     gateway.service = node->router;
     gateway.locate = node_locate;
     gateway.is_sharded = node_is_sharded;
+    gateway.cluster_id = sharded_cluster_id;
     gateway.context = node;
     gateway.lacks_key = node->config.key == NULL;
     enum walrus_code code = gateway_start(&gateway, &node->gateway, error);
@@ -306,10 +316,8 @@ uint64_t cluster_node_cluster_id(struct cluster_node *node)
     const struct replica *replica = borrow_widest(node, &visit);
     uint64_t id = replica != NULL ? replica->group_id : 0;
     peer_port_return(node->port, &visit);
-    pthread_mutex_lock(&node->mutex);
-    id = node->layout.version != 0 ? node->layout.cluster_id : id;
-    pthread_mutex_unlock(&node->mutex);
-    return id;
+    uint64_t sharded_id = sharded_cluster_id(node);
+    return sharded_id != 0 ? sharded_id : id;
 }
 
 void cluster_node_view(struct cluster_node *node, struct replica_view *view)

@@ -40,6 +40,14 @@ static bool is_member(void *context, uint64_t node)
     return view_member(&view, node) != NULL;
 }
 
+static struct gateway_names get_names(void *context)
+{
+    struct replica *replica = context;
+    return (struct gateway_names){.log = replica_log_id(replica),
+                                  .cluster = replica->group_id,
+                                  .history = replica->group_id ^ replica->recovery.generation_id};
+}
+
 struct gateway_cluster replica_for_gateway(struct replica *replica)
 {
     return (struct gateway_cluster){.sessions = &replica->machine.clients,
@@ -48,5 +56,6 @@ struct gateway_cluster replica_for_gateway(struct replica *replica)
                                     .send = send_command,
                                     .standing = get_standing,
                                     .is_member = is_member,
+                                    .names = get_names,
                                     .context = replica};
 }

@@ -16,10 +16,17 @@
 struct link;
 struct link_key;
 
+/* The log and the cluster that a process stays with. Zero: it has met none. */
+struct client_home {
+    _Atomic uint64_t log;
+    _Atomic uint64_t cluster;
+};
+
 /* What the clients for the shards of one cluster share. Only `mutex` needs a first value other than zero. */
 struct client_family {
     _Atomic uint64_t requests;
     _Atomic uint64_t connections;
+    struct client_home home; /* unless they have an identity */
     pthread_mutex_t mutex;
     struct client_nodes nodes; /* that any of them has learned of, since those of the URL may be down */
 };
@@ -69,6 +76,7 @@ struct client_identity {
         uint32_t length;
         uint8_t bytes[1400];
     } nodes[2]; /* that the first shard's client has learned of, since those of the URL may be down by then */
+    struct client_home home;
 };
 
 /*

@@ -30,8 +30,8 @@ static enum walrus_code send_change(struct client *client, const struct mutation
     }
     if (code == WALRUS_OK)
         code = remote_change(&exchange.connection, client->service, &own);
-    if (code == WALRUS_OK && opened != NULL && (code = topics_adopt(&exchange, opened, own.result.error)) == WALRUS_OK)
-        *mutation->result.topic = opened;
+    if (code == WALRUS_OK && opened != NULL)
+        code = topics_adopt(&exchange, opened, mutation->result.topic, own.result.error);
     if (code == WALRUS_OK && (operation_of(own.kind)->results & RESULT_RECEIPTS) != 0)
         topics_note_rest(&exchange);
     exchange_end(&exchange);
@@ -85,8 +85,8 @@ static enum walrus_code send_query(struct client *client, const struct query *qu
     }
     if (code == WALRUS_OK)
         code = remote_ask(&exchange.connection, client->service, &own, error);
-    if (code == WALRUS_OK && opened != NULL && (code = topics_adopt(&exchange, opened, error)) == WALRUS_OK)
-        *query->opened = opened;
+    if (code == WALRUS_OK && opened != NULL)
+        code = topics_adopt(&exchange, opened, query->opened, error);
     if (code == WALRUS_OK)
         detach_row(query);
     exchange_end(&exchange);
@@ -173,8 +173,8 @@ static enum walrus_code close_client(struct service *service, struct walrus_erro
     (void)service_fail(&client->end, WALRUS_E_IO, ECONNRESET, "the client has closed");
     calls_fail_locked(client, true, &client->end); /* no other thread is left */
     link_close(&client->link);
-    topics_free(client);
     cursors_free(client);
+    topics_free(client);
     events_free(client);
     if (client->wake_fd >= 0)
         close(client->wake_fd);

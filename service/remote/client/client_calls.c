@@ -83,14 +83,16 @@ static enum walrus_code check_locked(const struct client *client, const struct c
         return service_fail(error, WALRUS_E_TOO_LARGE, EFBIG, "cannot send more than 1 GiB at once; split the batch");
     if (call->session != 0 && call->session != client->session)
         return service_fail(error, WALRUS_E_IO, ECONNRESET, "the session has just expired; try again");
-    return WALRUS_OK;
+    return call->arguments != NULL && client->gone != NULL ? topics_check_locked(call->arguments, error) : WALRUS_OK;
 }
 
 void call_start_locked(struct client *client, struct call *call)
 {
     struct walrus_error error = {0};
     call->queued_ns = monotonic_ns();
-    if (check_locked(client, call, &error) != WALRUS_OK) {
+    enum walrus_code code = check_locked(client, call, &error);
+    call->arguments = NULL;
+    if (code != WALRUS_OK) {
         fail_locked(client, call, &error);
         return;
     }
@@ -216,10 +218,17 @@ static bool give_serial_locked(struct client *client, struct call *call)
     return true;
 }
 
+static bool prepare_to_send_locked(struct client *client, struct call *call)
+{
+    if (call->kind == GATEWAY_OPERATE && client->unconfirmed_count > 0)
+        return false;
+    return !call->is_change || call->serial != 0 || give_serial_locked(client, call);
+}
+
 struct call *calls_take_next_locked(struct client *client)
 {
     struct call *call = client->queue;
-    while (call != NULL && call->is_change && call->serial == 0 && !give_serial_locked(client, call))
+    while (call != NULL && !prepare_to_send_locked(client, call))
         call = call->next;
     if (call != NULL) {
         DL_DELETE(client->queue, call);
@@ -271,5 +280,36 @@ void calls_fail_locked(struct client *client, bool all, const struct walrus_erro
             unlist_locked(client, call);
             fail_locked(client, call, error);
         }
+    }
+}
+
+static bool lists_topic(const struct call *call, uint64_t id)
+{
+    struct wire_reader message = {.at = call->message.bytes, .left = call->message.length};
+    (void)wire_take(&message, GATEWAY_HEADER_BYTES + sizeof call->serial);
+    for (uint64_t left = call->kind == GATEWAY_OPERATE ? wire_number(&message) : 0; left > 0; left--) {
+        if (wire_number(&message) == id)
+            return true;
+        (void)row_get_text(&message);
+    }
+    return false;
+}
+
+void calls_fail_topic_locked(struct client *client, uint64_t id, const char *name)
+{
+    struct walrus_error error = {0};
+    struct call *call;
+    struct call *next;
+    DL_FOREACH_SAFE(client->queue, call, next)
+    {
+        if (!lists_topic(call, id))
+            continue;
+        if (call->serial != 0) /* it may have changed other topics too */
+            (void)service_fail(&error, WALRUS_E_IO, ECONNRESET, "topic '%s' is gone; the change may have been applied",
+                               name);
+        else
+            (void)service_fail(&error, WALRUS_E_DELETED, ESTALE, "topic '%s' was deleted", name);
+        unlist_locked(client, call);
+        fail_locked(client, call, &error);
     }
 }

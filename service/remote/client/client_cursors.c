@@ -18,10 +18,9 @@ struct known_cursor {
     uint64_t holder;
     uint64_t session; /* this and the next are guarded by the client's mutex */
     uint64_t number;
-    struct service_topic topic;
-    struct mutation open;
+    struct mutation open; /* with a topic handle of its own */
     UT_hash_handle hh;
-    char names[]; /* of the topic and the group */
+    char group[];
 };
 
 static struct known_cursor *find_locked(struct client *client, uint64_t holder)
@@ -29,6 +28,13 @@ static struct known_cursor *find_locked(struct client *client, uint64_t holder)
     struct known_cursor *known;
     HASH_FIND(hh, client->cursors, &holder, sizeof holder, known);
     return known;
+}
+
+static void free_cursor(struct known_cursor *known)
+{
+    if (known != NULL)
+        topics_close(known->open.topic);
+    free(known);
 }
 
 /* Several threads may open one handle again at once. The first answer counts. */
@@ -55,17 +61,17 @@ static enum walrus_code open_in_session(struct client *client, struct known_curs
 
 enum walrus_code cursors_open(struct client *client, struct mutation *open)
 {
-    size_t topic_bytes = strlen(open->topic->name) + 1;
     size_t group_bytes = strlen(open->name) + 1;
-    struct known_cursor *known = calloc(1, sizeof *known + topic_bytes + group_bytes);
-    if (known == NULL)
+    struct known_cursor *known = calloc(1, sizeof *known + group_bytes);
+    struct service_topic *topic = known != NULL ? topics_copy(open->topic) : NULL;
+    if (topic == NULL) {
+        free(known);
         return service_fail_memory(open->result.error, "open a cursor");
+    }
     known->holder = open->holder.number;
-    known->topic = *open->topic;
-    known->topic.name = memcpy(known->names, open->topic->name, topic_bytes);
     known->open = *open;
-    known->open.topic = &known->topic;
-    known->open.name = memcpy(known->names + topic_bytes, open->name, group_bytes);
+    known->open.topic = topic;
+    known->open.name = memcpy(known->group, open->name, group_bytes);
     enum walrus_code code = open_in_session(client, known, open->result.error);
     if (code == WALRUS_OK) {
         pthread_mutex_lock(&client->mutex);
@@ -77,7 +83,7 @@ enum walrus_code cursors_open(struct client *client, struct mutation *open)
         pthread_mutex_unlock(&client->mutex);
     }
     if (code != WALRUS_OK)
-        free(known);
+        free_cursor(known);
     return code;
 }
 
@@ -97,7 +103,7 @@ enum walrus_code cursors_close(struct client *client, const struct mutation *clo
         HASH_DELETE(hh, client->cursors, known);
     }
     pthread_mutex_unlock(&client->mutex);
-    free(known);
+    free_cursor(known);
     enum walrus_code code = is_open ? remote_change(&exchange.connection, client->service, &own) : WALRUS_OK;
     exchange_end(&exchange);
     return code;
@@ -138,7 +144,7 @@ void cursors_free(struct client *client)
     HASH_CLEAR(hh, client->cursors);
     while (known != NULL) {
         struct known_cursor *next = known->hh.next;
-        free(known);
+        free_cursor(known);
         known = next;
     }
 }

@@ -1,5 +1,5 @@
 /*
- * client_link.c - the link thread: connects to a node, carries messages both ways, and moves on when the node fails.
+ * client_link.c - the link thread: connects to a node, and moves on when the node fails.
  *
  * A node has failed if the connection ends, if it says that it cannot answer, or if it stays silent despite pings. The
  * thread then resumes the session on the next node. It goes on until the client closes or the credential is refused.
@@ -9,7 +9,6 @@
 #include <errno.h>
 #include <poll.h>
 #include <stdio.h>
-#include <sys/eventfd.h>
 #include <sys/param.h>
 #include <sys/random.h>
 #include <sys/socket.h>
@@ -19,17 +18,12 @@
 #define PATIENCE_MS 3000U /* doubles while nodes stay silent, because they may only be slow */
 #define PATIENCE_MS_MAX 12000U
 #define STEADY_MS 30000U /* a connection that lasts this long restores the first patience */
-#define PING_MS_MAX 1000U
 #define PING_MS_MIN 10U
 #define ROUND_PAUSE_MS 100U
 #define ROUND_PAUSE_MS_MAX 500U /* for a shard that stays unavailable */
 #define DIALS_PER_ROUND 3U
 #define FIRST_CONTACT_MS 15000U /* for nodes that accept connections and are still electing a leader */
-#define FAREWELL_MS 2000U
-#define TIDY_MS 1000U
 #define HELLO_REPLY_BYTES_MAX 65536U
-#define RECEIVE_STEP_BYTES ((size_t)2 << 20)
-#define MESSAGES_PER_TURN 64
 
 static void tell(const struct client *client, const char *first, const char *second, const char *third)
 {
@@ -90,7 +84,7 @@ static void share_nodes(struct client *client, bool is_complete)
     pthread_mutex_unlock(&family->mutex);
 }
 
-static void learn_nodes(struct client *client, const uint8_t *list, size_t length)
+void client_learn_nodes(struct client *client, const uint8_t *list, size_t length)
 {
     struct client_identity *identity = client->config.identity;
     client_nodes_learn(&client->nodes, &(struct wire_reader){.at = list, .left = length});
@@ -127,6 +121,7 @@ static void note_expiry(struct client *client)
         return;
     }
     tell(client, error.message, "", "");
+    client->has_new_history = true; /* version 0.2.2 does not name its history, but no session outlives a restore */
     pthread_mutex_lock(&client->mutex);
     choose_session_locked(client);
     calls_fail_locked(client, false, &error);
@@ -144,7 +139,7 @@ enum contact {
     CONTACT_EXPIRED
 };
 
-static void note_flags(struct client *client, uint32_t flags)
+void client_note_flags(struct client *client, uint32_t flags)
 {
     if ((flags & GATEWAY_SHARDED) == 0 || client->is_sharded)
         return;
@@ -161,11 +156,34 @@ static void set_doubt(struct client *client, bool is_doubted)
     pthread_mutex_unlock(&client->mutex);
 }
 
+/* NULL for a node's own client, whose peers have been checked. */
+static struct client_home *home_of(const struct client *client)
+{
+    const struct client_config *config = &client->config;
+    if (config->dial != NULL)
+        return NULL;
+    if (config->identity != NULL)
+        return &config->identity->home;
+    return config->family != NULL ? &config->family->home : NULL;
+}
+
+/* The node has matched one name. The other may be new, as when a cluster was founded on the log. */
+static void learn_names(struct client *client, struct gateway_names names)
+{
+    struct client_home *home = home_of(client);
+    if (home != NULL && names.log != 0)
+        home->log = names.log;
+    if (home != NULL && names.cluster != 0)
+        home->cluster = names.cluster;
+    client->has_new_history = client->has_new_history || names.history != client->history;
+    client->history = names.history;
+}
+
 static uint64_t wishes_of(const struct client *client)
 {
     uint64_t heard = client->is_lazy ? client->service->heard_kinds : UINT64_MAX;
     heard = client->config.hears_changes && !client->has_predecessor ? heard : 0;
-    return (heard != 0 ? GATEWAY_HEAR_CHANGES : 0) |
+    return GATEWAY_NAMES_LOG | (heard != 0 ? GATEWAY_HEAR_CHANGES : 0) |
            ((heard & MUTATION_BIT(MUTATION_APPEND)) != 0 ? GATEWAY_HEAR_APPENDS : 0) |
            (client->is_sharded || client->status.connections > 0 ? 0 : GATEWAY_UNLESS_SHARDED);
 }
@@ -174,16 +192,19 @@ static uint64_t wishes_of(const struct client *client)
 static int say_hello(struct client *client, struct gateway_header *header, struct buffer *body)
 {
     const uint64_t deadline_ms = monotonic_ms() + client->patience_ms;
+    const struct client_home *home = home_of(client);
     uint8_t head[GATEWAY_HEADER_BYTES] = {0};
     if (client->config.dial == NULL)
         buffer_append(body, GATEWAY_MAGIC, GATEWAY_MAGIC_BYTES);
-    gateway_header_store(head, (struct gateway_header){5 * sizeof(uint64_t), GATEWAY_HELLO, 0, 1});
+    gateway_header_store(head, (struct gateway_header){7 * sizeof(uint64_t), GATEWAY_HELLO, 0, 1});
     buffer_append(body, head, sizeof head);
     wire_put_number(body, GATEWAY_VERSION);
     wire_put_number(body, client->session);
     wire_put_number(body, client->has_session);
     wire_put_number(body, wishes_of(client));
     wire_put_number(body, client->config.shard);
+    wire_put_number(body, home != NULL ? home->log : 0);
+    wire_put_number(body, home != NULL ? home->cluster : 0);
     int status = body->failed ? ENOMEM : link_write(&client->link, body->bytes, body->length, deadline_ms);
     if (status == 0)
         status = link_read(&client->link, head, sizeof head, deadline_ms);
@@ -200,7 +221,9 @@ static enum contact judge_hello(struct client *client, const char *address, stru
 {
     struct wire_reader reply = {.at = body->bytes, .left = body->length};
     enum walrus_code code = call_outcome(header.number == 0 ? WALRUS_E_IO : header.kind, body, error);
-    note_flags(client, header.flags);
+    if (code != WALRUS_OK && (header.flags & GATEWAY_FOREIGN) != 0)
+        return CONTACT_NOT_READY;
+    client_note_flags(client, header.flags);
     if (code != WALRUS_OK && (header.flags & GATEWAY_ELSEWHERE) != 0) {
         (void)wire_block(&reply); /* the error */
         client_nodes_redirect(&client->nodes, &reply);
@@ -215,13 +238,20 @@ static enum contact judge_hello(struct client *client, const char *address, stru
     (void)wire_take(&reply, 3 * sizeof(uint64_t)); /* rights, uid and gid, which the node enforces */
     uint64_t ping_ms = wire_number(&reply);
     (void)wire_number(&reply); /* whether it is a cluster */
+    struct gateway_names names = {.history = client->history};
+    if ((header.flags & GATEWAY_NAMED) != 0) {
+        names.log = wire_number(&reply);
+        names.cluster = wire_number(&reply);
+        names.history = wire_number(&reply);
+    }
     if (reply.failed || version != GATEWAY_VERSION) {
         (void)service_fail(error, WALRUS_E_VERSION, EPROTO, "%s uses another version of the protocol", address);
         return CONTACT_REFUSED;
     }
-    client->ping_ms = MAX(MIN(ping_ms, PING_MS_MAX), PING_MS_MIN);
+    client->ping_ms = MAX(MIN(ping_ms, CLIENT_PING_MS_MAX), PING_MS_MIN);
     client->has_session = true;
-    learn_nodes(client, reply.at, reply.left);
+    learn_names(client, names);
+    client_learn_nodes(client, reply.at, reply.left);
     return CONTACT_MADE;
 }
 
@@ -297,14 +327,17 @@ static enum contact contact_next(struct client *client, struct walrus_error *err
         config->family->connections++;
     memcpy(client->status.node, address, sizeof address);
     if (client->status.connections++ > 0) {
+        if (client->has_new_history)
+            topics_doubt_all_locked(client);
         topics_watch_again_locked(client);
         events_add_locked(client, NULL);
     }
+    client->has_new_history = false;
     pthread_mutex_unlock(&client->mutex);
     return CONTACT_MADE;
 }
 
-static void grow_patience(struct client *client)
+void client_grow_patience(struct client *client)
 {
     client->patience_ms = MIN(2 * client->patience_ms, PATIENCE_MS_MAX);
 }
@@ -333,7 +366,7 @@ static enum contact contact_any(struct client *client, struct walrus_error *erro
             return best;
     }
     if (was_slow)
-        grow_patience(client);
+        client_grow_patience(client);
     if (best == CONTACT_NONE && !dials) /* the network is to blame, so calls wait */
         set_doubt(client, false);
     return best;
@@ -393,195 +426,6 @@ static bool reconnect(struct client *client)
     return false;
 }
 
-/* ---- one connection ---------------------------------------------------------------------------------------------- */
-
-struct traffic {
-    struct call *writing;
-    size_t written;
-    uint8_t head[GATEWAY_HEADER_BYTES];
-    size_t head_bytes;
-    struct buffer body;
-    uint64_t heard_ms; /* when the node last showed that it is alive */
-    uint64_t pinged_ms;
-    uint64_t tidied_ms;
-    uint64_t farewell_ms;
-    bool has_more; /* the turn ended before the socket would have blocked */
-    bool is_refused;
-    struct walrus_error error; /* why the connection ends */
-};
-
-static bool fail(struct traffic *traffic, int status)
-{
-    (void)service_fail(&traffic->error, WALRUS_E_IO, status, "%s",
-                       status == EPIPE ? "it closed the connection" : strerror(status));
-    return false;
-}
-
-/* These return false when the connection is over. */
-
-static bool send_some(struct client *client, struct traffic *traffic)
-{
-    for (int messages = 0; messages < MESSAGES_PER_TURN;) {
-        if (traffic->writing == NULL) {
-            pthread_mutex_lock(&client->mutex);
-            traffic->writing = calls_take_next_locked(client);
-            pthread_mutex_unlock(&client->mutex);
-            traffic->written = 0;
-        }
-        if (traffic->writing == NULL)
-            return true;
-        const struct buffer *message = &traffic->writing->message;
-        size_t done = 0;
-        int status = link_write_some(&client->link, message->bytes + traffic->written,
-                                     message->length - traffic->written, &done, 0);
-        if (status != 0)
-            return status == ETIMEDOUT || fail(traffic, status);
-        traffic->written += done;
-        if (traffic->written == message->length) {
-            traffic->writing = NULL;
-            messages++;
-        } else {
-            traffic->heard_ms = monotonic_ms(); /* a ping cannot pass a long request */
-        }
-    }
-    traffic->has_more = true;
-    return true;
-}
-
-static bool take_push_locked(struct client *client, struct traffic *traffic, struct gateway_header header)
-{
-    struct wire_reader reader = {.at = traffic->body.bytes, .left = traffic->body.length};
-    struct walrus_topic_info info;
-    if (header.kind == GATEWAY_PUSH_END) {
-        traffic->is_refused = call_outcome(WALRUS_E_IO, &traffic->body, &traffic->error) == WALRUS_E_PERMISSION &&
-                              (header.flags & GATEWAY_RETRY) == 0;
-        return false;
-    }
-    if (header.kind == GATEWAY_PUSH_CHANGE)
-        events_add_locked(client, &traffic->body);
-    if (header.kind == GATEWAY_PUSH_TOPIC) {
-        row_get(&reader, &row_topic_info, &info);
-        if (reader.failed)
-            return fail(traffic, EPROTO);
-        topics_note_pushed_locked(client, &info);
-    }
-    return true;
-}
-
-static bool take_message(struct client *client, struct traffic *traffic, struct gateway_header header)
-{
-    bool goes_on;
-    note_flags(client, header.flags);
-    if (header.number != 0 && header.kind != WALRUS_OK && (header.flags & GATEWAY_RETRY) != 0) {
-        (void)call_outcome(header.kind, &traffic->body, &traffic->error);
-        return false;
-    }
-    /* A node may refuse a request before it has all of it. The rest of it would be read as the next one. */
-    bool is_early = traffic->writing != NULL && traffic->writing->number == header.number;
-    pthread_mutex_lock(&client->mutex);
-    if (header.number == 0)
-        goes_on = take_push_locked(client, traffic, header);
-    else
-        goes_on = (calls_answer_locked(client, header, &traffic->body) && !is_early) || fail(traffic, EPROTO);
-    pthread_mutex_unlock(&client->mutex);
-    buffer_free(&traffic->body);
-    traffic->head_bytes = 0;
-    return goes_on;
-}
-
-/* Memory grows with the bytes that have arrived. Returns 0 or an errno. */
-static int receive_part(struct client *client, struct traffic *traffic)
-{
-    size_t got = 0;
-    if (traffic->head_bytes < GATEWAY_HEADER_BYTES) {
-        int status = link_read_some(&client->link, traffic->head + traffic->head_bytes,
-                                    GATEWAY_HEADER_BYTES - traffic->head_bytes, &got, 0);
-        traffic->head_bytes += status == 0 ? got : 0;
-        return status;
-    }
-    size_t step = MIN(gateway_header_load(traffic->head).body_bytes - traffic->body.length, RECEIVE_STEP_BYTES);
-    void *room = buffer_reserve(&traffic->body, step);
-    int status = room != NULL ? link_read_some(&client->link, room, step, &got, 0) : ENOMEM;
-    traffic->body.length += status == 0 ? got : 0;
-    return status;
-}
-
-static bool receive_some(struct client *client, struct traffic *traffic)
-{
-    for (int parts = 0; parts < 4 * MESSAGES_PER_TURN; parts++) {
-        int status = receive_part(client, traffic);
-        if (status != 0)
-            return status == ETIMEDOUT || fail(traffic, status);
-        traffic->heard_ms = monotonic_ms();
-        if (traffic->head_bytes < GATEWAY_HEADER_BYTES)
-            continue;
-        struct gateway_header header = gateway_header_load(traffic->head);
-        if (header.body_bytes > GATEWAY_BODY_MAX)
-            return fail(traffic, EPROTO);
-        if (traffic->body.length == header.body_bytes && !take_message(client, traffic, header))
-            return false;
-    }
-    traffic->has_more = true;
-    return true;
-}
-
-static void learn_nodes_locked(struct client *client, struct call *call)
-{
-    if (call->code == WALRUS_OK)
-        learn_nodes(client, call->reply.bytes, call->reply.length);
-}
-
-/* Pings, and says goodbye once the calls that nobody waits for are answered. */
-static bool do_chores(struct client *client, struct traffic *traffic, uint64_t now)
-{
-    pthread_mutex_lock(&client->mutex);
-    bool is_quiet = client->queue == NULL && client->sent == NULL;
-    if (client->is_closing && traffic->farewell_ms == 0)
-        traffic->farewell_ms = now;
-    if (client->is_closing && client->has_session && is_quiet) {
-        call_post_locked(client, call_create(GATEWAY_BYE));
-        client->has_session = is_quiet = false;
-    } else if (!client->is_closing && now >= traffic->pinged_ms + client->ping_ms) {
-        struct call *ping = call_create(GATEWAY_PING);
-        if (ping != NULL)
-            ping->answered_locked = learn_nodes_locked;
-        call_post_locked(client, ping);
-        traffic->pinged_ms = now;
-    }
-    if (!client->is_closing && now >= traffic->tidied_ms + TIDY_MS) {
-        topics_tidy_locked(client);
-        stream_forget_locked(client, NULL);
-        traffic->tidied_ms = now;
-    }
-    pthread_mutex_unlock(&client->mutex);
-    return traffic->farewell_ms == 0 || (!is_quiet && now < traffic->farewell_ms + FAREWELL_MS);
-}
-
-static void carry(struct client *client, struct traffic *traffic)
-{
-    struct pollfd wanted[] = {{.fd = client->link.fd}, {.fd = client->wake_fd, .events = POLLIN}};
-    uint64_t turn_ms = monotonic_ms();
-    traffic->heard_ms = traffic->pinged_ms = traffic->tidied_ms = turn_ms;
-    while (receive_some(client, traffic)) {
-        uint64_t now = monotonic_ms();
-        if (now > turn_ms + 2 * PING_MS_MAX) /* this process was stopped, and has sent no ping */
-            traffic->heard_ms = now;
-        turn_ms = now;
-        if (now > traffic->heard_ms + client->patience_ms) {
-            grow_patience(client);
-            (void)fail(traffic, ETIMEDOUT);
-            return;
-        }
-        if (!do_chores(client, traffic, now) || !send_some(client, traffic))
-            return;
-        eventfd_t wakes;
-        wanted[0].events = traffic->writing != NULL ? POLLIN | POLLOUT : POLLIN;
-        if (poll(wanted, 2, traffic->has_more ? 0 : (int)client->ping_ms) > 0 && wanted[1].revents != 0)
-            (void)eventfd_read(client->wake_fd, &wakes);
-        traffic->has_more = false;
-    }
-}
-
 void *client_link_main(void *argument)
 {
     struct client *client = argument;
@@ -592,12 +436,11 @@ void *client_link_main(void *argument)
     if (client->is_lazy && !reconnect(client))
         return NULL;
     do {
-        struct traffic traffic = {0};
+        struct walrus_error error;
         char node[ADDRESS_MAX + 16];
         const uint64_t began_ms = monotonic_ms();
-        carry(client, &traffic);
+        bool is_admitted = traffic_carry(client, &error);
         link_close(&client->link);
-        buffer_free(&traffic.body);
         (void)snprintf(node, sizeof node, "lost %s", client->status.node);
         pthread_mutex_lock(&client->mutex);
         client->status.node[0] = '\0';
@@ -605,10 +448,10 @@ void *client_link_main(void *argument)
         pthread_mutex_unlock(&client->mutex);
         if (is_closing(client))
             break;
-        if (traffic.is_refused)
-            end_for_good(client, &traffic.error);
+        if (!is_admitted)
+            end_for_good(client, &error);
         else
-            tell(client, node, ": ", traffic.error.message);
+            tell(client, node, ": ", error.message);
         if (monotonic_ms() > began_ms + STEADY_MS)
             client->patience_ms = PATIENCE_MS;
         else if (monotonic_ms() < began_ms + ROUND_PAUSE_MS)

@@ -28,6 +28,7 @@ static struct call *begin_operation(const struct mutation *arguments)
         return NULL;
     struct buffer *message = &call->message;
     uint64_t count = arguments->topic != NULL;
+    call->arguments = arguments;
     call->is_change = arguments->kind != 0;
     call->connect_ms = arguments->connect_ms;
     wire_put_number(message, 0); /* the place of the serial */

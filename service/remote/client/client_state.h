@@ -15,9 +15,18 @@
 #include "service/remote/protocol/protocol.h"
 #include "service/net/link.h"
 
+#define CLIENT_PING_MS_MAX 1000U
+
 struct client;
 
+/* A handle. Its id may belong to another topic after a restore, so it points to what is known of its own. */
+struct client_topic {
+    struct service_topic face; /* first */
+    struct known_topic *known;
+};
+
 struct call {
+    const struct mutation *arguments; /* of an operation, until the call is started */
     struct buffer message; /* the header and the body */
     struct buffer reply;   /* the body; of a failure, the row of an error */
     uint32_t kind;         /* enum gateway_call */
@@ -67,6 +76,9 @@ struct client {
     struct known_topic *names;  /* by name */
     struct known_topic *idle;   /* those without a handle, oldest first */
     unsigned idle_count;
+    struct known_topic *gone;    /* those that a new history lacks, while they have handles */
+    unsigned unconfirmed_count;  /* topics that it may lack. No operation is sent meanwhile */
+    uint64_t history_connection; /* the number of the first connection to the present history */
     pthread_cond_t topic_changed;
     struct known_cursor *cursors; /* by holder number */
     struct read_ahead *read_aheads;
@@ -78,6 +90,8 @@ struct client {
     /* The link thread's own. */
     struct client_nodes nodes;
     struct link link;
+    uint64_t history;
+    bool has_new_history; /* since the last connection */
     bool has_session;
     bool has_predecessor; /* `session` is a dead client's, and must end first */
     bool is_sharded;
@@ -123,11 +137,24 @@ void calls_rewind_locked(struct client *client);
 /* Fails the queued calls: all, or those that depend on the session. */
 void calls_fail_locked(struct client *client, bool all, const struct walrus_error *error);
 
+/* Fails the queued operations that use a topic. */
+void calls_fail_topic_locked(struct client *client, uint64_t id, const char *name);
+
 /* ---- client_link.c ---- */
 
 /* Makes the first connection, before the link thread starts. */
 enum walrus_code client_link_open(struct client *client, struct walrus_error *error);
 void *client_link_main(void *client);
+
+/* The link thread learns from a message's flags, from a list of client addresses, and from a node's silence. */
+void client_note_flags(struct client *client, uint32_t flags);
+void client_learn_nodes(struct client *client, const uint8_t *list, size_t length);
+void client_grow_patience(struct client *client);
+
+/* ---- client_traffic.c ---- */
+
+/* Returns when the connection is over, and says why. False if the node has refused the credential. */
+bool traffic_carry(struct client *client, struct walrus_error *error);
 
 /* ---- client_operate.c ---- */
 
@@ -152,8 +179,15 @@ void client_close_cursor_locked(struct client *client, uint64_t session, uint64_
 
 /* ---- client_topics.c ---- */
 
-/* Completes a handle that was just opened. The rest of the reply is the topic's info. Frees it on failure. */
-enum walrus_code topics_adopt(struct exchange *exchange, struct service_topic *topic, struct walrus_error *error);
+/* Makes the handle for a topic that was just opened, and frees `opened`. The rest of the reply is the topic's info. */
+enum walrus_code topics_adopt(struct exchange *exchange, struct service_topic *opened, struct service_topic **topic,
+                              struct walrus_error *error);
+
+/* Makes a further handle, or NULL without memory. */
+struct service_topic *topics_copy(const struct service_topic *topic);
+
+/* WALRUS_E_DELETED if a new history lacks one of the operation's topics. */
+enum walrus_code topics_check_locked(const struct mutation *arguments, struct walrus_error *error);
 
 /* Opens a handle without asking. False if the name is not known. */
 bool topics_open_known(struct client *client, const char *name, struct service_topic **topic);
@@ -175,6 +209,9 @@ void topics_unwatch(void *own);
 
 /* This thread makes or has made a change, so it must not rely on earlier answers. */
 void topics_outdate_for_thread(void);
+
+/* The log may have lost topics. The answers to the next watches tell which. */
+void topics_doubt_all_locked(struct client *client);
 
 /* After a new connection; and once a second. */
 void topics_watch_again_locked(struct client *client);

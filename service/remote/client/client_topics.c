@@ -4,6 +4,10 @@
  * The node pushes the info of each such topic, however many handles and watches it has here. Being watched also keeps a
  * deleted topic readable. A topic stays known for a second after its last close, because a lookup is usually followed
  * by an open. Replies and pushes can overtake each other, so an info counts only if it is not older than the last one.
+ *
+ * A log that has gone back to an earlier state gives ids out again. So after a change of the history, each open topic is
+ * *unconfirmed* until the node has shown a topic with its id, name and time of creation. Otherwise it is *gone*: it
+ * leaves the tables, and its handles fail without a request.
  */
 #include "service/remote/client/client_state.h"
 
@@ -34,10 +38,13 @@ struct topic_watch {
 
 struct known_topic {
     uint64_t id;
+    uint64_t created_ns;
     char *name;
     unsigned user_count; /* handles and watches */
     bool is_named;       /* it is in client->names */
     bool needs_watch;    /* the node has refused to watch it */
+    bool is_unconfirmed;
+    bool is_gone;
     bool has_gaps;
     struct walrus_topic_info info;
     uint64_t connection; /* that brought `info` */
@@ -45,7 +52,7 @@ struct known_topic {
     uint64_t asked_ns;   /* it includes every change that was answered before this time */
     uint64_t closed_ms;
     struct topic_watch *watches;
-    struct known_topic *prev; /* among the idle ones */
+    struct known_topic *prev; /* among the idle ones, or those that are gone */
     struct known_topic *next;
     UT_hash_handle hh;
     UT_hash_handle by_name;
@@ -75,8 +82,8 @@ static struct known_topic *find_locked(struct client *client, uint64_t id)
 
 static struct known_topic *known_locked(const struct service_topic *topic)
 {
-    struct known_topic *known = find_locked(topic->service->own, topic->id);
-    assert(known != NULL); /* a handle is a user */
+    struct known_topic *known = ((const struct client_topic *)topic)->known;
+    assert(known->id == topic->id && known->user_count > 0); /* a handle is a user */
     return known;
 }
 
@@ -113,21 +120,42 @@ static bool name_locked(struct client *client, struct known_topic *known, const 
     return true;
 }
 
-static void remove_locked(struct client *client, struct known_topic *known)
+static void set_unconfirmed_locked(struct client *client, struct known_topic *known, bool is_unconfirmed)
 {
+    client->unconfirmed_count -= known->is_unconfirmed;
+    known->is_unconfirmed = is_unconfirmed;
+    client->unconfirmed_count += known->is_unconfirmed;
+}
+
+static void unlist_locked(struct client *client, struct known_topic *known)
+{
+    set_unconfirmed_locked(client, known, false);
     unname_locked(client, known);
     HASH_DELETE(hh, client->topics, known);
+}
+
+static void remove_locked(struct client *client, struct known_topic *known)
+{
+    if (known->is_gone)
+        DL_DELETE(client->gone, known);
+    else
+        unlist_locked(client, known);
     free(known->name);
     free(known);
+}
+
+static void unwatch_locked(struct client *client, const struct known_topic *known)
+{
+    struct call *call = client->status.node[0] != '\0' ? call_create(GATEWAY_UNWATCH) : NULL;
+    if (call != NULL)
+        wire_put_number(&call->message, known->id);
+    call_post_locked(client, call);
 }
 
 static void forget_oldest_locked(struct client *client)
 {
     struct known_topic *known = client->idle;
-    struct call *call = client->status.node[0] != '\0' ? call_create(GATEWAY_UNWATCH) : NULL;
-    if (call != NULL)
-        wire_put_number(&call->message, known->id);
-    call_post_locked(client, call);
+    unwatch_locked(client, known);
     DL_DELETE(client->idle, known);
     client->idle_count--;
     remove_locked(client, known);
@@ -145,6 +173,12 @@ static void leave_locked(struct client *client, struct known_topic *known)
 {
     if (--known->user_count > 0)
         return;
+    if (known->is_gone || known->is_unconfirmed) {
+        if (!known->is_gone)
+            unwatch_locked(client, known);
+        remove_locked(client, known);
+        return;
+    }
     known->closed_ms = monotonic_ms();
     DL_APPEND(client->idle, known);
     if (++client->idle_count > IDLE_TOPICS_MAX)
@@ -155,6 +189,8 @@ void topics_free(struct client *client)
 {
     while (client->topics != NULL)
         remove_locked(client, client->topics);
+    while (client->gone != NULL)
+        remove_locked(client, client->gone);
 }
 
 /* ---- new infos --------------------------------------------------------------------------------------------------- */
@@ -180,6 +216,8 @@ static void note_locked(struct known_topic *known, const struct walrus_topic_inf
     bool is_newer = connection != known->connection ? connection > known->connection
                     : info->next_sequence != end    ? info->next_sequence > end
                                                     : asked_ns == 0 || asked_ns > known->noted_ns;
+    if (known->is_gone || (known->is_unconfirmed && info->created_ns != known->created_ns))
+        return;
     known->has_gaps = known->has_gaps || info->gone_entries > 0;
     if (!is_newer)
         return;
@@ -213,6 +251,40 @@ void topics_note_rest(struct exchange *exchange)
     pthread_mutex_unlock(&client->mutex);
 }
 
+static void give_up_locked(struct client *client, struct known_topic *known)
+{
+    assert(known->user_count > 0); /* an idle topic is never unconfirmed */
+    unwatch_locked(client, known);
+    unlist_locked(client, known);
+    DL_APPEND(client->gone, known);
+    known->is_gone = known->info.deleted = true;
+    calls_fail_topic_locked(client, known->id, known->name);
+}
+
+void topics_doubt_all_locked(struct client *client)
+{
+    client->history_connection = client->status.connections;
+    while (client->idle != NULL)
+        forget_oldest_locked(client);
+    for (struct known_topic *known = client->topics; known != NULL; known = known->hh.next)
+        set_unconfirmed_locked(client, known, true);
+}
+
+static enum walrus_code check_locked(const struct service_topic *topic, struct walrus_error *error)
+{
+    if (topic == NULL || !known_locked(topic)->is_gone)
+        return WALRUS_OK;
+    return service_fail(error, WALRUS_E_DELETED, ESTALE, "topic '%s' was deleted", topic->name);
+}
+
+enum walrus_code topics_check_locked(const struct mutation *arguments, struct walrus_error *error)
+{
+    enum walrus_code code = check_locked(arguments->topic, error);
+    for (size_t i = 0; code == WALRUS_OK && arguments->batch != NULL && i < arguments->count; i++)
+        code = check_locked(arguments->batch[i].topic, error);
+    return code;
+}
+
 /* The topic may have changed while the node did not watch it, so its watches are woken in any case. */
 static void watch_answered_locked(struct client *client, struct call *call)
 {
@@ -223,7 +295,12 @@ static void watch_answered_locked(struct client *client, struct call *call)
         return;
     if (call->code == WALRUS_OK)
         row_get(&reply, &row_topic_info, &info);
-    if (call->code == WALRUS_OK && !reply.failed)
+    bool has_info = call->code == WALRUS_OK && !reply.failed;
+    if (has_info && info.created_ns == known->created_ns)
+        set_unconfirmed_locked(client, known, false);
+    else if (known->is_unconfirmed && call->code != WALRUS_E_TIMED_OUT && call->connection != 0)
+        give_up_locked(client, known);
+    if (has_info)
         note_locked(known, &info, call->connection, call->queued_ns);
     known->info.deleted = known->info.deleted || call->code == WALRUS_E_DELETED;
     known->needs_watch = call->code != WALRUS_OK;
@@ -256,19 +333,40 @@ void topics_tidy_locked(struct client *client)
     while (client->idle != NULL && now >= client->idle->closed_ms + IDLE_MS)
         forget_oldest_locked(client);
     for (struct known_topic *known = client->topics; known != NULL; known = known->hh.next) {
-        if (known->needs_watch && !known->info.deleted)
+        if (known->needs_watch && (!known->info.deleted || known->is_unconfirmed))
             watch_locked(client, known);
     }
 }
 
 /* ---- handles ----------------------------------------------------------------------------------------------------- */
 
-/* Adds a user. NULL without memory. */
-static struct known_topic *join_locked(struct client *client, const struct service_topic *topic)
+/* NULL without memory. The handle does not count as a user yet. */
+static struct client_topic *make_handle(struct client *client, uint64_t id, const char *name)
 {
-    struct known_topic *known = find_locked(client, topic->id);
+    size_t name_bytes = strlen(name) + 1;
+    struct client_topic *made = malloc(sizeof *made + name_bytes);
+    if (made != NULL)
+        *made = (struct client_topic){
+            .face = {.service = client->service, .id = id, .name = memcpy(made + 1, name, name_bytes), .number = id}};
+    return made;
+}
+
+static struct service_topic *add_handle_locked(struct client *client, struct known_topic *known, const char *name)
+{
+    struct client_topic *made = make_handle(client, known->id, name);
+    if (made == NULL)
+        return NULL;
+    use_locked(client, known);
+    made->known = known;
+    return &made->face;
+}
+
+/* Adds a user. NULL without memory. */
+static struct known_topic *join_locked(struct client *client, const char *name, const struct walrus_topic_info *info)
+{
+    struct known_topic *known = find_locked(client, info->id);
     if (known != NULL) {
-        if (!name_locked(client, known, topic->name))
+        if (!name_locked(client, known, name))
             return NULL;
         use_locked(client, known);
         return known;
@@ -276,60 +374,85 @@ static struct known_topic *join_locked(struct client *client, const struct servi
     known = calloc(1, sizeof *known);
     if (known == NULL)
         return NULL;
-    *known = (struct known_topic){.id = topic->id, .user_count = 1, .needs_watch = true};
+    *known = (struct known_topic){.id = info->id, .created_ns = info->created_ns, .user_count = 1, .needs_watch = true};
     HASH_ADD(hh, client->topics, id, sizeof known->id, known);
     if (known->hh.tbl == NULL) {
         free(known);
         return NULL;
     }
-    if (name_locked(client, known, topic->name))
+    if (name_locked(client, known, name))
         return known;
     remove_locked(client, known);
     return NULL;
 }
 
-enum walrus_code topics_adopt(struct exchange *exchange, struct service_topic *topic, struct walrus_error *error)
+static enum walrus_code adopt_locked(const struct exchange *exchange, struct client_topic *topic,
+                                     const struct walrus_topic_info *info, struct walrus_error *error)
+{
+    struct client *client = exchange->client;
+    const struct known_topic *before = find_locked(client, info->id);
+    bool is_late = exchange->answered_by < client->history_connection; /* the history has changed since the reply */
+    if (is_late && before != NULL && before->created_ns != info->created_ns)
+        return service_fail(error, WALRUS_E_DELETED, ESTALE, "topic '%s' was deleted", topic->face.name);
+    topic->known = join_locked(client, topic->face.name, info);
+    if (topic->known == NULL)
+        return service_fail_memory(error, "open a topic");
+    if (is_late && before == NULL)
+        set_unconfirmed_locked(client, topic->known, true);
+    if (topic->known->created_ns == 0) /* it was deleted when it became known, and has been restored */
+        topic->known->created_ns = info->created_ns;
+    note_locked(topic->known, info, exchange->answered_by, exchange->asked_ns);
+    if (topic->known->needs_watch)
+        watch_locked(client, topic->known);
+    return WALRUS_OK;
+}
+
+enum walrus_code topics_adopt(struct exchange *exchange, struct service_topic *opened, struct service_topic **topic,
+                              struct walrus_error *error)
 {
     struct client *client = exchange->client;
     struct walrus_topic_info info;
-    topic->id = topic->number;
+    struct client_topic *made = make_handle(client, opened->number, opened->name);
+    free(opened);
+    if (made == NULL)
+        return service_fail_memory(error, "open a topic");
     row_get(&exchange->connection.reply, &row_topic_info, &info);
-    if (exchange->connection.reply.failed || (info.id != topic->id && info.id != 0)) {
-        free(topic);
+    if (exchange->connection.reply.failed || (info.id != made->face.id && info.id != 0)) {
+        free(made);
         return service_fail(error, WALRUS_E_IO, EPROTO, "the node sent a malformed reply");
     }
     if (info.id == 0) /* it was created, and deleted before the reply */
-        info = (struct walrus_topic_info){.id = topic->id, .deleted = true};
+        info = (struct walrus_topic_info){.id = made->face.id, .deleted = true};
     pthread_mutex_lock(&client->mutex);
-    struct known_topic *known = join_locked(client, topic);
-    if (known != NULL)
-        note_locked(known, &info, exchange->answered_by, exchange->asked_ns);
-    if (known != NULL && known->needs_watch)
-        watch_locked(client, known);
+    enum walrus_code code = adopt_locked(exchange, made, &info, error);
     pthread_mutex_unlock(&client->mutex);
-    if (known != NULL)
-        return WALRUS_OK;
-    free(topic);
-    return service_fail_memory(error, "open a topic");
+    if (code == WALRUS_OK)
+        *topic = &made->face;
+    else
+        free(made);
+    return code;
 }
 
 bool topics_open_known(struct client *client, const char *name, struct service_topic **topic)
 {
-    size_t name_bytes = strlen(name) + 1;
     pthread_mutex_lock(&client->mutex);
     struct known_topic *known = find_name_locked(client, name);
-    bool is_usable = known != NULL && !known->info.deleted && !known->needs_watch && client->end.code == WALRUS_OK;
-    struct service_topic *made = is_usable ? malloc(sizeof *made + name_bytes) : NULL;
-    if (made != NULL) {
-        use_locked(client, known);
-        *made = (struct service_topic){.service = client->service,
-                                       .id = known->id,
-                                       .name = memcpy(made + 1, name, name_bytes),
-                                       .number = known->id};
-        *topic = made;
-    }
+    bool is_usable = known != NULL && !known->info.deleted && !known->needs_watch && !known->is_unconfirmed &&
+                     client->end.code == WALRUS_OK;
+    struct service_topic *made = is_usable ? add_handle_locked(client, known, name) : NULL;
     pthread_mutex_unlock(&client->mutex);
+    if (made != NULL)
+        *topic = made;
     return made != NULL;
+}
+
+struct service_topic *topics_copy(const struct service_topic *topic)
+{
+    struct client *client = topic->service->own;
+    pthread_mutex_lock(&client->mutex);
+    struct service_topic *made = add_handle_locked(client, known_locked(topic), topic->name);
+    pthread_mutex_unlock(&client->mutex);
+    return made;
 }
 
 void topics_close(struct service_topic *topic)

@@ -8,4 +8,5 @@ service_sources += files(
   'client_operate.c',
   'client_stream.c',
   'client_topics.c',
+  'client_traffic.c',
 )

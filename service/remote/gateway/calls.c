@@ -58,6 +58,56 @@ static enum walrus_code send_elsewhere(struct job *job, uint64_t shard)
     return WALRUS_E_NOT_FOUND;
 }
 
+static struct gateway_names names_of(const struct remote_client *client)
+{
+    const struct gateway_config *config = &client->gateway->config;
+    struct gateway_names names = client->shard != NULL ? served_shard_names(client->shard) : (struct gateway_names){0};
+    uint64_t cluster = config->cluster_id != NULL ? config->cluster_id(config->context) : 0;
+    if (cluster != 0)
+        names.cluster = cluster;
+    return names;
+}
+
+/* A client stays with the log that it first met, also if another one appears at one of its addresses. */
+static enum walrus_code check_names(struct job *job, struct gateway_names wanted)
+{
+    if (wanted.log == 0 && wanted.cluster == 0)
+        return WALRUS_OK;
+    const struct gateway_names own = names_of(job->client);
+    if ((own.log != 0 && own.log == wanted.log) || (own.cluster != 0 && own.cluster == wanted.cluster))
+        return WALRUS_OK;
+    job->flags = GATEWAY_RETRY | GATEWAY_FOREIGN;
+    if (own.log == 0 && own.cluster == 0)
+        return service_fail(&job->error, WALRUS_E_NOT_FOUND, EREMOTE, "this node does not serve the shard yet");
+    return service_fail(&job->error, WALRUS_E_NOT_FOUND, EREMOTE,
+                        "this address now serves another log; mount again to use that one");
+}
+
+static void put_names(struct job *job)
+{
+    const struct gateway_names names = names_of(job->client);
+    job->has_names = true;
+    wire_put_number(&job->reply, names.log);
+    wire_put_number(&job->reply, names.cluster);
+    wire_put_number(&job->reply, names.history);
+}
+
+static void put_greeting(struct job *job, uint64_t wishes)
+{
+    struct remote_client *client = job->client;
+    const struct credential *credential = &client->credential;
+    wire_put_number(&job->reply, GATEWAY_VERSION);
+    row_put_text(&job->reply, walrus_version());
+    wire_put_number(&job->reply, credential->rights);
+    wire_put_number(&job->reply, credential->uid);
+    wire_put_number(&job->reply, credential->gid);
+    wire_put_number(&job->reply, MIN(client->gateway->config.claim_timeout_ms / 4, PING_MS_MAX));
+    wire_put_number(&job->reply, client->shard->journal == NULL);
+    if ((wishes & GATEWAY_NAMES_LOG) != 0)
+        put_names(job);
+    served_shard_put_addresses(client->shard, &job->reply);
+}
+
 static enum walrus_code greet(struct job *job, struct wire_reader *body)
 {
     struct remote_client *client = job->client;
@@ -73,9 +123,17 @@ static enum walrus_code greet(struct job *job, struct wire_reader *body)
     uint64_t wishes = wire_number(body);
     uint64_t kinds = notices_kinds(wishes);
     uint64_t shard = body->left > 0 ? row_get_bounded(body, GATEWAY_SHARD_MAX) : GATEWAY_FIRST_SHARD;
+    struct gateway_names wanted = {0};
+    if ((wishes & GATEWAY_NAMES_LOG) != 0) {
+        wanted.log = wire_number(body);
+        wanted.cluster = wire_number(body);
+    }
     if (body->failed || client->shard != NULL)
         return malformed(job);
-    if (((wishes & GATEWAY_UNLESS_SHARDED) != 0 && gateway_is_sharded(gateway)) || !gateway_join(client, shard))
+    bool is_here = gateway_join(client, shard);
+    if (check_names(job, wanted) != WALRUS_OK)
+        return WALRUS_E_NOT_FOUND;
+    if (!is_here || ((wishes & GATEWAY_UNLESS_SHARDED) != 0 && gateway_is_sharded(gateway)))
         return send_elsewhere(job, shard);
     if (getrandom(&attach.number, sizeof attach.number, 0) != sizeof attach.number)
         return service_fail(&job->error, WALRUS_E_IO, errno, "the server has no random numbers");
@@ -94,14 +152,7 @@ static enum walrus_code greet(struct job *job, struct wire_reader *body)
     client->session = attach.id;
     client->heard_kinds = kinds;
     client->shard->hearing += kinds != 0;
-    wire_put_number(&job->reply, GATEWAY_VERSION);
-    row_put_text(&job->reply, walrus_version());
-    wire_put_number(&job->reply, credential->rights);
-    wire_put_number(&job->reply, credential->uid);
-    wire_put_number(&job->reply, credential->gid);
-    wire_put_number(&job->reply, MIN(gateway->config.claim_timeout_ms / 4, PING_MS_MAX));
-    wire_put_number(&job->reply, client->shard->journal == NULL);
-    served_shard_put_addresses(client->shard, &job->reply);
+    put_greeting(job, wishes);
     return WALRUS_OK;
 }
 
@@ -479,6 +530,8 @@ void call_finish(struct job *job)
     }
     job->header.body_bytes = (uint32_t)(job->reply.length - GATEWAY_HEADER_BYTES);
     job->header.flags = job->flags | (gateway_is_sharded(job->client->gateway) ? GATEWAY_SHARDED : 0);
+    if (job->has_names)
+        job->header.flags |= GATEWAY_NAMED;
     if (!job->reply.failed)
         gateway_header_store(job->reply.bytes, job->header);
     call_release(job);

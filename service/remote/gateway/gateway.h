@@ -2,6 +2,7 @@
 #ifndef WALRUS_GATEWAY_GATEWAY_H
 #define WALRUS_GATEWAY_GATEWAY_H
 
+#include "service/remote/protocol/protocol.h"
 #include "service/remote/protocol/sessions.h"
 #include "service/net/credential.h"
 
@@ -27,6 +28,8 @@ struct gateway_cluster {
     enum walrus_code (*send)(void *context, const struct buffer *command, struct walrus_error *error);
     enum node_standing (*standing)(void *context);
     bool (*is_member)(void *context, uint64_t node);
+    /* As a cluster without shards would name itself. May be NULL. */
+    struct gateway_names (*names)(void *context);
     void *context;
 };
 
@@ -38,6 +41,8 @@ struct gateway_config {
     void (*locate)(void *context, uint64_t shard, struct buffer *addresses);
     /* Must be true by the time that this node has applied the conversion. Called for each reply. May be NULL. */
     bool (*is_sharded)(void *context);
+    /* The id of a sharded cluster, or 0. May be NULL. */
+    uint64_t (*cluster_id)(void *context);
     void *context;
     int directory_fd;             /* of the log, for the journal of a server without a cluster */
     const atomic_bool *read_only; /* clients then have only the right to read */

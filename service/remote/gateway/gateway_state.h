@@ -24,6 +24,7 @@ struct served_shard {
     struct gateway_cluster cluster;
     struct client_sessions *sessions;
     struct journal *journal; /* NULL on a cluster */
+    uint64_t run;            /* random; the history of a single server, which cannot know what it has lost */
     unsigned user_count;
     pthread_t upkeep;
     atomic_bool stopping;
@@ -63,6 +64,7 @@ struct job {
     struct service_cursor cursor;
     struct operation_request request;
     bool awaits_result; /* the reply comes from the session's slot */
+    bool has_names;     /* see GATEWAY_NAMED */
     enum walrus_code code;
     uint32_t flags;
     struct walrus_error error;
@@ -138,6 +140,7 @@ void served_shard_free(struct served_shard *shard);
 
 enum walrus_code served_shard_command(struct served_shard *shard, const struct session_command *command,
                                       struct walrus_error *error);
+struct gateway_names served_shard_names(const struct served_shard *shard);
 void served_shard_put_addresses(struct served_shard *shard, struct buffer *to);
 
 /* ---- connection.c ---- */

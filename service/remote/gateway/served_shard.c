@@ -11,7 +11,10 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include <walrus/walrus_broker.h>
+
 #include "service/base/clock.h"
+#include "service/base/random_id.h"
 #include "service/base/say.h"
 #include "service/remote/gateway/journal.h"
 
@@ -30,6 +33,19 @@ enum walrus_code served_shard_command(struct served_shard *shard, const struct s
         bytes.failed ? service_fail_memory(error, "send a command") : cluster->send(cluster->context, &bytes, error);
     buffer_free(&bytes);
     return code;
+}
+
+struct gateway_names served_shard_names(const struct served_shard *shard)
+{
+    const struct gateway_cluster *cluster = &shard->cluster;
+    struct gateway_names names = {0};
+    if (shard->journal != NULL && shard->service->log != NULL)
+        names = (struct gateway_names){.log = walrus_log_id(shard->service->log), .history = shard->run};
+    else if (cluster->names != NULL)
+        names = cluster->names(cluster->context);
+    if (shard->id != GATEWAY_FIRST_SHARD)
+        names.log = names.cluster = 0;
+    return names;
 }
 
 /* ---- addresses ---- */
@@ -154,6 +170,7 @@ enum walrus_code served_shard_start(struct gateway *gateway, uint64_t id, struct
                                   .service = service,
                                   .cluster = cluster,
                                   .sessions = cluster.sessions,
+                                  .run = random_id(),
                                   .standing = NODE_WAITING,
                                   .mutex = PTHREAD_MUTEX_INITIALIZER,
                                   .stopped = PTHREAD_COND_INITIALIZER};

@@ -33,6 +33,8 @@ enum gateway_call {
 #define GATEWAY_HEAR_APPENDS 2U
 /* A sharded cluster makes no session, and answers as for a shard that is elsewhere. */
 #define GATEWAY_UNLESS_SHARDED 4U
+/* The client's log and cluster follow the shard, and it wants to hear the server's. Version 0.2.2 ignores this. */
+#define GATEWAY_NAMES_LOG 8U
 
 #define GATEWAY_DIRECTORY_SHARD 0U
 #define GATEWAY_FIRST_SHARD 1U /* the only one of a single server, and of a cluster that is not sharded */
@@ -44,6 +46,17 @@ enum gateway_call {
 #define GATEWAY_SHARDED 2U
 /* With GATEWAY_RETRY, for HELLO: the shard is not on this node. Client addresses follow the error. */
 #define GATEWAY_ELSEWHERE 4U
+/* A flag of the reply to HELLO: the log, the cluster and the history come before the client addresses. */
+#define GATEWAY_NAMED 8U
+/* With GATEWAY_RETRY, for HELLO: this node does not serve the client's log. Nothing else in the reply counts. */
+#define GATEWAY_FOREIGN 16U
+
+/* What a server says of the shard that it serves. 0: none, or unknown. */
+struct gateway_names {
+    uint64_t log;     /* only of the first shard. It survives a restore, and the founding of a cluster on the log */
+    uint64_t cluster; /* the same for all shards */
+    uint64_t history; /* changes whenever the log may have lost changes, and so may give an id out again */
+};
 
 /* The kinds of the messages with the request number 0, which the server sends by itself. */
 enum gateway_push { GATEWAY_PUSH_TOPIC = 1, GATEWAY_PUSH_CHANGE = 2, GATEWAY_PUSH_END = 3 };
