@@ -4,19 +4,40 @@
 #include "fs/transport/request.h"
 #include "service/core/service.h"
 
-void open_file_set_framing(struct open_file *file, const struct walrus_topic_info *info)
+void open_file_keep_settings(struct open_file *file, const struct walrus_topic_info *info)
 {
+    file->drops_unfinished = info->drops_unfinished;
+    if (file->framing_is_final) {
+        return;
+    }
     file->framing = info->settings.framing;
     file->delimiter = file->framing == WALRUS_FRAMING_NUL ? '\0' : '\n';
     file->delimiter_length = file->framing == WALRUS_FRAMING_WRITE ? 0 : 1;
     file->framing_is_final = info->next_sequence > 0;
 }
 
-void open_file_update_framing(struct open_file *file)
+static enum walrus_code read_settings(struct open_file *file, struct walrus_error *error)
 {
     struct walrus_topic_info info;
-    if (!file->framing_is_final && service_topic_info(file->topic, &info, NULL) == WALRUS_OK) {
-        open_file_set_framing(file, &info);
+    enum walrus_code code = service_topic_info(file->topic, &info, error);
+    /* A node describes a topic that it no longer has by its id alone. */
+    if (code == WALRUS_OK && info.created_ns != 0) {
+        open_file_keep_settings(file, &info);
+    }
+    return code;
+}
+
+enum walrus_code open_file_update_framing(struct open_file *file, struct walrus_error *error)
+{
+    return file->framing_is_final ? WALRUS_OK : read_settings(file, error);
+}
+
+void open_file_refresh_settings(struct open_file *file)
+{
+    if (read_settings(file, NULL) != WALRUS_OK) {
+        bool could_wait = service_thread_may_wait(false);
+        (void)read_settings(file, NULL);
+        (void)service_thread_may_wait(could_wait);
     }
 }
 

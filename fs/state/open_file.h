@@ -87,6 +87,7 @@ struct open_file {
     uint8_t delimiter;
     size_t delimiter_length; /* 0 or 1 */
     bool framing_is_final;   /* the topic has had an entry */
+    bool drops_unfinished;   /* as last seen */
     bool consumer_is_noted;  /* see nonblock_consumer.h */
 
     struct consuming *consuming; /* of the kinds that use a cursor; else NULL */
@@ -99,14 +100,20 @@ struct open_file {
     struct kept_file kept;
 };
 
-/* Takes the framing from the topic's description. */
-void open_file_set_framing(struct open_file *file, const struct walrus_topic_info *info);
+/* Keeps the settings of the topic's description. */
+void open_file_keep_settings(struct open_file *file, const struct walrus_topic_info *info);
 
 /*
  * Brings the framing up to date. It can change until the topic gets its first entry, by any means and on any member of
  * a cluster, so the file asks until then. The caller has the file's mutex.
  */
-void open_file_update_framing(struct open_file *file);
+enum walrus_code open_file_update_framing(struct open_file *file, struct walrus_error *error);
+
+/*
+ * For a caller that can no longer fail, such as a close. Brings the settings up to date if the log answers. Otherwise
+ * the file goes by the last ones that this process has seen.
+ */
+void open_file_refresh_settings(struct open_file *file);
 
 /* The file's replay state, created on first use. NULL without memory. Any thread. */
 struct replay *open_file_replay(struct open_file *file);

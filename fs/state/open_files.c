@@ -76,7 +76,7 @@ void open_files_set_topic(struct fs *fs, struct open_file *file, struct service_
     file->topic_created_ns = info->created_ns;
     pthread_mutex_unlock(&fs->files.mutex);
     file->base_offset = info->first_offset;
-    open_file_set_framing(file, info);
+    open_file_keep_settings(file, info);
 }
 
 void open_files_set_node(struct fs *fs, struct open_file *file, uint64_t node_id, bool writes)

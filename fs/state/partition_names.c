@@ -32,7 +32,11 @@ bool partition_names_unlink(struct request *request, const char *name, int *stat
         return false;
     }
     (void)snprintf(directory, sizeof directory, "%.*s", (int)length, name);
-    if (service_lookup(fs->log, directory, &node, NULL) != WALRUS_OK || index >= node.partitions) {
+    if (service_lookup(fs->log, directory, &node, &error) != WALRUS_OK) {
+        *status = fs_errno(fs, &error);
+        return true;
+    }
+    if (index >= node.partitions) {
         return false;
     }
     if (!topic_uses_has(&fs->uses, node.id, caller, TOPIC_READ)) {
@@ -68,7 +72,11 @@ bool partition_names_rmdir(struct request *request, const char *name, bool *rest
     struct children children = {.request = request};
     struct walrus_node node;
     struct walrus_error error;
-    if (service_lookup(fs->log, name, &node, NULL) != WALRUS_OK || node.partitions == 0) {
+    if (service_lookup(fs->log, name, &node, &error) != WALRUS_OK) {
+        *status = error.code == WALRUS_E_INVALID ? ENOENT : fs_errno(fs, &error);
+        return true;
+    }
+    if (node.partitions == 0) {
         return false;
     }
     enum walrus_code code = service_list(fs->log, name, find_wanted, &children, &error);

@@ -87,13 +87,19 @@ static enum walrus_code append_prepared(struct open_file *file, unsigned flags, 
     return code;
 }
 
-/* True if a line is unfinished, and the topic has unfinished=drop. If the setting is out of reach, so is the topic. */
+/* A close or fsync reads the setting once, so that all its steps agree. */
+static void prepare_ending(struct open_file *file)
+{
+    const struct framing *framing = &((struct appending *)file->state)->framing;
+    if (framing_holds_entry(framing) || framing->skips || framing->refusal.status != 0) {
+        open_file_refresh_settings(file);
+    }
+}
+
 static bool withholds_line(const struct open_file *file)
 {
     const struct appending *appending = file->state;
-    struct walrus_topic_info info;
-    return framing_holds_entry(&appending->framing) && service_topic_info(file->topic, &info, NULL) == WALRUS_OK &&
-           info.drops_unfinished;
+    return framing_holds_entry(&appending->framing) && file->drops_unfinished;
 }
 
 static void drop_unfinished(struct fs *fs, struct open_file *file)
@@ -163,7 +169,10 @@ static int check_whole(const struct request *request, const struct open_file *fi
 static int prepare(const struct request *request, struct open_file *file)
 {
     struct appending *appending = file->state;
-    open_file_update_framing(file);
+    struct walrus_error error;
+    if (open_file_update_framing(file, &error) != WALRUS_OK) {
+        return fs_errno(request->fs, &error);
+    }
     appending->framing.mode = file->framing;
     int status = check_whole(request, file);
     if (status != 0) {
@@ -240,12 +249,10 @@ static bool is_plain(const struct appending *appending, uint64_t writer)
 static int end_refused(struct open_file *file)
 {
     struct framing *framing = &((struct appending *)file->state)->framing;
-    struct walrus_topic_info info;
     bool skipped = framing->skips;
     bool ended_line = framing->refusal.ends_line;
     int status = framing_end_refused(framing);
-    if ((skipped || framing->refusal.status != 0) && service_topic_info(file->topic, &info, NULL) == WALRUS_OK &&
-        info.drops_unfinished) {
+    if ((skipped || framing->refusal.status != 0) && file->drops_unfinished) {
         framing->skips = framing->skips || skipped;
         framing->refusal.ends_line = ended_line;
     }
@@ -352,6 +359,7 @@ static bool handle_flush(struct request *request, bool may_wait)
     file->kept.is_unchanged = !has_work;
     if (has_work) {
         note_ending(request, appending);
+        prepare_ending(file);
         status = framing_end_lost(&appending->framing);
         (void)end_refused(file); /* the write has told of the failure */
         enum walrus_code code = append_held(file, may_wait ? 0 : WALRUS_NONBLOCK, &error);
@@ -382,6 +390,7 @@ static bool handle_sync(struct request *request, bool may_wait)
     }
     open_file_lock(file, true);
     note_ending(request, appending);
+    prepare_ending(file);
     int status = end_refused(file);
     status = framing_end_lost(&appending->framing) != 0 ? EIO : status;
     enum walrus_code code = append_held(file, 0, &error);
@@ -406,6 +415,9 @@ static void end_last_line(struct fs *fs, struct open_file *file)
     size_t held_length = framing->held_length;
     struct walrus_error error;
     note_dropped(fs, file, framing->dropped_bytes + (framing_holds_entry(framing) ? 0 : held_length));
+    if (framing_holds_entry(framing)) {
+        open_file_refresh_settings(file);
+    }
     if (withholds_line(file)) {
         drop_unfinished(fs, file);
     } else if (append_held(file, 0, &error) != WALRUS_OK) {

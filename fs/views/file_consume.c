@@ -91,8 +91,10 @@ static bool handle_nonblock_read(struct request *request, bool may_wait)
         return false;
     }
     open_file_lock(file, true);
-    open_file_update_framing(file);
-    if (file->consuming->piece_active) {
+    struct walrus_error error;
+    if (open_file_update_framing(file, &error) != WALRUS_OK) {
+        fuse_reply_err(request->req, fs_errno(request->fs, &error));
+    } else if (file->consuming->piece_active) {
         reply_piece(request, file);
     } else {
         reply_next(request, file);

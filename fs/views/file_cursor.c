@@ -69,21 +69,27 @@ static void close_cursor(struct fs *fs, struct open_file *file)
 
 /* ---- moving ---- */
 
-/* True: what was appended at that time may be gone, since the first retained entry is younger. */
-static bool is_before_retained(struct service_topic *topic, const struct walrus_position *found, uint64_t time_ns)
+/* ERANGE if what was appended at that time may be gone, since the first retained entry is younger. */
+static int check_retained(struct fs *fs, struct service_topic *topic, const struct walrus_position *found,
+                          uint64_t time_ns)
 {
     struct walrus_topic_info info;
+    struct walrus_error error;
     struct walrus_entries entries = {0};
     struct walrus_position position = *found;
     const struct walrus_read_limits one = {.max_entries = 1};
-    if (service_topic_info(topic, &info, NULL) != WALRUS_OK || info.first_sequence == 0 ||
-        found->sequence > info.first_sequence) {
-        return false;
+    if (service_topic_info(topic, &info, &error) != WALRUS_OK) {
+        return fs_errno(fs, &error);
     }
-    bool before = service_read_entries(topic, &position, &one, &entries, NULL) == WALRUS_OK && entries.count > 0 &&
-                  entries.items[0].time_ns > time_ns;
+    if (info.first_sequence == 0 || found->sequence > info.first_sequence) {
+        return 0;
+    }
+    int status = service_read_entries(topic, &position, &one, &entries, &error) == WALRUS_OK ? 0 : fs_errno(fs, &error);
+    if (status == 0 && entries.count > 0 && entries.items[0].time_ns > time_ns) {
+        status = ERANGE;
+    }
     walrus_entries_free(&entries);
-    return before;
+    return status;
 }
 
 static int find_time(struct fs *fs, struct service_topic *topic, uint64_t time_ns, uint64_t *sequence)
@@ -94,7 +100,7 @@ static int find_time(struct fs *fs, struct service_topic *topic, uint64_t time_n
         return fs_errno(fs, &error);
     }
     *sequence = position.sequence;
-    return is_before_retained(topic, &position, time_ns) ? ERANGE : 0;
+    return check_retained(fs, topic, &position, time_ns);
 }
 
 /* The sequence that the place stands for, counted from `now` where it is relative. 0 or an errno. */

@@ -53,7 +53,9 @@ static int move_window(struct fs *fs, struct open_file *file, uint64_t offset)
         window->start += window->length;
         window->length = 0;
         status = consuming_peek(file, WINDOW_BYTES, &error) == WALRUS_OK ? 0 : fs_errno(fs, &error);
-        open_file_update_framing(file);
+        if (status == 0 && open_file_update_framing(file, &error) != WALRUS_OK) {
+            status = fs_errno(fs, &error);
+        }
         has_more = consuming->entries.count > 0;
         if (status == 0) {
             status = grow_window(fs, file, consuming_shown_length_of_all(file));

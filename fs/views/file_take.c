@@ -37,11 +37,14 @@ struct part {
 #define NOTHING_THERE (-1)
 #define NOT_AT_HAND (-2) /* a worker may wait for it */
 
-static int status_at_end(const struct open_file *file)
+static int status_at_end(const struct fs *fs, const struct open_file *file)
 {
     struct walrus_topic_info info;
-    bool deleted = service_topic_info(file->topic, &info, NULL) == WALRUS_OK && info.deleted;
-    return deleted ? 0 : NOTHING_THERE;
+    struct walrus_error error;
+    if (service_topic_info(file->topic, &info, &error) != WALRUS_OK) {
+        return fs_errno(fs, &error);
+    }
+    return info.deleted ? 0 : NOTHING_THERE;
 }
 
 static bool holds_entries(const struct open_file *file)
@@ -94,9 +97,11 @@ static int take_next(struct fs *fs, struct open_file *file, uint64_t offset, siz
             consuming_note_missed(fs, file);
         }
         if (next->count == 0) {
-            return status_at_end(file);
+            return status_at_end(fs, file);
         }
-        open_file_update_framing(file);
+        if (!file->framing_is_final) {
+            open_file_refresh_settings(file); /* the entry is taken, so a failure would lose it */
+        }
         /* An empty entry without a delimiter shows no byte, which a reader would take for the end. */
     } while (consuming_shown_length(file, &next->items[0]) == 0);
     struct walrus_entries last = file->consuming->entries;
@@ -256,13 +261,12 @@ static int open_waiting(struct request *request, struct open_file *file, const s
 static bool ready(struct request *request, struct open_file *file)
 {
     bool found = false;
-    (void)request;
     if (awaits_answer(file)) {
         return false;
     }
     return atomic_load(&file->read_end) < file->consuming->last_end ||
            consumer_has_next(file->consuming->consumer, &found, NULL) != WALRUS_OK || found ||
-           status_at_end(file) == 0;
+           status_at_end(request->fs, file) != NOTHING_THERE;
 }
 
 const struct file_kind file_kind_drain = {

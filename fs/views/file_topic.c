@@ -137,7 +137,10 @@ int file_topic_read_locked(const struct fs *fs, struct open_file *file, uint64_t
     struct walrus_error error = {0};
     struct walrus_topic_info info;
     enum walrus_code code;
-    if (!file->replay->knows_framing && service_topic_info(file->topic, &info, NULL) == WALRUS_OK) {
+    if (!file->replay->knows_framing) {
+        if (service_topic_info(file->topic, &info, &error) != WALRUS_OK) {
+            return fs_errno(fs, &error);
+        }
         file->replay->framing = info.settings.framing;
         file->replay->knows_framing = info.next_sequence > 0;
     }

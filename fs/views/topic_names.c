@@ -233,7 +233,10 @@ static int remove_topic(struct request *request, const struct node *parent, cons
     if (status == 0 && partition_names_unlink(request, joined, &status)) {
         return status;
     }
-    if (status == 0 && service_lookup(fs->log, joined, &node, NULL) == WALRUS_OK) {
+    if (status == 0 && service_lookup(fs->log, joined, &node, &error) != WALRUS_OK) {
+        status = fs_errno(fs, &error);
+    }
+    if (status == 0) {
         status = check_not_replaced(request, joined, node.id);
     }
     if (status == 0 && service_topic_unlink(fs->log, joined, &restorable, &error) != WALRUS_OK) {
