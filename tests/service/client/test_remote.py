@@ -63,7 +63,7 @@ class Case(unittest.TestCase):
         self.assertEqual(errno.errorcode[caught.exception.errno], errno.errorcode[number])
 
 
-class Single(Case):
+class Served(Case):
     def setUp(self):
         self.begin()
         self.server = Server(self.cluster, 1, 1)
@@ -80,6 +80,8 @@ class Single(Case):
     def walrus(self, *words, rights="read,write,admin", **options):
         return run(*self.words(*words, rights=rights), **options)
 
+
+class Single(Served):
     def test_commands(self):
         self.walrus("produce", "t", input=numbered("a", 3000))
         self.assertEqual(self.walrus("cat", "t"), numbered("a", 3000))
@@ -220,6 +222,20 @@ except OSError as error:
         self.assertEqual(writing.result(PATIENCE_SECONDS), 5)
         self.assertEqual((remote.mount / "t").read_text(), "before\nonce\n")
 
+    def test_a_killed_writer_leaves_no_half_line_while_the_server_is_silent(self):
+        remote = RemoteMount(self.cluster, self.url)
+        (remote.mount / "t").write_text("whole\n")
+        (remote.mount / ".config" / "t").write_text("unfinished=drop\n")
+        writer = self.start("sh", "-c", 'exec 3>&1 >>"$0"; printf half; echo >&3; read -r _', remote.mount / "t",
+                            stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+        writer.stdout.readline()
+        self.server.process.send_signal(signal.SIGSTOP)
+        writer.kill()
+        writer.wait(PATIENCE_SECONDS)
+        self.server.process.send_signal(signal.SIGCONT)
+        remote.stop()
+        self.assertEqual((self.server.mount / "t").read_text(), "whole\n")
+
     def test_revoking_ends_waiting_calls(self):
         remote = RemoteMount(self.cluster, self.url)
         (remote.mount / "t").touch()
@@ -228,6 +244,62 @@ except OSError as error:
         self.assert_fails(errno.EACCES, following.result, PATIENCE_SECONDS)
         self.assert_fails(errno.EACCES, os.stat, remote.mount / "t")
         remote.stop()
+
+
+class Replaced(Served):
+    """The server comes back with another directory."""
+
+    def come_back_with(self, directory):
+        self.server.stop()
+        self.server.data = directory
+        self.server.start()
+
+    def check_restore(self, copy_log):
+        remote = RemoteMount(self.cluster, self.url)
+        (remote.mount / "kept").write_text("1\n")
+        kept = self.open(remote.mount / "kept", APPEND)
+        copy = self.cluster.root / "copy"
+        copy_log(copy)
+        writers = [self.open(remote.mount / name, APPEND | os.O_CREAT) for name in ("again", "lost")]
+        workers = [self.open(remote.mount / ".consume" / name, os.O_RDONLY) for name in ("again", "lost")]
+        self.server.stop()
+        late = self.pool.submit(os.write, writers[0], b"late\n")
+        for name in "again", "other":  # they get the same two ids
+            run(WALRUS, "-D", copy, "produce", name, input="new\n")
+        self.server.data = copy
+        self.server.start()
+        self.assertRaises(OSError, late.result, PATIENCE_SECONDS)
+        os.write(kept, b"2\n")
+        self.assertEqual(os.read(self.open(remote.mount / ".consume" / "other", os.O_RDONLY), 100), b"new\n")
+        self.assertEqual((remote.mount / ".peek" / "again").read_text(), "new\n")
+        for writer, worker in zip(writers, workers):
+            self.assert_fails(errno.ESTALE, os.write, writer, b"stray\n")
+            with contextlib.suppress(OSError):
+                self.assertEqual(os.read(worker, 100), b"")
+        self.assertEqual([(self.server.mount / name).read_text() for name in ("kept", "again", "other")],
+                         ["1\n2\n", "new\n", "new\n"])
+
+    def test_a_backup_makes_only_the_files_of_lost_topics_stale(self):
+        self.check_restore(lambda copy: self.server.walrus("backup", copy))
+
+    def test_so_does_a_copy_that_has_the_session(self):
+        def copy_log(copy):
+            self.server.stop()
+            run("cp", "-a", "--sparse=always", self.server.data, copy)
+            self.server.start()
+        self.check_restore(copy_log)
+
+    def test_a_mount_waits_for_its_own_log(self):
+        remote = RemoteMount(self.cluster, self.url)
+        (remote.mount / "t").write_text("1\n")
+        own = self.server.data
+        self.come_back_with(self.cluster.root / "foreign")
+        writing = self.pool.submit((remote.mount / "u").write_text, "2\n")
+        wait_until(lambda: writing.done() or "another log" in remote.messages(), "the mount meets the other log")
+        self.assertEqual(self.server.walrus("topic", "ls", "--json"), "")
+        self.come_back_with(own)
+        writing.result(PATIENCE_SECONDS)
+        self.assertEqual((self.server.mount / "u").read_text(), "2\n")
 
 
 class Failover(Case):

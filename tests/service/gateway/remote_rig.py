@@ -94,13 +94,13 @@ class Tls:
             raise ConnectionResetError
 
     def read(self, size):
-        data, room = b"", ctypes.create_string_buffer(16384)
+        data, room = bytearray(), ctypes.create_string_buffer(16384)
         while len(data) < size:
             got = ssl.SSL_read(self.tls, room, min(size - len(data), len(room)))
             if got <= 0:
                 raise ConnectionResetError
             data += room.raw[:got]
-        return data
+        return bytes(data)
 
     def has_input(self):
         return ssl.SSL_pending(self.tls) > 0 or select.select([self.socket], [], [], 0)[0]

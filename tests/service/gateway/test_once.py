@@ -262,6 +262,21 @@ class Single(Case):
         self.assertIn(b"outcome is unknown", client.connect(server.start()).call(OPERATE, request).body)
         self.assertEqual(client.stream(topic), b"once\n")
 
+    def test_silent_clients_give_up_their_room_for_results(self):
+        server = self.single("--claim-timeout=2s")
+        client = self.client(server)
+        topic = client.create("t")
+        client.append(topic, bytes(20 << 20))
+        cursor = client.cursor(topic)
+        for slot in range(1, 14):  # 260 MiB of results
+            client.change("CURSOR_SET", cursor=cursor, start=0)
+            self.assertEqual(client.call(OPERATE, client.numbered("CURSOR_READ", slot, cursor=cursor, flags=0,
+                                                                  limits=ONE)).number(), 1)
+        living = self.client(server)
+        take = dict(cursor=living.cursor(living.create("u")), flags=0, ms=0, limits=ONE)
+        until(lambda: living.attempt("CURSOR_TAKE", **take).code == "OK", "the silent client has made room")
+        self.assertEqual(client.hello(server).code, "DELETED")
+
     def test_a_restart_opens_no_handle_that_was_closed(self):
         server = self.single()
         client, gone = self.client(server), self.client(server)
