@@ -10,3 +10,6 @@ endforeach
 
 test('remote conformance', executable('test_conformance', 'test_conformance.c', link_with: conformance,
   include_directories: test_includes, dependencies: [service_dep, cmocka]), suite: ['unit', 'threads'], timeout: 120)
+
+test('full disk', python, args: files('test_full_disk.py'), env: client_environment,
+  depends: [walrusfs, walrus_tool] + node_libraries, suite: 'fs', timeout: 200)
