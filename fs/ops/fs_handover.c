@@ -170,8 +170,7 @@ static int reopen_topic(struct fs *fs, struct open_file *file, const struct hand
     }
     open_files_set_topic(fs, file, topic, &info);
     uint64_t created_ns = handover_number(record, "topic_created"); /* version 0.2.2 does not pass it */
-    bool is_same =
-        info.id == handover_number(record, "topic_id") && (created_ns == 0 || created_ns == info.created_ns);
+    bool is_same = info.id == handover_number(record, "topic_id") && (created_ns == 0 || created_ns == info.created_ns);
     return is_same ? 0 : ESTALE;
 }
 

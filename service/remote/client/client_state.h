@@ -27,9 +27,9 @@ struct client_topic {
 
 struct call {
     const struct mutation *arguments; /* of an operation, until the call is started */
-    struct buffer message; /* the header and the body */
-    struct buffer reply;   /* the body; of a failure, the row of an error */
-    uint32_t kind;         /* enum gateway_call */
+    struct buffer message;            /* the header and the body */
+    struct buffer reply;              /* the body; of a failure, the row of an error */
+    uint32_t kind;                    /* enum gateway_call */
     uint32_t number;
     uint32_t code;    /* of the reply */
     uint64_t serial;  /* of a change, from the moment at which it is first sent */

@@ -5,8 +5,8 @@
  * deleted topic readable. A topic stays known for a second after its last close, because a lookup is usually followed
  * by an open. Replies and pushes can overtake each other, so an info counts only if it is not older than the last one.
  *
- * A log that has gone back to an earlier state gives ids out again. So after a change of the history, each open topic is
- * *unconfirmed* until the node has shown a topic with its id, name and time of creation. Otherwise it is *gone*: it
+ * A log that has gone back to an earlier state gives ids out again. So after a change of the history, each open topic
+ * is *unconfirmed* until the node has shown a topic with its id, name and time of creation. Otherwise it is *gone*: it
  * leaves the tables, and its handles fail without a request.
  */
 #include "service/remote/client/client_state.h"
@@ -137,7 +137,7 @@ static void unlist_locked(struct client *client, struct known_topic *known)
 static void remove_locked(struct client *client, struct known_topic *known)
 {
     if (known->is_gone)
-        DL_DELETE(client->gone, known);
+        LL_DELETE(client->gone, known);
     else
         unlist_locked(client, known);
     free(known->name);
@@ -256,7 +256,7 @@ static void give_up_locked(struct client *client, struct known_topic *known)
     assert(known->user_count > 0); /* an idle topic is never unconfirmed */
     unwatch_locked(client, known);
     unlist_locked(client, known);
-    DL_APPEND(client->gone, known);
+    LL_PREPEND(client->gone, known);
     known->is_gone = known->info.deleted = true;
     calls_fail_topic_locked(client, known->id, known->name);
 }

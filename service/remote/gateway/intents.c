@@ -185,7 +185,8 @@ static enum trace find_append(struct service *service, struct wire_reader runs, 
     enum trace trace = TRACE_FOUND;
     for (struct run run; trace == TRACE_FOUND && (run = get_run(&runs)).count != 0;) {
         uint64_t sequence = 0;
-        trace = take_place(&places, &run, &sequence) ? find_run(service, &run, sequence, time_ns, reply) : TRACE_UNKNOWN;
+        trace =
+            take_place(&places, &run, &sequence) ? find_run(service, &run, sequence, time_ns, reply) : TRACE_UNKNOWN;
         if (trace == TRACE_ABSENT && reply->length > 0) /* an earlier run is there */
             trace = TRACE_UNKNOWN;
     }

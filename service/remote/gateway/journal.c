@@ -48,8 +48,8 @@ struct journal {
     char boot_id[BOOT_ID_BYTES + 1];
     int directory_fd;
     pthread_rwlock_t lock;
-    pthread_mutex_t mutex; /* for writing a record */
-    int fd;                /* -1 before the first command, and while the file is incomplete */
+    pthread_mutex_t mutex;     /* for writing a record */
+    int fd;                    /* -1 before the first command, and while the file is incomplete */
     _Atomic uint64_t retry_ms; /* when to replace an incomplete file; otherwise 0 */
     uint64_t table_bytes;
     _Atomic uint64_t end;
