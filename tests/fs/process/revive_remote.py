@@ -242,6 +242,33 @@ class Remote(RemoteMount, revive.Revive):
         self.assertEqual(self.keeper.wait(90), 70)
         self.assertIn("the new daemon failed: the credential 'second' was revoked", self.messages.read_text())
 
+    def replace_log(self, name):
+        """Returns the directory that the server had."""
+        self.server.stop()
+        before, self.server.directory = self.server.directory, str(self.work / name)
+        self.server.start()
+        return before
+
+    def test_a_revived_daemon_waits_for_its_own_log(self):
+        self.start()
+        fd, pid = self.open("t", APPEND), self.daemon()
+        own = self.replace_log("foreign")
+        os.kill(pid, signal.SIGKILL)
+        self.await_message("before the mount goes on: this address now serves another log")
+        self.replace_log(own)
+        os.write(fd, b"own\n")
+        self.assertEqual(self.server.walrus("cat", "t").stdout, "own\n")
+
+    def test_a_restart_does_not_go_over_to_another_log(self):
+        foreign = self.serve("foreign")
+        foreign.stop()
+        self.url = f"walrus://127.0.0.1:{foreign.port},127.0.0.1:{self.server.port}"
+        self.start("revive=no")
+        foreign.start()
+        self.restart()
+        (self.mnt / "u").write_text("own\n")
+        self.assertEqual(self.server.walrus("cat", "u").stdout, "own\n")
+
     def start_on_cluster(self):
         nodes = []
         for number in 1, 2, 3:

@@ -15,6 +15,7 @@ import unittest
 from nodes import PATIENCE_SECONDS, WALRUS, Cluster, Node, numbered, run, run_tests, wait_until
 from proxy import Proxy
 from remote_mount import RemoteMount, credential, url_of
+from sharded import convert, insist, name_on_each_shard
 
 APPEND = os.O_WRONLY | os.O_APPEND
 DELAY_SECONDS = int(os.environ.get("WALRUS_TEST_DELAY_MS", 0)) / 2000
@@ -348,6 +349,30 @@ class Failover(Case):
         self.assertEqual(job, b"job-1\n")
         os.write(worker, b"ack\n")
         self.assertEqual((there / ".drain" / "jobs").read_text(), "job-2\njob-3\njob-4\n")
+
+    def test_a_mount_stays_through_a_recovery_and_a_conversion(self):
+        first, second, third = self.nodes
+        remote = RemoteMount(self.cluster, url_of(*(node.port for node in self.nodes)))
+        kept = self.open(remote.mount / "kept", APPEND | os.O_CREAT)
+        wait_until(lambda: third.attempt("cat", "kept").returncode == 0, "the third node has the topic")
+        third.kill()
+        lost = self.open(remote.mount / "t", APPEND | os.O_CREAT)
+        os.write(lost, b"lost\n")
+        for node in first, second:
+            node.kill()
+            self.cluster.nodes.remove(node)
+        third.start()
+        insist(third, "cluster", "recover", "--yes")
+        insist(third, "topic", "create", "t", done="exists")
+        self.assert_fails(errno.ESTALE, os.write, lost, b"stray\n")
+        os.write(kept, b"1\n")
+        convert(self.cluster, 2, "--copies", 1)
+        for name in name_on_each_shard(third, "s").values():
+            (remote.mount / name).write_text("x\n")
+        third.stop()
+        third.start()
+        os.write(kept, b"2\n")
+        self.assertEqual([third.walrus("cat", name) for name in ("t", "kept")], ["", "1\n2\n"])
 
 
 if __name__ == "__main__":
