@@ -123,12 +123,19 @@ static struct node_entry *find_locked(struct node_table *table, uint64_t node_id
     return entry;
 }
 
+/* The ids are equal. A restored topic may have another name, and a restored log gives ids out again. */
+static bool is_same_file(const struct node_file *file, const struct node_place *place)
+{
+    return strcmp(file->name, place->name) == 0 && (place->group == NULL || strcmp(file->group, place->group) == 0) &&
+           (file->entries == NULL || file->entries->node.kind == place->kind);
+}
+
 static struct node_file *get_file_locked(struct node_table *table, const struct node_place *place)
 {
     struct node_file *file;
     struct file_key key = key_of(place);
     HASH_FIND(hh, table->files, &key, sizeof key, file);
-    if (file != NULL && strcmp(file->name, place->name) == 0) {
+    if (file != NULL && is_same_file(file, place)) {
         return file;
     }
     if (file != NULL) {

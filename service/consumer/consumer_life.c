@@ -14,6 +14,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include <isa-l/crc64.h>
 #include <utlist.h>
 
 static pthread_mutex_t index_mutex = PTHREAD_MUTEX_INITIALIZER;
@@ -89,7 +90,8 @@ static enum walrus_code join_share(struct consumer *consumer, const struct consu
                                    struct walrus_error *error)
 {
     const struct share_key key = {(uintptr_t)consumer->service, service_topic_id(config->topic),
-                                  config->topic_created_ns, group_id};
+                                  config->topic_created_ns, group_id,
+                                  crc64_ecma_refl(0, (const uint8_t *)consumer->group, strlen(consumer->group))};
     struct group_share *shared;
     pthread_mutex_lock(&index_mutex);
     /* NOLINTNEXTLINE(clang-analyzer-core.UndefinedBinaryOperatorResult): the hash reads the whole key by bytes */

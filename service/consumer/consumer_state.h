@@ -22,6 +22,7 @@ struct share_key {
     uint64_t topic_id;
     uint64_t topic_created_ns; /* see struct consumer_config */
     uint64_t group_id;
+    uint64_t group_name_crc; /* a restored log gives ids out again */
 };
 
 /* An at-least-once entry that leaves in pieces. The shared handle holds it until the last piece has arrived. */

@@ -290,6 +290,17 @@ class Replaced(Served):
             self.server.start()
         self.check_restore(copy_log)
 
+    def test_a_group_that_gets_a_lost_id_is_its_own(self):
+        remote = RemoteMount(self.cluster, self.url)
+        (remote.mount / "t").write_text("1\n2\n")
+        self.server.walrus("backup", self.cluster.root / "copy")
+        self.server.walrus("group", "create", "lost")
+        self.open(remote.mount / ".consume" / "@lost" / "t", os.O_RDONLY)
+        self.come_back_with(self.cluster.root / "copy")
+        self.server.walrus("group", "create", "new")
+        self.assertEqual(os.read(self.open(remote.mount / ".consume" / "@new" / "t", os.O_RDONLY), 100), b"1\n")
+        self.assertEqual(self.server.walrus("consume", "-g", "new", "t"), "2\n")
+
     def test_a_mount_waits_for_its_own_log(self):
         remote = RemoteMount(self.cluster, self.url)
         (remote.mount / "t").write_text("1\n")
@@ -368,7 +379,7 @@ class Failover(Case):
         os.write(kept, b"1\n")
         convert(self.cluster, 2, "--copies", 1)
         for name in name_on_each_shard(third, "s").values():
-            (remote.mount / name).write_text("x\n")
+            os.write(self.open(remote.mount / name, APPEND), b"x\n")
         third.stop()
         third.start()
         os.write(kept, b"2\n")
