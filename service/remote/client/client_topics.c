@@ -96,7 +96,7 @@ static struct known_topic *find_name_locked(struct client *client, const char *n
 
 static void unname_locked(struct client *client, struct known_topic *known)
 {
-    if (known != NULL && known->is_named) {
+    if (known != NULL && known->is_named && client->names != NULL) {
         HASH_DELETE(by_name, client->names, known);
         known->is_named = false;
     }
