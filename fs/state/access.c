@@ -55,21 +55,21 @@ void caller_fini(struct caller *caller)
     caller->group_count = 0;
 }
 
-static struct user user_of(const struct caller *caller)
+struct user access_user(const struct caller *caller)
 {
     return (struct user){caller->uid, caller->gid, caller->groups, (size_t)caller->group_count};
 }
 
 bool access_allowed(const struct caller *caller, const struct walrus_attributes *attributes, unsigned rights)
 {
-    const struct user user = user_of(caller);
+    const struct user user = access_user(caller);
     return permission_grants(&user, attributes, rights);
 }
 
 enum walrus_code access_may_append(struct service *log, const struct caller *caller, const char *name, bool *allowed,
                                    struct walrus_error *error)
 {
-    const struct user user = user_of(caller);
+    const struct user user = access_user(caller);
     return permission_may_append((struct permission_scope){log, log}, &user, name, allowed, error);
 }
 

@@ -33,6 +33,9 @@ void caller_fini(struct caller *caller);
  * it stays what it usually is. */
 void caller_read_umask(struct caller *caller, fuse_req_t req);
 
+/* For service/request/permission.h. It points into `caller`. */
+struct user access_user(const struct caller *caller);
+
 /* True when all of `rights` (of enum access_right) are granted. */
 bool access_allowed(const struct caller *caller, const struct walrus_attributes *attributes, unsigned rights);
 

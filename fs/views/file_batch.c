@@ -23,6 +23,7 @@
 #include "fs/views/kinds.h"
 #include "service/core/handover.h"
 #include "service/remote/router/router.h"
+#include "service/request/permission.h"
 
 /* Replies that nobody reads: the oldest go first. */
 #define REPLY_BYTES_MAX ((size_t)64 << 10)
@@ -135,29 +136,24 @@ static void add_refusal(struct fs *fs, struct batch_session *session, int status
  */
 static int check_path(struct fs *fs, const struct caller *caller, const char *name, struct walrus_attributes *parent)
 {
-    char path[WALRUS_NAME_MAX + 1];
-    size_t length = 0;
-    for (;;) {
-        struct walrus_error error;
-        struct walrus_node node;
-        memcpy(path, name, length);
-        path[length] = '\0';
-        if (service_lookup(fs->log, path, &node, &error) != WALRUS_OK) {
-            return fs_errno(fs, &error);
-        }
-        if (node.kind != WALRUS_NODE_NAMESPACE) {
-            return ENOTDIR;
-        }
-        if (!access_allowed(caller, &node.attributes, ACCESS_EXECUTE)) {
-            return EACCES;
-        }
-        *parent = node.attributes;
-        const char *slash = strchr(name + length + (length > 0), '/');
-        if (slash == NULL) {
-            return 0;
-        }
-        length = (size_t)(slash - name);
+    char above[WALRUS_NAME_MAX + 1];
+    struct walrus_error error;
+    struct found_name found;
+    const struct user user = access_user(caller);
+    const char *slash = strrchr(name, '/');
+    snprintf(above, sizeof above, "%.*s", slash != NULL ? (int)(slash - name) : 0, name);
+    enum walrus_code code = permission_find((struct permission_scope){fs->log, fs->log}, &user, above, &found, &error);
+    if (code == WALRUS_OK && !found.is_reachable) {
+        return EACCES;
     }
+    if (code != WALRUS_OK || !found.exists) {
+        return fs_errno(fs, &error);
+    }
+    if (found.node.kind != WALRUS_NODE_NAMESPACE) {
+        return ENOTDIR;
+    }
+    *parent = found.node.attributes;
+    return permission_grants(&user, parent, ACCESS_EXECUTE) ? 0 : EACCES;
 }
 
 static int create_topic(struct fs *fs, const struct caller *caller, const char *name,

@@ -41,6 +41,7 @@ bool permission_grants(const struct user *user, const struct walrus_attributes *
 /* The R_OK and W_OK that a permission needs of the topic which a request names by a handle. */
 unsigned permission_on_topic(enum operation_permission permission);
 
+/* If a reachable name does not exist, `error` says why, although the call succeeds. */
 enum walrus_code permission_find(struct permission_scope scope, const struct user *user, const char *name,
                                  struct found_name *found, struct walrus_error *error);
 
