@@ -156,7 +156,7 @@ static void serve_requests(struct connection *connection)
 {
     struct kafka_client *client = &connection->client;
     struct walrus_slice frame;
-    while (!client->shared->is_stopping && receive(connection, &frame) && kafka_login_is_valid(client)) {
+    while (!client->shared->is_stopping && receive(connection, &frame) && kafka_login_admits_request(client)) {
         kafka_dispatch(client, frame);
         connection->pipelined_requests++;
         connection->pipelined_bytes += frame.length;

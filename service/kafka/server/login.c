@@ -30,14 +30,26 @@ void kafka_login_end(struct kafka_client *client)
     client->login = NULL;
 }
 
+static bool turn_away(const struct kafka_client *client, const struct walrus_error *error)
+{
+    kafka_log_refusal(&(struct kafka_request){.key = KAFKA_API_KEY_END, .host = client->host}, "%s", error->message);
+    return false;
+}
+
 bool kafka_login_is_valid(struct kafka_client *client)
 {
     struct walrus_error error;
-    if (client->login_state != LOGIN_DONE ||
-        gateway_admit(client->shared->config.gateway, &client->credential, false, &error) == WALRUS_OK)
-        return true;
-    kafka_log_refusal(&(struct kafka_request){.key = KAFKA_API_KEY_END, .host = client->host}, "%s", error.message);
-    return false;
+    return client->login_state != LOGIN_DONE ||
+           gateway_check(client->shared->config.gateway, &client->credential, &error) == WALRUS_OK ||
+           turn_away(client, &error);
+}
+
+bool kafka_login_admits_request(struct kafka_client *client)
+{
+    struct walrus_error error;
+    return client->login_state != LOGIN_DONE ||
+           gateway_admit(client->shared->config.gateway, &client->credential, false, &error) == WALRUS_OK ||
+           turn_away(client, &error);
 }
 
 void kafka_sasl_handshake(struct kafka_client *client, struct kafka_request *request)
@@ -156,10 +168,13 @@ void kafka_sasl_authenticate(struct kafka_client *client, struct kafka_request *
     struct walrus_slice token = kafka_get_bytes(&request->in);
     if (!kafka_end_request(request) || client->is_trial)
         return;
-    enum kafka_error error = client->login_state != LOGIN_IN_REQUESTS ? KAFKA_E_ILLEGAL_SASL_STATE
-                             : take_token(client, token, &reply, &failure) != WALRUS_OK
-                                 ? KAFKA_E_SASL_AUTHENTICATION_FAILED
-                                 : KAFKA_E_NONE;
+    enum kafka_error error = KAFKA_E_ILLEGAL_SASL_STATE;
+    if (client->login_state == LOGIN_IN_REQUESTS) {
+        enum walrus_code code = take_token(client, token, &reply, &failure);
+        error = code == WALRUS_OK ? KAFKA_E_NONE : KAFKA_E_SASL_AUTHENTICATION_FAILED;
+        /* Clients give up after a refusal, but try again after a lost connection. So only a verdict gets a reply. */
+        client->is_silent = code != WALRUS_OK && code != WALRUS_E_PERMISSION && code != WALRUS_E_INVALID;
+    }
     if (error != KAFKA_E_NONE)
         kafka_log_refusal(request, "%s", failure.message);
     client->must_end |= error != KAFKA_E_NONE;

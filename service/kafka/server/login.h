@@ -13,6 +13,9 @@ bool kafka_login_take_bare(struct kafka_client *client, struct walrus_slice toke
 /* False once the client's credential has expired or was revoked. */
 bool kafka_login_is_valid(struct kafka_client *client);
 
+/* The same before a request. It may wait, and is also false if this node cannot know the revocations. */
+bool kafka_login_admits_request(struct kafka_client *client);
+
 /* Frees a login that is in progress. */
 void kafka_login_end(struct kafka_client *client);
 

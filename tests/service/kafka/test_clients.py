@@ -11,6 +11,7 @@ import unittest
 
 from kafka_rig import PATIENCE, WALRUS, Case, entries, kcat, listed_brokers, until
 from kafka_wire import batch, fetch_request, gzip_batch, produce_request, record, records_of
+from remote_rig import free_port
 
 try:
     import confluent_kafka
@@ -250,6 +251,19 @@ class Logins(Case):
         self.assertTrue(waiting.has_ended() and idle.has_ended())
         self.assertIn("was revoked", self.attempt(server, *self.user("app", "read"))[1].message)
         self.assertEqual(other.values("t"), [b"a", b"secret"])
+
+    def test_a_node_without_a_majority_calls_no_login_wrong(self):
+        """Clients take a refused login for final, so the node closes the connection."""
+        *others, node = self.cluster("--write-timeout=2s")
+        user = self.user("app", "read")
+        node.stop()
+        node.kafka_port = free_port()
+        node.flags += [f"--kafka-port={node.kafka_port}", *self.tls_flags]
+        node.start()
+        self.login(node, "app", "read")
+        with suspended(others):
+            until(lambda: node.walrus("produce", "t", given="x\n").returncode != 0, "the node has no majority")
+            self.assertRaises(ConnectionError, self.attempt, node, *user)
 
     def test_beyond_loopback(self):
         """In a network namespace of its own, so that no other machine can reach the port."""
