@@ -307,12 +307,66 @@ static void a_disk_error_keeps_batches_with_their_numbers(void **state)
     }
 }
 
+struct announced {
+    struct walrus_append_place places[4];
+    size_t count; /* a further place is refused */
+};
+
+static enum walrus_code note_place(const struct walrus_append_place *place, void *context, struct walrus_error *error)
+{
+    struct announced *announced = context;
+    if (announced->count == 4) {
+        *error = (struct walrus_error){.code = WALRUS_E_IO};
+        return error->code;
+    }
+    announced->places[announced->count++] = *place;
+    return WALRUS_OK;
+}
+
+static void an_announced_append_has_a_time_of_its_own(void **state)
+{
+    struct temp_log *temp = *state;
+    struct announced announced = {0};
+    const struct walrus_announcer announcer = {note_place, &announced};
+    const struct walrus_stamp stopped_clock = {.time_ns = DAY_NS};
+    temp_log_open(temp);
+    (void)walrus_stamp_use(&stopped_clock);
+    struct walrus_topic *topic = line_topic(temp, "t");
+    struct walrus_topic *other = line_topic(temp, "u");
+    const struct walrus_batch_entry both[] = {{other, "a", 1}, {topic, "b", 1}};
+    assert_null(walrus_announcer_use(&announcer));
+    assert_int_equal(walrus_append(topic, "x", 1, 0, NULL, NULL), WALRUS_OK);
+    assert_int_equal(walrus_append_batch(topic, lines, 3, 0, NULL, NULL), WALRUS_OK);
+    assert_int_equal(walrus_append_batch_topics(temp->log, both, 2, 0, NULL, NULL), WALRUS_OK);
+    assert_int_equal(walrus_append(topic, "x", 1, 0, NULL, NULL), WALRUS_E_IO);
+    assert_int_equal(walrus_append_batch_topics(temp->log, both, 2, 0, NULL, NULL), WALRUS_E_IO);
+    (void)walrus_announcer_use(NULL);
+    (void)walrus_stamp_use(NULL);
+    const struct walrus_append_place expected[] = {{info_of(topic).id, 0, DAY_NS + 1, true},
+                                                   {info_of(topic).id, 1, DAY_NS + 2, true},
+                                                   {info_of(topic).id, 4, DAY_NS + 3, false},
+                                                   {info_of(other).id, 0, DAY_NS + 3, true}};
+    for (size_t i = 0; i < 4; i++) {
+        assert_int_equal(announced.places[i].topic_id, expected[i].topic_id);
+        assert_int_equal(announced.places[i].sequence, expected[i].sequence);
+        assert_int_equal(announced.places[i].time_ns, expected[i].time_ns);
+        assert_int_equal(announced.places[i].is_last, expected[i].is_last);
+    }
+    assert_int_equal(info_of(topic).next_sequence, 5);
+    assert_int_equal(info_of(other).next_sequence, 1);
+    assert_int_equal(info_of(other).appended_ns, DAY_NS + 3);
+    walrus_topic_close(other);
+    walrus_topic_close(topic);
+    temp_log_close(temp);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         LOG_TEST(the_last_five_batches_are_known),
         LOG_TEST(only_an_inspection_shows_the_numbers),
         LOG_TEST(a_repeat_waits_for_the_first_batch),
+        LOG_TEST(an_announced_append_has_a_time_of_its_own),
         LOG_TEST(idle_producers_are_forgotten),
         LOG_TEST(damaged_notes_are_reported_and_not_believed),
         LOG_TEST(retries_race_with_marks_and_trims),

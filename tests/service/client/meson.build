@@ -13,3 +13,7 @@ test('remote conformance', executable('test_conformance', 'test_conformance.c', 
 
 test('full disk', python, args: files('test_full_disk.py'), env: client_environment,
   depends: [walrusfs, walrus_tool] + node_libraries, suite: 'fs', timeout: 200)
+
+test('remote released', python, args: [files('test_remote.py'), 'Released'], suite: 'long', timeout: 600,
+  env: client_environment + {'WALRUS_TEST_BUILD': meson.project_build_root()},
+  depends: [walrusfs, walrus_tool] + node_libraries)

@@ -14,6 +14,7 @@ import unittest
 
 from nodes import PATIENCE_SECONDS, WALRUS, Cluster, Node, numbered, run, run_tests, wait_until
 from proxy import Proxy
+from released import require_release
 from remote_mount import RemoteMount, credential, url_of
 from sharded import convert, insist, name_on_each_shard
 
@@ -25,7 +26,8 @@ class Server(Node):
     """`walrus serve` without a cluster."""
 
     def launch(self, *flags):
-        command = [WALRUS, "serve", "-D", self.data, "--mount", self.mount, "--port", self.port, *self.cluster.flags]
+        command = [self.program, "serve", "-D", self.data, "--mount", self.mount, "--port", self.port,
+                   *self.cluster.flags]
         with open(self.log, "a") as log:
             self.log_start = log.tell()
             self.process = subprocess.Popen([str(word) for word in command], stderr=log, stdin=subprocess.DEVNULL)
@@ -247,7 +249,7 @@ except OSError as error:
         remote.stop()
 
 
-class Replaced(Served):
+class Replacing(Served):
     """The server comes back with another directory."""
 
     def come_back_with(self, directory):
@@ -280,6 +282,8 @@ class Replaced(Served):
         self.assertEqual([(self.server.mount / name).read_text() for name in ("kept", "again", "other")],
                          ["1\n2\n", "new\n", "new\n"])
 
+
+class Replaced(Replacing):
     def test_a_backup_makes_only_the_files_of_lost_topics_stale(self):
         self.check_restore(lambda copy: self.server.walrus("backup", copy))
 
@@ -312,6 +316,29 @@ class Replaced(Served):
         self.come_back_with(own)
         writing.result(PATIENCE_SECONDS)
         self.assertEqual((self.server.mount / "u").read_text(), "2\n")
+
+
+class Released(Replacing):
+    def setUp(self):
+        self.old = require_release("0.2.2")
+        super().setUp()
+
+    def test_a_restore_of_a_server_that_names_no_history(self):
+        self.server.program = self.old
+        self.come_back_with(self.server.data)
+        self.check_restore(lambda copy: self.server.walrus("backup", copy))
+
+    def test_both_clients_go_on_with_both_servers(self):
+        mounts = [RemoteMount(self.cluster, self.url, name=name, program=program).mount
+                  for name, program in (("old", self.old), ("new", WALRUS))]
+        writers = [self.open(mount / "t", APPEND | os.O_CREAT) for mount in mounts]
+        for program in self.old, WALRUS, self.old:
+            self.server.kill()
+            self.server.program = program
+            self.server.start()
+            for writer in writers:
+                os.write(writer, b"x\n")
+        self.assertEqual((self.server.mount / "t").read_text(), "x\n" * 6)
 
 
 class Failover(Case):
