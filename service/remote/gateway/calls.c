@@ -294,8 +294,10 @@ static bool make_room_for_entries(struct job *job)
     struct remote_client *client = job->client;
     struct served_shard *shard = client->shard;
     struct session_command end;
-    while (sessions_kept_bytes(shard->sessions, client->token, job->serial) > KEPT_BYTES_MAX) {
-        if (!sessions_find_largest_silent(shard->sessions, client->credential.name, &end) ||
+    uint64_t kept_bytes;
+    while ((kept_bytes = sessions_kept_bytes(shard->sessions, client->token, job->serial)) > KEPT_BYTES_MAX) {
+        if (!sessions_find_largest_silent(shard->sessions, client->credential.name, kept_bytes - KEPT_BYTES_MAX,
+                                          &end) ||
             served_shard_command(shard, &end, &job->error) != WALRUS_OK)
             return false;
     }

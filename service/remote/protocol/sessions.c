@@ -398,19 +398,23 @@ uint64_t sessions_kept_bytes(struct client_sessions *table, uint64_t token, uint
     return bytes;
 }
 
-bool sessions_find_largest_silent(struct client_sessions *table, const char *credential,
+bool sessions_find_largest_silent(struct client_sessions *table, const char *credential, uint64_t needed_bytes,
                                   struct session_command *command)
 {
     uint64_t most = 0;
+    uint64_t total = 0;
     pthread_mutex_lock(&table->mutex);
     for (const struct client_session *session = table->by_id; session != NULL; session = session->hh.next) {
-        if (session->token == 0 && session->kept_bytes > most && strcmp(session->credential, credential) == 0) {
+        if (session->token != 0 || strcmp(session->credential, credential) != 0)
+            continue;
+        total += session->kept_bytes;
+        if (session->kept_bytes > most) {
             most = session->kept_bytes;
             *command = (struct session_command){SESSION_END, session->id, session->beats};
         }
     }
     pthread_mutex_unlock(&table->mutex);
-    return most > 0;
+    return most > 0 && total >= needed_bytes;
 }
 
 bool sessions_has(struct client_sessions *table, uint64_t id)

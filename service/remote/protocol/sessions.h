@@ -89,8 +89,11 @@ void sessions_keep(struct client_sessions *table, uint64_t token, uint64_t seria
 /* The bytes of the results that a credential's sessions keep, without the one that `serial` would replace. */
 uint64_t sessions_kept_bytes(struct client_sessions *table, uint64_t token, uint64_t serial);
 
-/* Finds the command that ends the credential's silent session with the most bytes of results, if there is one. */
-bool sessions_find_largest_silent(struct client_sessions *table, const char *credential,
+/*
+ * Finds the command that ends the credential's silent session with the most bytes of results. False if all its silent
+ * sessions together have less than `needed_bytes`.
+ */
+bool sessions_find_largest_silent(struct client_sessions *table, const char *credential, uint64_t needed_bytes,
                                   struct session_command *command);
 
 bool sessions_has(struct client_sessions *table, uint64_t id);

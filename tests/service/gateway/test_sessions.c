@@ -121,6 +121,22 @@ static void a_credential_has_a_limit_on_sessions(void **state)
     assert_int_equal(command(SESSION_RESUME, 7, TOKEN(7)), WALRUS_E_DELETED);
 }
 
+static void a_silent_session_ends_only_if_that_makes_enough_room(void **state)
+{
+    struct session_command end;
+    (void)state;
+    assert_int_equal(command(SESSION_CREATE, 2, TOKEN(2)), WALRUS_OK);
+    change(TOKEN(1), 1); /* each result has 8 bytes */
+    change(TOKEN(2), 1);
+    change(TOKEN(2) + 1, 2);
+    assert_int_equal(command(SESSION_RELEASE, 1, 0), WALRUS_OK);
+    assert_false(sessions_find_largest_silent(&table, "app", 9, &end));
+    assert_true(sessions_find_largest_silent(&table, "app", 8, &end) && end.id == 1);
+    assert_int_equal(command(SESSION_RELEASE, 2, 0), WALRUS_OK);
+    assert_true(sessions_find_largest_silent(&table, "app", 24, &end) && end.id == 2);
+    assert_false(sessions_find_largest_silent(&table, "other", 1, &end));
+}
+
 static void a_loaded_table_goes_on_as_the_saved_one(void **state)
 {
     struct buffer saved = {0};
@@ -151,6 +167,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_refusal_is_kept_and_a_failure_of_the_node_is_not, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_silent_session_is_released_and_then_expires, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_credential_has_a_limit_on_sessions, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_silent_session_ends_only_if_that_makes_enough_room, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_loaded_table_goes_on_as_the_saved_one, set_up, tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
