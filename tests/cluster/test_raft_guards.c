@@ -340,6 +340,20 @@ static void a_standby_votes(void **state)
     assert_members("1s2");
 }
 
+static void no_log_from_before_a_recovery_gets_a_vote(void **state)
+{
+    struct raft_request_vote request = {
+        .term = 6, .candidate_id = 2, .last_log_index = 9, .last_log_term = 4, .disrupt_leader = true};
+    (void)state;
+    begin("123");
+    script.replica.recovery.generation_term = 5;
+    script_receive((struct raft_message){.type = RAFT_REQUEST_VOTE, .server_id = 2, .request_vote = request});
+    assert_int_equal(raft_voted_for(raft), 0);
+    request.last_log_term = 5;
+    script_receive((struct raft_message){.type = RAFT_REQUEST_VOTE, .server_id = 2, .request_vote = request});
+    assert_int_equal(raft_voted_for(raft), 2);
+}
+
 static void a_promotion_continues_after_a_lack_of_space(void **state)
 {
     (void)state;
@@ -589,6 +603,7 @@ int main(int argc, char **argv)
         TEST(a_message_with_an_invalid_change_changes_nothing),
         TEST(a_log_with_an_invalid_change_does_not_start),
         TEST(a_standby_votes),
+        TEST(no_log_from_before_a_recovery_gets_a_vote),
         TEST(a_promotion_continues_after_a_lack_of_space),
         TEST(the_commit_index_never_goes_back),
         TEST(entries_that_a_snapshot_has_replaced_are_not_appended),

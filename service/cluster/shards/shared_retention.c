@@ -247,11 +247,15 @@ static void check_topic(struct shared_retention *retention, struct due_topic *to
 {
     struct partitions partitions;
     struct users users = {0};
+    struct walrus_node current;
     struct walrus_error error;
     enum walrus_code code = partitions_find(retention->node->router, topic->name, &partitions, &error);
     for (; code == WALRUS_OK && users.index < partitions.count && may_work(retention); users.index++)
         code = read_users(&partitions, &users, &error);
-    bool is_complete = code == WALRUS_OK && partitions.is_directory && users.index == partitions.count;
+    /* A stale count would hide a group whose only cursor is in a new partition. */
+    if (code == WALRUS_OK)
+        code = service_lookup_current(retention->node->router, topic->name, &current, &error);
+    bool is_complete = code == WALRUS_OK && partitions.is_directory && users.index == current.partitions;
     if (code != WALRUS_OK && may_work(retention))
         replica_complain(retention->replica, "cannot free the consumed entries of '%s' yet: %s", topic->name,
                          error.message);
