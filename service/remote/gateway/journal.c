@@ -158,11 +158,27 @@ static int write_record(int fd, struct buffer *record, uint64_t at)
     return 0;
 }
 
+/* In its sandbox, root may change the owner of another user's file, but not its mode. Returns 0 or an errno. */
+static int make_read_only(int fd)
+{
+    struct stat file;
+    if (fchmod(fd, S_IRUSR) == 0)
+        return 0;
+    if (errno != EPERM || fstat(fd, &file) != 0 || fchown(fd, geteuid(), (gid_t)-1) != 0)
+        return errno;
+    int status = fchmod(fd, S_IRUSR) == 0 ? 0 : errno;
+    return fchown(fd, file.st_uid, (gid_t)-1) == 0 ? status : errno;
+}
+
 /* Needs the mutex, or the lock alone. Returns 0 or an errno. */
 static int mark_incomplete(struct journal *journal)
 {
-    if (fchmodat(journal->directory_fd, JOURNAL_NAME, S_IRUSR, 0) != 0 && errno != ENOENT)
-        return errno;
+    int fd = openat(journal->directory_fd, JOURNAL_NAME, O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK);
+    int status = fd >= 0 ? make_read_only(fd) : errno;
+    if (fd >= 0)
+        close(fd);
+    if (status != 0 && status != ENOENT)
+        return status;
     if (journal->fd >= 0)
         close(journal->fd);
     journal->fd = -1;

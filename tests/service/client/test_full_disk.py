@@ -84,6 +84,17 @@ class FullDisk(Case):
         self.server.start()
         self.check_commands(*walrus)
 
+    def test_remote_commands_if_the_log_belongs_to_another_user(self):
+        self.serve()
+        self.server.stop()
+        run("chown", "-R", "2000:2000", self.server.data)
+        self.server.start()
+        walrus = [WALRUS, "-D", self.url, "--credential", credential(self.cluster)]
+        run(*walrus, "topic", "ls")
+        self.fill()
+        self.check_commands(*walrus)
+        self.assertEqual((self.server.data / ".sessions").stat().st_uid, 2000)
+
     def test_the_text_protocol(self):
         self.serve()
         self.fill()
