@@ -69,12 +69,29 @@ enum walrus_code service_cursor_take_jobs(struct service_cursor *cursor, const s
     return submit_moving(cursor, &take, settings, dead_letters, error);
 }
 
+/*
+ * The jobs have gone back even if their dead-letter topic is too open, which the next take reports. A replica reports
+ * it here too, and its results must stay the same between versions.
+ */
+static enum walrus_code submit_return(struct service_cursor *cursor, struct mutation *mutation,
+                                      const struct walrus_queue_settings *settings, uint64_t *dead_letters,
+                                      struct walrus_error *error)
+{
+    struct walrus_error own = {0};
+    enum walrus_code code = submit_moving(cursor, mutation, settings, dead_letters, &own);
+    if (code == WALRUS_E_INVALID && own.system_errno == EACCES)
+        return WALRUS_OK;
+    if (code != WALRUS_OK && error != NULL)
+        *error = own;
+    return code;
+}
+
 enum walrus_code service_cursor_reject(struct service_cursor *cursor, uint64_t sequence, uint64_t count,
                                        const struct walrus_queue_settings *settings, uint64_t *dead_letters,
                                        struct walrus_error *error)
 {
     struct mutation reject = {.kind = MUTATION_REJECT, .sequence = sequence, .count = count};
-    return submit_moving(cursor, &reject, settings, dead_letters, error);
+    return submit_return(cursor, &reject, settings, dead_letters, error);
 }
 
 enum walrus_code service_cursor_delay(struct service_cursor *cursor, uint64_t sequence, uint64_t count,
@@ -82,7 +99,7 @@ enum walrus_code service_cursor_delay(struct service_cursor *cursor, uint64_t se
                                       uint64_t *dead_letters, struct walrus_error *error)
 {
     struct mutation delay = {.kind = MUTATION_DELAY, .sequence = sequence, .count = count, .delay_ms = delay_ms};
-    return submit_moving(cursor, &delay, settings, dead_letters, error);
+    return submit_return(cursor, &delay, settings, dead_letters, error);
 }
 
 enum walrus_code service_cursor_extend(struct service_cursor *cursor, uint64_t sequence, uint64_t count,
