@@ -90,6 +90,9 @@ static int take_next(struct fs *fs, struct open_file *file, uint64_t offset, siz
     }
     do {
         enum walrus_code code = take_one(fs, file, size, may_wait, next, &error);
+        if (code == WALRUS_E_DELETED && status_at_end(fs, file) == 0) {
+            return 0; /* a cluster closes the cursors of a deleted topic */
+        }
         if (code != WALRUS_OK) {
             return code == WALRUS_E_WOULD_BLOCK && !may_wait ? NOT_AT_HAND : fs_errno(fs, &error);
         }
