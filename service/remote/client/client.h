@@ -26,7 +26,9 @@ struct client_home {
 struct client_family {
     _Atomic uint64_t requests;
     _Atomic uint64_t connections;
-    struct client_home home; /* unless they have an identity */
+    struct client_home home;        /* unless they have an identity */
+    _Atomic unsigned lacked_rights; /* of the credential, as a node has told them */
+    _Atomic bool is_limited;        /* the credential has a uid other than 0 */
     pthread_mutex_t mutex;
     struct client_nodes nodes; /* that any of them has learned of, since those of the URL may be down */
 };

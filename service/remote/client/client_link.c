@@ -14,6 +14,7 @@
 #include <sys/socket.h>
 
 #include "service/base/clock.h"
+#include "service/net/credential.h"
 
 #define PATIENCE_MS 3000U /* doubles while nodes stay silent, because they may only be slow */
 #define PATIENCE_MS_MAX 12000U
@@ -234,8 +235,10 @@ static enum contact judge_hello(struct client *client, const char *address, stru
     if (code != WALRUS_OK)
         return code == WALRUS_E_DELETED && client->has_session ? CONTACT_EXPIRED : CONTACT_REFUSED;
     uint64_t version = wire_number(&reply);
-    (void)row_get_text(&reply);                    /* the library's version */
-    (void)wire_take(&reply, 3 * sizeof(uint64_t)); /* rights, uid and gid, which the node enforces */
+    (void)row_get_text(&reply); /* the library's version */
+    uint64_t rights = wire_number(&reply);
+    uint64_t uid = wire_number(&reply);
+    (void)wire_number(&reply); /* the gid */
     uint64_t ping_ms = wire_number(&reply);
     (void)wire_number(&reply); /* whether it is a cluster */
     struct gateway_names names = {.history = client->history};
@@ -250,6 +253,10 @@ static enum contact judge_hello(struct client *client, const char *address, stru
     }
     client->ping_ms = MAX(MIN(ping_ms, CLIENT_PING_MS_MAX), PING_MS_MIN);
     client->has_session = true;
+    if (client->config.family != NULL) {
+        client->config.family->lacked_rights = RIGHT_ANY & ~(unsigned)rights;
+        client->config.family->is_limited = uid != 0 && uid != CREDENTIAL_NO_ID;
+    }
     learn_names(client, names);
     client_learn_nodes(client, reply.at, reply.left);
     return CONTACT_MADE;

@@ -230,7 +230,14 @@ enum walrus_code dispatch_mutation(struct router *router, const struct mutation 
             return code;
     }
     code = await_conversion(router, error);
-    return code == WALRUS_OK ? change_sharded(router, mutation, error) : code;
+    if (code == WALRUS_OK)
+        code = change_sharded(router, mutation, error);
+    /* The router can refuse a name before any shard has seen the change. One log checks the rights first. */
+    if ((code == WALRUS_E_NOT_FOUND || code == WALRUS_E_EXISTS || code == WALRUS_E_INVALID) &&
+        router->config.is_forbidden != NULL && router->config.is_forbidden(router->config.context, mutation->kind))
+        return service_fail(error, WALRUS_E_PERMISSION, EACCES, "the credential has no right to %s",
+                            mutation_name(mutation->kind));
+    return code;
 }
 
 enum walrus_code dispatch_keep_together(struct router *router, char *const *names, size_t count,

@@ -40,6 +40,14 @@ static bool is_sharded(void *context)
     return ((struct remote_router *)context)->is_sharded;
 }
 
+static bool is_forbidden(void *context, unsigned number)
+{
+    const struct client_family *family = &((struct remote_router *)context)->family;
+    const struct operation_type *operation = operation_of(number);
+    return (operation->rights & ~family->lacked_rights) == 0 ||
+           (family->is_limited && operation->permission == PERMIT_ROOT);
+}
+
 static void ended(void *context)
 {
     router_cut_off(((struct remote_router *)context)->router);
@@ -106,6 +114,7 @@ enum walrus_code service_open_client(const struct client_config *config, struct 
     remote->own.family = &remote->family;
     const struct router_config routing = {.connect = connect_shard,
                                           .is_sharded = is_sharded,
+                                          .is_forbidden = is_forbidden,
                                           .closed = free,
                                           .context = remote,
                                           .timeout_ms =

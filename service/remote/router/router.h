@@ -28,6 +28,8 @@ struct router_config {
      */
     enum walrus_code (*exchange_holders)(struct service *local, const struct holder_id *one,
                                          const struct holder_id *other, struct walrus_error *error);
+    /* True if every shard would refuse this caller the change, whatever its arguments. May be NULL. */
+    bool (*is_forbidden)(void *context, unsigned operation);
     /* Called first by service_close(). It may detach and close the local services. May be NULL. */
     enum walrus_code (*close)(void *context, struct walrus_error *error);
     /* Called last by service_close(), when the router uses no service any more. May be NULL. */
