@@ -155,6 +155,7 @@ def full_disk(node):
 @event
 def restart_mount(pair, _):
     pair.close_orphans()
+    pair.close_trimmed()
     path = os.path.join(os.path.dirname(shutil.which(WALRUS)), "..", "fs") + os.pathsep + os.environ["PATH"]
     run(WALRUS, "restart", pair.tested.mount, env=os.environ | {"PATH": path})
 

@@ -8,6 +8,9 @@ noting_walrusfs = executable('noting-walrusfs', 'note_operations.c', dependencie
 test('equivalence tables', python, args: files('coverage.py'), env: python_environment, suite: 'structure')
 test('equivalence coverage', python, args: [files('coverage.py'), noting_walrusfs], env: python_environment,
   depends: node_programs, suite: 'long', timeout: 600)
+test('equivalence past differences', python,
+  args: [equivalence_run, 'shards', '--shorten=0', '--replay', files('past.steps')],
+  env: python_environment, depends: node_programs, suite: 'long', timeout: 600)
 foreach setup : ['server', 'cluster', 'shards', 'remote-shards']
   test('equivalence ' + setup, python, args: [equivalence_run, setup, '--seed=1', '--steps=800'],
     env: python_environment, depends: node_programs, suite: 'campaign', timeout: 600)

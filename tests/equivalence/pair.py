@@ -27,6 +27,7 @@ class OpenFile:
     group: str
     topic: str
     topic_id: str  # on the reference
+    first_sequence: str  # of its topic when it was opened
     is_orphan: bool = False  # its topic or group has been deleted
     is_lost: bool = False  # a restore has taken its topic away
 
@@ -120,11 +121,42 @@ class Pair:
         if step.call == "kafka" and step.arguments[1] == "commit":
             self.close_files([key for key, file in self.files.items() if file.group == step.arguments[4]])
         result = self.call(step)
+        if step.kind == "consume" and step.topic == "parts" and has_failed(result):
+            self.consume_singly(step)
         if step.kind.split()[0] in DELETING:
             groups = ["@default", *os.listdir(f"{self.reference.mount}/.consume")]
             for file in self.files.values():
                 file.is_orphan |= not self.name_of(file) or (file.view != "append" and f"@{file.group}" not in groups)
+            if self.tested.node_count:
+                self.end_consumers_of_deleted()
         return result
+
+    def consume_singly(self, step):
+        """A consumer begins with a random partition, so one that is refused another may have consumed any of them."""
+        for topic in views.topics(self.reference):
+            if topic.startswith("parts/"):
+                words = [*step.arguments[0][:-1], topic]
+                results = [side.user(step.user).call("command", words) for side in self.sides]
+                self.compare("the refusal of a partition", *(has_failed(each) and each for each in results), topic)
+
+    def end_consumers_of_deleted(self):
+        for (name, slot), file in list(self.files.items()):
+            if file.view in ("work", "consume") and file.is_orphan and not self.name_of(file):
+                self.accept("closed cursor")
+                user = self.tested.user(name)
+                got = [user.call("put", slot, "ack\n"), user.call("get", slot)]
+                demand(got in (["ESTALE", ""], ["ENODATA", ""], ["ERANGE", ""]),
+                       "a consuming file outlives its topic", f"an ack and a read of {file} give {got}")
+                self.close_files([(name, slot)])
+
+    def close_trimmed(self):
+        """Closes the files that hold a job which a trim may have removed."""
+        for key, file in list(self.files.items()):
+            name = self.name_of(file)
+            if name and views.figures(self.reference, name)["first_sequence"] != file.first_sequence and \
+                    self.holds_job(key):
+                self.accept("trimmed job")
+                self.close_files([key])
 
     def close_guest_files(self, name):
         if keys := [key for key, file in self.files.items() if key[0] == "guest" and file.topic.startswith(name)]:
@@ -147,6 +179,8 @@ class Pair:
                      for topic in LETTER_TOPICS if step.kind == "fail_job"}
         if moves_letters:
             self.letters = self.letter_counts(self.reference)
+        source = self.private_source(step, file) if moves_letters and all(may_write.values()) else None
+        moved = self.moved_from(source)
         users = [side.user(step.user) for side in self.sides]
         may_cross = self.tested.shards and (step.kind == "batch" or step.kind == "undo" and "--as" in step.arguments[0])
         with events.disturbance(self, step, users[1].has_answered):
@@ -161,7 +195,13 @@ class Pair:
             users[0].send(step.call, step.arguments)
         results = [users[0].receive(), got]
         if results[0] != results[1]:
-            self.reconcile(step, file, users, results, moves_letters and all(may_write.values()))
+            self.reconcile(step, file, users, results)
+        if source:
+            gains = [after - before for before, after in zip(moved, self.moved_from(source))]
+            if gains[1] > gains[0] and self.letters:
+                self.accept("waiting letter")
+                self.tested.is_spent = True
+                raise Parted
         remarks = " / ".join(user.remark.strip() for user in users if user.remark)
         self.compare(f"the result of {step.kind} ({self.outcomes(results)})", *results, remarks)
         demand(is_allowed or has_failed(results[0]), f"{step.kind} passes a permission", f"it gives {results[0]!r}")
@@ -173,7 +213,7 @@ class Pair:
     def outcomes(results):
         return " or ".join(result if has_failed(result) else "success" for result in results)
 
-    def reconcile(self, step, file, users, results, may_move_letter):
+    def reconcile(self, step, file, users, results):
         """Repeats a call that has changed nothing, where the manual allows a delay."""
         def repeat(index):
             results[index] = users[index].call(step.call, *step.arguments)
@@ -191,12 +231,20 @@ class Pair:
         if file and self.name_of(file) is None and step.call == "get" and file.view == "follow":
             self.accept("deleted topic")
             results[1] = results[0]
-        source = self.name_of(file) if file else step.topic
-        if (self.tested.shards and may_move_letter and results[0] in ("EACCES", "exit 77") and source and
-                os.path.isfile(f"{self.reference.mount}/{source}") and not rules.is_public(self.reference, source)):
-            self.accept("waiting letter")
-            self.tested.is_spent = True
-            raise Parted
+
+    def private_source(self, step, file):
+        """With shards, the topics that the step consumes and that not everybody may read."""
+        name = self.tested.shards and (self.name_of(file) if file else step.topic)
+        if not name:
+            return []
+        topics = views.topics(self.reference) if name == "parts" else [name]
+        return [topic for topic in topics if topic.startswith(name) and
+                os.path.isfile(f"{self.reference.mount}/{topic}") and not rules.is_public(self.reference, topic)]
+
+    def moved_from(self, topics):
+        """The number of their dead letters on each side."""
+        return [sum(int(value) for topic in topics or () for key, value in views.figures(side, topic).items()
+                    if key.endswith(".dead_letters")) for side in self.sides]
 
     @staticmethod
     def letter_counts(side):
@@ -255,7 +303,8 @@ class Pair:
         self.close_files([(step.user, slot)])
         self.openings[step.user, slot] = step
         if (result := self.call(step)) is None:
-            self.files[step.user, slot] = OpenFile(view, group, topic, views.figures(self.reference, topic)["id"])
+            figures = views.figures(self.reference, topic)
+            self.files[step.user, slot] = OpenFile(view, group, topic, figures["id"], figures["first_sequence"])
         return result
 
     def close(self, step):

@@ -16,6 +16,8 @@ DIFFERENCES = {
     "waiting letter": "consuming.md: such a letter waits if its target is too open, and the job stays acknowledged",
     "open file": "cluster.md: a file that is already open sees a write a moment later",
     "deleted topic": "semantics.md, remote.md: files of a deleted topic work only until a restart or failover",
+    "closed cursor": "cluster.md: deleting a topic ends its consuming files at once, and their jobs go back",
+    "trimmed job": "running.md: a held entry that a trim has removed does not carry over a restart",
     "each request": "credentials.md: the modes hold for a credential at each request, not only when it opens a file",
     "sync": "cluster.md: the sync setting has no effect",
     "jobs go back": "remote.md: a single server gives held jobs back when it restarts",

@@ -5,6 +5,7 @@ A run consists of episodes. Each begins with an empty log, and has a seed of its
 """
 import argparse
 import collections
+import itertools
 import json
 import os
 import pathlib
@@ -132,6 +133,9 @@ class Runner:
         self.moment_seconds = moment_seconds
         return failure
 
+    def step_count(self):
+        return sum(count for name, count in self.made.items() if not name.startswith("("))
+
     def print_figures(self):
         print(f"{'step':28}{'made':>7}{'succeeded':>10}{'seconds':>9}")
         for name, seconds in self.seconds.most_common():
@@ -159,7 +163,7 @@ def run_setup(setup, options):
     """Returns the number of failures."""
     runner, signs, start = Runner(setup, options.moment), collections.Counter(), time.monotonic()
     try:
-        for seed in range(options.seed, options.seed + -(-options.steps // options.episode)):
+        for seed in itertools.count(options.seed):
             if options.replay:
                 steps = [Step(*json.loads(line)) for line in options.replay.read_text().splitlines()]
             else:
@@ -173,14 +177,13 @@ def run_setup(setup, options):
                     print(f"seed {seed}, again: {failure.text}")
             elif options.figures:
                 print(f"seed {seed}: equal, after {time.monotonic() - start:.0f} s")
-            if options.replay or (failure and not options.keep_going):
+            if options.replay or (failure and not options.keep_going) or runner.step_count() >= options.steps:
                 break
     finally:
         runner.close()
     if options.figures:
         runner.print_figures()
-    made = sum(count for name, count in runner.made.items() if not name.startswith("("))
-    print(f"{setup}: {made} steps in {time.monotonic() - start:.0f} s, {signs.total()} failures")
+    print(f"{setup}: {runner.step_count()} steps in {time.monotonic() - start:.0f} s, {signs.total()} failures")
     return signs.total()
 
 
