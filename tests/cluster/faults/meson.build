@@ -43,7 +43,8 @@ foreach each : [
 endforeach
 # These build released versions from the git history. CI builds only the last one.
 foreach each : [
-  ['upgrade.py', 'upgrade', ['From022'], 'long'],
+  ['upgrade.py', 'upgrade', ['From022.test_without_shards'], 'long'],
+  ['upgrade.py', 'upgrade with shards', ['From022.test_with_shards'], 'campaign'],
   ['upgrade.py', 'upgrade from 0.2.1', ['From021'], 'campaign'],
   ['levels.py', 'levels with shards', ['Levels.test_a_mixed_cluster_gets_shards_at_its_level'], 'long'],
   ['levels.py', 'levels', [], 'campaign'],
