@@ -243,14 +243,15 @@ class Differences(unittest.TestCase):
                 self.assertEqual(verify.communicate()[0].count("differs"), 3)
                 self.assertEqual(verify.returncode, 65)
             verify.kill()
-            # The operator chooses node 1. An emptied node copies from the node that it joins.
-            three.stop()
-            two.stop()
-            shutil.rmtree(two.data)
-            two.start()
-            three.start()
+            # The operator chooses node 1.
+            for node in (two, three):
+                node.stop()
+                shutil.rmtree(node.data)
+            one.walrus("cluster", "recover", "--yes")
+            cluster.start_all([two, three])
+            cluster.await_voters()
             wait_until(lambda: one.attempt("cluster", "verify").returncode == 0, "the nodes agree")
-            self.assertIn("differs from the majority", three.messages_of_this_run())
+            self.assertEqual([node.walrus("cat", "jobs") for node in nodes], [JOBS] * 3)
             wait_until(lambda: not any(metric(node, "walrus_cluster_replicas_differ") for node in nodes),
                        "the alert ends")
 
