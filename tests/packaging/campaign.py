@@ -249,11 +249,9 @@ def try_cluster_by_hand(machines):
     start(machines[2])
     check_cluster(machines, place, "three")
 
-    step("cluster.md: a majority is lost for good")
-    cluster = re.search(r"cluster (\w+),", first.sh(status))[1]
-    on_all(machines, lambda machine: machine.sh("systemctl stop by-hand"))
-    on_all(machines[1:], lambda machine: machine.sh(f"rm -r {data}"))
-    start(first, CLUSTER.quoted("--recover ID").replace("ID", cluster))
+    step("recovery.md: a majority is lost for good")
+    on_all(machines[1:], lambda machine: machine.sh(f"systemctl stop by-hand; rm -r {data}"))
+    first.sh(f"WALRUS_DATA_DIR={data} {Page('recovery.md').quoted('walrus cluster recover')} --yes")
     check_cluster([first], place, "four")
     on_all(machines[1:], start)
     check_cluster(machines, place, "five")

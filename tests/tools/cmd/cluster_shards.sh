@@ -50,7 +50,6 @@ expect "copies and leaders by node" "9 3" "$(awk '$4 == "serving" { n += $5; led
 shard=$(field '.topics[] | select(.topic == "c").shard')
 read -r asked second third < <(field ".shards[$shard - 1].nodes[].id" | xargs)
 outsider=$((10 - asked - second - third))
-group=$(field ".shards[$shard - 1].group")
 expect "verify" 0 "$(code_of -D c cluster verify)"
 expect "verified copies" 13 "$(grep -o "node . sound" shown | wc -l)"
 python3 - "c/data$second" <<'PY'
@@ -81,8 +80,9 @@ done
 expect "verify without a node" 69 "$(code_of -D "c/data$asked" cluster verify)"
 
 kill_node "$third"
-eventually "advice on the shard" shows "restart node $asked with --recover $group"
-eventually "advice on the directory" shows "restart node [$asked$outsider] with --recover $(field .directory)"
+eventually "advice on the shard" shows "Shard $shard has no leader"
+eventually "advice on the directory" shows "The directory has no leader"
+grep -qF "walrus cluster recover" shown || fail "no advice on a recovery: $(cat shown)"
 ! grep -F "cluster remove" shown || fail "a removal is advised without a majority"
 eventually "the metric of the leader" reports "$asked" "walrus_shard_has_leader{shard=\"$shard\"} 0"
 while read -r name; do
