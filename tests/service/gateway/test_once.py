@@ -263,7 +263,7 @@ class Single(Case):
         self.assertEqual(client.stream(topic), b"once\n")
 
     def test_silent_clients_give_up_their_room_for_results(self):
-        server = self.single("--claim-timeout=2s")
+        server = self.single("--claim-timeout=8s")
         client = self.client(server)
         topic = client.create("t")
         client.append(topic, bytes(20 << 20))
