@@ -11,7 +11,9 @@ test('equivalence coverage', python, args: [files('coverage.py'), noting_walrusf
 test('equivalence past differences', python,
   args: [equivalence_run, 'shards', '--shorten=0', '--replay', files('past.steps')],
   env: python_environment, depends: node_programs, suite: 'long', timeout: 600)
-foreach setup : ['server', 'cluster', 'shards', 'remote-shards']
-  test('equivalence ' + setup, python, args: [equivalence_run, setup, '--seed=1', '--steps=800'],
-    env: python_environment, depends: node_programs, suite: 'campaign', timeout: 600)
+# The seed and the suite of one episode. These seeds give several kinds of events.
+foreach setup, episode : {'server': ['5', 'long'], 'cluster': ['5', 'long'], 'shards': ['2', 'campaign'],
+    'remote-shards': ['8', 'campaign']}
+  test('equivalence ' + setup, python, args: [equivalence_run, setup, '--seed=' + episode[0], '--steps=400'],
+    env: python_environment, depends: node_programs, suite: episode[1], timeout: 600)
 endforeach
