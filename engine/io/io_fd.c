@@ -450,7 +450,7 @@ static int separate_files(struct io_fd *self)
 
 int io_fd_separate_links(struct io *io)
 {
-    return separate_files(of(io));
+    return io->ops == &io_fd_ops ? separate_files(of(io)) : 0;
 }
 
 static bool is_shared(int fd)
