@@ -80,6 +80,7 @@ struct service_backend {
 
 struct service_listener {
     _Atomic uint64_t kinds; /* 0: the slot is free; written last */
+    _Atomic unsigned calls; /* threads that run `applied` or are about to */
     service_applied *applied;
     void *context;
 };

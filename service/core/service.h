@@ -80,7 +80,9 @@ typedef void service_applied(const struct mutation *mutation, void *context);
 enum walrus_code service_listen(struct service *service, uint64_t kinds, service_applied *applied, void *context,
                                 struct walrus_error *error);
 
-/* No call of `applied` runs or follows once this returns. The threads of the front ends must have stopped submitting.
+/*
+ * No call of `applied` runs or follows once this returns. It waits for running calls, so hold no lock that `applied`
+ * takes. A listener must not call service_listen(), service_unlisten() or service_offer().
  */
 void service_unlisten(struct service *service, service_applied *applied, void *context);
 

@@ -127,12 +127,26 @@ void service_unlisten(struct service *service, service_applied *applied, void *c
     pthread_mutex_lock(&service->listen_mutex);
     for (size_t i = 0; i < SERVICE_LISTENERS_MAX; i++) {
         struct service_listener *listener = &service->listeners[i];
-        if (listener->applied == applied && listener->context == context)
+        if (listener->applied == applied && listener->context == context) {
             listener->kinds = 0;
+            while (listener->calls != 0)
+                usleep(100);
+        }
         heard |= listener->kinds;
     }
     service->heard_kinds = heard;
     pthread_mutex_unlock(&service->listen_mutex);
+}
+
+/* Counts the call before it reads the kinds again, so service_unlisten() either prevents the call or waits for it. */
+static void tell(struct service_listener *listener, const struct mutation *mutation, uint64_t bit)
+{
+    if ((listener->kinds & bit) == 0)
+        return;
+    listener->calls++;
+    if ((listener->kinds & bit) != 0)
+        listener->applied(mutation, listener->context);
+    listener->calls--;
 }
 
 void service_tell_applied(struct service *service, const struct mutation *mutation)
@@ -144,10 +158,8 @@ void service_tell_applied(struct service *service, const struct mutation *mutati
     bool locks = !service->backend->applies_inline;
     if (locks)
         pthread_mutex_lock(&service->listen_mutex);
-    for (size_t i = 0; i < SERVICE_LISTENERS_MAX; i++) {
-        if ((service->listeners[i].kinds & bit) != 0)
-            service->listeners[i].applied(mutation, service->listeners[i].context);
-    }
+    for (size_t i = 0; i < SERVICE_LISTENERS_MAX; i++)
+        tell(&service->listeners[i], mutation, bit);
     if (locks)
         pthread_mutex_unlock(&service->listen_mutex);
 }

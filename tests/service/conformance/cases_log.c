@@ -2,6 +2,7 @@
 #include "cases.h"
 
 #include <errno.h>
+#include <pthread.h>
 #include <semaphore.h>
 #include <stdatomic.h>
 #include <stdlib.h>
@@ -276,6 +277,43 @@ static void count_change(const struct mutation *mutation, void *context)
         counts[mutation->kind]++;
 }
 
+struct slow_listener {
+    sem_t entered;
+    atomic_bool returned;
+    bool unlisten_waited;
+};
+
+static void hear_slowly(const struct mutation *mutation, void *context)
+{
+    struct slow_listener *listener = context;
+    (void)mutation;
+    sem_post(&listener->entered);
+    nanosleep(&(struct timespec){.tv_nsec = 50000000}, NULL);
+    listener->returned = true;
+}
+
+static void *unlisten_meanwhile(void *context)
+{
+    struct slow_listener *listener = context;
+    sem_wait(&listener->entered);
+    service_unlisten(holder_service(), hear_slowly, listener);
+    listener->unlisten_waited = listener->returned;
+    return NULL;
+}
+
+static void check_that_unlisten_waits(void)
+{
+    struct slow_listener listener = {0};
+    pthread_t thread;
+    sem_init(&listener.entered, 0, 0);
+    OK(service_listen(holder_service(), MUTATION_BIT(MUTATION_APPEND), hear_slowly, &listener, &error));
+    assert_int_equal(pthread_create(&thread, NULL, unlisten_meanwhile, &listener), 0);
+    append_letters(topic, "e");
+    pthread_join(thread, NULL);
+    sem_destroy(&listener.entered);
+    assert_true(listener.unlisten_waited);
+}
+
 void test_listeners(void **state)
 {
     static atomic_uint counts[MUTATION_KIND_END];
@@ -296,6 +334,7 @@ void test_listeners(void **state)
     assert_int_equal(counts[MUTATION_TOPIC_CONFIGURE], 1);
     assert_int_equal(counts[MUTATION_APPEND], 3);
     assert_int_equal(counts[MUTATION_TOPIC_TRIM], 0);
+    check_that_unlisten_waits();
 }
 
 #define LARGE_REPLY_BYTES ((size_t)3 << 20)
