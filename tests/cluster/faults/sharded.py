@@ -12,6 +12,10 @@ from nodes import expect, wait_until
 FLAGS = ["--election-timeout", "500ms", "--write-timeout", "60s"]
 
 
+class ShardNotListed(IndexError):
+    """A node that has just started lists no shards until it has applied the directory."""
+
+
 def status_of(node):
     """The status, or None while the node gives none or knows of no shards."""
     expect_running(node)
@@ -24,7 +28,10 @@ def await_status(node, condition, what):
     """Returns the first status that meets the condition."""
     def met():
         nonlocal status
-        return (status := status_of(node)) and condition(status) and status
+        try:
+            return (status := status_of(node)) and condition(status) and status
+        except ShardNotListed:
+            return False
 
     status = None
     try:
@@ -39,6 +46,8 @@ def node_of(cluster, number):
 
 
 def shard_in(status, number):
+    if number > len(status["shards"]):
+        raise ShardNotListed(number)
     return status["shards"][number - 1]
 
 
