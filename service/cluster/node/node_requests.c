@@ -212,9 +212,9 @@ static bool needs_node(const struct census *census, const struct layout_shard *p
     bool is_voter = false;
     unsigned others = 0;
     for (unsigned i = 0; i < facts->voter_count; i++) {
-        const struct roster_member *member = roster_find(&census->roster, facts->voters[i]);
         is_voter |= facts->voters[i] == node;
-        others += member != NULL && member->id != node && census->answers[member - census->roster.members] != NULL;
+        if (facts->voters[i] != node && census_has_answer(census, facts->voters[i]))
+            others++;
     }
     /* If no replica answers, any node may have one. */
     return place->group_id != 0 && (facts->voter_count == 0 || (is_voter && 2 * others <= facts->voter_count));

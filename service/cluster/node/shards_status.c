@@ -28,6 +28,11 @@ static json_t *id_or_null(uint64_t id)
     return id != 0 ? json_integer((json_int_t)id) : json_null();
 }
 
+static json_t *status_of(const struct open_copy *copy)
+{
+    return copy != NULL ? copy->status : NULL;
+}
+
 /* ---- nodes ---- */
 
 static json_t *describe_node(const struct census *census, unsigned index, const struct layout *layout,
@@ -35,10 +40,9 @@ static json_t *describe_node(const struct census *census, unsigned index, const 
 {
     static const char *const duties[] = {"serving", "draining", "leaving"};
     const struct roster_member *member = &census->roster.members[index];
-    const json_t *answer = census->answers[index];
-    const json_t *replicas = json_object_get(answer, "replicas");
+    const struct node_report *report = &census->reports[index];
     const struct layout_node *known = layout_find_node(layout, member->id);
-    json_t *node = overview_member(member, census_find_replica(answer, DIRECTORY_SHARD, directory_id));
+    json_t *node = overview_member(member, status_of(node_report_find(report, DIRECTORY_SHARD, directory_id)));
     uint64_t bytes = 0;
     uint64_t count = 0;
     (void)json_object_del(node, "shard");
@@ -47,16 +51,17 @@ static json_t *describe_node(const struct census *census, unsigned index, const 
     (void)json_object_set_new(node, "zone",
                               known != NULL && known->zone[0] != '\0' ? json_string(known->zone) : json_null());
     (void)json_object_set_new(node, "duty", json_string(duties[known != NULL ? known->duty : DUTY_SERVING]));
-    for (size_t i = 0; i < json_array_size(replicas); i++) {
-        const json_t *replica = json_array_get(replicas, i);
-        bytes += number_of(replica, "shard") != DIRECTORY_SHARD ? (uint64_t)number_of(replica, "bytes") : 0;
-        count += number_of(replica, "shard") != DIRECTORY_SHARD;
+    for (const struct open_copy *copy = report->open; copy < report->open + report->open_count; copy++) {
+        if (copy->shard != DIRECTORY_SHARD) {
+            bytes += copy->bytes;
+            count++;
+        }
     }
-    if (answer != NULL) {
+    if (report->answer != NULL) {
         set_number(node, "bytes", bytes);
         set_number(node, "shards", count);
-        set_number(node, "free_bytes", (uint64_t)number_of(answer, "free_bytes"));
-        set_number(node, "total_bytes", (uint64_t)number_of(answer, "total_bytes"));
+        set_number(node, "free_bytes", report->free_bytes);
+        set_number(node, "total_bytes", report->total_bytes);
     }
     return node;
 }
@@ -120,12 +125,14 @@ static json_t *describe_shard(const struct census *census, const struct layout *
     unsigned sound = 0;
     for (unsigned i = 0; i < census->roster.count; i++) {
         const struct roster_member *member = &census->roster.members[i];
-        json_t *replica = census_find_replica(census->answers[i], id, place->group_id);
+        const struct open_copy *replica = node_report_find(&census->reports[i], id, place->group_id);
         if (replica == NULL && !layout_wants(place, member->id) && !is_voter(facts, member->id))
             continue;
-        json_t *copy = describe_copy(member, facts, place, replica);
-        topics = number_of(replica, "topics") > topics ? number_of(replica, "topics") : topics;
-        sound += is_sound(copy);
+        json_t *copy = describe_copy(member, facts, place, status_of(replica));
+        if (replica != NULL && (json_int_t)replica->topic_count > topics)
+            topics = (json_int_t)replica->topic_count;
+        if (is_sound(copy))
+            sound++;
         (void)json_array_append_new(copies, copy);
     }
     overview_add_lags(copies);
@@ -151,7 +158,7 @@ static bool is_balanced(const struct census *census, struct layout *layout)
         is_settled &= place->takes_names && placement_is_settled(place, &census->facts.shards[id]);
         for (unsigned i = 0; i < census->roster.count; i++)
             is_settled &= layout_wants(place, census->roster.members[i].id) ||
-                          census_find_replica(census->answers[i], id, place->group_id) == NULL;
+                          node_report_find(&census->reports[i], id, place->group_id) == NULL;
     }
     (void)placement_note_facts(layout, &census->facts);
     for (const struct layout_node *node = layout->nodes; node < layout->nodes + layout->node_count; node++)

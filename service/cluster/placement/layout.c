@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "service/base/invariant.h"
 #include "service/core/rows.h"
 
 #define LAYOUT_TOPIC "layout"
@@ -136,18 +137,49 @@ enum walrus_code layout_read(struct service *directory, bool is_current, struct 
     return code;
 }
 
-/* WALRUS_E_RANGE if another writer came first. */
-static enum walrus_code try_update(struct service_topic *topic, struct layout *layout, layout_editor *edit,
+/* No node could read a layout that is beyond these limits, and no node could replace it. */
+static void check_limits(const struct layout *layout)
+{
+    INVARIANT(layout->copies <= COPIES_MAX && layout->node_count <= MEMBERS_MAX && layout->shard_count <= SHARDS_MAX);
+    for (unsigned id = 1; id <= layout->shard_count; id++)
+        INVARIANT(layout->shards[id].wanted_count <= COPIES_MAX);
+}
+
+/* Once the conversion has ended, a shard that has taken names stays, and is never founded as an empty one. */
+static void check_edit(const struct layout *before, const struct layout *after)
+{
+    check_limits(after);
+    if (!before->is_ready)
+        return;
+    INVARIANT(after->is_ready && after->cluster_id == before->cluster_id);
+    INVARIANT(after->shard_count >= before->shard_count);
+    for (unsigned id = 1; id <= before->shard_count; id++) {
+        const struct layout_shard *old = &before->shards[id];
+        const struct layout_shard *place = &after->shards[id];
+        INVARIANT(place->takes_names || !old->takes_names);
+        if (old->group_id == 0 || place->group_id == old->group_id)
+            continue;
+        /* The copies of a replaced group must learn that, and a shard without any copy waits for an operator. */
+        INVARIANT(place->group_id == 0 || place->former_id == old->group_id);
+        INVARIANT(place->group_id != 0 || place->awaits_restore || !old->takes_names);
+    }
+}
+
+/* `layouts` gets the layout before and after the edit. WALRUS_E_RANGE if another writer came first. */
+static enum walrus_code try_update(struct service_topic *topic, struct layout layouts[2], layout_editor *edit,
                                    void *context, struct walrus_error *error)
 {
     struct buffer bytes = {0};
     struct walrus_receipt receipt = {0};
     uint64_t sequence = 0;
-    enum walrus_code code = read_topic(topic, layout, &sequence, error);
+    struct layout *layout = &layouts[1];
+    enum walrus_code code = read_topic(topic, &layouts[0], &sequence, error);
+    *layout = layouts[0];
     if (code == WALRUS_OK)
         code = edit(layout, context, error);
     if (code != WALRUS_OK)
         return code == WALRUS_E_EXISTS ? WALRUS_OK : code;
+    check_edit(&layouts[0], layout);
     encode(layout, sequence, &bytes);
     code = bytes.failed ? service_fail_memory(error, "store the layout of the shards")
                         : service_append(topic, bytes.bytes, bytes.length, 0, &receipt, error);
@@ -165,17 +197,17 @@ enum walrus_code layout_update(struct service *directory, layout_editor *edit, v
     const struct walrus_topic_settings settings = {
         .attributes.mode = 0600, .framing = WALRUS_FRAMING_WRITE, .retention.mode = WALRUS_RETAIN_ALL};
     struct service_topic *topic = NULL;
-    struct layout *layout = malloc(sizeof *layout);
-    if (layout == NULL)
+    struct layout *layouts = malloc(2 * sizeof *layouts);
+    if (layouts == NULL)
         return service_fail_memory(error, "change the layout of the shards");
     enum walrus_code code = service_topic_open(directory, LAYOUT_TOPIC, WALRUS_CREATE, &settings, &topic, error);
     if (code == WALRUS_OK) {
         code = WALRUS_E_RANGE;
         for (unsigned attempt = 0; code == WALRUS_E_RANGE && attempt < ATTEMPTS_MAX; attempt++)
-            code = try_update(topic, layout, edit, context, error);
+            code = try_update(topic, layouts, edit, context, error);
         service_topic_close(topic);
     }
-    free(layout);
+    free(layouts);
     return code;
 }
 

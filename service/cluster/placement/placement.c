@@ -2,6 +2,8 @@
 
 #include <string.h>
 
+#include "service/base/invariant.h"
+
 #define MIB ((uint64_t)1 << 20)
 /* A shard weighs this much more than its bytes, for its threads and its Raft log, and for what it will get. */
 #define SHARD_BASE_BYTES (256 * MIB)
@@ -198,10 +200,21 @@ static bool must_wait(const struct plan *plan, unsigned id, uint64_t node)
            is_receiving(plan, node);
 }
 
-/* Without a `node`, the shard has one copy less. */
+/* Without a `node`, the shard has one copy less. With the slot after the last, it has one more. */
 static void replace(struct plan *plan, struct layout_shard *shard, unsigned slot, uint64_t node)
 {
-    shard->wanted[slot] = node != 0 ? node : shard->wanted[--shard->wanted_count];
+    INVARIANT(!shard->awaits_restore && slot < COPIES_MAX);
+    if (node != 0) {
+        /* A node that was listed twice would count as two copies. */
+        INVARIANT(!layout_wants(shard, node));
+        INVARIANT(answers(plan, node));
+        shard->wanted[slot] = node;
+        if (slot == shard->wanted_count)
+            shard->wanted_count++;
+    } else {
+        INVARIANT(shard->wanted_count > 1 || plan->layout->copies == 0);
+        shard->wanted[slot] = shard->wanted[--shard->wanted_count];
+    }
     plan->has_changed = true;
 }
 
@@ -240,7 +253,7 @@ static void fill(struct plan *plan, unsigned id)
         uint64_t next = choose_node(plan, id, 0);
         if (next == 0 || must_wait(plan, id, next))
             break;
-        replace(plan, shard, shard->wanted_count++, next);
+        replace(plan, shard, shard->wanted_count, next);
     }
     /* The first node founds the shard and leads it, so that role goes round. */
     if (is_new && shard->wanted_count > 0) {

@@ -2,7 +2,7 @@
  * replica_life.h - the replicated back end of the service. docs/internals/cluster.md explains the design.
  *
  * A shard is one Raft group, with one walrus log on each of its nodes. The folders raft/ and replica/ run one replica
- * of one shard, and call its Raft group a cluster. service/cluster/shards runs the replicas of a node.
+ * of one shard, and call its Raft group a cluster. service/cluster/steward runs the replicas of a node.
  */
 #ifndef WALRUS_RAFT_REPLICA_LIFE_H
 #define WALRUS_RAFT_REPLICA_LIFE_H

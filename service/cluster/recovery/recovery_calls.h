@@ -5,6 +5,7 @@
 #include <jansson.h>
 
 #include "service/cluster/raft/peer_port.h"
+#include "service/cluster/recovery/recovery_step.h"
 
 /* What a recovery needs of the node that it runs on. */
 struct recovery_host {
@@ -14,14 +15,6 @@ struct recovery_host {
     const atomic_bool *stopping;
     json_t *(*describe)(void *context); /* the status of each open replica, in "replicas" */
     void *context;
-};
-
-/* The first number of CALL_RECOVERY. The next two are a shard and the id of its Raft group. The numbers are sent. */
-enum recovery_verb {
-    RECOVERY_SURVEY = 1, /* replies with JSON: the open replicas, and in "stored" all that have files */
-    RECOVERY_FREEZE,     /* the recovery's number */
-    RECOVERY_LEAD,       /* the last index of the chosen log, and the generation */
-    RECOVERY_FOLLOW      /* the generation */
 };
 
 /* The directory, or else the only shard. peer_port_return() must follow. NULL while the node is starting. */

@@ -1,8 +1,9 @@
 #include "service/cluster/recovery/recovery_plan.h"
 
-#include <assert.h>
 #include <errno.h>
 #include <inttypes.h>
+
+#include "service/base/invariant.h"
 
 /* The running copies of one Raft group that share its newest history. */
 struct copies {
@@ -180,7 +181,7 @@ static void plan_recovery(const struct copies *copies, struct group_plan *group)
     }
     next->number++;
     next->term++;
-    assert(generation_lists(next, winner->id));
+    INVARIANT(generation_lists(next, winner->id));
 }
 
 static enum walrus_code plan_group(const struct survey *survey, bool is_forced, struct group_plan *group,

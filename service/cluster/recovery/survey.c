@@ -4,7 +4,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-#include "service/cluster/replica/status.h"
+#include "service/cluster/placement/node_report.h"
 
 #define ROUNDS_MAX 4
 
@@ -20,51 +20,51 @@ struct question {
     bool has_thread;
 };
 
-static uint64_t number_of(const json_t *object, const char *name)
+/* A replica without a group's id is still looking for its group, and has nothing. NULL then, or if it is known. */
+static struct surveyed_copy *add_copy(struct surveyed_node *node, uint64_t shard, uint64_t group_id)
 {
-    return (uint64_t)json_integer_value(json_object_get(object, name));
+    if (group_id == 0 || survey_find_copy(node, shard, group_id) != NULL)
+        return NULL;
+    struct surveyed_copy *copy = &node->copies[node->copy_count++];
+    *copy = (struct surveyed_copy){.shard = shard, .group_id = group_id, .report.id = node->member.id};
+    return copy;
 }
 
-/* A replica without a group's id is still looking for its group, and has nothing. */
-static void add_copy(struct question *question, const json_t *replica, bool is_open)
+static void add_open_copy(struct question *question, const struct open_copy *open)
 {
-    struct surveyed_node *node = question->node;
-    struct surveyed_copy copy = {.shard = number_of(replica, "shard"), .group_id = number_of(replica, "group")};
-    struct roster roster = {0};
-    if (copy.group_id == 0 || survey_find_copy(node, copy.shard, copy.group_id) != NULL)
+    struct surveyed_copy *copy = add_copy(question->node, open->shard, open->group_id);
+    if (copy == NULL)
         return;
-    if (is_open)
-        status_read(replica, &copy.report, &roster);
-    copy.is_running = copy.report.answers;
-    copy.report.id = node->member.id;
-    for (unsigned i = 0; i < roster.count; i++) {
-        if (roster.members[i].is_voter)
-            copy.voters[copy.voter_count++] = roster.members[i].id;
+    copy->is_running = open->report.answers;
+    copy->report = open->report;
+    copy->report.id = question->node->member.id;
+    for (unsigned i = 0; i < open->roster.count; i++) {
+        if (open->roster.members[i].is_voter)
+            copy->voters[copy->voter_count++] = open->roster.members[i].id;
     }
-    if (copy.shard == question->survey->widest_shard)
-        question->roster = roster;
-    node->copies[node->copy_count++] = copy;
+    if (copy->shard == question->survey->widest_shard)
+        question->roster = open->roster;
 }
 
 static void *ask(void *argument)
 {
     struct question *question = argument;
     struct surveyed_node *node = question->node;
+    struct node_report report;
     json_t *answer = NULL;
     question->code = recovery_call(question->host, &node->member, &(struct peer_call){CALL_RECOVERY, {RECOVERY_SURVEY}},
                                    &answer, &question->error);
-    const json_t *open = json_object_get(answer, "replicas");
-    const json_t *stored = json_object_get(answer, "stored");
     node->answers = question->code == WALRUS_OK;
-    node->copies = calloc(json_array_size(open) + json_array_size(stored) + 1, sizeof *node->copies);
-    question->is_sharded = json_is_true(json_object_get(answer, "sharded"));
+    if (node_report_read(answer, &report))
+        node->copies = calloc(report.open_count + report.stored_count + 1, sizeof *node->copies);
+    question->is_sharded = report.is_sharded;
     if (node->copies == NULL)
         question->code = service_fail_memory(&question->error, "plan a recovery");
-    for (size_t i = 0; node->copies != NULL && i < json_array_size(open); i++)
-        add_copy(question, json_array_get(open, i), true);
-    for (size_t i = 0; node->copies != NULL && i < json_array_size(stored); i++)
-        add_copy(question, json_array_get(stored, i), false);
-    json_decref(answer);
+    for (size_t i = 0; node->copies != NULL && i < report.open_count; i++)
+        add_open_copy(question, &report.open[i]);
+    for (size_t i = 0; node->copies != NULL && i < report.stored_count; i++)
+        (void)add_copy(node, report.stored[i].shard, report.stored[i].group_id);
+    node_report_free(&report);
     return NULL;
 }
 
@@ -127,6 +127,16 @@ static void ask_all(const struct recovery_host *host, const struct roster *roste
     }
 }
 
+/* The plan counts each id as one node. */
+static bool has_distinct_ids(const struct roster *roster)
+{
+    for (unsigned i = 0; i < roster->count; i++) {
+        if (roster->members[i].id == 0 || roster_find(roster, roster->members[i].id) != &roster->members[i])
+            return false;
+    }
+    return true;
+}
+
 /* Replaces the roster by that of the most advanced node. Returns true if it has other nodes or addresses. */
 static bool learn_members(const struct survey *survey, const struct question *questions, struct roster *roster)
 {
@@ -134,7 +144,9 @@ static bool learn_members(const struct survey *survey, const struct question *qu
     const struct roster *known = roster;
     for (unsigned i = 0; i < survey->node_count; i++) {
         const struct surveyed_copy *copy = survey_find_copy(&survey->nodes[i], survey->widest_shard, survey->widest_id);
-        if (copy != NULL && questions[i].roster.count > 0 && (best == NULL || recovery_is_ahead(&copy->report, best))) {
+        if (copy == NULL || questions[i].roster.count == 0 || !has_distinct_ids(&questions[i].roster))
+            continue;
+        if (best == NULL || recovery_is_ahead(&copy->report, best)) {
             best = &copy->report;
             known = &questions[i].roster;
         }

@@ -1,17 +1,11 @@
 #include "service/cluster/shards/census.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 #include <sys/statvfs.h>
 
 #include "service/cluster/replica/replica_files.h"
 #include "service/cluster/replica/status.h"
 #include "service/cluster/shards/node_calls.h"
-
-static uint64_t number_of(const json_t *object, const char *name)
-{
-    return (uint64_t)json_integer_value(json_object_get(object, name));
-}
 
 static json_t *describe_replica(struct replica *replica)
 {
@@ -63,63 +57,50 @@ json_t *census_describe_node(struct cluster_node *node)
                      "stored", list_stored(node));
 }
 
-json_t *census_find_replica(const json_t *answer, uint64_t id, uint64_t group_id)
+static void note_node(const struct node_report *report, uint64_t directory_id, struct node_facts *facts)
 {
-    const json_t *replicas = json_object_get(answer, "replicas");
-    for (size_t i = 0; i < json_array_size(replicas); i++) {
-        json_t *replica = json_array_get(replicas, i);
-        if (number_of(replica, "shard") == id && number_of(replica, "group") == group_id && group_id != 0)
-            return replica;
-    }
-    return NULL;
-}
-
-static void read_node(const json_t *answer, uint64_t directory_id, struct node_facts *facts)
-{
-    const char *zone = json_string_value(json_object_get(answer, "zone"));
-    const char *address = json_string_value(json_object_get(answer, "client_address"));
-    facts->answers = zone != NULL && address != NULL;
+    const struct open_copy *directory = node_report_find(report, DIRECTORY_SHARD, directory_id);
+    facts->answers = report->is_complete;
     if (!facts->answers)
         return;
-    facts->room_bytes = number_of(census_find_replica(answer, DIRECTORY_SHARD, directory_id), "room_bytes");
-    (void)snprintf(facts->zone, sizeof facts->zone, "%s", zone);
-    (void)snprintf(facts->client_address, sizeof facts->client_address, "%s", address);
+    facts->room_bytes = directory != NULL ? directory->report.room_bytes : 0;
+    memcpy(facts->zone, report->zone, sizeof facts->zone);
+    memcpy(facts->client_address, report->client_address, sizeof facts->client_address);
 }
 
-/* A node of level 2 does not report it, but no shard is below that level. */
-static uint64_t group_level_of(const json_t *replica)
+/* The leader of the latest term knows a shard best, and without a leader the copy with the newest list of members. */
+static bool knows_better(const struct open_copy *copy, const struct open_copy *best)
 {
-    uint64_t level = number_of(json_object_get(replica, "peer"), "group_level");
-    return level > LEVEL_DIGESTS ? level : LEVEL_DIGESTS;
+    if (best == NULL)
+        return true;
+    if (best->report.is_leader)
+        return copy->report.is_leader && copy->report.term > best->report.term;
+    return copy->report.is_leader || copy->roster.index >= best->roster.index;
 }
 
-static void read_shard(struct census *census, uint64_t id, uint64_t group_id)
+static void note_shard(struct census *census, uint64_t id, uint64_t group_id)
 {
     struct shard_facts *facts = &census->facts.shards[id];
-    uint64_t best_term = 0;
-    uint64_t best_index = 0;
+    const struct open_copy *best = NULL;
     for (unsigned i = 0; i < census->roster.count; i++) {
-        const json_t *replica = census_find_replica(census->answers[i], id, group_id);
-        struct report report;
-        struct roster roster;
-        if (replica == NULL)
+        const struct open_copy *copy = node_report_find(&census->reports[i], id, group_id);
+        if (copy == NULL || !copy->report.answers)
             continue;
-        status_read(replica, &report, &roster);
-        if (report.answers && group_level_of(replica) > census->levels[id])
-            census->levels[id] = group_level_of(replica);
-        bool is_better = report.is_leader ? facts->leader == 0 || report.term > best_term
-                                          : facts->leader == 0 && roster.index >= best_index;
-        if (!report.answers || !is_better)
-            continue;
-        best_term = report.term;
-        best_index = roster.index;
-        *facts = (struct shard_facts){.leader = report.is_leader ? report.id : 0,
-                                      .bytes = number_of(replica, "bytes"),
-                                      .is_changing = !report.is_settled || roster_voters(&roster) < roster.count};
-        for (unsigned j = 0; j < roster.count; j++) {
-            if (roster.members[j].is_voter)
-                facts->voters[facts->voter_count++] = roster.members[j].id;
-        }
+        /* A node of level 2 does not report the level, but no shard is below that one. */
+        uint64_t level = copy->level > LEVEL_DIGESTS ? copy->level : LEVEL_DIGESTS;
+        if (level > census->levels[id])
+            census->levels[id] = level;
+        if (knows_better(copy, best))
+            best = copy;
+    }
+    if (best == NULL)
+        return;
+    facts->leader = best->report.is_leader ? best->report.id : 0;
+    facts->bytes = best->bytes;
+    facts->is_changing = !best->report.is_settled || roster_voters(&best->roster) < best->roster.count;
+    for (unsigned i = 0; i < best->roster.count; i++) {
+        if (best->roster.members[i].is_voter)
+            facts->voters[facts->voter_count++] = best->roster.members[i].id;
     }
 }
 
@@ -133,19 +114,19 @@ static int by_id(const void *a, const void *b)
 struct question {
     struct cluster_node *node;
     const struct roster_member *member;
-    json_t **answer;
+    json_t *answer;
     pthread_t thread;
     bool has_thread;
 };
 
 static void *ask(void *argument)
 {
-    const struct question *question = argument;
+    struct question *question = argument;
     struct buffer reply = {0};
     if (question->member->id == question->node->config.node_id)
-        *question->answer = census_describe_node(question->node);
+        question->answer = census_describe_node(question->node);
     else if (node_call(question->node, question->member, (uint64_t[4]){NODE_DESCRIBE}, &reply, NULL) == WALRUS_OK)
-        *question->answer = json_loadb((const char *)reply.bytes, reply.length, 0, NULL);
+        question->answer = json_loadb((const char *)reply.bytes, reply.length, 0, NULL);
     buffer_free(&reply);
     return NULL;
 }
@@ -163,7 +144,7 @@ struct census *census_take(struct cluster_node *node, const struct layout *layou
     qsort(census->roster.members, census->roster.count, sizeof *census->roster.members, by_id);
     for (unsigned i = 0; i < census->roster.count; i++) {
         struct question *question = &questions[i];
-        *question = (struct question){node, &census->roster.members[i], &census->answers[i]};
+        *question = (struct question){node, &census->roster.members[i]};
         if (!neighbors.answers[neighbors_find(&neighbors, question->member->id)])
             continue;
         question->has_thread =
@@ -171,20 +152,31 @@ struct census *census_take(struct cluster_node *node, const struct layout *layou
         if (!question->has_thread)
             (void)ask(question);
     }
+    bool has_memory = true;
     for (unsigned i = 0; i < census->roster.count; i++) {
         if (questions[i].has_thread)
             pthread_join(questions[i].thread, NULL);
+        has_memory &= node_report_read(questions[i].answer, &census->reports[i]);
         census->facts.nodes[i].id = census->roster.members[i].id;
-        read_node(census->answers[i], node->directory->group_id, &census->facts.nodes[i]);
+        note_node(&census->reports[i], node->directory->group_id, &census->facts.nodes[i]);
     }
     for (uint64_t id = 1; id <= layout->shard_count; id++)
-        read_shard(census, id, layout->shards[id].group_id);
-    return census;
+        note_shard(census, id, layout->shards[id].group_id);
+    if (has_memory)
+        return census;
+    census_free(census);
+    return NULL;
+}
+
+bool census_has_answer(const struct census *census, uint64_t node)
+{
+    const struct roster_member *member = roster_find(&census->roster, node);
+    return member != NULL && census->reports[member - census->roster.members].answer != NULL;
 }
 
 void census_free(struct census *census)
 {
     for (unsigned i = 0; census != NULL && i < census->roster.count; i++)
-        json_decref(census->answers[i]);
+        node_report_free(&census->reports[i]);
     free(census);
 }

@@ -2,14 +2,13 @@
 #ifndef WALRUS_SHARDS_CENSUS_H
 #define WALRUS_SHARDS_CENSUS_H
 
-#include <jansson.h>
-
 #include "service/cluster/shards/node_state.h"
+#include "service/cluster/placement/node_report.h"
 #include "service/cluster/placement/placement.h"
 
 struct census {
-    struct roster roster;         /* of the directory, by id */
-    json_t *answers[MEMBERS_MAX]; /* of each; NULL if there was none */
+    struct roster roster;                    /* of the directory, by id */
+    struct node_report reports[MEMBERS_MAX]; /* of each */
     struct facts facts;
     uint64_t levels[SHARDS_MAX + 1]; /* the highest that a copy of each shard has applied; 0 if none answers */
 };
@@ -21,7 +20,7 @@ json_t *census_describe_node(struct cluster_node *node);
 struct census *census_take(struct cluster_node *node, const struct layout *layout);
 void census_free(struct census *census);
 
-/* The status of a node's replica in the Raft group that the layout names, or NULL. */
-json_t *census_find_replica(const json_t *answer, uint64_t id, uint64_t group_id);
+/* Whether the node is a member and has answered. */
+bool census_has_answer(const struct census *census, uint64_t node);
 
 #endif

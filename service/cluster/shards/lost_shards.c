@@ -27,14 +27,13 @@ static uint64_t find_holder(const struct census *census, const struct layout_sha
 {
     for (unsigned i = 0; i < census->roster.count; i++) {
         const uint64_t member = census->roster.members[i].id;
-        const json_t *answer = census->answers[i];
-        const json_t *stored = json_object_get(answer, "stored");
+        const struct node_report *report = &census->reports[i];
         /* Version 0.2.2 reports only the replicas that are open. */
-        if (answer != NULL && stored == NULL &&
-            (layout_wants(place, member) || census_find_replica(answer, shard, place->group_id) != NULL))
+        if (report->answer != NULL && !report->lists_stored &&
+            (layout_wants(place, member) || node_report_find(report, shard, place->group_id) != NULL))
             return member;
-        for (size_t k = 0; k < json_array_size(stored); k++) {
-            if ((uint64_t)json_integer_value(json_array_get(stored, k)) == shard)
+        for (size_t k = 0; k < report->stored_count; k++) {
+            if (report->stored[k].shard == shard)
                 return member;
         }
     }
@@ -45,8 +44,7 @@ static uint64_t find_holder(const struct census *census, const struct layout_sha
 static uint64_t find_silent(const struct census *census, const struct layout_shard *place)
 {
     for (unsigned i = 0; i < place->wanted_count; i++) {
-        const struct roster_member *member = roster_find(&census->roster, place->wanted[i]);
-        if (member == NULL || census->answers[member - census->roster.members] == NULL)
+        if (!census_has_answer(census, place->wanted[i]))
             return place->wanted[i];
     }
     return 0;

@@ -2,12 +2,10 @@ if have_cluster
   service_sources += files(
     'backup_cut.c',
     'backup_points.c',
-    'balancer.c',
     'census.c',
     'conversion.c',
     'directory.c',
     'directory_requests.c',
-    'duties.c',
     'janitor_names.c',
     'janitor_settings.c',
     'janitor_strays.c',
@@ -15,13 +13,11 @@ if have_cluster
     'letters.c',
     'levels.c',
     'lost_shards.c',
-    'manager.c',
     'node_calls.c',
     'node_state.c',
     'registration.c',
     'restored_names.c',
     'restored_part.c',
     'shared_retention.c',
-    'steward.c',
   )
 endif

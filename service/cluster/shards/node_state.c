@@ -19,14 +19,13 @@ void node_wake_manager(struct cluster_node *node)
     pthread_mutex_unlock(&node->mutex);
 }
 
-bool node_wait(struct cluster_node *node, uint64_t *seen, uint64_t ms)
+void node_wait_until(struct cluster_node *node, uint64_t *seen, uint64_t end_ms)
 {
     pthread_mutex_lock(&node->mutex);
     if (node->news == *seen && !node->stopping)
-        wait_ms(&node->changed, &node->mutex, ms);
+        (void)wait_until_ms(&node->changed, &node->mutex, end_ms);
     *seen = node->news;
     pthread_mutex_unlock(&node->mutex);
-    return !node->stopping;
 }
 
 struct replica *node_directory(struct cluster_node *node)
@@ -74,12 +73,6 @@ void node_neighbors(struct cluster_node *node, struct neighbors *neighbors)
         pthread_mutex_unlock(&replica->mutex);
     }
     peer_port_return(node->port, &visit);
-}
-
-int neighbors_find(const struct neighbors *neighbors, uint64_t id)
-{
-    const struct roster_member *member = roster_find(&neighbors->roster, id);
-    return member != NULL ? (int)(member - neighbors->roster.members) : -1;
 }
 
 void node_configure_replica(struct cluster_node *node, uint64_t id, char log_dir[PATH_MAX],

@@ -11,17 +11,11 @@
 #include "service/cluster/raft/peer_port.h"
 #include "service/cluster/placement/layout.h"
 #include "service/cluster/recovery/recovery_calls.h"
+#include "service/cluster/shards/neighbors.h"
 
 struct steward;
 
 #define NODE_REQUEST_COUNT 11
-
-/* The members of the directory, or else of the first shard, and whether each has answered this node lately. */
-struct neighbors {
-    struct roster roster;
-    bool answers[MEMBERS_MAX];
-    uint64_t room_bytes[MEMBERS_MAX];
-};
 
 struct name_counts {
     pthread_mutex_t mutex; /* held to count them again */
@@ -73,12 +67,12 @@ struct cluster_node {
     struct layout layout;
 };
 
-/* Wakes all who are in node_wait(). */
+/* Wakes all who are in node_wait_until(). */
 void node_tell(struct cluster_node *node);
 void node_wake_manager(struct cluster_node *node);
 
-/* Waits for news after `*seen`, or for `ms`. False once the node is stopping. */
-bool node_wait(struct cluster_node *node, uint64_t *seen, uint64_t ms);
+/* Waits for news after `*seen`, for the node's stop, or until monotonic_ms() reaches `end_ms`. */
+void node_wait_until(struct cluster_node *node, uint64_t *seen, uint64_t end_ms);
 
 /* The directory's replica, or NULL unless the node is marked. */
 struct replica *node_directory(struct cluster_node *node);
@@ -90,9 +84,6 @@ bool node_place(struct cluster_node *node, uint64_t id, struct layout_shard *pla
 bool node_is_sharded(void *node);
 
 void node_neighbors(struct cluster_node *node, struct neighbors *neighbors);
-
-/* The index of a node among them, or -1. */
-int neighbors_find(const struct neighbors *neighbors, uint64_t id);
 
 /* The settings for one of the node's replicas. They point to `log_dir`, which this call fills. */
 void node_configure_replica(struct cluster_node *node, uint64_t id, char log_dir[PATH_MAX],

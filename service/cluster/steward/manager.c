@@ -1,4 +1,4 @@
-#include "service/cluster/shards/manager.h"
+#include "service/cluster/steward/manager.h"
 
 #include <stdlib.h>
 
@@ -6,7 +6,7 @@
 #include "service/base/say.h"
 #include "service/cluster/placement/backup_part.h"
 #include "service/cluster/shards/conversion.h"
-#include "service/cluster/shards/steward.h"
+#include "service/cluster/steward/steward.h"
 #include "service/cluster/replica/replica_files.h"
 
 #define BUSY_TICK_MS 20

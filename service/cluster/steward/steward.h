@@ -1,12 +1,12 @@
 /*
- * steward.h - the life of one replica on this node.
+ * steward.h - the thread that runs one replica of this node, by the decisions of steward_step.h.
  *
- * A steward founds or joins its shard when the layout wants it here, and lends it to the router and the gateway. When
- * the layout wants it elsewhere, the steward waits until all wanted nodes vote, and then asks to be removed. It deletes
- * the files only after the shard's own Raft group has removed the node.
+ * A steward founds or joins its shard when the layout wants it here, and attaches it to the router and the gateway.
+ * When the layout wants it elsewhere, the steward waits until all wanted nodes vote, and then asks to be removed. It
+ * deletes the files only after the shard's own Raft group has removed the node.
  */
-#ifndef WALRUS_SHARDS_STEWARD_H
-#define WALRUS_SHARDS_STEWARD_H
+#ifndef WALRUS_STEWARD_STEWARD_H
+#define WALRUS_STEWARD_STEWARD_H
 
 #include "service/cluster/shards/node_state.h"
 

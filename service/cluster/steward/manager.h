@@ -1,6 +1,6 @@
 /* manager.h - the thread that follows the conversion and the layout, and starts a steward for each replica. */
-#ifndef WALRUS_SHARDS_MANAGER_H
-#define WALRUS_SHARDS_MANAGER_H
+#ifndef WALRUS_STEWARD_MANAGER_H
+#define WALRUS_STEWARD_MANAGER_H
 
 #include "service/cluster/shards/node_state.h"
 

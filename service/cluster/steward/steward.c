@@ -1,0 +1,446 @@
+#include "service/cluster/steward/steward.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+
+#include "service/base/clock.h"
+#include "service/base/invariant.h"
+#include "service/base/say.h"
+#include "service/cluster/replica/monitor.h"
+#include "service/cluster/replica/status.h"
+#include "service/cluster/shards/backup_points.h"
+#include "service/cluster/shards/janitor.h"
+#include "service/cluster/steward/janitor_rounds.h"
+#include "service/cluster/shards/letter_courier.h"
+#include "service/cluster/shards/levels.h"
+#include "service/cluster/shards/lost_shards.h"
+#include "service/cluster/shards/restored_part.h"
+#include "service/cluster/shards/shared_retention.h"
+#include "service/cluster/steward/steward_facts.h"
+#include "service/cluster/steward/steward_step.h"
+#include "service/remote/router/router.h"
+
+struct steward {
+    struct cluster_node *node;
+    uint64_t id;
+    pthread_t thread;
+    bool has_thread;
+    _Atomic enum run_end end;
+    /* The rest is the thread's. */
+    struct steward_state state;
+    struct steward_event event;
+    uint64_t seen_news;
+    struct replica *replica; /* NULL while it is closed */
+    bool is_attached;
+    bool is_served;
+    bool has_skipped_ids; /* in the restored log that it is preparing */
+    uint64_t old_ticket;  /* of the janitor */
+    struct courier *courier;
+    struct shared_retention retention;
+    enum walrus_code close_code;
+    struct walrus_error close_error;
+    struct neighbors seeds;
+    char log_dir[PATH_MAX];
+};
+
+/* ---- opening and closing ---- */
+
+static void on_ended(void *context, const struct walrus_error *error)
+{
+    struct steward *steward = context;
+    struct cluster_node *node = steward->node;
+    if (!node_is_sharded(node) && (error != NULL || !node->has_directory))
+        node->config.failed(node->config.context, error);
+    steward->end = error != NULL ? RUN_FAILED : RUN_REMOVED;
+    node_tell(node);
+}
+
+static bool is_cancelled(void *context)
+{
+    struct steward *steward = context;
+    struct cluster_node *node = steward->node;
+    struct layout_shard place;
+    if (!steward->has_thread)
+        return node->config.is_cancelled != NULL && node->config.is_cancelled(node->config.context);
+    return node->stopping || (node_place(node, steward->id, &place) && steward_cancels_open(&steward->state, &place));
+}
+
+static enum walrus_code open_with(struct steward *steward, struct cluster_config *config, struct walrus_error *error)
+{
+    struct cluster_node *node = steward->node;
+    INVARIANT(steward->replica == NULL);
+    config->failed = on_ended;
+    config->is_cancelled = is_cancelled;
+    config->context = steward;
+    steward->end = RUN_GOES_ON;
+    steward->old_ticket = 0;
+    steward->retention = (struct shared_retention){0};
+    node->replica_count++;
+    enum walrus_code code = replica_open(config, node->port, &steward->replica, error);
+    if (code != WALRUS_OK)
+        node->replica_count--;
+    return code;
+}
+
+/* Without a key, only the nodes of a sharded cluster use the gateway. */
+static enum walrus_code attach(struct steward *steward, struct walrus_error *error)
+{
+    struct cluster_node *node = steward->node;
+    struct replica *replica = steward->replica;
+    enum walrus_code code = WALRUS_OK;
+    if (node_is_sharded(node))
+        code = backup_points_offer(replica, error);
+    if (code == WALRUS_OK && node_is_sharded(node))
+        code = shared_retention_offer(replica, error);
+    if (code == WALRUS_OK && !steward->is_served && (node->config.key != NULL || node_is_sharded(node))) {
+        code = gateway_add_shard(node->gateway, steward->id, replica->service, replica_for_gateway(replica), error);
+        steward->is_served = code == WALRUS_OK;
+    }
+    if (!steward->is_attached && code == WALRUS_OK) {
+        code = router_attach(node->router, steward->id, replica->service, error);
+        steward->is_attached = code == WALRUS_OK;
+    }
+    return code;
+}
+
+static void detach(struct steward *steward)
+{
+    if (steward->is_served)
+        gateway_remove_shard(steward->node->gateway, steward->id);
+    if (steward->is_attached)
+        router_detach(steward->node->router, steward->id);
+    steward->is_attached = steward->is_served = false;
+}
+
+static void close_replica(struct steward *steward)
+{
+    if (steward->replica == NULL)
+        return;
+    courier_end(&steward->courier);
+    shared_retention_end(&steward->retention);
+    detach(steward);
+    steward->close_code = service_close(steward->replica->service, &steward->close_error);
+    steward->replica = NULL;
+    steward->node->replica_count--;
+}
+
+enum walrus_code steward_open_first(struct steward *steward, struct walrus_error *error)
+{
+    struct cluster_config config = steward->node->config;
+    int before = say_of_shard(SAY_ONLY_SHARD);
+    enum walrus_code code = open_with(steward, &config, error);
+    (void)say_of_shard(before);
+    return code == WALRUS_OK ? attach(steward, error) : code;
+}
+
+static void configure(struct steward *steward, struct cluster_config *config)
+{
+    node_configure_replica(steward->node, steward->id, steward->log_dir, config);
+    config->seed_count = 0;
+}
+
+enum walrus_code steward_recover(struct steward *steward, struct walrus_error *error)
+{
+    struct cluster_config config;
+    configure(steward, &config);
+    config.recover_from = steward->node->config.recover_from;
+    int before = say_of_shard((int)steward->id);
+    enum walrus_code code = open_with(steward, &config, error);
+    (void)say_of_shard(before);
+    return code;
+}
+
+/* ---- the actions for a closed replica ---- */
+
+/* Any node may still have the shard, but the wanted ones are the likeliest. */
+static void add_seeds(struct steward *steward, const struct layout_shard *place, struct cluster_config *config)
+{
+    const struct roster *roster = &steward->seeds.roster;
+    node_neighbors(steward->node, &steward->seeds);
+    for (int wanted = 1; wanted >= 0; wanted--) {
+        for (unsigned i = 0; i < roster->count; i++) {
+            if (roster->members[i].id != config->node_id && layout_wants(place, roster->members[i].id) == wanted)
+                config->seeds[config->seed_count++] = roster->members[i].address;
+        }
+    }
+}
+
+/* A member without a usable copy stays in here until a peer has healed it. */
+static enum walrus_code open_group(struct steward *steward, uint64_t group_id, struct walrus_error *error)
+{
+    struct cluster_config config;
+    configure(steward, &config);
+    config.order.group_id = group_id;
+    add_seeds(steward, &steward->event.facts.place, &config);
+    return open_with(steward, &config, error);
+}
+
+static enum walrus_code found(struct steward *steward, bool is_on_part, struct walrus_error *error)
+{
+    const struct steward_facts *facts = &steward->event.facts;
+    bool has_part = facts->files.has_log && !facts->files.was_member;
+    struct cluster_config config;
+    struct walrus_error cause;
+    enum walrus_code code = WALRUS_OK;
+    configure(steward, &config);
+    config.order.founds = true;
+    node_copy_rules(steward->node->directory, &config);
+    if (is_on_part)
+        code =
+            restored_part_prepare(steward->node, &config, &facts->place, has_part, &steward->has_skipped_ids, &cause);
+    if (code != WALRUS_OK)
+        return service_fail(error, code, cause.system_errno, "cannot restore shard %" PRIu64 ": %s", steward->id,
+                            cause.message);
+    return open_with(steward, &config, error);
+}
+
+static enum walrus_code offer_part(struct steward *steward, struct walrus_error *error)
+{
+    struct cluster_config config;
+    struct backup_part part;
+    struct walrus_error cause;
+    configure(steward, &config);
+    enum walrus_code code = restored_part_check(steward->node, &config, &steward->event.facts.place, &part, &cause);
+    if (code == WALRUS_OK)
+        code = lost_shards_mark_missing(steward->node, steward->id, &cause);
+    if (code == WALRUS_OK)
+        return code;
+    return service_fail(error, code, cause.system_errno,
+                        "'%s' holds a log that is no member of the shard, and cannot restore it: %s", steward->log_dir,
+                        cause.message);
+}
+
+static enum walrus_code refuse_log(struct steward *steward, struct walrus_error *error)
+{
+    replica_files_log_dir(steward->node->dir, steward->id, steward->log_dir);
+    return service_fail(error, WALRUS_E_EXISTS, EEXIST,
+                        "'%s' holds a log that is no member of the running shard; move its folder away",
+                        steward->log_dir);
+}
+
+static enum walrus_code delete_copy(struct steward *steward, struct walrus_error *error)
+{
+    struct peer_visit visit;
+    const struct replica *running = peer_port_borrow(steward->node->port, steward->id, &visit);
+    peer_port_return(steward->node->port, &visit);
+    INVARIANT(running == NULL);
+    return replica_files_delete(steward->node->dir, steward->id, error);
+}
+
+static enum walrus_code set_aside(struct steward *steward, uint64_t group_id, struct walrus_error *error)
+{
+    say(SAY_WARN,
+        "the shard was recovered on another node; this node's old copy stays in .shard-%" PRIu64 ".%016" PRIx64
+        " until you delete it",
+        steward->id, group_id);
+    return replica_files_set_aside(steward->node->dir, steward->id, group_id, error);
+}
+
+static enum walrus_code act_while_closed(struct steward *steward, const struct steward_action *action,
+                                         struct walrus_error *error)
+{
+    if (steward->event.facts.place.group_id != 0)
+        steward->has_skipped_ids = false; /* the restore has ended */
+    switch (action->verb) {
+    case STEWARD_JOIN:
+        say(SAY_INFO, "this node gets a copy");
+        return open_group(steward, action->group_id, error);
+    case STEWARD_RESUME:
+        return open_group(steward, action->group_id, error);
+    case STEWARD_FOUND:
+    case STEWARD_FOUND_ON_PART:
+        return found(steward, action->verb == STEWARD_FOUND_ON_PART, error);
+    case STEWARD_OFFER_PART:
+        return offer_part(steward, error);
+    case STEWARD_REFUSE_LOG:
+        return refuse_log(steward, error);
+    case STEWARD_DELETE:
+        return delete_copy(steward, error);
+    default:
+        INVARIANT(action->verb == STEWARD_SET_ASIDE);
+        return set_aside(steward, action->group_id, error);
+    }
+}
+
+/* ---- the actions for an open replica ---- */
+
+static enum walrus_code ask_leader(struct replica *replica, const struct peer_call *call, struct walrus_error *error)
+{
+    enum walrus_code code = peer_call_leader(replica, replica->config.address, call, error);
+    if (code != WALRUS_OK)
+        say(SAY_DEBUG, "%s", error->message);
+    return code;
+}
+
+static enum walrus_code ask_member(struct replica *replica, const struct steward_action *action)
+{
+    struct report report;
+    struct roster roster;
+    enum walrus_code code = status_fetch(replica, action->call.address, action->node_id, &report, &roster, NULL, NULL);
+    if (code == WALRUS_OK && report.answers)
+        monitor_check_membership(replica, &report, &roster);
+    return code;
+}
+
+static enum walrus_code check_empty(struct replica *replica)
+{
+    struct walrus_log_info info;
+    struct walrus_undo_info undo;
+    bool is_empty = service_log_info(replica->service, &info, NULL) == WALRUS_OK && info.topic_count == 0 &&
+                    service_undo_info(replica->service, &undo, NULL) == WALRUS_OK && undo.deleted_topics == 0;
+    return is_empty ? WALRUS_OK : WALRUS_E_NOT_EMPTY;
+}
+
+static enum walrus_code update_layout(struct steward *steward, layout_editor *edit, struct walrus_error *error)
+{
+    struct steward_claim claim = {steward->id, steward->node->config.node_id, &steward->event.facts.replica};
+    return layout_update(steward->node->directory->service, edit, &claim, error);
+}
+
+static enum walrus_code act_while_open(struct steward *steward, const struct steward_action *action,
+                                       struct walrus_error *error)
+{
+    struct cluster_node *node = steward->node;
+    struct replica *replica = steward->replica;
+    switch (action->verb) {
+    case STEWARD_CLOSE:
+        close_replica(steward);
+        steward->close_code = WALRUS_OK;
+        return WALRUS_OK;
+    case STEWARD_STOP_NODE:
+        node->config.failed(node->config.context, NULL);
+        return WALRUS_OK;
+    case STEWARD_ATTACH:
+        return attach(steward, error);
+    case STEWARD_DETACH:
+        detach(steward);
+        return WALRUS_OK;
+    case STEWARD_LEAVE:
+    case STEWARD_CHANGE_MEMBER:
+        return ask_leader(replica, &action->call, error);
+    case STEWARD_ASK_MEMBER:
+        return ask_member(replica, action);
+    case STEWARD_RAISE_FLOOR:
+        return restored_part_raise_floor(node, replica, error);
+    case STEWARD_CLAIM:
+        return update_layout(steward, steward_claim_shard, error);
+    case STEWARD_CHECK_EMPTY:
+        return check_empty(replica);
+    case STEWARD_WARN_OF_GROUP:
+        replica_complain(replica,
+                         "this node's replica belongs to the Raft group %016" PRIx64 ", which the cluster does not "
+                         "use; stop the node and move the folder .shard-%" PRIu64 " away",
+                         steward->event.facts.replica.group_id, steward->id);
+        return WALRUS_OK;
+    case STEWARD_START_HELPERS:
+        courier_send(node, replica, &steward->courier);
+        shared_retention_tend(node, replica, &steward->retention);
+        return WALRUS_OK;
+    case STEWARD_ALIGN_LEVELS:
+        return levels_align(node->directory, replica, error);
+    case STEWARD_END_CONVERSION:
+        return janitor_end_conversion(node, replica, &steward->old_ticket, error);
+    case STEWARD_COPY_SETTINGS:
+        return janitor_copy_settings(node->directory->service, replica->service, error);
+    case STEWARD_ADMIT_NAMES:
+        return update_layout(steward, steward_admit_names, error);
+    default:
+        INVARIANT(action->verb == STEWARD_CHECK_NAMES);
+        return janitor_run_round(node, replica, steward->state.duties.generation_ids, &steward->old_ticket, error);
+    }
+}
+
+static void complain(struct replica *replica, enum steward_verb verb, const struct walrus_error *error)
+{
+    if (verb == STEWARD_ATTACH)
+        replica_complain(replica, "%s", error->message);
+    else if (verb == STEWARD_RAISE_FLOOR)
+        replica_complain(replica, "cannot restore the shard yet: %s", error->message);
+    else if (verb == STEWARD_ALIGN_LEVELS)
+        replica_complain(replica, "the shard and the directory still differ in their level: %s", error->message);
+    else if (verb >= STEWARD_END_CONVERSION)
+        replica_complain(replica, "cannot bring the shard in step with the directory yet: %s", error->message);
+}
+
+/* ---- the thread ---- */
+
+static void gather_facts(struct steward *steward, struct steward_facts *facts)
+{
+    steward_facts_of_node(steward->node, steward->id, facts);
+    facts->is_open = steward->replica != NULL;
+    facts->is_attached = steward->is_attached;
+    facts->is_served = steward->is_served;
+    facts->end = steward->end;
+    if (facts->is_open)
+        steward_facts_of_replica(steward->replica, &facts->replica);
+    else
+        replica_files_examine(steward->node->dir, steward->id, &facts->files);
+}
+
+static enum walrus_code carry_out(struct steward *steward, const struct steward_action *action,
+                                  struct walrus_error *error)
+{
+    if (action->verb == STEWARD_WAIT) {
+        node_wait_until(steward->node, &steward->seen_news, action->until_ms);
+        return WALRUS_OK;
+    }
+    if (steward->replica == NULL)
+        return act_while_closed(steward, action, error);
+    enum walrus_code code = act_while_open(steward, action, error);
+    if (code != WALRUS_OK)
+        complain(steward->replica, action->verb, error);
+    return code;
+}
+
+static void *run(void *argument)
+{
+    struct steward *steward = argument;
+    struct steward_event *event = &steward->event;
+    (void)say_of_shard(steward->id == FIRST_SHARD ? SAY_ONLY_SHARD : (int)steward->id);
+    for (;;) {
+        gather_facts(steward, &event->facts);
+        const struct steward_action *action = steward_step(&steward->state, event, monotonic_ms());
+        if (action->verb == STEWARD_EXIT)
+            break;
+        event->code = carry_out(steward, action, &event->error);
+    }
+    close_replica(steward); /* here, so that all replicas hand over their leadership at once */
+    return NULL;
+}
+
+enum walrus_code steward_create(struct cluster_node *node, uint64_t id, struct walrus_error *error)
+{
+    node->stewards[id] = calloc(1, sizeof *node->stewards[id]);
+    if (node->stewards[id] == NULL)
+        return service_fail_memory(error, "start a replica");
+    node->stewards[id]->node = node;
+    node->stewards[id]->id = id;
+    return WALRUS_OK;
+}
+
+enum walrus_code steward_start(struct steward *steward, struct walrus_error *error)
+{
+    if (steward->has_thread)
+        return WALRUS_OK;
+    steward_state_init(&steward->state, &steward->node->config, steward->id, steward->replica != NULL);
+    steward->has_thread = true;
+    enum walrus_code code = replica_start_thread(&steward->thread, "walrus-steward", run, steward, error);
+    if (code != WALRUS_OK)
+        steward->has_thread = false;
+    return code;
+}
+
+enum walrus_code steward_free(struct steward *steward, struct walrus_error *error)
+{
+    if (steward == NULL)
+        return WALRUS_OK;
+    if (steward->has_thread)
+        pthread_join(steward->thread, NULL);
+    close_replica(steward);
+    enum walrus_code code = steward->close_code;
+    if (code != WALRUS_OK && error != NULL)
+        *error = steward->close_error;
+    free(steward);
+    return code;
+}
