@@ -131,7 +131,7 @@ static void *copy_shard(void *argument)
 
 /* ---- all shards ---- */
 
-static enum walrus_code take_cut(struct run *run, struct walrus_error *error)
+static enum walrus_code request_consistent_snapshot(struct run *run, struct walrus_error *error)
 {
     struct service_reply reply = {0};
     uint64_t id = 0;
@@ -222,7 +222,7 @@ static enum walrus_code attempt(struct service *log, const struct service_backup
     if (run == NULL)
         return service_fail_memory(error, "begin a backup");
     *run = (struct run){log, *request, .mutex = PTHREAD_MUTEX_INITIALIZER, .changed = PTHREAD_COND_INITIALIZER};
-    enum walrus_code code = take_cut(run, error);
+    enum walrus_code code = request_consistent_snapshot(run, error);
     if (code == WALRUS_OK && service_log_info(log, &info, NULL) == WALRUS_OK && info.recovered_damages > 0)
         run->request.flags |= WALRUS_BACKUP_SUSPECT;
     if (code == WALRUS_OK)

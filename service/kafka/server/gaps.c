@@ -62,7 +62,7 @@ bool kafka_gaps_note(struct kafka_gaps *gaps, struct kafka_stream_place place)
     return true;
 }
 
-enum kafka_error kafka_gaps_excuse(struct kafka_gaps *gaps, enum kafka_error error)
+enum kafka_error kafka_make_error_retriable(struct kafka_gaps *gaps, enum kafka_error error)
 {
     if (may_pass(error))
         gaps->excuse_end_ms = monotonic_ms() + EXCUSE_MS;

@@ -37,6 +37,6 @@ bool kafka_gaps_note(struct kafka_gaps *gaps, struct kafka_stream_place place);
  * Gives the code to send for a batch. Soon after a passing failure, "out of order" becomes a code that is retried,
  * because librdkafka 2.0 takes it for lost data and stops for good.
  */
-enum kafka_error kafka_gaps_excuse(struct kafka_gaps *gaps, enum kafka_error error);
+enum kafka_error kafka_make_error_retriable(struct kafka_gaps *gaps, enum kafka_error error);
 
 #endif

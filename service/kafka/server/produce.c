@@ -67,7 +67,7 @@ void kafka_produce_complete(struct kafka_client *client)
         started->slot->has_first_batch = false;
         started->slot->has_timed_out = code == WALRUS_E_TIMED_OUT;
         note_outcome(client, started->slot, started->place, outcome);
-        outcome = kafka_gaps_excuse(&client->gaps, outcome);
+        outcome = kafka_make_error_retriable(&client->gaps, outcome);
         if (started->reply_at != 0 && !client->out.failed) {
             uint8_t *place = client->out.bytes + started->reply_at;
             kafka_store16(place, (uint16_t)outcome);
@@ -186,7 +186,7 @@ static void produce_partition(struct produce *produce, struct kafka_wanted *want
         kafka_log_refusal(request, "topic '%.*s': %s", (int)wanted->name.length, (const char *)wanted->name.data,
                           produce->problem);
     produce->client->must_end |= error != KAFKA_E_NONE && produce->acks == 0;
-    kafka_put_i16(out, kafka_gaps_excuse(&produce->client->gaps, error));
+    kafka_put_i16(out, kafka_make_error_retriable(&produce->client->gaps, error));
     kafka_put_i64(out, -1); /* the first offset */
     if (request->version >= 2)
         kafka_put_i64(out, -1); /* the time of the append */
