@@ -141,7 +141,8 @@ static void init_shard(struct replica *replica)
     replica->config.failed = ignore_failure;
     replica->files.data_fd = replica->files.shard_fd = replica->wake_fd = -1;
     replica->outbox = outbox_create(&(struct outbox_config){0});
-    replica->is_loaded = true;
+    (void)replica_note(replica, COPY_LOADED);
+    (void)replica_note(replica, VOTE_CAUGHT_UP);
     replica->stored_index = stored_index;
     pthread_mutex_init(&replica->mutex, NULL);
     assert_non_null(replica->outbox);
@@ -152,7 +153,7 @@ int script_start(void)
 {
     struct raft_node *node = &script.node;
     init_shard(&script.replica);
-    *node = (struct raft_node){.replica = &script.replica, .witness = {.fd = -1}, .caution = {.has_caught_up = true}};
+    *node = (struct raft_node){.replica = &script.replica, .witness = {.fd = -1}};
     transport = (struct raft_uv_transport){
         .version = 1, .init = init_transport, .listen = listen_nowhere, .close = close_transport};
     assert_int_equal(uv_loop_init(&node->loop), 0);
@@ -178,7 +179,7 @@ void script_stop(void)
     if (!node->has_raft)
         return;
     node->has_raft = false;
-    script.replica.stopping = true;
+    (void)replica_note(&script.replica, PHASE_STOP_BEGAN);
     raft_close(&node->raft, NULL);
     raft_hooks_cancel(node);
     (void)uv_run(&node->loop, UV_RUN_DEFAULT);
@@ -207,7 +208,7 @@ void script_settle(void)
     do {
         raft_hooks_work(&script.node, 0);
         (void)uv_run(&script.node.loop, UV_RUN_ONCE);
-    } while (!script.replica.failed && is_writing(&script.node));
+    } while (!replica_has_failed(&script.replica) && is_writing(&script.node));
 }
 
 void script_want_snapshot(void)

@@ -233,16 +233,16 @@ static void put_files(const char *path, const struct example *example)
     close(directory);
 }
 
-static struct testimony testimony_of(const struct example *example)
+static struct raft_position position_of(const struct example *example)
 {
-    struct testimony said = {.last_index = example->witnessed, .term = example->witnessed != 0 ? TERM : 0};
+    struct raft_position stored = {.last_index = example->witnessed, .term = example->witnessed != 0 ? TERM : 0};
     if (example->ending == CRASHED_IN_0_2_2 || example->state == WITNESS_LOST)
-        return said;
-    said.is_final = example->ending == STOPPED;
-    said.snapshot_limit = example->limit + 1;
-    said.landmarks[LANDMARK_LAST] =
+        return stored;
+    stored.is_final = example->ending == STOPPED;
+    stored.snapshot_limit = example->limit + 1;
+    stored.landmarks[LANDMARK_LAST] =
         (struct landmark){example->witnessed, STAMP(example->witnessed) + (uint64_t)example->stamp_shift};
-    return said;
+    return stored;
 }
 
 /* The last index as libraft counts it: the open segments follow the last closed one, or else the snapshot. */
@@ -273,19 +273,19 @@ static uint64_t count_as_libraft(const char *path)
 static void try_example(void **state)
 {
     const struct example *example = *state;
-    const struct testimony said = testimony_of(example);
+    const struct raft_position stored = position_of(example);
     struct raft_verdict verdict;
     char path[] = "/tmp/walrus-raft-check-XXXXXX";
     assert_non_null(mkdtemp(path));
     put_files(path, example);
     for (int repairs = 0; repairs < 2; repairs++) {
-        assert_int_equal(raft_check(path, 1, &said, example->state, repairs, &verdict), 0);
+        assert_int_equal(raft_check(path, 1, &stored, example->state, repairs, &verdict), 0);
         assert_int_equal(verdict.last_index, example->last_index);
         assert_int_equal(verdict.loss[0] != '\0', example->is_loss);
     }
     assert_int_equal(count_as_libraft(path), example->last_index);
     /* Nothing is left to repair. */
-    const struct testimony next = {.landmarks = {verdict.landmarks[0], verdict.landmarks[1]}};
+    const struct raft_position next = {.landmarks = {verdict.landmarks[0], verdict.landmarks[1]}};
     assert_int_equal(raft_check(path, 1, &next, WITNESS_SOUND, false, &verdict), 0);
     assert_int_equal(verdict.last_index, example->last_index);
     assert_string_equal(verdict.loss, "");

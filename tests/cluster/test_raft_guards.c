@@ -77,7 +77,7 @@ static void lead(void)
     elect();
     work_as_leader();
     acknowledge(2);
-    assert_true(script.node.leadership.settled);
+    assert_int_equal(script.node.leadership.state, LEADER_READY);
 }
 
 /* ---- members ---- */
@@ -142,7 +142,7 @@ static void a_deposed_leader_drops_its_change(void **state)
     assert_members("1234s");
     lead();
     raft_index last = raft_last_index(raft);
-    script.replica.wishes = (struct wishes){.add_id = 3, .moves = true, .add_address = "elsewhere"};
+    script.replica.leader_requests = (struct leader_requests){.add_id = 3, .moves = true, .add_address = "elsewhere"};
     work_as_leader();
     assert_members("123s4s");
     assert_string_equal(raft->configuration.servers[2].address, "elsewhere");
@@ -402,7 +402,7 @@ static void a_contradicted_entry_stops_the_node(void **state)
     begin("123");
     APPEND(.term = 2, .after = 1, .after_term = 1, .commit = 3, .entries = "- -");
     APPEND(.term = 1, .after = 1, .after_term = 1, .entries = "-");
-    assert_false(script.replica.failed); /* that leader is deposed */
+    assert_false(replica_has_failed(&script.replica)); /* that leader is deposed */
     APPEND(.term = 3, .after = 2, .after_term = 2, .entries = "-");
     assert_non_null(strstr(script.replica.failure.message, "different Raft entries at index 3"));
     script_restart();
@@ -446,20 +446,20 @@ static void a_failed_write_stops_the_node(void **state)
     begin("123");
     script.node.unguarded.set_term = refuse_number;
     APPEND(.term = 2, .after = 1, .after_term = 1, .entries = "-");
-    assert_true(script.replica.failed);
+    assert_true(replica_has_failed(&script.replica));
     unsigned sent_count = script.sent_count;
     APPEND(.term = 2, .after = 2, .after_term = 2);
     assert_int_equal(script.sent_count, sent_count);
     script_restart();
     script.node.unguarded.set_vote = refuse_number;
     APPEND(.term = 2, .after = 1, .after_term = 1, .entries = "-");
-    assert_true(script.replica.failed);
+    assert_true(replica_has_failed(&script.replica));
     script_restart();
     script.node.unguarded.append = refuse_entries;
     script_excuse_leaks(true);
     APPEND(.term = 2, .after = 1, .after_term = 1, .entries = "-");
     script_excuse_leaks(false);
-    assert_true(script.replica.failed);
+    assert_true(replica_has_failed(&script.replica));
 }
 
 /* ---- results ---- */
@@ -490,7 +490,7 @@ static void a_result_beyond_the_log_commits_nothing(void **state)
     (void)state;
     begin("123");
     lead();
-    script.replica.wishes.remove_id = 3;
+    script.replica.leader_requests.remove_id = 3;
     work_as_leader();
     receive_result(2, 0, UINT64_C(0x7ffd12345678), UINT16_MAX);
     assert_int_equal(raft_commit_index(raft), raft_last_index(raft) - 1);

@@ -86,7 +86,7 @@ static void read_replica(struct replica *replica, struct shard_state *state)
     replica_view(replica, &view);
     const struct member *self = view_member(&view, view.id);
     state->is_here = true;
-    state->is_voter = replica->is_running && self != NULL && self->is_voter;
+    state->is_voter = replica_is_running(replica) && self != NULL && self->is_voter;
     state->in_doubt = view.in_doubt;
     state->sees_difference = view.sees_difference;
     state->health = view.health;
@@ -124,7 +124,7 @@ static void read_shard(struct cluster_node *node, uint64_t id, const struct neig
     struct replica *replica = peer_port_borrow(node->port, id, &visit);
     if (replica != NULL && replica->group_id == place.group_id)
         read_replica(replica, state);
-    bool runs = replica != NULL && replica->is_running;
+    bool runs = replica != NULL && replica_is_running(replica);
     peer_port_return(node->port, &visit);
     state->is_stopped = !runs && layout_wants(&place, node->config.node_id) && was_member(node, id, place.group_id);
     state->values[FIGURE_MISSING] = copies > state->values[FIGURE_COPIES] ? copies - state->values[FIGURE_COPIES] : 0;
@@ -197,7 +197,7 @@ static void read_letters(struct cluster_node *node, uint64_t id, struct shard_st
     struct peer_visit visit;
     struct letter_backlog backlog = {0};
     struct replica *replica = peer_port_borrow(node->port, id, &visit);
-    if (replica != NULL && replica->is_loaded)
+    if (replica != NULL && replica_is_loaded(replica))
         backlog = letters_backlog(replica->service);
     peer_port_return(node->port, &visit);
     uint64_t now_ns = realtime_ns();

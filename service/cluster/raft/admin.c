@@ -147,20 +147,20 @@ static bool is_done(const struct replica_view *view, const struct change *change
            (member != NULL) == (change->operation == CALL_JOIN);
 }
 
-static void wish(struct replica *replica, const struct change *change)
+static void ask_leader(struct replica *replica, const struct change *change)
 {
     pthread_mutex_lock(&replica->mutex);
     if (change->operation == CALL_JOIN || (change->operation == CALL_MOVE && change->id != replica->config.node_id)) {
-        replica->wishes.add_id = change->id;
-        replica->wishes.moves = change->operation == CALL_MOVE;
-        (void)snprintf(replica->wishes.add_address, ADDRESS_MAX, "%s", change->address);
+        replica->leader_requests.add_id = change->id;
+        replica->leader_requests.moves = change->operation == CALL_MOVE;
+        (void)snprintf(replica->leader_requests.add_address, ADDRESS_MAX, "%s", change->address);
     } else if (change->operation == CALL_TRANSFER) {
-        replica->wishes.transfer_id = change->id;
+        replica->leader_requests.transfer_id = change->id;
     } else if (change->id == replica->config.node_id) {
-        replica->wishes.transfer_id = ANY_VOTER; /* the next leader removes or moves this node */
+        replica->leader_requests.transfer_id = ANY_VOTER; /* the next leader removes or moves this node */
     } else {
-        replica->wishes.remove_id = change->id;
-        replica->wishes.remove_keeps = change->keeps;
+        replica->leader_requests.remove_id = change->id;
+        replica->leader_requests.remove_keeps = change->keeps;
     }
     pthread_mutex_unlock(&replica->mutex);
     replica_wake_loop(replica);
@@ -190,7 +190,7 @@ enum walrus_code admin_change(struct replica *replica, const struct greeting *ca
             return code;
         has_called_back |= view.role == ROLE_LEADER;
         if (view.role == ROLE_LEADER)
-            wish(replica, &change);
+            ask_leader(replica, &change);
     } while (monotonic_ms() < deadline_ms && replica_wait(replica, RETRY_MS));
     return service_fail(error, WALRUS_E_WOULD_BLOCK, EAGAIN, "%s",
                         view.role == ROLE_LEADER ? "the change did not complete in time; see 'walrus cluster status'"

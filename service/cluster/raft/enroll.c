@@ -38,7 +38,8 @@ enum walrus_code enroll_identify(struct replica *replica, struct origin *origin,
     code = generation_check_kept(replica, error);
     if (code != WALRUS_OK)
         return code;
-    replica->in_doubt = identity->in_doubt;
+    if (identity->in_doubt)
+        (void)replica_note(replica, VOTE_DOUBTED);
     for (unsigned i = 0; i < identity->roster.count; i++)
         known_hosts_put(identity->roster.members[i].address, identity->roster.members[i].resolved);
     /* The clock orders the runs of a node that has lost its files. The stored epoch covers a clock error. */
@@ -72,7 +73,7 @@ static void stand_alone_locked(struct replica *replica)
     identity->promised = 0;
     identity->roster = (struct roster){.count = 1, .members = {{.id = identity->node_id, .is_voter = true}}};
     memcpy(identity->roster.members[0].address, replica->config.address, ADDRESS_MAX);
-    replica->in_doubt = false;
+    (void)replica_note(replica, VOTE_FOUNDED);
 }
 
 /* The log becomes the first image. The node then loads that like any other, so it starts exactly as its peers will. */
@@ -184,7 +185,7 @@ static enum walrus_code begin(struct replica *replica, struct walrus_error *erro
     replica->identity.generation = cluster.generation;
     replica->identity.replaced_id = cluster.replaced_id;
     replica->identity.keeps_nothing = true;
-    replica->in_doubt = true;
+    (void)replica_note(replica, VOTE_DOUBTED);
     pthread_mutex_unlock(&replica->mutex);
     errno = raft_files_remove_all(replica->files.raft_path);
     return errno == 0 ? WALRUS_OK : node_files_failed("empty", "raft", error);

@@ -6,6 +6,7 @@
 #include "service/cluster/replica/clocks.h"
 #include "service/cluster/replica/health.h"
 #include "service/cluster/raft/raft_hooks.h"
+#include "service/cluster/raft/raft_receive.h"
 #include "service/base/clock.h"
 #include "service/base/say.h"
 
@@ -13,6 +14,44 @@
 #define ROTATION_INTERVAL_MS 300
 #define PROMOTION_LAG_ENTRIES 64
 #define CATCH_UP_ELECTIONS 10 /* timeouts for which a rotation waits for a member */
+
+/* ---- states ---- */
+
+#define TO(state) (1U << (state))
+#define TO_NEW_TERM (TO(LEADER_NONE) | TO(LEADER_SETTLING))
+
+/* A change of members and a transfer exclude each other, and both need an entry of the leader's own term. */
+static const unsigned legal_transitions[] = {
+    [LEADER_NONE] = TO(LEADER_SETTLING),
+    [LEADER_SETTLING] = TO_NEW_TERM | TO(LEADER_READY),
+    [LEADER_READY] = TO_NEW_TERM | TO(LEADER_CHANGING) | TO(LEADER_DRAINING),
+    [LEADER_CHANGING] = TO_NEW_TERM | TO(LEADER_READY),
+    [LEADER_DRAINING] = TO_NEW_TERM | TO(LEADER_READY) | TO(LEADER_TRANSFERRING),
+    [LEADER_TRANSFERRING] = TO_NEW_TERM | TO(LEADER_READY),
+};
+
+static void enter(struct leadership *leadership, enum leader_state state)
+{
+    INVARIANT((legal_transitions[leadership->state] & TO(state)) != 0);
+    leadership->state = state;
+}
+
+/* The invariants of a leadership. They hold at the end of each turn. */
+static void check_leadership(struct raft_node *node)
+{
+    const struct leadership *leadership = &node->leadership;
+    struct raft *raft = &node->raft;
+    enum leader_state state = leadership->state;
+    INVARIANT((state == LEADER_NONE) == (raft_state(raft) != RAFT_LEADER));
+    INVARIANT(leadership->term == (state == LEADER_NONE ? 0 : raft_current_term(raft)));
+    INVARIANT((state == LEADER_DRAINING) == (leadership->successor != 0));
+    if (state == LEADER_NONE || state == LEADER_SETTLING || replica_is_stopping(node->replica))
+        return;
+    /* Until then, the log may end in a change of members that another leader has begun. */
+    INVARIANT(raft_term_at(raft, raft_commit_index(raft)) == leadership->term);
+    INVARIANT(state != LEADER_CHANGING || raft_transferee(raft) == 0);
+    INVARIANT(state != LEADER_TRANSFERRING || raft_commit_index(raft) == raft_last_index(raft));
+}
 
 uint64_t leader_of_term(struct raft_node *node)
 {
@@ -102,7 +141,11 @@ static void propose_all(struct raft_node *node, uint64_t now_ms)
 static void on_barrier(struct raft_barrier *request, int status)
 {
     struct raft_node *node = request->data;
-    node->leadership.settled |= status == 0;
+    struct leadership *leadership = &node->leadership;
+    /* libraft calls back later, so the barrier may be of an earlier term. */
+    if (status == 0 && leadership->state == LEADER_SETTLING &&
+        raft_term_at(&node->raft, raft_commit_index(&node->raft)) == leadership->term)
+        enter(leadership, LEADER_READY);
     free(request);
 }
 
@@ -139,7 +182,8 @@ static void announce_commit(struct raft_node *node, uint64_t index_before, uint6
 static void on_changed(struct raft_change *request, int status)
 {
     struct raft_node *node = request->data;
-    node->leadership.changing = false;
+    if (node->leadership.state == LEADER_CHANGING)
+        enter(&node->leadership, LEADER_READY);
     if (status != 0)
         say(SAY_DEBUG, "a change of the members failed: %s", raft_strerror(status));
 }
@@ -207,7 +251,8 @@ static void forget_lost_change(struct raft_node *node)
     if (raft->legacy.change != NULL && raft->leader_state.promotee_id == 0 &&
         raft->configuration_uncommitted_index == 0) {
         raft->legacy.change = NULL;
-        node->leadership.changing = false;
+        if (node->leadership.state == LEADER_CHANGING)
+            enter(&node->leadership, LEADER_READY);
     }
 }
 
@@ -217,27 +262,28 @@ static void change_members(struct raft_node *node)
     struct leadership *leadership = &node->leadership;
     struct replica *replica = node->replica;
     forget_lost_change(node);
-    if (leadership->changing || !leadership->settled || node->raft.configuration_uncommitted_index != 0)
+    if (leadership->state != LEADER_READY || node->raft.configuration_uncommitted_index != 0)
         return;
     pthread_mutex_lock(&replica->mutex);
-    struct wishes wishes = replica->wishes;
-    replica->wishes.remove_id = 0;
-    replica->wishes.add_id = 0;
+    struct leader_requests requests = replica->leader_requests;
+    replica->leader_requests.remove_id = 0;
+    replica->leader_requests.add_id = 0;
     pthread_mutex_unlock(&replica->mutex);
     leadership->change.data = node;
-    const struct raft_server *added = find_server(node, wishes.add_id);
+    const struct raft_server *added = find_server(node, requests.add_id);
     int status;
-    if (wishes.remove_id != node->raft.id && find_server(node, wishes.remove_id) != NULL &&
-        count_other_voters(node, wishes.remove_id) >= wishes.remove_keeps)
-        status = raft_remove(&node->raft, &leadership->change, wishes.remove_id, on_changed);
-    else if (added != NULL && added->id != node->raft.id && strcmp(added->address, wishes.add_address) != 0 &&
-             wishes.moves)
-        status = move_member(node, wishes.add_id, wishes.add_address);
-    else if (wishes.add_id != 0 && added == NULL && !wishes.moves && node->raft.configuration.n < MEMBERS_MAX)
-        status = raft_add(&node->raft, &leadership->change, wishes.add_id, wishes.add_address, on_changed);
+    if (requests.remove_id != node->raft.id && find_server(node, requests.remove_id) != NULL &&
+        count_other_voters(node, requests.remove_id) >= requests.remove_keeps)
+        status = raft_remove(&node->raft, &leadership->change, requests.remove_id, on_changed);
+    else if (added != NULL && added->id != node->raft.id && strcmp(added->address, requests.add_address) != 0 &&
+             requests.moves)
+        status = move_member(node, requests.add_id, requests.add_address);
+    else if (requests.add_id != 0 && added == NULL && !requests.moves && node->raft.configuration.n < MEMBERS_MAX)
+        status = raft_add(&node->raft, &leadership->change, requests.add_id, requests.add_address, on_changed);
     else
         status = promote_one(node);
-    leadership->changing = status == 0;
+    if (status == 0)
+        enter(leadership, LEADER_CHANGING);
 }
 
 /* ---- handing over ---- */
@@ -275,28 +321,29 @@ static void choose_successor(struct raft_node *node, uint64_t now_ms)
 {
     struct leadership *leadership = &node->leadership;
     struct replica *replica = node->replica;
-    if (leadership->changing || !leadership->settled)
-        return;
     bool should_go = leadership->forgetful != 0 || health_is_unfit(replica);
     bool may_rotate = !awaits_member(node, now_ms);
     pthread_mutex_lock(&replica->mutex);
-    uint64_t wanted = replica->wishes.transfer_id;
-    if (wanted == 0 && ((replica->wishes.rotate && may_rotate) || should_go) &&
+    uint64_t wanted = replica->leader_requests.transfer_id;
+    if (wanted == 0 && ((replica->leader_requests.rotate && may_rotate) || should_go) &&
         now_ms >= leadership->since_ms + ROTATION_INTERVAL_MS)
         wanted = ANY_VOTER;
     if (wanted != 0) {
-        replica->wishes.transfer_id = 0;
-        replica->wishes.rotate = false;
+        replica->leader_requests.transfer_id = 0;
+        replica->leader_requests.rotate = false;
     }
     pthread_mutex_unlock(&replica->mutex);
     leadership->successor = wanted == ANY_VOTER ? next_voter(node) : wanted;
     leadership->drain_until_ms = now_ms + node->raft.election_timeout / 2;
+    if (leadership->successor != 0)
+        enter(leadership, LEADER_DRAINING);
 }
 
 static void on_transferred(struct raft_transfer *request)
 {
     struct raft_node *node = request->data;
-    node->leadership.transferring = false;
+    if (node->leadership.state == LEADER_TRANSFERRING)
+        enter(&node->leadership, LEADER_READY);
     node->leadership.since_ms = monotonic_ms();
 }
 
@@ -306,16 +353,17 @@ static void hand_over(struct raft_node *node, uint64_t now_ms)
     struct leadership *leadership = &node->leadership;
     uint64_t last = raft_last_index(&node->raft);
     bool drained = match_index(node, leadership->successor) == last && raft_commit_index(&node->raft) == last;
+    bool transfers = false;
+    if (!drained && now_ms < leadership->drain_until_ms)
+        return;
     if (drained) {
         say(SAY_DEBUG, "handing the leadership to node %" PRIu64, leadership->successor);
         leadership->transfer.data = node;
-        leadership->transferring =
-            raft_transfer(&node->raft, &leadership->transfer, leadership->successor, on_transferred) == 0;
+        transfers = raft_transfer(&node->raft, &leadership->transfer, leadership->successor, on_transferred) == 0;
     }
-    if (drained || now_ms >= leadership->drain_until_ms) {
-        leadership->successor = 0;
-        leadership->since_ms = now_ms;
-    }
+    leadership->successor = 0;
+    leadership->since_ms = now_ms;
+    enter(leadership, transfers ? LEADER_TRANSFERRING : LEADER_READY);
 }
 
 /* ---- each turn ---- */
@@ -325,37 +373,29 @@ static void begin_term(struct raft_node *node, uint64_t term, uint64_t now_ms)
     struct leadership *leadership = &node->leadership;
     leadership->term = term;
     leadership->since_ms = now_ms;
-    leadership->settled = false;
+    enter(leadership, term != 0 ? LEADER_SETTLING : LEADER_NONE);
     leadership->successor = 0;
     leadership->forgetful = 0;
     leadership->settle_at_ms = 0;
     pthread_mutex_lock(&node->replica->mutex);
-    node->replica->wishes = (struct wishes){0};
+    node->replica->leader_requests = (struct leader_requests){0};
     pthread_mutex_unlock(&node->replica->mutex);
 }
 
-uint64_t leader_work(struct raft_node *node, uint64_t now_ms)
+static uint64_t lead(struct raft_node *node, uint64_t now_ms)
 {
     struct leadership *leadership = &node->leadership;
-    uint64_t term = raft_state(&node->raft) == RAFT_LEADER ? raft_current_term(&node->raft) : 0;
-    if (term != leadership->term)
-        begin_term(node, term, now_ms);
-    if (term == 0) {
-        while (replica_next_chunk(node->replica, &leadership->chunk)) {
-        }
-        return UINT64_MAX;
-    }
-    if (leadership->successor == 0 && !leadership->transferring)
+    if (leadership->state == LEADER_READY)
         choose_successor(node, now_ms);
-    if (leadership->successor != 0)
+    if (leadership->state == LEADER_DRAINING)
         hand_over(node, now_ms);
-    if (leadership->successor != 0 || leadership->transferring)
+    if (leadership->state == LEADER_DRAINING || leadership->state == LEADER_TRANSFERRING)
         return UINT64_MAX;
     uint64_t index_before = raft_last_index(&node->raft);
     /* After a recovery the image can be ahead of the Raft log, and the state machine would skip those indexes. */
     for (uint64_t index = index_before; index < node->replica->stored_index; index++)
         submit_barrier(node);
-    if (!leadership->settled && now_ms >= leadership->settle_at_ms) {
+    if (leadership->state == LEADER_SETTLING && now_ms >= leadership->settle_at_ms) {
         leadership->settle_at_ms = now_ms + node->raft.election_timeout;
         submit_barrier(node);
     }
@@ -363,4 +403,20 @@ uint64_t leader_work(struct raft_node *node, uint64_t now_ms)
     change_members(node);
     announce_commit(node, index_before, now_ms);
     return leadership->announce_at_ms != 0 ? leadership->announce_at_ms - now_ms : UINT64_MAX;
+}
+
+uint64_t leader_work(struct raft_node *node, uint64_t now_ms)
+{
+    struct leadership *leadership = &node->leadership;
+    uint64_t term = raft_state(&node->raft) == RAFT_LEADER ? raft_current_term(&node->raft) : 0;
+    uint64_t next_ms = UINT64_MAX;
+    if (term != leadership->term)
+        begin_term(node, term, now_ms);
+    if (leadership->state != LEADER_NONE)
+        next_ms = lead(node, now_ms);
+    /* The senders repeat their chunks to the next leader. */
+    while (leadership->state == LEADER_NONE && replica_next_chunk(node->replica, &leadership->chunk)) {
+    }
+    check_leadership(node);
+    return next_ms;
 }

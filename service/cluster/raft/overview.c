@@ -34,7 +34,7 @@ static void list_members(struct replica *replica, struct roster *roster)
 {
     pthread_mutex_lock(&replica->mutex);
     roster_of_view(&replica->view, roster);
-    if (replica->in_doubt && replica->identity.roster.index > roster->index)
+    if (replica_in_doubt(replica) && replica->identity.roster.index > roster->index)
         *roster = replica->identity.roster;
     pthread_mutex_unlock(&replica->mutex);
     qsort(roster->members, roster->count, sizeof *roster->members, by_id);

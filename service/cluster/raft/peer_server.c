@@ -103,7 +103,7 @@ enum walrus_code peer_server_check(struct replica *replica, const struct greetin
     if (greeting->to_id != 0 && greeting->to_id != replica->config.node_id)
         return service_fail(error, WALRUS_E_NOT_FOUND, ENOENT, "%s is node %" PRIu64 ", not node %" PRIu64,
                             replica->config.address, replica->config.node_id, greeting->to_id);
-    if (!replica->is_running && greeting->purpose != PURPOSE_CALLS)
+    if (!replica_is_running(replica) && greeting->purpose != PURPOSE_CALLS)
         return service_fail(error, WALRUS_E_WOULD_BLOCK, EAGAIN, "%s is starting", replica->config.address);
     if (replica->recovery.frozen_for != 0 && greeting->purpose == PURPOSE_RAFT)
         return service_fail(error, WALRUS_E_WOULD_BLOCK, EAGAIN, "%s is waiting for 'walrus cluster recover' to end",
@@ -196,7 +196,7 @@ static enum walrus_code execute(struct caller *caller, const struct peer_call *c
         json_add(&caller->reply, status_describe(caller->replica, caller->greeting.from_id));
         return WALRUS_OK;
     }
-    if (!caller->replica->is_running)
+    if (!replica_is_running(caller->replica))
         return service_fail(error, WALRUS_E_WOULD_BLOCK, EAGAIN, "%s is starting", caller->replica->config.address);
     if (call->operation == CALL_RECOVERY && caller->guests->recover != NULL && caller->greeting.group_id != 0)
         return caller->guests->recover(caller->guests->context, call, &caller->reply, error);

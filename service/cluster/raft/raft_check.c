@@ -27,7 +27,7 @@ struct check {
     uint64_t snapshot_term;
     uint64_t last_term;
     uint64_t stamp_ns; /* of the last chunk so far, or 0 */
-    const struct testimony *witness;
+    const struct raft_position *witness;
     bool is_original;  /* the witness is no copy */
     bool is_confirmed; /* the log has one of its landmarks */
     bool is_refuted;   /* the log has another entry in the place of one, or two snapshots contradict */
@@ -274,7 +274,7 @@ static bool is_older(const struct check *check, const struct segment_prefix *pre
 /* Whether an open segment with entries does not continue the log. */
 static bool is_leftover(struct check *check, const char *name, const struct segment_prefix *prefix)
 {
-    const struct testimony *witness = check->witness;
+    const struct raft_position *witness = check->witness;
     struct raft_verdict *verdict = check->verdict;
     bool is_unknown = witness->last_index != 0 && prefix->first_index > witness->last_index;
     bool is_unsent = is_unknown && witness->is_final;
@@ -324,7 +324,7 @@ static bool check_open(struct check *check, bool usable)
 /* ---- the term and the vote ---- */
 
 /* False if the files contradict themselves. `*version` is that of the file that counts. */
-static bool read_vote(struct check *check, struct testimony *said, uint64_t *version)
+static bool read_vote(struct check *check, struct raft_position *stored, uint64_t *version)
 {
     static const char *const names[] = {"metadata1", "metadata2"};
     const struct buffer *file = &check->file;
@@ -337,7 +337,8 @@ static bool read_vote(struct check *check, struct testimony *said, uint64_t *ver
                  own % 2 != i && (*version == 0 || own + 1 == *version || own == *version + 1);
         if (own > *version) {
             *version = own;
-            *said = (struct testimony){.term = wire_load64(file->bytes + 16), .vote = wire_load64(file->bytes + 24)};
+            *stored =
+                (struct raft_position){.term = wire_load64(file->bytes + 16), .vote = wire_load64(file->bytes + 24)};
         }
     }
     return sound;
@@ -360,13 +361,13 @@ static void write_vote(struct check *check, uint64_t term, uint64_t vote)
     drop(check, "metadata2");
 }
 
-static void check_vote(struct check *check, uint64_t node_id, const struct testimony *witness)
+static void check_vote(struct check *check, uint64_t node_id, const struct raft_position *witness)
 {
-    struct testimony said = {0};
+    struct raft_position stored = {0};
     uint64_t version = 0;
     uint64_t least = witness->term > check->last_term ? witness->term : check->last_term;
-    if (read_vote(check, &said, &version) && said.term >= least && said.term < least + TERM_LEAP &&
-        (said.term > witness->term || witness->vote == 0 || said.vote == witness->vote))
+    if (read_vote(check, &stored, &version) && stored.term >= least && stored.term < least + TERM_LEAP &&
+        (stored.term > witness->term || witness->vote == 0 || stored.vote == witness->vote))
         return;
     note(check->verdict->loss, "the stored term or vote is damaged");
     write_vote(check, least, node_id);
@@ -457,7 +458,7 @@ static void check_log(struct check *check)
     verdict->snapshot_index = check->snapshot_index;
 }
 
-int raft_check(const char *path, uint64_t node_id, const struct testimony *witness, enum witness_state state,
+int raft_check(const char *path, uint64_t node_id, const struct raft_position *witness, enum witness_state state,
                bool repairs, struct raft_verdict *verdict)
 {
     struct check check = {.path = path,
@@ -505,13 +506,13 @@ uint64_t raft_check_closed(const char *path, char finding[RAFT_FINDING_MAX])
     return needed;
 }
 
-bool raft_check_vote(const char *path, const struct testimony *said)
+bool raft_check_vote(const char *path, const struct raft_position *wanted)
 {
     struct check check = {.path = path};
-    struct testimony stored = {0};
+    struct raft_position stored = {0};
     uint64_t version = 0;
     bool sound = begin(&check) != 0 ||
-                 (read_vote(&check, &stored, &version) && stored.term == said->term && stored.vote == said->vote);
+                 (read_vote(&check, &stored, &version) && stored.term == wanted->term && stored.vote == wanted->vote);
     end(&check);
     return sound || check.status != 0;
 }

@@ -24,7 +24,7 @@ struct raft_verdict {
 };
 
 /* For a stopped node. Changes files only with `repairs`. Returns 0 or an errno. */
-int raft_check(const char *path, uint64_t node_id, const struct testimony *witness, enum witness_state state,
+int raft_check(const char *path, uint64_t node_id, const struct raft_position *witness, enum witness_state state,
                bool repairs, struct raft_verdict *verdict);
 
 /*
@@ -34,6 +34,6 @@ int raft_check(const char *path, uint64_t node_id, const struct testimony *witne
 uint64_t raft_check_closed(const char *path, char finding[RAFT_FINDING_MAX]);
 
 /* For a running node: whether the files have this term and vote. */
-bool raft_check_vote(const char *path, const struct testimony *said);
+bool raft_check_vote(const char *path, const struct raft_position *wanted);
 
 #endif

@@ -26,7 +26,7 @@ static struct raft_node *node_of(const struct raft_io *io)
 static int stop_on_error(struct raft_node *node, int status)
 {
     struct walrus_error error;
-    if (status != 0 && !node->replica->stopping) {
+    if (status != 0 && !replica_is_stopping(node->replica)) {
         (void)service_fail(&error, WALRUS_E_IO, EIO, "cannot write the Raft log: %s", raft_strerror(status));
         replica_fail(node->replica, &error);
     }
@@ -42,7 +42,7 @@ static int on_apply(struct raft_fsm *fsm, const struct raft_buffer *buffer, void
     struct chunk chunk = {0};
     uint64_t index = raft_last_applied(&node->raft) + 1;
     *result = NULL;
-    votes_testify(node);
+    votes_store_position(node);
     applier_apply(node->replica->applier, index, buffer->base, buffer->len);
     node->entry_bytes[node->log_entries++ % RAFT_ENTRIES_MAX] = (uint32_t)buffer->len;
     node->log_bytes += buffer->len;
@@ -107,7 +107,7 @@ static int on_restore(struct raft_fsm *fsm, struct raft_buffer *ticket)
         return RAFT_CORRUPT;
     if (index > node->replica->stored_index && index > node->replica->machine.applied_index)
         health_lose_state(node->replica, index,
-                          node->replica->is_loaded ? "its image is older than its Raft snapshot" : NULL);
+                          replica_is_loaded(node->replica) ? "its image is older than its Raft snapshot" : NULL);
     node->snapshot_index = index;
     node->snapshot_log_bytes = node->log_bytes;
     raft_free(ticket->base);
@@ -175,7 +175,7 @@ static void on_receive(struct raft_io *io, struct raft_message *message)
         if (node->silences[i].id == message->server_id)
             node->silences[i].ms = 0;
     }
-    if (!node->replica->failed && votes_admit(node, message))
+    if (!replica_has_failed(node->replica) && votes_admit(node, message))
         raft_receive(node, message, raft_hooks_congested(node));
     else
         raft_receive_drop(message);
@@ -203,7 +203,7 @@ static int send_message(struct raft_io *io, struct raft_io_send *request, const 
                         raft_io_send_cb sent)
 {
     struct raft_node *node = node_of(io);
-    votes_testify(node);
+    votes_store_position(node);
     if (node->answers_old_term && message->type == RAFT_APPEND_ENTRIES_RESULT) {
         /* Guard: libraft has not set the index, and the receiver may lead again by now. So tell it only the term. */
         struct raft_append_entries_result *result = &((struct raft_message *)message)->append_entries_result;
@@ -398,13 +398,13 @@ void raft_hooks_install(struct raft_node *node)
 static void renew_vote_and_witness(struct raft_node *node)
 {
     struct replica *replica = node->replica;
-    struct testimony said;
+    struct raft_position stored;
     raft_id vote = raft_voted_for(&node->raft);
     /* libraft writes its two files in turn. */
-    if (!raft_check_vote(replica->files.raft_path, &node->witness.said) && node->io.set_vote(&node->io, vote) == 0 &&
+    if (!raft_check_vote(replica->files.raft_path, &node->witness.stored) && node->io.set_vote(&node->io, vote) == 0 &&
         node->io.set_vote(&node->io, vote) == 0)
         health_count_repair(replica, "the stored term or vote is damaged");
-    if (witness_read(&replica->files, &said) != WITNESS_SOUND &&
+    if (witness_read(&replica->files, &stored) != WITNESS_SOUND &&
         witness_create(&node->witness, &replica->files, NULL) == WALRUS_OK)
         health_count_repair(replica, "the cluster node's 'witness' is damaged");
 }

@@ -91,8 +91,7 @@ static void publish(struct raft_node *node)
     struct replica_view *view = &replica->view;
     struct raft *raft = &node->raft;
     raft_id leader = leader_of_term(node);
-    replica->leads = leader == raft->id;
-    replica->leading_term = replica->leads ? raft_current_term(raft) : 0;
+    replica->leading_term = raft_state(raft) == RAFT_LEADER ? raft_current_term(raft) : 0;
     pthread_mutex_lock(&replica->mutex);
     bool new_leader = leader != view->leader || (leader != 0 && raft_current_term(raft) != view->term);
     bool new_members = publish_members_locked(node, view);
@@ -104,7 +103,7 @@ static void publish(struct raft_node *node)
     view->last_index = raft_last_index(raft);
     view->last_term = node->last_term;
     view->commit_index = raft_commit_index(raft);
-    view->applied_index = applier_backlog_bytes(replica->applier) == 0 && replica->is_loaded
+    view->applied_index = applier_backlog_bytes(replica->applier) == 0 && replica_is_loaded(replica)
                               ? raft_last_applied(raft)
                               : replica->machine.applied_index;
     view->applied_term = node->applied_term;
@@ -117,6 +116,7 @@ static void publish(struct raft_node *node)
         pthread_cond_broadcast(&replica->changed);
         pthread_cond_signal(&replica->to_forward);
     }
+    replica_check_locked(replica);
     pthread_mutex_unlock(&replica->mutex);
     if (new_leader && leader != 0)
         say(SAY_INFO, "node %llu is the leader in term %llu", leader, raft_current_term(raft));
@@ -129,7 +129,6 @@ static void close_all(struct raft_loop *loop)
     uv_close((uv_handle_t *)&loop->woken, NULL);
     uv_close((uv_handle_t *)&loop->turned, NULL);
     uv_close((uv_handle_t *)&loop->timer, NULL);
-    loop->node.replica->leads = false;
     loop->node.replica->leading_term = 0;
     if (loop->node.has_raft) {
         raft_close(&loop->node.raft, NULL);
@@ -143,7 +142,7 @@ static void turn(struct raft_loop *loop)
 {
     struct raft_node *node = &loop->node;
     uint64_t now_ms = monotonic_ms();
-    if (node->replica->stopping) {
+    if (replica_is_stopping(node->replica)) {
         close_all(loop);
         return;
     }
@@ -220,13 +219,13 @@ enum walrus_code raft_loop_start(struct raft_loop *loop, struct walrus_error *er
     enum walrus_code code = raft_node_start(node, error);
     if (code != WALRUS_OK)
         return code;
-    votes_testify(node);
+    votes_store_position(node);
     (void)uv_poll_start(&loop->woken, UV_READABLE, on_woken);
     (void)uv_check_start(&loop->turned, on_turned);
     (void)uv_timer_start(&loop->timer, on_timer, 0, 0);
     loop->turn_ms = monotonic_ms();
     publish(node);
-    node->replica->is_running = true;
+    (void)replica_note(node->replica, PHASE_STARTED);
     code = replica_start_thread(&loop->thread, "walrus-raft", run, loop, error);
     loop->running = code == WALRUS_OK;
     return code;

@@ -38,25 +38,31 @@ struct catch_up {
 /* See votes.h. */
 struct caution {
     uint64_t started_ms;
-    uint64_t led_ms; /* when this node last knew of a leader */
-    bool knows_term;
+    uint64_t led_ms;      /* when this node last knew of a leader */
     uint64_t begun_index; /* at or after this run's first command */
-    bool has_caught_up;
+};
+
+/* leader.c has the table of legal transitions. */
+enum leader_state {
+    LEADER_NONE,        /* this node does not lead */
+    LEADER_SETTLING,    /* it proposes chunks, but has not committed an entry of its own term yet */
+    LEADER_READY,       /* it may begin a change of members or a transfer */
+    LEADER_CHANGING,    /* libraft has a change of members */
+    LEADER_DRAINING,    /* it holds writes until the successor has every entry */
+    LEADER_TRANSFERRING /* libraft asks the successor to stand */
 };
 
 struct leadership {
-    uint64_t term; /* 0: this node does not lead */
+    enum leader_state state;
+    uint64_t term; /* 0 in LEADER_NONE */
     uint64_t since_ms;
-    bool settled;            /* an entry of this term is committed */
-    uint64_t settle_at_ms;   /* when to try such an entry next */
+    uint64_t settle_at_ms;   /* when to try an entry of this term next */
     uint64_t announce_at_ms; /* when followers must hear of the commit of `announce_index`; 0: they need not */
     uint64_t announce_index;
     uint64_t forgetful; /* a follower that lacks entries which it has acknowledged */
     uint64_t step_down_ms;
-    uint64_t successor; /* writes are held for a transfer to this node */
+    uint64_t successor; /* 0 outside LEADER_DRAINING */
     uint64_t drain_until_ms;
-    bool transferring;
-    bool changing;
     struct raft_transfer transfer;
     struct raft_change change;
     struct buffer chunk;

@@ -26,8 +26,8 @@ static void begin_catch_up(struct raft_node *node, const struct raft_message *me
     state->message.server_address = state->address;
     state->running = true;
     pthread_mutex_lock(&replica->mutex);
-    replica->trouble.offered_index = message->install_snapshot.last_index;
-    replica->needs_care = true;
+    replica->repair.offered_index = message->install_snapshot.last_index;
+    replica->repair_pending = true;
     pthread_mutex_unlock(&replica->mutex);
 }
 
@@ -74,7 +74,7 @@ static void receive_install(struct raft_node *node, struct raft_message *message
 static bool catch_up_has_ended(struct raft_node *node)
 {
     pthread_mutex_lock(&node->replica->mutex);
-    bool ended = node->replica->trouble.offered_index == 0;
+    bool ended = node->replica->repair.offered_index == 0;
     pthread_mutex_unlock(&node->replica->mutex);
     return ended;
 }
@@ -99,8 +99,8 @@ static void drop_entries(struct raft_append_entries *append)
     append->n_entries = 0;
 }
 
-/* 0 if the log does not have the entry. A record of libraft's trail names the last entry of one term. */
-static raft_term term_of(struct raft *raft, raft_index index)
+/* A record of libraft's trail names the last entry of one term. */
+raft_term raft_term_at(struct raft *raft, raft_index index)
 {
     const struct raft_trail *trail = &raft->trail;
     for (unsigned i = trail->front; index > trail->offset && i != trail->back; i = (i + 1) % trail->size) {
@@ -114,7 +114,7 @@ static raft_term term_of(struct raft *raft, raft_index index)
 static raft_index find_contradiction(struct raft *raft, const struct raft_append_entries *append)
 {
     for (unsigned i = 0; i <= append->n_entries && append->prev_log_index + i <= raft_commit_index(raft); i++) {
-        raft_term own = term_of(raft, append->prev_log_index + i);
+        raft_term own = raft_term_at(raft, append->prev_log_index + i);
         if (own != 0 && own != (i == 0 ? append->prev_log_term : append->entries[i - 1].term))
             return append->prev_log_index + i;
     }
@@ -246,7 +246,7 @@ void raft_receive(struct raft_node *node, struct raft_message *message, bool is_
     if (message->type == RAFT_APPEND_ENTRIES_RESULT)
         receive_result(node, message);
     else if (message->type == RAFT_INSTALL_SNAPSHOT)
-        receive_install(node, message, !node->replica->stopping);
+        receive_install(node, message, !replica_is_stopping(node->replica));
     else if (message->type == RAFT_APPEND_ENTRIES)
         receive_entries(node, message, is_congested);
     else if (message->type == RAFT_REQUEST_VOTE)

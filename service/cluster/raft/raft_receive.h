@@ -10,6 +10,9 @@
  */
 void raft_receive(struct raft_node *node, struct raft_message *message, bool is_congested);
 
+/* The term of an entry, or 0 if the log does not have it. */
+raft_term raft_term_at(struct raft *raft, raft_index index);
+
 /* Frees the entries or the snapshot of a message that libraft will not see. */
 void raft_receive_drop(struct raft_message *message);
 

@@ -36,7 +36,7 @@ static enum walrus_code fall_into_doubt(struct replica *replica, const char *why
                             why, (unsigned long long)replica->group_id);
     if (is_alone(replica))
         return WALRUS_OK;
-    replica->in_doubt = true;
+    (void)replica_note(replica, VOTE_DOUBTED);
     if (has_lost)
         health_count_repair(replica, why);
     say(SAY_WARN, "%s; this node does not vote until it has caught up", why);
@@ -44,12 +44,13 @@ static enum walrus_code fall_into_doubt(struct replica *replica, const char *why
 }
 
 /* No file shows which part of such a mixture is the right one, so the node changes nothing. */
-static enum walrus_code check_owner(struct replica *replica, const struct testimony *said, struct walrus_error *error)
+static enum walrus_code check_owner(struct replica *replica, const struct raft_position *stored,
+                                    struct walrus_error *error)
 {
     uint64_t log_id = replica_log_id(replica);
-    bool is_same_cluster = said->group_id == replica->group_id || said->group_id == replica->identity.former_id;
-    bool is_same_log = said->log_id == 0 || log_id == 0 || said->log_id == log_id;
-    if (said->node_id == 0 || (said->node_id == replica->config.node_id && is_same_cluster && is_same_log))
+    bool is_same_cluster = stored->group_id == replica->group_id || stored->group_id == replica->identity.former_id;
+    bool is_same_log = stored->log_id == 0 || log_id == 0 || stored->log_id == log_id;
+    if (stored->node_id == 0 || (stored->node_id == replica->config.node_id && is_same_cluster && is_same_log))
         return WALRUS_OK;
     return service_fail(error, WALRUS_E_DAMAGED, EBADMSG,
                         "'%s' mixes the files of different nodes, shards or clusters; copy it again into an empty "
@@ -63,16 +64,16 @@ static enum walrus_code check_files(struct raft_node *node, struct walrus_error 
     const char *path = replica->files.raft_path;
     uint64_t id = replica->config.node_id;
     struct raft_verdict verdict = {0};
-    struct testimony said = {0};
+    struct raft_position stored = {0};
     /* Version 0.2.1 leaves an old witness in place, and forgets that there is one. */
-    enum witness_state witness = replica->identity.has_witness ? witness_read(&replica->files, &said) : WITNESS_SOUND;
-    enum walrus_code code = check_owner(replica, &said, error);
+    enum witness_state witness = replica->identity.has_witness ? witness_read(&replica->files, &stored) : WITNESS_SOUND;
+    enum walrus_code code = check_owner(replica, &stored, error);
     if (code != WALRUS_OK)
         return code;
     uint64_t truncation = node_files_read_truncation(&replica->files);
     int status = truncation != 0 ? raft_files_finish_truncation(path, truncation) : 0;
     if (status == 0)
-        status = raft_check(path, id, &said, witness, false, &verdict);
+        status = raft_check(path, id, &stored, witness, false, &verdict);
     if (status == 0 && verdict.loss[0] != '\0')
         code = fall_into_doubt(replica, verdict.loss, true, error);
     else if (status == 0 && witness != WITNESS_SOUND)
@@ -83,13 +84,13 @@ static enum walrus_code check_files(struct raft_node *node, struct walrus_error 
         return service_fail(error, WALRUS_E_DAMAGED, EBADMSG,
                             "cannot recover: this node has lost its Raft log; choose another survivor");
     if (status == 0 && code == WALRUS_OK)
-        status = raft_check(path, id, &said, witness, true, &verdict);
-    node->witness.said = (struct testimony){.last_index = verdict.last_index,
-                                            .group_id = replica->group_id,
-                                            .node_id = id,
-                                            .log_id = replica_log_id(replica),
-                                            .snapshot_limit = verdict.snapshot_index + 1};
-    memcpy(node->witness.said.landmarks, verdict.landmarks, sizeof verdict.landmarks);
+        status = raft_check(path, id, &stored, witness, true, &verdict);
+    node->witness.stored = (struct raft_position){.last_index = verdict.last_index,
+                                                  .group_id = replica->group_id,
+                                                  .node_id = id,
+                                                  .log_id = replica_log_id(replica),
+                                                  .snapshot_limit = verdict.snapshot_index + 1};
+    memcpy(node->witness.stored.landmarks, verdict.landmarks, sizeof verdict.landmarks);
     memcpy(node->witness.landmarks, verdict.landmarks, sizeof verdict.landmarks);
     node->is_new = verdict.last_index == 0 && verdict.loss[0] == '\0';
     errno = status;
@@ -125,8 +126,8 @@ static int settle_members(struct raft_node *node)
     struct replica *replica = node->replica;
     bool has_moved =
         is_alone(replica) && strcmp(replica->identity.roster.members[0].address, replica->config.address) != 0;
-    if (replica->identity.is_founder && node->is_new && replica->is_loaded && replica->stored_index == 0 &&
-        !replica->in_doubt)
+    if (replica->identity.is_founder && node->is_new && replica_is_loaded(replica) && replica->stored_index == 0 &&
+        !replica_in_doubt(replica))
         return stand_alone(node, raft_bootstrap);
     int status = recovers(replica) || has_moved ? stand_alone(node, raft_recover) : 0;
     return status == 0 && recovers(replica) && enroll_refound(replica, NULL) != WALRUS_OK ? RAFT_IOERR : status;
@@ -167,13 +168,13 @@ static bool leads_by_mistake(struct raft_node *node)
     pthread_mutex_lock(&replica->mutex);
     bool has_peers = roster_voters(&replica->identity.roster) > 1;
     pthread_mutex_unlock(&replica->mutex);
-    return has_peers && replica->in_doubt && raft_state(&node->raft) == RAFT_LEADER;
+    return has_peers && replica_in_doubt(replica) && raft_state(&node->raft) == RAFT_LEADER;
 }
 
 enum walrus_code raft_node_start(struct raft_node *node, struct walrus_error *error)
 {
     struct replica *replica = node->replica;
-    if (recovers(replica) && !replica->is_loaded)
+    if (recovers(replica) && !replica_is_loaded(replica))
         return service_fail(error, WALRUS_E_DAMAGED, EBADMSG,
                             "cannot recover: this node's copy of the log is damaged; start it without --recover beside "
                             "another survivor first, or choose that one");

@@ -26,6 +26,7 @@
 
 struct replica_parts {
     struct replica replica; /* first, so that the node can stand for it */
+    struct invariant_subject subject;
     struct raft_loop *loop;
     struct peer_port *port;
     struct monitor *monitor;
@@ -39,10 +40,10 @@ static void resign(struct replica *replica)
     struct replica_view view;
     uint64_t deadline_ms = monotonic_ms() + replica->config.election_timeout_ms;
     replica_view(replica, &view);
-    if (!replica->leads || view.member_count < 2)
+    if (!replica_leads(replica) || view.member_count < 2)
         return;
     pthread_mutex_lock(&replica->mutex);
-    replica->wishes.transfer_id = ANY_VOTER;
+    replica->leader_requests.transfer_id = ANY_VOTER;
     pthread_mutex_unlock(&replica->mutex);
     replica_wake_loop(replica);
     do
@@ -53,6 +54,7 @@ static void resign(struct replica *replica)
 static void free_parts(struct replica_parts *parts)
 {
     struct replica *replica = &parts->replica;
+    invariant_unwatch(&parts->subject);
     current_destroy(replica->current);
     outbox_destroy(replica->outbox);
     node_files_close(&replica->files);
@@ -145,14 +147,14 @@ static enum walrus_code start_member(struct replica_parts *parts, struct walrus_
 
 static enum walrus_code await_state(struct replica *replica, struct walrus_error *error)
 {
-    while (!replica->is_loaded && !replica_is_cancelled(replica))
+    while (!replica_is_loaded(replica) && !replica_is_cancelled(replica))
         (void)replica_wait(replica, 100);
-    if (!replica->is_loaded && !replica->stopping)
+    if (!replica_is_loaded(replica) && !replica_is_stopping(replica))
         return service_fail(error, WALRUS_E_TIMED_OUT, EINTR, "the copy from a peer was interrupted");
     pthread_mutex_lock(&replica->mutex);
     const struct walrus_error failure = replica->failure;
     pthread_mutex_unlock(&replica->mutex);
-    if (!replica->is_loaded)
+    if (!replica_is_loaded(replica))
         return service_fail(error, failure.code, failure.system_errno, "%s", failure.message);
     pthread_mutex_lock(&replica->machine.mutex);
     uint64_t size = replica->machine.segments.size;
@@ -209,6 +211,8 @@ enum walrus_code replica_open(const struct cluster_config *config, struct peer_p
     pthread_cond_init(&own->changed, NULL);
     pthread_cond_init(&own->applied, NULL);
     pthread_cond_init(&own->to_forward, NULL);
+    parts->subject = (struct invariant_subject){.shard = (int)own->id, .describe = replica_describe, .context = own};
+    invariant_watch(&parts->subject);
     enum walrus_code code = create_service(parts, error);
     if (code != WALRUS_OK) {
         free_parts(parts);

@@ -23,18 +23,18 @@ uint64_t scrub_request(struct replica *replica)
 static bool rest(struct replica *replica, uint64_t end_ms)
 {
     pthread_mutex_lock(&replica->mutex);
-    while (!replica->stopping && replica->scrub.wanted_count <= replica->scrub.ended_count &&
+    while (!replica_is_stopping(replica) && replica->scrub.wanted_count <= replica->scrub.ended_count &&
            wait_until_ms(&replica->changed, &replica->mutex, end_ms) == 0) {
     }
     pthread_mutex_unlock(&replica->mutex);
-    return !replica->stopping;
+    return !replica_is_stopping(replica);
 }
 
-static void await_loop(struct replica *replica, _Atomic uint64_t *wish)
+static void await_loop(struct replica *replica, _Atomic uint64_t *request)
 {
     uint64_t deadline_ms = monotonic_ms() + replica->config.write_timeout_ms;
     replica_wake_loop(replica);
-    while (*wish != 0 && monotonic_ms() < deadline_ms && replica_wait(replica, LOOK_INTERVAL_MS)) {
+    while (*request != 0 && monotonic_ms() < deadline_ms && replica_wait(replica, LOOK_INTERVAL_MS)) {
     }
 }
 

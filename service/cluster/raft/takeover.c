@@ -100,7 +100,7 @@ static void stand(struct raft_node *node, uint64_t generation_id)
 {
     struct raft *raft = &node->raft;
     assert(raft_commit_index(raft) == raft_last_index(raft) && raft_role(raft) == RAFT_VOTER);
-    node->caution.has_caught_up = true;
+    (void)replica_note(node->replica, VOTE_CAUGHT_UP);
     raft->election_timer_start = 0;
     (void)atomic_compare_exchange_strong(&node->replica->recovery.leads_in, &generation_id, 0);
 }
@@ -137,7 +137,8 @@ void takeover_work(struct raft_node *node)
     if (raft_state(&node->raft) != RAFT_FOLLOWER && node->last_term < recovery->generation_term)
         step_down(node);
     /* A survivor's earlier votes no longer matter: the generation's term is above all of them. */
-    node->caution.knows_term |= node->frozen_for != 0;
+    if (node->frozen_for != 0)
+        (void)replica_note(node->replica, VOTE_TERM_KNOWN);
     /* A later recovery may have overtaken this one, and chosen another log. */
     if (leads_in != 0 && leads_in != recovery->generation_id)
         (void)atomic_compare_exchange_strong(&recovery->leads_in, &leads_in, 0);

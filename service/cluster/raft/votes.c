@@ -9,18 +9,18 @@
 #define CAUTION_TIMEOUTS 5
 #define UNFIT_TIMEOUTS 4
 
-void votes_testify(struct raft_node *node)
+void votes_store_position(struct raft_node *node)
 {
     const struct raft *raft = &node->raft;
     struct witness *witness = &node->witness;
-    struct testimony said = witness->said;
-    said.last_index = raft->last_stored;
-    said.term = raft->current_term;
-    said.vote = raft->voted_for;
-    said.group_id = node->replica->group_id;
-    memcpy(said.landmarks, witness->landmarks, sizeof said.landmarks);
+    struct raft_position stored = witness->stored;
+    stored.last_index = raft->last_stored;
+    stored.term = raft->current_term;
+    stored.vote = raft->voted_for;
+    stored.group_id = node->replica->group_id;
+    memcpy(stored.landmarks, witness->landmarks, sizeof stored.landmarks);
     witness->is_current = true;
-    witness_note(witness, said);
+    witness_note(witness, stored);
 }
 
 void votes_before_append(struct raft_node *node, const struct raft_entry entries[], unsigned count)
@@ -37,7 +37,7 @@ void votes_before_append(struct raft_node *node, const struct raft_entry entries
             witness->landmarks[LANDMARK_FIRST] = witness->landmarks[LANDMARK_LAST];
         witness->renews_landmarks = false;
         if (goes_back)
-            votes_testify(node);
+            votes_store_position(node);
     }
 }
 
@@ -47,7 +47,7 @@ void votes_before_truncation(struct raft_node *node, uint64_t index)
         if (node->witness.landmarks[i].index >= index)
             node->witness.landmarks[i] = (struct landmark){0};
     }
-    votes_testify(node);
+    votes_store_position(node);
 }
 
 void votes_before_snapshot(struct raft_node *node, uint64_t index, bool replaces_log)
@@ -57,10 +57,10 @@ void votes_before_snapshot(struct raft_node *node, uint64_t index, bool replaces
     for (size_t i = 0; replaces_log && i < LANDMARKS; i++)
         witness->landmarks[i].index = 0;
     witness->renews_landmarks = true;
-    votes_testify(node);
-    struct testimony said = witness->said;
-    said.snapshot_limit = index >= said.snapshot_limit ? index + 1 : said.snapshot_limit;
-    witness_note(witness, said);
+    votes_store_position(node);
+    struct raft_position stored = witness->stored;
+    stored.snapshot_limit = index >= stored.snapshot_limit ? index + 1 : stored.snapshot_limit;
+    witness_note(witness, stored);
 }
 
 static bool may_support(struct raft_node *node, uint64_t candidate, uint64_t last_term, uint64_t last_index)
@@ -68,12 +68,12 @@ static bool may_support(struct raft_node *node, uint64_t candidate, uint64_t las
     struct replica *replica = node->replica;
     const struct roster *roster = &replica->identity.roster;
     uint64_t running_ms = monotonic_ms() - node->caution.started_ms;
-    bool in_doubt = replica->in_doubt;
+    bool in_doubt = replica_in_doubt(replica);
     bool supports = true;
     if (!takeover_accepts_log(node, last_term))
         return false;
     if (!in_doubt &&
-        (node->caution.has_caught_up || running_ms > CAUTION_TIMEOUTS * replica->config.election_timeout_ms))
+        (replica->state.vote == VOTE_TRUSTED || running_ms > CAUTION_TIMEOUTS * replica->config.election_timeout_ms))
         return true;
     pthread_mutex_lock(&replica->mutex);
     for (unsigned i = 0; i < roster->count; i++) {
@@ -118,7 +118,7 @@ static bool may_stand(struct raft_node *node)
     if (health_is_unfit(replica) &&
         monotonic_ms() < node->caution.led_ms + UNFIT_TIMEOUTS * replica->config.election_timeout_ms)
         return false;
-    if (replica->in_doubt && !is_needed(node))
+    if (replica_in_doubt(replica) && !is_needed(node))
         return false;
     return may_support(node, replica->config.node_id, node->last_term, raft_last_index(&node->raft));
 }
@@ -126,7 +126,7 @@ static bool may_stand(struct raft_node *node)
 bool votes_admit(struct raft_node *node, const struct raft_message *message)
 {
     const struct raft_request_vote *request = &message->request_vote;
-    if (takeover_is_frozen(node) || (node->replica->in_doubt && !node->caution.knows_term))
+    if (takeover_is_frozen(node) || node->replica->state.vote == VOTE_IN_DOUBT)
         return false;
     if (message->type == RAFT_REQUEST_VOTE)
         return may_support(node, request->candidate_id, request->last_log_term, request->last_log_index);
@@ -153,7 +153,7 @@ void votes_before_tick(struct raft_node *node)
     struct raft *raft = &node->raft;
     if (raft_state(raft) == RAFT_FOLLOWER && !takeover_accepts_log(node, node->last_term))
         raft->election_timer_start = node->io.time(&node->io);
-    if (!replica->in_doubt || raft_state(raft) != RAFT_FOLLOWER)
+    if (!replica_in_doubt(replica) || raft_state(raft) != RAFT_FOLLOWER)
         return;
     pthread_mutex_lock(&replica->mutex);
     if (count_voters(raft) == 1 && roster_voters(&replica->identity.roster) > 1)
@@ -197,33 +197,35 @@ static void abstain(struct raft_node *node)
         raft->current_term = term;
         raft->voted_for = raft->id;
     }
-    node->caution.knows_term = true;
+    (void)replica_note(node->replica, VOTE_TERM_KNOWN);
 }
 
 /* This run's first command came after everything that the node can have acknowledged before. */
-static void note_catching_up(struct raft_node *node)
+static bool has_caught_up(struct raft_node *node)
 {
     struct replica *replica = node->replica;
     struct caution *caution = &node->caution;
     if (caution->begun_index == 0 && outbox_has_begun(replica->outbox))
         caution->begun_index = raft_last_applied(&node->raft) > replica->stored_index ? raft_last_applied(&node->raft)
                                                                                       : replica->stored_index;
-    caution->has_caught_up = caution->begun_index != 0 && node->raft.last_stored >= caution->begun_index &&
-                             raft_commit_index(&node->raft) >= caution->begun_index;
+    return caution->begun_index != 0 && node->raft.last_stored >= caution->begun_index &&
+           raft_commit_index(&node->raft) >= caution->begun_index;
 }
 
 /* A new node learns the id with its first image. */
 static void note_log_id(struct raft_node *node)
 {
-    struct testimony said = node->witness.said;
-    said.log_id = replica_log_id(node->replica);
-    witness_note(&node->witness, said);
+    struct raft_position stored = node->witness.stored;
+    stored.log_id = replica_log_id(node->replica);
+    witness_note(&node->witness, stored);
 }
 
 /* Stored at once, so that a kill does not take the vote away again. The monitor repeats a store that fails. */
-static void end_doubt(struct replica *replica, const char *why)
+static void end_doubt(struct replica *replica, enum replica_event event, const char *why)
 {
-    replica->in_doubt = false;
+    bool was_in_doubt = replica_in_doubt(replica);
+    if (!replica_note(replica, event) || !was_in_doubt)
+        return;
     (void)replica_store_identity(replica, NULL);
     say(SAY_INFO, "this node %s, and can vote", why);
 }
@@ -231,18 +233,16 @@ static void end_doubt(struct replica *replica, const char *why)
 void votes_work(struct raft_node *node, uint64_t now_ms)
 {
     struct replica *replica = node->replica;
-    votes_testify(node);
-    if (node->witness.said.log_id == 0)
+    votes_store_position(node);
+    if (node->witness.stored.log_id == 0)
         note_log_id(node);
     if (raft_state(&node->raft) == RAFT_LEADER)
         node->caution.led_ms = now_ms;
-    if (!node->caution.has_caught_up)
-        note_catching_up(node);
-    if (replica->in_doubt && !node->caution.knows_term && !takeover_is_frozen(node))
+    if (replica->state.vote == VOTE_IN_DOUBT && !takeover_is_frozen(node))
         abstain(node);
     /* It has won only because all voters answered and none had a better log, so there is nothing to catch up with. */
-    if (replica->in_doubt && node->caution.knows_term && raft_state(&node->raft) == RAFT_LEADER)
-        end_doubt(replica, "has the best Raft log of all voters");
-    if (replica->in_doubt && node->caution.has_caught_up)
-        end_doubt(replica, "has caught up");
+    if (replica->state.vote == VOTE_CATCHING_UP && raft_state(&node->raft) == RAFT_LEADER)
+        end_doubt(replica, VOTE_WON, "has the best Raft log of all voters");
+    if (replica->state.vote != VOTE_TRUSTED && has_caught_up(node))
+        end_doubt(replica, VOTE_CAUGHT_UP, "has caught up");
 }

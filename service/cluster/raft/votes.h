@@ -22,7 +22,7 @@ bool votes_admit(struct raft_node *node, const struct raft_message *message);
 void votes_work(struct raft_node *node, uint64_t now_ms);
 
 /* Writes the witness. Call it before any node or client can learn of a new entry, term or vote. */
-void votes_testify(struct raft_node *node);
+void votes_store_position(struct raft_node *node);
 
 /* These keep the witness true. Call them before libraft changes its files. */
 void votes_before_append(struct raft_node *node, const struct raft_entry entries[], unsigned count);

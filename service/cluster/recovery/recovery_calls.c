@@ -75,7 +75,8 @@ enum walrus_code recovery_answer(const struct recovery_host *host, const struct 
     struct peer_visit visit;
     struct replica *replica = peer_port_borrow(*host->port, call->arguments[1], &visit);
     enum walrus_code code = WALRUS_OK;
-    if (replica != NULL && replica->is_running && !replica->stopping && replica->group_id == call->arguments[2]) {
+    if (replica != NULL && replica_is_running(replica) && !replica_is_stopping(replica) &&
+        replica->group_id == call->arguments[2]) {
         int before = say_of_shard(replica->config.order.is_placed ? (int)replica->id : SAY_ONLY_SHARD);
         code = act(replica, call, error);
         (void)say_of_shard(before);

@@ -40,7 +40,7 @@ static uint64_t find_outvoted_locked(struct replica *replica, const struct diges
     for (unsigned i = 0; i < MEMBERS_MAX * DIGESTS_KEPT; i++) {
         const struct digest theirs = replica->reports[i / DIGESTS_KEPT].digests[i % DIGESTS_KEPT];
         const struct digest *ours = find_digest(own, theirs.index);
-        if (ours != NULL && ours->index > replica->trouble.diverged_index && ours->sum != theirs.sum &&
+        if (ours != NULL && ours->index > replica->repair.diverged_index && ours->sum != theirs.sum &&
             2 * count_digest_locked(replica, theirs) > roster_voters(&replica->identity.roster))
             return theirs.index;
     }
@@ -78,7 +78,7 @@ static struct difference find_difference_locked(struct replica *replica, const s
 
 void agreement_check(struct replica *replica)
 {
-    struct trouble *trouble = &replica->trouble;
+    struct repair_state *repair = &replica->repair;
     struct digest own[DIGESTS_KEPT];
     pthread_mutex_lock(&replica->machine.mutex);
     memcpy(own, replica->machine.digests, sizeof own);
@@ -86,13 +86,13 @@ void agreement_check(struct replica *replica)
     pthread_mutex_lock(&replica->mutex);
     uint64_t outvoted_index = find_outvoted_locked(replica, own);
     if (outvoted_index != 0)
-        trouble->diverged_index = own[0].index;
+        repair->diverged_index = own[0].index;
     /* The digests of a state that is being replaced say nothing more. */
     const struct difference found =
-        own[0].index > trouble->diverged_index ? find_difference_locked(replica, own) : (struct difference){0};
-    bool is_new = found.is_disputed ? !trouble->is_disputed : found.peer != 0 && !trouble->sees_difference;
-    trouble->sees_difference = found.peer != 0;
-    trouble->is_disputed = found.is_disputed;
+        own[0].index > repair->diverged_index ? find_difference_locked(replica, own) : (struct difference){0};
+    bool is_new = found.is_disputed ? !repair->is_disputed : found.peer != 0 && !repair->sees_difference;
+    repair->sees_difference = found.peer != 0;
+    repair->is_disputed = found.is_disputed;
     pthread_mutex_unlock(&replica->mutex);
     if (outvoted_index != 0)
         health_report_divergence(replica, outvoted_index);

@@ -44,10 +44,10 @@ static void apply(struct applier *applier, const struct task *task)
     replica_set_quiet(replica, false);
     /* A seal that is replayed after a restart, or that an earlier leader made, is no reason to rotate. */
     bool rotates =
-        machine->sealed_by == replica->config.node_id && task->index > replica->start_index && replica->leads;
+        machine->sealed_by == replica->config.node_id && task->index > replica->start_index && replica_leads(replica);
     if (rotates || replica->reader_count > 0) {
         pthread_mutex_lock(&replica->mutex);
-        replica->wishes.rotate |= rotates;
+        replica->leader_requests.rotate |= rotates;
         pthread_mutex_unlock(&replica->mutex);
         pthread_cond_broadcast(&replica->applied);
     }
@@ -59,7 +59,7 @@ static void apply(struct applier *applier, const struct task *task)
 static struct task *next_task(struct applier *applier)
 {
     pthread_mutex_lock(&applier->mutex);
-    if (applier->tasks == NULL && !applier->replica->stopping)
+    if (applier->tasks == NULL && !replica_is_stopping(applier->replica))
         wait_ms(&applier->queued, &applier->mutex, replica_pace_ms(applier->replica, CARE_INTERVAL_MS));
     struct task *task = applier->tasks;
     if (task != NULL)
@@ -72,12 +72,12 @@ static void *run(void *argument)
 {
     struct applier *applier = argument;
     (void)service_thread_may_wait(false);
-    while (!applier->replica->stopping) {
+    while (!replica_is_stopping(applier->replica)) {
         struct task *task = next_task(applier);
         heal_work(&applier->healer);
         if (task != NULL && task->size == 0)
             saver_owe(&applier->healer.saver, task->index);
-        else if (task != NULL && !applier->replica->stopping)
+        else if (task != NULL && !replica_is_stopping(applier->replica))
             apply(applier, task);
         free(task);
         heal_work(&applier->healer);

@@ -68,7 +68,7 @@ static struct position own_position(struct replica *replica)
     struct position position = {.change_index = replica->last_change_index, .members_index = replica->members_index};
     position.term = replica->term;
     position.leads = leading_term != 0 && leading_term == position.term;
-    position.confirms = replica->is_running && !replica->in_doubt;
+    position.confirms = replica_is_running(replica) && !replica_in_doubt(replica);
     return position;
 }
 
@@ -113,7 +113,7 @@ static enum outcome choose(struct replica *replica, struct quorum *quorum)
     const struct member *leader = view_member(view, view->leader);
     quorum->leader = view->leader;
     quorum->members_index = view->members_index;
-    quorum->includes_self = self != NULL && self->is_voter && (self == leader || !replica->in_doubt);
+    quorum->includes_self = self != NULL && self->is_voter && (self == leader || !replica_in_doubt(replica));
     quorum->count = 0;
     if (leader != NULL && leader != self)
         add_member(replica->current, quorum, view, (unsigned)(leader - view->members));
@@ -233,7 +233,7 @@ static bool await_applied(struct replica *replica, const struct round *round, ui
     replica->reader_count++;
     pthread_mutex_lock(&replica->mutex);
     while (!(applied = replica->machine.applied_index >= round->index || replica->view.applied_index >= round->index) &&
-           replica->term <= round->term && !replica->stopping && monotonic_ms() < deadline_ms)
+           replica->term <= round->term && !replica_is_stopping(replica) && monotonic_ms() < deadline_ms)
         wait_ms(&replica->applied, &replica->mutex, RETRY_MS);
     pthread_mutex_unlock(&replica->mutex);
     replica->reader_count--;
@@ -262,7 +262,7 @@ enum walrus_code current_check_stale(void *context, struct walrus_error *error)
     const struct report *leader = replica_report_locked(replica, replica->view.leader);
     bool others_go_on = leader->answers && leader->is_leader && leader->room_bytes > 0;
     pthread_mutex_unlock(&replica->mutex);
-    if (others_go_on && (replica->is_full || replica->space.is_starved || replica->is_blocked))
+    if (others_go_on && (replica->is_full || replica->space.is_starved || replica_is_blocked(replica)))
         return service_fail(error, WALRUS_E_TIMED_OUT, ETIMEDOUT,
                             "this node has fallen behind, because its disk is full or it is healing; use another node");
     if (replica_has_siblings(replica))

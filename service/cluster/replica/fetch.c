@@ -48,7 +48,7 @@ static enum walrus_code on_progress(void *context, const struct walrus_copy_prog
 {
     struct fetch *fetch = context;
     struct replica *replica = fetch->replica;
-    if (replica->stopping)
+    if (replica_is_stopping(replica))
         return service_fail(error, WALRUS_E_TIMED_OUT, EINTR, "the copy was interrupted");
     if (progress->copied_bytes == 0)
         return WALRUS_OK;

@@ -63,10 +63,10 @@ void *forwarder_run(void *argument)
     struct replica *replica = argument;
     struct route routes[MEMBERS_MAX] = {0};
     struct buffer chunk = {0};
-    while (!replica->stopping) {
+    while (!replica_is_stopping(replica)) {
         forward(replica, routes, &chunk);
         pthread_mutex_lock(&replica->mutex);
-        if (!replica->forward_due && !replica->stopping)
+        if (!replica->forward_due && !replica_is_stopping(replica))
             wait_ms(&replica->to_forward, &replica->mutex, replica_pace_ms(replica, LOOK_INTERVAL_MS));
         replica->forward_due = false;
         pthread_mutex_unlock(&replica->mutex);

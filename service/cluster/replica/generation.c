@@ -68,7 +68,7 @@ enum walrus_code generation_lead(struct replica *replica, const struct generatio
     if (is_unchanged) {
         identity->generation = *generation;
         replica->recovery.leads_in = generation->id; /* before the store ends the freeze */
-        replica->in_doubt = false; /* this log now defines the group, so what the node may have lost no longer counts */
+        (void)replica_note(replica, VOTE_FOUNDED);   /* what the node may have lost no longer counts */
     }
     pthread_mutex_unlock(&replica->mutex);
     return is_unchanged ? store_generation(replica, generation, "this node's", error)

@@ -36,7 +36,7 @@ static struct fetch_order order_for(struct healer *healer)
     struct replica *replica = healer->replica;
     pthread_mutex_lock(&replica->mutex);
     struct fetch_order order = {
-        .suspects = replica->trouble.suspects, .keeps_nothing = replica->identity.keeps_nothing, .context = healer};
+        .suspects = replica->repair.suspects, .keeps_nothing = replica->identity.keeps_nothing, .context = healer};
     pthread_mutex_unlock(&replica->mutex);
     return order;
 }
@@ -53,7 +53,7 @@ static struct image *fetch_from_any(struct healer *healer, struct fetch_order or
     struct image *image = NULL;
     saver_await(&healer->saver);
     replica_peer_addresses(replica, true, &peers);
-    for (unsigned i = 0; image == NULL && i < peers.count && !replica->stopping; i++) {
+    for (unsigned i = 0; image == NULL && i < peers.count && !replica_is_stopping(replica); i++) {
         order.address = peers.items[healer->first_peer % peers.count];
         enum walrus_code code = fetch_image(replica, &order, &image, &error);
         if (code == WALRUS_E_RANGE && order.state != NULL) {
@@ -108,20 +108,20 @@ static void report_findings(struct replica *replica)
 static void note_healed(struct healer *healer, const struct fetch_order *order)
 {
     struct replica *replica = healer->replica;
-    struct trouble *trouble = &replica->trouble;
+    struct repair_state *known = &replica->repair;
     bool was_damaged = false;
     healer->pause_ms = 0;
     pthread_mutex_lock(&replica->mutex);
     /* What was reported meanwhile in other files is still to do. */
-    if (order->suspects.all || (!trouble->suspects.all && trouble->suspects.count == order->suspects.count)) {
-        was_damaged = trouble->repairs < trouble->damages;
-        trouble->suspects = (struct suspects){0};
-        trouble->repairs = trouble->damages;
+    if (order->suspects.all || (!known->suspects.all && known->suspects.count == order->suspects.count)) {
+        was_damaged = known->repairs < known->damages;
+        known->suspects = (struct suspects){0};
+        known->repairs = known->damages;
     }
     if (order->keeps_nothing)
-        trouble->has_diverged = replica->identity.keeps_nothing = false;
-    trouble->retry_at_ms = 0;
-    replica->is_loaded = true;
+        known->has_diverged = replica->identity.keeps_nothing = false;
+    known->retry_at_ms = 0;
+    (void)replica_note(replica, COPY_LOADED);
     pthread_cond_broadcast(&replica->changed);
     pthread_mutex_unlock(&replica->mutex);
     health_set_full(replica, false);
@@ -202,7 +202,7 @@ static struct fetch_order order_replacement(struct healer *healer, uint64_t inde
     struct replica *replica = healer->replica;
     struct fetch_order order = order_for(healer);
     pthread_mutex_lock(&replica->mutex);
-    order.least_index = index > replica->trouble.required_index ? index : replica->trouble.required_index;
+    order.least_index = index > replica->repair.required_index ? index : replica->repair.required_index;
     pthread_mutex_unlock(&replica->mutex);
     order.gives_up = give_up_state;
     return order;
@@ -237,7 +237,8 @@ static void recover_state(struct healer *healer)
     struct replica *replica = healer->replica;
     struct addresses peers;
     struct walrus_error error;
-    while (!replica->is_loaded && !replica->stopping && !restore_own(healer) && !replace(healer, 0)) {
+    while (!replica_is_loaded(replica) && !replica_is_stopping(replica) && !restore_own(healer) &&
+           !replace(healer, 0)) {
         replica_peer_addresses(replica, false, &peers);
         (void)service_fail(&error, WALRUS_E_DAMAGED, EBADMSG,
                            "this node's copy of the log is damaged, and it has no peer to heal it; restore a backup");
@@ -249,11 +250,11 @@ static void recover_state(struct healer *healer)
     healer->own = NULL;
 }
 
-static void set_healing(struct replica *replica, bool is_healing, uint64_t retry_at_ms)
+static void note_repair(struct replica *replica, enum replica_event event, uint64_t retry_at_ms)
 {
     pthread_mutex_lock(&replica->mutex);
-    replica->trouble.is_healing = is_healing;
-    replica->trouble.retry_at_ms = retry_at_ms;
+    (void)replica_note(replica, event);
+    replica->repair.retry_at_ms = retry_at_ms;
     pthread_cond_broadcast(&replica->changed);
     pthread_mutex_unlock(&replica->mutex);
 }
@@ -262,41 +263,42 @@ static void take_care(struct healer *healer)
 {
     struct replica *replica = healer->replica;
     pthread_mutex_lock(&replica->mutex);
-    const struct trouble trouble = replica->trouble;
-    replica->needs_care = trouble.has_diverged || suspects_exist(&trouble.suspects);
+    const struct repair_state known = replica->repair;
+    replica->repair_pending = known.has_diverged || suspects_exist(&known.suspects);
     pthread_mutex_unlock(&replica->mutex);
-    if (trouble.has_diverged) {
+    if (known.has_diverged) {
         saver_await(&healer->saver);
         (void)replica_store_identity(replica, NULL);
         (void)give_up_state(healer);
     }
-    if (replica->is_loaded && trouble.offered_index > replica->machine.applied_index)
-        (void)replace(healer, trouble.offered_index);
-    else if (replica->is_loaded && trouble.offered_index > 0)
+    if (replica_is_loaded(replica) && known.offered_index > replica->machine.applied_index)
+        (void)replace(healer, known.offered_index);
+    else if (replica_is_loaded(replica) && known.offered_index > 0)
         saver_owe(&healer->saver, 0);
-    else if (replica->is_loaded && suspects_exist(&trouble.suspects) && monotonic_ms() >= trouble.retry_at_ms) {
-        set_healing(replica, true, 0);
-        set_healing(replica, false, repair(healer, LOAD_LOG) ? 0 : monotonic_ms() + 4 * next_pause_ms(healer));
+    else if (replica_is_loaded(replica) && suspects_exist(&known.suspects) && monotonic_ms() >= known.retry_at_ms) {
+        note_repair(replica, COPY_REPAIR_BEGAN, 0);
+        note_repair(replica, COPY_REPAIR_ENDED,
+                    repair(healer, LOAD_LOG) ? 0 : monotonic_ms() + 4 * next_pause_ms(healer));
     }
     /* A peer's newer state may need less space. */
-    if (replica->is_loaded && replica->space.is_starved && monotonic_ms() >= healer->fetch_at_ms) {
+    if (replica_is_loaded(replica) && replica->space.is_starved && monotonic_ms() >= healer->fetch_at_ms) {
         (void)replace(healer, replica->machine.applied_index + 1);
         healer->fetch_at_ms = monotonic_ms() + next_pause_ms(healer);
     }
     recover_state(healer);
     pthread_mutex_lock(&replica->mutex);
-    if (trouble.offered_index > 0)
-        replica->trouble.offered_index = 0;
+    if (known.offered_index > 0)
+        replica->repair.offered_index = 0;
     pthread_mutex_unlock(&replica->mutex);
-    if (trouble.offered_index > 0)
+    if (known.offered_index > 0)
         replica_wake_loop(replica);
 }
 
 void heal_work(struct healer *healer)
 {
-    if (healer->replica->needs_care)
+    if (healer->replica->repair_pending)
         take_care(healer);
-    if (!healer->replica->stopping)
+    if (!replica_is_stopping(healer->replica))
         saver_work(&healer->saver);
 }
 
@@ -314,7 +316,7 @@ static enum mend_outcome mend(void *context, const struct walrus_error *error, u
     }
     if (lacks_space && space_release_ballast(replica))
         return MEND_AGAIN;
-    replica->is_blocked = true;
+    (void)replica_note(replica, COPY_STUCK);
     health_set_full(replica, lacks_space);
     if (!lacks_space && error->code != WALRUS_E_NO_MEMORY) {
         struct walrus_error suspected = *error;
@@ -327,7 +329,7 @@ static enum mend_outcome mend(void *context, const struct walrus_error *error, u
         healer->staged = fetch_from_any(healer, order_replacement(healer, healer->applying_index));
         healer->fetch_at_ms = monotonic_ms() + next_pause_ms(healer);
     }
-    if (healer->staged != NULL || !replica->is_loaded || !replica_wait(replica, PAUSE_MIN_MS))
+    if (healer->staged != NULL || !replica_is_loaded(replica) || !replica_wait(replica, PAUSE_MIN_MS))
         return MEND_FAILED;
     return monotonic_ms() < healer->stuck_since_ms + replica->config.write_timeout_ms ? MEND_AGAIN : MEND_AGAIN_LATE;
 }
@@ -335,13 +337,14 @@ static enum mend_outcome mend(void *context, const struct walrus_error *error, u
 void heal_after_apply(struct healer *healer, enum walrus_code code, const struct walrus_error *error)
 {
     struct replica *replica = healer->replica;
+    bool is_reported = replica->state.copy != COPY_SERVING;
     if (code == WALRUS_E_VERSION)
         replica_fail(replica, error);
-    else if (code != WALRUS_OK && !replica->stopping)
-        health_lose_state(replica, healer->applying_index, replica->is_blocked ? NULL : error->message);
-    else if (replica->is_blocked)
+    else if (code != WALRUS_OK && !replica_is_stopping(replica))
+        health_lose_state(replica, healer->applying_index, is_reported ? NULL : error->message);
+    else if (replica_is_blocked(replica))
         health_set_full(replica, false);
-    replica->is_blocked = false;
+    (void)replica_note(replica, COPY_UNSTUCK);
 }
 
 /* ---- the start ---- */
@@ -366,7 +369,7 @@ enum walrus_code heal_begin(struct healer *healer, struct replica *replica, stru
     if (code == WALRUS_OK) {
         replica_set_image(replica, healer->own);
         healer->own = NULL;
-        replica->is_loaded = true;
+        (void)replica_note(replica, COPY_LOADED);
         report_findings(replica);
     } else if (code == WALRUS_E_DAMAGED || code == WALRUS_E_NOT_FOUND || code == WALRUS_E_IO ||
                code == WALRUS_E_RANGE || code == WALRUS_E_NO_SPACE) {

@@ -7,15 +7,15 @@
 
 void health_report_damage(struct replica *replica, const struct walrus_error *error)
 {
-    struct suspects *suspects = &replica->trouble.suspects;
+    struct suspects *suspects = &replica->repair.suspects;
     pthread_mutex_lock(&replica->mutex);
     bool is_new = !suspects_include(suspects, error->segment);
     if (is_new && (error->segment == WALRUS_NOWHERE || suspects->count == SUSPECTS_MAX))
         suspects->all = true;
     else if (is_new)
         suspects->segments[suspects->count++] = error->segment;
-    replica->trouble.damages += is_new;
-    replica->needs_care = true;
+    replica->repair.damages += is_new;
+    replica->repair_pending = true;
     pthread_mutex_unlock(&replica->mutex);
     if (is_new)
         say(SAY_WARN, "this node's copy is damaged, and will be healed from a peer: %s", error->message);
@@ -24,30 +24,31 @@ void health_report_damage(struct replica *replica, const struct walrus_error *er
 bool health_await_repair(void *context, const struct walrus_error *error, bool waits)
 {
     struct replica *replica = context;
-    const struct trouble *trouble = &replica->trouble;
+    const struct repair_state *repair = &replica->repair;
     uint64_t deadline_ms = monotonic_ms() + replica->config.write_timeout_ms;
-    if (replica->is_loaded)
+    if (replica_is_loaded(replica))
         health_report_damage(replica, error);
     pthread_mutex_lock(&replica->mutex);
     /* After a repair has failed, reads fail at once until the next one is due. */
-    while (waits && !replica->stopping && (!replica->is_loaded || suspects_exist(&trouble->suspects)) &&
-           (!replica->is_loaded || trouble->is_healing || monotonic_ms() >= trouble->retry_at_ms) &&
+    while (waits && !replica_is_stopping(replica) &&
+           (!replica_is_loaded(replica) || suspects_exist(&repair->suspects)) &&
+           (!replica_is_loaded(replica) || replica_is_repairing(replica) || monotonic_ms() >= repair->retry_at_ms) &&
            wait_until_ms(&replica->changed, &replica->mutex, deadline_ms) == 0) {
     }
-    bool is_healed = replica->is_loaded && !suspects_exist(&trouble->suspects);
+    bool is_healed = replica_is_loaded(replica) && !suspects_exist(&repair->suspects);
     pthread_mutex_unlock(&replica->mutex);
     return waits && is_healed;
 }
 
 void health_lose_state(struct replica *replica, uint64_t index, const char *why)
 {
-    struct trouble *trouble = &replica->trouble;
+    struct repair_state *repair = &replica->repair;
     pthread_mutex_lock(&replica->mutex);
-    trouble->required_index = index > trouble->required_index ? index : trouble->required_index;
-    trouble->suspects.all = true;
-    trouble->damages += why != NULL;
-    replica->is_loaded = false;
-    replica->needs_care = true;
+    repair->required_index = index > repair->required_index ? index : repair->required_index;
+    repair->suspects.all = true;
+    repair->damages += why != NULL;
+    (void)replica_note(replica, COPY_LOST);
+    replica->repair_pending = true;
     pthread_mutex_unlock(&replica->mutex);
     if (why != NULL)
         say(SAY_WARN, "this node's copy is damaged, and will be healed from a peer: %s", why);
@@ -58,9 +59,9 @@ void health_report_divergence(struct replica *replica, uint64_t index)
     pthread_mutex_lock(&replica->mutex);
     bool is_new = !replica->identity.keeps_nothing;
     replica->identity.keeps_nothing = true;
-    replica->trouble.has_diverged = true;
-    replica->trouble.damages += is_new;
-    replica->needs_care = true;
+    replica->repair.has_diverged = true;
+    replica->repair.damages += is_new;
+    replica->repair_pending = true;
     pthread_mutex_unlock(&replica->mutex);
     if (is_new)
         say(SAY_ERROR,
@@ -72,8 +73,8 @@ void health_report_divergence(struct replica *replica, uint64_t index)
 void health_count_repair(struct replica *replica, const char *what)
 {
     pthread_mutex_lock(&replica->mutex);
-    replica->trouble.damages++;
-    replica->trouble.repairs++;
+    replica->repair.damages++;
+    replica->repair.repairs++;
     pthread_mutex_unlock(&replica->mutex);
     say(SAY_WARN, "repaired damage to this node's files: %s", what);
 }
@@ -90,6 +91,6 @@ void health_set_full(struct replica *replica, bool is_full)
 
 bool health_is_unfit(struct replica *replica)
 {
-    return !replica->is_loaded || replica->is_full || replica->space.is_starved || replica->is_blocked ||
-           replica->has_wrong_clock;
+    return !replica_is_loaded(replica) || replica_is_blocked(replica) || replica->is_full ||
+           replica->space.is_starved || replica->has_wrong_clock;
 }

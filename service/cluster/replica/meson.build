@@ -16,6 +16,7 @@ if have_cluster
     'peer.c',
     'peer_message.c',
     'replica_files.c',
+    'replica_state.c',
     'roster.c',
     'saver.c',
     'replica.c',

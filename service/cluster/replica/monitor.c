@@ -48,7 +48,7 @@ void monitor_check_membership(struct replica *replica, const struct report *repo
     pthread_mutex_lock(&replica->mutex);
     bool counts = replica->identity.joined && report->is_leader && report->is_settled &&
                   report->term >= replica->term && roster->count > 0 && roster->index >= replica->identity.roster.index;
-    if (replica->in_doubt && roster->index > replica->identity.roster.index)
+    if (replica_in_doubt(replica) && roster->index > replica->identity.roster.index)
         replica->identity.roster = *roster;
     pthread_mutex_unlock(&replica->mutex);
     if (counts && self == NULL) {
@@ -64,7 +64,7 @@ void monitor_check_membership(struct replica *replica, const struct report *repo
 static void check_epoch(struct replica *replica, const struct report *report)
 {
     if (report->our_epoch <= replica->previous_epoch || report->our_epoch == replica->first_epoch ||
-        outbox_has_begun(replica->outbox) || atomic_exchange(&replica->in_doubt, true))
+        outbox_has_begun(replica->outbox) || !replica_note(replica, VOTE_DOUBTED))
         return;
     say(SAY_WARN, "this node's directory is older than its last run; the node does not vote until it has caught up");
 }
@@ -139,7 +139,7 @@ static void probe(struct prober *prober, uint64_t id, const char *address)
         replica_wake_loop(replica);
     if (report.answers && had_joined)
         monitor_check_membership(replica, &report, &roster);
-    if (report.answers && report.is_leader && report.level == LEVEL_FIRST && replica->in_doubt)
+    if (report.answers && report.is_leader && report.level == LEVEL_FIRST && replica_in_doubt(replica))
         unseat_old_leader(prober, &report);
 }
 
@@ -156,7 +156,7 @@ static void *run_prober(void *argument)
     const struct report *report = &replica->reports[prober->slot];
     char address[ADDRESS_MAX];
     pthread_mutex_lock(&replica->mutex);
-    while (!replica->stopping) {
+    while (!replica_is_stopping(replica)) {
         uint64_t id = report->id;
         memcpy(address, prober->address, sizeof address);
         pthread_mutex_unlock(&replica->mutex);
@@ -171,7 +171,8 @@ static void *run_prober(void *argument)
         uint64_t interval_ms = is_joining ? (replica_has_siblings(replica) ? 4 : 1) * JOINING_INTERVAL_MS
                                           : replica->config.election_timeout_ms / HEARTBEATS_PER_ELECTION;
         uint64_t asked_ms = monotonic_ms();
-        while (!replica->stopping && (report->id == 0 || report->is_asked) && !clocks_await(replica, report) &&
+        while (!replica_is_stopping(replica) && (report->id == 0 || report->is_asked) &&
+               !clocks_await(replica, report) &&
                wait_until_ms(&replica->changed, &replica->mutex, asked_ms + pause_ms(replica, interval_ms)) == 0) {
         }
     }
@@ -212,7 +213,7 @@ static void update_roster(struct monitor *monitor)
     struct replica *replica = monitor->replica;
     struct roster *roster = &replica->identity.roster;
     pthread_mutex_lock(&replica->mutex);
-    if (replica->view.member_count > 0 && (!replica->in_doubt || replica->view.members_index > roster->index))
+    if (replica->view.member_count > 0 && (!replica_in_doubt(replica) || replica->view.members_index > roster->index))
         roster_of_view(&replica->view, roster);
     for (unsigned i = 0; i < roster->count; i++)
         known_hosts_get(roster->members[i].address, roster->members[i].resolved);
@@ -245,8 +246,8 @@ static void update_identity(struct monitor *monitor)
 static void check_quiet(struct replica *replica)
 {
     const struct roster *roster = &replica->identity.roster;
-    bool is_quiet = replica_has_siblings(replica) && replica->is_loaded && !replica->needs_care && !replica->in_doubt &&
-                    monotonic_ms() >= replica->applied_ms + QUIET_AFTER_MS;
+    bool is_quiet = replica_has_siblings(replica) && replica_is_loaded(replica) && !replica->repair_pending &&
+                    !replica_in_doubt(replica) && monotonic_ms() >= replica->applied_ms + QUIET_AFTER_MS;
     pthread_mutex_lock(&replica->mutex);
     is_quiet &= replica->view.leader != 0;
     for (unsigned i = 0; i < replica->view.member_count; i++)
@@ -265,7 +266,7 @@ static void check_seeds(struct replica *replica)
 {
     struct walrus_error error;
     struct peer peer;
-    for (unsigned i = 0; i < replica->config.seed_count && !replica->stopping; i++) {
+    for (unsigned i = 0; i < replica->config.seed_count && !replica_is_stopping(replica); i++) {
         if (peer_dial(replica, replica->config.seeds[i], 0, PURPOSE_CALLS, &peer, &error) == WALRUS_E_PERMISSION &&
             error.system_errno == EPERM)
             say(SAY_WARN, "ignoring the peer %s: %s", replica->config.seeds[i], error.message);

@@ -19,6 +19,31 @@
 #define QUIET_FACTOR 50
 #define QUIET_MS_MAX 2000
 
+void replica_check_locked(const struct replica *replica)
+{
+    const struct replica_view *view = &replica->view;
+    const struct repair_state *repair = &replica->repair;
+    /* Otherwise the applier would go on with an unusable copy, or a repair would keep blocks that are wrong. */
+    INVARIANT(replica_is_loaded(replica) || (repair->suspects.all && replica->repair_pending));
+    INVARIANT(!repair->has_diverged || replica->identity.keeps_nothing);
+    /* Other nodes make their reads current by these. */
+    INVARIANT(replica->leading_term == (view->role == ROLE_LEADER ? view->term : 0));
+    INVARIANT(replica->members_index == view->members_index);
+}
+
+void replica_describe(void *context)
+{
+    const struct replica *replica = context;
+    const struct replica_view *view = &replica->view;
+    report("node %" PRIu64 ", shard %" PRIu64 ": %s, copy %s, vote %s; %s in term %" PRIu64 ", voted for %" PRIu64
+           ", leader %" PRIu64 "; %u members since entry %" PRIu64 "; last entry %" PRIu64 ", committed %" PRIu64
+           ", applied %" PRIu64 ", image %" PRIu64 ", snapshot %" PRIu64,
+           replica->config.node_id, replica->id, replica_phase_name(replica->state.phase),
+           copy_state_name(replica->state.copy), vote_state_name(replica->state.vote), role_name(view->role),
+           view->term, view->vote, view->leader, view->member_count, view->members_index, view->last_index,
+           view->commit_index, replica->machine.applied_index, replica->stored_index, view->snapshot_index);
+}
+
 void replica_wake_loop(struct replica *replica)
 {
     if (!atomic_exchange(&replica->wake_pending, true))
@@ -29,7 +54,7 @@ void replica_wake_loop(struct replica *replica)
 void replica_wake_sender(void *context)
 {
     struct replica *replica = context;
-    if (replica->leads) {
+    if (replica_leads(replica)) {
         replica_wake_loop(replica);
         return;
     }
@@ -41,15 +66,15 @@ void replica_wake_sender(void *context)
 
 static enum node_health health_locked(const struct replica *replica)
 {
-    if (replica->trouble.has_diverged)
+    if (replica->repair.has_diverged)
         return HEALTH_DIVERGED;
     if (replica->is_full || replica->space.is_starved)
         return HEALTH_FULL;
-    if (!replica->is_loaded || replica->is_blocked || replica->trouble.is_healing)
+    if (replica->state.copy != COPY_SERVING)
         return HEALTH_HEALING;
-    if (suspects_exist(&replica->trouble.suspects))
+    if (suspects_exist(&replica->repair.suspects))
         return HEALTH_DAMAGED;
-    return replica->trouble.is_disputed ? HEALTH_DIFFERS : HEALTH_OK;
+    return replica->repair.is_disputed ? HEALTH_DIFFERS : HEALTH_OK;
 }
 
 void replica_view(struct replica *replica, struct replica_view *view)
@@ -57,15 +82,15 @@ void replica_view(struct replica *replica, struct replica_view *view)
     pthread_mutex_lock(&replica->mutex);
     *view = replica->view;
     view->health = health_locked(replica);
-    view->sees_difference = replica->trouble.sees_difference;
-    view->damages = replica->trouble.damages;
-    view->repairs = replica->trouble.repairs;
+    view->sees_difference = replica->repair.sees_difference;
+    view->damages = replica->repair.damages;
+    view->repairs = replica->repair.repairs;
     view->scrubs = replica->scrub.ended_count;
     pthread_mutex_unlock(&replica->mutex);
     view->change_index = replica->machine.applied_index;
     view->level = replica->machine.level;
     view->stale = outbox_is_stalled(replica->outbox);
-    view->in_doubt = replica->in_doubt;
+    view->in_doubt = replica_in_doubt(replica);
     view->fetch_done_bytes = replica->fetch_done_bytes;
     view->fetch_total_bytes = replica->fetch_total_bytes;
     view->scrub_done_bytes = replica->scrub.done_bytes;
@@ -88,10 +113,10 @@ uint64_t replica_leader(struct replica *replica, uint64_t *term, char address[AD
 bool replica_wait(struct replica *replica, uint64_t ms)
 {
     pthread_mutex_lock(&replica->mutex);
-    if (!replica->stopping)
+    if (!replica_is_stopping(replica))
         wait_ms(&replica->changed, &replica->mutex, ms);
     pthread_mutex_unlock(&replica->mutex);
-    return !replica->stopping;
+    return !replica_is_stopping(replica);
 }
 
 uint64_t replica_pace_ms(const struct replica *replica, uint64_t ms)
@@ -118,7 +143,7 @@ bool replica_has_siblings(const struct replica *replica)
 void replica_begin_stop(struct replica *replica)
 {
     pthread_mutex_lock(&replica->mutex);
-    replica->stopping = true;
+    (void)replica_note(replica, PHASE_STOP_BEGAN);
     pthread_cond_broadcast(&replica->changed);
     pthread_cond_broadcast(&replica->to_forward);
     pthread_mutex_unlock(&replica->mutex);
@@ -127,7 +152,7 @@ void replica_begin_stop(struct replica *replica)
 
 bool replica_is_cancelled(struct replica *replica)
 {
-    return replica->stopping ||
+    return replica_is_stopping(replica) ||
            (replica->config.is_cancelled != NULL && replica->config.is_cancelled(replica->config.context));
 }
 
@@ -153,8 +178,8 @@ void replica_peer_addresses(struct replica *replica, bool answering, struct addr
             memcpy(addresses->items[addresses->count++], member->address, ADDRESS_MAX);
     }
     /* A peer of level 1 sends no roster. A shard may have moved to other nodes altogether. */
-    bool uses_seeds =
-        roster->count == 0 || !replica->identity.joined || (replica->config.order.group_id != 0 && !replica->is_loaded);
+    bool uses_seeds = roster->count == 0 || !replica->identity.joined ||
+                      (replica->config.order.group_id != 0 && !replica_is_loaded(replica));
     for (unsigned i = 0; uses_seeds && i < replica->config.seed_count; i++)
         (void)snprintf(addresses->items[addresses->count++], ADDRESS_MAX, "%s", replica->config.seeds[i]);
     pthread_mutex_unlock(&replica->mutex);
@@ -165,7 +190,7 @@ enum walrus_code replica_store_identity(struct replica *replica, struct walrus_e
     pthread_mutex_lock(&replica->identity_mutex);
     pthread_mutex_lock(&replica->mutex);
     struct identity identity = replica->identity;
-    identity.in_doubt = replica->in_doubt;
+    identity.in_doubt = replica_in_doubt(replica);
     pthread_mutex_unlock(&replica->mutex);
     enum walrus_code code = node_files_write_identity(&replica->files, &identity, error);
     if (code == WALRUS_OK) {
@@ -194,7 +219,7 @@ bool replica_identity_is_stored(struct replica *replica)
     const struct identity *now = &replica->identity;
     pthread_mutex_lock(&replica->identity_mutex);
     pthread_mutex_lock(&replica->mutex);
-    bool same = stored->epoch == now->epoch && stored->in_doubt == replica->in_doubt &&
+    bool same = stored->epoch == now->epoch && stored->in_doubt == replica_in_doubt(replica) &&
                 stored->keeps_nothing == now->keeps_nothing && stored->promised == now->promised &&
                 stored->generation.id == now->generation.id && roster_equals(&stored->roster, &now->roster);
     pthread_mutex_unlock(&replica->mutex);
@@ -282,15 +307,18 @@ bool replica_next_chunk(struct replica *replica, struct buffer *bytes)
 
 static void end_run(struct replica *replica, const struct walrus_error *error, bool is_failure)
 {
-    if (atomic_exchange(&replica->failed, true))
+    /* Under the mutex, so that a thread which sees the new phase also finds the reason. */
+    pthread_mutex_lock(&replica->mutex);
+    bool is_first = replica_note(replica, PHASE_GAVE_UP);
+    if (is_first)
+        replica->failure = *error;
+    pthread_mutex_unlock(&replica->mutex);
+    if (!is_first)
         return;
     if (replica->id == 0 || !replica_has_siblings(replica))
         say(is_failure ? SAY_ERROR : SAY_WARN, "this node must stop: %s", error->message);
     else if (is_failure)
         say(SAY_ERROR, "this node's replica must stop: %s", error->message);
-    pthread_mutex_lock(&replica->mutex);
-    replica->failure = *error;
-    pthread_mutex_unlock(&replica->mutex);
     replica_begin_stop(replica);
     outbox_stop(replica->outbox);
     replica->config.failed(replica->config.context, is_failure ? error : NULL);
@@ -319,7 +347,7 @@ void replica_complain(struct replica *replica, const char *format, ...)
     va_end(arguments);
     uint64_t hash = crc64_ecma_refl(0, (const unsigned char *)text, strlen(text));
     uint64_t now = monotonic_ms();
-    bool repeated = replica->stopping;
+    bool repeated = replica_is_stopping(replica);
     pthread_mutex_lock(&replica->mutex);
     for (unsigned i = 0; i < COMPLAINTS_KEPT; i++)
         repeated |= replica->complaints[i].hash == hash && now < replica->complaints[i].time_ms + COMPLAINT_INTERVAL_MS;

@@ -1,13 +1,16 @@
 /*
  * replica.h - the state that the threads of one replica share.
  *
- * Only the loop's thread calls libraft. Other threads read the view that it publishes, and leave it wishes and chunks.
+ * Only the loop's thread calls libraft. Other threads read the view that it publishes, and leave it requests and
+ * chunks.
  */
 #ifndef WALRUS_REPLICA_REPLICA_H
 #define WALRUS_REPLICA_REPLICA_H
 
+#include "service/base/invariant.h"
 #include "service/cluster/replica/cluster_config.h"
 #include "service/cluster/replica/node_files.h"
+#include "service/cluster/replica/replica_state.h"
 #include "service/cluster/machine/image.h"
 #include "service/cluster/machine/view.h"
 
@@ -22,8 +25,8 @@ struct forwarded {
     struct buffer bytes;
 };
 
-/* What the leader should do. It clears a wish when it takes it up or stops leading, and the wisher repeats it. */
-struct wishes {
+/* What the leader should do. It clears a request when it takes it up or stops leading, so callers repeat theirs. */
+struct leader_requests {
     uint64_t add_id;
     bool moves; /* that node is a member, and gets the address */
     char add_address[ADDRESS_MAX];
@@ -40,9 +43,8 @@ struct suspects {
     uint64_t segments[SUSPECTS_MAX];
 };
 
-struct trouble {
+struct repair_state {
     struct suspects suspects;
-    bool is_healing;
     bool has_diverged;
     bool sees_difference;    /* see struct replica_view */
     bool is_disputed;        /* besides, no majority has this node's digest */
@@ -74,7 +76,7 @@ struct scrub {
     uint64_t wanted_count;
     _Atomic uint64_t done_bytes;
     _Atomic uint64_t total_bytes;
-    /* Wishes for the loop, which sets each to 0 when it is done. */
+    /* Requests for the loop, which sets each to 0 when it is done. */
     _Atomic uint64_t renews_raft_files; /* take a snapshot, and check the vote and the witness */
     _Atomic uint64_t drops_raft_until;  /* remove the closed segments up to this index */
 };
@@ -111,21 +113,18 @@ struct replica {
     struct service *service;
     int wake_fd; /* an eventfd that the loop watches */
 
-    /* Set during the start, before `is_running`. */
+    /* Set during the start, in PHASE_OPENING. */
     struct applier *applier;
     uint64_t start_index; /* where the Raft log ended */
 
+    struct replica_state state;
     struct machine machine;
     struct space space;
     struct scrub scrub;
     struct recovery_state recovery;
     _Atomic uint64_t group_id; /* of the stored identity */
-    atomic_bool is_running;    /* Raft is */
-    atomic_bool is_loaded;     /* the state machine is usable */
-    atomic_bool is_blocked;    /* it is waiting within a chunk */
     atomic_bool is_full;
-    atomic_bool needs_care; /* the applier should look at `trouble` */
-    atomic_bool in_doubt;   /* see votes.h */
+    atomic_bool repair_pending; /* the applier should look at `repair` */
     atomic_bool has_unseated;
     atomic_bool awaits_founder; /* see discover.h */
     atomic_bool has_wrong_clock;
@@ -135,15 +134,12 @@ struct replica {
     /* For current reads. The loop sets the first two before any other node can learn of them. */
     _Atomic uint64_t term;
     _Atomic uint64_t last_change_index; /* no entry after it, in the Raft log, is for the state machine */
-    _Atomic uint64_t leading_term;
+    _Atomic uint64_t leading_term;      /* 0 unless this replica leads */
     _Atomic uint64_t members_index;
     atomic_uint reader_count;    /* that wait for `applied` */
     _Atomic uint64_t applied_ms; /* when the last entry was, or the leader or the members changed */
     atomic_bool is_quiet;        /* see replica_pace_ms() */
     atomic_bool wake_pending;
-    atomic_bool leads;
-    atomic_bool stopping;
-    atomic_bool failed;
     _Atomic uint64_t stored_index; /* of the stored image */
     _Atomic uint64_t fetch_done_bytes;
     _Atomic uint64_t fetch_total_bytes;
@@ -159,11 +155,11 @@ struct replica {
     struct identity identity;           /* apart from `in_doubt` */
     char caller_address[ADDRESS_MAX];   /* of a member that has called this node while it had no cluster */
     struct report reports[MEMBERS_MAX]; /* of the other members, in any order */
-    struct trouble trouble;
+    struct repair_state repair;
     struct walrus_error failure;
     struct replica_view view;
     struct image *image; /* the stored one */
-    struct wishes wishes;
+    struct leader_requests leader_requests;
     struct forwarded *inbox;
     unsigned inbox_count;
     struct {
@@ -172,6 +168,60 @@ struct replica {
     } complaints[COMPLAINTS_KEPT];
     unsigned next_complaint;
 };
+
+/* See replica_state_note(). Note COPY_LOADED and COPY_LOST under the mutex, together with the suspects. */
+static inline bool replica_note(struct replica *replica, enum replica_event event)
+{
+    return replica_state_note(&replica->state, event);
+}
+
+static inline bool replica_is_running(const struct replica *replica)
+{
+    return replica->state.phase == PHASE_RUNNING;
+}
+
+/* Also true after a failure. */
+static inline bool replica_is_stopping(const struct replica *replica)
+{
+    return replica->state.phase >= PHASE_STOPPING;
+}
+
+static inline bool replica_has_failed(const struct replica *replica)
+{
+    return replica->state.phase == PHASE_FAILED;
+}
+
+static inline bool replica_is_loaded(const struct replica *replica)
+{
+    return replica->state.copy != COPY_ABSENT;
+}
+
+static inline bool replica_is_repairing(const struct replica *replica)
+{
+    return replica->state.copy == COPY_REPAIRING;
+}
+
+static inline bool replica_is_blocked(const struct replica *replica)
+{
+    return replica->state.copy == COPY_BLOCKED;
+}
+
+static inline bool replica_in_doubt(const struct replica *replica)
+{
+    enum vote_state vote = replica->state.vote;
+    return vote == VOTE_IN_DOUBT || vote == VOTE_CATCHING_UP;
+}
+
+static inline bool replica_leads(const struct replica *replica)
+{
+    return replica->leading_term != 0;
+}
+
+/* The invariants of a replica. The loop checks them whenever it has published the view. */
+void replica_check_locked(const struct replica *replica);
+
+/* For invariant_subject.describe. */
+void replica_describe(void *context);
 
 void replica_wake_loop(struct replica *replica);
 
@@ -196,7 +246,7 @@ void replica_set_quiet(struct replica *replica, bool is_quiet);
 /* Whether the shard is one of several, or their directory. */
 bool replica_has_siblings(const struct replica *replica);
 
-/* Sets `stopping` and wakes all who wait. */
+/* Enters PHASE_STOPPING, and wakes all threads that wait. */
 void replica_begin_stop(struct replica *replica);
 
 /* Whether the start should give up: the replica is stopping, or its owner says so. For the thread that starts it. */

@@ -160,7 +160,7 @@ static void check_starving(struct replica *replica)
             is_starved ? "the disk is too full for the Raft log; this node waits for a trim or for free space"
                        : "the Raft log has room again");
     if (is_starved)
-        replica->needs_care = true;
+        replica->repair_pending = true;
 }
 
 void space_check(struct replica *replica)
@@ -171,7 +171,7 @@ void space_check(struct replica *replica)
     if (space->has_ballast && space->free_bytes < space->segment_bytes + MIB)
         (void)space_release_ballast(replica);
     else if (!space->has_ballast && space->ballast_bytes > 0 && space->own_room_bytes > 0 && !replica->is_full &&
-             replica->is_loaded && replica->fetch_total_bytes == 0 &&
+             replica_is_loaded(replica) && replica->fetch_total_bytes == 0 &&
              monotonic_ms() >= space->released_ms + BALLAST_PAUSE_MS)
         create_ballast(replica);
 }

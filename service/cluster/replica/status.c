@@ -65,8 +65,8 @@ static void describe_recovery(struct replica *replica, json_t *peer)
     set_number(peer, "generation_term", identity.generation.term);
     set_number(peer, "promised", identity.promised);
     set_number(peer, "replaced_id", identity.replaced_id);
-    set_number(peer, "state_index", replica->is_loaded ? replica->machine.applied_index : 0);
-    (void)json_object_set_new(peer, "loaded", json_boolean(replica->is_loaded));
+    set_number(peer, "state_index", replica_is_loaded(replica) ? replica->machine.applied_index : 0);
+    (void)json_object_set_new(peer, "loaded", json_boolean(replica_is_loaded(replica)));
     (void)json_object_set_new(
         peer, "refounds",
         json_boolean(replica->config.recover_from != 0 && replica->config.recover_from == replica->group_id));
@@ -90,14 +90,15 @@ static json_t *describe_for_peers(struct replica *replica, const struct replica_
     return json_pack("{s:I, s:I, s:o, s:I, s:b, s:b, s:b, s:b, s:b, s:I}", "id", (json_int_t)replica->config.node_id,
                      "clock_ns", (json_int_t)realtime_ns(), "members", members, "members_index",
                      (json_int_t)roster.index, "settled", view->membership_settled, "unfit", health_is_unfit(replica),
-                     "starting", !replica->is_running, "empty", replica->group_id == 0 && replica->awaits_founder,
-                     "has_log", replica->has_single_log, "run", (json_int_t)replica->first_epoch);
+                     "starting", !replica_is_running(replica), "empty",
+                     replica->group_id == 0 && replica->awaits_founder, "has_log", replica->has_single_log, "run",
+                     (json_int_t)replica->first_epoch);
 }
 
 json_t *status_describe(struct replica *replica, uint64_t asker)
 {
     struct replica_view view;
-    bool is_running = replica->is_running;
+    bool is_running = replica_is_running(replica);
     replica_view(replica, &view);
     json_t *peer = describe_for_peers(replica, &view);
     json_t *status =

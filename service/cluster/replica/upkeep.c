@@ -85,7 +85,7 @@ static void apply_retention(struct replica *replica, upkeep_trim_filter *filter,
 /* A leader that is behind would decide by an old state. */
 static bool may_decide(const struct replica *replica)
 {
-    return replica->leads && replica->is_loaded && !replica->is_blocked;
+    return replica_leads(replica) && replica_is_loaded(replica) && !replica_is_blocked(replica);
 }
 
 void upkeep_trim_partitions(struct replica *replica, upkeep_trim_filter *filter, void *context)
@@ -159,7 +159,7 @@ static void request_digest(struct replica *replica)
 static void await_majority(struct replica *replica)
 {
     bool warned = false;
-    while (!replica->stopping) {
+    while (!replica_is_stopping(replica)) {
         if (!warned && outbox_is_stalled(replica->outbox)) {
             say(SAY_WARN, "a majority of the cluster does not answer: writes fail, and reads may be out of date");
             warned = true;

@@ -75,7 +75,7 @@ static bool read_in(int fd, uint8_t bytes[WITNESS_BYTES])
            wire_load64(bytes + AT_SECOND_SUM) == sum_of(bytes, AT_SECOND_SUM, WITNESS_BYTES);
 }
 
-enum witness_state witness_read(const struct node_files *files, struct testimony *said)
+enum witness_state witness_read(const struct node_files *files, struct raft_position *stored)
 {
     uint8_t bytes[WITNESS_BYTES] = {0};
     int fd = openat(files->shard_fd, NAME, O_RDONLY | O_NOFOLLOW | O_CLOEXEC);
@@ -83,20 +83,20 @@ enum witness_state witness_read(const struct node_files *files, struct testimony
     const struct traits traits = valid ? traits_of(fd) : (struct traits){0};
     if (fd >= 0)
         close(fd);
-    *said = (struct testimony){0};
+    *stored = (struct raft_position){0};
     if (!valid)
         return WITNESS_LOST;
-    *said = (struct testimony){.last_index = wire_load64(bytes + AT_INDEX),
-                               .term = wire_load64(bytes + AT_TERM),
-                               .vote = wire_load64(bytes + AT_VOTE),
-                               .group_id = wire_load64(bytes + AT_CLUSTER),
-                               .node_id = wire_load64(bytes + AT_NODE),
-                               .log_id = wire_load64(bytes + AT_LOG),
-                               .snapshot_limit = wire_load64(bytes + AT_SNAPSHOT),
-                               .is_final = wire_load64(bytes + AT_FINAL)};
+    *stored = (struct raft_position){.last_index = wire_load64(bytes + AT_INDEX),
+                                     .term = wire_load64(bytes + AT_TERM),
+                                     .vote = wire_load64(bytes + AT_VOTE),
+                                     .group_id = wire_load64(bytes + AT_CLUSTER),
+                                     .node_id = wire_load64(bytes + AT_NODE),
+                                     .log_id = wire_load64(bytes + AT_LOG),
+                                     .snapshot_limit = wire_load64(bytes + AT_SNAPSHOT),
+                                     .is_final = wire_load64(bytes + AT_FINAL)};
     for (size_t i = 0; i < LANDMARKS; i++) {
         const uint8_t *landmark = bytes + AT_LANDMARKS + 16 * i;
-        said->landmarks[i] = (struct landmark){wire_load64(landmark), wire_load64(landmark + 8)};
+        stored->landmarks[i] = (struct landmark){wire_load64(landmark), wire_load64(landmark + 8)};
     }
     /* Without a seal, only its times show that cp -a or rsync has overwritten the file. */
     bool is_original = wire_load64(bytes + AT_SEALED) != 0 ? traits.has_seal : traits.is_untouched;
@@ -106,23 +106,23 @@ enum witness_state witness_read(const struct node_files *files, struct testimony
 
 static bool write_out(const struct witness *witness)
 {
-    const struct testimony *said = &witness->said;
+    const struct raft_position *stored = &witness->stored;
     uint8_t bytes[WITNESS_BYTES];
-    wire_store64(bytes + AT_INDEX, said->last_index);
-    wire_store64(bytes + AT_TERM, said->term);
-    wire_store64(bytes + AT_VOTE, said->vote);
+    wire_store64(bytes + AT_INDEX, stored->last_index);
+    wire_store64(bytes + AT_TERM, stored->term);
+    wire_store64(bytes + AT_VOTE, stored->vote);
     wire_store64(bytes + AT_INODE, witness->inode);
     wire_store64(bytes + AT_BIRTH, witness->birth_ns);
     wire_store64(bytes + AT_SUM, sum_of(bytes, AT_SUM, FIRST_PART_BYTES));
     wire_store64(bytes + AT_SEALED, witness->is_sealed);
-    wire_store64(bytes + AT_CLUSTER, said->group_id);
-    wire_store64(bytes + AT_NODE, said->node_id);
-    wire_store64(bytes + AT_LOG, said->log_id);
-    wire_store64(bytes + AT_SNAPSHOT, said->snapshot_limit);
-    wire_store64(bytes + AT_FINAL, said->is_final);
+    wire_store64(bytes + AT_CLUSTER, stored->group_id);
+    wire_store64(bytes + AT_NODE, stored->node_id);
+    wire_store64(bytes + AT_LOG, stored->log_id);
+    wire_store64(bytes + AT_SNAPSHOT, stored->snapshot_limit);
+    wire_store64(bytes + AT_FINAL, stored->is_final);
     for (size_t i = 0; i < LANDMARKS; i++) {
-        wire_store64(bytes + AT_LANDMARKS + 16 * i, said->landmarks[i].index);
-        wire_store64(bytes + AT_LANDMARKS + 16 * i + 8, said->landmarks[i].stamp_ns);
+        wire_store64(bytes + AT_LANDMARKS + 16 * i, stored->landmarks[i].index);
+        wire_store64(bytes + AT_LANDMARKS + 16 * i + 8, stored->landmarks[i].stamp_ns);
     }
     wire_store64(bytes + AT_SECOND_SUM, sum_of(bytes, AT_SECOND_SUM, WITNESS_BYTES));
     return pwrite(witness->fd, bytes, sizeof bytes, 0) == sizeof bytes;
@@ -170,17 +170,17 @@ enum walrus_code witness_create(struct witness *witness, const struct node_files
     return code;
 }
 
-void witness_note(struct witness *witness, struct testimony said)
+void witness_note(struct witness *witness, struct raft_position stored)
 {
-    const struct testimony *before = &witness->said;
-    bool revokes = said.last_index < before->last_index || said.snapshot_limit != before->snapshot_limit ||
-                   said.group_id != before->group_id || said.log_id != before->log_id;
+    const struct raft_position *before = &witness->stored;
+    bool revokes = stored.last_index < before->last_index || stored.snapshot_limit != before->snapshot_limit ||
+                   stored.group_id != before->group_id || stored.log_id != before->log_id;
     for (size_t i = 0; i < LANDMARKS; i++)
-        revokes |= said.landmarks[i].index < before->landmarks[i].index ||
-                   said.landmarks[i].stamp_ns < before->landmarks[i].stamp_ns;
-    if (memcmp(&said, before, sizeof said) == 0)
+        revokes |= stored.landmarks[i].index < before->landmarks[i].index ||
+                   stored.landmarks[i].stamp_ns < before->landmarks[i].stamp_ns;
+    if (memcmp(&stored, before, sizeof stored) == 0)
         return;
-    witness->said = said;
+    witness->stored = stored;
     if (write_out(witness) && revokes)
         (void)fdatasync(witness->fd);
 }
@@ -189,7 +189,7 @@ void witness_close(struct witness *witness)
 {
     if (witness->fd < 0)
         return;
-    witness->said.is_final = witness->is_current;
+    witness->stored.is_final = witness->is_current;
     (void)write_out(witness);
     close(witness->fd);
     witness->fd = -1;

@@ -23,7 +23,7 @@ struct landmark {
 
 enum { LANDMARK_FIRST, LANDMARK_LAST, LANDMARKS }; /* of the chunks since the last snapshot */
 
-struct testimony {
+struct raft_position {
     uint64_t last_index;
     uint64_t term;
     uint64_t vote;
@@ -38,8 +38,8 @@ struct testimony {
 
 struct witness {
     int fd; /* -1: closed */
-    struct testimony said;
-    struct landmark landmarks[LANDMARKS]; /* for the next testimony */
+    struct raft_position stored;
+    struct landmark landmarks[LANDMARKS]; /* for the next position */
     bool renews_landmarks;                /* the next chunk is the first since a snapshot */
     bool is_current;                      /* it has followed a running Raft log */
     bool is_sealed;
@@ -49,19 +49,19 @@ struct witness {
 
 enum witness_state {
     WITNESS_SOUND,
-    WITNESS_COPIED, /* the testimony is valid, but may be old */
-    WITNESS_LOST    /* the testimony is zero */
+    WITNESS_COPIED, /* the position is valid, but may be old */
+    WITNESS_LOST    /* the position is zero */
 };
 
-enum witness_state witness_read(const struct node_files *files, struct testimony *said);
+enum witness_state witness_read(const struct node_files *files, struct raft_position *stored);
 
-/* Replaces the file by a new one with witness->said, durably. */
+/* Replaces the file by a new one with witness->stored, durably. */
 enum walrus_code witness_create(struct witness *witness, const struct node_files *files, struct walrus_error *error);
 
-/* Writes only if the testimony has changed. Syncs if the earlier one is about to become false. */
-void witness_note(struct witness *witness, struct testimony said);
+/* Writes only if the position has changed. Syncs if the earlier one is about to become false. */
+void witness_note(struct witness *witness, struct raft_position stored);
 
-/* Makes the testimony final. */
+/* Makes the position final. */
 void witness_close(struct witness *witness);
 
 #endif

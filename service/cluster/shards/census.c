@@ -12,7 +12,7 @@ static json_t *describe_replica(struct replica *replica)
     struct walrus_log_info info = {0};
     json_t *status = status_describe(replica, 0);
     bool might_wait = service_thread_may_wait(false);
-    if (replica->is_loaded) {
+    if (replica_is_loaded(replica)) {
         (void)service_log_info(replica->service, &info, NULL);
         (void)json_object_set_new(json_object_get(status, "peer"), "group_level",
                                   json_integer((json_int_t)replica->machine.level));

@@ -199,7 +199,7 @@ static enum walrus_code advance(struct cluster_node *node, struct replica *first
     uint64_t own = node->directory != NULL ? node->directory->group_id : files.identity.group_id;
     bool is_unfinished = files.has_log && !files.was_member;
     /* A replica that has failed is opened again in the next step. */
-    if (node->directory != NULL && node->directory->failed) {
+    if (node->directory != NULL && replica_has_failed(node->directory)) {
         conversion_close_directory(node);
         return WALRUS_OK;
     }
@@ -209,7 +209,7 @@ static enum walrus_code advance(struct cluster_node *node, struct replica *first
         code = join_directory(node, first, files.identity.joined, error);
     if (code != WALRUS_OK || node->directory == NULL)
         return code;
-    if (!is_fenced && own == chosen && node->directory->leads && has_all_members(node->directory, first))
+    if (!is_fenced && own == chosen && replica_leads(node->directory) && has_all_members(node->directory, first))
         return send_fence(first, FENCE_CLOSE, chosen, error);
     if (!is_fenced && !has_ready_layout(node->directory))
         return WALRUS_OK;

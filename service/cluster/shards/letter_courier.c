@@ -36,7 +36,7 @@ struct courier {
 
 static bool may_work(const struct courier *courier)
 {
-    return !courier->must_end && !courier->node->stopping && courier->replica->leads;
+    return !courier->must_end && !courier->node->stopping && replica_leads(courier->replica);
 }
 
 static struct line *find_line(struct courier *courier, uint64_t topic_id)

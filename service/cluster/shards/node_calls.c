@@ -114,7 +114,8 @@ enum walrus_code node_answer_for_replica(struct cluster_node *node, const uint64
     bool is_stranger = replica != NULL && replica->id != DIRECTORY_SHARD && node_place(node, replica->id, &place) &&
                        place.group_id != replica->group_id;
     enum walrus_code code =
-        replica != NULL && replica->is_running && !is_stranger && (replica->is_loaded || !node->is_marked)
+        replica != NULL && replica_is_running(replica) && !is_stranger &&
+                (replica_is_loaded(replica) || !node->is_marked)
             ? ask_replica(replica, arguments, reply, error)
             : service_fail(error, WALRUS_E_DELETED, ESTALE, "node %" PRIu64 " has no shard %" PRIu64,
                            node->config.node_id, arguments[1]);

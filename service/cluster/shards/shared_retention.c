@@ -18,7 +18,7 @@
 
 static bool may_work(const struct shared_retention *retention)
 {
-    return !retention->must_end && !retention->node->stopping && retention->replica->leads;
+    return !retention->must_end && !retention->node->stopping && replica_leads(retention->replica);
 }
 
 /* ---- groups that were used on another shard ---- */

@@ -10,7 +10,7 @@ static struct balancer_event observe(struct cluster_node *node, enum walrus_code
     struct replica *directory = node_directory(node);
     struct balancer_event event = {code, .is_stopping = node->stopping, .is_marked = directory != NULL};
     if (directory != NULL) {
-        event.leads = directory->leads && !outbox_is_stalled(directory->outbox);
+        event.leads = replica_leads(directory) && !outbox_is_stalled(directory->outbox);
         event.directory_id = directory->group_id;
         event.change_count = seen_news + directory->members_index + directory->term;
     }
