@@ -2,6 +2,8 @@ test('cluster raft files', executable('test_raft_files', 'test_raft_files.c', de
 test('cluster raft guards', executable('test_raft_guards', 'test_raft_guards.c', 'scripted_node.c',
   link_args: ['-Wl,--wrap=applier_save', '-Wl,--wrap=applier_backlog_bytes'], dependencies: [service_dep, cmocka]), suite: 'unit')
 
+test('cluster member change',
+  executable('test_member_change', 'test_member_change.c', dependencies: [service_dep, cmocka]), suite: 'unit')
 test('cluster replica state',
   executable('test_replica_state', 'test_replica_state.c', dependencies: [service_dep, cmocka]), suite: 'unit')
 test('cluster recovery plan',

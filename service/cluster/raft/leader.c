@@ -205,19 +205,42 @@ static unsigned count_other_voters(const struct raft_node *node, uint64_t id)
     return count;
 }
 
-/* A new member first receives the log as a standby, and votes once it keeps up. Returns libraft's status, or -1. */
-static int promote_one(struct raft_node *node)
+enum members_step { MEMBERS_STAY, MEMBERS_ADD, MEMBERS_MOVE, MEMBERS_REMOVE, MEMBERS_STAND_BY, MEMBERS_PROMOTE };
+
+struct members_action {
+    enum members_step step;
+    uint64_t id;
+};
+
+/* A new member first receives the log as a standby, and votes once it keeps up. */
+static struct members_action choose_promotion(struct raft_node *node)
 {
-    struct raft_change *change = &node->leadership.change;
     for (unsigned i = 0; i < node->raft.configuration.n; i++) {
         const struct raft_server *server = &node->raft.configuration.servers[i];
         if (server->role == RAFT_SPARE)
-            return raft_assign(&node->raft, change, server->id, RAFT_STANDBY, on_changed);
-        if (server->role == RAFT_STANDBY && keeps_up(node, server->id) && report_of(node, server->id).answers &&
-            !report_of(node, server->id).in_doubt)
-            return raft_assign(&node->raft, change, server->id, RAFT_VOTER, on_changed);
+            return (struct members_action){MEMBERS_STAND_BY, server->id};
+        if (server->role != RAFT_STANDBY || !keeps_up(node, server->id))
+            continue;
+        const struct report report = report_of(node, server->id);
+        if (report.answers && !report.in_doubt)
+            return (struct members_action){MEMBERS_PROMOTE, server->id};
     }
-    return -1;
+    return (struct members_action){MEMBERS_STAY, 0};
+}
+
+/* A request may be older than the last change, so it is checked again against the members of the log. */
+static struct members_action choose_change(struct raft_node *node, const struct leader_requests *requests)
+{
+    const struct raft_server *added = find_server(node, requests->add_id);
+    if (requests->remove_id != node->raft.id && find_server(node, requests->remove_id) != NULL &&
+        count_other_voters(node, requests->remove_id) >= requests->remove_keeps)
+        return (struct members_action){MEMBERS_REMOVE, requests->remove_id};
+    if (requests->moves && added != NULL && added->id != node->raft.id &&
+        strcmp(added->address, requests->add_address) != 0)
+        return (struct members_action){MEMBERS_MOVE, requests->add_id};
+    if (!requests->moves && requests->add_id != 0 && added == NULL && node->raft.configuration.n < MEMBERS_MAX)
+        return (struct members_action){MEMBERS_ADD, requests->add_id};
+    return choose_promotion(node);
 }
 
 /*
@@ -256,6 +279,33 @@ static void forget_lost_change(struct raft_node *node)
     }
 }
 
+/* Returns libraft's status. */
+static int begin_change(struct raft_node *node, struct members_action action, const struct leader_requests *requests)
+{
+    struct raft *raft = &node->raft;
+    struct raft_change *change = &node->leadership.change;
+    /* Without these two, two majorities that share no voter could each elect a leader. */
+    INVARIANT(raft_term_at(raft, raft_commit_index(raft)) == raft_current_term(raft));
+    INVARIANT(raft_members_last_index(&node->members) <= raft_commit_index(raft));
+    INVARIANT(action.id != raft->id);
+    change->data = node;
+    switch (action.step) {
+    case MEMBERS_ADD:
+        INVARIANT(raft->configuration.n < MEMBERS_MAX);
+        return raft_add(raft, change, action.id, requests->add_address, on_changed);
+    case MEMBERS_MOVE:
+        return move_member(node, action.id, requests->add_address);
+    case MEMBERS_REMOVE:
+        INVARIANT(count_other_voters(node, action.id) >= requests->remove_keeps);
+        return raft_remove(raft, change, action.id, on_changed);
+    case MEMBERS_PROMOTE:
+        INVARIANT(match_index(node, action.id) > 0);
+        return raft_assign(raft, change, action.id, RAFT_VOTER, on_changed);
+    default:
+        return raft_assign(raft, change, action.id, RAFT_STANDBY, on_changed);
+    }
+}
+
 /* Raft allows one change at a time, and only after the leader has committed an entry of its own term. */
 static void change_members(struct raft_node *node)
 {
@@ -269,20 +319,8 @@ static void change_members(struct raft_node *node)
     replica->leader_requests.remove_id = 0;
     replica->leader_requests.add_id = 0;
     pthread_mutex_unlock(&replica->mutex);
-    leadership->change.data = node;
-    const struct raft_server *added = find_server(node, requests.add_id);
-    int status;
-    if (requests.remove_id != node->raft.id && find_server(node, requests.remove_id) != NULL &&
-        count_other_voters(node, requests.remove_id) >= requests.remove_keeps)
-        status = raft_remove(&node->raft, &leadership->change, requests.remove_id, on_changed);
-    else if (added != NULL && added->id != node->raft.id && strcmp(added->address, requests.add_address) != 0 &&
-             requests.moves)
-        status = move_member(node, requests.add_id, requests.add_address);
-    else if (requests.add_id != 0 && added == NULL && !requests.moves && node->raft.configuration.n < MEMBERS_MAX)
-        status = raft_add(&node->raft, &leadership->change, requests.add_id, requests.add_address, on_changed);
-    else
-        status = promote_one(node);
-    if (status == 0)
+    const struct members_action action = choose_change(node, &requests);
+    if (action.step != MEMBERS_STAY && begin_change(node, action, &requests) == 0)
         enter(leadership, LEADER_CHANGING);
 }
 

@@ -5,6 +5,7 @@ if have_cluster
     'replica_life.c',
     'enroll.c',
     'leader.c',
+    'member_change.c',
     'overview.c',
     'peer_port.c',
     'peer_server.c',

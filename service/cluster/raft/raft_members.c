@@ -105,6 +105,11 @@ void raft_members_truncate(struct raft_members *members, raft_index index)
     }
 }
 
+raft_index raft_members_last_index(const struct raft_members *members)
+{
+    return members->count > 0 ? members->changes[members->count - 1].index : 0;
+}
+
 /* Applied entries are never dropped, so no change before the last applied one can count again. */
 static void forget_replaced(struct raft_members *members, raft_index applied_index)
 {

@@ -32,6 +32,9 @@ int raft_members_append(struct raft_members *members, raft_index index, const st
 /* The log has lost its entries from `index` on. */
 void raft_members_truncate(struct raft_members *members, raft_index index);
 
+/* The index of the last change in the log, or 0. */
+raft_index raft_members_last_index(const struct raft_members *members);
+
 /* Gives libraft the members of its log. Call it after the log has changed, and before libraft applies entries. */
 int raft_members_correct(struct raft_members *members, struct raft *raft);
 
