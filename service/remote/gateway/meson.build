@@ -8,4 +8,5 @@ service_sources += files(
   'notices.c',
   'positions.c',
   'served_shard.c',
+  'session_upkeep.c',
 )

@@ -1,25 +1,19 @@
 /*
  * served_shard.c - the sessions of one shard of the gateway.
  *
- * Each shard has its own thread, so one without a majority delays no other. The thread reports the clients that this
- * node has heard from, four times in each claim timeout. On the leader it also ends the claims and then the sessions of
- * the clients that no node has reported. Time without a majority does not count.
+ * Each shard has its own thread, so one without a majority delays no other. The thread drives session_upkeep.h.
  */
 #include "service/remote/gateway/gateway_state.h"
 
 #include <errno.h>
 #include <stdlib.h>
-#include <sys/param.h>
 
 #include <walrus/walrus_broker.h>
 
 #include "service/base/clock.h"
 #include "service/base/random_id.h"
-#include "service/base/say.h"
 #include "service/remote/gateway/journal.h"
-
-#define IDLE_TICK_MS_MAX 1000U
-#define TICK_MS_MAX 200U
+#include "service/remote/gateway/session_upkeep.h"
 
 enum walrus_code served_shard_command(struct served_shard *shard, const struct session_command *command,
                                       struct walrus_error *error)
@@ -71,23 +65,6 @@ void served_shard_put_addresses(struct served_shard *shard, struct buffer *to)
     buffer_free(&all);
 }
 
-static void clear_if_announced(uint64_t node, const char *address, void *context)
-{
-    struct session_command *announcement = context;
-    if (node == announcement->id && strcmp(address, announcement->text) == 0)
-        announcement->id = 0;
-}
-
-static void announce_address(struct served_shard *shard)
-{
-    const struct gateway_cluster *cluster = &shard->cluster;
-    struct session_command announcement = {SESSION_ADDRESS, cluster->node, .text = cluster->client_address};
-    struct walrus_error error;
-    sessions_list_addresses(shard->sessions, clear_if_announced, &announcement);
-    if (announcement.id != 0)
-        (void)served_shard_command(shard, &announcement, &error);
-}
-
 /* ---- upkeep ---- */
 
 static void report_heard(struct served_shard *shard)
@@ -106,54 +83,52 @@ static void report_heard(struct served_shard *shard)
     buffer_free(&ids);
 }
 
-static void end_silent(struct served_shard *shard)
+static enum node_standing update_standing(struct served_shard *shard)
 {
-    struct session_command command;
-    struct walrus_error error;
-    while (!shard->stopping &&
-           sessions_find_silent(shard->sessions, shard->gateway->config.claim_timeout_ms, &command) &&
-           served_shard_command(shard, &command, &error) == WALRUS_OK)
-        say(SAY_DEBUG, "a client is silent; %s",
-            command.verb == SESSION_END ? "its session has expired" : "giving back the entries that it holds");
+    const struct gateway_cluster *cluster = &shard->cluster;
+    enum node_standing standing = shard->journal != NULL ? NODE_LEADING : cluster->standing(cluster->context);
+    shard->standing = standing;
+    return standing;
 }
 
-/* A node may have many shards, so those without clients tick slowly. */
-static bool await_tick(struct served_shard *shard, uint64_t most_ms, uint64_t *ms)
+static struct session_event carry_out(struct served_shard *shard, const struct session_action *action)
 {
+    struct session_event event = {.done = action->kind};
+    struct walrus_error error;
+    if (action->kind == SESSIONS_CATCH_UP) {
+        event.code = service_barrier(shard->service, BARRIER_STRICT, &error);
+        shard->was_current = event.code == WALRUS_OK;
+    } else if (action->kind == SESSIONS_REPORT_HEARD) {
+        report_heard(shard);
+    } else if (action->kind != SESSIONS_WAIT) {
+        event.code = served_shard_command(shard, &action->command, &error);
+    }
     pthread_mutex_lock(&shard->mutex);
-    *ms = MIN(most_ms, shard->clients == NULL && shard->standing >= NODE_FOLLOWING ? IDLE_TICK_MS_MAX : TICK_MS_MAX);
-    if (!shard->stopping)
-        wait_ms(&shard->stopped, &shard->mutex, *ms);
+    if (action->kind == SESSIONS_WAIT && action->wait_ms > 0 && !shard->stopping)
+        wait_ms(&shard->stopped, &shard->mutex, action->wait_ms);
+    event.has_clients = shard->clients != NULL;
     pthread_mutex_unlock(&shard->mutex);
-    return !shard->stopping;
+    if (action->kind == SESSIONS_WAIT)
+        event.standing = update_standing(shard);
+    return event;
 }
 
 static void *keep_up(void *argument)
 {
     struct served_shard *shard = argument;
-    const struct gateway_cluster *cluster = &shard->cluster;
-    uint64_t report_interval_ms = shard->gateway->config.claim_timeout_ms / 4;
-    uint64_t tick_ms = 0;
-    uint64_t reported_ms = 0;
+    struct session_upkeep upkeep = {.sessions = shard->sessions,
+                                    .claim_timeout_ms = shard->gateway->config.claim_timeout_ms,
+                                    .node = shard->cluster.node,
+                                    .client_address = shard->journal == NULL ? shard->cluster.client_address : NULL,
+                                    .must_catch_up = shard->id == GATEWAY_DIRECTORY_SHARD};
+    struct session_action action = {.kind = SESSIONS_WAIT};
     (void)pthread_setname_np(pthread_self(), "walrus-sessions");
-    do {
-        shard->standing = shard->journal != NULL ? NODE_LEADING : cluster->standing(cluster->context);
-        if (shard->standing < NODE_FOLLOWING)
-            continue;
-        sessions_tick(shard->sessions, tick_ms);
-        if (shard->id == GATEWAY_DIRECTORY_SHARD && !shard->was_current)
-            shard->was_current =
-                service_barrier(shard->service, BARRIER_STRICT, &(struct walrus_error){0}) == WALRUS_OK;
-        if (shard->journal == NULL)
-            announce_address(shard);
-        if (monotonic_ms() >= reported_ms + report_interval_ms) {
-            reported_ms = monotonic_ms();
-            report_heard(shard);
-        }
-        if (shard->standing == NODE_LEADING)
-            end_silent(shard);
-    } while (await_tick(shard, report_interval_ms / 2, &tick_ms));
-    return NULL;
+    for (;;) {
+        const struct session_event event = carry_out(shard, &action);
+        if (shard->stopping)
+            return NULL;
+        action = session_upkeep_step(&upkeep, &event, monotonic_ms());
+    }
 }
 
 /* ---- starting and stopping ---- */
