@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "service/base/clock.h"
+#include "service/base/invariant.h"
 #include "service/base/say.h"
 
 #define CALL_TIMEOUT_MS 30000
@@ -100,6 +101,9 @@ enum walrus_code fetch_image(struct replica *replica, const struct fetch_order *
     struct image *theirs = NULL;
     void *manifest = NULL;
     size_t size = 0;
+    INVARIANT(order->address != NULL || order->state != NULL);
+    /* A repair keeps this node's state. It is not for a state that was outvoted, and must not give one up. */
+    INVARIANT(order->state == NULL || (!order->keeps_nothing && order->gives_up == NULL));
     pthread_mutex_lock(&replica->mutex);
     if (replica->config.order.is_placed && !replica->identity.joined)
         fetch.bytes_per_s = replica->config.move_bytes_per_s;
@@ -123,6 +127,8 @@ enum walrus_code fetch_image(struct replica *replica, const struct fetch_order *
         if (code == WALRUS_OK)
             code = image_with_manifest(state, (struct walrus_slice){manifest, size}, image, error);
     }
+    /* Raft does not send the entries up to this index again. */
+    INVARIANT(code != WALRUS_OK || (*image)->index >= order->least_index);
     replica->fetch_total_bytes = 0;
     free(manifest);
     image_release(theirs);

@@ -4,6 +4,7 @@
 #include <inttypes.h>
 
 #include "service/base/clock.h"
+#include "service/base/invariant.h"
 #include "service/base/say.h"
 #include "service/cluster/replica/clocks.h"
 #include "service/cluster/replica/fetch.h"
@@ -110,6 +111,7 @@ static void note_healed(struct healer *healer, const struct fetch_order *order)
     struct replica *replica = healer->replica;
     struct repair_state *known = &replica->repair;
     bool was_damaged = false;
+    INVARIANT(replica->service->log != NULL);
     healer->pause_ms = 0;
     pthread_mutex_lock(&replica->mutex);
     /* What was reported meanwhile in other files is still to do. */
@@ -153,6 +155,10 @@ static bool install(struct healer *healer, struct image *image, enum load_kind k
     struct walrus_error error;
     if (image == NULL)
         return false;
+    /* The applier has dropped the entries that it has applied, so an older state would lack them for good. */
+    INVARIANT(image->index >= replica->machine.applied_index);
+    /* The thread that saves would overwrite this image with an older one. */
+    INVARIANT(!healer->saver.is_running);
     if (replica->service->log != NULL)
         walrus_point_preserve(replica->service->log);
     if (kind == LOAD_LOG_IN_CHUNK || saver_write(replica, image, &error) != WALRUS_OK) {
@@ -192,7 +198,10 @@ static bool repair(struct healer *healer, enum load_kind kind)
         return false;
     }
     order.state = present;
-    bool healed = install(healer, fetch_from_any(healer, order), kind, &order);
+    struct image *image = fetch_from_any(healer, order);
+    /* Only the log is loaded, so its entries must be those of the state that stays in memory. */
+    INVARIANT(image == NULL || image->index == present->index);
+    bool healed = install(healer, image, kind, &order);
     image_release(present);
     return healed;
 }
@@ -298,6 +307,8 @@ void heal_work(struct healer *healer)
 {
     if (healer->replica->repair_pending)
         take_care(healer);
+    /* The caller applies the next entry now. */
+    INVARIANT(healer->replica->service->log != NULL || replica_is_stopping(healer->replica));
     if (!replica_is_stopping(healer->replica))
         saver_work(&healer->saver);
 }
@@ -310,6 +321,8 @@ static enum mend_outcome mend(void *context, const struct walrus_error *error, u
     struct healer *healer = context;
     struct replica *replica = healer->replica;
     bool lacks_space = error->code == WALRUS_E_NO_SPACE;
+    /* A replacement must reach this index, and one that is staged ends the chunk. */
+    INVARIANT(healer->applying_index > replica->machine.applied_index && healer->staged == NULL);
     if (attempt == 0) {
         healer->stuck_since_ms = monotonic_ms();
         healer->fetch_at_ms = healer->stuck_since_ms + (lacks_space ? replica->config.election_timeout_ms : 0);
@@ -338,6 +351,9 @@ void heal_after_apply(struct healer *healer, enum walrus_code code, const struct
 {
     struct replica *replica = healer->replica;
     bool is_reported = replica->state.copy != COPY_SERVING;
+    /* A chunk that was given up half way must not count as applied. */
+    INVARIANT(code != WALRUS_OK || healer->staged == NULL);
+    INVARIANT((code == WALRUS_OK) == (replica->machine.applied_index >= healer->applying_index));
     if (code == WALRUS_E_VERSION)
         replica_fail(replica, error);
     else if (code != WALRUS_OK && !replica_is_stopping(replica))
