@@ -55,12 +55,14 @@ json_t *overview_member(const struct roster_member *member, json_t *status)
 static json_t *ask_member(struct replica *replica, const struct roster_member *member)
 {
     struct peer peer;
+    struct walrus_slice answer;
     json_t *node = NULL;
     if (member->id == replica->config.node_id) {
         node = status_describe(replica, 0);
     } else {
-        if (peer_dial(replica, member->address, member->id, PURPOSE_CALLS, &peer, NULL) == WALRUS_OK)
-            (void)status_ask(&peer, &node, NULL);
+        if (peer_dial(replica, member->address, member->id, PURPOSE_CALLS, &peer, NULL) == WALRUS_OK &&
+            status_call(&peer, &answer, NULL) == WALRUS_OK)
+            node = status_decode_json(answer);
         peer_close(&peer);
     }
     json_t *described = overview_member(member, node);

@@ -9,7 +9,6 @@
 #include "service/cluster/replica/health.h"
 #include "service/cluster/raft/scrub.h"
 #include "service/cluster/replica/status.h"
-#include "service/report/json_value.h"
 #include "service/base/clock.h"
 
 #define CALL_IDLE_MS 120000
@@ -193,7 +192,9 @@ static enum walrus_code serve_copy(struct caller *caller, const struct peer_call
 static enum walrus_code execute(struct caller *caller, const struct peer_call *call, struct walrus_error *error)
 {
     if (call->operation == CALL_STATUS) {
-        json_add(&caller->reply, status_describe(caller->replica, caller->greeting.from_id));
+        struct status status;
+        status_gather(caller->replica, caller->greeting.from_id, realtime_ns(), &status);
+        status_encode(&status, &caller->reply);
         return WALRUS_OK;
     }
     if (!replica_is_running(caller->replica))

@@ -12,7 +12,7 @@
 #include "service/cluster/replica/current.h"
 #include "service/cluster/raft/enroll.h"
 #include "service/cluster/replica/health.h"
-#include "service/cluster/replica/monitor.h"
+#include "service/cluster/replica/monitor_thread.h"
 #include "service/cluster/raft/overview.h"
 #include "service/cluster/raft/scrub.h"
 #include "service/cluster/replica/space.h"
@@ -29,7 +29,7 @@ struct replica_parts {
     struct invariant_subject subject;
     struct raft_loop *loop;
     struct peer_port *port;
-    struct monitor *monitor;
+    struct monitor_thread *monitor;
     pthread_t threads[3];
     unsigned thread_count;
 };

@@ -2,6 +2,7 @@
 
 #include <inttypes.h>
 
+#include "service/base/invariant.h"
 #include "service/base/say.h"
 #include "service/cluster/replica/health.h"
 
@@ -83,10 +84,18 @@ void agreement_check(struct replica *replica)
     pthread_mutex_lock(&replica->machine.mutex);
     memcpy(own, replica->machine.digests, sizeof own);
     pthread_mutex_unlock(&replica->machine.mutex);
+    /* Both searches take the first digest for the newest. */
+    for (unsigned i = 1; i < DIGESTS_KEPT; i++)
+        INVARIANT(own[i].index <= own[i - 1].index);
     pthread_mutex_lock(&replica->mutex);
     uint64_t outvoted_index = find_outvoted_locked(replica, own);
-    if (outvoted_index != 0)
+    if (outvoted_index != 0) {
+        /* The node gives up all its blocks now. Two majorities with different digests cannot exist. */
+        INVARIANT(2 * count_digest_locked(replica, *find_digest(own, outvoted_index)) <
+                  roster_voters(&replica->identity.roster));
+        INVARIANT(outvoted_index > repair->diverged_index);
         repair->diverged_index = own[0].index;
+    }
     /* The digests of a state that is being replaced say nothing more. */
     const struct difference found =
         own[0].index > repair->diverged_index ? find_difference_locked(replica, own) : (struct difference){0};

@@ -9,7 +9,7 @@
 
 #include "service/cluster/replica/replica.h"
 
-/* For the monitor's thread. */
+/* Part of the monitor's step. */
 void agreement_check(struct replica *replica);
 
 #endif

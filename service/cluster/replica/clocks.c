@@ -2,8 +2,10 @@
 
 #include <inttypes.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "service/base/clock.h"
+#include "service/base/invariant.h"
 #include "service/base/say.h"
 
 #define SECOND_NS INT64_C(1000000000)
@@ -48,17 +50,16 @@ static bool is_outdated(const struct replica *replica, const struct report *repo
     return report->level >= LEVEL_DIGESTS && (llabs(step_ns) > NEAR_NS || passed_ns > passed_max_ns);
 }
 
-bool clocks_await(const struct replica *replica, const struct report *report)
+bool clocks_await(const struct replica *replica, const struct report *report, struct clock_pair now)
 {
-    return report->answers && is_outdated(replica, report, clocks_own());
+    return report->answers && is_outdated(replica, report, now);
 }
 
 /* The last report of a voter counts also while that voter is down. */
-static void read_clocks(struct replica *replica, struct readings *readings)
+static void read_clocks(struct replica *replica, struct clock_pair now, struct readings *readings)
 {
     const struct roster *roster = &replica->identity.roster;
     pthread_mutex_lock(&replica->mutex);
-    const struct clock_pair now = clocks_own();
     *readings = (struct readings){.own_ns = now.wall_ns};
     for (unsigned i = 0; i < roster->count; i++) {
         const struct roster_member *member = &roster->members[i];
@@ -80,16 +81,31 @@ static void read_clocks(struct replica *replica, struct readings *readings)
     }
     readings->majority = roster_voters(roster) / 2 + 1;
     readings->unasked += roster->count == 0;
+    /* No clock counts twice, and none of a node that does not vote. */
+    INVARIANT(readings->count + readings->without_clock <= roster_voters(roster));
+    INVARIANT(readings->outdated <= readings->count);
     pthread_mutex_unlock(&replica->mutex);
+}
+
+static unsigned count_reached(const struct readings *readings, int64_t time_ns)
+{
+    unsigned count = 0;
+    for (unsigned i = 0; i < readings->count; i++)
+        count += readings->times_ns[i] >= time_ns;
+    return count;
 }
 
 static int64_t agreed_ns(const struct readings *readings)
 {
     if (readings->count == 0 || readings->count + readings->without_clock < readings->majority)
         return 0;
-    int64_t time_ns =
-        readings->times_ns[(readings->count < readings->majority ? readings->count : readings->majority) - 1];
-    return llabs(readings->own_ns - time_ns) <= NEAR_NS ? readings->own_ns : time_ns > 0 ? time_ns : 1;
+    unsigned needed = MIN(readings->count, readings->majority);
+    int64_t time_ns = readings->times_ns[needed - 1];
+    /* Retention deletes by this time, so a minority of fast clocks must not decide it. */
+    INVARIANT(count_reached(readings, time_ns) >= needed);
+    if (llabs(readings->own_ns - time_ns) <= NEAR_NS)
+        return readings->own_ns;
+    return MAX(time_ns, 1);
 }
 
 /*
@@ -106,10 +122,10 @@ static bool needs_new_reports(const struct readings *readings)
     return lacks_majority || readings->awaited > 0;
 }
 
-uint64_t clocks_agreed_ns(struct replica *replica)
+uint64_t clocks_agreed_ns(struct replica *replica, struct clock_pair now)
 {
     struct readings readings;
-    read_clocks(replica, &readings);
+    read_clocks(replica, now, &readings);
     return needs_new_reports(&readings) ? 0 : (uint64_t)agreed_ns(&readings);
 }
 
@@ -119,19 +135,20 @@ void clocks_note_stamp(struct replica *replica, uint64_t time_ns)
     replica->stamp_ns = time_ns;
 }
 
-uint64_t clocks_next_stamp(struct replica *replica)
+uint64_t clocks_stamp_at(struct replica *replica, struct clock_pair now)
 {
     struct readings readings;
-    read_clocks(replica, &readings);
+    read_clocks(replica, now, &readings);
     int64_t time_ns = agreed_ns(&readings);
     if (readings.awaited > 0)
-        pthread_cond_broadcast(&replica->changed); /* the probers of an idle shard would sleep for seconds */
+        pthread_cond_broadcast(&replica->changed); /* the monitor of an idle shard would sleep for seconds */
     if ((time_ns == 0 && readings.unasked > 0) || needs_new_reports(&readings))
         return 0;
     time_ns = time_ns != 0 ? time_ns : readings.own_ns;
     uint64_t last_ns = replica->stamp_ns;
     uint64_t noted_ns = replica->stamp_noted_ns;
-    uint64_t passed_ns = monotonic_ns() - noted_ns;
+    /* Another thread may have noted a stamp since `now`. */
+    uint64_t passed_ns = MAX((uint64_t)now.monotonic_ns, noted_ns) - noted_ns;
     int64_t running_ns = last_ns != 0 ? (int64_t)(last_ns + passed_ns - passed_ns / SLEW_SHARE) : 0;
     if (replica->machine.level >= LEVEL_DIGESTS && readings.count >= readings.majority) {
         /* A majority's clocks are at or before this time. */
@@ -142,11 +159,16 @@ uint64_t clocks_next_stamp(struct replica *replica)
     return (uint64_t)(running_ns > time_ns ? running_ns : time_ns);
 }
 
-void clocks_check(struct replica *replica)
+uint64_t clocks_next_stamp(struct replica *replica)
+{
+    return clocks_stamp_at(replica, clocks_own());
+}
+
+void clocks_check(struct replica *replica, struct clock_pair now)
 {
     struct readings readings;
     bool is_wrong = false;
-    read_clocks(replica, &readings);
+    read_clocks(replica, now, &readings);
     if (needs_new_reports(&readings))
         return;
     int64_t offset_ns = agreed_ns(&readings) != 0 ? readings.own_ns - agreed_ns(&readings) : 0;

@@ -12,21 +12,31 @@
 
 #include "service/cluster/replica/replica.h"
 
+/* Reads both clocks of this node. */
 struct clock_pair clocks_own(void);
 
+/* The monotonic time, as monotonic_ms() counts it. */
+static inline uint64_t clocks_ms(struct clock_pair now)
+{
+    return (uint64_t)now.monotonic_ns / 1000000;
+}
+
 /* Whether the peer must be asked again at once, because its report is outdated. */
-bool clocks_await(const struct replica *replica, const struct report *report);
+bool clocks_await(const struct replica *replica, const struct report *report, struct clock_pair now);
 
 /* 0 until enough voters have reported their clocks. */
-uint64_t clocks_agreed_ns(struct replica *replica);
+uint64_t clocks_agreed_ns(struct replica *replica, struct clock_pair now);
 
 /* The time for the next Raft entry. 0 while the reports that decide it are on their way. */
+uint64_t clocks_stamp_at(struct replica *replica, struct clock_pair now);
+
+/* The same at clocks_own(). */
 uint64_t clocks_next_stamp(struct replica *replica);
 
 /* The newest stamp of the Raft log or the image. */
 void clocks_note_stamp(struct replica *replica, uint64_t time_ns);
 
 /* Compares this node's clock with the others, and warns if it is wrong. */
-void clocks_check(struct replica *replica);
+void clocks_check(struct replica *replica, struct clock_pair now);
 
 #endif

@@ -4,6 +4,7 @@
 #include <inttypes.h>
 
 #include "service/base/clock.h"
+#include "service/base/invariant.h"
 #include "service/base/say.h"
 #include "service/cluster/replica/space.h"
 
@@ -34,6 +35,10 @@ enum walrus_code generation_freeze(struct replica *replica, uint64_t number, str
     enum walrus_code code = store(replica, error);
     if (code != WALRUS_OK)
         return code;
+    struct identity stored;
+    replica_stored_identity(replica, &stored);
+    /* A promise that a crash could take back would let two recoveries use this replica. */
+    INVARIANT(stored.promised >= number);
     replica_wake_loop(replica);
     for (uint64_t end_ms = monotonic_ms() + replica->config.write_timeout_ms; replica->recovery.still_for != number;) {
         if (replica->recovery.frozen_for != number)
@@ -111,7 +116,7 @@ enum walrus_code generation_check_kept(struct replica *replica, struct walrus_er
 }
 
 /* The replica stops even if it cannot store the reason. It then hears it again at its next start. */
-static void give_up(struct replica *replica, uint64_t by)
+void generation_give_up(struct replica *replica, uint64_t by)
 {
     struct walrus_error error;
     pthread_mutex_lock(&replica->mutex);
@@ -122,32 +127,43 @@ static void give_up(struct replica *replica, uint64_t by)
         replica_fail(replica, &error);
 }
 
-void generation_give_way(struct replica *replica, uint64_t peer)
+bool generation_must_give_way(struct replica *replica, uint64_t peer)
 {
     bool is_new = !outbox_has_begun(replica->outbox);
     replica->recovery.sees_successor = is_new;
     if (is_new && outbox_is_stalled(replica->outbox))
-        give_up(replica, replica->group_id);
-    else
-        replica_complain(
-            replica, "node %" PRIu64 " has replaced this directory with --recover, and is another cluster now", peer);
+        return true;
+    replica_complain(replica, "node %" PRIu64 " has replaced this directory with --recover, and is another cluster now",
+                     peer);
+    return false;
 }
 
-bool generation_compare(struct replica *replica, const struct report *report)
+enum generation_verdict generation_judge(struct replica *replica, const struct report *report)
 {
     const struct generation *theirs = &report->generation;
     pthread_mutex_lock(&replica->mutex);
     const struct generation own = replica->identity.generation;
     bool is_survivor = generation_includes(theirs, replica->config.node_id, &own, replica->identity.promised);
+    bool is_given_up = replica->identity.given_up_by != 0;
     pthread_mutex_unlock(&replica->mutex);
     if (theirs->id == own.id)
-        return true;
+        return GENERATION_SAME;
     if (is_survivor)
-        return generation_follow(replica, theirs, NULL) == WALRUS_OK;
+        return is_given_up ? GENERATION_OTHER : GENERATION_FOLLOW;
     if (generation_replaces(theirs, &own))
-        give_up(replica, theirs->id);
-    else if (!generation_replaces(&own, theirs))
+        return GENERATION_GIVE_UP;
+    if (!generation_replaces(&own, theirs))
         replica_complain(replica, "node %" PRIu64 " was recovered apart from this node, and is another cluster now",
                          report->id);
-    return false;
+    return GENERATION_OTHER;
+}
+
+bool generation_compare(struct replica *replica, const struct report *report)
+{
+    enum generation_verdict verdict = generation_judge(replica, report);
+    if (verdict == GENERATION_FOLLOW)
+        return generation_follow(replica, &report->generation, NULL) == WALRUS_OK;
+    if (verdict == GENERATION_GIVE_UP)
+        generation_give_up(replica, report->generation.id);
+    return verdict == GENERATION_SAME;
 }

@@ -29,15 +29,28 @@ enum walrus_code generation_lead(struct replica *replica, const struct generatio
 enum walrus_code generation_follow(struct replica *replica, const struct generation *generation,
                                    struct walrus_error *error);
 
-/* Acts on the generation in a peer's report. Returns true if the two replicas now have the same. */
+enum generation_verdict {
+    GENERATION_SAME,
+    GENERATION_FOLLOW,  /* this replica is a survivor of the peer's generation: see generation_follow() */
+    GENERATION_GIVE_UP, /* the peer's generation goes on without it: see generation_give_up() */
+    GENERATION_OTHER    /* it must ignore the peer */
+};
+
+/* Compares the generation in a peer's report with this replica's. It changes nothing. */
+enum generation_verdict generation_judge(struct replica *replica, const struct report *report);
+
+/* Stores that the generation with the id `by` goes on without this replica, and stops the replica. */
+void generation_give_up(struct replica *replica, uint64_t by);
+
+/* Judges a report, and acts on the verdict. Returns true if the two replicas now have the same generation. */
 bool generation_compare(struct replica *replica, const struct report *report);
 
 /*
  * For a replica of a directory that a peer has replaced with --recover. That peer may only have been cut off from a
  * majority that works. So a replica that has just started takes part in no election, and is given up if it finds no
- * leader either.
+ * leader either. Returns true in that case.
  */
-void generation_give_way(struct replica *replica, uint64_t peer);
+bool generation_must_give_way(struct replica *replica, uint64_t peer);
 
 /* Fails with the reason if the replica was given up. */
 enum walrus_code generation_check_kept(struct replica *replica, struct walrus_error *error);

@@ -12,6 +12,7 @@ if have_cluster
     'health.c',
     'known_hosts.c',
     'monitor.c',
+    'monitor_thread.c',
     'node_files.c',
     'peer.c',
     'peer_message.c',
@@ -22,7 +23,9 @@ if have_cluster
     'replica.c',
     'space.c',
     'status.c',
+    'status_json.c',
     'upkeep.c',
+    'upkeep_thread.c',
     'witness.c',
   )
 endif

@@ -2,49 +2,30 @@
 
 #include <errno.h>
 #include <inttypes.h>
-#include <stdlib.h>
+#include <sys/param.h>
 
-#include "service/base/clock.h"
+#include "service/base/invariant.h"
 #include "service/base/say.h"
 #include "service/cluster/replica/agreement.h"
 #include "service/cluster/replica/clocks.h"
 #include "service/cluster/replica/generation.h"
 #include "service/cluster/replica/known_hosts.h"
-#include "service/cluster/replica/space.h"
-#include "service/cluster/replica/status.h"
 
 #define TICK_MS 50
 #define JOINING_INTERVAL_MS 20
+#define JOINING_SHARD_INTERVAL_MS 80
 #define STORE_RETRY_MS 1000
 #define QUIET_AFTER_MS 500
 #define QUIET_PROBE_FACTOR 40
+#define QUIET_DIRECTORY_PROBE_FACTOR 3
 
-/* Asks the peer whose id is in replica->reports[slot]. */
-struct prober {
-    struct replica *replica;
-    unsigned slot;
-    pthread_t thread;
-    bool is_running;
-    char address[ADDRESS_MAX]; /* guarded by the replica's mutex */
-    uint64_t connected_id;
-    struct peer peer;
-};
+/* ---- a peer's answer ---- */
 
-struct monitor {
-    struct replica *replica;
-    pthread_t thread;
-    struct prober probers[MEMBERS_MAX];
-    uint64_t store_at_ms;
-};
-
-/* ---- one peer ---- */
-
-void monitor_check_membership(struct replica *replica, const struct report *report, const struct roster *roster)
+/* Only a leader's committed roster shows that this node has no place any more. */
+static void check_membership(struct replica *replica, const struct report *report, const struct roster *roster)
 {
     const struct roster_member *self = roster_find(roster, replica->config.node_id);
     struct walrus_error error;
-    if (!generation_compare(replica, report))
-        return;
     pthread_mutex_lock(&replica->mutex);
     bool counts = replica->identity.joined && report->is_leader && report->is_settled &&
                   report->term >= replica->term && roster->count > 0 && roster->index >= replica->identity.roster.index;
@@ -61,6 +42,13 @@ void monitor_check_membership(struct replica *replica, const struct report *repo
     }
 }
 
+void monitor_check_membership(struct replica *replica, const struct report *report, const struct roster *roster)
+{
+    if (generation_compare(replica, report))
+        check_membership(replica, report, roster);
+}
+
+/* The peer knows a run of this node that the directory does not, so the directory is a restored copy. */
 static void check_epoch(struct replica *replica, const struct report *report)
 {
     if (report->our_epoch <= replica->previous_epoch || report->our_epoch == replica->first_epoch ||
@@ -70,140 +58,185 @@ static void check_epoch(struct replica *replica, const struct report *report)
 }
 
 /* A leader of level 1 never sends again what this node had acknowledged. Any new leader does. */
-static void unseat_old_leader(struct prober *prober, const struct report *report)
+static void unseat_old_leader(struct monitor *monitor, struct watched_peer *leader)
 {
-    struct replica *replica = prober->replica;
+    struct replica *replica = monitor->replica;
     const struct roster *roster = &replica->identity.roster;
-    struct peer_call call = {.operation = CALL_TRANSFER};
-    struct walrus_slice result;
     pthread_mutex_lock(&replica->mutex);
     const struct roster_member *self = roster_find(roster, replica->config.node_id);
     for (unsigned i = 0; self != NULL && self->is_voter && i < roster->count; i++) {
         const struct roster_member *member = &roster->members[i];
-        if (member->is_voter && member->id != report->id && replica_report_locked(replica, member->id)->answers)
-            call.arguments[0] = member->id;
+        if (member->is_voter && member->id != leader->probe.id && replica_report_locked(replica, member->id)->answers)
+            leader->transfer_id = member->id;
     }
     pthread_mutex_unlock(&replica->mutex);
-    if (call.arguments[0] != 0 && !atomic_exchange(&replica->has_unseated, true))
-        (void)peer_call(&prober->peer, &call, replica->config.write_timeout_ms + PEER_TIMEOUT_MS, &result, NULL);
+    /* A node in doubt must not be made the leader. */
+    INVARIANT(leader->transfer_id != replica->config.node_id);
+    if (leader->transfer_id != 0)
+        monitor->has_unseated = leader->is_urgent = true;
 }
 
-static void disconnect(struct prober *prober)
+/* `report` is NULL if the peer did not answer. Its last report then stays. False if the slot has another peer now. */
+static bool keep_report(struct monitor *monitor, unsigned slot, const struct report *report, struct clock_pair now)
 {
-    if (prober->connected_id != 0)
-        peer_close(&prober->peer);
-    prober->connected_id = 0;
-}
-
-static void probe(struct prober *prober, uint64_t id, const char *address)
-{
-    struct replica *replica = prober->replica;
-    struct report report = {0};
-    struct roster roster = {0};
-    struct walrus_error error;
-    json_t *status = NULL;
-    enum walrus_code code = WALRUS_OK;
+    struct replica *replica = monitor->replica;
+    const struct watched_peer *peer = &monitor->peers[slot];
+    struct report *kept = &replica->reports[slot];
     pthread_mutex_lock(&replica->mutex);
-    bool had_joined = replica->identity.joined; /* an answer from before the join would look like a removal */
-    pthread_mutex_unlock(&replica->mutex);
-    if (prober->connected_id != id || strcmp(prober->peer.address, address) != 0) {
-        disconnect(prober);
-        prober->connected_id = id;
-        code = peer_dial(replica, address, id, PURPOSE_CALLS, &prober->peer, &error);
+    const struct report before = *kept;
+    bool is_same_peer = kept->id == peer->probe.id && strcmp(peer->address, peer->probe.address) == 0;
+    if (is_same_peer && report != NULL) {
+        *kept = *report;
+        kept->id = peer->probe.id;
+        kept->asked_at = peer->asked_at;
+        kept->clock_ns = (int64_t)(report->wall_ns - (uint64_t)now.monotonic_ns);
+        kept->our_free_bytes = replica->space.free_bytes;
     }
-    if (code != WALRUS_OK && error.system_errno == PEER_REPLACED)
-        generation_give_way(replica, id);
-    const struct clock_pair asked_at = clocks_own();
-    if (code == WALRUS_OK && status_ask(&prober->peer, &status, NULL) == WALRUS_OK)
-        status_read(status, &report, &roster);
-    else
-        disconnect(prober);
-    json_decref(status);
-    report.id = id;
-    report.asked_at = asked_at;
-    report.our_free_bytes = replica->space.free_bytes;
-    report.answers = report.answers && generation_compare(replica, &report);
-    if (report.answers)
-        check_epoch(replica, &report); /* before the report can let a vote pass */
-    pthread_mutex_lock(&replica->mutex);
-    struct report *kept = &replica->reports[prober->slot];
-    bool is_news = kept->answers != report.answers || kept->in_doubt != report.in_doubt || !kept->is_asked;
-    is_news |= clocks_await(replica, kept);
-    if (kept->id == id && strcmp(prober->address, address) == 0) {
-        *kept = report.answers ? report : *kept;
+    if (is_same_peer) {
         kept->is_asked = true;
-        kept->answers = report.answers;
+        kept->answers = report != NULL;
     }
+    bool is_news = kept->answers != before.answers || kept->in_doubt != before.in_doubt || !before.is_asked ||
+                   clocks_await(replica, &before, now);
     pthread_mutex_unlock(&replica->mutex);
     if (is_news)
         replica_wake_loop(replica);
-    if (report.answers && had_joined)
-        monitor_check_membership(replica, &report, &roster);
-    if (report.answers && report.is_leader && report.level == LEVEL_FIRST && replica_in_doubt(replica))
-        unseat_old_leader(prober, &report);
+    return is_same_peer;
 }
 
-/* The directory's reports tell a node which others are alive, so they stay fresh. */
-static uint64_t pause_ms(const struct replica *replica, uint64_t interval_ms)
+static void take_answer(struct monitor *monitor, const struct monitor_event *event, struct clock_pair now,
+                        struct monitor_actions *actions)
 {
-    return interval_ms * (!replica->is_quiet ? 1 : replica->id == 0 ? 3 : QUIET_PROBE_FACTOR);
+    struct replica *replica = monitor->replica;
+    struct watched_peer *peer = &monitor->peers[event->slot];
+    const struct report *report = event->report;
+    enum generation_verdict verdict = generation_judge(replica, report);
+    if (verdict == GENERATION_FOLLOW) {
+        /* The peer's reports count only after this replica has stored the generation. */
+        actions->follows = peer->is_urgent = true;
+        actions->generation = report->generation;
+        return;
+    }
+    if (verdict != GENERATION_SAME) {
+        actions->gives_up = verdict == GENERATION_GIVE_UP;
+        actions->given_up_by = report->generation.id;
+        (void)keep_report(monitor, event->slot, NULL, now);
+        return;
+    }
+    check_epoch(replica, report); /* before the report can let a vote pass */
+    bool is_kept = keep_report(monitor, event->slot, report, now);
+    /* An answer from before the join would look like a removal. */
+    if (peer->had_joined)
+        check_membership(replica, report, event->roster);
+    if (is_kept && report->is_leader && report->level == LEVEL_FIRST && replica_in_doubt(replica) &&
+        !monitor->has_unseated)
+        unseat_old_leader(monitor, peer);
 }
 
-static void *run_prober(void *argument)
+static void end_probe(struct monitor *monitor, const struct monitor_event *event, struct clock_pair now,
+                      struct monitor_actions *actions)
 {
-    struct prober *prober = argument;
-    struct replica *replica = prober->replica;
-    const struct report *report = &replica->reports[prober->slot];
-    char address[ADDRESS_MAX];
+    struct replica *replica = monitor->replica;
+    INVARIANT(event->slot < MEMBERS_MAX && monitor->peers[event->slot].is_awaited);
+    struct watched_peer *peer = &monitor->peers[event->slot];
+    peer->is_awaited = false;
+    peer->ended_ms = clocks_ms(now);
+    if (event->kind == MONITOR_REPLACED) {
+        actions->gives_up = generation_must_give_way(replica, peer->probe.id);
+        actions->given_up_by = replica->group_id;
+    }
+    if (event->kind == MONITOR_ANSWER && event->report->answers)
+        take_answer(monitor, event, now, actions);
+    else
+        (void)keep_report(monitor, event->slot, NULL, now);
+}
+
+/* ---- the next probes ---- */
+
+static uint64_t probe_interval_ms_locked(const struct replica *replica, const struct report *report)
+{
+    const struct roster_member *member = roster_find(&replica->identity.roster, report->id);
+    uint64_t interval_ms = replica->config.election_timeout_ms / HEARTBEATS_PER_ELECTION;
+    /* A new member votes as soon as the leader has heard that it is ready. */
+    if (member != NULL && !member->is_voter && report->answers)
+        interval_ms = replica_has_siblings(replica) ? JOINING_SHARD_INTERVAL_MS : JOINING_INTERVAL_MS;
+    if (!replica->is_quiet)
+        return interval_ms;
+    /* The directory's reports tell a node which others are alive, so they stay fresh. */
+    return interval_ms * (replica->id == 0 ? QUIET_DIRECTORY_PROBE_FACTOR : QUIET_PROBE_FACTOR);
+}
+
+static uint64_t probe_due_ms_locked(const struct monitor *monitor, unsigned slot, struct clock_pair now)
+{
+    const struct replica *replica = monitor->replica;
+    const struct watched_peer *peer = &monitor->peers[slot];
+    const struct report *report = &replica->reports[slot];
+    if (report->id == 0 || peer->is_awaited)
+        return UINT64_MAX;
+    if (!report->is_asked || peer->is_urgent || clocks_await(replica, report, now))
+        return 0;
+    return peer->ended_ms + probe_interval_ms_locked(replica, report);
+}
+
+static void begin_probes(struct monitor *monitor, struct clock_pair now, struct monitor_actions *actions)
+{
+    struct replica *replica = monitor->replica;
     pthread_mutex_lock(&replica->mutex);
-    while (!replica_is_stopping(replica)) {
-        uint64_t id = report->id;
-        memcpy(address, prober->address, sizeof address);
-        pthread_mutex_unlock(&replica->mutex);
-        if (id != 0)
-            probe(prober, id, address);
-        else
-            disconnect(prober);
-        pthread_mutex_lock(&replica->mutex);
-        /* A new member votes as soon as the leader has heard that it is ready. */
-        const struct roster_member *member = roster_find(&replica->identity.roster, id);
-        bool is_joining = member != NULL && !member->is_voter && report->answers;
-        uint64_t interval_ms = is_joining ? (replica_has_siblings(replica) ? 4 : 1) * JOINING_INTERVAL_MS
-                                          : replica->config.election_timeout_ms / HEARTBEATS_PER_ELECTION;
-        uint64_t asked_ms = monotonic_ms();
-        while (!replica_is_stopping(replica) && (report->id == 0 || report->is_asked) &&
-               !clocks_await(replica, report) &&
-               wait_until_ms(&replica->changed, &replica->mutex, asked_ms + pause_ms(replica, interval_ms)) == 0) {
-        }
+    for (unsigned slot = 0; slot < MEMBERS_MAX; slot++) {
+        struct watched_peer *peer = &monitor->peers[slot];
+        if (replica->reports[slot].id == 0 && !peer->is_awaited)
+            actions->unused_slots |= 1U << slot;
+        if (probe_due_ms_locked(monitor, slot, now) > clocks_ms(now))
+            continue;
+        /* A report of this node would count it twice in a majority. */
+        INVARIANT(replica->reports[slot].id != replica->config.node_id);
+        peer->probe = (struct probe){.id = replica->reports[slot].id, .transfer_id = peer->transfer_id};
+        memcpy(peer->probe.address, peer->address, sizeof peer->address);
+        peer->asked_at = now;
+        peer->had_joined = replica->identity.joined;
+        peer->is_awaited = true;
+        peer->is_urgent = false;
+        peer->transfer_id = 0;
+        actions->probed_slots |= 1U << slot;
     }
     pthread_mutex_unlock(&replica->mutex);
-    disconnect(prober);
-    return NULL;
+}
+
+uint64_t monitor_deadline_ms_locked(const struct monitor *monitor, struct clock_pair now)
+{
+    const struct replica *replica = monitor->replica;
+    uint64_t deadline_ms = monitor->looked_ms + replica_pace_ms(replica, TICK_MS);
+    if (replica->view.members_index != monitor->members_index)
+        deadline_ms = 0;
+    for (unsigned slot = 0; slot < MEMBERS_MAX; slot++) {
+        uint64_t due_ms = probe_due_ms_locked(monitor, slot, now);
+        deadline_ms = MIN(deadline_ms, due_ms);
+    }
+    return MAX(deadline_ms, clocks_ms(now));
 }
 
 /* ---- this node ---- */
 
-static void assign_probers_locked(struct monitor *monitor)
+static void assign_slots_locked(struct monitor *monitor)
 {
     struct replica *replica = monitor->replica;
     const struct roster *roster = &replica->identity.roster;
     for (unsigned slot = 0; slot < MEMBERS_MAX; slot++) {
         const struct roster_member *member = roster_find(roster, replica->reports[slot].id);
-        if (member == NULL || strcmp(member->address, monitor->probers[slot].address) != 0)
+        if (member == NULL || strcmp(member->address, monitor->peers[slot].address) != 0)
             replica->reports[slot] = (struct report){0};
     }
     for (unsigned i = 0, slot = 0; i < roster->count; i++) {
         const struct roster_member *member = &roster->members[i];
         if (member->id == replica->config.node_id || replica_report_locked(replica, member->id)->id != 0)
             continue;
-        while (replica->reports[slot].id != 0)
+        while (slot < MEMBERS_MAX && replica->reports[slot].id != 0)
             slot++;
-        struct prober *prober = &monitor->probers[slot];
-        prober->is_running = prober->is_running || replica_start_thread(&prober->thread, "walrus-probe", run_prober,
-                                                                        prober, NULL) == WALRUS_OK;
-        replica->reports[slot].id = prober->is_running ? member->id : 0;
-        memcpy(prober->address, member->address, sizeof prober->address);
-        pthread_cond_broadcast(&replica->changed);
+        /* Only members have slots, and each has one. */
+        INVARIANT(slot < MEMBERS_MAX && !replica->reports[slot].answers);
+        replica->reports[slot].id = member->id;
+        memcpy(monitor->peers[slot].address, member->address, ADDRESS_MAX);
+        monitor->peers[slot].transfer_id = 0;
     }
 }
 
@@ -213,19 +246,19 @@ static void update_roster(struct monitor *monitor)
     struct replica *replica = monitor->replica;
     struct roster *roster = &replica->identity.roster;
     pthread_mutex_lock(&replica->mutex);
+    monitor->members_index = replica->view.members_index;
     if (replica->view.member_count > 0 && (!replica_in_doubt(replica) || replica->view.members_index > roster->index))
         roster_of_view(&replica->view, roster);
     for (unsigned i = 0; i < roster->count; i++)
         known_hosts_get(roster->members[i].address, roster->members[i].resolved);
-    assign_probers_locked(monitor);
+    assign_slots_locked(monitor);
     pthread_mutex_unlock(&replica->mutex);
 }
 
-static void update_identity(struct monitor *monitor)
+/* The session may have got a higher epoch than the run began with. The next run must begin above it. */
+static void update_epoch(struct replica *replica)
 {
-    struct replica *replica = monitor->replica;
     struct machine *machine = &replica->machine;
-    struct walrus_error error;
     uint64_t epoch = 0;
     pthread_mutex_lock(&machine->mutex);
     for (size_t i = 0; i < machine->session_count; i++) {
@@ -234,20 +267,15 @@ static void update_identity(struct monitor *monitor)
     }
     pthread_mutex_unlock(&machine->mutex);
     pthread_mutex_lock(&replica->mutex);
-    replica->identity.epoch = epoch > replica->identity.epoch ? epoch : replica->identity.epoch;
+    replica->identity.epoch = MAX(replica->identity.epoch, epoch);
     pthread_mutex_unlock(&replica->mutex);
-    if (monotonic_ms() < monitor->store_at_ms || replica_identity_is_stored(replica) ||
-        replica_store_identity(replica, &error) == WALRUS_OK)
-        return;
-    monitor->store_at_ms = monotonic_ms() + STORE_RETRY_MS;
-    replica_complain(replica, "%s", error.message);
 }
 
-static void check_quiet(struct replica *replica)
+static void check_quiet(struct replica *replica, uint64_t now_ms)
 {
     const struct roster *roster = &replica->identity.roster;
     bool is_quiet = replica_has_siblings(replica) && replica_is_loaded(replica) && !replica->repair_pending &&
-                    !replica_in_doubt(replica) && monotonic_ms() >= replica->applied_ms + QUIET_AFTER_MS;
+                    !replica_in_doubt(replica) && now_ms >= replica->applied_ms + QUIET_AFTER_MS;
     pthread_mutex_lock(&replica->mutex);
     is_quiet &= replica->view.leader != 0;
     for (unsigned i = 0; i < replica->view.member_count; i++)
@@ -261,80 +289,58 @@ static void check_quiet(struct replica *replica)
     replica_set_quiet(replica, is_quiet);
 }
 
-/* A member stays one whatever its seeds say, but the operator should know. */
-static void check_seeds(struct replica *replica)
+static void look(struct monitor *monitor, const struct monitor_event *event, struct clock_pair now,
+                 struct monitor_actions *actions)
 {
-    struct walrus_error error;
-    struct peer peer;
-    for (unsigned i = 0; i < replica->config.seed_count && !replica_is_stopping(replica); i++) {
-        if (peer_dial(replica, replica->config.seeds[i], 0, PURPOSE_CALLS, &peer, &error) == WALRUS_E_PERMISSION &&
-            error.system_errno == EPERM)
-            say(SAY_WARN, "ignoring the peer %s: %s", replica->config.seeds[i], error.message);
-        peer_close(&peer);
-    }
-}
-
-static void *run_seed_check(void *shard)
-{
-    check_seeds(shard);
-    return NULL;
-}
-
-static void *run(void *argument)
-{
-    struct monitor *monitor = argument;
     struct replica *replica = monitor->replica;
     struct walrus_error error;
-    pthread_t seed_check;
-    bool checks_seeds = replica->config.order.group_id == 0 &&
-                        replica_start_thread(&seed_check, "walrus-seeds", run_seed_check, replica, NULL) == WALRUS_OK;
-    do {
-        if (node_files_are_gone(&replica->files)) {
-            (void)service_fail(
-                &error, WALRUS_E_IO, ENOENT,
-                "the files in '%s' were deleted; start the node again, and it copies them from its peers",
-                replica->config.log.data_dir);
-            replica_fail(replica, &error);
-            break;
-        }
-        update_roster(monitor);
-        space_check(replica);
-        clocks_check(replica);
-        agreement_check(replica);
-        update_identity(monitor);
-        check_quiet(replica);
-    } while (replica_wait(replica, replica_pace_ms(replica, TICK_MS)));
-    if (checks_seeds)
-        pthread_join(seed_check, NULL);
-    return NULL;
-}
-
-enum walrus_code monitor_start(struct replica *replica, struct monitor **monitor, struct walrus_error *error)
-{
-    struct monitor *made = calloc(1, sizeof *made);
-    if (made == NULL)
-        return service_fail_memory(error, "start the node");
-    made->replica = replica;
-    for (unsigned slot = 0; slot < MEMBERS_MAX; slot++)
-        made->probers[slot] = (struct prober){.replica = replica, .slot = slot};
-    enum walrus_code code = replica_start_thread(&made->thread, "walrus-monitor", run, made, error);
-    if (code == WALRUS_OK)
-        *monitor = made;
-    else
-        free(made);
-    return code;
-}
-
-void monitor_stop(struct monitor *monitor)
-{
-    if (monitor == NULL)
+    monitor->looked_ms = clocks_ms(now);
+    if (event->files_are_gone) {
+        (void)service_fail(&error, WALRUS_E_IO, ENOENT,
+                           "the files in '%s' were deleted; start the node again, and it copies them from its peers",
+                           replica->config.log.data_dir);
+        replica_fail(replica, &error);
         return;
-    pthread_join(monitor->thread, NULL);
-    for (unsigned slot = 0; slot < MEMBERS_MAX; slot++) {
-        if (monitor->probers[slot].is_running)
-            pthread_join(monitor->probers[slot].thread, NULL);
     }
-    if (!replica_identity_is_stored(monitor->replica))
-        (void)replica_store_identity(monitor->replica, NULL);
-    free(monitor);
+    update_roster(monitor);
+    actions->ballast = space_step(replica, event->free_bytes, clocks_ms(now));
+    clocks_check(replica, now);
+    agreement_check(replica);
+    update_epoch(replica);
+    actions->stores_identity = clocks_ms(now) >= monitor->store_at_ms;
+    check_quiet(replica, clocks_ms(now));
+}
+
+void monitor_init(struct monitor *monitor, struct replica *replica)
+{
+    *monitor = (struct monitor){.replica = replica};
+}
+
+void monitor_step(struct monitor *monitor, const struct monitor_event *event, struct clock_pair now,
+                  struct monitor_actions *actions)
+{
+    *actions = (struct monitor_actions){0};
+    if (event->kind != MONITOR_WAKE) {
+        end_probe(monitor, event, now, actions);
+        return;
+    }
+    look(monitor, event, now, actions);
+    if (!replica_is_stopping(monitor->replica))
+        begin_probes(monitor, now, actions);
+}
+
+void monitor_work_on_files(struct monitor *monitor, const struct monitor_actions *actions, uint64_t now_ms)
+{
+    struct replica *replica = monitor->replica;
+    struct walrus_error error;
+    space_change_ballast(replica, actions->ballast);
+    if (actions->follows)
+        (void)generation_follow(replica, &actions->generation, NULL);
+    if (actions->gives_up)
+        generation_give_up(replica, actions->given_up_by);
+    if (!actions->stores_identity || replica_identity_is_stored(replica) ||
+        replica_store_identity(replica, &error) == WALRUS_OK)
+        return;
+    monitor->store_at_ms = now_ms + STORE_RETRY_MS;
+    replica_complain(replica, "%s", error.message);
 }

@@ -1,22 +1,86 @@
 /*
  * monitor.h - watches the other nodes and this one. It never waits for a majority.
  *
- * One thread for each peer asks for its status at every heartbeat, and leaves the report in the replica. Another keeps
- * the roster and the identity file up to date, and judges this node's digests, clock and disk by those reports.
+ * The monitor asks each peer for its status at every heartbeat, and leaves the report in the replica. It keeps the
+ * roster and the identity file up to date, and judges this node's digests, clock and disk by those reports.
+ *
+ * It is a step function, which reads no clock and waits for nothing. monitor_thread.h drives it: after each step, it
+ * calls monitor_work_on_files() and sends the probes.
  */
 #ifndef WALRUS_REPLICA_MONITOR_H
 #define WALRUS_REPLICA_MONITOR_H
 
-#include "service/cluster/replica/replica.h"
+#include "service/cluster/replica/space.h"
 
-struct monitor;
+/* One request for a peer's status. */
+struct probe {
+    uint64_t id;
+    char address[ADDRESS_MAX];
+    uint64_t transfer_id; /* if not 0, first ask the peer to hand its leadership to this node */
+};
 
-enum walrus_code monitor_start(struct replica *replica, struct monitor **monitor, struct walrus_error *error);
+/* The peer whose report is in replica->reports[slot]. */
+struct watched_peer {
+    char address[ADDRESS_MAX];
+    bool is_awaited; /* `probe` is under way, and its end is the next event for this slot */
+    struct probe probe;
+    struct clock_pair asked_at;
+    bool had_joined;      /* this node, at `asked_at` */
+    uint64_t ended_ms;    /* of the last probe */
+    bool is_urgent;       /* the next probe does not wait for a heartbeat */
+    uint64_t transfer_id; /* for the next probe */
+};
 
-/* After replica_begin_stop(). NULL is allowed. */
-void monitor_stop(struct monitor *monitor);
+struct monitor {
+    struct replica *replica;
+    struct watched_peer peers[MEMBERS_MAX];
+    uint64_t looked_ms;     /* of the last MONITOR_WAKE */
+    uint64_t members_index; /* of the view at that time */
+    uint64_t store_at_ms;   /* of the identity, after a failure */
+    bool has_unseated;
+};
 
-/* Takes another node's status. Only a leader's committed roster shows that this node has no place any more. */
+enum monitor_event_kind {
+    MONITOR_WAKE,    /* the deadline has come, or the replica has changed */
+    MONITOR_ANSWER,  /* a probe has ended with a status */
+    MONITOR_SILENCE, /* it has ended without one */
+    MONITOR_REPLACED /* the peer has refused it with PEER_REPLACED */
+};
+
+struct monitor_event {
+    enum monitor_event_kind kind;
+    uint64_t free_bytes;         /* for MONITOR_WAKE: see space_measure() */
+    bool files_are_gone;         /* likewise: see node_files_are_gone() */
+    unsigned slot;               /* for the other kinds */
+    const struct report *report; /* for MONITOR_ANSWER */
+    const struct roster *roster; /* likewise */
+};
+
+struct monitor_actions {
+    uint32_t probed_slots; /* a bit for each slot whose `probe` must be sent */
+    uint32_t unused_slots; /* a bit for each slot that needs no connection */
+    /* The rest is for monitor_work_on_files(). */
+    enum ballast_action ballast;
+    bool stores_identity; /* if it has changed */
+    bool follows;         /* this replica is a survivor of `generation` */
+    struct generation generation;
+    bool gives_up;
+    uint64_t given_up_by;
+};
+
+void monitor_init(struct monitor *monitor, struct replica *replica);
+
+/* The first event is MONITOR_WAKE. */
+void monitor_step(struct monitor *monitor, const struct monitor_event *event, struct clock_pair now,
+                  struct monitor_actions *actions);
+
+/* When the next MONITOR_WAKE is due. A change of the replica can bring that forward, so ask just before each wait. */
+uint64_t monitor_deadline_ms_locked(const struct monitor *monitor, struct clock_pair now);
+
+/* Carries out the actions that write to the disk. */
+void monitor_work_on_files(struct monitor *monitor, const struct monitor_actions *actions, uint64_t now_ms);
+
+/* Takes the status of a node that the monitor does not watch. It may store the identity. For any thread. */
 void monitor_check_membership(struct replica *replica, const struct report *report, const struct roster *roster);
 
 #endif

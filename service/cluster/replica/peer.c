@@ -4,11 +4,13 @@
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <stdio.h>
+#include <sys/param.h>
 
 #include "service/base/clock.h"
 #include "service/cluster/replica/known_hosts.h"
 
 #define REDIRECTS_MAX 3
+#define READ_STEP_BYTES ((size_t)4096)
 
 static enum walrus_code no_answer(const struct peer *peer, int status, struct walrus_error *error)
 {
@@ -100,6 +102,38 @@ enum walrus_code peer_receive(struct peer *peer, uint64_t timeout_ms, struct wal
                               struct walrus_error *error)
 {
     return receive_reply(peer, UINT32_MAX, timeout_ms, result, error);
+}
+
+/* Returns 0 or the errno of the link. */
+static int read_some_of_reply(struct peer *peer)
+{
+    size_t got = 0;
+    int status = 0;
+    if (peer->arrived_bytes < sizeof peer->head) {
+        peer->reply.length = 0;
+        status = link_read_some(&peer->link, peer->head + peer->arrived_bytes, sizeof peer->head - peer->arrived_bytes,
+                                &got, 0);
+    } else {
+        size_t size = MIN(wire_load32(peer->head) - peer->reply.length, READ_STEP_BYTES);
+        void *to = buffer_reserve(&peer->reply, size);
+        status = to != NULL ? link_read_some(&peer->link, to, size, &got, 0) : ENOMEM;
+        peer->reply.length += status == 0 ? got : 0;
+    }
+    if (status == 0)
+        peer->arrived_bytes += got;
+    return status;
+}
+
+bool peer_try_receive(struct peer *peer, enum walrus_code *code, struct walrus_slice *result)
+{
+    int status = 0;
+    while (status == 0 && peer->arrived_bytes < sizeof peer->head + (size_t)wire_load32(peer->head))
+        status = read_some_of_reply(peer);
+    if (status == ETIMEDOUT)
+        return false;
+    peer->arrived_bytes = 0;
+    *code = status == 0 ? peer_reply_decode(&peer->reply, result, NULL) : WALRUS_E_IO;
+    return true;
 }
 
 enum walrus_code peer_call(struct peer *peer, const struct peer_call *call, uint64_t timeout_ms,

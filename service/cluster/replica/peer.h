@@ -18,6 +18,8 @@ struct peer {
     char address[ADDRESS_MAX];
     uint64_t group_id; /* as the peer said */
     struct buffer reply;
+    uint8_t head[4];      /* of the frame that peer_try_receive() is reading */
+    size_t arrived_bytes; /* of that frame, with its head */
 };
 
 /* Connects and greets. `id` may be 0 for any member. Call peer_close() in any case. */
@@ -34,6 +36,9 @@ enum walrus_code peer_send(struct peer *peer, const struct peer_call *call, uint
                            struct walrus_error *error);
 enum walrus_code peer_receive(struct peer *peer, uint64_t timeout_ms, struct walrus_slice *result,
                               struct walrus_error *error);
+
+/* Like peer_receive(), but takes only what has arrived. Returns true, with `*code` set, once the call has ended. */
+bool peer_try_receive(struct peer *peer, enum walrus_code *code, struct walrus_slice *result);
 
 /*
  * Makes a call that needs the leader, starting at the member at `address`. WALRUS_E_WOULD_BLOCK if there is no leader

@@ -88,7 +88,7 @@ struct recovery_state {
     _Atomic uint64_t frozen_for; /* the number of the recovery that the replica waits for, or 0 */
     _Atomic uint64_t still_for;  /* the same, once the loop has stopped and has published its log's end */
     _Atomic uint64_t leads_in;   /* the id of a generation that the loop must begin with this replica's log, or 0 */
-    atomic_bool sees_successor;  /* see generation_give_way() */
+    atomic_bool sees_successor;  /* see generation_must_give_way() */
 };
 
 struct addresses {
@@ -125,7 +125,6 @@ struct replica {
     _Atomic uint64_t group_id; /* of the stored identity */
     atomic_bool is_full;
     atomic_bool repair_pending; /* the applier should look at `repair` */
-    atomic_bool has_unseated;
     atomic_bool awaits_founder; /* see discover.h */
     atomic_bool has_wrong_clock;
     _Atomic int64_t clock_offset_ns;

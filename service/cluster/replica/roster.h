@@ -55,11 +55,13 @@ struct report {
     uint64_t last_index;
     uint64_t last_term;
     uint64_t our_epoch; /* of the asking node's session, as far as it has applied */
-    int64_t clock_ns;   /* its wall clock, less our monotonic clock */
-    struct clock_pair asked_at;
+    uint64_t wall_ns;   /* its clock */
     uint64_t room_bytes;
-    uint64_t our_free_bytes; /* when the answer came */
     struct digest digests[DIGESTS_KEPT];
+    /* The monitor adds these three. */
+    struct clock_pair asked_at;
+    int64_t clock_ns;        /* its wall clock, less our monotonic clock */
+    uint64_t our_free_bytes; /* when the answer came */
     /* For recoveries. A node before level 3 reports none of these. */
     struct generation generation;
     uint64_t promised;

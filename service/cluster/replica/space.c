@@ -3,11 +3,13 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
 
 #include "service/base/clock.h"
+#include "service/base/invariant.h"
 #include "service/base/say.h"
 
 #define MIB ((uint64_t)1 << 20)
@@ -25,7 +27,7 @@ static uint64_t less(uint64_t a, uint64_t b)
     return a > b ? a - b : 0;
 }
 
-static uint64_t measure_free(struct replica *replica)
+uint64_t space_measure(struct replica *replica)
 {
     struct statvfs disk;
     if (fstatvfs(replica->files.data_fd, &disk) == 0)
@@ -52,6 +54,8 @@ static bool remove_ballast(struct replica *replica)
 
 static void create_ballast(struct replica *replica)
 {
+    /* A failure below deletes the file. */
+    INVARIANT(!replica->space.has_ballast && replica->space.ballast_bytes > 0);
     int fd = openat(replica->files.shard_fd, BALLAST_NAME, O_WRONLY | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
     if (fd < 0)
         return;
@@ -82,10 +86,10 @@ void space_init(struct replica *replica)
     if (is_placed && replica->id != 0) /* the directory's ballast serves all shards */
         space->ballast_bytes = 0;
     /* A copy of the ballast may be sparse or share its blocks, so every start makes a new one. */
-    if (measure_free(replica) < 3 * space->segment_bytes)
+    if (space_measure(replica) < 3 * space->segment_bytes)
         (void)space_release_ballast(replica);
     else if (remove_ballast(replica) && space->ballast_bytes > 0 &&
-             measure_free(replica) >= space->ballast_bytes + 2 * space->segment_bytes)
+             space_measure(replica) >= space->ballast_bytes + 2 * space->segment_bytes)
         create_ballast(replica);
 }
 
@@ -106,49 +110,63 @@ static uint64_t reserve_of_siblings(const struct replica *replica)
     return count != NULL ? less(*count, 1) * (2 * replica->config.raft_log_bytes + 4 * MIB) : 0;
 }
 
-/* The least room of this node and of the best majority. A voter that has not reported its room has enough. */
-static uint64_t measure_room(struct replica *replica)
+/* A voter that has not reported its room has as much as this node. */
+static uint64_t room_of_voter(const struct report *report, uint64_t own_room_bytes, uint64_t free_bytes)
+{
+    if (report->level < LEVEL_DIGESTS)
+        return own_room_bytes;
+    if (!report->answers)
+        return report->room_bytes;
+    /* All nodes store the same, so a peer has probably used what this node has used since its report. */
+    return less(report->room_bytes, less(report->our_free_bytes, free_bytes));
+}
+
+static unsigned count_with_room(const uint64_t *rooms, unsigned count, uint64_t bytes)
+{
+    unsigned found = 0;
+    for (unsigned i = 0; i < count; i++)
+        found += rooms[i] >= bytes;
+    return found;
+}
+
+/* The least room of this node and of the best majority. */
+static uint64_t update_room(struct replica *replica, uint64_t free_bytes)
 {
     struct space *space = &replica->space;
     const struct roster *roster = &replica->identity.roster;
     uint64_t rooms[MEMBERS_MAX];
     unsigned count = 0;
-    uint64_t free_bytes = measure_free(replica);
     pthread_mutex_lock(&replica->mutex);
     uint64_t kept = space->reserve_bytes + reserve_of_siblings(replica) +
                     (space->has_ballast ? 0 : space->ballast_bytes) +
                     (replica->image != NULL ? 2 * replica->image->bytes.length : 0);
     uint64_t own = less(free_bytes, kept);
     for (unsigned i = 0; i < roster->count; i++) {
-        const struct report *report = replica_report_locked(replica, roster->members[i].id);
-        /* All nodes store the same, so a peer has probably used what this node has used since its report. */
         if (roster->members[i].is_voter)
-            rooms[count++] =
-                report->level < LEVEL_DIGESTS
-                    ? own
-                    : less(report->room_bytes, report->answers ? less(report->our_free_bytes, free_bytes) : 0);
+            rooms[count++] = room_of_voter(replica_report_locked(replica, roster->members[i].id), own, free_bytes);
     }
     pthread_mutex_unlock(&replica->mutex);
     uint64_t best = count == 0 ? own : 0;
     for (unsigned i = 0; i < count; i++) {
-        unsigned with_as_much = 0;
-        for (unsigned j = 0; j < count; j++)
-            with_as_much += rooms[j] >= rooms[i];
-        best = 2 * with_as_much > count && rooms[i] > best ? rooms[i] : best;
+        if (2 * count_with_room(rooms, count, rooms[i]) > count)
+            best = MAX(best, rooms[i]);
     }
+    uint64_t room_bytes = MIN(best, own);
+    /* An append that is admitted by this number must leave the reserve alone, and must fit on a majority. */
+    INVARIANT(room_bytes <= less(free_bytes, space->reserve_bytes));
+    INVARIANT(count == 0 || 2 * count_with_room(rooms, count, room_bytes) > count);
     space->own_room_bytes = own;
-    space->room_bytes = best < own ? best : own;
-    return space->room_bytes;
+    space->room_bytes = room_bytes;
+    return room_bytes;
 }
 
 /* libraft only waits for space. Meanwhile the node would never learn of the trim that frees it. */
-static void check_starving(struct replica *replica)
+static void check_starving(struct replica *replica, uint64_t free_bytes, uint64_t now_ms)
 {
     struct space *space = &replica->space;
-    uint64_t now_ms = monotonic_ms();
     pthread_mutex_lock(&replica->mutex);
     const struct report *leader = replica_report_locked(replica, replica->view.leader);
-    bool is_stuck = !space->has_ballast && space->free_bytes < space->segment_bytes + MIB && leader->answers &&
+    bool is_stuck = !space->has_ballast && free_bytes < space->segment_bytes + MIB && leader->answers &&
                     leader->last_index > space->seen_index && replica->view.commit_index == space->seen_index;
     space->seen_index = replica->view.commit_index;
     pthread_mutex_unlock(&replica->mutex);
@@ -163,17 +181,29 @@ static void check_starving(struct replica *replica)
         replica->repair_pending = true;
 }
 
-void space_check(struct replica *replica)
+enum ballast_action space_step(struct replica *replica, uint64_t free_bytes, uint64_t now_ms)
 {
     struct space *space = &replica->space;
-    (void)measure_room(replica);
-    check_starving(replica);
-    if (space->has_ballast && space->free_bytes < space->segment_bytes + MIB)
+    (void)update_room(replica, free_bytes);
+    check_starving(replica, free_bytes, now_ms);
+    if (space->has_ballast)
+        return free_bytes < space->segment_bytes + MIB ? BALLAST_RELEASE : BALLAST_KEEP;
+    bool can_spare = space->own_room_bytes > 0 && !replica->is_full && replica_is_loaded(replica) &&
+                     replica->fetch_total_bytes == 0 && now_ms >= space->released_ms + BALLAST_PAUSE_MS;
+    return space->ballast_bytes > 0 && can_spare ? BALLAST_CREATE : BALLAST_KEEP;
+}
+
+void space_change_ballast(struct replica *replica, enum ballast_action action)
+{
+    if (action == BALLAST_RELEASE)
         (void)space_release_ballast(replica);
-    else if (!space->has_ballast && space->ballast_bytes > 0 && space->own_room_bytes > 0 && !replica->is_full &&
-             replica_is_loaded(replica) && replica->fetch_total_bytes == 0 &&
-             monotonic_ms() >= space->released_ms + BALLAST_PAUSE_MS)
+    else if (action == BALLAST_CREATE)
         create_ballast(replica);
+}
+
+void space_check(struct replica *replica)
+{
+    space_change_ballast(replica, space_step(replica, space_measure(replica), monotonic_ms()));
 }
 
 /* An entry is written twice, to the Raft log and to its topic. A large one may also be in an image. */
@@ -185,7 +215,7 @@ enum walrus_code space_admit(void *context, uint64_t bytes, struct walrus_error 
     if (replica->id == 0 || replica->space.room_bytes >= needed + PLENTY_BYTES)
         return WALRUS_OK;
     needed += 2 * outbox_pending_bytes(replica->outbox);
-    if (measure_room(replica) >= needed)
+    if (update_room(replica, space_measure(replica)) >= needed)
         return WALRUS_OK;
     return service_fail(error, WALRUS_E_NO_SPACE, ENOSPC,
                         "%s full, apart from the cluster's reserve; free some disk space, or trim or remove topics",

@@ -13,13 +13,22 @@
 /* Sizes the reserve and the Raft log for this disk. Before any thread runs. */
 void space_init(struct replica *replica);
 
-/* Measures the free space, and creates or deletes the ballast. */
+enum ballast_action { BALLAST_KEEP, BALLAST_CREATE, BALLAST_RELEASE };
+
+/* The free bytes of the disk. */
+uint64_t space_measure(struct replica *replica);
+
+/* Part of the monitor's step. Updates the room that appends may use, and decides on the ballast. */
+enum ballast_action space_step(struct replica *replica, uint64_t free_bytes, uint64_t now_ms);
+void space_change_ballast(struct replica *replica, enum ballast_action action);
+
+/* These three in turn, before the monitor runs. */
 void space_check(struct replica *replica);
 
 /* Returns false if there was none. Thread-safe. */
 bool space_release_ballast(struct replica *replica);
 
 /* For replicated_config.check_space. */
-enum walrus_code space_admit(void *shard, uint64_t bytes, struct walrus_error *error);
+enum walrus_code space_admit(void *replica, uint64_t bytes, struct walrus_error *error);
 
 #endif

@@ -296,7 +296,8 @@ static void *run(void *argument)
 void shared_retention_tend(struct cluster_node *node, struct replica *replica, struct shared_retention *retention)
 {
     struct walrus_error error;
-    if ((retention->has_thread && !retention->has_ended) || !upkeep_is_retention_due(replica, retention->began_ms))
+    if ((retention->has_thread && !retention->has_ended) ||
+        !upkeep_is_retention_due(replica, retention->began_ms, monotonic_ms()))
         return;
     shared_retention_end(retention);
     *retention = (struct shared_retention){.node = node, .replica = replica, .began_ms = monotonic_ms()};
