@@ -3,7 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "service/cluster/replica/status.h"
+#include "service/cluster/monitor/status.h"
 #include "service/remote/router/directory_calls.h"
 
 /* A node has one replica of each shard and of the directory. The limit bounds what a peer can make this node allocate.

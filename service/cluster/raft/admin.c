@@ -5,7 +5,7 @@
 
 #include "service/base/clock.h"
 #include "service/cluster/raft/member_change.h"
-#include "service/cluster/replica/status.h"
+#include "service/cluster/monitor/status.h"
 
 #define RETRY_MS 50
 

@@ -6,13 +6,13 @@
 #include "service/base/clock.h"
 #include "service/base/random_id.h"
 #include "service/base/say.h"
-#include "service/cluster/replica/discover.h"
+#include "service/cluster/monitor/discover.h"
 #include "service/cluster/replica/generation.h"
 #include "service/cluster/replica/health.h"
 #include "service/cluster/replica/known_hosts.h"
 #include "service/cluster/raft/raft_files.h"
 #include "service/cluster/replica/replica_files.h"
-#include "service/cluster/replica/status.h"
+#include "service/cluster/monitor/status.h"
 #include "service/remote/router/directory_calls.h"
 
 enum walrus_code enroll_identify(struct replica *replica, struct origin *origin, struct walrus_error *error)

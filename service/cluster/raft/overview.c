@@ -6,7 +6,7 @@
 #include <stdlib.h>
 
 #include "service/base/escape.h"
-#include "service/cluster/replica/status.h"
+#include "service/cluster/monitor/status.h"
 #include "service/report/json_value.h"
 
 static enum walrus_code reply_with(json_t *value, struct service_reply *reply, struct walrus_error *error)

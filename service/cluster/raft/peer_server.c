@@ -8,7 +8,7 @@
 #include "service/cluster/replica/current.h"
 #include "service/cluster/replica/health.h"
 #include "service/cluster/raft/scrub.h"
-#include "service/cluster/replica/status.h"
+#include "service/cluster/monitor/status.h"
 #include "service/base/clock.h"
 
 #define CALL_IDLE_MS 120000

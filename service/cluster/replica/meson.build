@@ -1,18 +1,14 @@
 if have_cluster
   service_sources += files(
-    'agreement.c',
-  'applier.c',
+    'applier.c',
     'clocks.c',
     'current.c',
-    'discover.c',
     'fetch.c',
     'forwarder.c',
     'generation.c',
     'heal.c',
     'health.c',
     'known_hosts.c',
-    'monitor.c',
-    'monitor_thread.c',
     'node_files.c',
     'peer.c',
     'peer_message.c',
@@ -22,10 +18,6 @@ if have_cluster
     'saver.c',
     'replica.c',
     'space.c',
-    'status.c',
-    'status_json.c',
-    'upkeep.c',
-    'upkeep_thread.c',
     'witness.c',
   )
 endif

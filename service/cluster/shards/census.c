@@ -4,7 +4,7 @@
 #include <sys/statvfs.h>
 
 #include "service/cluster/replica/replica_files.h"
-#include "service/cluster/replica/status.h"
+#include "service/cluster/monitor/status.h"
 #include "service/cluster/shards/node_calls.h"
 
 static json_t *describe_replica(struct replica *replica)

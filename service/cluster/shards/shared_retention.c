@@ -7,7 +7,7 @@
 #include <walrus/walrus_shard.h>
 
 #include "service/base/clock.h"
-#include "service/cluster/replica/upkeep.h"
+#include "service/cluster/monitor/upkeep.h"
 #include "service/consumer/partitions.h"
 #include "service/core/points.h"
 #include "service/core/rows.h"

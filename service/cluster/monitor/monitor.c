@@ -1,4 +1,4 @@
-#include "service/cluster/replica/monitor.h"
+#include "service/cluster/monitor/monitor.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -6,7 +6,7 @@
 
 #include "service/base/invariant.h"
 #include "service/base/say.h"
-#include "service/cluster/replica/agreement.h"
+#include "service/cluster/monitor/agreement.h"
 #include "service/cluster/replica/clocks.h"
 #include "service/cluster/replica/generation.h"
 #include "service/cluster/replica/known_hosts.h"

@@ -1,5 +1,5 @@
 /* upkeep_thread.c - carries out the actions of upkeep_step(), each of which may wait for the log or for a majority. */
-#include "service/cluster/replica/upkeep.h"
+#include "service/cluster/monitor/upkeep.h"
 
 #include <stdio.h>
 

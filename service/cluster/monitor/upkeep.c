@@ -1,4 +1,4 @@
-#include "service/cluster/replica/upkeep.h"
+#include "service/cluster/monitor/upkeep.h"
 
 #include <inttypes.h>
 

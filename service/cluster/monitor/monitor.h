@@ -7,8 +7,8 @@
  * It is a step function, which reads no clock and waits for nothing. monitor_thread.h drives it: after each step, it
  * calls monitor_work_on_files() and sends the probes.
  */
-#ifndef WALRUS_REPLICA_MONITOR_H
-#define WALRUS_REPLICA_MONITOR_H
+#ifndef WALRUS_MONITOR_MONITOR_H
+#define WALRUS_MONITOR_MONITOR_H
 
 #include "service/cluster/replica/space.h"
 

@@ -1,4 +1,4 @@
-#include "service/cluster/replica/status.h"
+#include "service/cluster/monitor/status.h"
 
 #include <errno.h>
 

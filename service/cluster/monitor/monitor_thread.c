@@ -1,4 +1,4 @@
-#include "service/cluster/replica/monitor_thread.h"
+#include "service/cluster/monitor/monitor_thread.h"
 
 #include <errno.h>
 #include <poll.h>
@@ -11,8 +11,8 @@
 #include "service/base/invariant.h"
 #include "service/base/say.h"
 #include "service/cluster/replica/clocks.h"
-#include "service/cluster/replica/monitor.h"
-#include "service/cluster/replica/status.h"
+#include "service/cluster/monitor/monitor.h"
+#include "service/cluster/monitor/status.h"
 
 /* A change of the replica does not end a poll(), so each one is short. */
 #define POLL_MS_MAX 50U

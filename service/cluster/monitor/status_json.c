@@ -1,5 +1,5 @@
 /* status_json.c - prints a status as JSON, and reads that. No other file knows the fields that decisions use. */
-#include "service/cluster/replica/status.h"
+#include "service/cluster/monitor/status.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -1,4 +1,4 @@
-#include "service/cluster/replica/agreement.h"
+#include "service/cluster/monitor/agreement.h"
 
 #include <inttypes.h>
 

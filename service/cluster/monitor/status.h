@@ -4,8 +4,8 @@
  * Decisions read it as a struct report and a struct roster. Between nodes it is JSON, which also has the numbers that
  * `walrus cluster status` shows. The object "peer" in it is only for other nodes.
  */
-#ifndef WALRUS_REPLICA_STATUS_H
-#define WALRUS_REPLICA_STATUS_H
+#ifndef WALRUS_MONITOR_STATUS_H
+#define WALRUS_MONITOR_STATUS_H
 
 #include <jansson.h>
 

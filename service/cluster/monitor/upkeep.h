@@ -4,8 +4,8 @@
  *
  * upkeep_step() decides, and asks for one action at a time. Its driver is in upkeep_thread.c.
  */
-#ifndef WALRUS_REPLICA_UPKEEP_H
-#define WALRUS_REPLICA_UPKEEP_H
+#ifndef WALRUS_MONITOR_UPKEEP_H
+#define WALRUS_MONITOR_UPKEEP_H
 
 #include "service/cluster/replica/replica.h"
 

@@ -6,8 +6,8 @@
  * log comes first, and then the lowest id. A node calls itself empty only once it knows that it will not be the
  * founder. After a while, a majority is enough for node 1, if nothing has ever listened at the other addresses.
  */
-#ifndef WALRUS_REPLICA_DISCOVER_H
-#define WALRUS_REPLICA_DISCOVER_H
+#ifndef WALRUS_MONITOR_DISCOVER_H
+#define WALRUS_MONITOR_DISCOVER_H
 
 #include "service/cluster/replica/replica.h"
 

@@ -4,8 +4,8 @@
  * A node that a majority outvotes copies the log again. Without such a majority nobody knows which state is right, so
  * the nodes keep theirs and tell the operator.
  */
-#ifndef WALRUS_REPLICA_AGREEMENT_H
-#define WALRUS_REPLICA_AGREEMENT_H
+#ifndef WALRUS_MONITOR_AGREEMENT_H
+#define WALRUS_MONITOR_AGREEMENT_H
 
 #include "service/cluster/replica/replica.h"
 

@@ -4,8 +4,8 @@
  * The thread never waits for one peer. It sends a probe on an open connection, and polls for the answer. A probe that
  * must connect first gets a thread of its own, which exits with the answer.
  */
-#ifndef WALRUS_REPLICA_MONITOR_THREAD_H
-#define WALRUS_REPLICA_MONITOR_THREAD_H
+#ifndef WALRUS_MONITOR_MONITOR_THREAD_H
+#define WALRUS_MONITOR_MONITOR_THREAD_H
 
 #include "service/cluster/replica/replica.h"
 

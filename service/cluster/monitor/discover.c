@@ -1,11 +1,11 @@
-#include "service/cluster/replica/discover.h"
+#include "service/cluster/monitor/discover.h"
 
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
 
 #include "service/base/clock.h"
-#include "service/cluster/replica/status.h"
+#include "service/cluster/monitor/status.h"
 
 #define MAJORITY_AFTER_MS 5000
 #define CALLER_PATIENCE_MS 10000

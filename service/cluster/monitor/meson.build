@@ -1,0 +1,12 @@
+if have_cluster
+  service_sources += files(
+    'agreement.c',
+    'discover.c',
+    'monitor.c',
+    'monitor_thread.c',
+    'status.c',
+    'status_json.c',
+    'upkeep.c',
+    'upkeep_thread.c',
+  )
+endif
