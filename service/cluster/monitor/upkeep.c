@@ -141,6 +141,12 @@ static struct upkeep_action seek_majority(struct upkeep *upkeep)
     return send_command(upkeep, UPKEEP_STAGE_SEEKING, COMMAND_BARRIER);
 }
 
+/* A node that gives up its requests stops the outbox first, and each barrier then fails at once. */
+static struct upkeep_action pause_seeking(struct upkeep *upkeep)
+{
+    return enter(upkeep, UPKEEP_STAGE_ALONE, (struct upkeep_action){.kind = UPKEEP_WAIT, .wait_ms = LOOK_INTERVAL_MS});
+}
+
 static struct upkeep_action note_majority(struct upkeep *upkeep)
 {
     if (upkeep->has_warned)
@@ -158,10 +164,10 @@ struct upkeep_action upkeep_step(struct upkeep *upkeep, const struct upkeep_even
 {
     INVARIANT(event->done == upkeep->awaited);
     switch (upkeep->stage) {
-    case UPKEEP_STAGE_NEW:
+    case UPKEEP_STAGE_ALONE:
         return seek_majority(upkeep);
     case UPKEEP_STAGE_SEEKING:
-        return event->code == WALRUS_OK ? note_majority(upkeep) : seek_majority(upkeep);
+        return event->code == WALRUS_OK ? note_majority(upkeep) : pause_seeking(upkeep);
     case UPKEEP_STAGE_RESTING:
         return outbox_is_stalled(upkeep->replica->outbox) ? seek_majority(upkeep) : begin_round(upkeep);
     case UPKEEP_STAGE_READING:

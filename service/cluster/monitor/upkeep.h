@@ -35,7 +35,7 @@ struct upkeep_event {
 
 /* What the last action was for. A leader's round goes through the stages after UPKEEP_STAGE_RESTING in order. */
 enum upkeep_stage {
-    UPKEEP_STAGE_NEW,
+    UPKEEP_STAGE_ALONE,   /* no barrier has got through yet, or the last one has failed */
     UPKEEP_STAGE_SEEKING, /* a majority */
     UPKEEP_STAGE_RESTING,
     UPKEEP_STAGE_READING,
