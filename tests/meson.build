@@ -50,6 +50,10 @@ subdir('crash')
 subdir('fault')
 subdir('fuzz')
 subdir('property')
+# The simulation calls parts of libraft that only its static library shows. Sanitizers cannot follow its fibers.
+if raft_is_static and get_option('b_sanitize') == 'none' and not get_option('b_lto')
+  subdir('simulation')
+endif
 if import('fs').exists('format/test_format.sh')
   subdir('format')
 endif

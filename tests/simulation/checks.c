@@ -1,0 +1,347 @@
+#include "tests/simulation/checks.h"
+
+#include <fcntl.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <unistd.h>
+
+#include <isa-l/crc64.h>
+#include <utlist.h>
+
+#include "service/cluster/machine/digest.h"
+#include "tests/simulation/raft_io.h"
+
+#define AT_IMAGE_INDEX 16 /* in its file: after the checksum and the version */
+#define DIGEST_EVERY 16   /* entries; a digest of the log costs more than the other checks together */
+
+/* Numbers by term or by index. 0: none is known yet. */
+struct table {
+    uint64_t *values;
+    size_t count;
+};
+
+struct group {
+    struct group *next;
+    uint64_t id;
+    uint64_t generation_id;
+    struct table leaders;
+    struct table entries; /* a sum of each committed one */
+    struct table terms;   /* of the committed entries */
+    struct table members; /* a sum of each committed change of members */
+    struct table states;  /* a sum of the state machine after each chunk */
+};
+
+static struct group *groups;
+
+static struct group *group_of(const struct replica *replica)
+{
+    struct group *group = groups;
+    while (group != NULL && (group->id != replica->group_id || group->generation_id != replica->recovery.generation_id))
+        group = group->next;
+    if (group == NULL) {
+        group = sim_allocate(sizeof *group);
+        *group = (struct group){.id = replica->group_id, .generation_id = replica->recovery.generation_id};
+        LL_PREPEND(groups, group);
+    }
+    return group;
+}
+
+static uint64_t value_at(const struct table *table, uint64_t key)
+{
+    return key < table->count ? table->values[key] : 0;
+}
+
+/* Stores the value if it is the first for its key. False if the first was another. */
+static bool agrees(struct table *table, uint64_t key, uint64_t value)
+{
+    if (key >= table->count) {
+        size_t count = 2 * key + 64;
+        table->values = reallocarray(table->values, count, sizeof *table->values);
+        SIM_CHECK(table->values != NULL, "out of memory");
+        memset(table->values + table->count, 0, (count - table->count) * sizeof *table->values);
+        table->count = count;
+    }
+    if (table->values[key] == 0)
+        table->values[key] = value;
+    return table->values[key] == value;
+}
+
+static uint64_t sum_of(const struct raft_buffer *bytes)
+{
+    return crc64_ecma_refl(1, bytes->base, bytes->len) | 1;
+}
+
+static const struct raft_entry *entry_at(const struct sim_replica *own, raft_index index)
+{
+    return logGet(own->raft->raft.legacy.log, index);
+}
+
+/* The control must go on until the members that libraft has lost track of do real harm. */
+static bool checks_members(void)
+{
+    return !sim.lacks_members_guard;
+}
+
+/* ---- Raft ---- */
+
+static void check_leader(const struct sim_replica *own, struct group *group)
+{
+    struct raft *raft = &own->raft->raft;
+    raft_term term = raft_current_term(raft);
+    if (raft_state(raft) != RAFT_LEADER || value_at(&group->leaders, term) == raft->id)
+        return;
+    SIM_CHECK(agrees(&group->leaders, term, raft->id),
+              "split: nodes %" PRIu64 " and %llu both lead shard %" PRIu64 " in term %llu",
+              value_at(&group->leaders, term), raft->id, own->replica->id, term);
+    sim_count("leaders");
+}
+
+static void check_commits(struct sim_replica *own, struct group *group)
+{
+    raft_index commit = raft_commit_index(&own->raft->raft);
+    SIM_CHECK(commit >= own->checked_commit, "the commit index of shard %" PRIu64 " goes back from %" PRIu64 " to %llu",
+              own->replica->id, own->checked_commit, commit);
+    for (raft_index index = own->checked_commit + 1; index <= commit; index++) {
+        const struct raft_entry *entry = entry_at(own, index);
+        if (entry == NULL)
+            continue;
+        /* libraft does not set the bytes of a barrier. */
+        uint64_t sum = entry->type == RAFT_BARRIER ? 1 : sum_of(&entry->buf);
+        SIM_CHECK(agrees(&group->terms, index, entry->term) && agrees(&group->entries, index, sum),
+                  "split: shard %" PRIu64 " has committed two different entries at index %llu", own->replica->id,
+                  index);
+        if (entry->type == RAFT_CHANGE)
+            (void)agrees(&group->members, index, sum);
+        sim_trace(sum);
+    }
+    own->checked_commit = commit;
+}
+
+/* The members are those of the last change in the log, whether it is committed or not. */
+static void check_members(struct sim_replica *own)
+{
+    struct raft *raft = &own->raft->raft;
+    const struct raft_buffer *logged = raft_disk_snapshot_members(own->disk);
+    struct raft_buffer used;
+    if (!own->has_new_members || raft->snapshot.installing || !checks_members())
+        return;
+    own->has_new_members = false;
+    for (raft_index index = raft_last_index(raft); entry_at(own, index) != NULL; index--) {
+        if (entry_at(own, index)->type == RAFT_CHANGE) {
+            logged = &entry_at(own, index)->buf;
+            break;
+        }
+    }
+    if (logged == NULL)
+        return;
+    SIM_CHECK(raft_configuration_encode(&raft->configuration, &used) == 0, "out of memory");
+    SIM_CHECK(sum_of(&used) == sum_of(logged), "the members of shard %" PRIu64 " are not those of its Raft log",
+              own->replica->id);
+    raft_free(used.base);
+}
+
+/* A start that finds a mistaken leader fails before the replica runs, and before any peer has heard of it. */
+void check_raft(struct sim_replica *own)
+{
+    if (!replica_is_running(own->replica))
+        return;
+    struct group *group = group_of(own->replica);
+    check_leader(own, group);
+    check_commits(own, group);
+    check_members(own);
+}
+
+void check_vote_change(struct sim_replica *own, raft_term old_term, raft_id old_vote, raft_term term, raft_id vote)
+{
+    SIM_CHECK(term >= old_term, "the stored term of shard %" PRIu64 " goes back", own->replica->id);
+    SIM_CHECK(term > old_term || old_vote == 0 || vote == old_vote,
+              "the stored vote of shard %" PRIu64 " changes from %llu to %llu within term %llu", own->replica->id,
+              old_vote, vote, term);
+}
+
+/* Otherwise two changes of different leaders could each have a majority that knows nothing of the other. */
+void check_new_entry(struct sim_replica *own, raft_index index, const struct raft_entry *entry)
+{
+    struct raft *raft = &own->raft->raft;
+    if (entry->type != RAFT_CHANGE || raft_state(raft) != RAFT_LEADER)
+        return;
+    const struct raft_entry *committed = entry_at(own, raft_commit_index(raft));
+    SIM_CHECK(committed == NULL || committed->term == entry->term,
+              "the leader of shard %" PRIu64 " changes the members before it has committed an entry of its term",
+              own->replica->id);
+    for (raft_index before = raft_commit_index(raft) + 1; before < index && checks_members(); before++)
+        SIM_CHECK(entry_at(own, before)->type != RAFT_CHANGE,
+                  "the leader of shard %" PRIu64 " changes the members before its last change is committed",
+                  own->replica->id);
+    sim_count("changes of members");
+    sim_note("shard %" PRIu64 " changes its members at index %llu", own->replica->id, index);
+    sim_wake(&sim.replicas);
+}
+
+/* UINT64_MAX without an image, which a healing replica removes on purpose. */
+static uint64_t stored_image_index(const struct replica *replica)
+{
+    uint8_t bytes[8];
+    int fd = openat(replica->files.shard_fd, "image", O_RDONLY | O_CLOEXEC);
+    if (fd < 0)
+        return UINT64_MAX;
+    bool is_read = pread(fd, bytes, sizeof bytes, AT_IMAGE_INDEX) == sizeof bytes;
+    close(fd);
+    return is_read ? wire_load64(bytes) : UINT64_MAX;
+}
+
+void check_snapshot(struct sim_replica *own, const struct raft_snapshot *snapshot, const struct raft_buffer *members)
+{
+    const struct group *group = group_of(own->replica);
+    uint64_t image_index = stored_image_index(own->replica);
+    uint64_t term = value_at(&group->terms, snapshot->index);
+    uint64_t sum = 0;
+    SIM_CHECK(image_index >= snapshot->index,
+              "shard %" PRIu64 " stores a Raft snapshot at index %llu, but its stored image ends at %" PRIu64,
+              own->replica->id, snapshot->index, image_index);
+    SIM_CHECK(term == 0 || term == snapshot->term, "split: a snapshot of shard %" PRIu64 " contradicts entry %llu",
+              own->replica->id, snapshot->index);
+    for (raft_index index = snapshot->index; sum == 0 && value_at(&group->terms, index) != 0; index--)
+        sum = value_at(&group->members, index);
+    SIM_CHECK(sum == 0 || sum == sum_of(members) || !checks_members(),
+              "a snapshot of shard %" PRIu64 " does not have the members of its index, %llu", own->replica->id,
+              snapshot->index);
+}
+
+void check_message(struct sim_replica *own, const struct raft_message *message)
+{
+    struct raft *raft = &own->raft->raft;
+    const struct raft_append_entries_result *result = &message->append_entries_result;
+    sim_trace(message->type);
+    if (message->type == RAFT_APPEND_ENTRIES_RESULT && result->rejected == 0)
+        SIM_CHECK(result->last_log_index <= raft_last_index(raft),
+                  "shard %" PRIu64 " acknowledges entries that it does not have", own->replica->id);
+}
+
+/* ---- the state machine ---- */
+
+static uint64_t sum_of_state(struct machine *machine, bool with_log)
+{
+    uint64_t sum = 0;
+    if (with_log && digest_log(machine->service->log, &sum, NULL) != WALRUS_OK)
+        return 0;
+    sum = DIGEST_OF(sum, machine->input_sum, machine->time_ns, machine->policy_version, machine->level,
+                    sessions_digest(&machine->clients));
+    for (size_t i = 0; i < machine->session_count; i++) {
+        const struct session *session = &machine->sessions[i];
+        sum += DIGEST_OF(session->origin.session, session->serial, session->commands, session->state,
+                         session->partial.length);
+    }
+    return sum | 1;
+}
+
+REPLACE(enum walrus_code, machine_apply, struct machine *machine, uint64_t index, const uint8_t *bytes, size_t size,
+        uint64_t now_ms, struct walrus_error *error)
+{
+    struct replica *replica = CONTAINER_OF(machine, struct replica, machine);
+    bool is_new = index > machine->applied_index;
+    enum walrus_code code = REAL(machine_apply)(machine, index, bytes, size, now_ms, error);
+    uint64_t sum = code == WALRUS_OK && is_new ? sum_of_state(machine, index % DIGEST_EVERY == 0) : 0;
+    SIM_CHECK(sum == 0 || agrees(&group_of(replica)->states, index, sum),
+              "the replicas of shard %" PRIu64 " have different states after entry %" PRIu64, replica->id, index);
+    return code;
+}
+
+void check_states(void)
+{
+    for (struct sim_replica *one = sim.replicas; one != NULL; one = one->next) {
+        for (struct sim_replica *other = one->next; other != NULL; other = other->next) {
+            struct machine *a = &one->replica->machine;
+            struct machine *b = &other->replica->machine;
+            if (one->replica->group_id == other->replica->group_id && a->applied_index == b->applied_index)
+                SIM_CHECK(sum_of_state(a, true) == sum_of_state(b, true),
+                          "nodes %" PRIu64 " and %" PRIu64 " end with different states of shard %" PRIu64,
+                          one->node->id, other->node->id, one->replica->id);
+        }
+    }
+}
+
+/* ---- events ---- */
+
+void check_event(struct sim_node *node)
+{
+    for (struct sim_replica *own = sim.replicas; node != NULL && own != NULL; own = own->next) {
+        if (own->node != node)
+            continue;
+        if (outbox_is_stalled(own->replica->outbox) && !replica_has_siblings(own->replica))
+            node->stale_at_ns = sim.now_ns;
+        if (own->runs_raft && raft_state(&own->raft->raft) == RAFT_LEADER && replica_is_running(own->replica))
+            check_leader(own, group_of(own->replica));
+    }
+    if (sim.scenario->check != NULL)
+        sim.scenario->check();
+}
+
+/* ---- health ---- */
+
+struct sim_replica *sim_leader(uint64_t shard)
+{
+    struct sim_replica *best = NULL;
+    for (struct sim_replica *own = sim.replicas; own != NULL; own = own->next) {
+        if (own->replica->id != shard || !own->runs_raft || raft_state(&own->raft->raft) != RAFT_LEADER)
+            continue;
+        if (best == NULL || raft_current_term(&own->raft->raft) > raft_current_term(&best->raft->raft))
+            best = own;
+    }
+    return best;
+}
+
+static bool has_replica(uint64_t node_id, const struct replica *model)
+{
+    for (const struct sim_replica *own = sim.replicas; own != NULL; own = own->next) {
+        if (own->node->id == node_id && own->replica->group_id == model->group_id)
+            return true;
+    }
+    return false;
+}
+
+static const char *find_trouble(const struct sim_replica *own)
+{
+    const struct sim_replica *leader = sim_leader(own->replica->id);
+    struct replica_view view;
+    replica_view(own->replica, &view);
+    if (!own->runs_raft || view.health != HEALTH_OK || view.sees_difference)
+        return "it is not sound";
+    if (view.in_doubt)
+        return "it is in doubt";
+    if (leader == NULL || view.leader != leader->node->id || leader->replica->group_id != own->replica->group_id)
+        return "it has no leader";
+    if (view.stale || !outbox_has_begun(own->replica->outbox) || outbox_pending_bytes(own->replica->outbox) > 0)
+        return "its commands do not get through";
+    if (view.applied_index != raft_last_index(&leader->raft->raft))
+        return "it is behind";
+    if (!view.membership_settled || view_member(&view, view.id) == NULL)
+        return "its members are changing";
+    for (unsigned i = 0; i < view.member_count; i++) {
+        if (!view.members[i].is_voter || !has_replica(view.members[i].id, own->replica))
+            return "a member does not vote, or is missing";
+    }
+    return NULL;
+}
+
+const char *check_health(void)
+{
+    static char reason[200];
+    FOR_EACH_NODE(node)
+    {
+        if (node->state == (node->is_retired ? NODE_DOWN : NODE_RUNNING))
+            continue;
+        (void)snprintf(reason, sizeof reason, "node %" PRIu64 " is starting or stopping (%.100s)", node->id,
+                       node->failure.message);
+        return reason;
+    }
+    for (const struct sim_replica *own = sim.replicas; own != NULL; own = own->next) {
+        const char *trouble = find_trouble(own);
+        if (trouble == NULL)
+            continue;
+        (void)snprintf(reason, sizeof reason, "shard %" PRIu64 " on node %" PRIu64 ": %s", own->replica->id,
+                       own->node->id, trouble);
+        return reason;
+    }
+    return NULL;
+}

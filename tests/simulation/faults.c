@@ -1,0 +1,450 @@
+/* faults.c - the faults that all scenarios share, and the fiber that chooses among them and a scenario's own. */
+#include <inttypes.h>
+#include <stdio.h>
+#include <sys/stat.h>
+
+#include "service/remote/router/directory_calls.h"
+#include "tests/simulation/nodes.h"
+#include "tests/simulation/raft_io.h"
+
+#define FAULTS_MAX 64
+#define MEMBERS_MIN 2 /* that removals leave */
+
+static unsigned running_count;
+static unsigned removal_count;    /* of the requests that have no answer yet */
+static uint64_t removal_ended_ms; /* a removal that has timed out may still happen for a while */
+static struct sim_node *loser;    /* of files, until it has healed */
+
+static uint64_t election_ms(void)
+{
+    return sim.settings.config.election_timeout_ms;
+}
+
+/* Most faults last about as long as an election, where they do most harm. */
+static uint64_t duration_ms(void)
+{
+    return sim_percent(20) ? sim_spread(election_ms()) : election_ms() + sim_below(5 * election_ms());
+}
+
+/* The leader of the Raft group that has all nodes. */
+static struct sim_replica *widest_leader(void)
+{
+    for (const struct sim_replica *own = sim.replicas; own != NULL; own = own->next) {
+        if (own->replica->id == DIRECTORY_SHARD)
+            return sim_leader(DIRECTORY_SHARD);
+    }
+    return sim_leader(FIRST_SHARD);
+}
+
+/* A leader is chosen more often than the others. */
+static struct sim_node *pick_victim(void)
+{
+    struct sim_node *chosen = &sim.nodes[0];
+    unsigned count = 0;
+    bool wants_leader = sim_percent(40);
+    for (const struct sim_replica *own = sim.replicas; wants_leader && own != NULL; own = own->next) {
+        if (own->runs_raft && raft_state(&own->raft->raft) == RAFT_LEADER && sim_below(++count) == 0)
+            chosen = own->node;
+    }
+    if (count > 0)
+        return chosen;
+    FOR_EACH_NODE(node)
+    {
+        if (!node->is_retired && sim_below(++count) == 0)
+            chosen = node;
+    }
+    return chosen;
+}
+
+/* ---- processes ---- */
+
+static void crash(void)
+{
+    node_crash(pick_victim());
+}
+
+static void cut_power_of(struct sim_node *node)
+{
+    node->is_unplugged = node->state != NODE_DOWN;
+    node_crash(node);
+}
+
+static void cut_power(void)
+{
+    cut_power_of(pick_victim());
+}
+
+static void cut_all_power(void)
+{
+    FOR_EACH_NODE(node)
+    cut_power_of(node);
+}
+
+static void stop(void)
+{
+    struct sim_node *node = pick_victim();
+    if (node->state != NODE_DOWN)
+        node_stop(node);
+}
+
+static void suspend(void)
+{
+    struct sim_node *node = pick_victim();
+    node->paused_until_ms = sim_now_ms() + duration_ms();
+    sim_note("node %" PRIu64 " is suspended until %" PRIu64, node->id, node->paused_until_ms);
+}
+
+static void slow_disk(void)
+{
+    struct sim_node *node = pick_victim();
+    node->sync_ns = sim.settings.sync_ns + sim_spread(election_ms() * MS_NS);
+    sim_note("a sync of node %" PRIu64 " takes %" PRIu64 " ns", node->id, node->sync_ns);
+    sim_sleep_ms(duration_ms());
+    node->sync_ns = sim.settings.sync_ns;
+}
+
+/* ---- the network ---- */
+
+/* Bit N of `side` stands for node N, and bit 0 for the clients. It replaces the partition before it. */
+static void divide(uint64_t side, bool is_one_way)
+{
+    static uint64_t count;
+    uint64_t own_number = ++count;
+    bool resets = sim_percent(50);
+    sim_note("the nodes in the mask %#" PRIx64 " are cut off%s", side, is_one_way ? " in one direction" : "");
+    network_heal();
+    for (uint64_t a = 0; a <= sim.settings.node_count; a++) {
+        for (uint64_t b = 0; b <= sim.settings.node_count; b++) {
+            const struct sim_node *inside = a != 0 ? &sim.nodes[a - 1] : NULL;
+            const struct sim_node *outside = b != 0 ? &sim.nodes[b - 1] : NULL;
+            if ((side >> a & 1) == 0 || (side >> b & 1) != 0)
+                continue;
+            network_cut(inside, outside);
+            if (!is_one_way)
+                network_cut(outside, inside);
+            if (resets)
+                network_reset(inside, outside);
+        }
+    }
+    sim_sleep_ms(duration_ms());
+    if (count != own_number)
+        return;
+    sim_note("the partition ends");
+    network_heal();
+}
+
+static uint64_t bit_of(const struct sim_node *node)
+{
+    return (uint64_t)1 << node->id;
+}
+
+static void isolate(void)
+{
+    uint64_t side = bit_of(pick_victim());
+    divide(sim_percent(50) ? side : ~side, sim_percent(30));
+}
+
+static void partition(void)
+{
+    divide(sim_below((uint64_t)2 << sim.settings.node_count), sim_percent(15));
+}
+
+static void cut_one_link(void)
+{
+    const struct sim_node *from = pick_victim();
+    const struct sim_node *to = pick_victim();
+    sim_note("node %" PRIu64 " does not reach node %" PRIu64, from->id, to->id);
+    network_cut(from, to);
+    if (sim_percent(50))
+        network_cut(to, from);
+    sim_sleep_ms(duration_ms());
+    network_heal();
+}
+
+static void reset_connections(void)
+{
+    const struct sim_node *one = pick_victim();
+    network_reset(one, sim_percent(20) ? NULL : pick_victim());
+}
+
+static void slow_network(void)
+{
+    struct sim_node *node = pick_victim();
+    node->extra_lag_ns = sim_below(election_ms() * MS_NS / 4);
+    sim_note("the packets of node %" PRIu64 " take %" PRIu64 " ns longer", node->id, node->extra_lag_ns);
+    sim_sleep_ms(duration_ms());
+    node->extra_lag_ns = 0;
+}
+
+/* ---- members ---- */
+
+static enum walrus_code request_for(const char *name, const struct sim_node *subject)
+{
+    char id[24];
+    struct sim_node *asked = node_pick_running();
+    (void)snprintf(id, sizeof id, "%" PRIu64, subject->id);
+    return asked != NULL ? node_request(asked, name, id, NULL, NULL) : WALRUS_E_TIMED_OUT;
+}
+
+static void transfer(void)
+{
+    (void)request_for(CLUSTER_TRANSFER_REQUEST, pick_victim());
+}
+
+static bool is_removed(const struct sim_node *node)
+{
+    const struct sim_replica *leader = widest_leader();
+    if (leader == NULL || !node->may_be_removed || node->state != NODE_RUNNING)
+        return false;
+    const struct raft *raft = &leader->raft->raft;
+    for (unsigned i = 0; i < raft->configuration.n; i++) {
+        if (raft->configuration.servers[i].id == node->id)
+            return false;
+    }
+    /* A deposed leader may not know that the node has joined again. */
+    for (const struct sim_replica *own = sim.replicas; own != NULL; own = own->next) {
+        if (own->replica->id == leader->replica->id && own->runs_raft &&
+            own->raft->raft.current_term > raft->current_term)
+            return false;
+    }
+    return raft->configuration_uncommitted_index == 0;
+}
+
+void faults_retire_removed(void)
+{
+    FOR_EACH_NODE(node)
+    {
+        if (!is_removed(node))
+            continue;
+        node_wipe(node);
+        node->is_retired = true;
+    }
+}
+
+static void join(void)
+{
+    struct sim_node *chosen = NULL;
+    unsigned count = 0;
+    FOR_EACH_NODE(node)
+    {
+        if (node->is_retired && node->state == NODE_DOWN && sim_below(++count) == 0)
+            chosen = node;
+    }
+    if (chosen != NULL)
+        node_start(chosen);
+}
+
+static void join_several(void)
+{
+    for (unsigned i = 0; i < 3; i++)
+        join();
+}
+
+static unsigned count_voters(const struct raft_configuration *members)
+{
+    unsigned count = 0;
+    for (unsigned i = 0; i < members->n; i++)
+        count += members->servers[i].role == RAFT_VOTER;
+    return count;
+}
+
+static void remove_member(void)
+{
+    struct sim_node *node = pick_victim();
+    const struct sim_replica *leader = widest_leader();
+    if (leader == NULL || count_voters(&leader->raft->raft.configuration) <= MEMBERS_MIN + removal_count)
+        return;
+    node->may_be_removed = true;
+    removal_count++;
+    (void)request_for(CLUSTER_REMOVE_REQUEST, node);
+    removal_count--;
+    removal_ended_ms = sim_now_ms();
+}
+
+/* Cuts the leader off just when it changes the members, so that the change reaches only a few. */
+static void interrupt_change(void)
+{
+    bool is_changing = true;
+    for (uint64_t left = 1 + sim_below(4); is_changing && left > 0; left--)
+        is_changing = sim_wait(&sim.replicas, sim_now_ms() + 5 * election_ms());
+    const struct sim_replica *leader = widest_leader();
+    if (!is_changing || leader == NULL || sim.is_calm)
+        return;
+    uint64_t side = bit_of(leader->node);
+    for (uint64_t left = sim_below(3); left > 0; left--)
+        side |= bit_of(pick_victim());
+    divide(side, false);
+}
+
+/* ---- lost files ---- */
+
+static bool is_whole(const struct sim_node *node)
+{
+    if (node->state != NODE_RUNNING)
+        return false;
+    for (const struct sim_replica *own = sim.replicas; own != NULL; own = own->next) {
+        if (own->node == node && (replica_in_doubt(own->replica) || !replica_is_loaded(own->replica)))
+            return false;
+    }
+    return true;
+}
+
+/* One node at a time may lose its files, and only while every Raft group has two other voters. */
+bool node_may_lose_files(const struct sim_node *node)
+{
+    if (loser != NULL && loser != node && !loser->is_retired && !is_whole(loser))
+        return false;
+    if (node->is_retired || removal_count > 0 ||
+        (removal_ended_ms != 0 && sim_now_ms() < removal_ended_ms + sim.settings.config.write_timeout_ms))
+        return false;
+    for (const struct sim_replica *own = sim.replicas; own != NULL; own = own->next) {
+        const struct sim_replica *leader = sim_leader(own->replica->id);
+        if (leader == NULL || count_voters(&leader->raft->raft.configuration) < 3 ||
+            count_voters(&leader->raft->raft.configuration_committed) < 3)
+            return false;
+    }
+    return sim.replicas != NULL;
+}
+
+void node_note_loss(struct sim_node *node)
+{
+    loser = node;
+    node->may_refuse_start = true;
+    sim_count("losses of files");
+}
+
+static void empty_directory(void)
+{
+    struct sim_node *node = pick_victim();
+    if (!node_may_lose_files(node))
+        return;
+    node_note_loss(node);
+    node_wipe(node);
+}
+
+static void restore_old_directory(void)
+{
+    static unsigned count;
+    char copy[sizeof sim.dir + 24];
+    struct sim_node *node = pick_victim();
+    if (node->state != NODE_RUNNING)
+        return;
+    (void)snprintf(copy, sizeof copy, "%s/copy-%u", sim.dir, ++count);
+    files_copy_tree(node->dir, copy);
+    sim_note("the directory of node %" PRIu64 " is copied", node->id);
+    sim_sleep_ms(2 * duration_ms());
+    if (sim.is_calm || !node_may_lose_files(node))
+        return;
+    node_note_loss(node);
+    node_wipe(node);
+    SIM_CHECK(rename(copy, node->dir) == 0, "cannot restore %s", copy);
+    sim_note("node %" PRIu64 " gets its old directory", node->id);
+}
+
+static void damage_raft_log(void)
+{
+    struct sim_node *node = pick_victim();
+    char path[PATH_MAX] = "";
+    for (const struct sim_replica *own = sim.replicas; own != NULL; own = own->next) {
+        if (own->node == node && (path[0] == '\0' || sim_percent(50)))
+            memcpy(path, own->replica->files.raft_path, sizeof path);
+    }
+    if (path[0] == '\0' || !node_may_lose_files(node))
+        return;
+    node_note_loss(node);
+    node_crash(node);
+    sim_note("%s loses its end", path);
+    raft_disk_lose_tail(path, 1 + (unsigned)sim_below(30));
+}
+
+/* ---- choosing ---- */
+
+static const struct fault machine_faults[] = {{"crash", 6, crash},
+                                              {"power cut", 3, cut_power},
+                                              {"power cut of all", 1, cut_all_power},
+                                              {"stop", 2, stop},
+                                              {"suspend", 3, suspend},
+                                              {"slow disk", 3, slow_disk},
+                                              {"isolation", 5, isolate},
+                                              {"partition", 5, partition},
+                                              {"cut link", 2, cut_one_link},
+                                              {"reset", 2, reset_connections},
+                                              {"slow network", 3, slow_network},
+                                              {"transfer", 3, transfer},
+                                              {0}};
+static const struct fault member_faults[] = {{"join", 4, join},
+                                             {"several joins", 3, join_several},
+                                             {"removal", 7, remove_member},
+                                             {"interrupted change", 6, interrupt_change},
+                                             {0}};
+static const struct fault file_faults[] = {{"empty directory", 2, empty_directory},
+                                           {"old directory", 3, restore_old_directory},
+                                           {"damaged Raft log", 2, damage_raft_log},
+                                           {0}};
+
+struct choice {
+    const struct fault *faults[FAULTS_MAX];
+    unsigned limits[FAULTS_MAX]; /* the sums of the weights */
+    unsigned count;
+};
+
+/* Each run leaves some kinds out and stresses others, because one mixture for all runs finds fewer bugs. */
+static void offer(struct choice *choice, const struct fault *faults)
+{
+    static const unsigned factors[] = {0, 1, 1, 3};
+    for (const struct fault *fault = faults; fault != NULL && fault->name != NULL; fault++) {
+        unsigned before = choice->count > 0 ? choice->limits[choice->count - 1] : 0;
+        SIM_CHECK(choice->count < FAULTS_MAX, "too many kinds of faults");
+        choice->faults[choice->count] = fault;
+        choice->limits[choice->count++] = before + fault->weight * factors[sim_below(4)];
+    }
+}
+
+static void run_fault(void *argument)
+{
+    const struct fault *fault = argument;
+    sim_note("fault: %s", fault->name);
+    fault->cause();
+    running_count--;
+}
+
+void faults_run(void)
+{
+    struct choice choice = {0};
+    uint64_t end_ms = sim_now_ms() + sim.settings.fault_ms;
+    offer(&choice, sim.scenario->faults);
+    offer(&choice, sim.settings.has_common_faults ? machine_faults : NULL);
+    offer(&choice, sim.settings.has_common_faults && sim.settings.changes_members ? member_faults : NULL);
+    offer(&choice, sim.settings.has_common_faults && sim.settings.loses_files ? file_faults : NULL);
+    unsigned total = choice.count > 0 ? choice.limits[choice.count - 1] : 0;
+    sim.is_calm = false;
+    while (sim_now_ms() < end_ms) {
+        uint64_t point = total > 0 ? sim_below(total) : 0;
+        for (unsigned i = 0; i < choice.count; i++) {
+            if (point >= choice.limits[i])
+                continue;
+            running_count++;
+            sim_count("faults");
+            sim_spawn(NULL, "fault", run_fault, (void *)choice.faults[i]);
+            break;
+        }
+        fiber_sleep_ns(sim_below(2 * sim.settings.fault_gap_ms * MS_NS));
+    }
+}
+
+void faults_end(void)
+{
+    sim_note("the faults end");
+    sim.is_calm = true;
+    network_heal();
+    FOR_EACH_NODE(node)
+    {
+        node->sync_ns = sim.settings.sync_ns;
+        node->restart_at_ms = 0;
+    }
+}
+
+bool faults_have_ended(void)
+{
+    return running_count == 0;
+}

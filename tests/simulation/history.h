@@ -1,0 +1,57 @@
+/*
+ * history.h - what the clients have asked and seen. Each call checks its news against all that is known.
+ *
+ * A topic is known by its place in sim.settings.topics. Each append has a number, which its payload begins with.
+ */
+#ifndef WALRUS_SIMULATION_HISTORY_H
+#define WALRUS_SIMULATION_HISTORY_H
+
+#include "tests/simulation/simulation.h"
+
+#define PAYLOAD_BYTES_MIN 8
+
+/* Fills the payload, and returns the number of the append. */
+uint64_t history_begin_append(unsigned topic, uint8_t *payload, size_t length);
+
+/* Says that two appends are one batch, so that neither may exist without the other. */
+void history_join(uint64_t append, uint64_t other);
+
+/* Without either call, the outcome is unknown. */
+void history_acknowledge(uint64_t append, uint64_t sequence);
+void history_refuse(uint64_t append);
+
+/* One past the last entry that was acknowledged. Every read that begins now must reach it. sim_wait() on `sim.settings`
+ * ends when it grows. */
+uint64_t history_end(unsigned topic);
+
+void history_see(unsigned topic, const struct walrus_entry *entry);
+
+/* A consumer's hold on one job. */
+struct hold {
+    const struct sim_node *node; /* NULL: the consumer is remote */
+    uint64_t end_count;          /* of that node */
+    unsigned topic;
+    uint64_t sequence;
+    uint64_t asked_ns; /* when the take began */
+    uint64_t taken_ns;
+    uint64_t answered_ns; /* when the answer began; 0: not yet */
+};
+
+/* Whether only the consumer's own answer can have ended the hold: its process lives, and there is no timeout. */
+bool history_is_certain(const struct hold *hold);
+
+/* The take has returned the job. The history keeps the pointer. */
+void history_take(struct hold *hold);
+
+/* Its acknowledgement has succeeded. */
+void history_finish(const struct hold *hold);
+
+/* A recovery may lose acknowledged changes. Nothing is compared between these two calls, and all before is forgotten.
+ */
+void history_suspend(void);
+void history_resume(void);
+
+/* After all entries of all topics were seen. */
+void history_check_batches(void);
+
+#endif
