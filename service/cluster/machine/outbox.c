@@ -40,7 +40,7 @@ struct outbox {
     uint64_t term;
     uint64_t progress_ms;
     uint64_t resend_from_ms;
-    bool stopped;
+    atomic_bool stopped; /* outbox_is_stalled() reads it without the mutex */
 };
 
 static void push(struct proposals *list, struct proposal *proposal)
@@ -318,7 +318,7 @@ void outbox_expire(struct outbox *outbox, uint64_t now_ms)
 
 bool outbox_is_stalled(struct outbox *outbox)
 {
-    return atomic_load(&outbox->stalled);
+    return atomic_load(&outbox->stalled) || atomic_load(&outbox->stopped);
 }
 
 void outbox_stall(struct outbox *outbox)

@@ -64,7 +64,7 @@ void outbox_passed(struct outbox *outbox, uint64_t serial, uint64_t commands, ui
 /* Fails the waiters that have timed out. */
 void outbox_expire(struct outbox *outbox, uint64_t now_ms);
 
-/* True from a timeout until the next progress: this node's copy may be out of date. */
+/* True from a timeout until the next progress, and after outbox_stop(): this node's copy may be out of date. */
 bool outbox_is_stalled(struct outbox *outbox);
 
 /* For a read that has timed out outside the outbox. */

@@ -172,6 +172,15 @@ static void test_stop_fails_everybody(void **state)
     expect_failure(&waiters[2], "not applied");
 }
 
+static void test_a_stopped_outbox_is_stalled(void **state)
+{
+    (void)state;
+    outbox_stop(outbox);
+    assert_true(outbox_is_stalled(outbox));
+    (void)outbox_claim(outbox); /* the applier may still be at work */
+    assert_true(outbox_is_stalled(outbox));
+}
+
 #define CASE(test) cmocka_unit_test_setup_teardown(test, set_up, tear_down)
 
 int main(void)
@@ -183,6 +192,7 @@ int main(void)
         CASE(test_timeout_tells_what_may_still_happen),
         CASE(test_results_are_lost_with_a_copied_image),
         CASE(test_stop_fails_everybody),
+        CASE(test_a_stopped_outbox_is_stalled),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
