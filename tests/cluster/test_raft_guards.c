@@ -340,6 +340,26 @@ static void a_standby_votes(void **state)
     assert_members("1s2");
 }
 
+static int refuse_term(struct raft_io *io, raft_term term)
+{
+    (void)io, (void)term;
+    return RAFT_IOERR;
+}
+
+/* Storing a term clears the stored vote, and a crash right then would let the node vote again. */
+static void a_repeated_request_does_not_clear_the_vote(void **state)
+{
+    const struct raft_request_vote request = {
+        .term = 2, .candidate_id = 2, .last_log_index = 2, .last_log_term = 1, .disrupt_leader = true};
+    (void)state;
+    begin("123");
+    script_receive((struct raft_message){.type = RAFT_REQUEST_VOTE, .server_id = 2, .request_vote = request});
+    script.node.unguarded.set_term = refuse_term;
+    script_receive((struct raft_message){.type = RAFT_REQUEST_VOTE, .server_id = 2, .request_vote = request});
+    assert_false(replica_has_failed(&script.replica));
+    assert_true(script.sent.request_vote_result.vote_granted);
+}
+
 static void no_log_from_before_a_recovery_gets_a_vote(void **state)
 {
     struct raft_request_vote request = {
@@ -603,6 +623,7 @@ int main(int argc, char **argv)
         TEST(a_message_with_an_invalid_change_changes_nothing),
         TEST(a_log_with_an_invalid_change_does_not_start),
         TEST(a_standby_votes),
+        TEST(a_repeated_request_does_not_clear_the_vote),
         TEST(no_log_from_before_a_recovery_gets_a_vote),
         TEST(a_promotion_continues_after_a_lack_of_space),
         TEST(the_commit_index_never_goes_back),

@@ -222,6 +222,9 @@ static int send_message(struct raft_io *io, struct raft_io_send *request, const 
 static int set_term(struct raft_io *io, raft_term term)
 {
     struct raft_node *node = node_of(io);
+    /* Guard: libraft stores the term before each vote. That clears a stored vote, until it is stored again. */
+    if (term == node->replica->term)
+        return 0;
     node->replica->term = term;
     return stop_on_error(node, node->unguarded.set_term(io, term));
 }
