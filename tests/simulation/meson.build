@@ -9,6 +9,7 @@ simulation_sources = files(
   'main.c',
   'network.c',
   'nodes.c',
+  'plain_status.c',
   'raft_disk.c',
   'raft_links.c',
   'run.c',
@@ -30,6 +31,7 @@ foreach name : [
   'statvfs64', 'syscall', 'usleep', 'uv_check_init', 'uv_check_start', 'uv_close', 'uv_fileno', 'uv_idle_init',
   'uv_loop_close', 'uv_loop_init', 'uv_pipe_init', 'uv_pipe_open', 'uv_poll_init', 'uv_poll_start', 'uv_run',
   'uv_timer_init', 'uv_timer_start', 'uv_walk',
+  'status_decode', 'status_decode_json', 'status_encode',
 ]
   simulation_wraps += '-Wl,--wrap=' + name
 endforeach
