@@ -66,7 +66,8 @@ static bool publish_members_locked(struct raft_node *node, struct replica_view *
         if (raft_state(&node->raft) == RAFT_LEADER)
             (void)raft_match_index(&node->raft, server->id, &match);
         member->match_index = server->id == node->raft.id ? node->raft.last_stored : match;
-        member->silent_ms = node->silences[i].ms;
+        /* By id, because a removal since count_silences() has moved the members after it. */
+        member->silent_ms = leader_silence_ms(node, server->id);
     }
     view->member_count = count;
     view->membership_settled = settled;
