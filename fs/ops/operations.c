@@ -93,12 +93,19 @@ bool operation_is_far(const struct request *request)
            router_is_far(request->fs->log, request->file != NULL ? open_file_of(request)->topic_id : 0);
 }
 
+static void run_here(struct request *request, bool (*handler)(struct request *request, bool may_wait))
+{
+    bool was_loop = service_thread_set_loop(true);
+    request_run(request, handler);
+    (void)service_thread_set_loop(was_loop);
+}
+
 void operation_run(struct request *request, bool (*handler)(struct request *request, bool may_wait))
 {
     if (operation_is_far(request)) {
         request_defer(request, handler);
     } else {
-        request_run(request, handler);
+        run_here(request, handler);
     }
 }
 
@@ -107,6 +114,6 @@ void operation_look(struct request *request, bool (*handler)(struct request *req
     if (service_lookups_wait(request->fs->log)) {
         request_defer(request, handler);
     } else {
-        request_run(request, handler);
+        run_here(request, handler);
     }
 }

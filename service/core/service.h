@@ -57,6 +57,13 @@ bool service_lookups_wait(const struct service *service);
 bool service_thread_may_wait(bool may_wait);
 
 /*
+ * Says whether the calling thread is running an event loop, and returns the previous setting. Many callers depend on
+ * such a thread, so it fails an invariant if it waits for a commit, a majority or a repair.
+ */
+bool service_thread_set_loop(bool is_loop);
+bool service_thread_is_loop(void);
+
+/*
  * Stops changes to the log of this process. When the call returns, no mutation is being applied, and none starts until
  * service_resume(); those that must not wait fail with WALRUS_E_WOULD_BLOCK. The engine's own threads and
  * service_append_complete() go on. While the call waits for a slow mutation, it lets the others through.

@@ -14,6 +14,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "service/base/invariant.h"
 #include "service/core/local.h"
 
 /* ---- submitting -------------------------------------------------------------------------------------------------- */
@@ -55,6 +56,7 @@ static bool begin(struct service *service, struct awaited *awaited, const struct
 
 static enum walrus_code finish(struct awaited *awaited, bool is_pending, struct walrus_error *error)
 {
+    INVARIANT(!is_pending || !service_thread_is_loop());
     while (is_pending && sem_wait(&awaited->completed) != 0) {
     }
     sem_destroy(&awaited->completed);

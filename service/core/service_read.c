@@ -8,13 +8,36 @@
 #include <errno.h>
 #include <stdlib.h>
 
-static _Thread_local bool must_not_wait;
+enum waiting_limit { SKIPS_WAITS = 1, FORBIDS_WAITS = 2 };
+
+static _Thread_local unsigned waiting_limits;
+
+static bool has_limit(enum waiting_limit limit)
+{
+    return (waiting_limits & limit) != 0;
+}
+
+/* Returns the previous setting. */
+static bool set_limit(enum waiting_limit limit, bool is_on)
+{
+    bool before = has_limit(limit);
+    waiting_limits = is_on ? waiting_limits | limit : waiting_limits & ~limit;
+    return before;
+}
 
 bool service_thread_may_wait(bool may_wait)
 {
-    bool before = !must_not_wait;
-    must_not_wait = !may_wait;
-    return before;
+    return !set_limit(SKIPS_WAITS, !may_wait);
+}
+
+bool service_thread_set_loop(bool is_loop)
+{
+    return set_limit(FORBIDS_WAITS, is_loop);
+}
+
+bool service_thread_is_loop(void)
+{
+    return has_limit(FORBIDS_WAITS);
 }
 
 bool service_lookups_wait(const struct service *service)
@@ -24,7 +47,7 @@ bool service_lookups_wait(const struct service *service)
 
 enum walrus_code service_barrier(struct service *service, enum barrier_reason reason, struct walrus_error *error)
 {
-    if (service->backend->barrier == NULL || reason == BARRIER_NONE || must_not_wait)
+    if (service->backend->barrier == NULL || reason == BARRIER_NONE || has_limit(SKIPS_WAITS))
         return WALRUS_OK;
     return service->backend->barrier(service, reason, error);
 }
@@ -55,8 +78,8 @@ enum walrus_code service_query(struct service *service, struct query *query, str
     enum barrier_reason reason = query->freshness;
     if (reason == BARRIER_NONE)
         reason = operation_of(READ_OPERATION(query->kind))->barrier;
-    query->may_block = !must_not_wait;
-    return service_query_after(service, must_not_wait ? BARRIER_NONE : reason, query, error);
+    query->may_block = !has_limit(SKIPS_WAITS);
+    return service_query_after(service, has_limit(SKIPS_WAITS) ? BARRIER_NONE : reason, query, error);
 }
 
 /* ---- the log, names and groups ----------------------------------------------------------------------------------- */

@@ -5,6 +5,7 @@
 
 #include <walrus/walrus_replica.h>
 
+#include "service/base/invariant.h"
 #include "service/core/holders.h"
 #include "service/core/local.h"
 #include "service/core/mutation_codec.h"
@@ -265,6 +266,7 @@ static enum walrus_code load(struct machine *machine, struct machine *state, str
 enum walrus_code machine_load_log(struct machine *machine, struct image *image, struct walrus_error *error)
 {
     struct machine unused;
+    INVARIANT(image->index >= machine->applied_index); /* the rest of the state stays as it is */
     machine_init(&unused, NULL, NULL);
     enum walrus_code code = load(machine, &unused, image, error);
     machine_fini(&unused);
@@ -273,6 +275,8 @@ enum walrus_code machine_load_log(struct machine *machine, struct image *image, 
 
 enum walrus_code machine_load(struct machine *machine, struct image *image, uint64_t now_ms, struct walrus_error *error)
 {
+    /* Raft does not send an applied entry again, so an older image would lose it. */
+    INVARIANT(image->index >= machine->applied_index);
     enum walrus_code code = load(machine, machine, image, error);
     if (code != WALRUS_OK)
         return code;

@@ -6,6 +6,7 @@
 
 #include <isa-l/crc64.h>
 
+#include "service/base/invariant.h"
 #include "service/core/holders.h"
 #include "service/core/local.h"
 #include "service/core/mutation_codec.h"
@@ -21,7 +22,8 @@ struct step {
     const struct chunk *chunk;
     uint64_t index;
     uint64_t now_ms;
-    struct mutation *waiter; /* the submitter, if it waits on this node */
+    struct mutation *waiter;         /* the submitter, if it waits on this node */
+    enum mutation_kind awaited_kind; /* of its mutation, until that is decoded */
     struct mutation_result result;
     bool has_cancelled_trims; /* in an earlier attempt at a commit, which then failed on this node */
 };
@@ -273,6 +275,9 @@ static enum walrus_code apply_mutation(struct step *step, const uint8_t *body, s
     enum walrus_code code = mutation_decode(body, size, &decoded, step->result.error);
     if (code != WALRUS_OK)
         return code;
+    /* The results acknowledge the waiter's change, so this must be that change. Those that it causes come later. */
+    INVARIANT(step->awaited_kind == 0 || step->awaited_kind == mutation->kind);
+    step->awaited_kind = 0;
     mutation->stamp.time_ns = machine->time_ns;
     /* Only a recovered shard asks for more, and version 0.2.2 cannot be its member. */
     if (mutation->stamp.first_id < machine->first_id)
@@ -486,8 +491,10 @@ static enum walrus_code run_command(struct step step, const uint8_t *command)
     struct machine *machine = step.machine;
     struct walrus_error *error = step.result.error;
     step.waiter = is_own(machine, &step.chunk->origin) ? outbox_claim(machine->outbox) : NULL;
-    if (step.waiter != NULL)
+    if (step.waiter != NULL) {
         step.result = step.waiter->result;
+        step.awaited_kind = step.waiter->kind;
+    }
     step.result.error = error;
     enum walrus_code code =
         execute(&step, wire_load32(command + 4), command + COMMAND_HEADER_BYTES, wire_load32(command));
@@ -518,6 +525,8 @@ static enum walrus_code run_stream(const struct step *step, struct session *sess
     const uint8_t *at = chunk->payload.data;
     const uint8_t *end = at + chunk->payload.length;
     enum walrus_code code = WALRUS_OK;
+    /* So each chunk of a session is applied once, and in order. */
+    INVARIANT(session->origin.session == chunk->origin.session && session->serial == chunk->serial);
     while (code == WALRUS_OK && at < end) {
         const uint8_t *command = at;
         size_t left = (size_t)(end - at);
@@ -533,6 +542,7 @@ static enum walrus_code run_stream(const struct step *step, struct session *sess
                 continue;
             command = partial->bytes;
         }
+        INVARIANT(at <= end);
         session->commands++;
         code = run_command(*step, command);
         buffer_free(partial);
@@ -599,6 +609,10 @@ enum walrus_code machine_apply(struct machine *machine, uint64_t index, const ui
     if (!chunk_decode(bytes, size, &chunk))
         return service_fail(error, WALRUS_E_VERSION, EPROTONOSUPPORT,
                             "Raft entry %" PRIu64 " is invalid or needs a newer version of walrus", index);
+    const uint64_t level = machine->level;
+    const uint64_t floor = machine->fence.floor;
+    const uint64_t policy_version = machine->policy_version;
+    INVARIANT(machine->service->log != NULL);
     if (machine->level >= LEVEL_DIGESTS)
         machine->input_sum = crc64_ecma_refl(machine->input_sum, bytes, size);
     enum walrus_code code = set_time(machine, chunk.time_ns, error);
@@ -609,6 +623,11 @@ enum walrus_code machine_apply(struct machine *machine, uint64_t index, const ui
         code = run_stream(&step, session);
     if (code != WALRUS_OK)
         return code;
+    /* If one of these went back, an old node could join, a name could get two shards, or a stale trim could pass. */
+    INVARIANT(machine->level >= level);
+    INVARIANT(machine->fence.floor >= floor);
+    INVARIANT(machine->policy_version >= policy_version);
+    INVARIANT(machine->applied_index < index);
     if (session != NULL && is_own(machine, &chunk.origin))
         outbox_passed(machine->outbox, session->serial, session->commands, now_ms);
     for (size_t i = 0; i < machine->session_count; i++)

@@ -5,6 +5,8 @@
 #include <stdatomic.h>
 #include <stdlib.h>
 
+#include "service/base/invariant.h"
+
 #define WINDOW_CHUNKS 4U
 
 struct proposal {
@@ -43,6 +45,14 @@ struct outbox {
     atomic_bool stopped; /* outbox_is_stalled() reads it without the mutex */
 };
 
+/* Each chunk that is not applied yet keeps its slot in the window, so that it can be sent again. */
+static void check_locked(const struct outbox *outbox)
+{
+    INVARIANT(outbox->passed_serial <= outbox->sent_serial);
+    INVARIANT(outbox->sent_serial <= outbox->cut_serial);
+    INVARIANT(outbox->cut_serial - outbox->passed_serial <= WINDOW_CHUNKS);
+}
+
 static void push(struct proposals *list, struct proposal *proposal)
 {
     proposal->next = NULL;
@@ -54,6 +64,7 @@ static void push(struct proposals *list, struct proposal *proposal)
 static struct proposal *unlink_at(struct proposals *list, struct proposal **link)
 {
     struct proposal *proposal = *link;
+    INVARIANT(list->bytes >= proposal->size);
     *link = proposal->next;
     list->bytes -= proposal->size;
     if (*link == NULL)
@@ -106,6 +117,7 @@ const struct origin *outbox_origin(const struct outbox *outbox)
 
 struct proposal *proposal_create(enum command_type type, size_t size)
 {
+    INVARIANT(size <= UINT32_MAX); /* a cut length would shift every later command of the stream */
     struct proposal *proposal = calloc(1, sizeof *proposal);
     uint8_t *bytes = proposal != NULL ? malloc(COMMAND_HEADER_BYTES + size) : NULL;
     if (bytes == NULL) {
@@ -176,6 +188,7 @@ static void cut_locked(struct outbox *outbox)
             push(&outbox->sent, unlink_at(&outbox->waiting, &outbox->waiting.first));
         }
     }
+    INVARIANT(used > 0 && used <= CHUNK_PAYLOAD_MAX);
     chunk_finish(chunk->bytes, &outbox->config.origin, outbox->cut_serial, used);
     chunk->length = chunk_size(used);
 }
@@ -195,8 +208,12 @@ bool outbox_next(struct outbox *outbox, uint64_t term, uint64_t now_ms, struct b
     chunk->length = 0;
     if (found) {
         const struct buffer *next = &outbox->window[++outbox->sent_serial % WINDOW_CHUNKS];
+        struct chunk header;
+        INVARIANT(chunk_decode(next->bytes, next->length, &header) && header.serial == outbox->sent_serial);
+        INVARIANT(header.origin.epoch == outbox->config.origin.epoch);
         buffer_append(chunk, next->bytes, next->length);
     }
+    check_locked(outbox);
     pthread_mutex_unlock(&outbox->mutex);
     if (chunk->failed)
         buffer_free(chunk); /* the chunk counts as lost on the way */
@@ -222,6 +239,7 @@ void outbox_pass_epoch(struct outbox *outbox, uint64_t epoch)
             chunk_finish(bytes, origin, serial, wire_load32(bytes + 4));
         }
     }
+    check_locked(outbox);
     pthread_mutex_unlock(&outbox->mutex);
     wake(outbox);
 }
@@ -267,10 +285,18 @@ void outbox_passed(struct outbox *outbox, uint64_t serial, uint64_t commands, ui
         outbox->progress_ms = outbox->resend_from_ms = now_ms;
         atomic_store(&outbox->stalled, false);
     }
+    check_locked(outbox);
     bool more = progress && outbox->waiting.first != NULL;
     pthread_mutex_unlock(&outbox->mutex);
     if (more)
         wake(outbox);
+}
+
+/* The waiter hears that the change was not applied, so no byte of it may be in a chunk. */
+static void withdraw(struct proposals *list, struct proposal **link)
+{
+    INVARIANT((*link)->cut == 0 && !(*link)->must_apply);
+    free_proposal(unlink_at(list, link));
 }
 
 /* Takes the first waiter from a list that was added at or before `due_ms`. */
@@ -284,7 +310,7 @@ static struct mutation *take_due_locked(struct proposals *list, uint64_t due_ms,
         proposal->waiter = NULL;
         *may_apply = proposal->cut > 0 || proposal->must_apply;
         if (!*may_apply)
-            free_proposal(unlink_at(list, link));
+            withdraw(list, link);
         return waiter;
     }
     return NULL;

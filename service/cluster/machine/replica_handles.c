@@ -6,6 +6,7 @@
 
 #include <utlist.h>
 
+#include "service/base/invariant.h"
 #include "service/base/outage.h"
 #include "service/core/local.h"
 #include "service/core/points.h"
@@ -165,8 +166,10 @@ void replica_handles_detach(struct service *service)
 void replica_handles_attach(struct service *service)
 {
     struct replica_handles *handles = handles_of(service);
-    for (struct service_topic *topic = handles->topics; topic != NULL; topic = topic->next)
+    for (struct service_topic *topic = handles->topics; topic != NULL; topic = topic->next) {
+        INVARIANT(topic->engine == NULL); /* it would point into the log that was closed */
         topic->engine = open_again(topic);
+    }
     for (struct replica_watch *watch = handles->watches; watch != NULL; watch = watch->next) {
         if (watch->topic->engine != NULL)
             (void)walrus_watch_create(watch->topic->engine, watch->wake, watch->context, &watch->engine, NULL);

@@ -12,6 +12,7 @@
 #include "service/core/mutation_codec.h"
 #include "service/core/points.h"
 #include "service/base/clock.h"
+#include "service/base/invariant.h"
 
 /* A repair verifies the whole segment file that has damage, so they are smaller than those of a single node. */
 #define SEGMENT_BYTES_MAX ((uint64_t)128 << 20)
@@ -49,6 +50,7 @@ enum walrus_code replicated_command(struct service *service, enum command_type t
                                     struct walrus_error *error)
 {
     struct command_waiter waiter = {.mutation = {.result.error = error, .complete = post}};
+    INVARIANT(!service_thread_is_loop());
     struct proposal *proposal = proposal_create(type, size);
     if (proposal == NULL)
         return service_fail_memory(error, "send a command");

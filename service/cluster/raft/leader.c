@@ -107,6 +107,9 @@ static void on_proposed(struct raft_apply *request, int status, void *result)
 
 static void propose(struct raft_node *node, const struct buffer *chunk)
 {
+    /* An entry that no node can decode would stop them all. */
+    INVARIANT(chunk_decode(chunk->bytes, chunk->length, &(struct chunk){0}));
+    INVARIANT(node->leadership.state != LEADER_DRAINING && node->leadership.state != LEADER_TRANSFERRING);
     uint64_t stamp_ns = clocks_next_stamp(node->replica);
     if (stamp_ns == 0)
         return; /* the node was suspended just now; the sender repeats the chunk */
@@ -409,6 +412,7 @@ static void hand_over(struct raft_node *node, uint64_t now_ms)
 static void begin_term(struct raft_node *node, uint64_t term, uint64_t now_ms)
 {
     struct leadership *leadership = &node->leadership;
+    INVARIANT(term == 0 || term > leadership->term);
     leadership->term = term;
     leadership->since_ms = now_ms;
     enter(leadership, term != 0 ? LEADER_SETTLING : LEADER_NONE);

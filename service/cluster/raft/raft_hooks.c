@@ -42,6 +42,9 @@ static int on_apply(struct raft_fsm *fsm, const struct raft_buffer *buffer, void
     struct chunk chunk = {0};
     uint64_t index = raft_last_applied(&node->raft) + 1;
     *result = NULL;
+    RAFT_INVARIANT(node, index < node->append_index);
+    /* Otherwise a current read would not wait for this change. */
+    RAFT_INVARIANT(node, index <= node->replica->last_change_index);
     votes_store_position(node);
     applier_apply(node->replica->applier, index, buffer->base, buffer->len);
     node->entry_bytes[node->log_entries++ % RAFT_ENTRIES_MAX] = (uint32_t)buffer->len;
@@ -96,6 +99,8 @@ static int on_snapshot_finalize(struct raft_fsm *fsm, struct raft_buffer *buffer
     node->own_snapshot.taking = false;
     node->snapshot_log_bytes = node->own_snapshot.bytes_before;
     node->snapshot_ms = monotonic_ms();
+    /* libraft would crash on a leader's snapshot that has waited for this one. */
+    RAFT_INVARIANT(node, node->raft.legacy.snapshot_pending == NULL);
     return 0;
 }
 
@@ -114,6 +119,21 @@ static int on_restore(struct raft_fsm *fsm, struct raft_buffer *ticket)
     return 0;
 }
 
+/* libraft deletes the entries before a stored ticket, so only the image has their effects from then on. */
+static int store_ticket(struct raft_node *node, unsigned trailing, struct raft_io_snapshot_put *request,
+                        const struct raft_snapshot *snapshot, raft_io_snapshot_put_cb stored)
+{
+    /* A leader's ticket for an applied entry passes the guards without an image. on_restore() checks that case. */
+    RAFT_INVARIANT(node, snapshot->index <= node->replica->stored_index ||
+                             (trailing == 0 && snapshot->index <= raft_last_applied(&node->raft)));
+    /* Otherwise the next start would take the snapshot for another node's. */
+    RAFT_INVARIANT(node, snapshot->index < node->witness.stored.snapshot_limit);
+    RAFT_INVARIANT(node, snapshot->bufs[0].len == TICKET_BYTES);
+    RAFT_INVARIANT(node, wire_load64(snapshot->bufs[0].base) == snapshot->index);
+    RAFT_INVARIANT(node, wire_load64((const uint8_t *)snapshot->bufs[0].base + 8) == snapshot->term);
+    return node->unguarded.snapshot_put(&node->io, trailing, request, snapshot, stored);
+}
+
 /* With no trailing entries it is the leader's ticket, whose image is stored already. */
 static int put_snapshot(struct raft_io *io, unsigned trailing, struct raft_io_snapshot_put *request,
                         const struct raft_snapshot *snapshot, raft_io_snapshot_put_cb stored)
@@ -126,8 +146,10 @@ static int put_snapshot(struct raft_io *io, unsigned trailing, struct raft_io_sn
         node->append_index = snapshot->index + 1;
         node->replica->last_change_index = snapshot->index;
         (void)stop_on_error(node, raft_members_restore(&node->members, snapshot));
-        return node->unguarded.snapshot_put(io, trailing, request, snapshot, stored);
+        return store_ticket(node, trailing, request, snapshot, stored);
     }
+    RAFT_INVARIANT(node, own->taking && own->request == NULL);
+    RAFT_INVARIANT(node, snapshot->index <= raft_last_applied(&node->raft));
     /* Guard: the members that libraft has chosen can be those of an earlier or a later index. */
     own->snapshot = *snapshot;
     raft_configuration_init(&own->snapshot.configuration);
@@ -135,6 +157,7 @@ static int put_snapshot(struct raft_io *io, unsigned trailing, struct raft_io_sn
                                  &own->snapshot.configuration_index);
     if (status != 0)
         return status;
+    RAFT_INVARIANT(node, own->snapshot.configuration_index <= snapshot->index);
     wire_store64(snapshot->bufs[0].base, snapshot->index);
     wire_store64((uint8_t *)snapshot->bufs[0].base + 8, snapshot->term);
     own->request = request;
@@ -150,7 +173,7 @@ static void pass_own_snapshot(struct raft_node *node)
     if (own->request == NULL || node->replica->stored_index < own->snapshot.index)
         return;
     node->snapshot_index = own->snapshot.index;
-    if (node->unguarded.snapshot_put(&node->io, own->trailing, own->request, &own->snapshot, own->stored) == 0)
+    if (store_ticket(node, own->trailing, own->request, &own->snapshot, own->stored) == 0)
         own->request = NULL;
 }
 
@@ -199,6 +222,23 @@ static int start_io(struct raft_io *io, unsigned tick_ms, raft_io_tick_cb tick, 
     return node->unguarded.start(io, tick_ms, on_tick, on_receive);
 }
 
+/* Peers rely on what a message says, so it may say only what this node still knows after a crash. */
+static void check_message(struct raft_node *node, const struct raft_message *message)
+{
+    struct raft *raft = &node->raft;
+    const struct raft_position *witnessed = &node->witness.stored;
+    const struct raft_append_entries_result *result = &message->append_entries_result;
+    RAFT_INVARIANT(node, node->replica->term == raft_current_term(raft));
+    RAFT_INVARIANT(node, witnessed->term == raft_current_term(raft) && witnessed->vote == raft_voted_for(raft));
+    if (message->type == RAFT_APPEND_ENTRIES_RESULT && result->rejected == 0)
+        RAFT_INVARIANT(node, result->last_log_index <= witnessed->last_index);
+    if (message->type == RAFT_REQUEST_VOTE && !message->request_vote.pre_vote)
+        RAFT_INVARIANT(node, node->stored_vote == raft->id);
+    if (message->type == RAFT_REQUEST_VOTE_RESULT && message->request_vote_result.vote_granted &&
+        !message->request_vote_result.pre_vote)
+        RAFT_INVARIANT(node, node->stored_vote != 0 && node->stored_vote == raft_voted_for(raft));
+}
+
 static int send_message(struct raft_io *io, struct raft_io_send *request, const struct raft_message *message,
                         raft_io_send_cb sent)
 {
@@ -210,6 +250,7 @@ static int send_message(struct raft_io *io, struct raft_io_send *request, const 
         result->rejected = 0;
         result->last_log_index = 0;
     }
+    check_message(node, message);
     if (message->server_id == TAKEOVER_SENDER) {
         sent(request, 0);
         return 0;
@@ -225,13 +266,18 @@ static int set_term(struct raft_io *io, raft_term term)
     /* Guard: libraft stores the term before each vote. That clears a stored vote, until it is stored again. */
     if (term == node->replica->term)
         return 0;
+    RAFT_INVARIANT(node, term > node->replica->term);
     node->replica->term = term;
+    node->stored_vote = 0;
     return stop_on_error(node, node->unguarded.set_term(io, term));
 }
 
 static int set_vote(struct raft_io *io, raft_id vote)
 {
     struct raft_node *node = node_of(io);
+    /* A second vote in one term could elect a second leader. */
+    RAFT_INVARIANT(node, node->stored_vote == 0 || node->stored_vote == vote);
+    node->stored_vote = vote;
     return stop_on_error(node, node->unguarded.set_vote(io, vote));
 }
 
@@ -256,9 +302,16 @@ static void note_entries(struct raft_node *node, const struct raft_entry entries
 static int truncate_log(struct raft_io *io, raft_index index)
 {
     struct raft_node *node = node_of(io);
+    RAFT_INVARIANT(node, index > raft_last_applied(&node->raft));
+    RAFT_INVARIANT(node, index <= node->append_index);
+    RAFT_INVARIANT(node, index == node->append_index || raft_state(&node->raft) != RAFT_LEADER);
     /* On a full disk the truncation must go on: it can only be left unguarded. */
     if (index < node->append_index) {
         votes_before_truncation(node, index);
+        /* Otherwise the next start would take the shorter log for a damaged one. */
+        RAFT_INVARIANT(node, node->witness.stored.last_index < index);
+        for (size_t i = 0; i < LANDMARKS; i++)
+            RAFT_INVARIANT(node, node->witness.stored.landmarks[i].index < index);
         (void)node_files_write_truncation(&node->replica->files, index, NULL);
     }
     if (node->replica->last_change_index >= index)
@@ -272,6 +325,7 @@ static int append_entries(struct raft_io *io, struct raft_io_append *request, co
                           unsigned count, raft_io_append_cb appended)
 {
     struct raft_node *node = node_of(io);
+    RAFT_INVARIANT(node, node->append_index + count == raft_last_index(&node->raft) + 1);
     int status = raft_members_append(&node->members, node->append_index, entries, count);
     if (status == 0)
         status = raft_members_correct(&node->members, &node->raft);
@@ -370,6 +424,7 @@ static int load(struct raft_io *io, raft_term *term, raft_id *vote, struct raft_
         return status;
     }
     node->replica->term = *term;
+    node->stored_vote = *vote;
     node->last_term = *snapshot != NULL ? (*snapshot)->term : 0;
     node->append_index = *start_index;
     node->replica->last_change_index = *start_index - 1;
@@ -412,6 +467,12 @@ static void renew_vote_and_witness(struct raft_node *node)
         health_count_repair(replica, "the cluster node's 'witness' is damaged");
 }
 
+static int remove_segments(struct raft_node *node, uint64_t until)
+{
+    RAFT_INVARIANT(node, until <= node->raft.trail.snapshot.index);
+    return raft_files_remove_until(node->replica->files.raft_path, until);
+}
+
 /* Returns true if the scrub is waiting for a snapshot. */
 static bool serve_scrub(struct raft_node *node)
 {
@@ -424,16 +485,31 @@ static bool serve_scrub(struct raft_node *node)
         node->renewal_index = 0;
         scrub->renews_raft_files = 0;
     }
-    if (until != 0 && node->snapshot_index >= until &&
-        raft_files_remove_until(node->replica->files.raft_path, until) == 0)
+    if (until != 0 && node->snapshot_index >= until && remove_segments(node, until) == 0)
         scrub->drops_raft_until = 0;
     return scrub->renews_raft_files != 0 || scrub->drops_raft_until != 0;
+}
+
+/* The guards follow libraft's log through its calls. Elections and current reads rely on what they have noted. */
+static void check_log(struct raft_node *node)
+{
+    struct raft *raft = &node->raft;
+    raft_index last_index = raft_last_index(raft);
+    RAFT_INVARIANT(node, node->append_index == last_index + 1);
+    RAFT_INVARIANT(node, node->last_term == raft_term_at(raft, last_index));
+    RAFT_INVARIANT(node, node->replica->term == raft_current_term(raft));
+    RAFT_INVARIANT(node, node->stored_vote == raft_voted_for(raft));
+    RAFT_INVARIANT(node, node->replica->last_change_index <= last_index);
+    RAFT_INVARIANT(node, raft_members_last_index(&node->members) <= last_index);
+    RAFT_INVARIANT(node, raft->last_stored <= last_index);
+    RAFT_INVARIANT(node, raft->snapshot.installing || raft_commit_index(raft) <= last_index);
 }
 
 void raft_hooks_work(struct raft_node *node, uint64_t now_ms)
 {
     uint64_t unsaved_bytes = node->log_bytes - node->snapshot_log_bytes;
     bool is_short = node->replica->space.own_room_bytes < node->replica->space.reserve_bytes;
+    check_log(node);
     pass_own_snapshot(node);
     raft_receive_work(node);
     if (node->own_snapshot.taking || node->raft.snapshot.installing)

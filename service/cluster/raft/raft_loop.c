@@ -187,7 +187,9 @@ static void on_woken(uv_poll_t *poll, int status, int events)
 static void *run(void *argument)
 {
     struct raft_loop *loop = argument;
+    bool was_loop = service_thread_set_loop(true);
     (void)uv_run(&loop->node.loop, UV_RUN_DEFAULT);
+    (void)service_thread_set_loop(was_loop);
     return NULL;
 }
 

@@ -3,6 +3,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "service/base/invariant.h"
+
 /* libraft's decoder reads the version, the count and the first id without a check. */
 #define CHANGE_BYTES_MIN 17
 
@@ -45,6 +47,7 @@ static int decode(const struct raft_entry *entry, struct raft_configuration *con
 /* Takes the configuration over. */
 static int add_change(struct raft_members *members, raft_index index, struct raft_configuration *configuration)
 {
+    INVARIANT(members->count == 0 || index > raft_members_last_index(members));
     struct members_change *changes = reallocarray(members->changes, members->count + 1, sizeof *changes);
     if (changes == NULL) {
         raft_configuration_close(configuration);
@@ -128,6 +131,8 @@ int raft_members_correct(struct raft_members *members, struct raft *raft)
     /* A leader begins a change only after the previous one is committed. */
     const struct members_change *last = &members->changes[members->count - 1];
     const struct members_change *committed = members->count > 1 ? last - 1 : last;
+    /* Otherwise libraft could go back to the members before a change that this node has applied. */
+    INVARIANT(last == committed || last->index > raft_last_applied(raft));
     raft->configuration_committed_index = committed->index;
     raft->configuration_uncommitted_index = last != committed ? last->index : 0;
     int status = replace_configuration(&committed->configuration, &raft->configuration_committed);

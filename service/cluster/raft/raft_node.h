@@ -84,6 +84,7 @@ struct raft_node {
     struct raft_fsm fsm;
     struct raft raft;
 
+    uint64_t stored_vote;        /* in replica->term; both are as libraft's files have them */
     uint64_t append_index;       /* of the next entry on disk */
     uint64_t last_term;          /* of the last entry */
     uint64_t log_bytes;          /* of all entries applied in this run */
@@ -105,5 +106,10 @@ struct raft_node {
     struct leadership leadership;
     struct peer_silence silences[MEMBERS_MAX];
 };
+
+/* For an invariant of libraft's state. After a failed write that state is ahead of the files, and the node stops. */
+#define RAFT_INVARIANT(node, condition)                                                                                \
+    ((condition) || replica_is_stopping((node)->replica) ? (void)0                                                     \
+                                                         : invariant_fail(#condition, __FILE__, __LINE__, __func__))
 
 #endif

@@ -19,6 +19,7 @@ static void begin_catch_up(struct raft_node *node, const struct raft_message *me
 {
     struct catch_up *state = &node->catch_up;
     struct replica *replica = node->replica;
+    INVARIANT(!state->running); /* the held message would be lost */
     say(SAY_INFO, "this node is too far behind for the Raft log of node %llu; copying what it lacks",
         message->server_id);
     (void)snprintf(state->address, sizeof state->address, "%s", message->server_address);
@@ -158,9 +159,11 @@ static void pass_entries(struct raft_node *node, struct raft_message *message)
     void *batch = append->n_entries > 0 ? append->entries[0].batch : NULL;
     for (unsigned i = 0; i < append->n_entries; i++)
         append->entries[i].batch = NULL;
+    raft_index commit_index = raft_commit_index(&node->raft);
     node->answers_old_term = append->term < raft_current_term(&node->raft);
     node->receive(&node->io, message);
     node->answers_old_term = false;
+    RAFT_INVARIANT(node, raft_commit_index(&node->raft) >= commit_index);
     if (batch != NULL)
         raft_free(batch);
 }

@@ -1,6 +1,5 @@
 #include "service/cluster/raft/takeover.h"
 
-#include <assert.h>
 #include <errno.h>
 
 #include "service/cluster/raft/raft_receive.h"
@@ -37,7 +36,7 @@ static void append_as_leader(struct raft_node *node, uint64_t term, struct raft_
 static void step_down(struct raft_node *node)
 {
     append_as_leader(node, raft_current_term(&node->raft) + 1, NULL, 0);
-    assert(raft_state(&node->raft) == RAFT_FOLLOWER);
+    RAFT_INVARIANT(node, raft_state(&node->raft) == RAFT_FOLLOWER);
 }
 
 /* ---- freezing ---- */
@@ -83,6 +82,8 @@ static void append_members(struct raft_node *node, const struct identity *identi
 {
     struct walrus_error error;
     struct raft_buffer encoded = {0};
+    /* A change of members must not follow one that may still be rolled back. */
+    RAFT_INVARIANT(node, raft_commit_index(&node->raft) == raft_last_index(&node->raft));
     struct raft_entry *entry = raft_malloc(sizeof *entry);
     int status = entry != NULL ? list_survivors(node, identity, &encoded) : RAFT_NOMEM;
     if (status != 0) {
@@ -99,7 +100,8 @@ static void append_members(struct raft_node *node, const struct identity *identi
 static void stand(struct raft_node *node, uint64_t generation_id)
 {
     struct raft *raft = &node->raft;
-    assert(raft_commit_index(raft) == raft_last_index(raft) && raft_role(raft) == RAFT_VOTER);
+    RAFT_INVARIANT(node, raft_commit_index(raft) == raft_last_index(raft));
+    RAFT_INVARIANT(node, raft_role(raft) == RAFT_VOTER);
     (void)replica_note(node->replica, VOTE_CAUGHT_UP);
     raft->election_timer_start = 0;
     (void)atomic_compare_exchange_strong(&node->replica->recovery.leads_in, &generation_id, 0);
@@ -114,7 +116,9 @@ static void take_over(struct raft_node *node, uint64_t generation_id)
     replica_stored_identity(node->replica, &identity);
     if (identity.generation.id != generation_id || raft->last_stored < last_index || raft->snapshot.installing)
         return;
-    assert(raft_state(raft) == RAFT_FOLLOWER && raft_current_term(raft) <= identity.generation.term);
+    /* The recovery chose its term above that of every survivor, and this node has been frozen since. */
+    RAFT_INVARIANT(node, raft_state(raft) == RAFT_FOLLOWER);
+    RAFT_INVARIANT(node, raft_current_term(raft) <= identity.generation.term);
     if (node->last_term == identity.generation.term)
         stand(node, generation_id);
     else if (raft_commit_index(raft) < last_index)

@@ -14,6 +14,8 @@ void votes_store_position(struct raft_node *node)
     const struct raft *raft = &node->raft;
     struct witness *witness = &node->witness;
     struct raft_position stored = witness->stored;
+    RAFT_INVARIANT(node, raft->current_term >= stored.term);
+    RAFT_INVARIANT(node, raft->current_term > stored.term || stored.vote == 0 || stored.vote == raft->voted_for);
     stored.last_index = raft->last_stored;
     stored.term = raft->current_term;
     stored.vote = raft->voted_for;
@@ -197,6 +199,9 @@ static void abstain(struct raft_node *node)
         raft->current_term = term;
         raft->voted_for = raft->id;
     }
+    /* From here on the node takes Raft messages, so it must have no vote left in any term that it may have voted in. */
+    INVARIANT(raft->current_term >= term || raft_state(raft) == RAFT_LEADER);
+    RAFT_INVARIANT(node, raft->current_term == 0 || node->stored_vote != 0 || raft_state(raft) == RAFT_LEADER);
     (void)replica_note(node->replica, VOTE_TERM_KNOWN);
 }
 
@@ -221,8 +226,12 @@ static void note_log_id(struct raft_node *node)
 }
 
 /* Stored at once, so that a kill does not take the vote away again. The monitor repeats a store that fails. */
-static void end_doubt(struct replica *replica, enum replica_event event, const char *why)
+static void end_doubt(struct raft_node *node, enum replica_event event, const char *why)
 {
+    struct replica *replica = node->replica;
+    INVARIANT(event != VOTE_WON || raft_state(&node->raft) == RAFT_LEADER);
+    INVARIANT(event != VOTE_CAUGHT_UP || outbox_has_begun(replica->outbox));
+    INVARIANT(event != VOTE_CAUGHT_UP || node->witness.stored.last_index >= node->caution.begun_index);
     bool was_in_doubt = replica_in_doubt(replica);
     if (!replica_note(replica, event) || !was_in_doubt)
         return;
@@ -242,7 +251,7 @@ void votes_work(struct raft_node *node, uint64_t now_ms)
         abstain(node);
     /* It has won only because all voters answered and none had a better log, so there is nothing to catch up with. */
     if (replica->state.vote == VOTE_CATCHING_UP && raft_state(&node->raft) == RAFT_LEADER)
-        end_doubt(replica, VOTE_WON, "has the best Raft log of all voters");
+        end_doubt(node, VOTE_WON, "has the best Raft log of all voters");
     if (replica->state.vote != VOTE_TRUSTED && has_caught_up(node))
-        end_doubt(replica, VOTE_CAUGHT_UP, "has caught up");
+        end_doubt(node, VOTE_CAUGHT_UP, "has caught up");
 }

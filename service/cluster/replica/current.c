@@ -20,6 +20,7 @@ enum outcome { ROUND_FAILED, ROUND_CONFIRMED, ROUND_UNSUPPORTED };
 
 struct round {
     enum outcome outcome;
+    uint64_t number; /* current.begun_count when it began */
     uint64_t term;
     uint64_t index;
 };
@@ -88,6 +89,7 @@ void current_answer(struct replica *replica, struct buffer *reply)
 struct quorum {
     uint64_t leader;
     uint64_t members_index;
+    unsigned voter_count;
     bool includes_self;
     unsigned count;
     struct line *lines[MEMBERS_MAX];
@@ -97,6 +99,10 @@ struct quorum {
 
 static void add_member(struct current *current, struct quorum *quorum, const struct replica_view *view, unsigned at)
 {
+    /* A member that counted twice could make a minority pass for a majority. */
+    INVARIANT(view->members[at].id != view->id);
+    for (unsigned i = 0; i < quorum->count; i++)
+        INVARIANT(quorum->ids[i] != view->members[at].id);
     quorum->lines[quorum->count] = &current->lines[at];
     quorum->ids[quorum->count] = view->members[at].id;
     memcpy(quorum->addresses[quorum->count++], view->members[at].address, ADDRESS_MAX);
@@ -128,10 +134,13 @@ static enum outcome choose(struct replica *replica, struct quorum *quorum)
             !report->is_slow)
             add_member(replica->current, quorum, view, i);
     }
+    quorum->voter_count = voters;
     bool is_majority = 2 * (quorum->count + quorum->includes_self) > voters;
     pthread_mutex_unlock(&replica->mutex);
+    if (leader == NULL)
+        return ROUND_FAILED;
     /* A barrier command also finds a majority that the status calls have not found. */
-    return leader == NULL ? ROUND_FAILED : has_old || !is_majority ? ROUND_UNSUPPORTED : ROUND_CONFIRMED;
+    return has_old || !is_majority ? ROUND_UNSUPPORTED : ROUND_CONFIRMED;
 }
 
 static bool send_call(struct replica *replica, struct line *line, uint64_t id, const char *address)
@@ -175,6 +184,7 @@ static struct round run_round(struct replica *replica)
     if (round.outcome != ROUND_CONFIRMED)
         return round;
     struct position leader = own_position(replica);
+    unsigned confirmed = quorum.includes_self;
     uint64_t highest_term = quorum.includes_self ? leader.term : 0;
     for (unsigned i = 0; i < quorum.count; i++) {
         if (!send_call(replica, quorum.lines[i], quorum.ids[i], quorum.addresses[i]))
@@ -188,6 +198,8 @@ static struct round run_round(struct replica *replica)
             give_up_on(replica, quorum.lines[i]);
         if (code != WALRUS_OK || (!position.confirms && !position.leads))
             round.outcome = code == WALRUS_E_VERSION ? ROUND_UNSUPPORTED : ROUND_FAILED;
+        else
+            confirmed++;
         if (quorum.ids[i] == quorum.leader)
             leader = position;
         highest_term = position.term > highest_term ? position.term : highest_term;
@@ -196,6 +208,10 @@ static struct round run_round(struct replica *replica)
         round.outcome = ROUND_FAILED;
     else if (round.outcome == ROUND_CONFIRMED && leader.members_index != quorum.members_index)
         round.outcome = ROUND_UNSUPPORTED; /* this node does not know who makes a majority */
+    if (round.outcome == ROUND_CONFIRMED) {
+        INVARIANT(2 * confirmed > quorum.voter_count);
+        INVARIANT(leader.leads && leader.term >= highest_term);
+    }
     round.term = leader.term;
     round.index = leader.change_index;
     return round;
@@ -206,20 +222,24 @@ static struct round share_round(struct replica *replica)
 {
     struct current *current = replica->current;
     pthread_mutex_lock(&current->mutex);
+    uint64_t begun_before = current->begun_count;
     for (uint64_t wanted = current->begun_count + 1; current->ended_count < wanted;) {
         if (current->begun_count > current->ended_count) {
             pthread_cond_wait(&current->ended, &current->mutex);
             continue;
         }
-        current->begun_count++;
+        uint64_t number = ++current->begun_count;
+        INVARIANT(number == current->ended_count + 1); /* the lines serve one round at a time */
         pthread_mutex_unlock(&current->mutex);
         struct round round = run_round(replica);
         pthread_mutex_lock(&current->mutex);
+        round.number = number;
         current->last = round;
         current->ended_count++;
         pthread_cond_broadcast(&current->ended);
     }
     struct round round = current->last;
+    INVARIANT(round.number > begun_before);
     pthread_mutex_unlock(&current->mutex);
     return round;
 }
@@ -244,6 +264,7 @@ bool current_await(void *context)
 {
     struct replica *replica = context;
     uint64_t deadline_ms = monotonic_ms() + replica->config.write_timeout_ms;
+    INVARIANT(!service_thread_is_loop());
     do {
         const struct round round = share_round(replica);
         if (round.outcome == ROUND_UNSUPPORTED)

@@ -26,6 +26,7 @@ bool health_await_repair(void *context, const struct walrus_error *error, bool w
     struct replica *replica = context;
     const struct repair_state *repair = &replica->repair;
     uint64_t deadline_ms = monotonic_ms() + replica->config.write_timeout_ms;
+    INVARIANT(!waits || !service_thread_is_loop());
     if (replica_is_loaded(replica))
         health_report_damage(replica, error);
     pthread_mutex_lock(&replica->mutex);

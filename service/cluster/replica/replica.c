@@ -112,6 +112,7 @@ uint64_t replica_leader(struct replica *replica, uint64_t *term, char address[AD
 
 bool replica_wait(struct replica *replica, uint64_t ms)
 {
+    INVARIANT(!service_thread_is_loop());
     pthread_mutex_lock(&replica->mutex);
     if (!replica_is_stopping(replica))
         wait_ms(&replica->changed, &replica->mutex, ms);
@@ -185,6 +186,20 @@ void replica_peer_addresses(struct replica *replica, bool answering, struct addr
     pthread_mutex_unlock(&replica->mutex);
 }
 
+/* The identity holds promises to other nodes, so a new one may take none back. Only --recover leaves a Raft group. */
+static void check_identity_follows(const struct identity *next, const struct identity *stored)
+{
+    INVARIANT(next->group_id != 0);
+    if (stored->group_id == 0)
+        return;
+    INVARIANT(next->node_id == stored->node_id);
+    INVARIANT(next->epoch >= stored->epoch);
+    INVARIANT(next->given_up_by != 0 || stored->given_up_by == 0);
+    INVARIANT(next->joined || !stored->joined);
+    INVARIANT(next->group_id == stored->group_id || next->former_id == stored->group_id);
+    INVARIANT(next->group_id != stored->group_id || next->promised >= stored->promised);
+}
+
 enum walrus_code replica_store_identity(struct replica *replica, struct walrus_error *error)
 {
     pthread_mutex_lock(&replica->identity_mutex);
@@ -192,6 +207,7 @@ enum walrus_code replica_store_identity(struct replica *replica, struct walrus_e
     struct identity identity = replica->identity;
     identity.in_doubt = replica_in_doubt(replica);
     pthread_mutex_unlock(&replica->mutex);
+    check_identity_follows(&identity, &replica->stored_identity);
     enum walrus_code code = node_files_write_identity(&replica->files, &identity, error);
     if (code == WALRUS_OK) {
         pthread_mutex_lock(&replica->mutex);

@@ -138,7 +138,12 @@ enum walrus_code route_ask(struct route *route, struct query *query, enum barrie
         reason = BARRIER_NAMES;
     if (telling != NULL && route->is_local)
         reason = BARRIER_NONE;
-    return service_query_after(route->service, reason, query, error);
+    /* A shard can move after a FUSE thread has chosen to answer by itself. That thread then has to pass a barrier. */
+    bool was_loop = (route->may_lag || route->shard->router->is_sharded) && service_thread_set_loop(false);
+    enum walrus_code code = service_query_after(route->service, reason, query, error);
+    if (was_loop)
+        (void)service_thread_set_loop(true);
+    return code;
 }
 
 enum walrus_code shard_ask(struct router *router, uint64_t shard, const struct query *query, enum barrier_reason reason,

@@ -1,4 +1,4 @@
-foreach name : ['outbox', 'segments']
+foreach name : ['outbox', 'segments', 'waiting']
   test('service ' + name, executable('test_' + name, 'test_' + name + '.c', include_directories: test_includes,
     dependencies: [service_dep, cmocka]), suite: 'unit', timeout: 120)
 endforeach
