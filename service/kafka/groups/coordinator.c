@@ -77,8 +77,8 @@ static void settle_locked(struct kafka_groups *groups, struct group_entry *entry
             pthread_cond_signal(&groups->timer.wake);
         }
     } else if (entry->is_reserved) {
-        groups->has_keeper_work = true;
-        pthread_cond_signal(&groups->keeper.wake);
+        groups->has_renewer_work = true;
+        pthread_cond_signal(&groups->renewer.wake);
     } else if (entry->visits == 0) {
         assert(groups->entries != NULL && (entry->hh.prev == NULL) == (groups->entries == entry));
         HASH_DELETE(hh, groups->entries, entry);
@@ -283,13 +283,13 @@ static void expire_groups(struct service *service)
         say(SAY_INFO, "deleted %" PRIu64 " Kafka groups that were idle for seven days", deleted);
 }
 
-static void *run_keeper(void *context)
+static void *run_renewer(void *context)
 {
     struct kafka_groups *groups = context;
     uint64_t expire_ms = monotonic_ms() + EXPIRE_FIRST_MS;
     pthread_mutex_lock(&groups->mutex);
     while (!groups->is_stopping) {
-        groups->has_keeper_work = false;
+        groups->has_renewer_work = false;
         keep_entries_locked(groups);
         if (!coordinates_locked(groups)) {
             expire_ms = monotonic_ms() + EXPIRE_FIRST_MS;
@@ -299,8 +299,8 @@ static void *run_keeper(void *context)
             pthread_mutex_lock(&groups->mutex);
             expire_ms = monotonic_ms() + EXPIRE_EVERY_MS;
         }
-        if (!groups->has_keeper_work && !groups->is_stopping)
-            wait_ms(&groups->keeper.wake, &groups->mutex, RESERVE_EVERY_MS / 2);
+        if (!groups->has_renewer_work && !groups->is_stopping)
+            wait_ms(&groups->renewer.wake, &groups->mutex, RESERVE_EVERY_MS / 2);
     }
     pthread_mutex_unlock(&groups->mutex);
     return NULL;
@@ -377,11 +377,11 @@ enum walrus_code coordinator_start(const struct kafka_site *site, struct kafka_g
                               .pool = {GROUP_MEMBERS_MAX, ALL_MEMBERS_MAX, ALL_BYTES_MAX, GATHER_MS, .id_salt = salt},
                               .must_resign = true, /* an epoch of this node's last run must not go on */
                               .timer.wake = PTHREAD_COND_INITIALIZER,
-                              .keeper.wake = PTHREAD_COND_INITIALIZER,
+                              .renewer.wake = PTHREAD_COND_INITIALIZER,
                               .announcer.wake = PTHREAD_COND_INITIALIZER};
     int status = start_thread(made, &made->timer, run_timer, "kafka-timer");
     if (status == 0)
-        status = start_thread(made, &made->keeper, run_keeper, "kafka-keeper");
+        status = start_thread(made, &made->renewer, run_renewer, "kafka-renew");
     if (status == 0 && site->is_cluster)
         status = start_thread(made, &made->announcer, run_announcer, "kafka-announce");
     if (status != 0) {
@@ -394,7 +394,7 @@ enum walrus_code coordinator_start(const struct kafka_site *site, struct kafka_g
 
 void coordinator_stop(struct kafka_groups *groups)
 {
-    struct coordinator_thread *threads[] = {&groups->timer, &groups->keeper, &groups->announcer};
+    struct coordinator_thread *threads[] = {&groups->timer, &groups->renewer, &groups->announcer};
     pthread_mutex_lock(&groups->mutex);
     groups->is_stopping = true;
     for (size_t i = 0; i < 3; i++)

@@ -46,17 +46,17 @@ struct kafka_groups {
     uint64_t lease_end_ms; /* this node coordinates until then */
     uint64_t timer_due_ms; /* the earliest due_ms of a group */
     bool must_resign;      /* the epoch is of no more use */
-    bool has_keeper_work;  /* a group has become empty */
+    bool has_renewer_work; /* a group has become empty */
     bool is_stopping;
     struct coordinator_thread timer;     /* applies the timeouts, and never waits for the log */
-    struct coordinator_thread keeper;    /* renews and ends reservations, and deletes idle groups */
+    struct coordinator_thread renewer;   /* renews and ends reservations, and deletes idle groups */
     struct coordinator_thread announcer; /* only in a cluster */
 };
 
 /* One request's use of a group. */
 struct visit {
     struct kafka_groups *groups;
-    const struct kafka_request *request; /* NULL for the keeper */
+    const struct kafka_request *request; /* NULL for the renewer */
     struct group_entry *entry;
     uint64_t epoch;
 };

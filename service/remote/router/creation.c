@@ -134,17 +134,17 @@ static enum walrus_code choose_deleted(struct creation *creation, char name[WALR
                                        struct walrus_error *error)
 {
     struct mutation *restore = &creation->mutation;
-    struct gathering keepers = {creation->router, &(struct query){QUERY_DELETED}, BARRIER_NAMES};
+    struct gathering owners = {creation->router, &(struct query){QUERY_DELETED}, BARRIER_NAMES};
     struct walrus_deleted_topic best = {0};
     if (restore->name == NULL && restore->id == 0)
         return service_fail(error, WALRUS_E_INVALID, EINVAL, "cannot restore a topic: no name or id given");
-    enum walrus_code code = names_want_keepers(&keepers, restore->name, restore->id, error);
+    enum walrus_code code = names_want_owners(&owners, restore->name, restore->id, error);
     if (code == WALRUS_OK)
-        code = gather(&keepers, error);
+        code = gather(&owners, error);
     if (code == WALRUS_OK)
-        code = gather_failure(&keepers, WALRUS_OK, error);
-    for (size_t i = 0; code == WALRUS_OK && i < keepers.count; i++) {
-        for (struct wire_reader from = rows_of(&keepers.answers[i]); from.left > 0;) {
+        code = gather_failure(&owners, WALRUS_OK, error);
+    for (size_t i = 0; code == WALRUS_OK && i < owners.count; i++) {
+        for (struct wire_reader from = rows_of(&owners.answers[i]); from.left > 0;) {
             struct walrus_deleted_topic topic;
             row_get(&from, &row_deleted, &topic);
             bool is_better = (topic.next_sequence > 0) != (best.next_sequence > 0)
@@ -152,12 +152,12 @@ static enum walrus_code choose_deleted(struct creation *creation, char name[WALR
                                  : topic.deleted_ns >= best.deleted_ns;
             if (restore->id != 0 ? topic.id == restore->id : is_better && strcmp(topic.name, restore->name) == 0) {
                 best = topic;
-                creation->shard = keepers.answers[i].shard;
+                creation->shard = owners.answers[i].shard;
                 (void)snprintf(name, WALRUS_NAME_MAX + 1, "%s", topic.name);
             }
         }
     }
-    gather_free(&keepers);
+    gather_free(&owners);
     restore->id = best.id;
     creation->name = restore->other_name != NULL ? restore->other_name : name;
     return code == WALRUS_OK && best.id == 0 ? service_fail(error, WALRUS_E_NOT_FOUND, ENOENT, "no such deleted topic")

@@ -294,8 +294,8 @@ enum walrus_code names_change(struct router *router, const struct mutation *muta
     return shard_submit(router, other, mutation, 0, error);
 }
 
-enum walrus_code names_want_keepers(struct gathering *gathering, const char *name, uint64_t id,
-                                    struct walrus_error *error)
+enum walrus_code names_want_owners(struct gathering *gathering, const char *name, uint64_t id,
+                                   struct walrus_error *error)
 {
     struct assignment assignment = {0};
     uint64_t home = 0;
@@ -321,19 +321,19 @@ enum walrus_code names_want_keepers(struct gathering *gathering, const char *nam
 
 enum walrus_code names_purge(struct router *router, const struct mutation *purge, struct walrus_error *error)
 {
-    struct gathering keepers = {router, .mutation = purge};
+    struct gathering owners = {router, .mutation = purge};
     uint64_t purged = 0;
     bool is_all = purge->name == NULL && purge->id == 0;
     enum walrus_code code =
-        is_all ? gather_all(&keepers, error) : names_want_keepers(&keepers, purge->name, purge->id, error);
+        is_all ? gather_all(&owners, error) : names_want_owners(&owners, purge->name, purge->id, error);
     if (code == WALRUS_OK && !is_all)
-        code = gather(&keepers, error);
-    for (size_t i = 0; i < keepers.count; i++)
-        purged += keepers.answers[i].code == WALRUS_OK ? keepers.answers[i].row.number : 0;
+        code = gather(&owners, error);
+    for (size_t i = 0; i < owners.count; i++)
+        purged += owners.answers[i].code == WALRUS_OK ? owners.answers[i].row.number : 0;
     if (code == WALRUS_OK)
-        code = gather_failure(&keepers, purged > 0 ? WALRUS_E_NOT_FOUND : WALRUS_OK, error);
+        code = gather_failure(&owners, purged > 0 ? WALRUS_E_NOT_FOUND : WALRUS_OK, error);
     if (purge->result.number != NULL)
         *purge->result.number = purged;
-    gather_free(&keepers);
+    gather_free(&owners);
     return code;
 }

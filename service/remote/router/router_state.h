@@ -36,7 +36,7 @@ struct routed_shard {
     bool is_switching;   /* one thread replaces the route, or renews watches */
     bool holds_changes;  /* that thread keeps changes and cursors from being used */
     bool lacks_watches;  /* some could not be renewed */
-    unsigned idle_ticks; /* of the keeper, since the last call */
+    unsigned idle_ticks; /* of the sweeper, since the last call */
     struct service_topic *topics;
     struct routed_watch *watches;
     struct routed_cursor *cursors;
@@ -62,10 +62,10 @@ struct router {
     atomic_bool is_converted;             /* the directory has answered */
     _Atomic uint64_t epoch;               /* this node's last as the coordinator of Kafka groups */
     _Atomic uint64_t hints[ROUTER_HINTS]; /* where names were last found: a hash, with the shard in its low byte */
-    pthread_mutex_t mutex;                /* for the keeper's three fields; taken after a shard's */
+    pthread_mutex_t mutex;                /* for the sweeper's three fields; taken after a shard's */
     pthread_cond_t closing;
-    pthread_t keeper;
-    bool has_keeper;
+    pthread_t sweeper;
+    bool has_sweeper;
     bool is_closing;
     struct routed_shard shards[SHARDS_MAX + 1];
 };
@@ -264,8 +264,8 @@ enum walrus_code names_change(struct router *router, const struct mutation *muta
 enum walrus_code names_purge(struct router *router, const struct mutation *purge, struct walrus_error *error);
 
 /* Wants the shards that may keep a deleted topic with this id, or if that is 0, with this name. */
-enum walrus_code names_want_keepers(struct gathering *gathering, const char *name, uint64_t id,
-                                    struct walrus_error *error);
+enum walrus_code names_want_owners(struct gathering *gathering, const char *name, uint64_t id,
+                                   struct walrus_error *error);
 
 /* A top-level name, as the shard of its assignment has it now. */
 struct home {

@@ -2,7 +2,7 @@
  * routes.c - the way to each shard, and its replacement while calls go on.
  *
  * A switch first lets the changes in flight complete and holds new ones back, so none is doubled, lost or overtaken. It
- * then moves the cursors. Reads never wait for it: those that have begun end on the old route. The keeper, a thread
+ * then moves the cursors. Reads never wait for it: those that have begun end on the old route. The sweeper, a thread
  * that starts with the first client, ends clients that nobody uses and renews the watches that a switch could not.
  */
 #include "service/remote/router/router_state.h"
@@ -55,18 +55,18 @@ bool shard_is_local(struct routed_shard *shard)
 
 /* ---- using a route ---- */
 
-static void *keep(void *argument);
+static void *sweep(void *argument);
 
-static enum walrus_code start_keeper(struct router *router, struct walrus_error *error)
+static enum walrus_code start_sweeper(struct router *router, struct walrus_error *error)
 {
     sigset_t all;
     sigset_t before;
     sigfillset(&all);
     pthread_mutex_lock(&router->mutex);
     pthread_sigmask(SIG_SETMASK, &all, &before);
-    int status = router->has_keeper ? 0 : pthread_create(&router->keeper, NULL, keep, router);
+    int status = router->has_sweeper ? 0 : pthread_create(&router->sweeper, NULL, sweep, router);
     pthread_sigmask(SIG_SETMASK, &before, NULL);
-    router->has_keeper = status == 0;
+    router->has_sweeper = status == 0;
     pthread_mutex_unlock(&router->mutex);
     return status == 0 ? WALRUS_OK : service_fail(error, WALRUS_E_NO_MEMORY, status, "cannot start a thread");
 }
@@ -78,7 +78,7 @@ static enum walrus_code connect_locked(struct route *route, struct walrus_error 
     struct walrus_error own;
     /* The only client of a log without shards stays, and it is older than the router's listeners. */
     bool is_sharded = router_has_shards(router);
-    enum walrus_code code = is_sharded ? start_keeper(router, &own) : WALRUS_OK;
+    enum walrus_code code = is_sharded ? start_sweeper(router, &own) : WALRUS_OK;
     if (code == WALRUS_OK)
         code = router->config.connect(router->config.context, route->shard->id, &client, &own);
     if (code == WALRUS_OK) {
@@ -338,7 +338,7 @@ void router_leave(struct service *router, uint64_t shard, struct service *servic
     route_leave(route, USE_READ);
 }
 
-/* ---- the keeper ---- */
+/* ---- the sweeper ---- */
 
 /* A client that tells listeners of appends is in use without a handle. The directory is needed for every name. */
 static bool is_unused_locked(struct routed_shard *shard)
@@ -368,7 +368,7 @@ static void tend(struct routed_shard *shard)
     }
 }
 
-static void *keep(void *argument)
+static void *sweep(void *argument)
 {
     struct router *router = argument;
     uint64_t tick_ms = (router->config.idle_ms != 0 ? router->config.idle_ms : IDLE_MS) / IDLE_TICKS + 1;
@@ -403,11 +403,11 @@ void routes_fini(struct router *router)
 {
     pthread_mutex_lock(&router->mutex);
     router->is_closing = true;
-    bool has_keeper = router->has_keeper;
+    bool has_sweeper = router->has_sweeper;
     pthread_cond_signal(&router->closing);
     pthread_mutex_unlock(&router->mutex);
-    if (has_keeper)
-        pthread_join(router->keeper, NULL);
+    if (has_sweeper)
+        pthread_join(router->sweeper, NULL);
     for (size_t i = 0; i <= SHARDS_MAX; i++) {
         struct routed_shard *shard = &router->shards[i];
         struct route *route = &shard->routes[shard->side];
