@@ -316,10 +316,10 @@ void script_append(struct script_entries message)
 
 struct raft_message script_snapshot(raft_term term, raft_index index, const char *members, raft_index members_index)
 {
-    uint8_t *ticket = raft_malloc(TICKET_BYTES);
-    assert_non_null(ticket);
-    wire_store64(ticket, index);
-    wire_store64(ticket + 8, term);
+    uint8_t *content = raft_malloc(SNAPSHOT_BYTES);
+    assert_non_null(content);
+    wire_store64(content, index);
+    wire_store64(content + 8, term);
     script.replica.stored_index = index; /* the node has fetched the image */
     return (struct raft_message){.type = RAFT_INSTALL_SNAPSHOT,
                                  .server_id = 2,
@@ -328,5 +328,5 @@ struct raft_message script_snapshot(raft_term term, raft_index index, const char
                                                       .last_term = term,
                                                       .conf = parse_members(members),
                                                       .conf_index = members_index,
-                                                      .data = {ticket, TICKET_BYTES}}};
+                                                      .data = {content, SNAPSHOT_BYTES}}};
 }

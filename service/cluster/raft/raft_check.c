@@ -91,7 +91,7 @@ static void shorten(struct check *check, const char *name, size_t bytes, const c
 
 /* ---- snapshots ---- */
 
-/* `name` is that of the ticket. 1: sound, 0: damaged, -1: a crash has left only a part, which libraft ignores. */
+/* `name` is that of the snapshot. 1: sound, 0: damaged, -1: a crash has left only a part, which libraft ignores. */
 static int judge_snapshot(struct check *check, const char *name, const char *meta)
 {
     const struct buffer *file = &check->file;

@@ -75,11 +75,11 @@ static unsigned trailing_entries(const struct raft_node *node)
 static int on_snapshot(struct raft_fsm *fsm, struct raft_buffer *buffers[], unsigned *count)
 {
     struct raft_node *node = fsm->data;
-    struct raft_buffer *ticket = raft_malloc(sizeof *ticket + TICKET_BYTES);
-    if (ticket == NULL)
+    struct raft_buffer *content = raft_malloc(sizeof *content + SNAPSHOT_BYTES);
+    if (content == NULL)
         return RAFT_NOMEM;
-    *ticket = (struct raft_buffer){.base = ticket + 1, .len = TICKET_BYTES};
-    *buffers = ticket;
+    *content = (struct raft_buffer){.base = content + 1, .len = SNAPSHOT_BYTES};
+    *buffers = content;
     *count = 1;
     node->own_snapshot.taking = true;
     node->own_snapshot.bytes_before = node->log_bytes;
@@ -104,10 +104,10 @@ static int on_snapshot_finalize(struct raft_fsm *fsm, struct raft_buffer *buffer
     return 0;
 }
 
-static int on_restore(struct raft_fsm *fsm, struct raft_buffer *ticket)
+static int on_restore(struct raft_fsm *fsm, struct raft_buffer *content)
 {
     struct raft_node *node = fsm->data;
-    uint64_t index = ticket->len == TICKET_BYTES ? wire_load64(ticket->base) : UINT64_MAX;
+    uint64_t index = content->len == SNAPSHOT_BYTES ? wire_load64(content->base) : UINT64_MAX;
     if (index == UINT64_MAX)
         return RAFT_CORRUPT;
     if (index > node->replica->stored_index && index > node->replica->machine.applied_index)
@@ -115,26 +115,26 @@ static int on_restore(struct raft_fsm *fsm, struct raft_buffer *ticket)
                           replica_is_loaded(node->replica) ? "its image is older than its Raft snapshot" : NULL);
     node->snapshot_index = index;
     node->snapshot_log_bytes = node->log_bytes;
-    raft_free(ticket->base);
+    raft_free(content->base);
     return 0;
 }
 
-/* libraft deletes the entries before a stored ticket, so only the image has their effects from then on. */
-static int store_ticket(struct raft_node *node, unsigned trailing, struct raft_io_snapshot_put *request,
-                        const struct raft_snapshot *snapshot, raft_io_snapshot_put_cb stored)
+/* libraft deletes the entries before a stored snapshot, so only the image has their effects from then on. */
+static int store_snapshot(struct raft_node *node, unsigned trailing, struct raft_io_snapshot_put *request,
+                          const struct raft_snapshot *snapshot, raft_io_snapshot_put_cb stored)
 {
-    /* A leader's ticket for an applied entry passes the guards without an image. on_restore() checks that case. */
+    /* A leader's snapshot for an applied entry passes the guards without an image. on_restore() checks that case. */
     RAFT_INVARIANT(node, snapshot->index <= node->replica->stored_index ||
                              (trailing == 0 && snapshot->index <= raft_last_applied(&node->raft)));
     /* Otherwise the next start would take the snapshot for another node's. */
     RAFT_INVARIANT(node, snapshot->index < node->witness.stored.snapshot_limit);
-    RAFT_INVARIANT(node, snapshot->bufs[0].len == TICKET_BYTES);
+    RAFT_INVARIANT(node, snapshot->bufs[0].len == SNAPSHOT_BYTES);
     RAFT_INVARIANT(node, wire_load64(snapshot->bufs[0].base) == snapshot->index);
     RAFT_INVARIANT(node, wire_load64((const uint8_t *)snapshot->bufs[0].base + 8) == snapshot->term);
     return node->unguarded.snapshot_put(&node->io, trailing, request, snapshot, stored);
 }
 
-/* With no trailing entries it is the leader's ticket, whose image is stored already. */
+/* With no trailing entries it is the leader's snapshot, whose image is stored already. */
 static int put_snapshot(struct raft_io *io, unsigned trailing, struct raft_io_snapshot_put *request,
                         const struct raft_snapshot *snapshot, raft_io_snapshot_put_cb stored)
 {
@@ -146,7 +146,7 @@ static int put_snapshot(struct raft_io *io, unsigned trailing, struct raft_io_sn
         node->append_index = snapshot->index + 1;
         node->replica->last_change_index = snapshot->index;
         (void)stop_on_error(node, raft_members_restore(&node->members, snapshot));
-        return store_ticket(node, trailing, request, snapshot, stored);
+        return store_snapshot(node, trailing, request, snapshot, stored);
     }
     RAFT_INVARIANT(node, own->taking && own->request == NULL);
     RAFT_INVARIANT(node, snapshot->index <= raft_last_applied(&node->raft));
@@ -173,7 +173,7 @@ static void pass_own_snapshot(struct raft_node *node)
     if (own->request == NULL || node->replica->stored_index < own->snapshot.index)
         return;
     node->snapshot_index = own->snapshot.index;
-    if (store_ticket(node, own->trailing, own->request, &own->snapshot, own->stored) == 0)
+    if (store_snapshot(node, own->trailing, own->request, &own->snapshot, own->stored) == 0)
         own->request = NULL;
 }
 

@@ -1,8 +1,8 @@
 /*
  * raft_hooks.h - connects libraft to the node, and guards against the defects in docs/internals/libraft.md.
  *
- * A Raft snapshot here is only a ticket with its index and term. It promises that the node's stored image includes that
- * index. So a ticket is stored only after such an image, whether the node has saved it or fetched it from the leader.
+ * A Raft snapshot here holds only its index and term. It promises that the node's stored image includes that
+ * index. So a snapshot is stored only after such an image, whether the node has saved it or fetched it from the leader.
  */
 #ifndef WALRUS_RAFT_RAFT_HOOKS_H
 #define WALRUS_RAFT_RAFT_HOOKS_H

@@ -10,7 +10,7 @@
 /* A snapshot is taken after so many entries at the latest, and no more are kept behind one. */
 #define RAFT_ENTRIES_MAX 65536U
 /* The content of a Raft snapshot: its index and its term. */
-#define TICKET_BYTES 16
+#define SNAPSHOT_BYTES 16
 
 struct peer_silence {
     uint64_t id;

@@ -52,10 +52,10 @@ static void keep_applied_members(struct raft_node *node, struct raft_install_sna
 static void receive_install(struct raft_node *node, struct raft_message *message, bool may_fetch)
 {
     const struct raft_install_snapshot *install = &message->install_snapshot;
-    const uint8_t *ticket = install->data.base;
+    const uint8_t *content = install->data.base;
     /* Guard: libraft can send a snapshot with the term of an older one. */
-    bool matches = install->data.len == TICKET_BYTES && wire_load64(ticket) == install->last_index &&
-                   wire_load64(ticket + 8) == install->last_term;
+    bool matches = install->data.len == SNAPSHOT_BYTES && wire_load64(content) == install->last_index &&
+                   wire_load64(content + 8) == install->last_term;
     /* Guard: a snapshot that arrives while libraft stores its own crashes it. */
     bool busy = node->own_snapshot.taking || node->raft.snapshot.installing || node->catch_up.running;
     bool has_state =
