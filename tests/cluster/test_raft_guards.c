@@ -151,6 +151,21 @@ static void a_deposed_leader_drops_its_change(void **state)
     assert_string_equal(raft->configuration.servers[2].address, "node-3");
 }
 
+static void no_change_begins_before_the_leader_has_committed_an_entry(void **state)
+{
+    (void)state;
+    begin("123");
+    elect();
+    work_as_leader();
+    script.replica.leader_requests.remove_id = 3;
+    work_as_leader();
+    assert_members("123");
+    acknowledge(2);
+    work_as_leader();
+    assert_members("12");
+    assert_int_equal(script.node.leadership.state, LEADER_CHANGING);
+}
+
 static void the_only_voter_restarts_in_a_new_term(void **state)
 {
     (void)state;
@@ -612,6 +627,7 @@ int main(int argc, char **argv)
         TEST(a_change_within_a_message_has_its_own_index),
         TEST(a_restarted_node_drops_only_its_last_change),
         TEST(a_deposed_leader_drops_its_change),
+        TEST(no_change_begins_before_the_leader_has_committed_an_entry),
         TEST(the_only_voter_restarts_in_a_new_term),
         TEST(a_snapshot_has_the_committed_members),
         TEST(a_snapshot_has_the_last_of_the_changes_that_commit_together),
