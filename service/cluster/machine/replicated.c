@@ -205,10 +205,10 @@ static enum submit_outcome refuse(struct mutation *mutation, enum walrus_code co
     return SUBMIT_DONE;
 }
 
-static void await_end_of_hold(struct outbox *outbox)
+static bool is_held(struct outbox *outbox)
 {
-    for (uint64_t until_ms; (until_ms = outbox_held_until_ms(outbox)) != 0 && monotonic_ms() < until_ms;)
-        sleep_ms(HOLD_POLL_MS);
+    uint64_t until_ms = outbox_held_until_ms(outbox);
+    return until_ms != 0 && monotonic_ms() < until_ms;
 }
 
 static enum submit_outcome submit(struct service *service, struct mutation *mutation)
@@ -217,7 +217,11 @@ static enum submit_outcome submit(struct service *service, struct mutation *muta
     struct walrus_error *error = mutation->result.error;
     if (mutation_must_not_wait(mutation))
         return SUBMIT_WOULD_WAIT;
-    await_end_of_hold(outbox);
+    while (is_held(outbox)) {
+        if (service_thread_is_loop())
+            return SUBMIT_WOULD_WAIT; /* a worker repeats the append, and waits */
+        sleep_ms(HOLD_POLL_MS);
+    }
     /* A Kafka client repeats its commit, and its heartbeats wait behind each attempt. */
     if (mutation->kind == MUTATION_OFFSETS_COMMIT && outbox_is_stalled(outbox))
         return refuse(mutation, service_fail(error, WALRUS_E_TIMED_OUT, ETIMEDOUT,
