@@ -446,6 +446,17 @@ static void a_contradicted_entry_stops_the_node(void **state)
     assert_non_null(strstr(script.replica.failure.message, "different Raft entries at index 2"));
 }
 
+static void a_second_leader_of_the_term_stops_the_node(void **state)
+{
+    (void)state;
+    begin("123");
+    lead();
+    raft_index last = raft_last_index(raft);
+    APPEND(.term = raft_current_term(raft), .after = last, .after_term = raft_current_term(raft), .entries = "-");
+    assert_non_null(strstr(script.replica.failure.message, "both lead in term 2"));
+    assert_int_equal(raft_last_index(raft), last);
+}
+
 static int refuse_entries(struct raft_io *io, struct raft_io_append *request, const struct raft_entry entries[],
                           unsigned count, raft_io_append_cb appended)
 {
@@ -645,6 +656,7 @@ int main(int argc, char **argv)
         TEST(the_commit_index_never_goes_back),
         TEST(entries_that_a_snapshot_has_replaced_are_not_appended),
         TEST(a_contradicted_entry_stops_the_node),
+        TEST(a_second_leader_of_the_term_stops_the_node),
         TEST(entries_are_freed_once_after_an_error),
         TEST(a_failed_write_stops_the_node),
         TEST(the_answer_to_an_earlier_term_claims_no_entry),

@@ -244,9 +244,28 @@ static void receive_vote_request(struct raft_node *node, struct raft_message *me
         self->role = role;
 }
 
+/* Guard: libraft would let a leader take the entries of a second leader, as if it were a follower. */
+static bool stop_if_rivalled(struct raft_node *node, const struct raft_message *message)
+{
+    struct walrus_error error;
+    raft_term term = raft_current_term(&node->raft);
+    bool claims_term = (message->type == RAFT_APPEND_ENTRIES && message->append_entries.term == term) ||
+                       (message->type == RAFT_INSTALL_SNAPSHOT && message->install_snapshot.term == term);
+    if (!claims_term || raft_state(&node->raft) != RAFT_LEADER)
+        return false;
+    (void)service_fail(&error, WALRUS_E_DAMAGED, EBADMSG,
+                       "this node and node %llu both lead in term %llu; check that no node runs twice or from a copy "
+                       "of its data directory",
+                       message->server_id, term);
+    replica_fail(node->replica, &error);
+    return true;
+}
+
 void raft_receive(struct raft_node *node, struct raft_message *message, bool is_congested)
 {
-    if (message->type == RAFT_APPEND_ENTRIES_RESULT)
+    if (stop_if_rivalled(node, message))
+        raft_receive_drop(message);
+    else if (message->type == RAFT_APPEND_ENTRIES_RESULT)
         receive_result(node, message);
     else if (message->type == RAFT_INSTALL_SNAPSHOT)
         receive_install(node, message, !replica_is_stopping(node->replica));
