@@ -8,6 +8,7 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
+#include "service/cluster/replica/replica_files.h"
 #include "tests/simulation/kernel.h"
 
 #define BLOCK_BYTES 4096
@@ -95,6 +96,15 @@ void files_unlock_all(const struct sim_node *node)
         (void)REAL(flock)(fd, LOCK_UN);
         lockers[fd] = NULL;
     }
+}
+
+/* Each start looks for the folders of all shards that a cluster can have. */
+REPLACE(void, replica_files_examine, const char *dir, uint64_t id, struct replica_files *files)
+{
+    if (id <= SIM_SHARDS_MAX)
+        REAL(replica_files_examine)(dir, id, files);
+    else
+        *files = (struct replica_files){0};
 }
 
 /* ---- what an operator does ---- */

@@ -14,6 +14,8 @@
 #define COUNTERS_MAX 128
 #define FAILURES_MAX 10
 #define USAGE_EXIT 64
+#define HEAP_BYTES (64 << 20)
+#define HUGE_PAGE_BYTES (2 << 20)
 
 static const struct scenario faults_scenario = {.name = "faults", .weight = 20};
 
@@ -166,6 +168,18 @@ static bool parse(int argc, char **argv, uint64_t *seed)
     return is_valid && optind == argc;
 }
 
+/* They would take a fifth of a run's time. So the heap has huge pages, and never shrinks. */
+static void avoid_page_faults(void)
+{
+    (void)mallopt(M_MMAP_THRESHOLD, HEAP_BYTES / 4);
+    (void)mallopt(M_TRIM_THRESHOLD, 2 * HEAP_BYTES);
+    (void)mallopt(M_TOP_PAD, HEAP_BYTES);
+    char *volatile first = malloc(HUGE_PAGE_BYTES);
+    free(first);
+    char *end = sbrk(0);
+    (void)madvise(end - (uintptr_t)end % HUGE_PAGE_BYTES - HEAP_BYTES, HEAP_BYTES, MADV_HUGEPAGE);
+}
+
 int main(int argc, char **argv)
 {
     struct rlimit files;
@@ -177,10 +191,7 @@ int main(int argc, char **argv)
     /* The files of a crashed node stay open. */
     if (getrlimit(RLIMIT_NOFILE, &files) == 0)
         (void)setrlimit(RLIMIT_NOFILE, &(struct rlimit){files.rlim_max, files.rlim_max});
-    /* Memory that goes back to the system would have to be faulted in again. */
-    (void)mallopt(M_MMAP_THRESHOLD, 16 << 20);
-    (void)mallopt(M_TRIM_THRESHOLD, 1 << 30);
-    (void)mallopt(M_TOP_PAD, 16 << 20);
+    avoid_page_faults();
     shared = mmap(NULL, sizeof *shared, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
     SIM_CHECK(shared != MAP_FAILED, "out of memory");
     return run_seeds(seed);

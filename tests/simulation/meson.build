@@ -27,10 +27,10 @@ foreach name : [
   'pthread_rwlock_rdlock', 'pthread_rwlock_unlock', 'pthread_rwlock_wrlock', 'pthread_self', 'pthread_setaffinity_np',
   'pthread_setname_np', 'raft_check', 'raft_check_vote', 'raft_members_correct', 'raft_uv_close', 'raft_uv_init',
   'raft_uv_set_auto_recovery', 'raft_uv_set_connect_retry_delay', 'raft_uv_set_disk_retry', 'raft_uv_set_segment_size',
-  'recv', 'say', 'sched_getaffinity', 'sched_yield', 'sem_post', 'sem_wait', 'send', 'setsockopt', 'shutdown', 'socket',
-  'status_decode', 'status_decode_json', 'status_encode', 'statvfs64', 'syscall', 'usleep', 'uv_check_init',
-  'uv_check_start', 'uv_close', 'uv_fileno', 'uv_idle_init', 'uv_loop_close', 'uv_loop_init', 'uv_pipe_init',
-  'uv_pipe_open', 'uv_poll_init', 'uv_poll_start', 'uv_run', 'uv_timer_init', 'uv_timer_start', 'uv_walk',
+  'recv', 'replica_files_examine', 'say', 'sched_getaffinity', 'sched_yield', 'sem_post', 'sem_wait', 'send', 'setsockopt',
+  'shutdown', 'socket', 'status_decode', 'status_decode_json', 'status_encode', 'statvfs64', 'syscall', 'usleep',
+  'uv_check_init', 'uv_check_start', 'uv_close', 'uv_fileno', 'uv_idle_init', 'uv_loop_close', 'uv_loop_init',
+  'uv_pipe_init', 'uv_pipe_open', 'uv_poll_init', 'uv_poll_start', 'uv_run', 'uv_timer_init', 'uv_timer_start', 'uv_walk',
 ]
   simulation_wraps += '-Wl,--wrap=' + name
 endforeach

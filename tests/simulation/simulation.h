@@ -14,6 +14,7 @@
 #include "tests/support/random.h"
 
 #define SIM_NODES_MAX 8
+#define SIM_SHARDS_MAX 8
 #define SIM_TOPICS_MAX 8
 #define SIM_NEVER UINT64_MAX
 #define SIM_LONG_MS 3600000 /* a timeout that no run reaches */
