@@ -175,7 +175,8 @@ void check_new_entry(struct sim_replica *own, raft_index index, const struct raf
                   own->replica->id);
     sim_count("changes of members");
     sim_note("shard %" PRIu64 " changes its members at index %llu", own->replica->id, index);
-    sim_wake(&sim.replicas);
+    sim.changed_members = own->node;
+    sim_wake(&sim.changed_members);
 }
 
 /* UINT64_MAX without an image, which a healing replica removes on purpose. */

@@ -342,7 +342,7 @@ static void check_node(struct sim_node *node, void *argument)
     struct client client = {.node = node, .service = node->service, .began_ns = sim.now_ns};
     uint64_t deadline_ms = sim_now_ms() + sim.settings.settle_ms;
     (void)argument;
-    for (unsigned topic = 0; topic < sim.settings.topic_count;) {
+    for (unsigned topic = 0; topic < sim.settings.topic_count && node->state == NODE_RUNNING;) {
         uint64_t end = history_end(topic);
         SIM_CHECK(sim_now_ms() < deadline_ms, "the healthy cluster serves no client: %s", client.error.message);
         if (open_topic(&client, topic))

@@ -105,42 +105,20 @@ static void slow_disk(void)
 
 /* ---- the network ---- */
 
-/* Bit N of `side` stands for node N, and bit 0 for the clients. It replaces the partition before it. */
+/* It replaces the partition before it. */
 static void divide(uint64_t side, bool is_one_way)
 {
     static uint64_t count;
     uint64_t own_number = ++count;
-    bool resets = sim_percent(50);
-    sim_note("the nodes in the mask %#" PRIx64 " are cut off%s", side, is_one_way ? " in one direction" : "");
-    network_heal();
-    for (uint64_t a = 0; a <= sim.settings.node_count; a++) {
-        for (uint64_t b = 0; b <= sim.settings.node_count; b++) {
-            const struct sim_node *inside = a != 0 ? &sim.nodes[a - 1] : NULL;
-            const struct sim_node *outside = b != 0 ? &sim.nodes[b - 1] : NULL;
-            if ((side >> a & 1) == 0 || (side >> b & 1) != 0)
-                continue;
-            network_cut(inside, outside);
-            if (!is_one_way)
-                network_cut(outside, inside);
-            if (resets)
-                network_reset(inside, outside);
-        }
-    }
+    network_divide(side, is_one_way);
     sim_sleep_ms(duration_ms());
-    if (count != own_number)
-        return;
-    sim_note("the partition ends");
-    network_heal();
-}
-
-static uint64_t bit_of(const struct sim_node *node)
-{
-    return (uint64_t)1 << node->id;
+    if (count == own_number)
+        network_heal();
 }
 
 static void isolate(void)
 {
-    uint64_t side = bit_of(pick_victim());
+    uint64_t side = NODE_BIT(pick_victim());
     divide(sim_percent(50) ? side : ~side, sim_percent(30));
 }
 
@@ -266,13 +244,12 @@ static void interrupt_change(void)
 {
     bool is_changing = true;
     for (uint64_t left = 1 + sim_below(4); is_changing && left > 0; left--)
-        is_changing = sim_wait(&sim.replicas, sim_now_ms() + 5 * election_ms());
-    const struct sim_replica *leader = widest_leader();
-    if (!is_changing || leader == NULL || sim.is_calm)
+        is_changing = sim_wait(&sim.changed_members, sim_now_ms() + 5 * election_ms());
+    if (!is_changing || sim.is_calm)
         return;
-    uint64_t side = bit_of(leader->node);
+    uint64_t side = NODE_BIT(sim.changed_members);
     for (uint64_t left = sim_below(3); left > 0; left--)
-        side |= bit_of(pick_victim());
+        side |= NODE_BIT(pick_victim());
     divide(side, false);
 }
 
@@ -388,10 +365,10 @@ struct choice {
     unsigned count;
 };
 
-/* Each run leaves some kinds out and stresses others, because one mixture for all runs finds fewer bugs. */
+/* Each run leaves some common kinds out and stresses others, because one mixture for all runs finds fewer bugs. */
 static void offer(struct choice *choice, const struct fault *faults)
 {
-    static const unsigned factors[] = {0, 1, 1, 3};
+    const unsigned factors[] = {faults == sim.scenario->faults, 1, 1, 3};
     for (const struct fault *fault = faults; fault != NULL && fault->name != NULL; fault++) {
         unsigned before = choice->count > 0 ? choice->limits[choice->count - 1] : 0;
         SIM_CHECK(choice->count < FAULTS_MAX, "too many kinds of faults");
@@ -400,12 +377,33 @@ static void offer(struct choice *choice, const struct fault *faults)
     }
 }
 
-static void run_fault(void *argument)
+struct errand {
+    void (*run)(void *argument);
+    void *argument;
+};
+
+static void run_counted(void *argument)
+{
+    const struct errand *errand = argument;
+    errand->run(errand->argument);
+    running_count--;
+    free(argument);
+}
+
+void sim_spawn_fault(void (*run)(void *argument), void *argument)
+{
+    struct errand *errand = sim_allocate(sizeof *errand);
+    *errand = (struct errand){run, argument};
+    running_count++;
+    sim_spawn(NULL, "fault", run_counted, errand);
+}
+
+static void cause(void *argument)
 {
     const struct fault *fault = argument;
-    sim_note("fault: %s", fault->name);
+    sim_note("%s", fault->name);
+    sim_count("faults");
     fault->cause();
-    running_count--;
 }
 
 void faults_run(void)
@@ -423,9 +421,7 @@ void faults_run(void)
         for (unsigned i = 0; i < choice.count; i++) {
             if (point >= choice.limits[i])
                 continue;
-            running_count++;
-            sim_count("faults");
-            sim_spawn(NULL, "fault", run_fault, (void *)choice.faults[i]);
+            sim_spawn_fault(cause, (void *)choice.faults[i]);
             break;
         }
         fiber_sleep_ns(sim_below(2 * sim.settings.fault_gap_ms * MS_NS));

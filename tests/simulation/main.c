@@ -17,10 +17,13 @@
 #define HEAP_BYTES (64 << 20)
 #define HUGE_PAGE_BYTES (2 << 20)
 
+extern const struct scenario members_scenario;
+
 static const struct scenario faults_scenario = {.name = "faults", .weight = 20};
 
 static const struct scenario *const scenarios[] = {
     &faults_scenario,
+    &members_scenario,
 };
 
 #define SCENARIO_COUNT (sizeof scenarios / sizeof scenarios[0])

@@ -13,6 +13,7 @@ simulation_sources = files(
   'raft_disk.c',
   'raft_links.c',
   'run.c',
+  'scenario_members.c',
   'threads.c',
 )
 

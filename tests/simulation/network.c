@@ -73,6 +73,7 @@ void network_cut(const struct sim_node *from, const struct sim_node *to)
 
 void network_heal(void)
 {
+    sim_note("the network is whole");
     memset(is_cut, 0, sizeof is_cut);
 }
 
@@ -167,6 +168,23 @@ void network_reset(const struct sim_node *one, const struct sim_node *other)
             (socket->node == other && socket->peer->node == one)) {
             reset(socket);
             reset(socket->peer);
+        }
+    }
+}
+
+void network_divide(uint64_t side, bool is_one_way)
+{
+    bool resets = sim_percent(50);
+    sim_note("the nodes in the mask %#x are cut off%s", (uint16_t)side, is_one_way ? " in one direction" : "");
+    memset(is_cut, 0, sizeof is_cut);
+    for (uint64_t a = 0; a <= sim.settings.node_count; a++) {
+        for (uint64_t b = 0; b <= sim.settings.node_count; b++) {
+            if ((side >> a & 1) == 0 || (side >> b & 1) != 0)
+                continue;
+            is_cut[a][b] = true;
+            is_cut[b][a] = !is_one_way;
+            if (resets)
+                network_reset(a != 0 ? &sim.nodes[a - 1] : NULL, b != 0 ? &sim.nodes[b - 1] : NULL);
         }
     }
 }

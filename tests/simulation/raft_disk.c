@@ -307,6 +307,9 @@ static int truncate_log(struct raft_io *io, raft_index index)
     if (index >= disk->next_index)
         return 0;
     sim_count("truncations of a Raft log");
+    sim_note("the Raft log loses its entries from %llu on", index);
+    sim.truncated = disk->own->node;
+    sim_wake(&sim.truncated);
     disk->next_index = index;
     disk->own->has_new_members = true;
     put_mark(&submit(disk)->records, RECORD_TRUNCATE, index, 0, 0);

@@ -125,7 +125,10 @@ struct simulation {
     bool lacks_members_guard; /* the control: raft_members_correct() does nothing */
     char dir[48];
     struct sim_node nodes[SIM_NODES_MAX]; /* node N is at N - 1 */
-    struct sim_replica *replicas;         /* sim_wait() on this field ends when a leader changes its members */
+    struct sim_replica *replicas;
+    /* The last node to which that has happened. sim_wait() on the field ends at the next time. */
+    struct sim_node *changed_members; /* as a leader */
+    struct sim_node *truncated;       /* its Raft log */
 };
 
 extern struct simulation sim;
@@ -146,6 +149,9 @@ void sim_sleep_ms(uint64_t ms);
 
 /* A fiber of a node ends with the node's process. One without a node is a client's or an operator's. */
 void sim_spawn(struct sim_node *node, const char *name, void (*run)(void *argument), void *argument);
+
+/* A fiber without a node. The cluster counts as healthy only after it has ended. */
+void sim_spawn_fault(void (*run)(void *argument), void *argument);
 
 /* NULL outside the fibers of a node. */
 struct sim_node *sim_own_node(void);
@@ -210,6 +216,11 @@ void node_note_loss(struct sim_node *node);
 /* Holds all packets in one direction. NULL stands for the machine of the clients. */
 void network_cut(const struct sim_node *from, const struct sim_node *to);
 void network_heal(void);
+
+/* Replaces all cuts by one between the nodes of the mask and the rest. Bit 0 stands for the clients' machine. */
+void network_divide(uint64_t side, bool is_one_way);
+
+#define NODE_BIT(node) ((uint64_t)1 << (node)->id)
 
 /* Resets the connections between two nodes, and loses what is on its way. */
 void network_reset(const struct sim_node *one, const struct sim_node *other);

@@ -1,0 +1,148 @@
+/*
+ * scenario_members.c - changes of members, with partitions that strike at the moments which matter.
+ *
+ * Evenly spread faults seldom fall between a change and its commit. Here each fault waits for such a moment, and chance
+ * decides the nodes and the changes.
+ */
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "service/remote/router/directory_calls.h"
+#include "tests/simulation/simulation.h"
+
+#define VOTERS_MIN 3
+
+static uint64_t election_ms(void)
+{
+    return sim.settings.config.election_timeout_ms;
+}
+
+static struct sim_node *leader_node(void)
+{
+    const struct sim_replica *leader = sim_leader(FIRST_SHARD);
+    return leader != NULL ? leader->node : NULL;
+}
+
+/* The voters that the leader knows of, as a mask. */
+static uint64_t voters(void)
+{
+    const struct sim_replica *leader = sim_leader(FIRST_SHARD);
+    uint64_t mask = 0;
+    for (unsigned i = 0; leader != NULL && i < leader->raft->raft.configuration.n; i++) {
+        const struct raft_server *server = &leader->raft->raft.configuration.servers[i];
+        mask |= server->role == RAFT_VOTER ? (uint64_t)1 << server->id : 0;
+    }
+    return mask;
+}
+
+/* One node of the mask, or NULL. */
+static struct sim_node *pick(uint64_t mask)
+{
+    struct sim_node *chosen = NULL;
+    unsigned count = 0;
+    FOR_EACH_NODE (node) {
+        if ((mask & NODE_BIT(node)) != 0 && sim_below(++count) == 0)
+            chosen = node;
+    }
+    return chosen;
+}
+
+static uint64_t bit_of(const struct sim_node *node)
+{
+    return node != NULL ? NODE_BIT(node) : 0;
+}
+
+static void ask_for_removal(void *argument)
+{
+    struct sim_node *node = argument;
+    struct sim_node *asked = sim_percent(80) ? leader_node() : node_pick_running();
+    char id[24];
+    (void)snprintf(id, sizeof id, "%" PRIu64, node->id);
+    node->may_be_removed = true;
+    if (asked != NULL)
+        (void)node_request(asked, CLUSTER_REMOVE_REQUEST, id, NULL, NULL);
+}
+
+/* Lets a node join or leave, but none of those in `spared`. */
+static void begin_change(uint64_t spared)
+{
+    uint64_t retired = 0;
+    FOR_EACH_NODE (node)
+        retired |= node->is_retired && node->state == NODE_DOWN ? NODE_BIT(node) : 0;
+    struct sim_node *leaver = __builtin_popcountll(voters()) > VOTERS_MIN ? pick(voters() & ~spared) : NULL;
+    if (retired != 0 && (leaver == NULL || sim_percent(70)))
+        node_start(pick(retired));
+    else if (leaver != NULL)
+        sim_spawn_fault(ask_for_removal, leaver);
+}
+
+/* The node misses some changes, and then gets them in one message. */
+static void change_without(const struct sim_node *absent)
+{
+    network_divide(bit_of(absent), false);
+    for (uint64_t left = 1 + sim_below(3); left > 0; left--)
+        begin_change(bit_of(absent));
+    for (uint64_t wait_ms = 3 * election_ms(); sim_wait(&sim.changed_members, sim_now_ms() + wait_ms);)
+        wait_ms = election_ms();
+    network_heal();
+    sim_sleep_ms(sim_below(2 * election_ms()));
+}
+
+/* Only the leader and its companion get the next change, and the others elect a leader that lacks it. */
+static void interrupt_change(const struct sim_node *companion)
+{
+    const struct sim_node *leader = leader_node();
+    begin_change(bit_of(companion) | bit_of(leader));
+    if (!sim_wait(&sim.changed_members, sim_now_ms() + 3 * election_ms()))
+        return;
+    network_divide(bit_of(companion) | NODE_BIT(sim.changed_members), false);
+    uint64_t end_ms = sim_now_ms() + 5 * election_ms();
+    while (sim_now_ms() < end_ms && (leader_node() == NULL || leader_node() == leader))
+        sim_sleep_ms(election_ms() / 4);
+    network_heal();
+}
+
+/* A node that has just dropped entries is left with few others. */
+static void cut_off_after_truncation(const struct sim_node *node)
+{
+    uint64_t end_ms = sim_now_ms() + 3 * election_ms();
+    while (sim_wait(&sim.truncated, end_ms) && sim.truncated != node) {
+    }
+    uint64_t side = bit_of(node) | bit_of(pick(voters() & ~bit_of(node)));
+    network_divide(sim_percent(80) ? side : side | bit_of(pick(voters())), false);
+    sim_sleep_ms((3 + sim_below(3)) * election_ms());
+    network_heal();
+}
+
+static void disturb_members(void)
+{
+    static bool is_running;
+    const struct sim_node *follower = pick(voters() & ~bit_of(leader_node()));
+    if (is_running || follower == NULL)
+        return;
+    is_running = true;
+    if (sim_percent(80))
+        change_without(follower);
+    interrupt_change(follower);
+    cut_off_after_truncation(follower);
+    is_running = false;
+}
+
+static void configure(void)
+{
+    struct sim_settings *settings = &sim.settings;
+    settings->first_node_count = 3;
+    settings->node_count = 5;
+    settings->fault_ms = 8 * election_ms();
+    settings->fault_gap_ms = election_ms() / 2;
+    settings->has_common_faults = sim_percent(30);
+    settings->loses_files = false;
+    settings->client_gap_ms = 2 * election_ms();
+    settings->remote_client_count = 0;
+    settings->config.segment_entries = 0;
+}
+
+const struct scenario members_scenario = {.name = "members",
+                                          .weight = 3,
+                                          .configure = configure,
+                                          .faults = (const struct fault[]){{"members", 100, disturb_members}, {0}}};
