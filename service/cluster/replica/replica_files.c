@@ -53,7 +53,9 @@ void replica_files_examine(const char *dir, uint64_t id, struct replica_files *f
         return;
     replica_files_log_dir(dir, id, path);
     open_files.data_fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    (void)node_files_read_identity(&open_files, &files->identity, &is_damaged, NULL);
+    files->is_unreadable = open_files.data_fd < 0 && errno != ENOENT;
+    if (node_files_read_identity(&open_files, &files->identity, &is_damaged, NULL) != WALRUS_OK)
+        files->is_unreadable = true;
     files->has_folder = true;
     files->has_log = node_files_have_log(&open_files);
     files->was_member = is_damaged || files->identity.group_id != 0 || node_files_were_member(&open_files);

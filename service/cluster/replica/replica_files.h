@@ -13,6 +13,7 @@ struct replica_files {
     bool has_folder;
     bool has_log;
     bool was_member;          /* a replica has run on that log; otherwise it is a restored backup, or new */
+    bool is_unreadable;       /* a file could not be read, so the folder may hold more than the other fields say */
     struct identity identity; /* all zero if there is none */
 };
 

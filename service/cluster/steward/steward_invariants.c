@@ -36,7 +36,7 @@ static void check_deletion(const struct steward_state *state, const struct stewa
     INVARIANT(!layout_wants(&facts->place, state->config->node_id) ||
               files->identity.group_id != facts->place.group_id);
     /* A part of a backup, a log that has lost its identity and a copy that was given up may each be the last one. */
-    INVARIANT(!files->has_log || files->identity.group_id != 0);
+    INVARIANT(files->identity.group_id != 0 || (!files->has_log && !files->is_unreadable));
     INVARIANT(files->identity.given_up_by == 0);
 }
 

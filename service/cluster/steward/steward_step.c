@@ -75,7 +75,8 @@ static struct steward_action open_if_due(const struct steward_state *state, cons
         return (struct steward_action){STEWARD_JOIN, .group_id = place->group_id};
     if (files->has_log)
         return (struct steward_action){STEWARD_REFUSE_LOG};
-    if (files->has_folder)
+    /* A folder that cannot be read, as without free descriptors, only looks empty. */
+    if (files->has_folder && !files->is_unreadable)
         return (struct steward_action){STEWARD_DELETE};
     return wait_while_closed(state, facts, now_ms);
 }
