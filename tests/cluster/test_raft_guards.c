@@ -355,6 +355,25 @@ static void a_standby_votes(void **state)
     assert_members("1s2");
 }
 
+/* The only voter has stored the promotion and has restarted. It needs the vote of the node that it led before. */
+static void a_standby_forgets_a_silent_leader(void **state)
+{
+    const struct raft_message request = {
+        .type = RAFT_REQUEST_VOTE,
+        .server_id = 2,
+        .request_vote = {.term = 2, .candidate_id = 2, .last_log_index = 2, .last_log_term = 1, .pre_vote = true}};
+    (void)state;
+    begin("1s2");
+    script.node.caution.led_ms = UINT64_MAX / 2;
+    script_receive(request);
+    assert_int_equal(script.sent.type, RAFT_REQUEST_VOTE_RESULT);
+    assert_false(script.sent.request_vote_result.vote_granted);
+    script.node.caution.led_ms = monotonic_ms() - SCRIPT_ELECTION_MS;
+    script_tick(2 * SCRIPT_ELECTION_MS);
+    script_receive(request);
+    assert_true(script.sent.request_vote_result.vote_granted);
+}
+
 static int refuse_term(struct raft_io *io, raft_term term)
 {
     (void)io, (void)term;
@@ -650,6 +669,7 @@ int main(int argc, char **argv)
         TEST(a_message_with_an_invalid_change_changes_nothing),
         TEST(a_log_with_an_invalid_change_does_not_start),
         TEST(a_standby_votes),
+        TEST(a_standby_forgets_a_silent_leader),
         TEST(a_repeated_request_does_not_clear_the_vote),
         TEST(no_log_from_before_a_recovery_gets_a_vote),
         TEST(a_promotion_continues_after_a_lack_of_space),

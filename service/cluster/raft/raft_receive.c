@@ -237,6 +237,9 @@ static void receive_vote_request(struct raft_node *node, struct raft_message *me
     }
     const struct raft_server *servers = members->servers;
     int role = self != NULL ? self->role : RAFT_VOTER;
+    /* Guard: only a voter's election timeout makes libraft forget a leader, and until then it refuses every vote. */
+    if (self != NULL && monotonic_ms() >= node->caution.led_ms + node->raft.election_timeout)
+        message->request_vote.disrupt_leader = true;
     if (self != NULL)
         self->role = RAFT_VOTER;
     node->receive(&node->io, message);
