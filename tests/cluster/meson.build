@@ -4,6 +4,7 @@ test('cluster raft guards', executable('test_raft_guards', 'test_raft_guards.c',
 
 test('cluster member change',
   executable('test_member_change', 'test_member_change.c', dependencies: [service_dep, cmocka]), suite: 'unit')
+test('cluster monitor', executable('test_monitor', 'test_monitor.c', dependencies: [service_dep, cmocka]), suite: 'unit')
 test('cluster replica state',
   executable('test_replica_state', 'test_replica_state.c', dependencies: [service_dep, cmocka]), suite: 'unit')
 test('cluster recovery plan',

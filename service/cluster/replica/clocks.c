@@ -23,9 +23,8 @@ struct readings {
     unsigned count;
     unsigned majority;
     unsigned without_clock; /* voters of level 1 */
-    unsigned unasked;
-    unsigned outdated; /* among `count` */
-    unsigned awaited;  /* outdated, and the voter has not failed to answer since */
+    unsigned outdated;      /* among `count` */
+    unsigned awaited;       /* outdated, and the voter has not failed to answer since */
 };
 
 static void add_reading(struct readings *readings, int64_t time_ns)
@@ -72,15 +71,12 @@ static void read_clocks(struct replica *replica, struct clock_pair now, struct r
             add_reading(readings, now.monotonic_ns + report->clock_ns);
         else if (report->level == LEVEL_FIRST)
             readings->without_clock++;
-        else
-            readings->unasked += !report->is_asked;
         if (is_outdated(replica, report, now)) {
             readings->outdated++;
             readings->awaited += report->answers;
         }
     }
     readings->majority = roster_voters(roster) / 2 + 1;
-    readings->unasked += roster->count == 0;
     /* No clock counts twice, and none of a node that does not vote. */
     INVARIANT(readings->count + readings->without_clock <= roster_voters(roster));
     INVARIANT(readings->outdated <= readings->count);
@@ -95,9 +91,14 @@ static unsigned count_reached(const struct readings *readings, int64_t time_ns)
     return count;
 }
 
+static bool has_majority(const struct readings *readings)
+{
+    return readings->count + readings->without_clock >= readings->majority;
+}
+
 static int64_t agreed_ns(const struct readings *readings)
 {
-    if (readings->count == 0 || readings->count + readings->without_clock < readings->majority)
+    if (readings->count == 0 || !has_majority(readings))
         return 0;
     unsigned needed = MIN(readings->count, readings->majority);
     int64_t time_ns = readings->times_ns[needed - 1];
@@ -142,7 +143,8 @@ uint64_t clocks_stamp_at(struct replica *replica, struct clock_pair now)
     int64_t time_ns = agreed_ns(&readings);
     if (readings.awaited > 0)
         pthread_cond_broadcast(&replica->changed); /* the monitor of an idle shard would sleep for seconds */
-    if ((time_ns == 0 && readings.unasked > 0) || needs_new_reports(&readings))
+    /* A node can win an election before its voters have reported their clocks. Its own clock must not decide then. */
+    if (!has_majority(&readings) || needs_new_reports(&readings))
         return 0;
     time_ns = time_ns != 0 ? time_ns : readings.own_ns;
     uint64_t last_ns = replica->stamp_ns;

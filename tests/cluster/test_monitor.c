@@ -1,0 +1,223 @@
+/* The monitor's step, for node 1 of three voters: when it asks its peers, and what it concludes from their answers. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include <cmocka.h>
+
+#include "service/cluster/monitor/monitor.h"
+#include "service/cluster/replica/clocks.h"
+#include "service/cluster/replica/peer.h"
+
+#define ELECTION_MS 1000
+#define HEARTBEAT_MS (ELECTION_MS / HEARTBEATS_PER_ELECTION)
+#define MS_NS INT64_C(1000000)
+#define HOUR_NS (3600000 * MS_NS)
+#define TERM 5
+#define MEMBERS_INDEX 10
+#define BOTH_SLOTS 3
+
+static struct {
+    struct replica replica;
+    struct monitor monitor;
+    struct monitor_actions actions;
+    struct clock_pair now;
+    bool has_left;
+} rig;
+
+static void note_end(void *context, const struct walrus_error *error)
+{
+    (void)context;
+    rig.has_left = error == NULL;
+}
+
+static void wake_after(uint64_t ms)
+{
+    rig.now.monotonic_ns += (int64_t)ms * MS_NS;
+    rig.now.wall_ns += (int64_t)ms * MS_NS;
+    monitor_step(&rig.monitor, &(struct monitor_event){.kind = MONITOR_WAKE}, rig.now, &rig.actions);
+}
+
+/* Node 2 is in slot 0, and node 3 in slot 1. */
+static int set_up(void **state)
+{
+    struct replica *replica = &rig.replica;
+    (void)state;
+    memset(&rig, 0, sizeof rig);
+    rig.now = (struct clock_pair){.monotonic_ns = HOUR_NS, .wall_ns = 1000 * HOUR_NS};
+    replica->id = 1;
+    replica->config = (struct cluster_config){
+        .node_id = 1, .address = "node1", .election_timeout_ms = ELECTION_MS, .failed = note_end};
+    replica->wake_fd = -1;
+    replica->outbox = outbox_create(&(struct outbox_config){.origin = {1, 1, 1}});
+    replica->term = TERM;
+    replica->identity.joined = true;
+    replica->view = (struct replica_view){.members_index = MEMBERS_INDEX, .member_count = 3};
+    for (unsigned i = 0; i < 3; i++) {
+        replica->view.members[i] = (struct member){.id = i + 1, .is_voter = true};
+        (void)snprintf(replica->view.members[i].address, ADDRESS_MAX, "node%u", i + 1);
+    }
+    monitor_init(&rig.monitor, replica);
+    wake_after(0);
+    return rig.actions.probed_slots == BOTH_SLOTS ? 0 : -1;
+}
+
+static int tear_down(void **state)
+{
+    (void)state;
+    outbox_destroy(rig.replica.outbox);
+    return 0;
+}
+
+static struct report usual_report(void)
+{
+    return (struct report){.answers = true, .level = LEVEL_NEWEST, .term = TERM, .wall_ns = (uint64_t)rig.now.wall_ns};
+}
+
+static void answer(unsigned slot, struct report report, const struct roster *roster)
+{
+    const struct monitor_event event = {.kind = MONITOR_ANSWER, .slot = slot, .report = &report, .roster = roster};
+    monitor_step(&rig.monitor, &event, rig.now, &rig.actions);
+}
+
+static void stay_silent(unsigned slot)
+{
+    monitor_step(&rig.monitor, &(struct monitor_event){.kind = MONITOR_SILENCE, .slot = slot}, rig.now, &rig.actions);
+}
+
+static void test_a_peer_that_hangs_delays_no_other(void **state)
+{
+    (void)state;
+    answer(1, usual_report(), &rig.replica.identity.roster);
+    wake_after(HEARTBEAT_MS - 1);
+    assert_int_equal(rig.actions.probed_slots, 0);
+    assert_int_equal(monitor_deadline_ms_locked(&rig.monitor, rig.now), clocks_ms(rig.now) + 1);
+    wake_after(1);
+    assert_int_equal(rig.actions.probed_slots, 1U << 1);
+}
+
+static void test_an_answer_from_an_old_address_does_not_count(void **state)
+{
+    (void)state;
+    (void)snprintf(rig.replica.view.members[1].address, ADDRESS_MAX, "elsewhere");
+    wake_after(1);
+    answer(0, usual_report(), &rig.replica.identity.roster);
+    assert_false(rig.replica.reports[0].answers);
+    wake_after(0);
+    assert_int_equal(rig.actions.probed_slots, 1U << 0);
+    assert_string_equal(rig.monitor.peers[0].probe.address, "elsewhere");
+}
+
+static void test_there_is_no_stamp_until_a_majority_has_reported_its_clocks(void **state)
+{
+    struct report report = usual_report();
+    (void)state;
+    stay_silent(0);
+    stay_silent(1);
+    assert_int_equal(clocks_stamp_at(&rig.replica, rig.now), 0);
+    report.wall_ns -= HOUR_NS;
+    wake_after(HEARTBEAT_MS);
+    answer(0, report, &rig.replica.identity.roster);
+    assert_int_equal(clocks_stamp_at(&rig.replica, rig.now), report.wall_ns);
+}
+
+static void test_a_peer_of_level_1_needs_no_clock(void **state)
+{
+    (void)state;
+    answer(0, (struct report){.answers = true, .level = LEVEL_FIRST}, &(struct roster){0});
+    assert_int_equal(clocks_stamp_at(&rig.replica, rig.now), rig.now.wall_ns);
+}
+
+/* Each of these answers lacks one of the things that prove a removal. */
+static void test_only_a_current_leaders_committed_roster_removes_the_node(void **state)
+{
+    struct roster roster = {
+        .index = MEMBERS_INDEX + 1, .count = 2, .members = {{2, true, "node2"}, {3, true, "node3"}}};
+    struct report proof = usual_report();
+    (void)state;
+    proof.is_leader = proof.is_settled = true;
+    struct report reports[] = {proof, proof, proof};
+    reports[0].is_leader = false;
+    reports[1].is_settled = false;
+    reports[2].term = TERM - 1;
+    for (size_t i = 0; i < sizeof reports / sizeof reports[0]; i++) {
+        answer(0, reports[i], &roster);
+        wake_after(HEARTBEAT_MS);
+    }
+    roster.index = MEMBERS_INDEX - 1;
+    answer(0, proof, &roster);
+    roster.index = MEMBERS_INDEX + 1;
+    rig.replica.identity.joined = false;
+    wake_after(HEARTBEAT_MS);
+    rig.replica.identity.joined = true;
+    answer(0, proof, &roster);
+    assert_false(rig.has_left);
+    wake_after(HEARTBEAT_MS);
+    answer(0, proof, &roster);
+    assert_true(rig.has_left);
+}
+
+static void test_a_survivor_stores_a_generation_before_it_counts_the_peer(void **state)
+{
+    struct report report = usual_report();
+    (void)state;
+    report.generation = (struct generation){.number = 1, .id = 77, .survivor_count = 2, .survivors = {1, 2}};
+    rig.replica.identity.promised = 1;
+    answer(0, report, &rig.replica.identity.roster);
+    assert_true(rig.actions.follows && !rig.actions.gives_up && !rig.replica.reports[0].answers);
+    assert_int_equal(monitor_deadline_ms_locked(&rig.monitor, rig.now), clocks_ms(rig.now));
+    report.generation.survivors[0] = 3;
+    answer(1, report, &rig.replica.identity.roster);
+    assert_true(rig.actions.gives_up && !rig.actions.follows && !rig.replica.reports[1].answers);
+    assert_int_equal(rig.actions.given_up_by, 77);
+}
+
+/* The monitor's one thread must not wait for the rest of an answer. */
+static void test_answers_may_arrive_byte_by_byte(void **state)
+{
+    int fds[2];
+    uint8_t head[4];
+    struct buffer reply = {0};
+    struct walrus_slice result = {0};
+    enum walrus_code code = WALRUS_E_INVALID;
+    (void)state;
+    assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, fds), 0);
+    struct peer peer = {.link.fd = fds[0]};
+    for (size_t size = 2; size > 0; size--) {
+        peer_reply_begin(&reply);
+        buffer_append(&reply, "ab", size);
+        wire_store32(head, (uint32_t)reply.length);
+        for (size_t i = 0; i < sizeof head + reply.length; i++) {
+            assert_false(peer_try_receive(&peer, &code, &result));
+            assert_int_equal(write(fds[1], i < sizeof head ? head + i : reply.bytes + i - sizeof head, 1), 1);
+        }
+        assert_true(peer_try_receive(&peer, &code, &result));
+        assert_int_equal(code, WALRUS_OK);
+        assert_int_equal(result.length, size);
+        assert_memory_equal(result.data, "ab", size);
+    }
+    close(fds[1]);
+    assert_true(peer_try_receive(&peer, &code, &result));
+    assert_int_equal(code, WALRUS_E_IO);
+    peer_close(&peer);
+    buffer_free(&reply);
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(test_a_peer_that_hangs_delays_no_other),
+        TEST(test_an_answer_from_an_old_address_does_not_count),
+        TEST(test_there_is_no_stamp_until_a_majority_has_reported_its_clocks),
+        TEST(test_a_peer_of_level_1_needs_no_clock),
+        TEST(test_only_a_current_leaders_committed_roster_removes_the_node),
+        TEST(test_a_survivor_stores_a_generation_before_it_counts_the_peer),
+        cmocka_unit_test(test_answers_may_arrive_byte_by_byte),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
