@@ -240,7 +240,7 @@ REPLACE(enum walrus_code, machine_apply, struct machine *machine, uint64_t index
         uint64_t now_ms, struct walrus_error *error)
 {
     struct replica *replica = CONTAINER_OF(machine, struct replica, machine);
-    bool is_new = index > machine->applied_index;
+    bool is_new = index > machine->applied_index && !sim_own_node()->may_differ;
     enum walrus_code code = REAL(machine_apply)(machine, index, bytes, size, now_ms, error);
     uint64_t sum = code == WALRUS_OK && is_new ? sum_of_state(machine, index % DIGEST_EVERY == 0) : 0;
     SIM_CHECK(sum == 0 || agrees(&group_of(replica)->states, index, sum),

@@ -49,6 +49,10 @@ REPLACE(int, fallocate64, int fd, int mode, off_t offset, off_t size)
     struct stat status;
     if (mode != 0)
         return REAL(fallocate64)(fd, mode, offset, size);
+    if (sim_own_node() != NULL && sim_own_node()->free_bytes == 0) {
+        errno = ENOSPC;
+        return -1;
+    }
     if (fstat(fd, &status) != 0)
         return -1;
     return status.st_size < offset + size ? ftruncate(fd, offset + size) : 0;

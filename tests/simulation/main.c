@@ -18,12 +18,18 @@
 #define HUGE_PAGE_BYTES (2 << 20)
 
 extern const struct scenario members_scenario;
+extern const struct scenario damage_scenario;
+extern const struct scenario difference_scenario;
+extern const struct scenario full_disks_scenario;
+extern const struct scenario lost_consumers_scenario;
+extern const struct scenario rollback_scenario;
+extern const struct scenario wrong_clocks_scenario;
 
 static const struct scenario faults_scenario = {.name = "faults", .weight = 20};
 
 static const struct scenario *const scenarios[] = {
-    &faults_scenario,
-    &members_scenario,
+    &faults_scenario,     &members_scenario,        &damage_scenario,   &difference_scenario,
+    &full_disks_scenario, &lost_consumers_scenario, &rollback_scenario, &wrong_clocks_scenario,
 };
 
 #define SCENARIO_COUNT (sizeof scenarios / sizeof scenarios[0])

@@ -1,6 +1,7 @@
 simulation_sources = files(
   'checks.c',
   'clients.c',
+  'drills.c',
   'faults.c',
   'fibers.c',
   'files.c',
@@ -13,7 +14,12 @@ simulation_sources = files(
   'raft_disk.c',
   'raft_links.c',
   'run.c',
+  'scenario_full_disks.c',
+  'scenario_healing.c',
+  'scenario_lost_consumers.c',
   'scenario_members.c',
+  'scenario_rollback.c',
+  'scenario_wrong_clocks.c',
   'threads.c',
 )
 
@@ -32,6 +38,7 @@ foreach name : [
   'shutdown', 'socket', 'status_decode', 'status_decode_json', 'status_encode', 'statvfs64', 'syscall', 'usleep',
   'uv_check_init', 'uv_check_start', 'uv_close', 'uv_fileno', 'uv_idle_init', 'uv_loop_close', 'uv_loop_init',
   'uv_pipe_init', 'uv_pipe_open', 'uv_poll_init', 'uv_poll_start', 'uv_run', 'uv_timer_init', 'uv_timer_start', 'uv_walk',
+  'applier_apply', 'node_files_write_image',
 ]
   simulation_wraps += '-Wl,--wrap=' + name
 endforeach

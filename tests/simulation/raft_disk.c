@@ -16,6 +16,7 @@
 #include "tests/simulation/checks.h"
 #include "tests/simulation/raft_io.h"
 
+#define DISK_RETRY_NS (500 * MS_NS)
 #define FILE_NAME "metadata1" /* the product takes this name for a sign that a replica has run */
 
 /* A record is its type, an index, a term, a number that depends on the type, and two blocks. */
@@ -358,6 +359,11 @@ bool raft_disk_work(struct raft_disk *disk, bool cancels)
     int status = cancels ? RAFT_CANCELED : 0;
     if (request == NULL || (!cancels && sim.now_ns < request->due_ns))
         return false;
+    /* libraft tries again and again to create its next segment. */
+    if (!cancels && request->append != NULL && disk->own->node->lacks_raft_segment) {
+        request->due_ns = sim.now_ns + DISK_RETRY_NS;
+        return false;
+    }
     DL_DELETE(disk->requests, request);
     if (!cancels && request->records.length > 0)
         write_records(disk, &request->records);

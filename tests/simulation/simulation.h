@@ -34,11 +34,13 @@ struct sim_node {
     bool is_retired;          /* the node is no member, and nobody starts it */
     bool may_be_removed;      /* an operator has asked for that; the node retires once it has left */
     bool may_refuse_start;    /* its files are old or damaged; it is emptied if it asks for that */
+    bool may_differ;          /* its state was falsified, so it is not compared with the others */
+    bool lacks_raft_segment;  /* appends to its Raft logs wait for space */
     bool keeps_seeds;         /* the scenario has set those of `config`, and `must_join` */
     uint64_t restart_at_ms;   /* of a node that is down; SIM_NEVER holds it until the faults end */
     uint64_t paused_until_ms; /* none of its threads runs before */
     int64_t wall_offset_ns;
-    uint64_t free_bytes;   /* what statvfs() says */
+    uint64_t free_bytes;   /* what statvfs() says; with 0, new blocks and images fail */
     uint64_t sync_ns;      /* the usual time of a sync */
     uint64_t extra_lag_ns; /* of each packet that it sends or receives */
     /* The core's own. */

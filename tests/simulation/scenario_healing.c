@@ -1,0 +1,234 @@
+/*
+ * scenario_healing.c - one node's copy is damaged, or differs. It must heal, and no client may see the harm.
+ *
+ * Each run harms only one node, because two nodes that lose the same entry may leave no copy of it.
+ */
+#include <dirent.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "service/cluster/replica/applier.h"
+#include "tests/simulation/drills.h"
+#include "tests/simulation/kernel.h"
+
+#define TOPIC "kept"
+#define SOUND_TEXT "this entry is sound"
+#define WRONG_TEXT "this entry is wrong"
+#define PAGE_BYTES 4096
+#define DIGEST_WAIT_MS 30000 /* the leader asks for a digest every ten seconds */
+
+static struct sim_node *victim;
+
+static void choose_victim(void)
+{
+    victim = &sim.nodes[sim_below(sim.settings.first_node_count)];
+    drill_create_topic(TOPIC, (struct walrus_retention){WALRUS_RETAIN_ALL});
+    for (unsigned i = 0; i < 4; i++)
+        (void)drill_append(node_pick_running(), TOPIC, SOUND_TEXT);
+}
+
+static void append_more(void)
+{
+    struct sim_node *node = node_pick_running();
+    if (node != NULL)
+        (void)drill_append(node, TOPIC, SOUND_TEXT);
+}
+
+static void read_everywhere(void)
+{
+    uint64_t count = drill_info(victim, TOPIC).next_sequence;
+    FOR_EACH_NODE(node)
+    SIM_CHECK(drill_read(node, TOPIC, SOUND_TEXT) >= count, "node %" PRIu64 " has lost entries", node->id);
+}
+
+/* ---- damage ---- */
+
+/* A random byte that is not zero, because most of a segment file is unused. -1 if there is none. */
+static off_t pick_used_byte(int fd)
+{
+    uint8_t page[PAGE_BYTES];
+    uint64_t count = 0;
+    off_t chosen = -1;
+    for (off_t at = lseek(fd, 0, SEEK_DATA); at >= 0; at = lseek(fd, at + PAGE_BYTES, SEEK_DATA)) {
+        ssize_t size = pread(fd, page, sizeof page, at);
+        while (size > 0 && page[size - 1] == 0)
+            size--;
+        if (size > 0 && sim_below(count += (uint64_t)size) < (uint64_t)size)
+            chosen = at + (off_t)sim_below((uint64_t)size);
+    }
+    return chosen;
+}
+
+static void harm_file(const char *name)
+{
+    static const uint8_t zeros[PAGE_BYTES];
+    char path[PATH_MAX];
+    uint8_t byte = 0;
+    (void)snprintf(path, sizeof path, "%s/%s", victim->dir, name);
+    int fd = open(path, O_RDWR | O_CLOEXEC);
+    off_t at = fd >= 0 ? pick_used_byte(fd) : -1;
+    if (at >= 0 && pread(fd, &byte, 1, at) == 1) {
+        bool flips = sim_percent(75);
+        byte ^= 1U << sim_below(8);
+        SIM_CHECK((flips ? pwrite(fd, &byte, 1, at) : pwrite(fd, zeros, PAGE_BYTES, at - at % PAGE_BYTES)) > 0,
+                  "cannot damage %s", path);
+        sim_note("%s at %jd of %s", flips ? "a bit flips" : "a page is zeroed", (intmax_t)at, path);
+        sim_count("damages");
+    }
+    if (fd >= 0)
+        close(fd);
+}
+
+static int is_segment(const struct dirent *entry)
+{
+    return strncmp(entry->d_name, "segment-", strlen("segment-")) == 0;
+}
+
+static void damage_entries(void)
+{
+    struct dirent **names = NULL;
+    int count = scandir(victim->dir, &names, is_segment, alphasort);
+    if (count > 0)
+        harm_file(names[sim_below((uint64_t)count)]->d_name);
+    while (count > 0)
+        free(names[--count]);
+    free(names);
+}
+
+static void damage_while_down(void)
+{
+    static const char *const names[] = {".shard-1/image", ".shard-1/identity", ".shard-1/witness"};
+    node_crash(victim);
+    if (sim_percent(50))
+        damage_entries();
+    else
+        harm_file(names[sim_below(sizeof names / sizeof names[0])]);
+}
+
+/* A read that meets damage while no peer can help says so. */
+static bool is_damage(const struct walrus_error *error)
+{
+    return error->code == WALRUS_E_DAMAGED;
+}
+
+static void configure_damage(void)
+{
+    struct sim_settings *settings = &sim.settings;
+    settings->first_node_count = settings->node_count = 3;
+    settings->changes_members = settings->loses_files = false;
+    settings->has_common_faults = sim_percent(70);
+    settings->tolerates = is_damage;
+}
+
+static void check_only_victim_is_harmed(void)
+{
+    for (const struct sim_replica *own = sim.replicas; own != NULL; own = own->next) {
+        SIM_CHECK(own->node == victim || !own->replica->repair.has_diverged,
+                  "node %" PRIu64 " gives up its state, although the majority has it", own->node->id);
+        SIM_CHECK(own->node == victim || !suspects_exist(&own->replica->repair.suspects) ||
+                      !replica_is_loaded(own->replica),
+                  "the damage has spread to node %" PRIu64, own->node->id);
+    }
+}
+
+static void finish_damage(void)
+{
+    drill_begin();
+    damage_entries();
+    read_everywhere();
+    sim_settle();
+}
+
+const struct scenario damage_scenario = {.name = "damage",
+                                         .weight = 3,
+                                         .configure = configure_damage,
+                                         .set_up = choose_victim,
+                                         .faults = (const struct fault[]){{"damaged entries", 12, damage_entries},
+                                                                          {"damage at a crash", 6, damage_while_down},
+                                                                          {"large append", 6, append_more},
+                                                                          {0}},
+                                         .check = check_only_victim_is_harmed,
+                                         .finish = finish_damage};
+
+/* ---- a replica that differs ---- */
+
+static bool falsifies; /* the victim's next entry of the topic */
+
+/* As bad memory would, it changes an entry between Raft and the state machine. Every checksum then fits. */
+REPLACE(void, applier_apply, struct applier *applier, uint64_t index, const void *bytes, size_t size)
+{
+    const char *text =
+        falsifies && sim_own_node() == victim ? memmem(bytes, size, SOUND_TEXT, sizeof SOUND_TEXT) : NULL;
+    if (text == NULL) {
+        REAL(applier_apply)(applier, index, bytes, size);
+        return;
+    }
+    char *copy = sim_allocate(size);
+    memcpy(copy, bytes, size);
+    memcpy(copy + (text - (const char *)bytes), WRONG_TEXT, sizeof WRONG_TEXT);
+    falsifies = false;
+    victim->may_differ = true;
+    sim_note("entry %" PRIu64 " is falsified", index);
+    sim_count("entries falsified");
+    REAL(applier_apply)(applier, index, copy, size);
+    free(copy);
+}
+
+static void falsify(void)
+{
+    falsifies = true;
+    append_more();
+}
+
+static void compare_digests(void)
+{
+    struct sim_node *node = node_pick_running();
+    if (node != NULL)
+        (void)node_request(node, CLUSTER_DIGEST_REQUEST, NULL, NULL, NULL);
+}
+
+/* A node that copied the victim's state would give it a majority, so no node may fall behind the Raft log. */
+static void configure_difference(void)
+{
+    configure_damage();
+    sim.settings.tolerates = NULL;
+    sim.settings.large_per_mille = 0;
+    sim.settings.config.raft_log_bytes = 16 << 20;
+}
+
+static bool has_same_input(void)
+{
+    const struct replica *own = drill_replica(victim);
+    const struct replica *other = drill_replica(drill_next(victim));
+    return own != NULL && other != NULL && replica_is_loaded(own) &&
+           own->machine.applied_index == other->machine.applied_index &&
+           own->machine.input_sum == other->machine.input_sum;
+}
+
+/* Mostly an operator compares the nodes, because the wait for the leader's own digest takes most of a run's time. */
+static void await_agreement(void)
+{
+    bool is_verified = sim_percent(80);
+    uint64_t end_ms = sim_now_ms() + DIGEST_WAIT_MS;
+    falsifies = false;
+    while (!has_same_input()) {
+        SIM_CHECK(sim_now_ms() < end_ms, "node %" PRIu64 " goes on with a state that differs", victim->id);
+        if (is_verified)
+            compare_digests();
+        sim_sleep_ms(2 * drill_election_ms());
+    }
+    victim->may_differ = false;
+}
+
+const struct scenario difference_scenario = {
+    .name = "difference",
+    .weight = 2,
+    .configure = configure_difference,
+    .set_up = choose_victim,
+    .faults = (const struct fault[]){{"falsified entry", 12, falsify}, {"digest", 12, compare_digests}, {0}},
+    .check = check_only_victim_is_harmed,
+    .calm = await_agreement,
+    .finish = read_everywhere};

@@ -1,0 +1,154 @@
+/*
+ * scenario_lost_consumers.c - a consumer holds a job, and then its machine goes silent or its node is removed.
+ *
+ * The job must come back soon after the claim timeout, but not before, and never while the consumer is alive.
+ */
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "service/remote/router/remote_router.h"
+#include "tests/simulation/drills.h"
+
+#define TOPIC "jobs"
+#define CLAIM_ELECTIONS 8
+
+struct consumer {
+    struct service_topic *topic;
+    struct service_cursor *cursor;
+    bool holds_job;
+};
+
+static uint64_t claim_ms(void)
+{
+    return sim.settings.config.claim_timeout_ms;
+}
+
+static void take_from(struct service *service, struct consumer *consumer)
+{
+    struct walrus_entries entries = {0};
+    struct walrus_error error;
+    enum walrus_code code = WALRUS_OK;
+    if (consumer->topic == NULL)
+        code = service_topic_open(service, TOPIC, 0, NULL, &consumer->topic, &error);
+    if (code == WALRUS_OK && consumer->cursor == NULL)
+        code = service_cursor_open(consumer->topic, "default", NULL, &consumer->cursor, &error);
+    if (code == WALRUS_OK)
+        code = service_cursor_take(consumer->cursor, &(struct walrus_read_limits){0}, 0, 0, &entries, &error);
+    /* A take that times out may still be applied. The job then stays with this handle, so the handle must go. */
+    if (code == WALRUS_E_TIMED_OUT && consumer->cursor != NULL) {
+        (void)service_cursor_close(consumer->cursor, NULL);
+        consumer->cursor = NULL;
+    }
+    SIM_CHECK(code == WALRUS_OK || code == WALRUS_E_TIMED_OUT, "cannot take a job: %s", error.message);
+    consumer->holds_job = code == WALRUS_OK && entries.count > 0;
+    walrus_entries_free(&entries);
+}
+
+static void take_on_node(struct sim_node *node, void *consumer)
+{
+    take_from(node->service, consumer);
+}
+
+/* The topic has one job. */
+static bool gets_job(struct sim_node *node, struct consumer *consumer)
+{
+    SIM_CHECK(node_run(node, take_on_node, consumer), "node %" PRIu64 " has ended", node->id);
+    return consumer->holds_job;
+}
+
+static void await_job(struct sim_node *node, struct consumer *consumer, uint64_t bound_ms, const char *failure)
+{
+    for (uint64_t end_ms = sim_now_ms() + bound_ms; !gets_job(node, consumer); sim_sleep_ms(drill_election_ms() / 2))
+        SIM_CHECK(sim_now_ms() < end_ms, "%s", failure);
+    sim_count("jobs of lost consumers");
+}
+
+/* The leadership moves meanwhile, because a new leader must not take the others for silent. */
+static void expect_job_stays(struct sim_node *node, struct consumer *rival)
+{
+    char id[24];
+    (void)snprintf(id, sizeof id, "%" PRIu64, node_pick_running()->id);
+    sim_sleep_ms(sim_below(claim_ms()));
+    (void)node_request(node, CLUSTER_TRANSFER_REQUEST, id, NULL, NULL);
+    sim_sleep_ms(3 * claim_ms() / 2);
+    SIM_CHECK(!gets_job(node, rival), "a living consumer has lost its job");
+}
+
+/* A client is last reported up to half a claim timeout before it goes silent. */
+static void expect_job_returns(struct sim_node *node, struct consumer *rival, uint64_t least_ms)
+{
+    uint64_t silent_ms = sim_now_ms();
+    await_job(node, rival, 2 * claim_ms() + 10 * drill_election_ms(),
+              "the job of a silent consumer does not come back");
+    SIM_CHECK(sim_now_ms() - silent_ms >= least_ms, "a job comes back after only %" PRIu64 " ms of silence",
+              sim_now_ms() - silent_ms);
+}
+
+static void lose_node(struct sim_node *node, struct consumer *rival)
+{
+    struct consumer holder = {0};
+    await_job(node, &holder, sim.settings.settle_ms, "a consumer gets no job");
+    expect_job_stays(drill_next(node), rival);
+    if (sim_percent(50))
+        drill_hold_down(node);
+    else
+        drill_isolate(node);
+    expect_job_returns(drill_next(node), rival, claim_ms() - drill_election_ms());
+}
+
+static void lose_client(struct sim_node *node, struct consumer *rival)
+{
+    char url[ADDRESS_MAX + 16];
+    struct consumer holder = {0};
+    struct service *service = NULL;
+    struct walrus_error error;
+    (void)snprintf(url, sizeof url, "walrus://%s", node->config.client_address);
+    const struct client_config config = {.url = url, .timeout_ms = sim.settings.settle_ms, .renews_session = true};
+    SIM_CHECK(service_open_client(&config, &service, &error) == WALRUS_OK, "cannot connect: %s", error.message);
+    take_from(service, &holder);
+    SIM_CHECK(holder.holds_job, "a remote consumer gets no job");
+    expect_job_stays(drill_next(node), rival);
+    drill_isolate(NULL);
+    expect_job_returns(drill_next(node), rival, claim_ms() / 2);
+}
+
+/* A removed node needs no timeout. It also finds out by itself, even if it has missed its removal. */
+static void remove_node(struct sim_node *node, struct consumer *rival)
+{
+    char id[24];
+    struct consumer holder = {0};
+    await_job(node, &holder, sim.settings.settle_ms, "a consumer gets no job");
+    if (sim_percent(50))
+        drill_isolate(node);
+    (void)snprintf(id, sizeof id, "%" PRIu64, node->id);
+    node->may_be_removed = true;
+    DRILL_AWAIT(node_request(drill_next(node), CLUSTER_REMOVE_REQUEST, id, NULL, NULL) == WALRUS_OK ||
+                    view_member(&drill_replica(drill_next(node))->view, node->id) == NULL,
+                sim.settings.settle_ms, "a node cannot be removed");
+    await_job(drill_next(node), rival, 10 * drill_election_ms(), "the job of a removed node does not come back");
+    network_heal();
+    DRILL_AWAIT(node->is_retired, sim.settings.settle_ms, "a removed node does not leave");
+}
+
+static void configure(void)
+{
+    struct sim_settings *settings = &sim.settings;
+    settings->first_node_count = settings->node_count = 3;
+    settings->changes_members = false;
+    settings->fault_ms /= 4;
+    settings->remote_client_count = 1;
+    settings->config.claim_timeout_ms = CLAIM_ELECTIONS * settings->config.election_timeout_ms;
+}
+
+static void finish(void)
+{
+    static void (*const losses[])(struct sim_node *, struct consumer *) = {lose_node, lose_client, remove_node};
+    struct consumer rival = {0};
+    drill_begin();
+    drill_create_topic(TOPIC, (struct walrus_retention){WALRUS_RETAIN_ALL});
+    SIM_CHECK(drill_append(node_pick_running(), TOPIC, TOPIC) == WALRUS_OK, "cannot append a job");
+    losses[sim_below(sizeof losses / sizeof losses[0])](node_pick_running(), &rival);
+}
+
+const struct scenario lost_consumers_scenario = {
+    .name = "lost-consumers", .weight = 2, .configure = configure, .finish = finish};
