@@ -44,3 +44,10 @@ foreach name : [
 endforeach
 
 simulate = executable('simulate', simulation_sources, link_args: simulation_wraps, dependencies: service_dep)
+
+test('cluster simulation', simulate, args: ['--seed', '1', '--seeds', '60'], suite: 'long', timeout: 600)
+test('cluster simulation repeats', simulate, args: ['--seed', '100', '--seeds', '8', '--twice'], suite: 'long', timeout: 600)
+# About one seed in fifteen finds the split, and the test ends there.
+test('cluster simulation finds the split', simulate, args: ['--scenario', 'members', '--seeds', '1000', '--control'],
+  suite: 'long', timeout: 900)
+test('cluster simulation of 10000 seeds', simulate, args: ['--seeds', '10000'], suite: 'campaign', timeout: 7200)

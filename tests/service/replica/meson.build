@@ -4,10 +4,8 @@ foreach name : ['outbox', 'segments', 'waiting']
 endforeach
 
 if have_cluster
-  simulation = executable('test_simulation', 'test_simulation.c', 'simulation.c', '../core/replica.c',
-    include_directories: test_includes, link_args: '-Wl,--wrap=clock_gettime', dependencies: [service_dep, cmocka])
-  test('cluster simulation', simulation, suite: 'unit', timeout: 300)
-  test('cluster simulation controls', bash, args: [files('controls.sh'), simulation], suite: 'long', timeout: 300)
+  test('cluster machine', executable('test_machine', 'test_machine.c', '../core/replica.c', include_directories: test_includes,
+    link_args: '-Wl,--wrap=clock_gettime', dependencies: [service_dep, cmocka]), suite: 'unit', timeout: 120)
   test('cluster conformance', executable('test_cluster_conformance', 'test_cluster_conformance.c', link_with: conformance,
     include_directories: test_includes, dependencies: [service_dep, cmocka]), env: node_variables,
     depends: node_libraries, suite: ['unit', 'threads'], timeout: 300)
