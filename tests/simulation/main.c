@@ -39,14 +39,16 @@ static const char usage[] = "usage: simulate [OPTION]...\n"
                             "  --seeds N        how many to run; 1 unless given\n"
                             "  --scenario NAME  otherwise each seed chooses one\n"
                             "  --verbose        print the faults and the nodes' messages\n"
+                            "  --first-failure  end with the first seed that fails, and not with the tenth\n"
                             "  --twice          run each seed twice, and compare the traces\n"
                             "  --control        switch the guard of the members off; a seed must then find a split\n";
 
 static struct {
     uint64_t seed_count;
     const struct scenario *scenario;
+    uint64_t failures_max;
     bool runs_twice;
-} options = {.seed_count = 1};
+} options = {.seed_count = 1, .failures_max = FAILURES_MAX};
 
 /* What the children tell their parent. */
 static struct {
@@ -125,7 +127,7 @@ static int run_seeds(uint64_t first)
     uint64_t count = 0;
     uint64_t failure_count = 0;
     (void)printf("WALRUS_TEST_SEED=%" PRIu64 "\n", first);
-    for (; count < options.seed_count && failure_count < FAILURES_MAX; count++) {
+    for (; count < options.seed_count && failure_count < options.failures_max; count++) {
         uint64_t seed = first + count;
         const struct scenario *scenario = options.scenario != NULL ? options.scenario : choose_scenario(seed);
         enum run_outcome outcome = run_once_or_twice(seed, scenario);
@@ -159,6 +161,7 @@ static bool parse(int argc, char **argv, uint64_t *seed)
                                           {"seeds", required_argument, NULL, 'n'},
                                           {"scenario", required_argument, NULL, 'c'},
                                           {"verbose", no_argument, NULL, 'v'},
+                                          {"first-failure", no_argument, NULL, 'f'},
                                           {"twice", no_argument, NULL, 't'},
                                           {"control", no_argument, NULL, 'g'},
                                           {0}};
@@ -170,6 +173,8 @@ static bool parse(int argc, char **argv, uint64_t *seed)
             is_valid = find_scenario(optarg);
         else
             is_valid = letter != '?';
+        if (letter == 'f')
+            options.failures_max = 1;
         sim.is_verbose |= letter == 'v';
         options.runs_twice |= letter == 't';
         sim.lacks_members_guard |= letter == 'g';

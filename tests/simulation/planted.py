@@ -1,0 +1,111 @@
+#!/usr/bin/env python3
+"""Plants one bug at a time in a copy of the cluster's code, and checks that the simulation finds it.
+
+planted.py [--build DIRECTORY] [--seeds N] [--without-assertions] [NAME...]
+
+The copy is built in DIRECTORY, or in a temporary one. --without-assertions shows what the simulation's own checks find.
+Exit code 1: a bug was not found, or its text is no longer in the sources.
+"""
+import argparse
+import pathlib
+import subprocess
+import sys
+import tempfile
+
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+PROGRAM = "tests/simulation/simulate"
+
+# The file in service/cluster/, the scenario, the right text, and the wrong one.
+BUGS = {
+    "snapshot-before-image": ("raft/raft_hooks.c", "faults",
+                              "own->request == NULL || node->replica->stored_index < own->snapshot.index",
+                              "own->request == NULL"),
+    "commit-index-goes-back": ("raft/raft_receive.c", "faults", "append->leader_commit = commit;", "(void)0;"),
+    "change-before-own-entry": ("raft/leader.c", "members",
+                                "    propose_all(node, now_ms);\n",
+                                "    if (leadership->state == LEADER_SETTLING)\n"
+                                "        enter(leadership, LEADER_READY);\n    propose_all(node, now_ms);\n"),
+    "read-uses-earlier-round": ("replica/current.c", "faults", "wanted = current->begun_count + 1;",
+                                "wanted = current->ended_count + 1;"),
+    "read-trusts-old-leader": ("replica/current.c", "faults", "(!leader.leads || highest_term > leader.term)",
+                               "!leader.leads"),
+    "read-does-not-wait": ("replica/current.c", "faults", "round.index = leader.change_index;",
+                           "round.index = leader.change_index - (leader.change_index > 0);"),
+    "doubter-votes": ("raft/votes.c", "faults", "    bool in_doubt = replica_in_doubt(replica);\n",
+                      "    bool in_doubt = false;\n"),
+    "chunk-applied-twice": ("machine/machine.c", "faults", "session->serial + 1 == chunk->serial",
+                            "session->serial <= chunk->serial && chunk->serial <= session->serial + 1"),
+    "sent-change-called-unapplied": ("machine/outbox.c", "faults", "proposal->cut > 0 || proposal->must_apply",
+                                     "proposal->must_apply"),
+    "image-forgets-claims": ("machine/image.c", "faults",
+                             "code = walrus_consumers_import(service->log, loading->consumers.data, "
+                             "loading->consumers.length, error);", "(void)0;"),
+    "snapshot-without-state": ("raft/raft_receive.c", "faults", "if (usable && has_state) {",
+                               "if (usable && (has_state || may_fetch)) {"),
+    "forgetful-follower-stays": ("raft/raft_receive.c", "faults", "result->last_log_index < match &&", "false &&"),
+}
+
+
+def copy_sources(where, has_assertions):
+    """Writes only the files that differ, so that a later build is short."""
+    names = subprocess.run(["git", "ls-files", "-z"], cwd=ROOT, capture_output=True, check=True, text=True).stdout
+    for name in filter(None, names.split("\0")):
+        source, target = ROOT / name, where / name
+        content = source.read_bytes()
+        if name == "service/base/invariant.h" and not has_assertions:
+            content += b"#define invariant_fail(...) ((void)0)\n"
+        if name == "service/base/invariant.c" and not has_assertions:
+            content = content.replace(b"void invariant_fail(", b"void(invariant_fail)(")
+        if not target.exists() or target.read_bytes() != content:
+            target.parent.mkdir(parents=True, exist_ok=True)
+            target.write_bytes(content)
+            target.chmod(source.stat().st_mode)
+
+
+def build(where):
+    if not (where / "build/build.ninja").exists():
+        subprocess.run(["meson", "setup", "build", "-Doptimization=1", "-Dwerror=false"], cwd=where,
+                       capture_output=True, check=True)
+    subprocess.run(["ninja", "-C", "build", PROGRAM], cwd=where, capture_output=True, check=True)
+
+
+def hunt(where, name, options):
+    """Returns whether the bug was found, and a line about it."""
+    file, scenario, right, wrong = BUGS[name]
+    path = where / "service/cluster" / file
+    text = path.read_text()
+    if text.count(right) != 1:
+        return False, f"its text is {text.count(right)} times in {file}"
+    path.write_text(text.replace(right, wrong))
+    try:
+        build(where)
+    finally:
+        path.write_text(text)
+    lines = subprocess.run([where / "build" / PROGRAM, "--scenario", scenario, "--seed", "1", "--seeds",
+                            str(options.seeds), "--first-failure"], stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
+                           text=True, check=False).stdout.splitlines()
+    if not any(line.startswith("FAILED") for line in lines):
+        return False, f"NOT FOUND in {options.seeds} seeds"
+    return True, f"seed {lines[-1].split()[0]}: {lines[1].strip()}"
+
+
+def main():
+    parser = argparse.ArgumentParser(usage=__doc__)
+    parser.add_argument("--build", type=pathlib.Path)
+    parser.add_argument("--seeds", type=int, default=2000)
+    parser.add_argument("--without-assertions", action="store_true")
+    parser.add_argument("names", nargs="*")
+    options = parser.parse_args()
+    missed = 0
+    with tempfile.TemporaryDirectory() as temporary:
+        where = (options.build or pathlib.Path(temporary)).resolve()
+        copy_sources(where, not options.without_assertions)
+        for name in options.names or BUGS:
+            is_found, line = hunt(where, name, options)
+            missed += not is_found
+            print(f"{name}: {line}", flush=True)
+    return 1 if missed else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
