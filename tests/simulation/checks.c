@@ -271,6 +271,9 @@ void check_event(struct sim_node *node)
             continue;
         if (outbox_is_stalled(own->replica->outbox) && !replica_has_siblings(own->replica))
             node->stale_at_ns = sim.now_ns;
+        SIM_CHECK(own->replica->repair.damages == 0 || !sim.settings.expects_no_damage || node->may_refuse_start,
+                  "node %" PRIu64 " finds damage in shard %" PRIu64 " that no fault has caused", node->id,
+                  own->replica->id);
         if (own->runs_raft && raft_state(&own->raft->raft) == RAFT_LEADER && replica_is_running(own->replica))
             check_leader(own, group_of(own->replica));
     }

@@ -63,21 +63,30 @@ static void crash(void)
     node_crash(pick_victim());
 }
 
-static void cut_power_of(struct sim_node *node)
-{
-    node->is_unplugged = node->state != NODE_DOWN;
-    node_crash(node);
-}
-
 static void cut_power(void)
 {
-    cut_power_of(pick_victim());
+    node_cut_power(pick_victim());
 }
 
 static void cut_all_power(void)
 {
     FOR_EACH_NODE(node)
-    cut_power_of(node);
+    node_cut_power(node);
+}
+
+/* Most of what a node stores takes several syncs, and the moments between them are short. */
+static void crash_in_sync(void)
+{
+    struct sim_node *node = pick_victim();
+    bool is_syncing = true;
+    for (uint64_t left = 1 + sim_below(12); is_syncing && left > 0; left--)
+        is_syncing = sim_wait(&node->sync_ns, sim_now_ms() + 8 * election_ms());
+    if (!is_syncing || sim.is_calm)
+        return;
+    if (sim_percent(50))
+        node_cut_power(node);
+    else
+        node_crash(node);
 }
 
 static void stop(void)
@@ -290,55 +299,87 @@ void node_note_loss(struct sim_node *node)
     sim_count("losses of files");
 }
 
-static void empty_directory(void)
-{
-    struct sim_node *node = pick_victim();
-    if (!node_may_lose_files(node))
-        return;
-    node_note_loss(node);
-    node_wipe(node);
-}
-
-static void restore_old_directory(void)
+static bool copy_directory(const struct sim_node *node, char copy[PATH_MAX])
 {
     static unsigned count;
-    char copy[sizeof sim.dir + 24];
-    struct sim_node *node = pick_victim();
     if (node->state != NODE_RUNNING)
-        return;
-    (void)snprintf(copy, sizeof copy, "%s/copy-%u", sim.dir, ++count);
+        return false;
+    (void)snprintf(copy, PATH_MAX, "%s/copy-%u", sim.dir, ++count);
     files_copy_tree(node->dir, copy);
     sim_note("the directory of node %" PRIu64 " is copied", node->id);
-    sim_sleep_ms(2 * duration_ms());
-    if (sim.is_calm || !node_may_lose_files(node))
-        return;
-    node_note_loss(node);
-    node_wipe(node);
-    SIM_CHECK(rename(copy, node->dir) == 0, "cannot restore %s", copy);
-    sim_note("node %" PRIu64 " gets its old directory", node->id);
+    return true;
 }
 
-static void damage_raft_log(void)
+static void damage_raft_log(struct sim_node *node)
 {
-    struct sim_node *node = pick_victim();
     char path[PATH_MAX] = "";
     for (const struct sim_replica *own = sim.replicas; own != NULL; own = own->next) {
         if (own->node == node && (path[0] == '\0' || sim_percent(50)))
             memcpy(path, own->replica->files.raft_path, sizeof path);
     }
-    if (path[0] == '\0' || !node_may_lose_files(node))
-        return;
-    node_note_loss(node);
     node_crash(node);
-    sim_note("%s loses its end", path);
-    raft_disk_lose_tail(path, 1 + (unsigned)sim_below(30));
+    sim_note("'%s' loses its end", path);
+    if (path[0] != '\0')
+        raft_disk_lose_tail(path, 1 + (unsigned)sim_below(30));
+}
+
+/* The node gets the old copy of its directory if there is one. Otherwise it loses all, or the end of a Raft log. */
+static bool lose_files(struct sim_node *node, const char *copy)
+{
+    if (sim.is_calm || !node_may_lose_files(node))
+        return false;
+    node_note_loss(node);
+    if (copy == NULL && sim_percent(50)) {
+        damage_raft_log(node);
+        return true;
+    }
+    node_wipe(node);
+    if (copy != NULL) {
+        sim_note("node %" PRIu64 " gets its old directory", node->id);
+        SIM_CHECK(rename(copy, node->dir) == 0, "cannot restore %s", copy);
+    }
+    return true;
+}
+
+/* A quick return finds the leader that still counts on what the node had. */
+static void lose_some_files(void)
+{
+    struct sim_node *node = pick_victim();
+    char copy[PATH_MAX];
+    bool has_copy = sim_percent(40) && copy_directory(node, copy);
+    if (has_copy)
+        sim_sleep_ms(2 * duration_ms());
+    if (lose_files(node, has_copy ? copy : NULL) && sim_percent(50))
+        node->restart_at_ms = 0;
+}
+
+/* One node lags, a second forgets, and the leader is cut off. The two must not elect one of themselves. */
+static void lose_files_and_leader(void)
+{
+    const struct sim_node *laggard = pick_victim();
+    struct sim_node *node = node_pick_running();
+    char copy[PATH_MAX];
+    if (node == NULL || node == laggard || !node_may_lose_files(node))
+        return;
+    bool has_copy = sim_percent(40) && copy_directory(node, copy);
+    network_divide(NODE_BIT(laggard), false);
+    sim_sleep_ms(election_ms() + sim_below(3 * election_ms()));
+    if (!lose_files(node, has_copy ? copy : NULL)) {
+        network_heal();
+        return;
+    }
+    node->restart_at_ms = 0;
+    network_divide(NODE_BIT(laggard) | NODE_BIT(node), false);
+    sim_sleep_ms((3 + sim_below(6)) * election_ms());
+    network_heal();
 }
 
 /* ---- choosing ---- */
 
-static const struct fault machine_faults[] = {{"crash", 6, crash},
+static const struct fault machine_faults[] = {{"crash", 4, crash},
                                               {"power cut", 3, cut_power},
                                               {"power cut of all", 1, cut_all_power},
+                                              {"crash in a sync", 5, crash_in_sync},
                                               {"stop", 2, stop},
                                               {"suspend", 3, suspend},
                                               {"slow disk", 3, slow_disk},
@@ -354,10 +395,8 @@ static const struct fault member_faults[] = {{"join", 4, join},
                                              {"removal", 7, remove_member},
                                              {"interrupted change", 6, interrupt_change},
                                              {0}};
-static const struct fault file_faults[] = {{"empty directory", 2, empty_directory},
-                                           {"old directory", 3, restore_old_directory},
-                                           {"damaged Raft log", 2, damage_raft_log},
-                                           {0}};
+static const struct fault file_faults[] = {
+    {"lost files", 10, lose_some_files}, {"lost files and leader", 5, lose_files_and_leader}, {0}};
 
 struct choice {
     const struct fault *faults[FAULTS_MAX];

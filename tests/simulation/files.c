@@ -24,23 +24,26 @@ uint64_t files_sync_ns(const struct sim_node *node)
 }
 
 /* A crash can come while the fiber waits, so each sync is a place at which a process may die. */
-static int await_sync(void)
+static int await_sync(int fd)
 {
-    if (sim_own_node() != NULL)
-        fiber_sleep_ns(files_sync_ns(sim_own_node()));
+    struct sim_node *node = sim_own_node();
+    uint64_t began_ns = sim.now_ns;
+    if (node == NULL)
+        return 0;
+    sim_wake(&node->sync_ns);
+    fiber_sleep_ns(files_sync_ns(node));
+    power_note_sync(fd, began_ns);
     return 0;
 }
 
 REPLACE(int, fsync, int fd)
 {
-    (void)fd;
-    return await_sync();
+    return await_sync(fd);
 }
 
 REPLACE(int, fdatasync, int fd)
 {
-    (void)fd;
-    return await_sync();
+    return await_sync(fd);
 }
 
 /* Real blocks for a ballast or a segment file would take most of a run's time. */

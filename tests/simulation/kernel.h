@@ -82,4 +82,10 @@ void files_unlock_all(const struct sim_node *node);
 void files_copy_tree(const char *from, const char *to);
 void files_remove_tree(const char *path);
 
+/* ---- power.c ---- */
+
+/* Before a write, and after a sync. */
+void power_note_write(int fd, off_t offset, size_t size);
+void power_note_sync(int fd, uint64_t began_ns);
+
 #endif

@@ -25,7 +25,12 @@ extern const struct scenario lost_consumers_scenario;
 extern const struct scenario rollback_scenario;
 extern const struct scenario wrong_clocks_scenario;
 
-static const struct scenario faults_scenario = {.name = "faults", .weight = 20};
+static void expect_no_damage(void)
+{
+    sim.settings.expects_no_damage = true;
+}
+
+static const struct scenario faults_scenario = {.name = "faults", .weight = 20, .configure = expect_no_damage};
 
 static const struct scenario *const scenarios[] = {
     &faults_scenario,     &members_scenario,        &damage_scenario,   &difference_scenario,
@@ -157,14 +162,11 @@ static bool find_scenario(const char *name)
 
 static bool parse(int argc, char **argv, uint64_t *seed)
 {
-    static const struct option known[] = {{"seed", required_argument, NULL, 's'},
-                                          {"seeds", required_argument, NULL, 'n'},
-                                          {"scenario", required_argument, NULL, 'c'},
-                                          {"verbose", no_argument, NULL, 'v'},
-                                          {"first-failure", no_argument, NULL, 'f'},
-                                          {"twice", no_argument, NULL, 't'},
-                                          {"control", no_argument, NULL, 'g'},
-                                          {0}};
+    static const struct option known[] = {
+        {"seed", required_argument, NULL, 's'},     {"seeds", required_argument, NULL, 'n'},
+        {"scenario", required_argument, NULL, 'c'}, {"verbose", no_argument, NULL, 'v'},
+        {"first-failure", no_argument, NULL, 'f'},  {"twice", no_argument, NULL, 't'},
+        {"control", no_argument, NULL, 'g'},        {0}};
     bool is_valid = true;
     for (int letter; is_valid && (letter = getopt_long(argc, argv, "", known, NULL)) != -1;) {
         if (letter == 's' || letter == 'n')

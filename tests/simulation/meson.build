@@ -11,6 +11,7 @@ simulation_sources = files(
   'network.c',
   'nodes.c',
   'plain_status.c',
+  'power.c',
   'raft_disk.c',
   'raft_links.c',
   'run.c',
@@ -26,19 +27,19 @@ simulation_sources = files(
 # The functions that the sources define with REPLACE().
 simulation_wraps = []
 foreach name : [
-  'accept4', 'address_connect', 'address_of', 'clock_gettime', 'close', 'eventfd', 'eventfd_read', 'eventfd_write',
-  'fallocate64', 'fcntl64', 'fdatasync', 'flock', 'fstatvfs64', 'fsync', 'getaddrinfo', 'getrandom', 'link_begin',
-  'link_connect', 'machine_apply', 'nanosleep', 'poll', 'pthread_cond_broadcast', 'pthread_cond_clockwait',
-  'pthread_cond_signal', 'pthread_cond_timedwait', 'pthread_cond_wait', 'pthread_create', 'pthread_detach', 'pthread_join',
-  'pthread_mutex_lock', 'pthread_mutex_timedlock', 'pthread_mutex_trylock', 'pthread_mutex_unlock', 'pthread_rwlock_init',
-  'pthread_rwlock_rdlock', 'pthread_rwlock_unlock', 'pthread_rwlock_wrlock', 'pthread_self', 'pthread_setaffinity_np',
-  'pthread_setname_np', 'raft_check', 'raft_check_vote', 'raft_members_correct', 'raft_uv_close', 'raft_uv_init',
-  'raft_uv_set_auto_recovery', 'raft_uv_set_connect_retry_delay', 'raft_uv_set_disk_retry', 'raft_uv_set_segment_size',
-  'recv', 'replica_files_examine', 'say', 'sched_getaffinity', 'sched_yield', 'sem_post', 'sem_wait', 'send', 'setsockopt',
-  'shutdown', 'socket', 'status_decode', 'status_decode_json', 'status_encode', 'statvfs64', 'syscall', 'usleep',
-  'uv_check_init', 'uv_check_start', 'uv_close', 'uv_fileno', 'uv_idle_init', 'uv_loop_close', 'uv_loop_init',
-  'uv_pipe_init', 'uv_pipe_open', 'uv_poll_init', 'uv_poll_start', 'uv_run', 'uv_timer_init', 'uv_timer_start', 'uv_walk',
-  'applier_apply', 'node_files_write_image',
+  'accept4', 'address_connect', 'address_of', 'applier_apply', 'clock_gettime', 'close', 'eventfd', 'eventfd_read',
+  'eventfd_write', 'fallocate64', 'fcntl64', 'fdatasync', 'fflush', 'flock', 'fstatvfs64', 'fsync', 'getaddrinfo',
+  'getrandom', 'link_begin', 'link_connect', 'machine_apply', 'nanosleep', 'node_files_write_image', 'poll',
+  'pthread_cond_broadcast', 'pthread_cond_clockwait', 'pthread_cond_signal', 'pthread_cond_timedwait', 'pthread_cond_wait',
+  'pthread_create', 'pthread_detach', 'pthread_join', 'pthread_mutex_lock', 'pthread_mutex_timedlock',
+  'pthread_mutex_trylock', 'pthread_mutex_unlock', 'pthread_rwlock_init', 'pthread_rwlock_rdlock', 'pthread_rwlock_unlock',
+  'pthread_rwlock_wrlock', 'pthread_self', 'pthread_setaffinity_np', 'pthread_setname_np', 'pwrite64', 'pwritev64',
+  'raft_check', 'raft_check_vote', 'raft_members_correct', 'raft_uv_close', 'raft_uv_init', 'raft_uv_set_auto_recovery',
+  'raft_uv_set_connect_retry_delay', 'raft_uv_set_disk_retry', 'raft_uv_set_segment_size', 'recv', 'replica_files_examine',
+  'say', 'sched_getaffinity', 'sched_yield', 'sem_post', 'sem_wait', 'send', 'setsockopt', 'shutdown', 'socket',
+  'status_decode', 'status_decode_json', 'status_encode', 'statvfs64', 'syscall', 'usleep', 'uv_check_init',
+  'uv_check_start', 'uv_close', 'uv_fileno', 'uv_idle_init', 'uv_loop_close', 'uv_loop_init', 'uv_pipe_init',
+  'uv_pipe_open', 'uv_poll_init', 'uv_poll_start', 'uv_run', 'uv_timer_init', 'uv_timer_start', 'uv_walk',
 ]
   simulation_wraps += '-Wl,--wrap=' + name
 endforeach

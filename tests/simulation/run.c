@@ -165,6 +165,7 @@ static void choose_settings(struct sim_settings *settings)
     settings->node_count = settings->changes_members ? 5 : settings->first_node_count;
     settings->has_common_faults = true;
     settings->loses_files = sim_percent(40);
+    settings->loses_unsynced_writes = sim_percent(40);
     settings->fault_ms = 20 * election_ms;
     settings->fault_gap_ms = election_ms * one_of(1, 2, 4) / 2;
     settings->settle_ms = 60000;

@@ -40,7 +40,8 @@ static struct sim_node *pick(uint64_t mask)
 {
     struct sim_node *chosen = NULL;
     unsigned count = 0;
-    FOR_EACH_NODE (node) {
+    FOR_EACH_NODE(node)
+    {
         if ((mask & NODE_BIT(node)) != 0 && sim_below(++count) == 0)
             chosen = node;
     }
@@ -67,8 +68,8 @@ static void ask_for_removal(void *argument)
 static void begin_change(uint64_t spared)
 {
     uint64_t retired = 0;
-    FOR_EACH_NODE (node)
-        retired |= node->is_retired && node->state == NODE_DOWN ? NODE_BIT(node) : 0;
+    FOR_EACH_NODE(node)
+    retired |= node->is_retired && node->state == NODE_DOWN ? NODE_BIT(node) : 0;
     struct sim_node *leaver = __builtin_popcountll(voters()) > VOTERS_MIN ? pick(voters() & ~spared) : NULL;
     if (retired != 0 && (leaver == NULL || sim_percent(70)))
         node_start(pick(retired));
@@ -137,6 +138,7 @@ static void configure(void)
     settings->fault_gap_ms = election_ms() / 2;
     settings->has_common_faults = sim_percent(30);
     settings->loses_files = false;
+    settings->expects_no_damage = true;
     settings->client_gap_ms = 2 * election_ms();
     settings->remote_client_count = 0;
     settings->config.segment_entries = 0;

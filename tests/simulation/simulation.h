@@ -41,7 +41,7 @@ struct sim_node {
     uint64_t paused_until_ms; /* none of its threads runs before */
     int64_t wall_offset_ns;
     uint64_t free_bytes;   /* what statvfs() says; with 0, new blocks and images fail */
-    uint64_t sync_ns;      /* the usual time of a sync */
+    uint64_t sync_ns;      /* the usual time of a sync; sim_wait() on it ends when one begins */
     uint64_t extra_lag_ns; /* of each packet that it sends or receives */
     /* The core's own. */
     bool is_unplugged; /* it has lost power, so its peers hear nothing until it starts */
@@ -77,7 +77,9 @@ struct sim_settings {
     bool has_common_faults;       /* those of faults.c */
     bool changes_members;         /* these two choose among the common faults */
     bool loses_files;
-    unsigned topic_count; /* of the common clients; 0: there are none */
+    bool loses_unsynced_writes; /* in a power cut; it makes a run slower */
+    bool expects_no_damage;     /* on a node without `may_refuse_start` */
+    unsigned topic_count;       /* of the common clients; 0: there are none */
     const char *topics[SIM_TOPICS_MAX];
     uint64_t client_gap_ms; /* the mean time between two requests of a client */
     unsigned remote_client_count;
@@ -180,6 +182,9 @@ void node_start(struct sim_node *node);
 
 /* Kills the process. It starts again at `restart_at_ms`, which this call sets to a moment soon. */
 void node_crash(struct sim_node *node);
+
+/* Likewise, but its peers hear nothing of it, and its files may lose what was not synced. */
+void node_cut_power(struct sim_node *node);
 
 /* Asks the process to end, and returns at once. It starts again in the same way. */
 void node_stop(struct sim_node *node);

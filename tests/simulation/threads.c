@@ -273,6 +273,8 @@ REPLACE(long, syscall, long number, ...)
     for (size_t i = 0; i < 6; i++)
         values[i] = va_arg(arguments, long);
     va_end(arguments);
+    if (number == SYS_pwrite64)
+        power_note_write((int)values[0], values[3], (size_t)values[2]);
     if (number != SYS_futex)
         return REAL(syscall)(number, values[0], values[1], values[2], values[3], values[4], values[5]);
     const uint32_t *word = (const uint32_t *)values[0]; /* NOLINT(performance-no-int-to-ptr) */
